@@ -5,12 +5,16 @@ import { EpoxyError, ERRORS } from "../protocol/errors.ts";
 
 const HEARTBEAT_EVERY_MS = 1_000;
 
-/** Sends a heartbeat with the activity's progress. The next attempt of the activity gets the last progress that was sent. */
+/**
+ * Sends a heartbeat with the activity's progress. The next attempt of the activity gets the last
+ * progress that was sent.
+ */
 export type Heartbeat = (details: unknown) => void;
 
 /**
- * Runs the body of one activity. Temporal retries it after an error, unless a retry would not help. Heartbeats are sent all the time:
- * without them, Temporal would notice a killed worker only when the activity's whole time is over.
+ * Runs the body of one activity. Temporal retries it after an error, unless a retry would not help.
+ * Heartbeats are sent all the time: without them, Temporal would notice a killed worker only when
+ * the activity's whole time is over.
  */
 export async function activity<T>(body: (heartbeat: Heartbeat) => Promise<T>): Promise<T> {
   const context = Context.current();
@@ -25,10 +29,16 @@ export async function activity<T>(body: (heartbeat: Heartbeat) => Promise<T>): P
   } catch (error) {
     if (error instanceof CancelledFailure || error instanceof ApplicationFailure) throw error;
     // The activity was cancelled, so the error only follows from that.
-    if (context.cancellationSignal.aborted) throw await context.cancelled.catch((reason: unknown) => reason);
+    if (context.cancellationSignal.aborted)
+      throw await context.cancelled.catch((reason: unknown) => reason);
     if (error instanceof EpoxyError) {
       const final = !ERRORS[error.code].retryable && error.status < 500;
-      throw ApplicationFailure.create({ message: error.message, type: error.code, nonRetryable: final, cause: error });
+      throw ApplicationFailure.create({
+        message: error.message,
+        type: error.code,
+        nonRetryable: final,
+        cause: error,
+      });
     }
     throw error;
   } finally {
@@ -36,7 +46,10 @@ export async function activity<T>(body: (heartbeat: Heartbeat) => Promise<T>): P
   }
 }
 
-/** A failure that is not retried, because it stays until a person or a new desired set changes something. */
+/**
+ * A failure that is not retried, because it stays until a person or a new desired set changes
+ * something.
+ */
 export function refused(message: string, type = "badRequest"): ApplicationFailure {
   return ApplicationFailure.nonRetryable(message, type);
 }

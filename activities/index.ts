@@ -1,4 +1,7 @@
-/** The activities, which do the I/O of the workflows. Each may run twice, even at the same time: the second run then changes nothing. */
+/**
+ * The activities, which do the I/O of the workflows. Each may run twice, even at the same time: the
+ * second run then changes nothing.
+ */
 
 import type { Replica } from "../proposals/api.ts";
 import { stepRefusals } from "../protocol/errors.ts";
@@ -19,15 +22,22 @@ export function createActivities(deps: ActivityDeps) {
 }
 
 /**
- * Lets each activity take a second argument: the id of the cluster that it is for. Another cluster may have been restored under the same
- * name while the activity waited for a retry. Without the id, any cluster of the name runs it.
+ * Lets each activity take a second argument: the id of the cluster that it is for. Another cluster
+ * may have been restored under the same name while the activity waited for a retry. Without the id,
+ * any cluster of the name runs it.
  */
-function forOneCluster<A extends Readonly<Record<string, (input: never) => Promise<unknown>>>>(replica: Replica, activities: A): A {
+function forOneCluster<A extends Readonly<Record<string, (input: never) => Promise<unknown>>>>(
+  replica: Replica,
+  activities: A,
+): A {
   const guarded = Object.entries(activities).map(([name, run]) => [
     name,
     async (input: never, clusterId?: string) => {
       if (clusterId !== undefined && clusterId !== replica.report().clusterId)
-        throw refused(`${name} is for cluster ${clusterId}, and another cluster has this name now`, stepRefusals.notCoordinator);
+        throw refused(
+          `${name} is for cluster ${clusterId}, and another cluster has this name now`,
+          stepRefusals.notCoordinator,
+        );
       return run(input);
     },
   ]);

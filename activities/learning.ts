@@ -1,4 +1,7 @@
-/** The activities of a snapshot transfer. Pages go directly from replica to replica, never through Temporal. */
+/**
+ * The activities of a snapshot transfer. Pages go directly from replica to replica, never through
+ * Temporal.
+ */
 import { Context } from "@temporalio/activity";
 import { PeerUnreachable } from "../proposals/ports.ts";
 import { EpoxyError, ERRORS } from "../protocol/errors.ts";
@@ -8,16 +11,21 @@ import { activity, refused, sleep } from "./failures.ts";
 import { registerCurrentStorage } from "./membership.ts";
 
 /**
- * How long a source may fail before the transfer restarts from another one. It grows with the records received, since starting over costs
- * about as much as waiting for the source to restart. It is a time rather than a number of attempts, because each attempt at an
- * unresponsive source takes ten seconds.
+ * How long a source may fail before the transfer restarts from another one. It grows with the
+ * records received, since starting over costs about as much as waiting for the source to restart.
+ * It is a time rather than a number of attempts, because each attempt at an unresponsive source
+ * takes ten seconds.
  */
 const SOURCE_TIMEOUT_MS = { least: 2_000, most: 60_000, perRecord: 0.1 };
 const RETRY_MS = 1_000;
 const LAG_EVERY_MS = 250;
 
 /** The progress of a snapshot transfer. A `cursor` is valid only together with its `source`. */
-export type TransferPosition = { readonly source: number; readonly cursor: string; readonly copied: number };
+export type TransferPosition = {
+  readonly source: number;
+  readonly cursor: string;
+  readonly copied: number;
+};
 export type TransferResult = TransferPosition & {
   readonly done: boolean;
   readonly tookMs: number;
@@ -27,7 +35,10 @@ export type TransferResult = TransferPosition & {
 
 export function createLearningActivities({ replica, failpoint }: ActivityDeps) {
   return {
-    /** Gives the joining replica its identity, and starts the snapshot transfer in its own Temporal. Idempotent by learnId. */
+    /**
+     * Gives the joining replica its identity, and starts the snapshot transfer in its own Temporal.
+     * Idempotent by learnId.
+     */
     async beginLearning(input: {
       readonly id: number;
       readonly url: string;
@@ -35,7 +46,11 @@ export function createLearningActivities({ replica, failpoint }: ActivityDeps) {
       readonly sources: readonly number[];
     }): Promise<void> {
       return activity(async () => {
-        const request = { ...input, id: replicaId(input.id), sources: input.sources.map(replicaId) };
+        const request = {
+          ...input,
+          id: replicaId(input.id),
+          sources: input.sources.map(replicaId),
+        };
         await registerCurrentStorage(replica, request);
         failpoint?.("asked to learn");
         await replica.requestLearning(request);
@@ -46,7 +61,10 @@ export function createLearningActivities({ replica, failpoint }: ActivityDeps) {
       return activity(() => replica.cancelLearning({ ...input, id: replicaId(input.id) }));
     },
 
-    /** Transfers pages for `chunkMs`. After a crash, the next worker continues from the last heartbeat. Storing a page is idempotent. */
+    /**
+     * Transfers pages for `chunkMs`. After a crash, the next worker continues from the last
+     * heartbeat. Storing a page is idempotent.
+     */
     async learn(input: {
       readonly learnId: string;
       readonly sources: readonly number[];
@@ -56,9 +74,12 @@ export function createLearningActivities({ replica, failpoint }: ActivityDeps) {
       return activity(async (heartbeat) => {
         const context = Context.current();
         const [first] = input.sources;
-        if (first === undefined) throw refused("there is no other voter to transfer a snapshot from");
+        if (first === undefined)
+          throw refused("there is no other voter to transfer a snapshot from");
         const startedMs = performance.now();
-        let at: TransferPosition = (context.info.heartbeatDetails as TransferPosition | undefined) ??
+        let at: TransferPosition = (context.info.heartbeatDetails as
+          | TransferPosition
+          | undefined) ??
           input.from ?? { source: first, cursor: "", copied: 0 };
         let failed = 0;
         let failingSinceMs: number | null = null;
@@ -67,7 +88,10 @@ export function createLearningActivities({ replica, failpoint }: ActivityDeps) {
           context.cancellationSignal.throwIfAborted();
           try {
             failpoint?.("a page is asked for");
-            const page = await replica.learnPage({ source: replicaId(at.source), cursor: at.cursor });
+            const page = await replica.learnPage({
+              source: replicaId(at.source),
+              cursor: at.cursor,
+            });
             at = { source: at.source, cursor: page.cursor, copied: at.copied + page.copied };
             failed = 0;
             failingSinceMs = null;
@@ -83,8 +107,15 @@ export function createLearningActivities({ replica, failpoint }: ActivityDeps) {
               return { ...at, done: page.done, tookMs };
             }
           } catch (error) {
-            // The source may have trimmed the changes that this transfer needs. That is retried too, until a new transfer starts.
-            if (!(error instanceof PeerUnreachable || (error instanceof EpoxyError && ERRORS[error.code].retryable))) throw error;
+            // The source may have trimmed the changes that this transfer needs. That is retried
+            // too, until a new transfer starts.
+            if (
+              !(
+                error instanceof PeerUnreachable ||
+                (error instanceof EpoxyError && ERRORS[error.code].retryable)
+              )
+            )
+              throw error;
             failingSinceMs ??= performance.now();
             if (msSince(failingSinceMs) >= sourceTimeoutMs(at.copied)) {
               failed += 1;
@@ -105,7 +136,9 @@ export function createLearningActivities({ replica, failpoint }: ActivityDeps) {
       });
     },
 
-    /** Waits until this replica is at most `lagMax` instances behind, but at most for `patienceMs`. */
+    /**
+     * Waits until this replica is at most `lagMax` instances behind, but at most for `patienceMs`.
+     */
     async waitForLag(input: {
       readonly lagMax: number;
       readonly patienceMs: number;
@@ -122,7 +155,10 @@ export function createLearningActivities({ replica, failpoint }: ActivityDeps) {
       });
     },
 
-    /** Reports to the coordinator's datacenter that this replica has caught up. Idempotent by learnId. */
+    /**
+     * Reports to the coordinator's datacenter that this replica has caught up. Idempotent by
+     * learnId.
+     */
     async reportStatus(input: { readonly learnId: string }): Promise<void> {
       failpoint?.("learned, not reported");
       return activity(() => replica.reportStatus(input));
@@ -131,7 +167,10 @@ export function createLearningActivities({ replica, failpoint }: ActivityDeps) {
 }
 
 function sourceTimeoutMs(records: number): number {
-  return Math.min(SOURCE_TIMEOUT_MS.most, SOURCE_TIMEOUT_MS.least + SOURCE_TIMEOUT_MS.perRecord * records);
+  return Math.min(
+    SOURCE_TIMEOUT_MS.most,
+    SOURCE_TIMEOUT_MS.least + SOURCE_TIMEOUT_MS.perRecord * records,
+  );
 }
 
 function msSince(startedMs: number): number {

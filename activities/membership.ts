@@ -1,4 +1,7 @@
-/** The activities that change the members, which are stored under the members key and changed by consensus. */
+/**
+ * The activities that change the members, which are stored under the members key and changed by
+ * consensus.
+ */
 import type { Replica } from "../proposals/api.ts";
 import { about } from "../proposals/core/log-subject.ts";
 import { PeerUnreachable } from "../proposals/ports.ts";
@@ -17,30 +20,49 @@ import { viewOf } from "./view.ts";
 const CONSENSUS_TIMEOUT_MS = 8_000;
 const STORAGE_CHANGED_BACKOFF_MS = 1_000;
 
-export type MemberFields = { readonly name: string; readonly peerUrl: string; readonly apiUrl: string; readonly voter: boolean };
+export type MemberFields = {
+  readonly name: string;
+  readonly peerUrl: string;
+  readonly apiUrl: string;
+  readonly voter: boolean;
+};
 export type Admitted = { readonly id: number; readonly view: ClusterView };
 
-/** Only the coordinator's datacenter may change members. A coordinator that was replaced finds that out here. */
-async function changeAs(replica: Replica, apply: (members: Members) => Members | null): Promise<ClusterView> {
+/**
+ * Only the coordinator's datacenter may change members. A coordinator that was replaced finds that
+ * out here.
+ */
+async function changeAs(
+  replica: Replica,
+  apply: (members: Members) => Members | null,
+): Promise<ClusterView> {
   const self = replica.report().self;
   const members = await replica.changeMembers((current) => {
     if (current.coordinator !== self)
-      throw refused(`the coordinator is datacenter ${current.coordinator} now`, stepRefusals.notCoordinator);
+      throw refused(
+        `the coordinator is datacenter ${current.coordinator} now`,
+        stepRefusals.notCoordinator,
+      );
     return apply(current);
   }, CONSENSUS_TIMEOUT_MS);
   return viewOf(replica, members);
 }
 
-/** For use inside a change of the members, whose linearizable read may bring an epoch that `chain` lacks (RECONFIGURE step 2). */
+/**
+ * For use inside a change of the members, whose linearizable read may bring an epoch that `chain`
+ * lacks (RECONFIGURE step 2).
+ */
 function isOrWasVoter(replica: Replica, chain: Chain, id: ReplicaId): boolean {
   return hasVoted(chain, id) || replica.report().voters.includes(id);
 }
 
 /**
- * Registers a learner's current incarnation. Its store may have been emptied during the transfer, and peers serve a replica only if it has
- * the registered incarnation. A replica that has ever voted may not change its storage, which would lack its promises.
+ * Registers a learner's current incarnation. Its store may have been emptied during the transfer,
+ * and peers serve a replica only if it has the registered incarnation. A replica that has ever
+ * voted may not change its storage, which would lack its promises.
  *
- * @throws ApplicationFailure notCoordinator if `learnId` belongs to another incarnation. The workflow then rereads the members and retries
+ * @throws ApplicationFailure notCoordinator if `learnId` belongs to another incarnation. The
+ *   workflow then rereads the members and retries
  */
 export async function registerCurrentStorage(
   replica: Replica,
@@ -55,12 +77,15 @@ export async function registerCurrentStorage(
       const member = members.members.find(isOther);
       if (member === undefined) return null;
       if (isOrWasVoter(replica, chain, id))
-        throw refused(`replica ${id} has voted, and its data has been replaced since: empty its store, then run epoxy members rejoin`);
+        throw refused(
+          `replica ${id} has voted, and its data has been replaced since: empty its store, then run epoxy members rejoin`,
+        );
       return withMember(members, { ...member, incarnation });
     });
   }
   if (learnId === learnIdOf({ id, incarnation })) return;
-  // Back off, since the workflow retries at once. Two servers with different storage at one address would otherwise keep it spinning.
+  // Back off, since the workflow retries at once. Two servers with different storage at one address
+  // would otherwise keep it spinning.
   await sleep(STORAGE_CHANGED_BACKOFF_MS);
   throw refused(`the data of replica ${id} has been replaced`, stepRefusals.notCoordinator);
 }
@@ -68,19 +93,31 @@ export async function registerCurrentStorage(
 export function createMembershipActivities({ replica, log, failpoint }: ActivityDeps) {
   const change = (apply: (members: Members) => Members | null) => changeAs(replica, apply);
 
-  /** Whether the member may have made promises. If so, its id is bound to its storage for good, because other storage lacks them. */
-  const hasPromised = (chain: Chain, { id, incarnation }: Member) => incarnation !== null && isOrWasVoter(replica, chain, id);
+  /**
+   * Whether the member may have made promises. If so, its id is bound to its storage for good,
+   * because other storage lacks them.
+   */
+  const hasPromised = (chain: Chain, { id, incarnation }: Member) =>
+    incarnation !== null && isOrWasVoter(replica, chain, id);
 
   return {
-    /** Reads the cluster: linearizably if `fresh`, so that the result has every earlier decision, or else from this replica's memory. */
+    /**
+     * Reads the cluster: linearizably if `fresh`, so that the result has every earlier decision, or
+     * else from this replica's memory.
+     */
     async readCluster(input: { readonly fresh: boolean }): Promise<ClusterView> {
       return activity(async () => {
-        const members = input.fresh ? await replica.changeMembers(() => null, CONSENSUS_TIMEOUT_MS) : replica.report().members;
+        const members = input.fresh
+          ? await replica.changeMembers(() => null, CONSENSUS_TIMEOUT_MS)
+          : replica.report().members;
         return viewOf(replica, members);
       });
     },
 
-    /** Checks that the server at an address has an empty store and can join, or is the replica that already has this id. */
+    /**
+     * Checks that the server at an address has an empty store and can join, or is the replica that
+     * already has this id.
+     */
     async healthCheck(input: {
       readonly peerUrl: string;
       readonly id: number | null;
@@ -95,14 +132,18 @@ export function createMembershipActivities({ replica, log, failpoint }: Activity
             stepRefusals.storeNotEmpty,
           );
         if (found.replica !== 0 && found.replica !== input.id) {
-          const past = members?.removed.includes(found.replica) === true || found.status === "removed";
+          const past =
+            members?.removed.includes(found.replica) === true || found.status === "removed";
           throw refused(
             `${input.peerUrl} ${past ? "belonged to" : "is already"} replica ${found.replica}: a new datacenter needs an empty store`,
             stepRefusals.storeNotEmpty,
           );
         }
-        const holder = members?.members.find((m) => m.incarnation === found.incarnation && m.id !== input.id);
-        // If the result of its admission was lost, the joining replica is already a member. Then the address is the same.
+        const holder = members?.members.find(
+          (m) => m.incarnation === found.incarnation && m.id !== input.id,
+        );
+        // If the result of its admission was lost, the joining replica is already a member. Then
+        // the address is the same.
         if (holder !== undefined && holder.peerUrl !== input.peerUrl)
           throw refused(
             `${input.peerUrl} is already replica ${holder.id}, at ${holder.peerUrl} (the same store)`,
@@ -113,22 +154,42 @@ export function createMembershipActivities({ replica, log, failpoint }: Activity
     },
 
     /**
-     * Gives a joining replica the next id, which is never used again. Idempotent by name and URLs. But a member with the same name and URLs
-     * that has voted with another store is a different replica: the one that is being replaced.
+     * Gives a joining replica the next id, which is never used again. Idempotent by name and URLs.
+     * But a member with the same name and URLs that has voted with another store is a different
+     * replica: the one that is being replaced.
      */
-    async admitMember(input: { readonly member: MemberFields; readonly incarnation: string }): Promise<Admitted> {
+    async admitMember(input: {
+      readonly member: MemberFields;
+      readonly incarnation: string;
+    }): Promise<Admitted> {
       return activity(async () => {
         const chain = await replica.chain();
-        const isThisMember = (m: Member) => isSame(m, input.member) && (m.incarnation === input.incarnation || !hasPromised(chain, m));
+        const isThisMember = (m: Member) =>
+          isSame(m, input.member) &&
+          (m.incarnation === input.incarnation || !hasPromised(chain, m));
         const view = await change((members) => {
           const same = members.members.find(isThisMember);
           if (same !== undefined)
-            return same.incarnation === input.incarnation ? null : withMember(members, { ...same, incarnation: input.incarnation });
-          // A link of the chain can hold only this many. With more members, the next frozen epoch could not end.
+            return same.incarnation === input.incarnation
+              ? null
+              : withMember(members, { ...same, incarnation: input.incarnation });
+          // A link of the chain can hold only this many. With more members, the next frozen epoch
+          // could not end.
           if (members.members.length >= fixedLimits.membersMax)
-            throw refused(`the cluster has ${fixedLimits.membersMax} replicas, which is the most it can have: remove one first`);
-          const member: Member = { ...input.member, id: members.nextId, incarnation: input.incarnation, leaving: false };
-          return { ...members, nextId: replicaId(members.nextId + 1), members: [...members.members, member] };
+            throw refused(
+              `the cluster has ${fixedLimits.membersMax} replicas, which is the most it can have: remove one first`,
+            );
+          const member: Member = {
+            ...input.member,
+            id: members.nextId,
+            incarnation: input.incarnation,
+            leaving: false,
+          };
+          return {
+            ...members,
+            nextId: replicaId(members.nextId + 1),
+            members: [...members.members, member],
+          };
         });
         const member = view.members.members.find(isThisMember);
         assert(member !== undefined, "an admitted member is in the members key");
@@ -139,14 +200,18 @@ export function createMembershipActivities({ replica, log, failpoint }: Activity
     },
 
     /** Registers the store of a member. */
-    async registerIncarnation(input: { readonly id: number; readonly incarnation: string }): Promise<ClusterView> {
+    async registerIncarnation(input: {
+      readonly id: number;
+      readonly incarnation: string;
+    }): Promise<ClusterView> {
       return activity(async () => {
         const chain = await replica.chain();
         return change((members) => {
           const member = members.members.find((m) => m.id === input.id);
           if (member === undefined) throw refused(`replica ${input.id} is not a member`);
           if (member.incarnation === input.incarnation) return null;
-          if (hasPromised(chain, member)) throw refused(`replica ${input.id} has voted with another store: replace it instead`);
+          if (hasPromised(chain, member))
+            throw refused(`replica ${input.id} has voted with another store: replace it instead`);
           return withMember(members, { ...member, incarnation: input.incarnation });
         });
       });
@@ -171,7 +236,8 @@ export function createMembershipActivities({ replica, log, failpoint }: Activity
     async dropMember(input: { readonly id: number }): Promise<ClusterView> {
       return activity(async () => {
         const { voters } = await viewOf(replica, replica.report().members);
-        if (voters.includes(input.id)) throw refused(`replica ${input.id} still votes, so it cannot be removed yet`);
+        if (voters.includes(input.id))
+          throw refused(`replica ${input.id} still votes, so it cannot be removed yet`);
         const view = await change((members) => {
           const gone = members.members.find((m) => m.id === input.id);
           if (gone === undefined) return null;
@@ -186,8 +252,9 @@ export function createMembershipActivities({ replica, log, failpoint }: Activity
     },
 
     /**
-     * Gives the coordinator to another datacenter, with the unfinished requests. Requests about members are written to the members key,
-     * where the next coordinator reads them. The others are sent to it.
+     * Gives the coordinator to another datacenter, with the unfinished requests. Requests about
+     * members are written to the members key, where the next coordinator reads them. The others are
+     * sent to it.
      */
     async handOver(input: {
       readonly to: number;
@@ -195,32 +262,43 @@ export function createMembershipActivities({ replica, log, failpoint }: Activity
       readonly pending: readonly { readonly name: string; readonly argument: unknown }[];
     }): Promise<ClusterView> {
       return activity(async () => {
-        // A coordinator without its Temporal could not take any request, not even one to hand over again. Cancelling a transfer that never
-        // existed probes whether that Temporal responds.
+        // A coordinator without its Temporal could not take any request, not even one to hand over
+        // again. Cancelling a transfer that never existed probes whether that Temporal responds.
         if (replica.report().members?.coordinator !== input.to)
-          await replica.cancelLearning({ id: replicaId(input.to), learnId: "" }).catch((error: Error) => {
-            throw refused(
-              `datacenter ${input.to} cannot coordinate, because it cannot use its Temporal: ${error.message}`,
-              stepRefusals.withoutTemporal,
-            );
-          });
+          await replica
+            .cancelLearning({ id: replicaId(input.to), learnId: "" })
+            .catch((error: Error) => {
+              throw refused(
+                `datacenter ${input.to} cannot coordinate, because it cannot use its Temporal: ${error.message}`,
+                stepRefusals.withoutTemporal,
+              );
+            });
         const self = replica.report().self;
         const members = await replica.changeMembers((current) => {
           if (current.coordinator === input.to) return null;
           if (current.coordinator !== self)
-            throw refused(`the coordinator is datacenter ${current.coordinator} now`, stepRefusals.notCoordinator);
+            throw refused(
+              `the coordinator is datacenter ${current.coordinator} now`,
+              stepRefusals.notCoordinator,
+            );
           const members = current.members.map((m) => asWanted(m, input.wanted));
           return setCoordinator({ ...current, members }, replicaId(input.to));
         }, CONSENSUS_TIMEOUT_MS);
         for (const { name, argument } of input.pending) {
           await replica.coordinatorRequest(name, argument).catch((error: unknown) => {
-            // The next coordinator has this request already, from an earlier attempt or from this coordinator's memo. The rest must still
-            // be sent.
+            // The next coordinator has this request already, from an earlier attempt or from this
+            // coordinator's memo. The rest must still be sent.
             if (!(error instanceof EpoxyError && error.code === "badRequest")) throw error;
-            log.warn({ change: name, error: error.message }, "the next coordinator refused a request that this one had not finished");
+            log.warn(
+              { change: name, error: error.message },
+              "the next coordinator refused a request that this one had not finished",
+            );
           });
         }
-        about(log, { peer: replicaId(input.to) }).info({}, "the coordinator was handed over to another datacenter");
+        about(log, { peer: replicaId(input.to) }).info(
+          {},
+          "the coordinator was handed over to another datacenter",
+        );
         return viewOf(replica, members);
       });
     },
@@ -231,16 +309,25 @@ async function checkHealth(replica: Replica, url: string) {
   try {
     return await replica.healthCheck(url);
   } catch (error) {
-    if (error instanceof PeerUnreachable) throw new PeerUnreachable(`${url} is unreachable: ${error.message}`, { cause: error });
+    if (error instanceof PeerUnreachable)
+      throw new PeerUnreachable(`${url} is unreachable: ${error.message}`, { cause: error });
     throw error;
   }
 }
 
 function isSame(member: Member, fields: MemberFields): boolean {
-  return !member.leaving && member.name === fields.name && member.peerUrl === fields.peerUrl && member.apiUrl === fields.apiUrl;
+  return (
+    !member.leaving &&
+    member.name === fields.name &&
+    member.peerUrl === fields.peerUrl &&
+    member.apiUrl === fields.apiUrl
+  );
 }
 
-function asWanted(member: Member, wanted: readonly (MemberFields & { readonly id: number | null })[]): Member {
+function asWanted(
+  member: Member,
+  wanted: readonly (MemberFields & { readonly id: number | null })[],
+): Member {
   const entry = wanted.find(({ id }) => id === member.id);
   if (entry === undefined) return { ...member, leaving: true };
   const { name, peerUrl, apiUrl, voter } = entry;

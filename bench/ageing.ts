@@ -1,11 +1,13 @@
 /**
- * `npm run bench -- ageing`: compares an aged cluster with a new one that has the same live keys, by the CPU time of each route that reads,
- * a server's start, a backup and a join. Each cluster has one datacenter with a Consul gateway. It needs Linux.
+ * `npm run bench -- ageing`: compares an aged cluster with a new one that has the same live keys,
+ * by the CPU time of each route that reads, a server's start, a backup and a join. Each cluster has
+ * one datacenter with a Consul gateway. It needs Linux.
  *   --stores A,B      default redis,postgres
  *   --deletes N       the keys that are written and deleted; default 100000
  *   --leases N        the expired TTLs, and as many locks and Consul sessions; default 2000
  *   --epochs N        default 50
- *   --lists           measures only a list of ten keys behind tombstones, which are written straight into the store
+ *   --lists           measures only a list of ten keys behind tombstones, which are written
+ *                     straight into the store
  *   --tombstones A,B  their numbers; default 100000,1000000
  *   --cpu-ms N        the CPU time for which each request is repeated; default 1000
  *   --port N          the first of some hundred; default 18700
@@ -32,11 +34,17 @@ const options = readOptions(import.meta.url, {
 });
 
 function countOf(name: string, text: string): number {
-  if (!/^[1-9]\d{0,8}$/.test(text)) throw new UsageError(`--${name} must be a positive integer, not "${text}"`);
+  if (!/^[1-9]\d{0,8}$/.test(text))
+    throw new UsageError(`--${name} must be a positive integer, not "${text}"`);
   return Number(text);
 }
 
-async function compare(signal: AbortSignal, store: StoreKind, settings: Settings, wanted: Age): Promise<void> {
+async function compare(
+  signal: AbortSignal,
+  store: StoreKind,
+  settings: Settings,
+  wanted: Age,
+): Promise<void> {
   const measure = (isAged: boolean): Promise<Map<string, number>> =>
     withScope(signal, async (scope) => {
       const measured = await startMeasured(scope, store, settings);
@@ -50,16 +58,26 @@ async function compare(signal: AbortSignal, store: StoreKind, settings: Settings
     const agedMs = aged.get(name) as number;
     return [name, ...[freshMs, agedMs, agedMs / freshMs].map((figure) => figure.toFixed(2))];
   });
-  console.log(table([`CPU time on ${storeTitles[store]}`, "new, ms", "aged, ms", "ratio"], rows, true));
+  console.log(
+    table([`CPU time on ${storeTitles[store]}`, "new, ms", "aged, ms", "ratio"], rows, true),
+  );
 }
 
 await runBenchmark(async (signal) => {
-  const count = (name: "deletes" | "leases" | "epochs" | "cpu-ms" | "port"): number => countOf(name, options[name]);
+  const count = (name: "deletes" | "leases" | "epochs" | "cpu-ms" | "port"): number =>
+    countOf(name, options[name]);
   const settings: Settings = { port: count("port"), sampleMs: count("cpu-ms") };
-  const wanted: Age = { deletes: count("deletes"), leases: count("leases"), epochs: count("epochs") };
+  const wanted: Age = {
+    deletes: count("deletes"),
+    leases: count("leases"),
+    epochs: count("epochs"),
+  };
   const tombstones = options.tombstones.split(",").map((text) => countOf("tombstones", text));
   for (const store of options.stores.split(",").map(parseStore)) {
-    if (options.lists) await withScope(signal, async (scope) => measureLists(await startMeasured(scope, store, settings), tombstones));
+    if (options.lists)
+      await withScope(signal, async (scope) =>
+        measureLists(await startMeasured(scope, store, settings), tombstones),
+      );
     else await compare(signal, store, settings, wanted);
   }
 });

@@ -1,15 +1,22 @@
 /**
- * `npm run bench -- capacity`: a data set on PostgreSQL that is ten times as large as shared_buffers, with 24-byte keys and 256-byte values.
- * The keys are restored into one datacenter, and then the phases run. A small data set goes first, as the baseline for memory (Linux only).
- *   --keys N           default 10000000, which take about 5 GB of disk in each datacenter and up to 4 GB of WAL
+ * `npm run bench -- capacity`: a data set on PostgreSQL that is ten times as large as
+ * shared_buffers, with 24-byte keys and 256-byte values. The keys are restored into one datacenter,
+ * and then the phases run. A small data set goes first, as the baseline for memory (Linux only).
+ *   --keys N           default 10000000, which take about 5 GB of disk in each datacenter and up to
+ *                      4 GB of WAL
  *   --baseline-keys N  default 100000; 0 skips the baseline
  *   --phases A,B       in any order and number; default rates,backup,join
- *                        rates   linearizable reads and writes of 64 clients, over all keys and over 1,000 of them, in turns
+ *                        rates   linearizable reads and writes of 64 clients, over all keys and
+ *                                over 1,000 of them, in turns
  *                        backup  downloads a backup from the first datacenter
  *                        join    adds a datacenter, which later phases include
- *   --data DIR         keeps the clusters there, so that a later run continues with their keys and datacenters
- *   --warmup-keys N    written at random before the rates, to fill the servers' cache of 200,000 records; default 300000
- *   --rounds N         default 5     --seconds N  of each measurement; default 3     --port N  the first of 100; default 18500
+ *   --data DIR         keeps the clusters there, so that a later run continues with their keys and
+ *                      datacenters
+ *   --warmup-keys N    written at random before the rates, to fill the servers' cache of 200,000
+ *                      records; default 300000
+ *   --rounds N         default 5
+ *   --seconds N        of each measurement; default 3
+ *   --port N           the first of 100; default 18500
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -45,13 +52,19 @@ const allPhases = new Map<string, Phase>([
 
 function phaseOf(name: string): Phase {
   const phase = allPhases.get(name);
-  if (phase === undefined) throw new UsageError(`--phases takes ${[...allPhases.keys()].join(", ")}, not ${JSON.stringify(name)}`);
+  if (phase === undefined)
+    throw new UsageError(
+      `--phases takes ${[...allPhases.keys()].join(", ")}, not ${JSON.stringify(name)}`,
+    );
   return phase;
 }
 
 await runBenchmark(async (signal) => {
   const keys = integer("--keys", options.keys, { min: 1, max: keysMax });
-  const baselineKeys = integer("--baseline-keys", options["baseline-keys"], { min: 0, max: keys - 1 });
+  const baselineKeys = integer("--baseline-keys", options["baseline-keys"], {
+    min: 0,
+    max: keys - 1,
+  });
   const phases = options.phases.split(",").map(phaseOf);
   const port = integer("--port", options.port, { min: 1_024, max: 65_400 });
   const rateOptions: RateOptions = {
@@ -60,14 +73,25 @@ await runBenchmark(async (signal) => {
     seconds: numberOf("--seconds", options.seconds, 0.1, 3_600),
   };
   console.log(`${describeHardware()}, ${describeLoadAverage()}`);
-  console.log("The operating system's page cache is not limited, so a read that misses shared_buffers need not reach the disk.");
+  console.log(
+    "The operating system's page cache is not limited, so a read that misses shared_buffers need not reach the disk.",
+  );
 
   const measure = (count: number, baseline: readonly Peaks[]) =>
     withScope(signal, async (scope) => {
       console.log(`\n${formatNumber(count)} keys`);
-      const root = options.data === undefined ? mkdtempSync(join(tmpdir(), "epoxy-bench-")) : resolve(options.data);
-      if (options.data === undefined) scope.defer(() => rmSync(root, { recursive: true, force: true, maxRetries: 10 }));
-      const loaded = await startLoadedCluster(scope, { keys: count, folder: join(root, `keys-${count}`), port, store: "postgres" });
+      const root =
+        options.data === undefined
+          ? mkdtempSync(join(tmpdir(), "epoxy-bench-"))
+          : resolve(options.data);
+      if (options.data === undefined)
+        scope.defer(() => rmSync(root, { recursive: true, force: true, maxRetries: 10 }));
+      const loaded = await startLoadedCluster(scope, {
+        keys: count,
+        folder: join(root, `keys-${count}`),
+        port,
+        store: "postgres",
+      });
       const all: Peaks[] = [];
       for (const phase of phases) {
         const peaks = await phase(loaded, rateOptions);

@@ -1,7 +1,9 @@
 /**
- * `npm run bench -- catch-up`: the CPU time in which a replica catches up on a backlog, and on a tenth of it. The replica runs on the
- * in-memory store in virtual time, and its peers serve a generated log.
- *   --instances N  the longer backlog; default 400000    --rate N  commits a second during the catch-up; default 100
+ * `npm run bench -- catch-up`: the CPU time in which a replica catches up on a backlog, and on a
+ * tenth of it. The replica runs on the in-memory store in virtual time, and its peers serve a
+ * generated log.
+ *   --instances N     the longer backlog; default 400000
+ *   --rate N          commits a second during the catch-up; default 100
  *   --only NAME,NAME  of even, uneven, quiet, hot, epoch and lost-peer; default all
  */
 import { readOptions } from "../scripts/options.mjs";
@@ -33,7 +35,9 @@ if (
   perSecond < 0 ||
   names.some((name) => !workloads.has(name))
 ) {
-  console.error("--instances must be an integer from 10, --rate an integer from 0, and --only a list of the workloads in --help");
+  console.error(
+    "--instances must be an integer from 10, --rate an integer from 0, and --only a list of the workloads in --help",
+  );
   process.exit(2);
 }
 
@@ -45,7 +49,11 @@ for (const [name, workload] of [...workloads].filter(([name]) => names.includes(
   await measureCatchUp({ ...workload, perSecond, instances: Math.min(longer, WARM_UP_INSTANCES) });
   let tenthSeconds: number | null = null;
   for (const instances of [Math.round(longer / 10), longer]) {
-    const { cpuSeconds, virtualSeconds, lookups, listed, fetched } = await measureCatchUp({ ...workload, perSecond, instances });
+    const { cpuSeconds, virtualSeconds, lookups, listed, fetched } = await measureCatchUp({
+      ...workload,
+      perSecond,
+      instances,
+    });
     const times = [cpuSeconds, virtualSeconds].map((seconds) => `${seconds.toFixed(1)} s`);
     const counts = [lookups, listed, fetched].map((count) => (count / instances).toFixed(1));
     const ratio = tenthSeconds === null ? "" : `${(cpuSeconds / tenthSeconds).toFixed(1)} ×`;

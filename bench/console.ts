@@ -1,7 +1,10 @@
 /**
- * `npm run bench -- console`: how long the console's views take in Chromium, from opening the URL until the result is shown. One datacenter
- * on Redis has all keys in one folder. `npm run setup -- --test-tools` installs Chromium.
- *   --keys N,N  the sizes; default 100000,1000000    --rounds N  default 5    --port N  default 17900
+ * `npm run bench -- console`: how long the console's views take in Chromium, from opening the URL
+ * until the result is shown. One datacenter on Redis has all keys in one folder.
+ * `npm run setup -- --test-tools` installs Chromium.
+ *   --keys N,N  the sizes; default 100000,1000000
+ *   --rounds N  default 5
+ *   --port N    default 17900
  */
 import { launch, type Page } from "puppeteer-core";
 import { startBenchCluster } from "../cli/bench/local-cluster.ts";
@@ -28,7 +31,11 @@ function viewsOf(keys: number): readonly View[] {
   const last = keyOf(prefix, keys - 1);
   return [
     { name: "the top folder", hash: "#/keys", shows: "1 folder and 0 keys" },
-    { name: "the folder with all keys", hash: "#/keys?prefix=actors/", shows: "100 keys on this page" },
+    {
+      name: "the folder with all keys",
+      hash: "#/keys?prefix=actors/",
+      shows: "100 keys on this page",
+    },
     { name: "one key", hash: `#/key?key=${last}`, shows: value },
     { name: "a search of all names", hash: `#/keys?search=${last}`, shows: "Found 1 key among" },
   ];
@@ -47,15 +54,21 @@ async function secondsToOpen(page: Page, api: string, { hash, shows }: View): Pr
 
 await runBenchmark((signal) =>
   withScope(signal, async (scope) => {
-    const sizes = options.keys.split(",").map((size) => integer("--keys", size, { min: 200, max: 100_000_000 }));
+    const sizes = options.keys
+      .split(",")
+      .map((size) => integer("--keys", size, { min: 200, max: 100_000_000 }));
     const rounds = integer("--rounds", options.rounds, { min: 1, max: 1_000 });
     const port = integer("--port", options.port, { min: 1_024, max: 65_400 });
     const executablePath = findChromium();
-    if (executablePath === null) throw new CommandError("Chromium is missing: run npm run setup -- --test-tools");
+    if (executablePath === null)
+      throw new CommandError("Chromium is missing: run npm run setup -- --test-tools");
     console.log(`${describeHardware()}\nseconds: median (lowest to highest)`);
     const cluster = await scope.acquire(startBenchCluster(1, port), (started) => started.stop());
     // As root, and in containers, there is no sandbox.
-    const browser = await scope.acquire(launch({ executablePath, args: ["--no-sandbox"] }), (started) => started.close());
+    const browser = await scope.acquire(
+      launch({ executablePath, args: ["--no-sandbox"] }),
+      (started) => started.close(),
+    );
     const api = cluster.apis[0] as string;
     const page = await browser.newPage();
     const client = createClient({ endpoints: [api] });
@@ -66,8 +79,11 @@ await runBenchmark((signal) =>
       for (const view of viewsOf(keys)) {
         const seconds: number[] = [];
         // The first round is the warm-up.
-        for (let round = 0; round <= rounds; round++) seconds.push(await secondsToOpen(page, api, view));
-        console.log(`${formatNumber(keys)} keys, ${view.name}: ${formatSpread(seconds.slice(1), 2)}`);
+        for (let round = 0; round <= rounds; round++)
+          seconds.push(await secondsToOpen(page, api, view));
+        console.log(
+          `${formatNumber(keys)} keys, ${view.name}: ${formatSpread(seconds.slice(1), 2)}`,
+        );
       }
     }
   }),

@@ -1,9 +1,13 @@
 /**
- * `npm run bench -- consul`: the latency of the Consul gateway beside the native API across three emulated regions, and then the cost of
- * blocked queries to one gateway in front of one datacenter. CPU time and memory need Linux.
- *   --pairs N    of each call; default 30             --warmup-seconds N   of each part; default 15
- *   --queries N  blocked at most; default 5000        --writes N           of each measurement; default 2000
- *   --rounds N   of these measurements; default 3     --port N             the first of some hundred; default 18700
+ * `npm run bench -- consul`: the latency of the Consul gateway beside the native API across three
+ * emulated regions, and then the cost of blocked queries to one gateway in front of one datacenter.
+ * CPU time and memory need Linux.
+ *   --pairs N           of each call; default 30
+ *   --warmup-seconds N  of each part; default 15
+ *   --queries N         blocked at most; default 5000
+ *   --writes N          of each measurement; default 2000
+ *   --rounds N          of these measurements; default 3
+ *   --port N            the first of some hundred; default 18700
  */
 import { integer, numberOf } from "../cli/context.ts";
 import { readOptions } from "../scripts/options.mjs";

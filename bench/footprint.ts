@@ -1,10 +1,12 @@
 /**
- * `npm run bench -- footprint --baseline BUILD`: the CPU time of an idle cluster, and a server's peak memory under a bulk load, of this
- * build and another one. Each runs its own `epoxy dev`, both at the same time, so that a busy machine affects them alike. It needs Linux.
+ * `npm run bench -- footprint --baseline BUILD`: the CPU time of an idle cluster, and a server's
+ * peak memory under a bulk load, of this build and another one. Each runs its own `epoxy dev`, both
+ * at the same time, so that a busy machine affects them alike. It needs Linux.
  *   --baseline BUILD  a commit, or the folder of a built checkout
  *   --only PART       idle (three datacenters) or load (one datacenter); default both
  *   --seconds N       how long the idle clusters are measured; default 60
- *   --keys N          new keys of the load, in batches of 500, with values of 100 bytes; default 750000
+ *   --keys N          new keys of the load, in batches of 500, with values of 100 bytes; default
+ *                     750000
  *   --port N          the first of 400; default 17900
  */
 import { setTimeout as sleep } from "node:timers/promises";
@@ -22,7 +24,11 @@ import { peakMiBOf } from "./run-epoxy.ts";
 import { writeKeys } from "./write-keys.ts";
 
 type Figures = Readonly<Record<string, number>>;
-type Part = { readonly name: string; readonly datacenters: number; measure(cluster: BenchCluster): Promise<Figures> };
+type Part = {
+  readonly name: string;
+  readonly datacenters: number;
+  measure(cluster: BenchCluster): Promise<Figures>;
+};
 
 const options = readOptions(import.meta.url, {
   baseline: { type: "string" },
@@ -38,7 +44,8 @@ const writers = 3;
 
 function countOf(name: "seconds" | "keys" | "port"): number {
   const count = Number(options[name]);
-  if (!Number.isSafeInteger(count) || count < 1) throw new UsageError(`--${name} must be a whole number above 0, not "${options[name]}"`);
+  if (!Number.isSafeInteger(count) || count < 1)
+    throw new UsageError(`--${name} must be a whole number above 0, not "${options[name]}"`);
   return count;
 }
 
@@ -46,26 +53,47 @@ function countOf(name: "seconds" | "keys" | "port"): number {
 function startCpuTimer(pids: readonly number[]): () => number {
   const read = (): number => {
     const seconds = cpuSecondsOf(pids, []);
-    if (seconds === null) throw new CommandError("cannot read a process's CPU time: it has ended, or this system is not Linux");
+    if (seconds === null)
+      throw new CommandError(
+        "cannot read a process's CPU time: it has ended, or this system is not Linux",
+      );
     return seconds;
   };
   const before = read();
   return () => read() - before;
 }
 
-async function measureIdle({ servers, workers, databases }: BenchCluster, seconds: number): Promise<Figures> {
+async function measureIdle(
+  { servers, workers, databases }: BenchCluster,
+  seconds: number,
+): Promise<Figures> {
   await sleep(settleMs);
-  const groups = { servers, workers, Redis: databases, "all three": [...servers, ...workers, ...databases] };
-  const timers = Object.entries(groups).map(([name, pids]) => ({ name, used: startCpuTimer(pids) }));
+  const groups = {
+    servers,
+    workers,
+    Redis: databases,
+    "all three": [...servers, ...workers, ...databases],
+  };
+  const timers = Object.entries(groups).map(([name, pids]) => ({
+    name,
+    used: startCpuTimer(pids),
+  }));
   await sleep(1_000 * seconds);
-  return Object.fromEntries(timers.map(({ name, used }) => [`idle: ${name}, % of a core`, (100 * used()) / seconds]));
+  return Object.fromEntries(
+    timers.map(({ name, used }) => [`idle: ${name}, % of a core`, (100 * used()) / seconds]),
+  );
 }
 
-async function measureLoad({ apis, servers, workers }: BenchCluster, keys: number): Promise<Figures> {
+async function measureLoad(
+  { apis, servers, workers }: BenchCluster,
+  keys: number,
+): Promise<Figures> {
   const client = createClient({ endpoints: apis, timeoutMs: 60_000 });
   const used = startCpuTimer(servers);
   const boundary = (writer: number): number => Math.round((keys * writer) / writers);
-  const writing = Array.from({ length: writers }, (_, writer) => writeKeys(client, "load/", boundary(writer), boundary(writer + 1)));
+  const writing = Array.from({ length: writers }, (_, writer) =>
+    writeKeys(client, "load/", boundary(writer), boundary(writer + 1)),
+  );
   await Promise.all(writing).finally(() => client.close());
   return {
     "load: the server's peak, MiB": peakMiBOf(servers[0]),
@@ -85,12 +113,16 @@ await runBenchmark(async (signal) => {
   ];
   const parts = all.filter(({ name }) => name === (only ?? name));
   if (parts.length === 0) throw new UsageError(`--only must be idle or load, not "${only}"`);
-  if (baseline === undefined) throw new UsageError("--baseline is missing: give a commit, or the folder of a built checkout");
+  if (baseline === undefined)
+    throw new UsageError("--baseline is missing: give a commit, or the folder of a built checkout");
   const programs = [await baselineLauncher(baseline, signal), launcher];
   for (const { datacenters, measure } of parts) {
     const [before = {}, after = {}] = await withScope(signal, async (scope) => {
       const starting = programs.map((program, index) =>
-        scope.acquire(startBenchCluster(datacenters, port + index * portsEach, null, "redis", program), (cluster) => cluster.stop()),
+        scope.acquire(
+          startBenchCluster(datacenters, port + index * portsEach, null, "redis", program),
+          (cluster) => cluster.stop(),
+        ),
       );
       return Promise.all((await Promise.all(starting)).map(measure));
     });
@@ -98,6 +130,8 @@ await runBenchmark(async (signal) => {
       const now = after[name] as number;
       return [name, formatNumber(old, 1), formatNumber(now, 1), formatNumber(now / old, 2)];
     });
-    console.log(table([`Node ${process.versions.node}`, "baseline", "this build", "ratio"], rows, true));
+    console.log(
+      table([`Node ${process.versions.node}`, "baseline", "this build", "ratio"], rows, true),
+    );
   }
 });

@@ -1,8 +1,11 @@
 /**
- * `npm run bench -- instructions`: counts the instructions of a fixed workload, so that small gains show even on a busy machine. One process
- * runs the routes, the replicas and the peer streams of three datacenters on a virtual clock, under cachegrind. Their Redis is counted
- * apart. The kernel, workers, the optimizing compiler and major garbage collections are not counted. It needs valgrind.
- *   --only A,B      of the workloads crowd (a write among 64 clients), write (one client), read and batch (a key among 500); default all
+ * `npm run bench -- instructions`: counts the instructions of a fixed workload, so that small gains
+ * show even on a busy machine. One process runs the routes, the replicas and the peer streams of
+ * three datacenters on a virtual clock, under cachegrind. Their Redis is counted apart. The kernel,
+ * workers, the optimizing compiler and major garbage collections are not counted. It needs
+ * valgrind.
+ *   --only A,B      of the workloads crowd (a write among 64 clients), write (one client), read and
+ *                   batch (a key among 500); default all
  *   --scale X       multiplies the number of requests; default 1
  *   --overwrite     writes existing keys instead of new ones
  *   --omit-previous-values   runs the servers with this setting
@@ -39,8 +42,8 @@ const options = readOptions(import.meta.url, {
 });
 
 /**
- * V8 compiles and collects on the main thread, and decides nothing by the time. The old generation is not collected during a count, since
- * one major collection would change it by a tenth.
+ * V8 compiles and collects on the main thread, and decides nothing by the time. The old generation
+ * is not collected during a count, since one major collection would change it by a tenth.
  */
 const predictable = [
   "--predictable",
@@ -52,33 +55,55 @@ const predictable = [
   "--no-incremental-marking",
   "--no-memory-reducer",
   // Optimizes a function after half of the usual calls, which shortens the warm-up.
-  process.versions.node.startsWith("20.") ? "--interrupt-budget=33000" : "--invocation-count-for-turbofan=1500",
+  process.versions.node.startsWith("20.")
+    ? "--interrupt-budget=33000"
+    : "--invocation-count-for-turbofan=1500",
 ];
 
 function chosenWorkloads(): Workload[] {
   const scale = Number(options.scale);
-  if (!(scale > 0 && scale <= 5)) throw new UsageError(`--scale must be a number above 0 and at most 5, not "${options.scale}"`);
+  if (!(scale > 0 && scale <= 5))
+    throw new UsageError(`--scale must be a number above 0 and at most 5, not "${options.scale}"`);
   return options.only.split(",").map((name) => {
     const found = workloads.find((workload) => workload.name === name);
     if (found === undefined)
-      throw new UsageError(`there is no workload "${name}"; there are ${workloads.map((each) => each.name).join(", ")}`);
+      throw new UsageError(
+        `there is no workload "${name}"; there are ${workloads.map((each) => each.name).join(", ")}`,
+      );
     return scaled(found, scale);
   });
 }
 
 /** @returns the counts before and after the measured requests of each workload, in turn */
-async function run(scope: Scope, chosen: readonly Workload[], profiles: string | null): Promise<Counts[]> {
+async function run(
+  scope: Scope,
+  chosen: readonly Workload[],
+  profiles: string | null,
+): Promise<Counts[]> {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-count-"));
   scope.defer(() => rmSync(folder, { recursive: true, force: true }));
-  const counterOf = (name: string): Counter => (profiles === null ? createCounter(join(folder, name)) : noCounter);
+  const counterOf = (name: string): Counter =>
+    profiles === null ? createCounter(join(folder, name)) : noCounter;
   const serversCounter = counterOf("servers");
   const redisCounter = counterOf("redis");
   const program = compile(scope);
   const redis = await startRedis(scope, folder, redisCounter);
   const relay = await startRelay(scope, folder, redis.path);
   const { overwrite, "omit-previous-values": omitPreviousValues } = options;
-  const plan: Plan = { folder, storeUrls: relay.urls, workloads: chosen, overwrite, omitPreviousValues, profiles };
-  const [command = "", ...args] = serversCounter.command([process.execPath, ...predictable, program, JSON.stringify(plan)]);
+  const plan: Plan = {
+    folder,
+    storeUrls: relay.urls,
+    workloads: chosen,
+    overwrite,
+    omitPreviousValues,
+    profiles,
+  };
+  const [command = "", ...args] = serversCounter.command([
+    process.execPath,
+    ...predictable,
+    program,
+    JSON.stringify(plan),
+  ]);
   const child = spawn(command, args, { stdio: ["ignore", "inherit", "inherit", "pipe"] });
   scope.defer(() => child.kill("SIGKILL"));
   const counts: Counts[] = [];
@@ -89,8 +114,14 @@ async function run(scope: Scope, chosen: readonly Workload[], profiles: string |
   return counts;
 }
 
-/** Handles the child's requests until it ends. The child blocks on each, so there is only one at a time. */
-async function serve(child: ChildProcess, handle: (control: Control) => Promise<void>): Promise<void> {
+/**
+ * Handles the child's requests until it ends. The child blocks on each, so there is only one at a
+ * time.
+ */
+async function serve(
+  child: ChildProcess,
+  handle: (control: Control) => Promise<void>,
+): Promise<void> {
   const channel = child.stdio[3] as Duplex;
   const exited = once(child, "exit");
   for await (const message of channel) {
@@ -98,17 +129,22 @@ async function serve(child: ChildProcess, handle: (control: Control) => Promise<
     channel.write("+");
   }
   const [code, signal] = await exited;
-  if (code !== 0) throw new CommandError(`the workload ended with ${signal ?? `exit code ${code}`}`);
+  if (code !== 0)
+    throw new CommandError(`the workload ended with ${signal ?? `exit code ${code}`}`);
 }
 
 function report(chosen: readonly Workload[], counts: readonly Counts[]): void {
   const rows = chosen.map(({ name, title, measured, keys }, index) => {
     const [before, after] = counts.slice(2 * index) as [Counts, Counts];
-    const each = (part: keyof Counts): number => Math.round((after[part] - before[part]) / (measured * keys));
+    const each = (part: keyof Counts): number =>
+      Math.round((after[part] - before[part]) / (measured * keys));
     return { name, title, servers: each("servers"), redis: each("redis") };
   });
   if (options.json) return console.log(JSON.stringify(rows));
-  const cells = rows.map(({ title, servers, redis }) => [title, ...[servers, redis, servers + redis].map((count) => formatNumber(count))]);
+  const cells = rows.map(({ title, servers, redis }) => [
+    title,
+    ...[servers, redis, servers + redis].map((count) => formatNumber(count)),
+  ]);
   console.log(table(["instructions for", "three servers", "three Redis", "sum"], cells, true));
 }
 

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- leases`: the cost of many leases to three datacenters on this machine, and what happens when all holders die at once.
- * Each lease has one key and is renewed every third of its TTL. Meanwhile other clients write fresh keys at a steady rate.
+ * `npm run bench -- leases`: the cost of many leases to three datacenters on this machine, and what
+ * happens when all holders die at once. Each lease has one key and is renewed every third of its
+ * TTL. Meanwhile other clients write fresh keys at a steady rate.
  *   --leases N   default 10000      --seconds N  of each phase; default 20
  *   --ttl-ms N   default 15000      --port N     the first of some hundred; default 17500
  */
@@ -34,7 +35,12 @@ const grantersEach = 10;
 type Phase = { readonly writes: Measured; readonly coresEach: number | null };
 
 /** Runs the background writes, and measures the CPU use of each datacenter's server and Redis. */
-async function phase(cluster: BenchCluster, name: string, secondsOfIt: number, warmUp = 0): Promise<Phase> {
+async function phase(
+  cluster: BenchCluster,
+  name: string,
+  secondsOfIt: number,
+  warmUp = 0,
+): Promise<Phase> {
   const cpu = { before: 0 as number | null, after: 0 as number | null };
   const { all } = await runLoad({
     apis: cluster.apis,
@@ -76,7 +82,9 @@ async function grantAll(cluster: BenchCluster, ids: string[]): Promise<void> {
       left -= group;
       const commands = [];
       for (let i = 0; i < group; i++) {
-        const { id } = JSON.parse(await send(connection, "/v1/leases", { ttlMs })) as { id: string };
+        const { id } = JSON.parse(await send(connection, "/v1/leases", { ttlMs })) as {
+          id: string;
+        };
         ids.push(id);
         commands.push({ kind: "set", key: `held/${id}`, value, lease: id });
       }
@@ -104,7 +112,8 @@ try {
   const failures = new Map<number, number>();
   let at = 0;
   const free = [...connections];
-  // Renewals start with the first grant, because granting all leases can take longer than their TTL.
+  // Renewals start with the first grant, because granting all leases can take longer than their
+  // TTL.
   const renewing = poissonArrivals(
     (count * 3_000) / ttlMs,
     () => isHeld,
@@ -134,7 +143,8 @@ try {
   const gone = await Promise.all(
     cluster.apis.map(async (api) => {
       const connection = await openRawClient(api);
-      while ((await keysLeft(connection)) > 0) await new Promise((resolve) => setTimeout(resolve, 200));
+      while ((await keysLeft(connection)) > 0)
+        await new Promise((resolve) => setTimeout(resolve, 200));
       connection.close();
       return Math.round(performance.now() - diedMs);
     }),
@@ -142,8 +152,12 @@ try {
   const died = await dying;
   console.log(`all keys are gone after ${Math.max(...gone)} ms`);
   if (held.coresEach !== null && without.coresEach !== null)
-    console.log(`the leases cost ${(held.coresEach - without.coresEach).toFixed(3)} cores a datacenter`);
-  console.log(`p99 of other writes: ${without.writes.p99Ms}, ${held.writes.p99Ms}, ${died.writes.p99Ms} ms`);
+    console.log(
+      `the leases cost ${(held.coresEach - without.coresEach).toFixed(3)} cores a datacenter`,
+    );
+  console.log(
+    `p99 of other writes: ${without.writes.p99Ms}, ${held.writes.p99Ms}, ${died.writes.p99Ms} ms`,
+  );
   for (const connection of connections) connection.close();
 } finally {
   await cluster.stop();

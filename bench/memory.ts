@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- memory`: what a datacenter keeps after a day of steady writes by the client library, and how long it takes to start.
- * The records are written straight into its Redis, as the executed writes would leave them after so long.
+ * `npm run bench -- memory`: what a datacenter keeps after a day of steady writes by the client
+ * library, and how long it takes to start. The records are written straight into its Redis, as the
+ * executed writes would leave them after so long.
  *   --keys N             default 100000, each with a name of 16 bytes and a value of 200
  *   --writes-a-second N  default 100     --port N  the first of some hundred; default 17700
  */
@@ -26,7 +27,9 @@ const options = readOptions(import.meta.url, {
 });
 const keys = Number(options.keys);
 const rate = Number(options["writes-a-second"]);
-/** An hour of idempotency records is closed an hour after its end, and deleted some minutes later. */
+/**
+ * An hour of idempotency records is closed an hour after its end, and deleted some minutes later.
+ */
 const recordsKept = Math.round(rate * 2.1 * 3_600);
 const changesKept = Math.min(rate * 24 * 3_600, fixedLimits.changesKept);
 const together = 250;
@@ -53,7 +56,9 @@ async function fill(
     });
   while (await store.moveNames(defaultLimits.namesMovedAtOnce, defaultLimits.namesWaitingShare)) {}
   const bytes = (await used(url)) - before;
-  console.log(`${count} ${what}: ${Math.round(bytes / count)} bytes each, ${Math.round(bytes / MB)} MB`);
+  console.log(
+    `${count} ${what}: ${Math.round(bytes / count)} bytes each, ${Math.round(bytes / MB)} MB`,
+  );
 }
 
 /** Milliseconds until `isReady` first returns true. */
@@ -67,7 +72,11 @@ const cluster = await startBenchCluster(1, Number(options.port));
 try {
   const [[api], [url]] = [cluster.apis, cluster.storeUrls] as [[string], [string]];
   const info = async (section: string, field: string) =>
-    Number(new RegExp(`^${field}:(\\d+)`, "m").exec(`${await inspectRedis(url, 60_000).call("INFO", section)}`)?.[1]);
+    Number(
+      new RegExp(`^${field}:(\\d+)`, "m").exec(
+        `${await inspectRedis(url, 60_000).call("INFO", section)}`,
+      )?.[1],
+    );
   const store = await openRedisStore({ url, processId: "bench", log: noLog });
   const put = (i: number, version: number, bytes: Uint8Array | null): Write => ({
     kind: "value",
@@ -80,7 +89,12 @@ try {
   requests.syncTime({ "epoxy-time": `${Math.floor(Date.now() / 1_000)}` });
   const outcome = { kind: "results", results: [{ kind: "written", version: 1 }] } as const;
   await fill(store, url, "idempotency records of the client library", recordsKept, (tx, i) => {
-    const record = { fingerprint: randomBytes(32).toString("hex"), stampMs: Date.now(), instance: instanceOf(i), outcome };
+    const record = {
+      fingerprint: randomBytes(32).toString("hex"),
+      stampMs: Date.now(),
+      instance: instanceOf(i),
+      outcome,
+    };
     tx.put({ kind: "row", id: requests.make(), record });
   });
   await fill(store, url, "changes for watchers and learners", changesKept, (tx, i) =>
@@ -90,7 +104,10 @@ try {
 
   const rewritten = () =>
     timeUntil(
-      async () => (await info("persistence", "aof_rewrite_in_progress")) + (await info("persistence", "aof_rewrite_scheduled")) === 0,
+      async () =>
+        (await info("persistence", "aof_rewrite_in_progress")) +
+          (await info("persistence", "aof_rewrite_scheduled")) ===
+        0,
     );
   // Redis may have started a log rewrite by itself, which lacks the last records.
   await rewritten();
@@ -114,16 +131,22 @@ try {
         (error) => /LOADING/.test(`${error}`),
       ),
   );
-  console.log(`Redis reads its log in ${await timeUntil(async () => (await info("persistence", "loading")) === 0)} ms`);
+  console.log(
+    `Redis reads its log in ${await timeUntil(async () => (await info("persistence", "loading")) === 0)} ms`,
+  );
   const isReady = async () => (await fetch(`${api}/readyz`)).ok;
   await timeUntil(isReady);
 
   const [server] = cluster.servers as [number];
   process.kill(server, "SIGKILL");
   await timeUntil(async () => !(await fetch(`${api}/healthz`).catch(() => null)));
-  console.log(`a server is ready ${await timeUntil(isReady)} ms after it was killed, of which \`epoxy dev\` waits for a second`);
+  console.log(
+    `a server is ready ${await timeUntil(isReady)} ms after it was killed, of which \`epoxy dev\` waits for a second`,
+  );
   const metrics = await (await fetch(`${api}/metrics`)).text();
-  console.log(`the server: ${Math.round(Number(/^process_resident_memory_bytes (\S+)/m.exec(metrics)?.[1]) / MB)} MB`);
+  console.log(
+    `the server: ${Math.round(Number(/^process_resident_memory_bytes (\S+)/m.exec(metrics)?.[1]) / MB)} MB`,
+  );
 } finally {
   await cluster.stop();
 }

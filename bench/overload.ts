@@ -1,12 +1,16 @@
 /**
- * `npm run bench -- overload`: how three datacenters on this machine behave under twice the load that they can handle. Closed-loop clients
- * measure the peak. Then open-loop load runs at half of it, at twice it, and at half of it again. The requests are set commands on fresh
- * keys with 64-byte values.
- *   --commands N   in each request; default 1      --seconds N         of overload; default 20
- *   --factor N     times the peak; default 2       --warmup-seconds N  of closed loops before the peak is taken; default 80
- *   --callers N    closed-loop clients; default 256  --port N          the first of some hundred; default 17500
- *   --throttled    throttles requests that would be rejected, as epoxy/client does
- *   --report FILE  adds the run to this Markdown file
+ * `npm run bench -- overload`: how three datacenters on this machine behave under twice the load
+ * that they can handle. Closed-loop clients measure the peak. Then open-loop load runs at half of
+ * it, at twice it, and at half of it again. The requests are set commands on fresh keys with
+ * 64-byte values.
+ *   --commands N        in each request; default 1
+ *   --seconds N         of overload; default 20
+ *   --factor N          times the peak; default 2
+ *   --warmup-seconds N  of closed loops before the peak is taken; default 80
+ *   --callers N         closed-loop clients; default 256
+ *   --port N            the first of some hundred; default 17500
+ *   --throttled         throttles requests that would be rejected, as epoxy/client does
+ *   --report FILE       adds the run to this Markdown file
  */
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
@@ -14,14 +18,19 @@ import { poissonArrivals, runLoad } from "../cli/bench/load.ts";
 import { type BenchCluster, startBenchCluster } from "../cli/bench/local-cluster.ts";
 import { openRawClient, type RawClient } from "../cli/bench/raw-client.ts";
 import { systemRuntime } from "../epoxy-client/src/core/runtime.ts";
-import { createThrottle, type Sent, type Throttle } from "../epoxy-client/src/transport/throttle.ts";
+import {
+  createThrottle,
+  type Sent,
+  type Throttle,
+} from "../epoxy-client/src/transport/throttle.ts";
 import { quantile } from "../lab/quantile.ts";
 import { readOptions } from "../scripts/options.mjs";
 
 const options = readOptions(import.meta.url, {
   factor: { type: "string", default: "2" },
   seconds: { type: "string", default: "20" },
-  // A new server has half the throughput that it has 30 s later, and after a minute it begins to prune.
+  // A new server has half the throughput that it has 30 s later, and after a minute it begins to
+  // prune.
   "warmup-seconds": { type: "string", default: "80" },
   callers: { type: "string", default: "256" },
   commands: { type: "string", default: "1" },
@@ -32,7 +41,10 @@ const options = readOptions(import.meta.url, {
 const value = "v".repeat(64);
 const factor = Number(options.factor);
 const commandsEach = Number(options.commands);
-/** The connection limit of the open-loop load. A request that finds no free connection is counted and not sent. */
+/**
+ * The connection limit of the open-loop load. A request that finds no free connection is counted
+ * and not sent.
+ */
 const connectionsMax = 9_000;
 const windowMs = 500;
 const normalFactor = 2;
@@ -49,7 +61,12 @@ type Window = {
   readonly latenciesMs: number[];
   readonly refusedMs: number[];
 };
-type Phase = { readonly seconds: number; readonly windows: readonly Window[]; readonly retryAfter: number; readonly rssMiBMax: number };
+type Phase = {
+  readonly seconds: number;
+  readonly windows: readonly Window[];
+  readonly retryAfter: number;
+  readonly rssMiBMax: number;
+};
 
 const header = `# Overload
 
@@ -60,15 +77,32 @@ Goodput counts responses with status 200. A refused request got 429 or 503, and 
 | date | commit | commands each | peak/s | asked/s | goodput/s | refused | unknown | not sent | p50 / p99 ms at half | p50 / p99 ms over | p99 ms of a refusal | largest RSS of a server, MiB: before / over / after | normal again, s |
 | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |
 `;
-const newWindow = (): Window => ({ ok: 0, refused: 0, heldBack: 0, unknown: 0, notSent: 0, latenciesMs: [], refusedMs: [] });
+const newWindow = (): Window => ({
+  ok: 0,
+  refused: 0,
+  heldBack: 0,
+  unknown: 0,
+  notSent: 0,
+  latenciesMs: [],
+  refusedMs: [],
+});
 let fresh = 0;
 
 function proposal(): string {
-  const commands = Array.from({ length: commandsEach }, () => ({ kind: "set", key: `over/${process.pid}/${fresh++}`, value }));
+  const commands = Array.from({ length: commandsEach }, () => ({
+    kind: "set",
+    key: `over/${process.pid}/${fresh++}`,
+    value,
+  }));
   return JSON.stringify({ commands });
 }
 
-async function openLoop(cluster: BenchCluster, free: Client[], perSecond: number, seconds: number): Promise<Phase> {
+async function openLoop(
+  cluster: BenchCluster,
+  free: Client[],
+  perSecond: number,
+  seconds: number,
+): Promise<Phase> {
   const windows: Window[] = [];
   const startMs = performance.now();
   const windowNow = (): Window => {
@@ -113,7 +147,12 @@ async function openLoop(cluster: BenchCluster, free: Client[], perSecond: number
     void send(client, sent, dueMs);
   });
   clearInterval(looking);
-  return { seconds, windows: windows.slice(0, Math.floor((seconds * 1_000) / windowMs)), retryAfter, rssMiBMax };
+  return {
+    seconds,
+    windows: windows.slice(0, Math.floor((seconds * 1_000) / windowMs)),
+    retryAfter,
+    rssMiBMax,
+  };
 }
 
 function roundedQuantile(numbers: readonly number[], share: number): number {
@@ -126,7 +165,8 @@ function roundedQuantile(numbers: readonly number[], share: number): number {
 }
 
 function summarize({ seconds, windows, retryAfter, rssMiBMax }: Phase) {
-  const sum = (of: (window: Window) => number) => windows.reduce((all, window) => all + of(window), 0);
+  const sum = (of: (window: Window) => number) =>
+    windows.reduce((all, window) => all + of(window), 0);
   const latencies = windows.flatMap(({ latenciesMs }) => latenciesMs);
   return {
     okPerSecond: Math.round(sum(({ ok }) => ok) / seconds),
@@ -145,7 +185,10 @@ function summarize({ seconds, windows, retryAfter, rssMiBMax }: Phase) {
   };
 }
 
-/** The recovery time: seconds from the end of the overload until two in a row have normal latency and no rejections, or null. */
+/**
+ * The recovery time: seconds from the end of the overload until two in a row have normal latency
+ * and no rejections, or null.
+ */
 function secondsUntilNormal(after: Phase, normalP50Ms: number): number | null {
   const inARow = 2_000 / windowMs;
   const isNormalFrom = (first: number) => {
@@ -181,7 +224,10 @@ try {
   });
   const peak = all.perSecond;
   console.log(`peak: ${peak} proposals/s in ${options.callers} closed loops`);
-  const servers = cluster.apis.map((api) => ({ api, throttle: createThrottle(systemRuntime.nowMs) }));
+  const servers = cluster.apis.map((api) => ({
+    api,
+    throttle: createThrottle(systemRuntime.nowMs),
+  }));
   const free = await Promise.all(
     Array.from({ length: connectionsMax }, async (_, i) => {
       const { api, throttle } = servers[i % servers.length] as (typeof servers)[number];
@@ -196,13 +242,18 @@ try {
   ] as const) {
     const phase = await openLoop(cluster, free, rate, length);
     phases.push({ name, rate: Math.round(rate), phase, figures: summarize(phase) });
-    console.log(`${name}: ${Math.round(rate)} requests/s for ${length} s: ${JSON.stringify(summarize(phase))}`);
+    console.log(
+      `${name}: ${Math.round(rate)} requests/s for ${length} s: ${JSON.stringify(summarize(phase))}`,
+    );
   }
   const [half, over, after] = phases;
-  if (half === undefined || over === undefined || after === undefined) throw new Error("a phase is missing");
+  if (half === undefined || over === undefined || after === undefined)
+    throw new Error("a phase is missing");
   const normal = secondsUntilNormal(after.phase, half.figures.p50Ms);
   const goodput = over.figures.okPerSecond / peak;
-  console.log(`goodput at ${factor} times the peak: ${Math.round(goodput * 100)} %; normal again after ${normal ?? "more than 15"} s`);
+  console.log(
+    `goodput at ${factor} times the peak: ${Math.round(goodput * 100)} %; normal again after ${normal ?? "more than 15"} s`,
+  );
   if (options.report !== undefined) {
     const o = over.figures;
     const head = existsSync(options.report) ? readFileSync(options.report, "utf8") : header;
@@ -223,7 +274,10 @@ try {
         `${o.p50Ms} / ${o.p99Ms}`,
         o.refusedP99Ms,
       ],
-      ...[`${half.figures.rssMiBMax} / ${o.rssMiBMax} / ${after.figures.rssMiBMax}`, normal ?? "> 15"],
+      ...[
+        `${half.figures.rssMiBMax} / ${o.rssMiBMax} / ${after.figures.rssMiBMax}`,
+        normal ?? "> 15",
+      ],
     ];
     writeFileSync(options.report, `${head.trimEnd()}\n| ${cells.join(" | ")} |\n`);
   }

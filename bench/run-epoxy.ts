@@ -12,7 +12,9 @@ const tailBytes = 1_000;
 /** The peak resident memory of the process, or 0 if the system does not report it. */
 export function peakMiBOf(pid: number | undefined): number {
   try {
-    return Math.round(Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1] ?? 0) / 1024);
+    return Math.round(
+      Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1] ?? 0) / 1024,
+    );
   } catch {
     return 0;
   }

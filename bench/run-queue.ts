@@ -4,12 +4,16 @@ import { readdirSync, readFileSync } from "node:fs";
 /** Milliseconds since the processes began, summed over all their threads. */
 export type CpuUse = { readonly ranMs: number; readonly waitedMs: number };
 
-/** Sums `root` and its live descendants. Returns zeros if the kernel has no /proc/PID/task/TID/schedstat. */
+/**
+ * Sums `root` and its live descendants. Returns zeros if the kernel has no
+ * /proc/PID/task/TID/schedstat.
+ */
 export function cpuUseOf(root: number): CpuUse {
   const children = new Map<number, number[]>();
   for (const name of namesIn("/proc")) {
     const pid = Number(name);
-    // The parent is the second field after the name, which stands in brackets and may hold anything.
+    // The parent is the second field after the name, which stands in brackets and may hold
+    // anything.
     const parent = Number(textOf(`/proc/${pid}/stat`).split(") ").at(-1)?.split(" ")[1]);
     if (pid > 0 && parent > 0) children.set(parent, [...(children.get(parent) ?? []), pid]);
   }
@@ -29,7 +33,9 @@ export function cpuUseOf(root: number): CpuUse {
 
 /** The main thread has the id of its process. */
 export function threadUseOf(pid: number, thread: number): CpuUse {
-  const [ran = 0, waited = 0] = textOf(`/proc/${pid}/task/${thread}/schedstat`).split(" ").map(Number);
+  const [ran = 0, waited = 0] = textOf(`/proc/${pid}/task/${thread}/schedstat`)
+    .split(" ")
+    .map(Number);
   return { ranMs: ran / 1e6, waitedMs: waited / 1e6 };
 }
 

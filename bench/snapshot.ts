@@ -1,8 +1,10 @@
 /**
- * `npm run bench -- snapshot`: takes a snapshot of a prefix that is being written, and compares it with the change stream. The keys have
- * 24 bytes and the values 256, and are restored into one datacenter. A smaller prefix goes first, as the baseline for memory (Linux only).
+ * `npm run bench -- snapshot`: takes a snapshot of a prefix that is being written, and compares it
+ * with the change stream. The keys have 24 bytes and the values 256, and are restored into one
+ * datacenter. A smaller prefix goes first, as the baseline for memory (Linux only).
  *   --keys N      default 1000000
- *   --rate N      transactions a second, each of which deletes one random key of the prefix and writes another; default 100
+ *   --rate N      transactions a second, each of which deletes one random key of the prefix and
+ *                 writes another; default 100
  *   --stores A,B  default redis,postgres
  *   --port N      the first of 100; default 19700
  */
@@ -15,7 +17,12 @@ import { integer } from "../cli/context.ts";
 import { apiUrl } from "../cli/dev/layout.ts";
 import type { StoreKind } from "../cli/dev/stores.ts";
 import { UsageError } from "../cli/exit.ts";
-import { createClient, type FullClient, type Snapshot, type WireBytes } from "../epoxy-client/src/client.ts";
+import {
+  createClient,
+  type FullClient,
+  type Snapshot,
+  type WireBytes,
+} from "../epoxy-client/src/client.ts";
 import { readOptions } from "../scripts/options.mjs";
 import { keyOf, value } from "./capacity/data-set.ts";
 import { type LoadedCluster, startLoadedCluster } from "./capacity/loaded-cluster.ts";
@@ -24,7 +31,11 @@ import { describeHardware, describeLoadAverage, formatNumber } from "./paired/re
 import { runBenchmark, withScope } from "./paired/run.ts";
 
 /** `start` is the position before the first write. */
-type Run = LoadedCluster & { readonly client: FullClient; readonly rate: number; readonly start: string };
+type Run = LoadedCluster & {
+  readonly client: FullClient;
+  readonly rate: number;
+  readonly start: string;
+};
 
 const options = readOptions(import.meta.url, {
   keys: { type: "string", default: "1000000" },
@@ -38,7 +49,10 @@ function storeOf(name: string): StoreKind {
   throw new UsageError(`--stores takes redis and postgres, not ${JSON.stringify(name)}`);
 }
 
-/** An open loop: writes are sent on schedule, however slow the responses. @returns a function that stops it, and counts the writes */
+/**
+ * An open loop: writes are sent on schedule, however slow the responses.
+ * @returns a function that stops it, and counts the writes
+ */
 function startWrites({ client, rate, keys }: Run): () => Promise<number> {
   const startMs = performance.now();
   const errors: unknown[] = [];
@@ -46,8 +60,16 @@ function startWrites({ client, rate, keys }: Run): () => Promise<number> {
   const timer = setInterval(() => {
     while (writes.length < ((performance.now() - startMs) * rate) / 1_000) {
       const remove = { kind: "delete", key: keyOf(randomInt(keys)) } as const;
-      const set = { kind: "set", key: keyOf(randomInt(keys)), value: String(writes.length) } as const;
-      writes.push(client.txn({ checks: [], commands: [remove, set] }).catch((error: unknown) => errors.push(error)));
+      const set = {
+        kind: "set",
+        key: keyOf(randomInt(keys)),
+        value: String(writes.length),
+      } as const;
+      writes.push(
+        client
+          .txn({ checks: [], commands: [remove, set] })
+          .catch((error: unknown) => errors.push(error)),
+      );
     }
   }, 1_000 / rate);
   return async () => {
@@ -59,12 +81,19 @@ function startWrites({ client, rate, keys }: Run): () => Promise<number> {
 }
 
 /** Every entry must equal the restored data with the changes up to the snapshot's position. */
-async function verify({ client, keys, start, signal }: Run, { entries, position }: Snapshot): Promise<void> {
+async function verify(
+  { client, keys, start, signal }: Run,
+  { entries, position }: Snapshot,
+): Promise<void> {
   const numberOf = (id: string): number => Number(id.split("-").at(-1));
-  const changed = new Map<WireBytes, { readonly value: WireBytes | null; readonly version: number }>();
+  const changed = new Map<
+    WireBytes,
+    { readonly value: WireBytes | null; readonly version: number }
+  >();
   for await (const batch of client.watchBatches({ after: start, progress: true, signal })) {
     assert.notEqual(batch.event, "gap", "the changes since the start are no longer kept");
-    if (batch.event === "batch" && numberOf(batch.id) <= numberOf(position)) for (const { data } of batch.data) changed.set(data.key, data);
+    if (batch.event === "batch" && numberOf(batch.id) <= numberOf(position))
+      for (const { data } of batch.data) changed.set(data.key, data);
     if (numberOf(batch.id) >= numberOf(position)) break;
   }
   signal.throwIfAborted();
@@ -75,7 +104,9 @@ async function verify({ client, keys, start, signal }: Run, { entries, position 
     if (wanted.value === null) continue;
     const entry = entries[index++];
     if (entry?.key !== key || entry.value !== wanted.value || entry.version !== wanted.version)
-      assert.fail(`the snapshot has ${JSON.stringify(entry)} in place of version ${wanted.version} of ${key}`);
+      assert.fail(
+        `the snapshot has ${JSON.stringify(entry)} in place of version ${wanted.version} of ${key}`,
+      );
   }
   assert.equal(entries.length, index, "the snapshot has too many keys");
 }
@@ -86,7 +117,11 @@ async function measure(all: Run, digits: number, baseline?: Peaks): Promise<Peak
   const { client, cluster, first, signal } = run;
   const startMs = performance.now();
   const stopWrites = startWrites(run);
-  const taking = client.snapshot({ prefix: keyOf(0).slice(0, -digits), read: "linearizable", signal });
+  const taking = client.snapshot({
+    prefix: keyOf(0).slice(0, -digits),
+    read: "linearizable",
+    signal,
+  });
   const peaks = await peaksDuring(
     { "the server": cluster.partsOf(first.number).servers },
     async () => void (await Promise.allSettled([taking])),
@@ -116,9 +151,16 @@ await runBenchmark(async (signal) => {
       const loaded = await startLoadedCluster(scope, { keys, folder, port, store });
       const client = createClient({ endpoints: [apiUrl(loaded.first)], timeoutMs: 60_000 });
       scope.defer(() => client.close());
-      const run: Run = { ...loaded, client, rate, start: (await client.snapshot({ prefix: "unused/" })).position };
+      const run: Run = {
+        ...loaded,
+        client,
+        rate,
+        start: (await client.snapshot({ prefix: "unused/" })).position,
+      };
       const digits = String(keys - 1).length;
       await measure(run, digits, await measure(run, digits - 1));
     });
-  console.log(`\npeak memory of the client: ${formatNumber(process.resourceUsage().maxRSS / 1_024)} MiB`);
+  console.log(
+    `\npeak memory of the client: ${formatNumber(process.resourceUsage().maxRSS / 1_024)} MiB`,
+  );
 });

@@ -1,11 +1,15 @@
 /**
- * `npm run bench -- stores`: the latency of one client's write and the throughput of 64 clients, with a cluster on this machine for each
- * store. Clients write new 24-byte keys with 256-byte values. After a warm-up the clusters take turns, and the others are paused.
- *   --citus URL      also measure this Citus. Each datacenter gets a schema of its own there, which is dropped at the end
- *   --external URL   the same for any other database with PostgreSQL's protocol
- *   --datacenters N  of each cluster; default 3           --warmup-seconds N   for each cluster; default 30
- *   --rounds N       default 5                            --seconds N          of each measurement; default 4
- *   --port N         the first of some hundred; default 18100
+ * `npm run bench -- stores`: the latency of one client's write and the throughput of 64 clients,
+ * with a cluster on this machine for each store. Clients write new 24-byte keys with 256-byte
+ * values. After a warm-up the clusters take turns, and the others are paused.
+ *   --citus URL         also measure this Citus. Each datacenter gets a schema of its own there,
+ *                       which is dropped at the end
+ *   --external URL      the same for any other database with PostgreSQL's protocol
+ *   --datacenters N     of each cluster; default 3
+ *   --warmup-seconds N  for each cluster; default 30
+ *   --rounds N          default 5
+ *   --seconds N         of each measurement; default 4
+ *   --port N            the first of some hundred; default 18100
  */
 import { randomBytes } from "node:crypto";
 import { setCommands } from "../cli/bench/keys.ts";
@@ -16,10 +20,20 @@ import { UsageError } from "../cli/exit.ts";
 import { table } from "../cli/output.ts";
 import { isPostgresUrl } from "../proposals/store/postgres/url.ts";
 import { readOptions } from "../scripts/options.mjs";
-import { describeHardware, describeLoadAverage, formatDatacenters, formatNumber, formatSpread } from "./paired/report.ts";
+import {
+  describeHardware,
+  describeLoadAverage,
+  formatDatacenters,
+  formatNumber,
+  formatSpread,
+} from "./paired/report.ts";
 import { inTurn, ratios, runClosedLoop } from "./paired/rounds.ts";
 import { runBenchmark, type Scope, withScope } from "./paired/run.ts";
-import { type PausedCluster, type StoreChoice, startPausedCluster } from "./stores/paused-cluster.ts";
+import {
+  type PausedCluster,
+  type StoreChoice,
+  startPausedCluster,
+} from "./stores/paused-cluster.ts";
 
 type Figure = "p50Ms" | "perSecond";
 type Candidate = { readonly name: string; readonly store: StoreChoice };
@@ -37,7 +51,9 @@ const options = readOptions(import.meta.url, {
 });
 const clients = 64;
 const value = randomBytes(128).toString("hex");
-/** A resumed cluster reconnects and restarts its Temporal workers, which takes about two seconds. */
+/**
+ * A resumed cluster reconnects and restarts its Temporal workers, which takes about two seconds.
+ */
 const resumeSeconds = 3;
 const figures = [
   { figure: "p50Ms", title: "one client's write, p50 in ms", digits: 2 },
@@ -50,16 +66,24 @@ function candidatesOf({ citus, external }: typeof options): Candidate[] {
     { name: "Redis", store: "redis" },
     { name: "PostgreSQL", store: "postgres" },
     ...(citus === undefined ? [] : [{ name: "Citus", store: externalAt("--citus", citus) }]),
-    ...(external === undefined ? [] : [{ name: "external", store: externalAt("--external", external) }]),
+    ...(external === undefined
+      ? []
+      : [{ name: "external", store: externalAt("--external", external) }]),
   ];
 }
 
 function externalAt(option: string, url: string): StoreChoice {
-  if (!isPostgresUrl(url) || !URL.canParse(url)) throw new UsageError(`${option} must be a postgres:// URL`);
+  if (!isPostgresUrl(url) || !URL.canParse(url))
+    throw new UsageError(`${option} must be a postgres:// URL`);
   return { url };
 }
 
-function write({ apis }: PausedCluster, clients: number, warmUpSeconds: number, seconds: number): Promise<Measured> {
+function write(
+  { apis }: PausedCluster,
+  clients: number,
+  warmUpSeconds: number,
+  seconds: number,
+): Promise<Measured> {
   const makeRequest = () => setCommands([randomBytes(12).toString("hex")], value);
   return runClosedLoop({ apis, clients, warmUpSeconds, seconds, makeRequest });
 }
@@ -78,19 +102,27 @@ function summaryOf(all: readonly Results[]): string {
 
 async function compareStores(scope: Scope): Promise<void> {
   const candidates = candidatesOf(options);
-  const datacenters = integer("--datacenters", options.datacenters, { min: 1, max: limits.datacenters });
+  const datacenters = integer("--datacenters", options.datacenters, {
+    min: 1,
+    max: limits.datacenters,
+  });
   const rounds = integer("--rounds", options.rounds, { min: 1, max: 1_000 });
   const seconds = numberOf("--seconds", options.seconds, 0.1, 3_600);
   const warmUpSeconds = numberOf("--warmup-seconds", options["warmup-seconds"], 0.1, 3_600);
   const port = integer("--port", options.port, { min: 1_024, max: 65_000 });
   console.log(`${describeHardware()}, ${describeLoadAverage()}`);
-  console.log(`${formatDatacenters(datacenters)} for each store, new 24-byte keys, 256-byte values, ${rounds} rounds of ${seconds} s`);
+  console.log(
+    `${formatDatacenters(datacenters)} for each store, new 24-byte keys, 256-byte values, ${rounds} rounds of ${seconds} s`,
+  );
 
   // Ten for Temporal, and ten for each datacenter.
   const portsEach = 10 * (datacenters + 1);
   const all: Results[] = [];
   for (const [index, candidate] of candidates.entries()) {
-    const cluster = await startPausedCluster(scope, candidate.store, { datacenters, port: port + portsEach * index });
+    const cluster = await startPausedCluster(scope, candidate.store, {
+      datacenters,
+      port: port + portsEach * index,
+    });
     await cluster.whileResumed(() => write(cluster, clients, warmUpSeconds / 2, warmUpSeconds / 2));
     console.log(`${candidate.name} is warm: ${cluster.database}`);
     all.push({ ...candidate, cluster, p50Ms: [], perSecond: [] });
@@ -103,7 +135,9 @@ async function compareStores(scope: Scope): Promise<void> {
         p50Ms.push(one.p50Ms);
         perSecond.push(many.perSecond);
         const refused = many.refused === 0 ? "" : `, ${many.refused} refused`;
-        console.log(`round ${round + 1}, ${name}: p50 ${one.p50Ms} ms, ${formatNumber(many.perSecond)} writes a second${refused}`);
+        console.log(
+          `round ${round + 1}, ${name}: p50 ${one.p50Ms} ms, ${formatNumber(many.perSecond)} writes a second${refused}`,
+        );
       });
     }
   }

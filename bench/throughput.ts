@@ -1,11 +1,13 @@
 /**
- * `npm run bench`: the throughput of three datacenters on this machine, in proposals a second. Closed-loop clients write fresh keys with
- * 64-byte values over HTTP.
- *   --callers N,N   concurrent clients, one run each; default 64,256    --seconds N         for each; default 8
- *   --json          in place of the table                               --warmup-seconds N  before the first; default 30
- *   --port N        the first of some hundred; default 17100
- * `npm run bench -- NAME --help` describes the other benchmarks: etcd, instructions, overload, leases, memory, import, console, stores
- * and capacity.
+ * `npm run bench`: the throughput of three datacenters on this machine, in proposals a second.
+ * Closed-loop clients write fresh keys with 64-byte values over HTTP.
+ *   --callers N,N       concurrent clients, one run each; default 64,256
+ *   --seconds N         for each; default 8
+ *   --json              in place of the table
+ *   --warmup-seconds N  before the first; default 30
+ *   --port N            the first of some hundred; default 17100
+ * `npm run bench -- NAME --help` describes the other benchmarks: etcd, instructions, overload,
+ * leases, memory, import, console, stores and capacity.
  */
 
 import { setCommands } from "../cli/bench/keys.ts";
@@ -33,13 +35,19 @@ const settleSeconds = 3;
 const options = readOptions(import.meta.url, {
   json: { type: "boolean", default: false },
   seconds: { type: "string", default: "8" },
-  // A new server has half the throughput that it has 30 s later, because its code is not compiled yet.
+  // A new server has half the throughput that it has 30 s later, because its code is not compiled
+  // yet.
   "warmup-seconds": { type: "string", default: "30" },
   callers: { type: "string", default: "64,256" },
   port: { type: "string", default: "17100" },
 });
 
-async function measure(cluster: BenchCluster, clients: number, seconds: number, warmUpSeconds: number): Promise<Run> {
+async function measure(
+  cluster: BenchCluster,
+  clients: number,
+  seconds: number,
+  warmUpSeconds: number,
+): Promise<Run> {
   const prefix = `bench/${process.pid}/${clients}/${Date.now().toString(36)}`;
   const at: { readonly ms: number; readonly cpuSeconds: number | null }[] = [];
   const { all, errorTexts } = await runLoad({
@@ -53,7 +61,10 @@ async function measure(cluster: BenchCluster, clients: number, seconds: number, 
   });
   for (const text of errorTexts) console.error(`refused: ${text}`);
   const [begun, ended] = at;
-  const cpuSeconds = begun?.cpuSeconds == null || ended?.cpuSeconds == null ? null : ended.cpuSeconds - begun.cpuSeconds;
+  const cpuSeconds =
+    begun?.cpuSeconds == null || ended?.cpuSeconds == null
+      ? null
+      : ended.cpuSeconds - begun.cpuSeconds;
   return {
     callers: clients,
     seconds: round(((ended?.ms ?? 0) - (begun?.ms ?? 0)) / 1_000, 1),
@@ -63,7 +74,8 @@ async function measure(cluster: BenchCluster, clients: number, seconds: number, 
     p50Ms: all.p50Ms,
     p99Ms: all.p99Ms,
     fastShare: round(all.fastShare ?? 0, 4),
-    cpuUsPerProposal: cpuSeconds === null || all.count === 0 ? null : Math.round((cpuSeconds * 1e6) / all.count),
+    cpuUsPerProposal:
+      cpuSeconds === null || all.count === 0 ? null : Math.round((cpuSeconds * 1e6) / all.count),
   };
 }
 

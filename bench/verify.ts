@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- verify`: times `epoxy verify` and a backup at each of three datacenters, and measures the background comparison at 30
- * times its default rate (Linux only). The keys have 24 bytes and the values 256.
+ * `npm run bench -- verify`: times `epoxy verify` and a backup at each of three datacenters, and
+ * measures the background comparison at 30 times its default rate (Linux only). The keys have 24
+ * bytes and the values 256.
  *   --keys N      default 1000000
  *   --store NAME  redis or postgres; default redis
  *   --port N      the first of 100; default 19700
@@ -36,14 +37,21 @@ async function measureBackground({ cluster, first, signal }: LoadedCluster): Pro
   const pids = servers.flatMap((server) => server.pid() ?? []);
   const sample = async (): Promise<{ readonly records: number; readonly seconds: number }> => {
     const metrics = await (await fetch(`${apiUrl(first)}/metrics`)).text();
-    return { records: Number(/^epoxy_verified_records_total (\d+)/m.exec(metrics)?.[1]), seconds: cpuSecondsOf(pids, []) ?? Number.NaN };
+    return {
+      records: Number(/^epoxy_verified_records_total (\d+)/m.exec(metrics)?.[1]),
+      seconds: cpuSecondsOf(pids, []) ?? Number.NaN,
+    };
   };
   const before = await sample();
-  const peaks = await peaksDuring({ "the server": servers }, () => sleep(BACKGROUND_MS, undefined, { signal }));
+  const peaks = await peaksDuring({ "the server": servers }, () =>
+    sleep(BACKGROUND_MS, undefined, { signal }),
+  );
   const after = await sample();
   const seconds = (1e6 * (after.seconds - before.seconds)) / (after.records - before.records);
   const percent = formatNumber((100 * seconds) / DAY_SECONDS, 2);
-  console.log(`background: ${formatNumber(seconds)} s of a server's CPU for a million keys, which is ${percent} % of a core over a day`);
+  console.log(
+    `background: ${formatNumber(seconds)} s of a server's CPU for a million keys, which is ${percent} % of a core over a day`,
+  );
   console.log(describePeaks(peaks, undefined));
 }
 
@@ -51,7 +59,8 @@ await runBenchmark(async (signal) => {
   const keys = integer("--keys", options.keys, { min: 100, max: 100_000_000 });
   const port = integer("--port", options.port, { min: 1_024, max: 65_400 });
   const { store } = options;
-  if (store !== "redis" && store !== "postgres") throw new UsageError(`--store takes redis or postgres, not ${JSON.stringify(store)}`);
+  if (store !== "redis" && store !== "postgres")
+    throw new UsageError(`--store takes redis or postgres, not ${JSON.stringify(store)}`);
   process.env["EPOXY_VERIFY_INTERVAL_MS"] = "1000";
   console.log(`${describeHardware()}, ${describeLoadAverage()}`);
   await withScope(signal, async (scope) => {
@@ -60,7 +69,11 @@ await runBenchmark(async (signal) => {
     const loaded = await startLoadedCluster(scope, { keys, folder, port, store });
     const { cluster, first } = loaded;
     const others = [await cluster.startAnother(), await cluster.startAnother()];
-    const waiting = { deadlineMs: Number.POSITIVE_INFINITY, signal: loaded.signal, say: () => undefined };
+    const waiting = {
+      deadlineMs: Number.POSITIVE_INFINITY,
+      signal: loaded.signal,
+      say: () => undefined,
+    };
     await addAll(first, others, waiting);
     const names = others.map(({ name }) => name);
     for (const place of [first, ...others]) await untilSettled(place, "active", names, waiting);
@@ -68,10 +81,13 @@ await runBenchmark(async (signal) => {
     for (const place of [first, ...others]) {
       const backup = await runEpoxy("--api", apiUrl(place), "backup", join(folder, "epoxy.backup"));
       console.log(`backup of ${place.name}: ${formatNumber(backup.seconds, 1)} s`);
-      const peaks = await peaksDuring({ "the server": cluster.partsOf(place.number).servers }, async () => {
-        const { seconds, tail } = await runEpoxy("--api", apiUrl(place), "verify");
-        console.log(`verify at ${place.name}: ${formatNumber(seconds, 1)} s, ${tail.trim()}`);
-      });
+      const peaks = await peaksDuring(
+        { "the server": cluster.partsOf(place.number).servers },
+        async () => {
+          const { seconds, tail } = await runEpoxy("--api", apiUrl(place), "verify");
+          console.log(`verify at ${place.name}: ${formatNumber(seconds, 1)} s, ${tail.trim()}`);
+        },
+      );
       console.log(describePeaks(peaks, undefined));
     }
     await measureBackground(loaded);

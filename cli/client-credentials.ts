@@ -1,4 +1,7 @@
-/** The token and the certificates of a command that talks to a cluster, from its flags and the environment. */
+/**
+ * The token and the certificates of a command that talks to a cluster, from its flags and the
+ * environment.
+ */
 import type { ClientOptions, Credential } from "../epoxy-client/src/client.ts";
 import { whyUnreadable } from "../input/unreadable.ts";
 import { certificatesIn, keyFor, pemText } from "../server/access/pem.ts";
@@ -19,11 +22,14 @@ export type CredentialOptions = {
 export type ClientTls = { readonly ca?: string; readonly cert?: string; readonly key?: string };
 
 /**
- * The same credentials as functions that read their files again, so that a long-running command survives a rotation.
+ * The same credentials as functions that read their files again, so that a long-running command
+ * survives a rotation.
  *
  * @throws UsageError
  */
-export function followCredentials(options: CredentialOptions): Pick<ClientOptions<Credential>, "token" | keyof ClientTls> {
+export function followCredentials(
+  options: CredentialOptions,
+): Pick<ClientOptions<Credential>, "token" | keyof ClientTls> {
   const token = follow(() => tokenOf(options));
   const tls = follow(() => tlsOf(options));
   const names = Object.keys(tls()) as (keyof ClientTls)[];
@@ -33,7 +39,10 @@ export function followCredentials(options: CredentialOptions): Pick<ClientOption
   };
 }
 
-/** Only the first read may fail. Later the last valid content stays, because a file may be missing or empty while it is replaced. */
+/**
+ * Only the first read may fail. Later the last valid content stays, because a file may be missing
+ * or empty while it is replaced.
+ */
 function follow<T>(read: () => T): () => T {
   const own = io();
   let last = read();
@@ -51,7 +60,9 @@ function follow<T>(read: () => T): () => T {
 export function tokenOf({ tokenFile }: CredentialOptions): string | null {
   const { env } = io();
   if (tokenFile === undefined && variable(env, "EPOXY_TOKEN_FILE") === null)
-    return env["EPOXY_TOKEN"] === undefined ? null : parseTokenLine(env["EPOXY_TOKEN"]).token.trim();
+    return env["EPOXY_TOKEN"] === undefined
+      ? null
+      : parseTokenLine(env["EPOXY_TOKEN"]).token.trim();
   if (tokenFile === undefined) return firstToken(secretsOf("EPOXY_TOKEN", "all"));
   try {
     return firstToken(secretLinesOf(readSettingsFile(tokenFile)));
@@ -64,14 +75,19 @@ function firstToken(lines: readonly string[]): string {
   return parseTokenLine(lines.find((line) => !lacksToken(line)) ?? "").token.trim();
 }
 
-/** The secret in the variable `name`, or in the file that `name` with `_FILE` points to. @throws UsageError */
+/**
+ * The secret in the variable `name`, or in the file that `name` with `_FILE` points to.
+ * @throws UsageError
+ */
 export function secretOf(name: string): string | null {
   return secretsOf(name, "one")[0] ?? null;
 }
 
 function secretsOf(name: string, lines: "one" | "all"): string[] {
   const problems: string[] = [];
-  const given = [createSecretVariables(io().env, readSettingsFile, problems)[lines](name) ?? []].flat();
+  const given = [
+    createSecretVariables(io().env, readSettingsFile, problems)[lines](name) ?? [],
+  ].flat();
   if (problems.length > 0) throw new UsageError(problems.join("; "));
   return given.map(({ value }) => value);
 }
@@ -84,10 +100,14 @@ export function tlsOf({ caFile, certFile, keyFile }: CredentialOptions): ClientT
   const trusted = ca === null ? {} : { ca: readPem(ca, "certificates", certificatesIn).text };
   if (cert === null && key === null) return trusted;
   if (cert === null || key === null)
-    throw new UsageError("a client certificate needs both --cert-file and --key-file (or EPOXY_CERT_FILE and EPOXY_KEY_FILE)");
+    throw new UsageError(
+      "a client certificate needs both --cert-file and --key-file (or EPOXY_CERT_FILE and EPOXY_KEY_FILE)",
+    );
   const chain = readPem(cert, "certificates", certificatesIn);
   const passphrase = { variable: "EPOXY_KEY_PASSPHRASE", value: secretOf("EPOXY_KEY_PASSPHRASE") };
-  const { parsed } = readPem(key, "key", (text) => keyFor(chain.parsed, text, cert.name, passphrase));
+  const { parsed } = readPem(key, "key", (text) =>
+    keyFor(chain.parsed, text, cert.name, passphrase),
+  );
   return { ...trusted, cert: chain.text, key: parsed.reveal() };
 }
 
@@ -101,11 +121,17 @@ function fileOf(kind: "ca" | "cert" | "key", flag: string | undefined): NamedFil
 }
 
 /** @throws UsageError */
-export function readPem<T>({ name, path }: NamedFile, content: "certificates" | "key", parse: (text: string) => T) {
+export function readPem<T>(
+  { name, path }: NamedFile,
+  content: "certificates" | "key",
+  parse: (text: string) => T,
+) {
   try {
     const text = pemText(readSettingsFile(path), content);
     return { text, parsed: parse(text) };
   } catch (error) {
-    throw new UsageError(`${name}: ${"syscall" in (error as Error) ? whyUnreadable(error) : (error as Error).message}`);
+    throw new UsageError(
+      `${name}: ${"syscall" in (error as Error) ? whyUnreadable(error) : (error as Error).message}`,
+    );
   }
 }

@@ -8,14 +8,20 @@ export function collect(value: string, before: readonly string[] | undefined): r
   return [...(before ?? []), value];
 }
 
-/** Adds the options of every command that talks to a cluster. Users may write them before or after the command's name. */
+/**
+ * Adds the options of every command that talks to a cluster. Users may write them before or after
+ * the command's name.
+ */
 export function withClientOptions(command: Command): Command {
   const add = (flags: string, text: string) => {
     const option = new Option(flags, text).helpGroup(SHARED);
     command.addOption(option);
     return option;
   };
-  add("--api <urls>", "the client APIs of datacenters, separated by commas or repeated (or EPOXY_API)").argParser(collect);
+  add(
+    "--api <urls>",
+    "the client APIs of datacenters, separated by commas or repeated (or EPOXY_API)",
+  ).argParser(collect);
   add("--endpoints <urls>", "as in etcdctl: the same as --api").argParser(collect).hideHelp();
   add("--token-file <file>", "file with the API token (or EPOXY_TOKEN_FILE, or EPOXY_TOKEN)");
   add("--ca-file <file>", "trust the CAs in this PEM file (or EPOXY_CA_FILE)");

@@ -1,12 +1,28 @@
-/** The shared part of every command that talks to a cluster: addresses, token, timeouts, parsing of arguments. */
+/**
+ * The shared part of every command that talks to a cluster: addresses, token, timeouts, parsing of
+ * arguments.
+ */
 
 import { readFileSync } from "node:fs";
 import type { Command } from "commander";
-import { type Bytes, type ClientOptions, type Credential, createClient, type FullClient, textOf } from "../epoxy-client/src/client.ts";
+import {
+  type Bytes,
+  type ClientOptions,
+  type Credential,
+  createClient,
+  type FullClient,
+  textOf,
+} from "../epoxy-client/src/client.ts";
 import { unwrapped } from "../input/unwrapped.ts";
 import { quoteUrl, withoutUser } from "../input/without-user.ts";
 import { unknownVariables } from "../server/settings/unknown-variables.ts";
-import { type ClientTls, type CredentialOptions, followCredentials, tlsOf, tokenOf } from "./client-credentials.ts";
+import {
+  type ClientTls,
+  type CredentialOptions,
+  followCredentials,
+  tlsOf,
+  tokenOf,
+} from "./client-credentials.ts";
 import { type ExitCode, exit, UsageError } from "./exit.ts";
 import { io } from "./io.ts";
 import { note } from "./output.ts";
@@ -23,13 +39,16 @@ export type Context<Options = Record<string, unknown>> = {
   readonly client: FullClient;
   readonly endpoints: readonly string[];
   /**
-   * Creates a client for this address only. It sends the token only if the user gave this address, since others can change those in the
-   * list of members.
+   * Creates a client for this address only. It sends the token only if the user gave this address,
+   * since others can change those in the list of members.
    */
   readonly at: (url: string) => FullClient;
   /** Whether the user gave this address. */
   readonly isGiven: (url: string) => boolean;
-  /** The value of `--timeout`, if it was given. Without it, a membership change has a longer timeout than other calls. */
+  /**
+   * The value of `--timeout`, if it was given. Without it, a membership change has a longer timeout
+   * than other calls.
+   */
   readonly timeoutOption: { readonly timeoutMs?: number };
   readonly options: Options & GlobalOptions;
   readonly json: boolean;
@@ -42,12 +61,16 @@ type Act<Options> = (
   own: Readonly<Record<string, unknown>>,
 ) => Promise<ExitCode | undefined>;
 
-/** Makes a command's action from `act`: creates the client, closes it, and sets the exit code that `act` returns. */
+/**
+ * Makes a command's action from `act`: creates the client, closes it, and sets the exit code that
+ * `act` returns.
+ */
 export function withClient<Options = Record<string, unknown>>(act: Act<Options>) {
   return async (...all: unknown[]): Promise<void> => {
     const command = all.at(-1) as Command;
     refuseGarbled(command.args);
-    const takesKey = command.registeredArguments[0]?.name() === "key" && command.opts()["prefix"] !== true;
+    const takesKey =
+      command.registeredArguments[0]?.name() === "key" && command.opts()["prefix"] !== true;
     if (takesKey && command.args[0] === "") throw new UsageError("a key has at least one byte");
     const shared = globalOptions(command);
     const options = { ...command.opts(), ...shared } as Options & GlobalOptions;
@@ -63,10 +86,24 @@ export function withClient<Options = Record<string, unknown>>(act: Act<Options>)
     const client = make({ ...common, maxAttempts: Math.max(4, common.endpoints.length * 2) });
     const isGiven = (url: string) => common.endpoints.includes(url.replace(/(?<!\/)\/+$/, ""));
     const at = (url: string) =>
-      make({ ...common, endpoints: [url], token: isGiven(url) ? common.token : null, timeoutMs: 3_000, maxAttempts: 1 });
+      make({
+        ...common,
+        endpoints: [url],
+        token: isGiven(url) ? common.token : null,
+        timeoutMs: 3_000,
+        maxAttempts: 1,
+      });
     const timeoutOption = shared.timeout === undefined ? {} : { timeoutMs: common.timeoutMs };
     try {
-      const context = { client, endpoints: common.endpoints, at, isGiven, timeoutOption, options, json: options.json === true };
+      const context = {
+        client,
+        endpoints: common.endpoints,
+        at,
+        isGiven,
+        timeoutOption,
+        options,
+        json: options.json === true,
+      };
       io().exitCode = (await act(context, command.args, command.opts())) ?? exit.done;
     } finally {
       await Promise.all(clients.map((each) => each.close()));
@@ -80,11 +117,14 @@ export function keyOf(text: string, { base64 }: { readonly base64?: boolean }): 
   const bytes = Buffer.from(text, "base64");
   // Buffer ignores characters that are not base64.
   if (bytes.toString("base64") === text) return bytes;
-  throw new UsageError(`${JSON.stringify(text)} is not base64: with --base64, give a key or a prefix as epoxy list --base64 shows keys`);
+  throw new UsageError(
+    `${JSON.stringify(text)} is not base64: with --base64, give a key or a prefix as epoxy list --base64 shows keys`,
+  );
 }
 
 /**
- * Refuses arguments that are not UTF-8. Node replaces their bytes by U+FFFD, so the command would use another key, value or file.
+ * Refuses arguments that are not UTF-8. Node replaces their bytes by U+FFFD, so the command would
+ * use another key, value or file.
  *
  * @throws UsageError
  */
@@ -107,7 +147,9 @@ export function globalOptions(command: Command): GlobalOptions {
   let found: GlobalOptions = {};
   for (let each: Command | null = command; each !== null; each = each.parent) {
     const { json, tokenFile, caFile, certFile, keyFile, timeout } = each.opts() as GlobalOptions;
-    const given = Object.entries({ json, tokenFile, caFile, certFile, keyFile, timeout }).filter(([, value]) => value !== undefined);
+    const given = Object.entries({ json, tokenFile, caFile, certFile, keyFile, timeout }).filter(
+      ([, value]) => value !== undefined,
+    );
     const api = endpointsOf(each);
     found = { ...(api.length > 0 ? { api } : {}), ...Object.fromEntries(given), ...found };
   }
@@ -115,19 +157,27 @@ export function globalOptions(command: Command): GlobalOptions {
 }
 
 function endpointsOf(command: Command): readonly string[] {
-  const { api = [], endpoints = [], apiUrl } = command.opts<{ api?: string[]; endpoints?: string[]; apiUrl?: string }>();
-  // In `members add` and `members replace`, `--api` without `--api-url` is the address of the new datacenter.
-  const isNewMember = apiUrl === undefined && command.options.some(({ long }) => long === "--api-url");
+  const {
+    api = [],
+    endpoints = [],
+    apiUrl,
+  } = command.opts<{ api?: string[]; endpoints?: string[]; apiUrl?: string }>();
+  // In `members add` and `members replace`, `--api` without `--api-url` is the address of the new
+  // datacenter.
+  const isNewMember =
+    apiUrl === undefined && command.options.some(({ long }) => long === "--api-url");
   return [...(isNewMember ? [] : api), ...endpoints].flatMap((list) => {
     const urls = splitAddresses(list);
-    // An empty flag, as from an unset shell variable, must be refused and not select the default address.
+    // An empty flag, as from an unset shell variable, must be refused and not select the default
+    // address.
     return urls.length === 0 ? [""] : urls;
   });
 }
 
 function splitAddresses(list: string): string[] {
   // A comma in the password of a single URL separates nothing.
-  const isOneUrl = /^https?:\/\//i.test(list) && list.split("://").length === 2 && URL.canParse(list);
+  const isOneUrl =
+    /^https?:\/\//i.test(list) && list.split("://").length === 2 && URL.canParse(list);
   return (isOneUrl ? withoutUser(list) : list).split(/[\s,]+/).filter((url) => url !== "");
 }
 
@@ -138,19 +188,33 @@ export function clientOptions(
 }
 
 /** The options that need no credentials. */
-export function endpointOptions(options: GlobalOptions): { endpoints: readonly string[]; timeoutMs: number } {
+export function endpointOptions(options: GlobalOptions): {
+  endpoints: readonly string[];
+  timeoutMs: number;
+} {
   const env = io().env as Environment;
   const given = options.api ?? splitAddresses(unwrapped(env.EPOXY_API ?? ""));
-  const endpoints = (given.length === 0 ? [defaultApi] : given).map((url) => withoutUser(checkUrl(url)));
-  const timeoutMs = options.timeout === undefined ? 10_000 : millisecondsOf("--timeout", options.timeout, 0.001, 60);
+  const endpoints = (given.length === 0 ? [defaultApi] : given).map((url) =>
+    withoutUser(checkUrl(url)),
+  );
+  const timeoutMs =
+    options.timeout === undefined
+      ? 10_000
+      : millisecondsOf("--timeout", options.timeout, 0.001, 60);
   return { endpoints, timeoutMs };
 }
 
 /** @throws UsageError if the text is not a whole number in the range */
-export function integer(name: string, text: string, range: { readonly min: number; readonly max: number }): number {
+export function integer(
+  name: string,
+  text: string,
+  range: { readonly min: number; readonly max: number },
+): number {
   const value = Number(text);
   if (!/^-?\d+$/.test(text) || value < range.min || value > range.max) {
-    throw new UsageError(`${name} must be a whole number ${rangeInWords(range)}, not ${JSON.stringify(text)}`);
+    throw new UsageError(
+      `${name} must be a whole number ${rangeInWords(range)}, not ${JSON.stringify(text)}`,
+    );
   }
   return value;
 }
@@ -164,7 +228,9 @@ function rangeInWords({ min, max }: { readonly min: number; readonly max: number
 export function numberOf(name: string, text: string, min: number, max: number): number {
   const value = Number(text);
   if (text.trim() === "" || !(value >= min && value <= max))
-    throw new UsageError(`${name} must be a number from ${min} to ${max}, not ${JSON.stringify(text)}`);
+    throw new UsageError(
+      `${name} must be a number from ${min} to ${max}, not ${JSON.stringify(text)}`,
+    );
   return value;
 }
 

@@ -1,4 +1,7 @@
-/** Finds a datacenter by the name or id that a user gives. Digits are always an id, even if a datacenter has that name. */
+/**
+ * Finds a datacenter by the name or id that a user gives. Digits are always an id, even if a
+ * datacenter has that name.
+ */
 import type { Client } from "../epoxy-client/src/client.ts";
 import type { Member } from "../epoxy-client/src/core/types.ts";
 import { describeStep, stepsInProgress } from "../health/change-steps.ts";
@@ -14,11 +17,18 @@ export async function datacenterId(client: Pick<Client, "cluster">, text: string
   if (found === undefined) {
     const step = stepsInProgress(cluster).get(text);
     if (step !== undefined)
-      throw new UsageError(`${text} is still being added, and has no id yet: ${describeStep(step)}. ${howToCorrect(text)}`);
-    throw new UsageError(`there is no datacenter ${JSON.stringify(text)}; there are ${listed(replicas)}`);
+      throw new UsageError(
+        `${text} is still being added, and has no id yet: ${describeStep(step)}. ${howToCorrect(text)}`,
+      );
+    throw new UsageError(
+      `there is no datacenter ${JSON.stringify(text)}; there are ${listed(replicas)}`,
+    );
   }
   // A leaving datacenter and its replacement may have the same name.
-  if (others.length > 0) throw new UsageError(`more than one datacenter is named ${text}: give the id, of ${listed([found, ...others])}`);
+  if (others.length > 0)
+    throw new UsageError(
+      `more than one datacenter is named ${text}: give the id, of ${listed([found, ...others])}`,
+    );
   return found.id;
 }
 

@@ -1,9 +1,11 @@
 #!/usr/bin/env node
-// Runs the build if it is up to date, and the sources otherwise. So a checkout works without a build, but starts more slowly.
+// Runs the build if it is up to date, and the sources otherwise. So a checkout works without a
+// build, but starts more slowly.
 import { distIsCurrent } from "../scripts/build.mjs";
 
 // For a service SIGHUP means a reload, so it must not end one that is still loading its modules.
-if (["start", "server", "worker", "consul-gateway"].includes(process.argv[2] ?? "")) process.on("SIGHUP", () => undefined);
+if (["start", "server", "worker", "consul-gateway"].includes(process.argv[2] ?? ""))
+  process.on("SIGHUP", () => undefined);
 
 if (distIsCurrent()) {
   await import("../dist/cli/main.js");

@@ -2,7 +2,14 @@
 import { RequestError } from "../epoxy-client/src/core/errors.ts";
 import { isUnknownPath, reasonOf } from "../input/legacy-messages.ts";
 
-export const exit = { done: 0, error: 1, usage: 2, conditionNotMet: 3, unreachable: 4, outcomeUnknown: 5 } as const;
+export const exit = {
+  done: 0,
+  error: 1,
+  usage: 2,
+  conditionNotMet: 3,
+  unreachable: 4,
+  outcomeUnknown: 5,
+} as const;
 export type ExitCode = (typeof exit)[keyof typeof exit];
 
 /** The command line or its input is wrong. Nothing was sent. */
@@ -26,7 +33,8 @@ export function exitCodeOf(error: unknown): ExitCode {
   if (!(error instanceof RequestError)) return exit.error;
   if (error.outcome === "unknown" || error.code === "outcomeUnknown") return exit.outcomeUnknown;
   if (error.status === 412) return exit.conditionNotMet;
-  // The request cannot be sent, for example because of an invalid header. Another attempt would fail too.
+  // The request cannot be sent, for example because of an invalid header. Another attempt would
+  // fail too.
   if (error.code === "badRequest") return exit.error;
   // Without a response, or with 503, nothing was proposed.
   return error.status === null || error.status === 503 ? exit.unreachable : exit.error;
@@ -35,7 +43,9 @@ export function exitCodeOf(error: unknown): ExitCode {
 /** The message of an error. If the address may be wrong, it has the address too. */
 export function messageOf(error: unknown): string {
   const text = error instanceof Error ? error.message : String(error);
-  return error instanceof RequestError && isAddressWrong(error) && !text.includes(error.endpoint) ? `${error.endpoint}: ${text}` : text;
+  return error instanceof RequestError && isAddressWrong(error) && !text.includes(error.endpoint)
+    ? `${error.endpoint}: ${text}`
+    : text;
 }
 
 /** Errors from Temporal's native code have no stack. */

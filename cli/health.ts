@@ -18,7 +18,10 @@ import type { Context } from "./context.ts";
 import { tlsHintOf } from "./exit.ts";
 import { memberView } from "./member-view.ts";
 
-/** The response of `/readyz`. Older builds give no id and no store, and the status and epoch only when they are ready. */
+/**
+ * The response of `/readyz`. Older builds give no id and no store, and the status and epoch only
+ * when they are ready.
+ */
 type Readiness = {
   readonly ready: boolean;
   readonly reasons?: readonly string[];
@@ -38,8 +41,8 @@ type Reached = {
 };
 
 /**
- * The server that the user named gathers each datacenter's own report. The other datacenters get only requests that need no token, to see
- * whether they are reachable from here.
+ * The server that the user named gathers each datacenter's own report. The other datacenters get
+ * only requests that need no token, to see whether they are reachable from here.
  *
  * @throws RequestError if no endpoint responds
  */
@@ -64,7 +67,10 @@ export async function healthOfAll(
 function healthOf(
   member: Member,
   clusterId: string | null,
-  { reached, reported }: { readonly reached: Reached | RequestError; readonly reported: MemberReport | undefined },
+  {
+    reached,
+    reported,
+  }: { readonly reached: Reached | RequestError; readonly reported: MemberReport | undefined },
 ): Health {
   const { status = member.status, epoch = null } = reported?.own ?? {};
   const common = reportedFields(member, reported);
@@ -96,7 +102,8 @@ function healthOf(
     tlsHint: null,
     ready: mismatch === null && readiness.ready,
     problems: mismatch === null ? (readiness.reasons ?? []) : [mismatch],
-    problemCodes: mismatch === null ? problemCodesOf(readiness.reasons, readiness.reasonCodes) : ["foreign"],
+    problemCodes:
+      mismatch === null ? problemCodesOf(readiness.reasons, readiness.reasonCodes) : ["foreign"],
     ...(readiness.warnings === undefined ? {} : { warnings: readiness.warnings }),
     ...(readiness.advisories === undefined ? {} : { advisories: readiness.advisories }),
     epoch: readiness.epoch ?? epoch,
@@ -105,8 +112,14 @@ function healthOf(
   };
 }
 
-/** Why the server at a member's address is not that member. null: it is, or will join as that member. */
-function identityMismatch(there: Reached, member: { readonly id: number; readonly clusterId: string | null }): string | null {
+/**
+ * Why the server at a member's address is not that member. null: it is, or will join as that
+ * member.
+ */
+function identityMismatch(
+  there: Reached,
+  member: { readonly id: number; readonly clusterId: string | null },
+): string | null {
   const { id = null, store = "Redis" } = there.readiness;
   if (there.clusterId !== null && there.clusterId !== member.clusterId)
     return `it is in another cluster of this name (${there.clusterId}), because a server with --bootstrap began a new cluster on its emptied ${store}. Stop it: this cluster does not get what is written there`;
@@ -114,17 +127,27 @@ function identityMismatch(there: Reached, member: { readonly id: number; readonl
   return `datacenter ${id} responds at its address: either that one replaces it, or its server was started with the wrong ${store}`;
 }
 
-/** Each datacenter's own report, as gathered by the queried server. Empty if that server does not provide them. */
+/**
+ * Each datacenter's own report, as gathered by the queried server. Empty if that server does not
+ * provide them.
+ */
 async function fetchReports(client: Client): Promise<readonly MemberReport[]> {
   try {
-    return jsonWith<{ datacenters: readonly MemberReport[] }>("datacenters")(await client.raw("/console/overview"))?.datacenters ?? [];
+    return (
+      jsonWith<{ datacenters: readonly MemberReport[] }>("datacenters")(
+        await client.raw("/console/overview"),
+      )?.datacenters ?? []
+    );
   } catch (error) {
     if (!(error instanceof RequestError)) throw error;
     return [];
   }
 }
 
-/** Whether the queried server reports that it has no worker. A datacenter in no cluster is in no overview, so it needs this query. */
+/**
+ * Whether the queried server reports that it has no worker. A datacenter in no cluster is in no
+ * overview, so it needs this query.
+ */
 export async function lacksWorker(client: Client): Promise<boolean> {
   try {
     return jsonWith<OwnView>("hasWorker")(await client.raw("/console/own"))?.hasWorker === false;
@@ -173,7 +196,11 @@ async function readinessOf(client: Client): Promise<Readiness> {
     if (!(error instanceof RequestError) || error.code !== "notReady") throw error;
     const { reasons } = error.details;
     const hasReasons = Array.isArray(reasons) && reasons.length > 0;
-    return { ...error.details, ready: false, reasons: hasReasons ? reasons.map(String) : [error.message] };
+    return {
+      ...error.details,
+      ready: false,
+      reasons: hasReasons ? reasons.map(String) : [error.message],
+    };
   }
 }
 
@@ -182,6 +209,7 @@ async function checkToken(client: Client): Promise<void> {
   try {
     await client.list({ limit: 1 });
   } catch (error) {
-    if (!(error instanceof RequestError) || error.status === 401 || error.status === 403) throw error;
+    if (!(error instanceof RequestError) || error.status === 401 || error.status === 403)
+      throw error;
   }
 }

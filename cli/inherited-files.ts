@@ -1,4 +1,7 @@
-/** Passes file descriptors above 2 on to a child, as a shell does. Node closes them on exec, and does not say which ones it inherited. */
+/**
+ * Passes file descriptors above 2 on to a child, as a shell does. Node closes them on exec, and
+ * does not say which ones it inherited.
+ */
 import { fstatSync, lstatSync, readdirSync, type Stats } from "node:fs";
 
 type Open = { readonly fd: number; readonly stats: Stats };
@@ -26,12 +29,27 @@ export function captureInheritedFiles(): () => ("inherit" | "ignore" | number)[]
   };
 }
 
-/** Node's event loops have descriptors without a file type (epoll, kqueue, eventfd), and pipes of which they hold both ends. */
+/**
+ * Node's event loops have descriptors without a file type (epoll, kqueue, eventfd), and pipes of
+ * which they hold both ends.
+ */
 function belongsToNode({ fd, stats }: Open, open: readonly Open[]): boolean {
-  if (!stats.isFIFO()) return !(stats.isFile() || stats.isDirectory() || stats.isCharacterDevice() || stats.isSocket());
-  // Only Linux shows which two ends form a pipe. Elsewhere no pipe is passed, since a write to one of Node's would corrupt its state.
+  if (!stats.isFIFO())
+    return !(
+      stats.isFile() ||
+      stats.isDirectory() ||
+      stats.isCharacterDevice() ||
+      stats.isSocket()
+    );
+  // Only Linux shows which two ends form a pipe. Elsewhere no pipe is passed, since a write to one
+  // of Node's would corrupt its state.
   if (process.platform !== "linux") return true;
-  return open.some((other) => other.stats.ino === stats.ino && other.stats.dev === stats.dev && accessOf(other.fd) !== accessOf(fd));
+  return open.some(
+    (other) =>
+      other.stats.ino === stats.ino &&
+      other.stats.dev === stats.dev &&
+      accessOf(other.fd) !== accessOf(fd),
+  );
 }
 
 /** The permissions of the link show whether the descriptor is open for reading or for writing. */

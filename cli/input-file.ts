@@ -1,4 +1,7 @@
-/** A FILE on the command line that is read twice, because nothing is written before all of it was checked. */
+/**
+ * A FILE on the command line that is read twice, because nothing is written before all of it was
+ * checked.
+ */
 
 import { createReadStream } from "node:fs";
 import { type FileHandle, mkdtemp, open, rm } from "node:fs/promises";
@@ -11,12 +14,23 @@ import { io } from "./io.ts";
 import { type Place, placeOf } from "./output-file.ts";
 
 /** `read` begins at the start of the file each time. */
-export type Source = { readonly name: string; readonly isPipe: boolean; read(): Readable; close(): Promise<void> };
+export type Source = {
+  readonly name: string;
+  readonly isPipe: boolean;
+  read(): Readable;
+  close(): Promise<void>;
+};
 
 /** @param file a path, or `-` for standard input. @throws CommandError */
 export async function openSource(file: string): Promise<Source> {
   const place = await placeOf(file, 0);
-  if (place.kind === "file") return { name: file, isPipe: false, read: () => createReadStream(file), close: async () => undefined };
+  if (place.kind === "file")
+    return {
+      name: file,
+      isPipe: false,
+      read: () => createReadStream(file),
+      close: async () => undefined,
+    };
   const copy = await copyOf(file, place);
   return {
     name: file === "-" ? "standard input" : file,
@@ -27,7 +41,8 @@ export async function openSource(file: string): Promise<Source> {
 }
 
 /**
- * Copies a pipe or device to a temporary file. The file is deleted while it is open, so nothing remains of it.
+ * Copies a pipe or device to a temporary file. The file is deleted while it is open, so nothing
+ * remains of it.
  */
 async function copyOf(file: string, place: Exclude<Place, { kind: "file" }>): Promise<FileHandle> {
   const folder = await mkdtemp(join(tmpdir(), "epoxy-input-"));
@@ -39,7 +54,8 @@ async function copyOf(file: string, place: Exclude<Place, { kind: "file" }>): Pr
   } catch (error) {
     await rm(folder, { recursive: true, force: true });
     const { syscall } = error as NodeJS.ErrnoException;
-    const where = syscall === "write" ? `a copy of ${file} in ${tmpdir()} (TMPDIR names another folder)` : file;
+    const where =
+      syscall === "write" ? `a copy of ${file} in ${tmpdir()} (TMPDIR names another folder)` : file;
     throw new CommandError(`${where}: ${whyUnreadable(error)}`);
   }
 }

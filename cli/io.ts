@@ -1,4 +1,7 @@
-/** The standard streams, environment and exit code of a command. They are the process's own, unless the caller supplies others. */
+/**
+ * The standard streams, environment and exit code of a command. They are the process's own, unless
+ * the caller supplies others.
+ */
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { Readable, Writable } from "node:stream";
 import type { ClientOptions, Credential, FullClient } from "../epoxy-client/src/client.ts";
@@ -21,8 +24,9 @@ export function io(): Io {
 }
 
 /**
- * Runs `work` with its own `Io`, so that several commands can run concurrently in one process. Commands that handle signals or start child
- * processes (`lock`, `dev`, `start`, `server`, `worker`) still need a process of their own.
+ * Runs `work` with its own `Io`, so that several commands can run concurrently in one process.
+ * Commands that handle signals or start child processes (`lock`, `dev`, `start`, `server`,
+ * `worker`) still need a process of their own.
  */
 export function withIo<Result>(given: Io, work: () => Result): Result {
   return supplied.run(given, work);

@@ -1,4 +1,7 @@
-/** Prints one JSON document whose list is written page by page, because all pages may not fit into memory. */
+/**
+ * Prints one JSON document whose list is written page by page, because all pages may not fit into
+ * memory.
+ */
 import { inJson } from "../input/json-lines.ts";
 import { drained, line, write } from "./output.ts";
 

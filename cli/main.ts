@@ -1,11 +1,14 @@
-/** The `epoxy` command line. The code of a command is loaded only when it runs, so that a `get` does not wait for a server's libraries. */
+/**
+ * The `epoxy` command line. The code of a command is loaded only when it runs, so that a `get` does
+ * not wait for a server's libraries.
+ */
 import { whyUnreadable } from "../input/unreadable.ts";
 import { exit } from "./exit.ts";
 import { note } from "./output.ts";
 import { run } from "./run.ts";
 
-// `epoxy list | head` closes the pipe early, which is not an error. A command that has started processes handles SIGHUP and stops them, as
-// when its terminal is closed.
+// `epoxy list | head` closes the pipe early, which is not an error. A command that has started
+// processes handles SIGHUP and stops them, as when its terminal is closed.
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   if (error.code !== "EPIPE") {
     note(`epoxy: cannot write to standard output: ${whyUnreadable(error)}`);

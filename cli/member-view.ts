@@ -7,19 +7,29 @@ import type { Context } from "./context.ts";
 type View = { readonly client: Client; readonly cluster: ClusterResponse };
 
 /**
- * A datacenter that lost its data responds that it is in no cluster. That is no error, so the client does not fail over. The other
- * addresses are then tried here, and that response stands only if none of them is a member.
+ * A datacenter that lost its data responds that it is in no cluster. That is no error, so the
+ * client does not fail over. The other addresses are then tried here, and that response stands only
+ * if none of them is a member.
  *
  * @throws RequestError if no address responds
  */
-export async function memberView({ client, endpoints, at }: Pick<Context, "client" | "endpoints" | "at">): Promise<View> {
+export async function memberView({
+  client,
+  endpoints,
+  at,
+}: Pick<Context, "client" | "endpoints" | "at">): Promise<View> {
   const cluster = await client.cluster();
   if (cluster.clusterId !== null || endpoints.length === 1) return { client, cluster };
   const others = await Promise.all(endpoints.map((url) => viewOf(at(url))));
-  return others.find((view) => view !== null && view.cluster.clusterId !== null) ?? { client, cluster };
+  return (
+    others.find((view) => view !== null && view.cluster.clusterId !== null) ?? { client, cluster }
+  );
 }
 
-/** Reads the cluster as `memberView` does. In an empty datacenter's view, every name is unknown and every removal is complete. */
+/**
+ * Reads the cluster as `memberView` does. In an empty datacenter's view, every name is unknown and
+ * every removal is complete.
+ */
 export function viaMember(context: Parameters<typeof memberView>[0]): Pick<Client, "cluster"> {
   return { cluster: async () => (await memberView(context)).cluster };
 }

@@ -15,12 +15,18 @@ function textStream(): Output {
   return withBinaryStdout.has(io()) ? io().stderr : io().stdout;
 }
 
-/** Sends all text to standard error from now on, because standard output gets bytes that a program reads. */
+/**
+ * Sends all text to standard error from now on, because standard output gets bytes that a program
+ * reads.
+ */
 export function keepStdoutForBytes(): void {
   withBinaryStdout.add(io());
 }
 
-/** Escapes control characters on a terminal, so that stored data cannot inject escape sequences. A pipe gets the text unchanged. */
+/**
+ * Escapes control characters on a terminal, so that stored data cannot inject escape sequences. A
+ * pipe gets the text unchanged.
+ */
 export function write(text: string): void {
   const stream = textStream();
   stream.write(stream.isTTY ? escapeControls(text) : text);
@@ -54,13 +60,26 @@ export function json(value: unknown): void {
   line(inJson(value));
 }
 
-/** A table: aligned and with a head on a terminal, and with one tab-separated line for each row in a pipe. */
-export function table(head: readonly string[], rows: readonly Row[], isTerminal = io().stdout.isTTY): string {
+/**
+ * A table: aligned and with a head on a terminal, and with one tab-separated line for each row in a
+ * pipe.
+ */
+export function table(
+  head: readonly string[],
+  rows: readonly Row[],
+  isTerminal = io().stdout.isTTY,
+): string {
   return pagedTable(head, isTerminal)(rows);
 }
 
-/** A table that is printed page by page. Only the first page has the head, and a column never gets narrower. */
-export function pagedTable(head: readonly string[], isTerminal = io().stdout.isTTY): (rows: readonly Row[]) => string {
+/**
+ * A table that is printed page by page. Only the first page has the head, and a column never gets
+ * narrower.
+ */
+export function pagedTable(
+  head: readonly string[],
+  isTerminal = io().stdout.isTTY,
+): (rows: readonly Row[]) => string {
   let widths = head.map((title) => title.length);
   const titles = [head.map((title) => title.toUpperCase())];
   const format = (row: readonly string[]) =>
@@ -69,9 +88,16 @@ export function pagedTable(head: readonly string[], isTerminal = io().stdout.isT
       .join("  ")
       .trimEnd();
   return (rows) => {
-    const cells = rows.map((row) => row.map((cell) => (isTerminal ? escapeControls(String(cell)) : String(cell))));
-    if (!isTerminal) return cells.map((row) => row.map((cell) => cell.replaceAll(/[\t\n]/g, " ")).join("\t")).join("\n");
-    widths = widths.map((width, column) => Math.max(width, ...cells.map((row) => row[column]?.length ?? 0)));
+    const cells = rows.map((row) =>
+      row.map((cell) => (isTerminal ? escapeControls(String(cell)) : String(cell))),
+    );
+    if (!isTerminal)
+      return cells
+        .map((row) => row.map((cell) => cell.replaceAll(/[\t\n]/g, " ")).join("\t"))
+        .join("\n");
+    widths = widths.map((width, column) =>
+      Math.max(width, ...cells.map((row) => row[column]?.length ?? 0)),
+    );
     return [...titles.splice(0), ...cells].map(format).join("\n");
   };
 }
@@ -84,20 +110,34 @@ export function show(value: WireBytes | null): string {
 
 const charsOnTerminal = 120;
 
-/** The same in one line. Control characters are escaped, so that a value cannot start a new line. A terminal gets long text truncated. */
+/**
+ * The same in one line. Control characters are escaped, so that a value cannot start a new line. A
+ * terminal gets long text truncated.
+ */
 export function showShort(value: WireBytes | null, isTerminal = io().stdout.isTTY): string {
   const text = show(value);
-  const truncated = isTerminal && text.length > charsOnTerminal ? `${text.slice(0, charsOnTerminal)}… (${text.length} characters)` : text;
+  const truncated =
+    isTerminal && text.length > charsOnTerminal
+      ? `${text.slice(0, charsOnTerminal)}… (${text.length} characters)`
+      : text;
   return truncated.replace(/\p{Cc}/gu, escaped);
 }
 
-/** A stored value in one line, with the Consul gateway's header in words. By default a pipe gets all bytes, since a program reads it. */
+/**
+ * A stored value in one line, with the Consul gateway's header in words. By default a pipe gets all
+ * bytes, since a program reads it.
+ */
 export function showStored(stored: WireBytes | null, isDecoded = io().stdout.isTTY): string {
   const consul = isDecoded ? consulValueOf(stored) : null;
-  return consul === null ? showShort(stored) : `${showShort(toWire(consul.value))} (${describeHeader(consul)})`;
+  return consul === null
+    ? showShort(stored)
+    : `${showShort(toWire(consul.value))} (${describeHeader(consul)})`;
 }
 
-/** Bytes within a sentence. Text is quoted, to set it apart from the surrounding words and from base64. */
+/**
+ * Bytes within a sentence. Text is quoted, to set it apart from the surrounding words and from
+ * base64.
+ */
 export function quote(value: WireBytes | null): string {
   if (value === null) return "absent";
   const text = textOf(fromWire(value));
@@ -117,11 +157,17 @@ export function showKey(key: WireBytes, { base64 }: { readonly base64?: boolean 
 /** The message that a key is absent, with a hint if the user may have meant another key. */
 export function absence(key: string | Uint8Array): string {
   const [, bytes] = (typeof key === "string" && /^base64:(.*)$/s.exec(key)) || [];
-  const hint = bytes === undefined ? "" : `. If you mean the key that epoxy list shows in this form, give it as --base64 ${bytes}`;
+  const hint =
+    bytes === undefined
+      ? ""
+      : `. If you mean the key that epoxy list shows in this form, give it as --base64 ${bytes}`;
   return `${quote(toWire(key))} is absent${hint}`;
 }
 
-/** Backpressure: waits until standard output has drained, so that output for a slow reader does not fill the memory. */
+/**
+ * Backpressure: waits until standard output has drained, so that output for a slow reader does not
+ * fill the memory.
+ */
 export async function drained(): Promise<void> {
   const stream = textStream();
   if (stream.writableNeedDrain) await once(stream, "drain");

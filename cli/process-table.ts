@@ -1,4 +1,7 @@
-/** Lists the processes of this machine: from /proc on Linux, and with `ps` elsewhere. Node has no API for this. */
+/**
+ * Lists the processes of this machine: from /proc on Linux, and with `ps` elsewhere. Node has no
+ * API for this.
+ */
 import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 
@@ -15,10 +18,12 @@ export type ProcessEntry = {
 };
 
 /**
- * Leaves out zombies: they do no work, and in a container without an init process they stay forever. Empty if the table cannot be read, as
- * in a chroot without /proc.
+ * Leaves out zombies: they do no work, and in a container without an init process they stay
+ * forever. Empty if the table cannot be read, as in a chroot without /proc.
  */
-export function listProcesses(source: "proc" | "ps" = process.platform === "linux" ? "proc" : "ps"): ProcessEntry[] {
+export function listProcesses(
+  source: "proc" | "ps" = process.platform === "linux" ? "proc" : "ps",
+): ProcessEntry[] {
   try {
     return source === "proc" ? readdirSync("/proc").flatMap(fromProc) : fromPs();
   } catch {
@@ -30,10 +35,18 @@ function fromProc(name: string): ProcessEntry[] {
   const stat = /^\d+$/.test(name) ? readIfThere(`/proc/${name}/stat`) : "";
   if (stat === "") return [];
   // The program's name, in parentheses, may contain spaces and parentheses itself.
-  const [state, parent, group, session, , foreground] = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+  const [state, parent, group, session, , foreground] = stat
+    .slice(stat.lastIndexOf(")") + 2)
+    .split(" ");
   if (state === "Z" || state === "X") return [];
-  const ids = { pid: Number(name), parent: Number(parent), group: Number(group), session: Number(session) };
-  const hasVariable = (variable: string) => `\0${readIfThere(`/proc/${name}/environ`)}`.includes(`\0${variable}=`);
+  const ids = {
+    pid: Number(name),
+    parent: Number(parent),
+    group: Number(group),
+    session: Number(session),
+  };
+  const hasVariable = (variable: string) =>
+    `\0${readIfThere(`/proc/${name}/environ`)}`.includes(`\0${variable}=`);
   return [{ ...ids, isForeground: foreground === group, hasVariable }];
 }
 
@@ -49,11 +62,25 @@ function readIfThere(path: string): string {
 function fromPs(): ProcessEntry[] {
   const withEnvironment = process.platform === "darwin" ? "-E" : "e";
   const args = ["-A", "-ww", "-o", "pid=,ppid=,pgid=,stat=,command=", withEnvironment];
-  const lines = execFileSync("/bin/ps", args, { encoding: "latin1", maxBuffer: Number.POSITIVE_INFINITY }).split("\n");
+  const lines = execFileSync("/bin/ps", args, {
+    encoding: "latin1",
+    maxBuffer: Number.POSITIVE_INFINITY,
+  }).split("\n");
   return lines.flatMap((line) => {
     const [, pid, parent, group, state] = /^\s*(\d+)\s+(\d+)\s+(\d+)\s+(\S+)/.exec(line) ?? [];
     if (state === undefined || state.startsWith("Z")) return [];
-    const ids = { pid: Number(pid), parent: Number(parent), group: Number(group), session: Number(group) };
-    return [{ ...ids, isForeground: state.includes("+"), hasVariable: (variable: string) => line.includes(` ${variable}=`) }];
+    const ids = {
+      pid: Number(pid),
+      parent: Number(parent),
+      group: Number(group),
+      session: Number(group),
+    };
+    return [
+      {
+        ...ids,
+        isForeground: state.includes("+"),
+        hasVariable: (variable: string) => line.includes(` ${variable}=`),
+      },
+    ];
   });
 }

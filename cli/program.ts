@@ -43,7 +43,10 @@ export function buildProgram(): Command {
     .enablePositionalOptions()
     .exitOverride()
     .configureHelp({ groupItems: sharedOptionsLast })
-    .configureOutput({ writeOut: (text) => io().stdout.write(text), writeErr: (text) => io().stderr.write(text) })
+    .configureOutput({
+      writeOut: (text) => io().stdout.write(text),
+      writeErr: (text) => io().stderr.write(text),
+    })
     .addHelpText(
       "after",
       `
@@ -68,7 +71,9 @@ Exit codes: 0 done, 1 error, 2 usage, 3 condition not met or key absent, 4 unrea
     .description("print epoxy's version, as --version does")
     .addHelpText("after", "\nExample:\n  epoxy version")
     .action(() => line(readVersion()));
-  program.on("command:*", ([given = ""]: string[]) => refuseUnknownCommand(program, given, otherWords.get(given)));
+  program.on("command:*", ([given = ""]: string[]) =>
+    refuseUnknownCommand(program, given, otherWords.get(given)),
+  );
   finish(program, "epoxy");
   return program;
 }
@@ -76,16 +81,23 @@ Exit codes: 0 done, 1 error, 2 usage, 3 condition not met or key absent, 4 unrea
 /** Makes errors name the matching help, and the equivalent of an etcdctl or consul option. */
 function finish(command: Command, path: string): void {
   command.showHelpAfterError(`(${path} --help explains)`);
-  command.configureOutput({ outputError: (text, write) => write(`${text}${hintForUsage(path, text)}`) });
+  command.configureOutput({
+    outputError: (text, write) => write(`${text}${hintForUsage(path, text)}`),
+  });
   for (const each of command.commands) finish(each, `${path} ${each.name()}`);
 }
 
 /** Puts a command's own options above the shared ones in its help. */
 const sharedOptionsLast: Help["groupItems"] = (all, visible, groupOf) => {
   const groups = [...new Help().groupItems(all, visible, groupOf)];
-  return new Map([...groups.filter(([heading]) => heading !== SHARED), ...groups.filter(([heading]) => heading === SHARED)]);
+  return new Map([
+    ...groups.filter(([heading]) => heading !== SHARED),
+    ...groups.filter(([heading]) => heading === SHARED),
+  ]);
 };
 
 function readVersion(): string {
-  return (JSON.parse(readFileSync(join(packageRoot, "package.json"), "utf8")) as { version: string }).version;
+  return (
+    JSON.parse(readFileSync(join(packageRoot, "package.json"), "utf8")) as { version: string }
+  ).version;
 }

@@ -8,7 +8,10 @@ import { io } from "./io.ts";
 import { json, line, note, printed } from "./output.ts";
 import { buildProgram } from "./program.ts";
 
-/** Programs take each line of their output for an event, and the first line of `epoxy dev` for a running cluster. */
+/**
+ * Programs take each line of their output for an event, and the first line of `epoxy dev` for a
+ * running cluster.
+ */
 const STREAMING: ReadonlySet<string> = new Set(["dev", "watch"]);
 
 /** @param args the arguments after `epoxy` */
@@ -17,13 +20,19 @@ export async function run(args: readonly string[]): Promise<void> {
   const program = buildProgram().hook("preAction", (_, command) => {
     started = command;
     // The option may come before the name of a command that reads only its own options.
-    if (hasJson(command) && command.options.some(({ long }) => long === "--json")) command.setOptionValue("json", true);
+    if (hasJson(command) && command.options.some(({ long }) => long === "--json"))
+      command.setOptionValue("json", true);
   });
   try {
     await program.parseAsync(translateForeignCommand(program, args), { from: "user" });
   } catch (error) {
     // Commander also throws after --help and --version.
-    io().exitCode = error instanceof CommanderError ? (error.exitCode === 0 ? exit.done : exit.usage) : exitCodeOf(error);
+    io().exitCode =
+      error instanceof CommanderError
+        ? error.exitCode === 0
+          ? exit.done
+          : exit.usage
+        : exitCodeOf(error);
     const command = started ?? deepestOf(program);
     const wantsJson = started === undefined ? mentionsJson(command, args) : hasJson(started);
     if (wantsJson && io().exitCode !== exit.done) printErrorDocument(error, command.name());
@@ -42,7 +51,10 @@ function hasJson(command: Command): boolean {
   return command.optsWithGlobals<{ json?: boolean }>().json === true;
 }
 
-/** For a command line that could not be parsed. The arguments of `epoxy lock` may belong to the command that it runs, even without `--`. */
+/**
+ * For a command line that could not be parsed. The arguments of `epoxy lock` may belong to the
+ * command that it runs, even without `--`.
+ */
 function mentionsJson(command: Command, args: readonly string[]): boolean {
   if (command.name() === "lock") return hasJson(command);
   return args.find((arg) => arg === "--json" || arg === "--") === "--json";
@@ -52,9 +64,11 @@ function printErrorDocument(error: unknown, command: string): void {
   // A list that failed part way stays invalid JSON, so that no program takes it for complete.
   if (printed() === "partOfLine") line("");
   const message = messageOf(error).replace(/^error: /, "");
-  if (error instanceof RequestError) json(error.response ?? { error: { code: error.code, message, ...error.details } });
+  if (error instanceof RequestError)
+    json(error.response ?? { error: { code: error.code, message, ...error.details } });
   else if (printed() === "nothing" && !STREAMING.has(command)) {
-    const [code = "error"] = Object.entries(exit).find(([, number]) => number === io().exitCode) ?? [];
+    const [code = "error"] =
+      Object.entries(exit).find(([, number]) => number === io().exitCode) ?? [];
     json({ error: { code, message } });
   }
 }

@@ -6,10 +6,15 @@ import { UsageError } from "./exit.ts";
 import { io } from "./io.ts";
 import { note } from "./output.ts";
 
-export type StoreOptions = { readonly store?: string; readonly redis?: string; readonly failover?: string };
+export type StoreOptions = {
+  readonly store?: string;
+  readonly redis?: string;
+  readonly failover?: string;
+};
 
 /**
- * Reads the flags and the environment as a server does, but an empty flag counts as unset. `store` is null if no URL is given.
+ * Reads the flags and the environment as a server does, but an empty flag counts as unset. `store`
+ * is null if no URL is given.
  *
  * @throws UsageError if the only URL is in a file that cannot be read
  */
@@ -17,11 +22,18 @@ export function storeOption({ store, redis, failover }: StoreOptions): {
   readonly store: StoreSettings | null;
   readonly problems: readonly string[];
 } {
-  const flags = { store: store || undefined, redis: redis || undefined, failover: failover || undefined };
+  const flags = {
+    store: store || undefined,
+    redis: redis || undefined,
+    failover: failover || undefined,
+  };
   const problems: string[] = [];
   const warnings: string[] = [];
   const secrets = createSecretVariables(io().env, readSettingsFile, problems);
-  const found = readStore({ flags, environment: io().env, file: {}, secrets }, { problems, warnings });
+  const found = readStore(
+    { flags, environment: io().env, file: {}, secrets },
+    { problems, warnings },
+  );
   if (found === null && problems.length > 0) throw new UsageError(problems.join("; "));
   for (const warning of warnings) note(`epoxy: ${warning}`);
   return { store: found, problems };

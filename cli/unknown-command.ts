@@ -1,7 +1,10 @@
 import type { Command } from "commander";
 import { nearestName } from "../input/nearest-name.ts";
 
-/** Ends with a usage error that suggests the nearest subcommand of `parent`. @param meant the suggestion, if the caller knows it */
+/**
+ * Ends with a usage error that suggests the nearest subcommand of `parent`.
+ * @param meant the suggestion, if the caller knows it
+ */
 export function refuseUnknownCommand(parent: Command, given: string, meant?: string): never {
   const known = parent.createHelp().visibleCommands(parent);
   const near =
@@ -10,5 +13,7 @@ export function refuseUnknownCommand(parent: Command, given: string, meant?: str
       given,
       known.map((each) => each.name()),
     );
-  return parent.error(`error: unknown command '${given}'${near === null ? "" : `\n(Did you mean ${near}?)`}`);
+  return parent.error(
+    `error: unknown command '${given}'${near === null ? "" : `\n(Did you mean ${near}?)`}`,
+  );
 }

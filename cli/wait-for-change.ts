@@ -14,16 +14,17 @@ export type Goal =
 
 const pollMs = 500;
 /**
- * This many consecutive polls must agree. Each may reach another datacenter, which may learn the members a little later than the
- * coordinator.
+ * This many consecutive polls must agree. Each may reach another datacenter, which may learn the
+ * members a little later than the coordinator.
  */
 const pollsMax = 5;
 /** The statuses that mean no response, directly or through a proxy. */
 const noResponseStatuses = new Set([null, 502, 503, 504]);
 
 /**
- * Waits without a timeout, because a change may take days. Ctrl-C ends only the waiting, not the change. Except for the goal `settled`, it
- * does not wait for other changes, because one of them may be stuck.
+ * Waits without a timeout, because a change may take days. Ctrl-C ends only the waiting, not the
+ * change. Except for the goal `settled`, it does not wait for other changes, because one of them
+ * may be stuck.
  * @throws CommandError if the change was abandoned
  */
 export async function waitFor(
@@ -47,11 +48,13 @@ export async function waitFor(
       if (reachedPolls > 0 && isDone(cluster, goal, generation, reachedPolls)) return cluster;
       const present = hasGoalMember(cluster, goal);
       absentPolls = sawMember && !present ? absentPolls + 1 : 0;
-      if (absentPolls >= pollsMax) throw new CommandError("the change was abandoned: the new member was removed again");
+      if (absentPolls >= pollsMax)
+        throw new CommandError("the change was abandoned: the new member was removed again");
       sawMember ||= present;
       settledPolls = reached(cluster, { kind: "settled" }, generation) ? settledPolls + 1 : 0;
       if (settledPolls >= pollsMax) {
-        // No other change was made since, so this one is done: a learner that replaces a learner never votes.
+        // No other change was made since, so this one is done: a learner that replaces a learner
+        // never votes.
         if (cluster.reconfiguration?.generation === generation) return cluster;
         throw new CommandError("the change was abandoned: the cluster is settled without it");
       }
@@ -71,7 +74,8 @@ async function poll(client: Pick<Client, "cluster">): Promise<ClusterResponse | 
 }
 
 export function reached(cluster: ClusterResponse, goal: Goal, generation: number): boolean {
-  const named = (name: string, status: MemberStatus) => cluster.replicas.some((each) => each.name === name && each.status === status);
+  const named = (name: string, status: MemberStatus) =>
+    cluster.replicas.some((each) => each.name === name && each.status === status);
   const gone = (id: number) => !cluster.replicas.some((each) => each.id === id);
   switch (goal.kind) {
     case "added":
@@ -81,22 +85,32 @@ export function reached(cluster: ClusterResponse, goal: Goal, generation: number
     case "replaced":
       return named(goal.name, "active") && gone(goal.id);
     case "settled":
-      return cluster.reconfiguration?.phase === "settled" && cluster.reconfiguration.generation >= generation;
+      return (
+        cluster.reconfiguration?.phase === "settled" &&
+        cluster.reconfiguration.generation >= generation
+      );
     default:
       return goal satisfies never;
   }
 }
 
 /**
- * Whether the coordinator has finished too. The members show the goal earlier: before the epoch of a new voter begins, and before a learner
- * has completed its snapshot transfer.
+ * Whether the coordinator has finished too. The members show the goal earlier: before the epoch of
+ * a new voter begins, and before a learner has completed its snapshot transfer.
  */
-function isDone(cluster: ClusterResponse, goal: Goal, generation: number, reachedPolls: number): boolean {
+function isDone(
+  cluster: ClusterResponse,
+  goal: Goal,
+  generation: number,
+  reachedPolls: number,
+): boolean {
   if (reached(cluster, { kind: "settled" }, generation)) return true;
-  // Dropping a member is the last step of a change. In the first response, the coordinator's part may be older than the members.
+  // Dropping a member is the last step of a change. In the first response, the coordinator's part
+  // may be older than the members.
   if (goal.kind !== "added") return reachedPolls > 1;
   const { reconfiguration } = cluster;
-  if (reconfiguration === null || reconfiguration.phase === "settled") return reachedPolls >= pollsMax;
+  if (reconfiguration === null || reconfiguration.phase === "settled")
+    return reachedPolls >= pollsMax;
   const busy = stepsInProgress(cluster);
   return busy.size > 0 && !busy.has(goal.name);
 }
@@ -104,7 +118,10 @@ function isDone(cluster: ClusterResponse, goal: Goal, generation: number, reache
 /** In a rejoin, the old replica of that name may be gone before the new one has an id. */
 function hasGoalMember(cluster: ClusterResponse, goal: Goal): boolean {
   if (goal.kind !== "added" && goal.kind !== "replaced") return false;
-  return cluster.replicas.some((each) => each.name === goal.name) || (goal.kind === "replaced" && stepsInProgress(cluster).has(goal.name));
+  return (
+    cluster.replicas.some((each) => each.name === goal.name) ||
+    (goal.kind === "replaced" && stepsInProgress(cluster).has(goal.name))
+  );
 }
 
 function progress(cluster: ClusterResponse, goal: Goal): string {
@@ -112,6 +129,7 @@ function progress(cluster: ClusterResponse, goal: Goal): string {
   const phase = reconfiguration?.phase ?? "the coordinator cannot be reached just now";
   const detail = reconfiguration?.detail ? `: ${reconfiguration.detail}` : "";
   const name = goal.kind === "added" || goal.kind === "replaced" ? goal.name : null;
-  const member = name === null ? undefined : cluster.replicas.findLast((each) => each.name === name);
+  const member =
+    name === null ? undefined : cluster.replicas.findLast((each) => each.name === name);
   return `epoch ${cluster.epoch}, ${phase}${detail}${member === undefined ? "" : `; ${member.name} is ${member.status}`}`;
 }

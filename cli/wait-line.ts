@@ -1,5 +1,6 @@
 /**
- * Shows what a command waits for. On a terminal, one line is rewritten and shows the elapsed time. In a pipe, each new text gets a line.
+ * Shows what a command waits for. On a terminal, one line is rewritten and shows the elapsed time.
+ * In a pipe, each new text gets a line.
  */
 import { io } from "./io.ts";
 import { escapeControls } from "./output.ts";
@@ -10,12 +11,20 @@ type Stream = { write(text: string): unknown; readonly isTTY?: boolean; readonly
 /** `clear` erases the line, so that other output can take its place. */
 export type WaitLine = { say(text: string): void; clear(): void; done(): void };
 
-/** The progress of a long command. Only a terminal shows it, since a line for each page would flood a log. */
+/**
+ * The progress of a long command. Only a terminal shows it, since a line for each page would flood
+ * a log.
+ */
 export function createProgressLine(isWanted = true): WaitLine {
-  return isWanted && io().stderr.isTTY ? createWaitLine(io().stderr) : { say: () => {}, clear: () => {}, done: () => {} };
+  return isWanted && io().stderr.isTTY
+    ? createWaitLine(io().stderr)
+    : { say: () => {}, clear: () => {}, done: () => {} };
 }
 
-export function createWaitLine(stream: Stream, nowMs: () => number = () => performance.now()): WaitLine {
+export function createWaitLine(
+  stream: Stream,
+  nowMs: () => number = () => performance.now(),
+): WaitLine {
   const startedMs = nowMs();
   let said = "";
   if (stream.isTTY !== true) {

@@ -49,7 +49,14 @@ export type Gateway = {
 };
 
 export function buildGateway(options: GatewayOptions, ports: Ports): Gateway {
-  const { log, datacenter, node, tls = live(null), anonymous = "local", capacity = DEFAULT_CAPACITY } = options;
+  const {
+    log,
+    datacenter,
+    node,
+    tls = live(null),
+    anonymous = "local",
+    capacity = DEFAULT_CAPACITY,
+  } = options;
   const clients = { ...API_CLIENTS, caSetting: "--tls-ca" };
   const app = createApp({ log, requestTimeoutMs: REQUEST_TIMEOUT_MS }, tls, {
     clients,

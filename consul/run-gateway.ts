@@ -13,10 +13,16 @@ import { buildGateway, type GatewayOptions } from "./gateway.ts";
 /** Longer than the timeout of a write. */
 const SHUTDOWN_MS = 9_000;
 
-/** Serves until SIGTERM or SIGINT. Blocked queries then get their current result, and writes in flight complete. */
+/**
+ * Serves until SIGTERM or SIGINT. Blocked queries then get their current result, and writes in
+ * flight complete.
+ */
 export async function runGateway(options: GatewayOptions, at: Listen): Promise<void> {
   const stopped = once(stopOnSignals(options.log).stopping, "abort");
-  const { app, registry } = buildGateway(options, { agent: createAgent(options.client), runtime: systemRuntime });
+  const { app, registry } = buildGateway(options, {
+    agent: createAgent(options.client),
+    runtime: systemRuntime,
+  });
   addRuntimeMetrics(registry);
   addConnectionClose(app);
   await listen(app, at, "Consul's clients");

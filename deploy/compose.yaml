@@ -40,7 +40,14 @@ services:
     command: redis-server --appendonly yes --appendfsync always --save "" --maxmemory-policy noeviction --maxmemory ${REDIS_MAXMEMORY:?}
     volumes: ["redis:/data"]
     # While Redis loads its append-only file, it responds, but not with PONG. That can take a long time and is not a failure.
-    healthcheck: { test: ["CMD-SHELL", "redis-cli ping | grep -q PONG"], interval: 2s, timeout: 2s, retries: 30, start_period: 1h }
+    healthcheck:
+      {
+        test: ["CMD-SHELL", "redis-cli ping | grep -q PONG"],
+        interval: 2s,
+        timeout: 2s,
+        retries: 30,
+        start_period: 1h,
+      }
     restart: always
     logging: { driver: local }
   server:

@@ -1,4 +1,7 @@
-/** A child process that runs `dns.lookup` on a large thread pool. The pool of a running process cannot be enlarged. */
+/**
+ * A child process that runs `dns.lookup` on a large thread pool. The pool of a running process
+ * cannot be enlarged.
+ */
 import { spawn } from "node:child_process";
 import dns, { type LookupOptions } from "node:dns";
 import type { LookupFunction } from "node:net";
@@ -12,7 +15,10 @@ const THREADS = 64;
 const IDLE_MS = 60_000;
 const RESTART_BACKOFF_MS = 10_000;
 
-/** It is text, because a user's bundle has no file to run. A normal exit would wait for the lookups in flight. */
+/**
+ * It is text, because a user's bundle has no file to run. A normal exit would wait for the lookups
+ * in flight.
+ */
 const PROGRAM = `
 process.title = "epoxy-resolver";
 process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
@@ -24,7 +30,12 @@ process.on("message", ({ id, host, options }) =>
 
 /** The arguments of the callback of `dns.lookup`. */
 export type Result = Parameters<Parameters<LookupFunction>[2]>;
-type Response = { readonly id: number; readonly error: Error | null; readonly address: Result[1]; readonly family: Result[2] };
+type Response = {
+  readonly id: number;
+  readonly error: Error | null;
+  readonly address: Result[1];
+  readonly family: Result[2];
+};
 type Resolver = (host: string, options: LookupOptions) => Promise<Result | null>;
 
 let running: Resolver | null = null;
@@ -43,7 +54,10 @@ export function canUseResolver(): boolean {
 }
 
 /** Starts the process if necessary. Null if it cannot be started, or ends before it responds. */
-export async function lookupInResolver(host: string, options: LookupOptions): Promise<Result | null> {
+export async function lookupInResolver(
+  host: string,
+  options: LookupOptions,
+): Promise<Result | null> {
   if (!canUseResolver()) return null;
   try {
     running ??= start();
@@ -58,7 +72,11 @@ export async function lookupInResolver(host: string, options: LookupOptions): Pr
 function start(): Resolver {
   // NODE_OPTIONS may preload the application's modules, or open its debugging port.
   const env = { ...process.env, NODE_OPTIONS: "", UV_THREADPOOL_SIZE: `${THREADS}` };
-  const child = spawn(process.execPath, ["--eval", PROGRAM], { env, stdio: ["ignore", "ignore", "ignore", "ipc"], windowsHide: true });
+  const child = spawn(process.execPath, ["--eval", PROGRAM], {
+    env,
+    stdio: ["ignore", "ignore", "ignore", "ipc"],
+    windowsHide: true,
+  });
   const inFlight = new Map<number, (result: Result | null) => void>();
   let lastId = 0;
   const idle = setInterval(() => {

@@ -1,4 +1,5 @@
-// Builds the package from src/: one file each for Node, bundlers and browsers, and the types. npm runs this before it packs the folder.
+// Builds the package from src/: one file each for Node, bundlers and browsers, and the types. npm
+// runs this before it packs the folder.
 import { spawnSync } from "node:child_process";
 import { copyFileSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -11,7 +12,10 @@ const here = fileURLToPath(new URL(".", import.meta.url));
 const root = join(here, "..");
 const outdir = join(here, "dist");
 const entry = join(here, "src", "package.ts");
-/** Finds a package in this folder's own node_modules after an install from a git URL, otherwise in those above. */
+/**
+ * Finds a package in this folder's own node_modules after an install from a git URL, otherwise in
+ * those above.
+ */
 const { resolve } = createRequire(import.meta.url);
 
 rmSync(outdir, { recursive: true, force: true });

@@ -1,15 +1,28 @@
-/** The health of a cluster from one server's overview alone. A browser cannot reach the other datacenters, as the commands do. */
+/**
+ * The health of a cluster from one server's overview alone. A browser cannot reach the other
+ * datacenters, as the commands do.
+ */
 import type { ClusterResponse, Member, Reconfiguration } from "../epoxy-client/src/core/types.ts";
 import { checkNameOf, clusterFindings } from "./checks.ts";
 import { type Condition, conditionOf } from "./condition.ts";
 import { type Finding, finding, warningsAsProblems } from "./finding.ts";
-import { type Health, type OwnView, reportedFields, withLeavingVoters, withOutlook } from "./member.ts";
+import {
+  type Health,
+  type OwnView,
+  reportedFields,
+  withLeavingVoters,
+  withOutlook,
+} from "./member.ts";
 import { STALLED_AFTER_MS } from "./stalls.ts";
 import { type Summary, summarize } from "./summary.ts";
 
 type Change = Omit<Reconfiguration, "phase"> & {
   readonly phase: string;
-  readonly replicas: readonly { readonly name: string; readonly stage: string; readonly error: string | null }[];
+  readonly replicas: readonly {
+    readonly name: string;
+    readonly stage: string;
+    readonly error: string | null;
+  }[];
 };
 type Report = {
   readonly id: number;
@@ -30,27 +43,42 @@ export type Assessment = {
   readonly members: readonly (Health & { readonly condition: Condition })[];
   readonly summary: Summary;
   readonly findings: readonly Finding[];
-  /** The findings that are not ok. A cluster may have some although its summary is `healthy`, which refers only to reads and writes. */
+  /**
+   * The findings that are not ok. A cluster may have some although its summary is `healthy`, which
+   * refers only to reads and writes.
+   */
   readonly problems: readonly Finding[];
-  /** The findings of datacenters that are not ready through no fault of their own: they wait for a quorum, or do not vote. */
+  /**
+   * The findings of datacenters that are not ready through no fault of their own: they wait for a
+   * quorum, or do not vote.
+   */
   readonly waiting: readonly Finding[];
 };
 
-export function assess(overview: { readonly cluster: ClusterResponse; readonly datacenters: readonly Report[] }): Assessment {
+export function assess(overview: {
+  readonly cluster: ClusterResponse;
+  readonly datacenters: readonly Report[];
+}): Assessment {
   const { datacenters } = overview;
-  const change = datacenters.find(({ own }) => own?.reconfiguration != null)?.own?.reconfiguration ?? null;
+  const change =
+    datacenters.find(({ own }) => own?.reconfiguration != null)?.own?.reconfiguration ?? null;
   const cluster = { ...overview.cluster, reconfiguration: change as Reconfiguration | null };
   const reportOf = (wanted: number | null) => datacenters.find(({ id }) => id === wanted);
-  const reported = cluster.replicas.map((member) => healthOf(member, reportOf(member.id), reportOf(cluster.replica.id)));
+  const reported = cluster.replicas.map((member) =>
+    healthOf(member, reportOf(member.id), reportOf(cluster.replica.id)),
+  );
   const members = withOutlook(withLeavingVoters(reported, cluster, datacenters), datacenters);
   const summary = summarize(members, "by opening its console");
   // Older builds do not report their clock, and this server is the reference.
-  const unmeasured = members.filter(({ clockAheadMs }) => clockAheadMs === null).map((member) => `${checkNameOf(member)} clock`);
+  const unmeasured = members
+    .filter(({ clockAheadMs }) => clockAheadMs === null)
+    .map((member) => `${checkNameOf(member)} clock`);
   // The console has no exit code that scripts rely on, so it lists advisories with the problems.
   const findings = warningsAsProblems([
-    ...clusterFindings(cluster, members, { certificates: [], fromServers: { store: true, temporal: true } }).filter(
-      ({ check }) => !unmeasured.includes(check),
-    ),
+    ...clusterFindings(cluster, members, {
+      certificates: [],
+      fromServers: { store: true, temporal: true },
+    }).filter(({ check }) => !unmeasured.includes(check)),
     ...failingSteps(change),
     // Without a quorum, stuck instances are an effect and not a cause.
     ...(summary.state === "unavailable" ? [] : stuckInstances(datacenters)),
@@ -61,13 +89,19 @@ export function assess(overview: { readonly cluster: ClusterResponse; readonly d
     summary,
     findings,
     problems: findings.filter(({ ok }) => !ok),
-    waiting: findings.filter(({ ok, check }) => ok && members.some((member) => !member.ready && checkNameOf(member) === check)),
+    waiting: findings.filter(
+      ({ ok, check }) =>
+        ok && members.some((member) => !member.ready && checkNameOf(member) === check),
+    ),
   };
 }
 
 function healthOf(member: Member, report: Report | undefined, here: Report | undefined): Health {
   const own = report?.own ?? null;
-  const problems = own === null ? [`no report from ${member.peerUrl} (${report?.error ?? "not queried"})`] : (own.problems ?? []);
+  const problems =
+    own === null
+      ? [`no report from ${member.peerUrl} (${report?.error ?? "not queried"})`]
+      : (own.problems ?? []);
   const common = reportedFields(member, report);
   return {
     ...common,
@@ -87,17 +121,32 @@ function healthOf(member: Member, report: Report | undefined, here: Report | und
   };
 }
 
-/** The coordinator retries a failing step forever, so the change stalls although every member may be healthy. */
+/**
+ * The coordinator retries a failing step forever, so the change stalls although every member may be
+ * healthy.
+ */
 function failingSteps(change: Change | null): Finding[] {
-  const remedy = "correct the cause, and the change continues by itself. `epoxy members cancel` cancels it";
+  const remedy =
+    "correct the cause, and the change continues by itself. `epoxy members cancel` cancels it";
   return (change?.replicas ?? []).flatMap(({ name, error }) =>
-    error === null ? [] : [finding("membership change", false, `the change of ${name} is stalled: ${error}`, remedy)],
+    error === null
+      ? []
+      : [finding("membership change", false, `the change of ${name} is stalled: ${error}`, remedy)],
   );
 }
 
 function stuckInstances(reports: readonly Report[]): Finding[] {
-  const [first] = reports.flatMap(({ own }) => own?.stuck ?? []).filter(({ sinceMs }) => sinceMs >= STALLED_AFTER_MS);
+  const [first] = reports
+    .flatMap(({ own }) => own?.stuck ?? [])
+    .filter(({ sinceMs }) => sinceMs >= STALLED_AFTER_MS);
   if (first === undefined) return [];
   const found = `log entry ${first.instance} has been undecided for over ${STALLED_AFTER_MS / 1_000} s`;
-  return [finding("instances", false, found, `run \`epoxy instance ${first.instance} --recover\`, or recover it under Diagnostics`)];
+  return [
+    finding(
+      "instances",
+      false,
+      found,
+      `run \`epoxy instance ${first.instance} --recover\`, or recover it under Diagnostics`,
+    ),
+  ];
 }

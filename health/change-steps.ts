@@ -3,8 +3,13 @@ import type { ClusterResponse, ReconfigurationStep } from "../epoxy-client/src/c
 import { stepsOf } from "../input/legacy-messages.ts";
 import { quantity } from "../input/quantity.ts";
 
-/** By name. Empty if no change is in progress, or if the coordinator does not respond or is still reading the cluster. */
-export function stepsInProgress({ reconfiguration }: Pick<ClusterResponse, "reconfiguration">): ReadonlyMap<string, ReconfigurationStep> {
+/**
+ * By name. Empty if no change is in progress, or if the coordinator does not respond or is still
+ * reading the cluster.
+ */
+export function stepsInProgress({
+  reconfiguration,
+}: Pick<ClusterResponse, "reconfiguration">): ReadonlyMap<string, ReconfigurationStep> {
   if (reconfiguration === null || reconfiguration.phase === "settled") return new Map();
   return new Map(stepsOf(reconfiguration).map((step) => [step.name, step]));
 }

@@ -3,27 +3,58 @@ import type { ClusterResponse } from "../epoxy-client/src/core/types.ts";
 import { conditionOf } from "./condition.ts";
 import { coordinatorName } from "./describe-change.ts";
 import { type Finding, failure, finding, warning } from "./finding.ts";
-import { checkLag, checkLogBound, checkPurging, checkRoomForLog, checkSpace } from "./growth-checks.ts";
-import { type Advisory, type Health, hasLostRecords, hasStoreFault, namesByStore, reachesQuorum, WORKER_REMEDY } from "./member.ts";
+import {
+  checkLag,
+  checkLogBound,
+  checkPurging,
+  checkRoomForLog,
+  checkSpace,
+} from "./growth-checks.ts";
+import {
+  type Advisory,
+  type Health,
+  hasLostRecords,
+  hasStoreFault,
+  namesByStore,
+  reachesQuorum,
+  WORKER_REMEDY,
+} from "./member.ts";
 
-/** Whether to report what the servers know of these services, because they are not checked directly. */
+/**
+ * Whether to report what the servers know of these services, because they are not checked directly.
+ */
 export type FromServers = { readonly store: boolean; readonly temporal: boolean };
 type Options = { readonly certificates: readonly Finding[]; readonly fromServers: FromServers };
 
 const clockAheadSecondsMax = 2;
 
-export function clusterFindings(cluster: ClusterResponse, members: readonly Health[], { certificates, fromServers }: Options): Finding[] {
-  const epochs = new Set(members.filter((each) => each.epoch !== null && each.status === "active").map((each) => each.epoch));
+export function clusterFindings(
+  cluster: ClusterResponse,
+  members: readonly Health[],
+  { certificates, fromServers }: Options,
+): Finding[] {
+  const epochs = new Set(
+    members
+      .filter((each) => each.epoch !== null && each.status === "active")
+      .map((each) => each.epoch),
+  );
   // A ready voter reaches a quorum.
   const hasQuorum = members.some((each) => each.votes && reachesQuorum(each));
   const isCoordinatorGone = members.some((each) => each.id === cluster.coordinator && isGone(each));
   const findings = [
-    ...members.flatMap((each) => [...checkMember(each, { cluster, members, hasQuorum }), ...checkWorker(each), ...checkStalls(each)]),
+    ...members.flatMap((each) => [
+      ...checkMember(each, { cluster, members, hasQuorum }),
+      ...checkWorker(each),
+      ...checkStalls(each),
+    ]),
     ...certificates,
     ...members.flatMap(checkSettings),
     ...members.flatMap(checkAdvisories),
     ...checkDifferences(members),
-    ...members.flatMap((each) => [...checkLag(checkNameOf(each), each), ...checkSpace(checkNameOf(each), each)]),
+    ...members.flatMap((each) => [
+      ...checkLag(checkNameOf(each), each),
+      ...checkSpace(checkNameOf(each), each),
+    ]),
     ...checkVersions(members),
     checkFormat(cluster, members),
     ...checkLogBound(cluster, members),
@@ -39,8 +70,10 @@ export function clusterFindings(cluster: ClusterResponse, members: readonly Heal
     ...(fromServers.store ? storesByServers(members) : []),
     ...(fromServers.temporal ? temporalByServers(cluster) : []),
   ];
-  if (cluster.replica.status === "joining" || cluster.replica.status === "removed") findings.push(checkNonMember(cluster));
-  else if (cluster.reconfiguration !== null || !isCoordinatorGone) findings.push(checkReconfiguration(cluster, hasQuorum));
+  if (cluster.replica.status === "joining" || cluster.replica.status === "removed")
+    findings.push(checkNonMember(cluster));
+  else if (cluster.reconfiguration !== null || !isCoordinatorGone)
+    findings.push(checkReconfiguration(cluster, hasQuorum));
   return findings;
 }
 
@@ -49,20 +82,32 @@ export function checkNameOf({ id, name }: Pick<Health, "id" | "name">): string {
   return `datacenter ${id} (${name})`;
 }
 
-/** It responds at neither address. That is one finding, so its effects on other checks are not reported again. */
+/**
+ * It responds at neither address. That is one finding, so its effects on other checks are not
+ * reported again.
+ */
 function isGone({ reachable, refuses, tlsHint, ownProblems }: Health): boolean {
   return !reachable && !refuses && tlsHint === null && ownProblems === null;
 }
 
-/** A server is ready only while its store is durable and has free space, and it reports the store's other problems as warnings. */
+/**
+ * A server is ready only while its store is durable and has free space, and it reports the store's
+ * other problems as warnings.
+ */
 function storesByServers(members: readonly Health[]): Finding[] {
   const healthy = members.filter(
-    ({ ready, warnings = [], advisories = [] }) => ready && warnings.length === 0 && advisories.every(isAboutClock),
+    ({ ready, warnings = [], advisories = [] }) =>
+      ready && warnings.length === 0 && advisories.every(isAboutClock),
   );
-  return namesByStore(healthy).map(([store, names]) => finding(store, true, `no problem reported by ${names.join(", ")}`, ""));
+  return namesByStore(healthy).map(([store, names]) =>
+    finding(store, true, `no problem reported by ${names.join(", ")}`, ""),
+  );
 }
 
-/** The state of changes comes from a query to the coordinator's workflow, which needs its Temporal and a worker. */
+/**
+ * The state of changes comes from a query to the coordinator's workflow, which needs its Temporal
+ * and a worker.
+ */
 function temporalByServers(cluster: ClusterResponse): Finding[] {
   // A datacenter in no cluster may see the coordinator of another one in a shared Temporal.
   if (cluster.reconfiguration === null || cluster.coordinator === null) return [];
@@ -88,7 +133,8 @@ function checkReconfiguration(cluster: ClusterResponse, hasQuorum: boolean): Fin
       "not known",
       `${coordinatorName(cluster)} has the coordinator: check that it responds, and that its Temporal and a worker run there${hasQuorum ? ". Reads and writes still work" : ""}`,
     );
-  const isLate = reconfiguration.phase !== "settled" && Date.now() - reconfiguration.since > 3_600_000;
+  const isLate =
+    reconfiguration.phase !== "settled" && Date.now() - reconfiguration.since > 3_600_000;
   return finding(
     "reconfiguration",
     !isLate,
@@ -100,7 +146,11 @@ function checkReconfiguration(cluster: ClusterResponse, hasQuorum: boolean): Fin
 const noQuorum =
   'No reachable voter has a quorum, so members cannot be changed now. If a majority is lost for good: docs/operating/recovery.md, "A majority is lost for good"';
 
-type Survey = { readonly cluster: ClusterResponse; readonly members: readonly Health[]; readonly hasQuorum: boolean };
+type Survey = {
+  readonly cluster: ClusterResponse;
+  readonly members: readonly Health[];
+  readonly hasQuorum: boolean;
+};
 
 function checkMember(member: Health, survey: Survey): Finding[] {
   const { cluster, members, hasQuorum } = survey;
@@ -108,7 +158,9 @@ function checkMember(member: Health, survey: Survey): Finding[] {
   const isSettled = reconfiguration?.phase === "settled";
   const name = checkNameOf(member);
   const takeover =
-    member.id === coordinator ? "epoxy --api URL members takeover (URL: the datacenter that takes over the coordinator), then " : "";
+    member.id === coordinator
+      ? "epoxy --api URL members takeover (URL: the datacenter that takes over the coordinator), then "
+      : "";
   if (member.refuses)
     return [
       finding(
@@ -118,25 +170,51 @@ function checkMember(member: Health, survey: Survey): Finding[] {
         "it responds, but refuses this request: if it is for the token, give its servers the same tokens as the others",
       ),
     ];
-  if (member.tlsHint !== null) return [finding(name, false, member.problems.join("; "), member.tlsHint)];
+  if (member.tlsHint !== null)
+    return [finding(name, false, member.problems.join("; "), member.tlsHint)];
   if (conditionOf(member, members) === "not reached by peers") {
     const peerUrl = cluster.replicas.find(({ id }) => id === member.id)?.peerUrl;
     const remedy =
       'check the network and its peer port, and their logs for the reason. If its address has changed: docs/operating/members.md, "Move to another address"';
     const unreached = finding(name, false, `its peers do not reach it at ${peerUrl}`, remedy);
     // A wrong clock or a store's warning may be the cause.
-    return member.reachable ? [unreached, ...checkRunning(name, member, survey).filter(({ check }) => check !== name)] : [unreached];
+    return member.reachable
+      ? [unreached, ...checkRunning(name, member, survey).filter(({ check }) => check !== name)]
+      : [unreached];
   }
   if (!member.reachable) {
     const start = `start its servers, or repair the connection to ${member.apiUrl}`;
     const replace = `${takeover}epoxy members replace ${member.id} … (docs/operating/members.md, "Replace")`;
     const found = `${conditionOf(member, members) === "down" ? `${member.name} is down: ` : ""}${member.problems.join("; ")}`;
-    const evidence = members.some(({ hears }) => hears?.heard.includes(member.id)) ? "its peers reach it" : "it runs";
-    if (!isGone(member)) return [finding(name, false, found, `${evidence}, so check the connection from here to ${member.apiUrl}`)];
-    const waits = member.id === coordinator && reconfiguration === null ? "it has the coordinator, so membership changes wait: " : "";
-    return [finding(name, false, found, hasQuorum ? `${waits}${start}; if it is lost for good: ${replace}` : `${start}. ${noQuorum}`)];
+    const evidence = members.some(({ hears }) => hears?.heard.includes(member.id))
+      ? "its peers reach it"
+      : "it runs";
+    if (!isGone(member))
+      return [
+        finding(
+          name,
+          false,
+          found,
+          `${evidence}, so check the connection from here to ${member.apiUrl}`,
+        ),
+      ];
+    const waits =
+      member.id === coordinator && reconfiguration === null
+        ? "it has the coordinator, so membership changes wait: "
+        : "";
+    return [
+      finding(
+        name,
+        false,
+        found,
+        hasQuorum
+          ? `${waits}${start}; if it is lost for good: ${replace}`
+          : `${start}. ${noQuorum}`,
+      ),
+    ];
   }
-  // A voter cannot be joining, nor can any member while no change is in progress. If one says so, its storage was wiped.
+  // A voter cannot be joining, nor can any member while no change is in progress. If one says so,
+  // its storage was wiped.
   if (member.status === "joining" && (member.votes || isSettled))
     return [
       finding(
@@ -155,14 +233,23 @@ function checkRunning(name: string, member: Health, { members }: Survey): Findin
   const isOut = (each: Health) => isGone(each) || hasStoreFault(each);
   // A datacenter that is being added responds to no heartbeat until it has joined.
   const isExcused = (each: Health) =>
-    isOut(each) || (each.status === "joining" && !each.votes) || conditionOf(each, members) === "not reached by peers";
+    isOut(each) ||
+    (each.status === "joining" && !each.votes) ||
+    conditionOf(each, members) === "not reached by peers";
   const excused = members.filter(isExcused).map(({ id }) => id);
   const voters = members.filter(({ votes }) => votes);
-  // Without a majority no voter is ready. The findings are the voters that are gone, not those that wait for them.
-  const waitsForOthers = conditionOf(member, members) === "no quorum" && voters.filter(isOut).length * 2 >= voters.length;
+  // Without a majority no voter is ready. The findings are the voters that are gone, not those that
+  // wait for them.
+  const waitsForOthers =
+    conditionOf(member, members) === "no quorum" &&
+    voters.filter(isOut).length * 2 >= voters.length;
   const secondsAhead = Math.round((member.clockAheadMs ?? 0) / 1_000);
-  // A learner need not be ready. A voter must be, even while it resyncs and reports that it is learning.
-  const isAsExpected = member.ready || waitsForOthers || (member.status !== "active" && !member.votes && !hasLostRecords(member));
+  // A learner need not be ready. A voter must be, even while it resyncs and reports that it is
+  // learning.
+  const isAsExpected =
+    member.ready ||
+    waitsForOthers ||
+    (member.status !== "active" && !member.votes && !hasLostRecords(member));
   return [
     finding(
       name,
@@ -175,19 +262,28 @@ function checkRunning(name: string, member: Health, { members }: Survey): Findin
     finding(
       `${name} clock`,
       Math.abs(secondsAhead) <= clockAheadSecondsMax,
-      secondsAhead === 0 ? "as here, to a second" : `${Math.abs(secondsAhead)} s ${secondsAhead > 0 ? "ahead of" : "behind"} here`,
+      secondsAhead === 0
+        ? "as here, to a second"
+        : `${Math.abs(secondsAhead)} s ${secondsAhead > 0 ? "ahead of" : "behind"} here`,
       "synchronize both clocks by NTP: peers refuse each other if a clock is wrong",
     ),
     ...(member.warnings ?? []).map((warning) => failure(`${name} ${member.store}`, warning)),
-    ...(member.status === "active" && !hasStoreFault(member) ? checkPeers(name, member, excused) : []),
+    ...(member.status === "active" && !hasStoreFault(member)
+      ? checkPeers(name, member, excused)
+      : []),
   ];
 }
 
-/** A server keeps serving with its previous settings and its open connections, so these faults would otherwise show at its next restart. */
+/**
+ * A server keeps serving with its previous settings and its open connections, so these faults would
+ * otherwise show at its next restart.
+ */
 function checkSettings(member: Health): Finding[] {
   const { settingsProblems = [] } = member;
   const remedy = "correct its files before its next restart, and run `epoxy config check` there";
-  return settingsProblems.map((problem) => finding(`${checkNameOf(member)} settings`, false, problem, remedy));
+  return settingsProblems.map((problem) =>
+    finding(`${checkNameOf(member)} settings`, false, problem, remedy),
+  );
 }
 
 function isAboutClock({ code }: Advisory): boolean {
@@ -198,7 +294,9 @@ function checkAdvisories(member: Health): Finding[] {
   const { advisories = [], store } = member;
   return advisories
     .filter((each) => !isDifference(each))
-    .map((each) => warning(`${checkNameOf(member)} ${isAboutClock(each) ? "clock skew" : store}`, each.message));
+    .map((each) =>
+      warning(`${checkNameOf(member)} ${isAboutClock(each) ? "clock skew" : store}`, each.message),
+    );
 }
 
 function isDifference({ code }: Advisory): boolean {
@@ -207,26 +305,40 @@ function isDifference({ code }: Advisory): boolean {
 
 /** Every server compares all datacenters, so several report the same difference. */
 function checkDifferences(members: readonly Health[]): Finding[] {
-  const messages = members.flatMap(({ advisories = [] }) => advisories.filter(isDifference).map(({ message }) => message));
+  const messages = members.flatMap(({ advisories = [] }) =>
+    advisories.filter(isDifference).map(({ message }) => message),
+  );
   return [...new Set(messages)].map((message) => warning("stored records", message));
 }
 
 function checkWorker(member: Health): Finding[] {
   const { name, hasWorker } = member;
-  return hasWorker === false ? [finding(`${checkNameOf(member)} worker`, false, `${name} has no worker`, WORKER_REMEDY)] : [];
+  return hasWorker === false
+    ? [finding(`${checkNameOf(member)} worker`, false, `${name} has no worker`, WORKER_REMEDY)]
+    : [];
 }
 
 function checkStalls(member: Health): Finding[] {
-  return member.stalls.map(({ kind, found, remedy }) => finding(`${checkNameOf(member)} ${kind}`, false, found, remedy));
+  return member.stalls.map(({ kind, found, remedy }) =>
+    finding(`${checkNameOf(member)} ${kind}`, false, found, remedy),
+  );
 }
 
-/** @param excused the datacenters that have a finding of their own, or are not expected to respond */
-function checkPeers(name: string, { hears, untold }: Health, excused: readonly number[]): Finding[] {
+/**
+ * @param excused the datacenters that have a finding of their own, or are not expected to respond
+ */
+function checkPeers(
+  name: string,
+  { hears, untold }: Health,
+  excused: readonly number[],
+): Finding[] {
   if (hears === null && untold === null) return [];
   const { heard, silent } = hears ?? { heard: [], silent: [] };
   const parts = [
     ...(heard.length === 0 ? [] : [`reaches ${heard.join(", ")}`]),
-    ...(silent.length === 0 ? [] : [`${heard.length === 0 ? "does not reach" : "not"} ${silent.join(", ")}`]),
+    ...(silent.length === 0
+      ? []
+      : [`${heard.length === 0 ? "does not reach" : "not"} ${silent.join(", ")}`]),
   ];
   const found = untold === null ? parts.join(", ") || "none" : `not known: ${untold}`;
   return [
@@ -245,7 +357,8 @@ function checkVersions(members: readonly Health[]): Finding[] {
   const builds = [...new Set(members.flatMap(({ build }) => build ?? []))];
   if (builds.length === 0) return [];
   const replicasByBuild = builds.map(
-    (build) => `${build} (${members.flatMap(({ id, build: its }) => (its === build ? [id] : [])).join(", ")})`,
+    (build) =>
+      `${build} (${members.flatMap(({ id, build: its }) => (its === build ? [id] : [])).join(", ")})`,
   );
   return [
     finding(
@@ -257,7 +370,10 @@ function checkVersions(members: readonly Health[]): Finding[] {
   ];
 }
 
-/** An older format is no problem. It is needed for as long as a datacenter may have to go back to its previous build. */
+/**
+ * An older format is no problem. It is needed for as long as a datacenter may have to go back to
+ * its previous build.
+ */
 function checkFormat({ format = 1 }: ClusterResponse, members: readonly Health[]): Finding {
   const known = Math.min(...members.map(({ knowsFormat }) => knowsFormat));
   const hint = `${format}. All datacenters know ${known}: once none needs its previous build any more, run \`epoxy members upgrade\``;
@@ -265,12 +381,19 @@ function checkFormat({ format = 1 }: ClusterResponse, members: readonly Health[]
 }
 
 /** Never a problem: it reports how much space purging tombstones would free. */
-function checkTombstones({ deletedKeys, forgetsDeletedKeys, store = "Redis" }: ClusterResponse): Finding[] {
+function checkTombstones({
+  deletedKeys,
+  forgetsDeletedKeys,
+  store = "Redis",
+}: ClusterResponse): Finding[] {
   if (deletedKeys == null) return [];
   if (deletedKeys.count === 0) return [finding("deleted keys", true, "0", "")];
-  const size = deletedKeys.bytes < 1e5 ? "under 0.1" : `about ${(deletedKeys.bytes / 1e6).toFixed(1)}`;
+  const size =
+    deletedKeys.bytes < 1e5 ? "under 0.1" : `about ${(deletedKeys.bytes / 1e6).toFixed(1)}`;
   const cost = `${deletedKeys.count.toLocaleString("en")} (${size} MB of tombstones in ${store})`;
   const end =
-    forgetsDeletedKeys === true ? "each is purged after a day or two" : "`epoxy members purge-tombstones` explains how to purge them";
+    forgetsDeletedKeys === true
+      ? "each is purged after a day or two"
+      : "`epoxy members purge-tombstones` explains how to purge them";
   return [finding("deleted keys", true, `${cost}; ${end}`, "")];
 }

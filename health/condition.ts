@@ -6,31 +6,46 @@ import { type Health, hasStoreFault, isOneOf } from "./member.ts";
  * - `catching up`: it votes, but refuses clients until it has executed its backlog.
  * - `no quorum`: its only problem is that it reaches too few voters.
  * - `not ready`: it runs, but cannot vote, for example because of its store.
- * - `not reached by peers`: it works and reaches the others, but they cannot connect to it, so it is in none of their quorums.
+ * - `not reached by peers`: it works and reaches the others, but they cannot connect to it, so it
+ *   is in none of their quorums.
  * - `API unreachable`: it reports to its peers that it works, but this machine cannot use its API.
- * - `unreachable`: this machine cannot use its API, and the other datacenters do not confirm that it is down.
+ * - `unreachable`: this machine cannot use its API, and the other datacenters do not confirm that
+ *   it is down.
  * - `down`: it responds neither to this machine nor to the other datacenters.
  */
 export type Condition =
-  "ready" | "catching up" | "no quorum" | "not ready" | "not reached by peers" | "API unreachable" | "unreachable" | "down";
+  | "ready"
+  | "catching up"
+  | "no quorum"
+  | "not ready"
+  | "not reached by peers"
+  | "API unreachable"
+  | "unreachable"
+  | "down";
 
 /** The conditions of a voter that takes part in its peers' quorums. */
 export const VOTING: readonly Condition[] = ["ready", "catching up", "API unreachable"];
 
 export function conditionOf(member: Health, all: readonly Health[]): Condition {
   const condition = conditionFromHere(member, all);
-  return VOTING.includes(condition) && isMissedByPeers(member, all) ? "not reached by peers" : condition;
+  return VOTING.includes(condition) && isMissedByPeers(member, all)
+    ? "not reached by peers"
+    : condition;
 }
 
 /**
- * Whether all other voters that run report that they do not reach it. Its own report proves nothing about that, because it may come from
- * the queried server. A voter without a working store loses contact with all peers, so its report does not count.
+ * Whether all other voters that run report that they do not reach it. Its own report proves nothing
+ * about that, because it may come from the queried server. A voter without a working store loses
+ * contact with all peers, so its report does not count.
  */
 function isMissedByPeers({ id, status }: Health, all: readonly Health[]): boolean {
   // A datacenter that is being added responds to no heartbeat until it has joined.
   if (status === "joining" || status === "removed") return false;
-  const isWitness = (each: Health) => each.id !== id && each.votes && each.status !== "joining" && !hasStoreFault(each);
-  const witnesses = all.filter((each) => isWitness(each) && conditionFromHere(each, all) !== "down");
+  const isWitness = (each: Health) =>
+    each.id !== id && each.votes && each.status !== "joining" && !hasStoreFault(each);
+  const witnesses = all.filter(
+    (each) => isWitness(each) && conditionFromHere(each, all) !== "down",
+  );
   return witnesses.length > 0 && witnesses.every(({ hears }) => hears?.silent.includes(id));
 }
 
@@ -42,7 +57,10 @@ function conditionFromHere(member: Health, all: readonly Health[]): Condition {
     return own === "ready" ? "API unreachable" : own;
   }
   if (foreign) return "not ready";
-  const responds = member.refuses || member.tlsHint !== null || all.some(({ hears }) => hears?.heard.includes(member.id));
+  const responds =
+    member.refuses ||
+    member.tlsHint !== null ||
+    all.some(({ hears }) => hears?.heard.includes(member.id));
   return member.untold === null || responds ? "unreachable" : "down";
 }
 

@@ -1,4 +1,6 @@
-/** Describes the membership change in progress, for `status`, `doctor`, `members` and the console. */
+/**
+ * Describes the membership change in progress, for `status`, `doctor`, `members` and the console.
+ */
 import type { ClusterResponse } from "../epoxy-client/src/core/types.ts";
 import type { StageCode } from "../protocol/codes.ts";
 import { describeStep, stepsInProgress } from "./change-steps.ts";
@@ -27,8 +29,12 @@ export function describeChange(cluster: ClusterResponse): string {
   if (reconfiguration.phase === "settled") return "no membership change in progress";
   const steps = [...stepsInProgress(cluster)].map(([name, step]) => {
     const isLeaving = replicas.some((each) => each.name === name && each.status === "leaving");
-    const [, verb = isLeaving ? "removing" : "changing", stage = step.stage] = STAGES.find(([code]) => code === step.code) ?? [];
+    const [, verb = isLeaving ? "removing" : "changing", stage = step.stage] =
+      STAGES.find(([code]) => code === step.code) ?? [];
     return `${verb} ${name}: ${describeStep({ ...step, stage })}`;
   });
-  return steps.join("; ") || `membership change in progress: ${reconfiguration.detail || reconfiguration.phase}`;
+  return (
+    steps.join("; ") ||
+    `membership change in progress: ${reconfiguration.detail || reconfiguration.phase}`
+  );
 }

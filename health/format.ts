@@ -20,5 +20,7 @@ export function formatBytes(bytes: number): string {
 export function formatEstimate(seconds: number): string {
   if (seconds < 90) return `about ${Math.max(1, Math.round(seconds))} s`;
   if (seconds < 90 * 60) return `about ${Math.round(seconds / 60)} min`;
-  return seconds < 48 * 3_600 ? `about ${formatCount(seconds / 3_600)} h` : `about ${formatCount(seconds / 86_400)} days`;
+  return seconds < 48 * 3_600
+    ? `about ${formatCount(seconds / 3_600)} h`
+    : `about ${formatCount(seconds / 86_400)} days`;
 }

@@ -1,4 +1,7 @@
-/** The checks of lag and of what fills the stores. They give at most warnings, so they do not change the exit code of `epoxy doctor`. */
+/**
+ * The checks of lag and of what fills the stores. They give at most warnings, so they do not change
+ * the exit code of `epoxy doctor`.
+ */
 import type { ClusterResponse } from "../epoxy-client/src/core/types.ts";
 import { FIRST_FORMAT } from "../protocol/format.ts";
 import { type Finding, finding } from "./finding.ts";
@@ -15,14 +18,17 @@ const TOMBSTONES_SHARE_MAX = 0.05;
 
 export function checkLag(name: string, { lag }: Health): Finding[] {
   if (lag === undefined) return [];
-  const remedy = "check its CPU, its store, its log and the bandwidth to it, or lower the write rate";
+  const remedy =
+    "check its CPU, its store, its log and the bandwidth to it, or lower the write rate";
   return [warnIf(isFallingBehind(lag), `${name} lag`, describeLag(lag), remedy)];
 }
 
 export function checkSpace(name: string, { space }: Health): Finding[] {
   if (space === undefined) return [];
-  const isFilling = space.capacityBytes !== null && space.usedBytes > FILLING_SHARE * space.capacityBytes;
-  const remedy = 'add capacity, because a full store refuses new data (docs/operating/monitoring.md, "Free space in a store")';
+  const isFilling =
+    space.capacityBytes !== null && space.usedBytes > FILLING_SHARE * space.capacityBytes;
+  const remedy =
+    'add capacity, because a full store refuses new data (docs/operating/monitoring.md, "Free space in a store")';
   const log = describeRetainedLog(space);
   return [
     warnIf(isFilling, `${name} space`, describeSpace(space), remedy),
@@ -30,21 +36,32 @@ export function checkSpace(name: string, { space }: Health): Finding[] {
   ];
 }
 
-export function checkLogBound({ format = 1 }: ClusterResponse, members: readonly Health[]): Finding[] {
+export function checkLogBound(
+  { format = 1 }: ClusterResponse,
+  members: readonly Health[],
+): Finding[] {
   if (format >= FIRST_FORMAT.boundedLog || members.length < 2) return [];
   const found = `unbounded in format ${format}, so a long outage of one member fills the stores of the others`;
   const remedy = `run \`epoxy members upgrade\` once every datacenter supports format ${FIRST_FORMAT.boundedLog} and none needs its previous build. Until then, start or remove an absent member before the stores are full`;
   return [warnIf(true, "log", found, remedy)];
 }
 
-/** Servers lower their bound to the smallest voter's capacity, but not to its free space, and older builds do neither. */
+/**
+ * Servers lower their bound to the smallest voter's capacity, but not to its free space, and older
+ * builds do neither.
+ */
 export function checkRoomForLog(members: readonly Health[]): Finding[] {
   const voters = members.filter(({ votes }) => votes);
   return voters.flatMap(({ id, name, space }) => {
     if (space?.capacityBytes == null) return [];
     // Its own log is part of the one that the others keep.
-    const freeBytes = Math.max(0, space.capacityBytes - space.usedBytes + (space.contents?.log ?? 0));
-    const larger = voters.find((other) => other.id !== id && (other.space?.logBoundBytes ?? 0) > freeBytes);
+    const freeBytes = Math.max(
+      0,
+      space.capacityBytes - space.usedBytes + (space.contents?.log ?? 0),
+    );
+    const larger = voters.find(
+      (other) => other.id !== id && (other.space?.logBoundBytes ?? 0) > freeBytes,
+    );
     if (larger === undefined) return [];
     const found = `${larger.name} keeps up to ${formatBytes(larger.space?.logBoundBytes ?? 0)} of log for a lagging member, but ${name} has room for ${formatBytes(freeBytes)}`;
     return [
@@ -58,16 +75,22 @@ export function checkRoomForLog(members: readonly Health[]): Finding[] {
   });
 }
 
-export function checkPurging({ deletedKeys, forgetsDeletedKeys }: ClusterResponse, members: readonly Health[]): Finding[] {
+export function checkPurging(
+  { deletedKeys, forgetsDeletedKeys }: ClusterResponse,
+  members: readonly Health[],
+): Finding[] {
   if (deletedKeys == null || forgetsDeletedKeys === true) return [];
   const { count, bytes } = deletedKeys;
   const capacityBytes = Math.min(...members.flatMap(({ space }) => space?.capacityBytes ?? []));
   if (count < TOMBSTONES_MAX && bytes < TOMBSTONES_SHARE_MAX * capacityBytes) return [];
   const found = `off, so every store keeps ${plural(count, "tombstone")} (about ${formatBytes(bytes)}) for ever`;
-  const remedy = "run `epoxy members purge-tombstones` to see what purging changes for clients, and add --yes to turn it on";
+  const remedy =
+    "run `epoxy members purge-tombstones` to see what purging changes for clients, and add --yes to turn it on";
   return [warnIf(true, "purging", found, remedy)];
 }
 
 function warnIf(isWarning: boolean, check: string, found: string, fix: string): Finding {
-  return isWarning ? { check, ok: true, found, fix, warning: true } : finding(check, true, found, "");
+  return isWarning
+    ? { check, ok: true, found, fix, warning: true }
+    : finding(check, true, found, "");
 }

@@ -1,4 +1,7 @@
-/** The health of one datacenter. "Here" is the machine of the command, or for the console the server that it came from. */
+/**
+ * The health of one datacenter. "Here" is the machine of the command, or for the console the server
+ * that it came from.
+ */
 import type { ClusterResponse, Member } from "../epoxy-client/src/core/types.ts";
 import { problemCodesOf } from "../input/legacy-messages.ts";
 import type { ProblemCode } from "../protocol/codes.ts";
@@ -11,26 +14,40 @@ export type Database = NonNullable<ClusterResponse["store"]>;
 export const WORKER_REMEDY =
   "run `epoxy start` or `epoxy worker` there, with the store of its server. Without a worker it cannot join, leave or coordinate a membership change";
 
-/** A warning that affects neither the summary nor an exit code. `message` has the form "what: remedy". */
+/**
+ * A warning that affects neither the summary nor an exit code. `message` has the form "what:
+ * remedy".
+ */
 export type Advisory = { readonly code: string; readonly message: string };
 
 export type Health = {
   readonly id: number;
   readonly name: string;
-  /** The status that the replica reports, or the one in the list of members if it cannot be reached. */
+  /**
+   * The status that the replica reports, or the one in the list of members if it cannot be reached.
+   */
   readonly status: string;
-  /** Whether it is a voter of the newest epoch, whatever status it reports. A member that is leaving may still be one. */
+  /**
+   * Whether it is a voter of the newest epoch, whatever status it reports. A member that is leaving
+   * may still be one.
+   */
   readonly votes: boolean;
   readonly apiUrl: string;
   readonly reachable: boolean;
   /** It responds, but refuses the client or the token. */
   readonly refuses: boolean;
-  /** What to do about a TLS connection that failed, for example because of its certificate. null: something else is wrong, or nothing. */
+  /**
+   * What to do about a TLS connection that failed, for example because of its certificate. null:
+   * something else is wrong, or nothing.
+   */
   readonly tlsHint: string | null;
   readonly ready: boolean;
   /** Why it is not ready, in words. */
   readonly problems: readonly string[];
-  /** The code of each problem: a `ProblemCode`, or another one from this machine or from a later release. */
+  /**
+   * The code of each problem: a `ProblemCode`, or another one from this machine or from a later
+   * release.
+   */
   readonly problemCodes: readonly string[];
   /** The problems that it reports through its peer port. null: it did not respond there. */
   readonly ownProblems: readonly string[] | null;
@@ -48,14 +65,26 @@ export type Health = {
   readonly knowsFormat: number;
   /** Whether a worker runs there. null: not known. */
   readonly hasWorker: boolean | null;
-  /** The peers that its server can and cannot reach. null: not known. `status --json` prints these names. */
+  /**
+   * The peers that its server can and cannot reach. null: not known. `status --json` prints these
+   * names.
+   */
   readonly hears: { readonly heard: readonly number[]; readonly silent: readonly number[] } | null;
-  /** Why the queried server could not get this datacenter's own report. null: it has the report, or gives no reason. */
+  /**
+   * Why the queried server could not get this datacenter's own report. null: it has the report, or
+   * gives no reason.
+   */
   readonly untold: string | null;
-  /** A refused reload, or certificates that fail the handshake test. Absent if there is none, or its build does not report them. */
+  /**
+   * A refused reload, or certificates that fail the handshake test. Absent if there is none, or its
+   * build does not report them.
+   */
   readonly settingsProblems?: readonly string[];
   readonly stalls: readonly Stall[];
-  /** Problems of its store that leave it ready, such as missing Redis permissions or a long-held snapshot, each as "what: remedy". */
+  /**
+   * Problems of its store that leave it ready, such as missing Redis permissions or a long-held
+   * snapshot, each as "what: remedy".
+   */
   readonly warnings?: readonly string[];
   readonly advisories?: readonly Advisory[];
   /** Absent unless it is known to lag. */
@@ -85,7 +114,11 @@ export type OwnView = Progress &
       readonly lag?: number;
     }[];
   };
-export type MemberReport = { readonly id: number; readonly own: OwnView | null; readonly error: string | null };
+export type MemberReport = {
+  readonly id: number;
+  readonly own: OwnView | null;
+  readonly error: string | null;
+};
 
 type ReportedField =
   | "build"
@@ -105,8 +138,15 @@ export function reportedFields(
   reported: MemberReport | undefined,
 ): Pick<Health, "id" | "name" | "apiUrl" | "votes" | ReportedField> {
   const { id, name, apiUrl } = member;
-  const { build = null, settingsProblems = [], advisories = [], processes, peers } = reported?.own ?? {};
-  const ids = (reachable: boolean) => peers?.filter((peer) => peer.reachable === reachable).map((peer) => peer.id) ?? [];
+  const {
+    build = null,
+    settingsProblems = [],
+    advisories = [],
+    processes,
+    peers,
+  } = reported?.own ?? {};
+  const ids = (reachable: boolean) =>
+    peers?.filter((peer) => peer.reachable === reachable).map((peer) => peer.id) ?? [];
   const hears = peers === undefined ? null : { heard: ids(true), silent: ids(false) };
   return {
     id,
@@ -118,7 +158,10 @@ export function reportedFields(
     hasWorker: reported?.own?.hasWorker ?? null,
     hears,
     ownProblems: reported?.own == null ? null : (reported.own.problems ?? []),
-    ownProblemCodes: reported?.own == null ? null : problemCodesOf(reported.own.problems, reported.own.problemCodes),
+    ownProblemCodes:
+      reported?.own == null
+        ? null
+        : problemCodesOf(reported.own.problems, reported.own.problemCodes),
     untold: reported?.error ?? null,
     ...(settingsProblems.length === 0 ? {} : { settingsProblems }),
     ...(advisories.length === 0 ? {} : { advisories }),
@@ -127,7 +170,10 @@ export function reportedFields(
 }
 
 /** Adds each member's lag and the space in its store. */
-export function withOutlook(members: readonly Health[], reports: readonly MemberReport[]): Health[] {
+export function withOutlook(
+  members: readonly Health[],
+  reports: readonly MemberReport[],
+): Health[] {
   return members.map((member) => {
     const lag = lagOf(member.id, reports);
     const space = spaceOf(reports.find(({ id }) => id === member.id)?.own ?? {});
@@ -136,29 +182,57 @@ export function withOutlook(members: readonly Health[], reports: readonly Member
 }
 
 /** Marks the leaving members that still vote. */
-export function withLeavingVoters(members: readonly Health[], cluster: ClusterResponse, reports: readonly MemberReport[]): Health[] {
+export function withLeavingVoters(
+  members: readonly Health[],
+  cluster: ClusterResponse,
+  reports: readonly MemberReport[],
+): Health[] {
   const voters = reports.find(({ id }) => id === cluster.replica.id)?.own?.voters;
   return members.map((health) => {
-    if (!cluster.replicas.some(({ id, status }) => id === health.id && status === "leaving")) return health;
-    // Older servers do not list the voters. A leaving member then counts as one unless it says otherwise.
-    return { ...health, votes: voters?.includes(health.id) ?? (health.status === "active" || health.status === "leaving") };
+    if (!cluster.replicas.some(({ id, status }) => id === health.id && status === "leaving"))
+      return health;
+    // Older servers do not list the voters. A leaving member then counts as one unless it says
+    // otherwise.
+    return {
+      ...health,
+      votes:
+        voters?.includes(health.id) ?? (health.status === "active" || health.status === "leaving"),
+    };
   });
 }
 
-/** The names of the datacenters that use each database. Those whose store is not known are left out. */
+/**
+ * The names of the datacenters that use each database. Those whose store is not known are left out.
+ */
 export function namesByStore(members: readonly Health[]): (readonly [Database, string[]])[] {
   const databases = new Set(members.flatMap(({ store }) => store ?? []));
-  return [...databases].map((database) => [database, members.filter(({ store }) => store === database).map(({ name }) => name)]);
+  return [...databases].map((database) => [
+    database,
+    members.filter(({ store }) => store === database).map(({ name }) => name),
+  ]);
 }
 
-/** Whether the datacenter reaches a quorum: it is ready, or its only problem is a full store, which still allows linearizable reads. */
+/**
+ * Whether the datacenter reaches a quorum: it is ready, or its only problem is a full store, which
+ * still allows linearizable reads.
+ */
 export function reachesQuorum({ ready, problemCodes }: Health): boolean {
-  return ready || (problemCodes.length > 0 && problemCodes.every((code) => isOneOf(code, "storeFull")));
+  return (
+    ready || (problemCodes.length > 0 && problemCodes.every((code) => isOneOf(code, "storeFull")))
+  );
 }
 
-/** Whether its own store keeps the datacenter from serving. It may then also lose contact with its peers, although the network works. */
+/**
+ * Whether its own store keeps the datacenter from serving. It may then also lose contact with its
+ * peers, although the network works.
+ */
 export function hasStoreFault(member: Health): boolean {
-  return !reachesQuorum(member) && member.problemCodes.some((code) => isOneOf(code, "storeUnreachable", "storeUnsafe", "storeFull"));
+  return (
+    !reachesQuorum(member) &&
+    member.problemCodes.some((code) =>
+      isOneOf(code, "storeUnreachable", "storeUnsafe", "storeFull"),
+    )
+  );
 }
 
 /** Compares a code from a response with codes that the compiler checks. */

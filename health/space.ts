@@ -14,7 +14,9 @@ type Contents = Readonly<Partial<Record<(typeof CONTENTS)[number][0], number>>>;
 
 /** What a datacenter reports. Older builds have no `contents`, and the oldest no `usage`. */
 export type SpaceReport = Pick<LagReport, "replication"> & {
-  readonly figures?: { readonly usage?: Readonly<Record<"usedBytes" | "capacityBytes", number | null>> };
+  readonly figures?: {
+    readonly usage?: Readonly<Record<"usedBytes" | "capacityBytes", number | null>>;
+  };
   readonly contents?: Contents | null;
 };
 
@@ -31,21 +33,34 @@ export type Space = {
 
 export function spaceOf({ figures, contents = null, replication }: SpaceReport): Space | null {
   const { usedBytes = null, capacityBytes = null } = figures?.usage ?? {};
-  const retainedLog = replication != null && replication.lagging.length > 0 ? replication.log : null;
+  const retainedLog =
+    replication != null && replication.lagging.length > 0 ? replication.log : null;
   return usedBytes === null
     ? null
-    : { usedBytes, capacityBytes, contents, retainedLog, logBoundBytes: replication?.log.boundBytes ?? null };
+    : {
+        usedBytes,
+        capacityBytes,
+        contents,
+        retainedLog,
+        logBoundBytes: replication?.log.boundBytes ?? null,
+      };
 }
 
 /** "300 MiB of 1 GiB used (estimated: values 40 MiB, …)" */
 export function describeSpace({ usedBytes, capacityBytes, contents }: Space): string {
-  const parts = CONTENTS.flatMap(([name, label]) => (contents?.[name] === undefined ? [] : `${label} ${formatBytes(contents[name])}`));
+  const parts = CONTENTS.flatMap(([name, label]) =>
+    contents?.[name] === undefined ? [] : `${label} ${formatBytes(contents[name])}`,
+  );
   const capacity = capacityBytes === null ? "" : ` of ${formatBytes(capacityBytes)}`;
   return `${formatBytes(usedBytes)}${capacity} used${parts.length === 0 ? "" : ` (estimated: ${parts.join(", ")})`}`;
 }
 
 /** Null if no member lags. */
-export function describeRetainedLog({ usedBytes, capacityBytes, retainedLog }: Space): string | null {
+export function describeRetainedLog({
+  usedBytes,
+  capacityBytes,
+  retainedLog,
+}: Space): string | null {
   if (retainedLog === null) return null;
   const { retainedBytes, boundBytes, bytesPerSecond } = retainedLog;
   const kept = `keeps about ${formatBytes(retainedBytes)} of log for lagging members`;

@@ -1,15 +1,33 @@
-/** Describes stalled execution and frozen epochs, for `status`, `doctor` and the console. A datacenter can be ready despite either. */
+/**
+ * Describes stalled execution and frozen epochs, for `status`, `doctor` and the console. A
+ * datacenter can be ready despite either.
+ */
 
-/** Both take well under a second normally, and a voter finishes an abandoned change of voters after five. */
+/**
+ * Both take well under a second normally, and a voter finishes an abandoned change of voters after
+ * five.
+ */
 export const STALLED_AFTER_MS = 10_000;
 
 /** What a datacenter reports about itself. Older builds have neither field. */
 export type Progress = {
-  readonly unexecuted?: { readonly instance: string; readonly sinceMs: number; readonly cause: string | null } | null;
-  readonly frozenEpoch?: { readonly epoch: number; readonly sinceMs: number; readonly cause: string | null } | null;
+  readonly unexecuted?: {
+    readonly instance: string;
+    readonly sinceMs: number;
+    readonly cause: string | null;
+  } | null;
+  readonly frozenEpoch?: {
+    readonly epoch: number;
+    readonly sinceMs: number;
+    readonly cause: string | null;
+  } | null;
 };
 
-export type Stall = { readonly kind: "execution" | "epoch"; readonly found: string; readonly remedy: string };
+export type Stall = {
+  readonly kind: "execution" | "epoch";
+  readonly found: string;
+  readonly remedy: string;
+};
 
 export function stallsOf({ unexecuted, frozenEpoch }: Progress): Stall[] {
   const stalls: Stall[] = [];
@@ -29,6 +47,12 @@ export function stallsOf({ unexecuted, frozenEpoch }: Progress): Stall[] {
   return stalls;
 }
 
-function durationAndCause({ sinceMs, cause }: { readonly sinceMs: number; readonly cause: string | null }): string {
+function durationAndCause({
+  sinceMs,
+  cause,
+}: {
+  readonly sinceMs: number;
+  readonly cause: string | null;
+}): string {
   return `for ${Math.floor(sinceMs / 1_000)} s${cause === null ? "" : `: ${cause}`}`;
 }

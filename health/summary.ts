@@ -1,9 +1,18 @@
-/** The one line of `status`, `doctor` and the console that says what is wrong with the cluster, and what that means for writes. */
+/**
+ * The one line of `status`, `doctor` and the console that says what is wrong with the cluster, and
+ * what that means for writes.
+ */
 import { type Condition, conditionOf, VOTING } from "./condition.ts";
 import { type Health, hasLostRecords } from "./member.ts";
 
-/** `degraded`: writes work, but a datacenter has a problem. `unavailable`: no voter is known to accept writes. */
-export type Summary = { readonly state: "healthy" | "degraded" | "unavailable"; readonly text: string };
+/**
+ * `degraded`: writes work, but a datacenter has a problem. `unavailable`: no voter is known to
+ * accept writes.
+ */
+export type Summary = {
+  readonly state: "healthy" | "degraded" | "unavailable";
+  readonly text: string;
+};
 
 type Classified = Health & { readonly condition: Condition };
 type Effect = { readonly writable: boolean; readonly text: string };
@@ -19,63 +28,111 @@ export function summarize(health: readonly Health[], elsewhere = "with --api URL
   const voters = members.filter(({ votes }) => votes);
   const { writable, text } = effectOnWrites(voters, elsewhere);
   const faults = faultsOf(members, writable);
-  const allReady = voters.length === 1 ? "the only voter is ready" : `all ${voters.length} voters are ready`;
+  const allReady =
+    voters.length === 1 ? "the only voter is ready" : `all ${voters.length} voters are ready`;
   const cause = faults.length > 0 ? [faults.join(", ")] : writable ? [allReady] : [];
   const state = writable ? (faults.length > 0 ? "degraded" : "healthy") : "unavailable";
   return { state, text: [...cause, text, ...missingWorkers(health)].join("; ") };
 }
 
-/** Reads and writes need no worker, so a missing one does not change the state, just as an outage of Temporal does not. */
+/**
+ * Reads and writes need no worker, so a missing one does not change the state, just as an outage of
+ * Temporal does not.
+ */
 function missingWorkers(members: readonly Health[]): string[] {
   const names = members.filter(({ hasWorker }) => hasWorker === false).map(nameOf);
-  return names.length === 0 ? [] : [`${listed(names, "and")} ${names.length === 1 ? "has" : "have"} no worker`];
+  return names.length === 0
+    ? []
+    : [`${listed(names, "and")} ${names.length === 1 ? "has" : "have"} no worker`];
 }
 
-/** @param hasQuorum without a quorum, `no quorum` is the effect of other faults, and is not listed as one */
+/**
+ * @param hasQuorum without a quorum, `no quorum` is the effect of other faults, and is not listed
+ *   as one
+ */
 function faultsOf(members: readonly Classified[], hasQuorum: boolean): string[] {
   const fault = (applies: (member: Classified) => boolean, singular: string, plural: string) => {
-    const names = members.filter(applies).map(({ name, votes }) => (votes ? name : `${name} (not a voter)`));
-    return names.length === 0 ? [] : [`${listed(names, "and")} ${names.length === 1 ? singular : plural}`];
+    const names = members
+      .filter(applies)
+      .map(({ name, votes }) => (votes ? name : `${name} (not a voter)`));
+    return names.length === 0
+      ? []
+      : [`${listed(names, "and")} ${names.length === 1 ? singular : plural}`];
   };
-  const is = (wanted: Condition, text: string = wanted) => fault(({ condition }) => condition === wanted, `is ${text}`, `are ${text}`);
-  const has = (applies: (member: Classified) => boolean, text: string) => fault(applies, `has ${text}`, `have ${text}`);
+  const is = (wanted: Condition, text: string = wanted) =>
+    fault(({ condition }) => condition === wanted, `is ${text}`, `are ${text}`);
+  const has = (applies: (member: Classified) => boolean, text: string) =>
+    fault(applies, `has ${text}`, `have ${text}`);
   const isUp = ({ condition }: Classified) => VOTING.includes(condition);
-  // Peers that are down or partitioned are already listed. This finds a broken link between two working datacenters.
-  const missesPeer = ({ hears }: Classified) => members.some((peer) => peer.votes && isUp(peer) && hears?.silent.includes(peer.id));
+  // Peers that are down or partitioned are already listed. This finds a broken link between two
+  // working datacenters.
+  const missesPeer = ({ hears }: Classified) =>
+    members.some((peer) => peer.votes && isUp(peer) && hears?.silent.includes(peer.id));
   return [
     ...is("down"),
     ...is("unreachable", "unreachable from here"),
-    ...fault((member) => member.condition === "not ready" && !hasLostRecords(member), "is not ready", "are not ready"),
+    ...fault(
+      (member) => member.condition === "not ready" && !hasLostRecords(member),
+      "is not ready",
+      "are not ready",
+    ),
     ...has(hasLostRecords, "lost records"),
     ...(hasQuorum ? is("no quorum", "partitioned from the other voters") : []),
-    ...fault(({ condition }) => condition === "not reached by peers", "is not reached by its peers", "are not reached by their peers"),
+    ...fault(
+      ({ condition }) => condition === "not reached by peers",
+      "is not reached by its peers",
+      "are not reached by their peers",
+    ),
     ...is("catching up"),
     ...is("API unreachable", "up but unreachable from here"),
-    ...has((member) => member.votes && isUp(member) && missesPeer(member), "lost contact with a voter"),
+    ...has(
+      (member) => member.votes && isUp(member) && missesPeer(member),
+      "lost contact with a voter",
+    ),
     ...has(({ stalls }) => stalls.some(({ kind }) => kind === "execution"), "stalled execution"),
     ...has(isFrozen, "a frozen epoch"),
-    ...has(({ store, warnings = [] }) => store === "Redis" && warnings.length > 0, "an incomplete Redis ACL"),
-    ...has(({ store, warnings = [] }) => store === "PostgreSQL" && warnings.length > 0, "a PostgreSQL warning"),
+    ...has(
+      ({ store, warnings = [] }) => store === "Redis" && warnings.length > 0,
+      "an incomplete Redis ACL",
+    ),
+    ...has(
+      ({ store, warnings = [] }) => store === "PostgreSQL" && warnings.length > 0,
+      "a PostgreSQL warning",
+    ),
     ...has(({ settingsProblems = [] }) => settingsProblems.length > 0, "invalid settings"),
   ];
 }
 
 function effectOnWrites(voters: readonly Classified[], elsewhere: string): Effect {
-  const having = (...conditions: readonly Condition[]) => voters.filter(({ condition }) => conditions.includes(condition));
+  const having = (...conditions: readonly Condition[]) =>
+    voters.filter(({ condition }) => conditions.includes(condition));
   const stopped = (advice: string) => ({ writable: false, text: `writes have stopped: ${advice}` });
   const majority = Math.floor(voters.length / 2) + 1;
   const voting = having(...VOTING);
   const unknown = having("unreachable");
   // If no voter has a quorum, those that wait for one will vote as soon as enough others are back.
   const usable = voting.length > 0 ? voting : having("no quorum");
-  const ifDown = unknown.length === 0 ? "" : `if ${listed(unknown.map(nameOf), "and")} ${unknown.length === 1 ? "is" : "are"} down, `;
-  if (voters.length === 0) return { writable: false, text: `no voter is known here: choose another datacenter ${elsewhere}` };
-  // A voter that its peers do not reach helps none of them, but its own requests can still get a quorum.
+  const ifDown =
+    unknown.length === 0
+      ? ""
+      : `if ${listed(unknown.map(nameOf), "and")} ${unknown.length === 1 ? "is" : "are"} down, `;
+  if (voters.length === 0)
+    return {
+      writable: false,
+      text: `no voter is known here: choose another datacenter ${elsewhere}`,
+    };
+  // A voter that its peers do not reach helps none of them, but its own requests can still get a
+  // quorum.
   const [unreached] = having("not reached by peers");
-  if (voting.length === 0 && unreached !== undefined) return { writable: true, text: `${unreached.name} still reports a quorum` };
-  // A voter without a quorum of its own, or with lost records, still votes for the peers that reach it.
-  const notServing = voters.filter((voter) => voter.condition === "no quorum" || hasLostRecords(voter));
-  const reachedBy = ({ hears }: Classified) => notServing.filter(({ id }) => hears?.heard.includes(id));
+  if (voting.length === 0 && unreached !== undefined)
+    return { writable: true, text: `${unreached.name} still reports a quorum` };
+  // A voter without a quorum of its own, or with lost records, still votes for the peers that reach
+  // it.
+  const notServing = voters.filter(
+    (voter) => voter.condition === "no quorum" || hasLostRecords(voter),
+  );
+  const reachedBy = ({ hears }: Classified) =>
+    notServing.filter(({ id }) => hears?.heard.includes(id));
   const [stillVoting = []] = voting.map(reachedBy).sort((one, other) => other.length - one.length);
   const failed = voters.filter((voter) => ![...usable, ...stillVoting, ...unknown].includes(voter));
   // "Repair" could be taken for emptying stores that have the last copies.
@@ -83,27 +140,39 @@ function effectOnWrites(voters: readonly Classified[], elsewhere: string): Effec
     ? "follow docs/operating/lost-records.md"
     : recovery([...failed, ...unknown], majority - usable.length - stillVoting.length);
   // From the minority side of a partition, a working majority looks the same as one that is down.
-  const unlessPartition = having("down").length >= majority ? " (if this is a network partition, they may still accept writes)" : "";
-  if (usable.length + stillVoting.length + unknown.length < majority) return stopped(`${remedy}${unlessPartition}`);
+  const unlessPartition =
+    having("down").length >= majority
+      ? " (if this is a network partition, they may still accept writes)"
+      : "";
+  if (usable.length + stillVoting.length + unknown.length < majority)
+    return stopped(`${remedy}${unlessPartition}`);
   if (voting.length === 0) {
-    if (usable.length >= majority) return stopped("the voters cannot reach each other, so check the network between them");
+    if (usable.length >= majority)
+      return stopped("the voters cannot reach each other, so check the network between them");
     return { writable: false, text: `${ifDown}writes have stopped: ${remedy}` };
   }
-  if (voting.every(isFrozen)) return stopped("the change of voters is stuck, and `epoxy doctor` gives the cause");
+  if (voting.every(isFrozen))
+    return stopped("the change of voters is stuck, and `epoxy doctor` gives the cause");
   // A voter that was left behind responds, but votes only after its resync.
-  const current = [...voting, ...stillVoting.filter((voter) => voting.length > 1 && hasLostRecords(voter))].filter(
-    ({ lag }) => lag?.state !== "leftBehind",
-  );
+  const current = [
+    ...voting,
+    ...stillVoting.filter((voter) => voting.length > 1 && hasLostRecords(voter)),
+  ].filter(({ lag }) => lag?.state !== "leftBehind");
   const spare = current.length - majority;
   if (spare < 0) return { writable: true, text: `${voting[0]?.name} still reports a quorum` };
   const more = current.length < voters.length ? " more" : "";
   if (spare === 0) return { writable: true, text: `${ifDown}one${more} failure stops writes` };
-  return { writable: true, text: `${ifDown}writes survive ${spare}${more} ${spare === 1 ? "failure" : "failures"}` };
+  return {
+    writable: true,
+    text: `${ifDown}writes survive ${spare}${more} ${spare === 1 ? "failure" : "failures"}`,
+  };
 }
 
 /** What brings back a majority: "start dc-2 or dc-3", "repair 2 of dc-3, dc-4 and dc-5". */
 function recovery(failed: readonly Classified[], needed: number): string {
-  const verb = failed.every(({ condition }) => condition === "down" || condition === "unreachable") ? "start" : "repair";
+  const verb = failed.every(({ condition }) => condition === "down" || condition === "unreachable")
+    ? "start"
+    : "repair";
   const names = failed.map(nameOf);
   if (needed === 1) return `${verb} ${listed(names, "or")}`;
   return `${verb} ${needed < names.length ? `${needed} of ` : ""}${listed(names, "and")}`;
@@ -118,5 +187,7 @@ function nameOf({ name }: Health): string {
 }
 
 function listed(names: readonly string[], conjunction: "and" | "or"): string {
-  return names.length < 2 ? names.join("") : `${names.slice(0, -1).join(", ")} ${conjunction} ${names.at(-1)}`;
+  return names.length < 2
+    ? names.join("")
+    : `${names.slice(0, -1).join(", ")} ${conjunction} ${names.at(-1)}`;
 }

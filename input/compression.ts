@@ -1,4 +1,7 @@
-/** Recognizes gzip, and names the other binary formats that users mistake for an export. It also runs in browsers. */
+/**
+ * Recognizes gzip, and names the other binary formats that users mistake for an export. It also
+ * runs in browsers.
+ */
 import { concat, hexOf } from "./bytes.ts";
 import { InputError } from "./input-error.ts";
 
@@ -13,15 +16,27 @@ const REFUSED: readonly (readonly [RegExp, string])[] = [
   [/^28b52ffd/, `it is compressed with zstd: ${DECOMPRESS}`],
   [/^fd377a585a00/, `it is compressed with xz: ${DECOMPRESS}`],
   [/^425a683[1-9]/, `it is compressed with bzip2: ${DECOMPRESS}`],
-  [/^.{512}007573746172/, "it is a tar archive: extract the file first. For a Consul snapshot, use consul kv export"],
-  [/^.{32}edda0ced02000000/, "it is an etcd snapshot. Export with: etcdctl get PREFIX --prefix -w json"],
-  [/^(fffe0000|0000feff|..000000..000000|000000..000000..)/, "it is saved as UTF-32: save it as UTF-8"],
+  [
+    /^.{512}007573746172/,
+    "it is a tar archive: extract the file first. For a Consul snapshot, use consul kv export",
+  ],
+  [
+    /^.{32}edda0ced02000000/,
+    "it is an etcd snapshot. Export with: etcdctl get PREFIX --prefix -w json",
+  ],
+  [
+    /^(fffe0000|0000feff|..000000..000000|000000..000000..)/,
+    "it is saved as UTF-32: save it as UTF-8",
+  ],
 ];
 
 type Chunks = AsyncIterable<Uint8Array>;
 
 /** @throws InputError */
-export async function* decompressed(chunks: Chunks, gunzipped: (chunks: Chunks) => Chunks): AsyncGenerator<Uint8Array> {
+export async function* decompressed(
+  chunks: Chunks,
+  gunzipped: (chunks: Chunks) => Chunks,
+): AsyncGenerator<Uint8Array> {
   const outer = await peek(chunks);
   const { head, all } = outer.head.startsWith(GZIP) ? await peek(gunzipped(outer.all)) : outer;
   const cause = REFUSED.find(([signature]) => signature.test(head))?.[1];

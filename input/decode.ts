@@ -1,4 +1,7 @@
-/** Decodes text as editors and shells save it: in UTF-8 or UTF-16, with or without a byte-order mark. */
+/**
+ * Decodes text as editors and shells save it: in UTF-8 or UTF-16, with or without a byte-order
+ * mark.
+ */
 import { hexOf, utf8Length } from "./bytes.ts";
 import { InputError, placeOf } from "./input-error.ts";
 
@@ -10,12 +13,17 @@ const REPLACEMENT = "\ufffd";
  * @param line the number of the first line, for messages
  * @throws InputError with the place of the first byte that is not text
  */
-export function decodeText(bytes: Uint8Array, { encoding = encodingOf(bytes), line = 1 } = {}): string {
+export function decodeText(
+  bytes: Uint8Array,
+  { encoding = encodingOf(bytes), line = 1 } = {},
+): string {
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch {
     if (encoding !== "utf-8") throw corruptUtf16();
-    throw new InputError(`${firstWrong(bytes, line)}: it is not saved as UTF-8, perhaps in a Windows code page; save it as UTF-8`);
+    throw new InputError(
+      `${firstWrong(bytes, line)}: it is not saved as UTF-8, perhaps in a Windows code page; save it as UTF-8`,
+    );
   }
 }
 
@@ -23,7 +31,10 @@ export function corruptUtf16(): InputError {
   return new InputError("it is saved as UTF-16 and is corrupt: save it as UTF-8");
 }
 
-/** Text without a byte-order mark is taken to begin with an ASCII character. Then a zero byte beside it means UTF-16. */
+/**
+ * Text without a byte-order mark is taken to begin with an ASCII character. Then a zero byte beside
+ * it means UTF-16.
+ */
 export function encodingOf([first, second]: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" {
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return "utf-16le";
   if ((first === 0xfe && second === 0xff) || (first === 0 && second)) return "utf-16be";

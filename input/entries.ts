@@ -1,6 +1,6 @@
 /**
- * Decodes the parsed JSON of an import file into entries, and collects what cannot be imported. It also runs in browsers. Its memory is
- * bounded, however many values a file has.
+ * Decodes the parsed JSON of an import file into entries, and collects what cannot be imported. It
+ * also runs in browsers. Its memory is bounded, however many values a file has.
  */
 
 import { createCopyFilter, isConsulRecord } from "./consul-entries.ts";
@@ -29,7 +29,10 @@ import { ExportFrames } from "./export-frames.ts";
 import { InputError } from "./input-error.ts";
 import { quantity } from "./quantity.ts";
 
-/** A top-level JSON value of a file, and the line where it begins. `isLine`: it fills exactly one line, as in JSON lines. */
+/**
+ * A top-level JSON value of a file, and the line where it begins. `isLine`: it fills exactly one
+ * line, as in JSON lines.
+ */
 export type JsonValue = { readonly json: unknown; readonly line: number; readonly isLine: boolean };
 export type DecodeOptions = {
   readonly limits: EntryLimits;
@@ -46,7 +49,10 @@ const NAMESPACED_KEYS_MAX = 100_000;
 /** The number of values that are decoded to see whether they are base64 of text. */
 const SAMPLES_MAX = 1_000;
 const RESPONSE_FIELDS = ["header", "kvs", "more", "count"];
-/** The value of a semaphore's key (spec/LEASES.md step 19). It has no lease, but writing it would break a lock of the same name. */
+/**
+ * The value of a semaphore's key (spec/LEASES.md step 19). It has no lease, but writing it would
+ * break a lock of the same name.
+ */
 const SEMAPHORE_MARKER = /^epoxy-semaphore:[1-9]\d*$/;
 /** The key of a holder or a waiter (spec/LEASES.md step 18), which only its lease would delete. */
 const SLOT_OR_QUEUE_ENTRY = /.\/\.lock\/(slot\/\d{3}|queue\/\d{8})$/s;
@@ -56,20 +62,50 @@ const WRAPPED_BASE64 = /^(.{76}|.{64})\r?\n/;
 export const STALE_EXPORT =
   "The export is marked as stale, and may lack acknowledged writes of any age. Export it again with --read linearizable.";
 
-/** Call `decode` with each value of one file, and then `finish`. No entry may be written before `finish` has returned. */
+/**
+ * Call `decode` with each value of one file, and then `finish`. No entry may be written before
+ * `finish` has returned.
+ */
 export class EntryDecoder {
   readonly frames = new ExportFrames();
   readonly #options: DecodeOptions;
   #format: EntryFormat | undefined;
-  readonly #counts = { leased: 0, markers: 0, slots: 0, locks: 0, flags: 0, namespaced: 0, folders: 0, omitted: 0, withoutValues: 0 };
-  /** The evidence that entries in Epoxy's format are really Consul's or etcd's, with the identifying fields removed. */
-  readonly #base64 = { samples: 0, isPossible: true, isLikely: false, isInArray: false, isBeyondLines: false, isWrapped: false };
-  readonly #namespaces = { byKey: new Map<string, string | null>(), first: undefined as string | null | undefined, areSeveral: false };
+  readonly #counts = {
+    leased: 0,
+    markers: 0,
+    slots: 0,
+    locks: 0,
+    flags: 0,
+    namespaced: 0,
+    folders: 0,
+    omitted: 0,
+    withoutValues: 0,
+  };
+  /**
+   * The evidence that entries in Epoxy's format are really Consul's or etcd's, with the identifying
+   * fields removed.
+   */
+  readonly #base64 = {
+    samples: 0,
+    isPossible: true,
+    isLikely: false,
+    isInArray: false,
+    isBeyondLines: false,
+    isWrapped: false,
+  };
+  readonly #namespaces = {
+    byKey: new Map<string, string | null>(),
+    first: undefined as string | null | undefined,
+    areSeveral: false,
+  };
   readonly #pages = new EtcdPages();
   readonly #copies = createCopyFilter();
   #hasRevisions = false;
   #joinsNames = false;
-  /** etcd entries without a lease and outside of a response, and whether any entry there has a value. */
+  /**
+   * etcd entries without a lease and outside of a response, and whether any entry there has a
+   * value.
+   */
   readonly #bare = { keys: 0, hasValue: false };
 
   constructor(options: DecodeOptions) {
@@ -89,14 +125,19 @@ export class EntryDecoder {
     }
   }
 
-  /** @returns warnings about what is not imported. @throws InputError if the file as a whole is ambiguous or incomplete */
+  /**
+   * @returns warnings about what is not imported.
+   * @throws InputError if the file as a whole is ambiguous or incomplete
+   */
   finish(): string[] {
     const { leased, markers, slots, locks, flags, namespaced, folders, omitted } = this.#counts;
     const { missing, continued } = this.#pages;
     const withoutValues = this.#counts.withoutValues + (this.#bare.hasValue ? 0 : this.#bare.keys);
     const { damage, isComplete, isStale } = this.frames;
     if (damage !== null && !this.#options.allowIncomplete)
-      throw new InputError(`it is incomplete: ${damage}. Export it again, or give --allow-incomplete to import this part`);
+      throw new InputError(
+        `it is incomplete: ${damage}. Export it again, or give --allow-incomplete to import this part`,
+      );
     if (missing > 0 && !this.#options.allowIncomplete)
       throw new InputError(
         `it is truncated: etcd reports ${quantity(missing, "more key")}. Export without etcdctl's --limit, or give --allow-incomplete to import this part`,
@@ -106,11 +147,20 @@ export class EntryDecoder {
         `${quantity(withoutValues, "key has", "keys have")} no value, as with etcdctl's --keys-only. Export without it, or give --allow-incomplete to write empty values`,
       );
     const { samples, isPossible, isLikely, isInArray, isBeyondLines, isWrapped } = this.#base64;
-    const mayBeBase64 = this.#format === "epoxy" && this.#options.format === undefined && !isComplete && isPossible && samples > 0;
-    const choices = "--format consul (values are base64), --format etcd (keys and values are) or --format epoxy (both are text)";
-    // JSON lines are what `epoxy export` writes, so they are never refused for their values. Wrapped base64 may be meant as text.
+    const mayBeBase64 =
+      this.#format === "epoxy" &&
+      this.#options.format === undefined &&
+      !isComplete &&
+      isPossible &&
+      samples > 0;
+    const choices =
+      "--format consul (values are base64), --format etcd (keys and values are) or --format epoxy (both are text)";
+    // JSON lines are what `epoxy export` writes, so they are never refused for their values.
+    // Wrapped base64 may be meant as text.
     if (mayBeBase64 && !isWrapped && (isInArray || (isBeyondLines && isLikely)))
-      throw new InputError(`its format is ambiguous, because every value is valid base64. Give ${choices}`);
+      throw new InputError(
+        `its format is ambiguous, because every value is valid base64. Give ${choices}`,
+      );
     const [owner, field] = this.#format === "consul" ? ["session", "Session"] : ["lease", "lease"];
     const warnings: readonly (readonly [number | boolean, string])[] = [
       [
@@ -121,7 +171,10 @@ export class EntryDecoder {
         this.#joinsNames,
         `The prefix does not end with a slash, so a key "db/host" becomes ${JSON.stringify(`${this.#options.prefix}db/host`)}. For a folder, end the prefix with /.`,
       ],
-      [markers, `${quantity(markers, "key")} of semaphores left out: such keys are written by their holders.`],
+      [
+        markers,
+        `${quantity(markers, "key")} of semaphores left out: such keys are written by their holders.`,
+      ],
       [
         slots,
         `${quantity(slots, "key is a slot or queue entry of a lock, but has", "keys are slots or queue entries of locks, but have")} no lease: such a key blocks its lock until it is deleted.`,
@@ -134,12 +187,18 @@ export class EntryDecoder {
         flags,
         `The flags of ${quantity(flags, "key")} are not kept. To keep them, run \`consul kv import\` through \`epoxy consul-gateway\`.`,
       ],
-      [namespaced, `The namespaces and partitions of ${quantity(namespaced, "key")} are not kept: Epoxy has one key space.`],
+      [
+        namespaced,
+        `The namespaces and partitions of ${quantity(namespaced, "key")} are not kept: Epoxy has one key space.`,
+      ],
       [
         folders,
         `${quantity(folders, "folder entry becomes a key", "folder entries become keys")} with an empty value: Epoxy has no folders.`,
       ],
-      [this.#hasRevisions, "etcd's revisions and versions are not kept: Epoxy counts its own version for each key."],
+      [
+        this.#hasRevisions,
+        "etcd's revisions and versions are not kept: Epoxy counts its own version for each key.",
+      ],
       [damage !== null, `The export is incomplete: ${damage}.`],
       [isStale, STALE_EXPORT],
       [missing, `The export is truncated: etcd reports ${quantity(missing, "more key")}.`],
@@ -151,13 +210,20 @@ export class EntryDecoder {
         withoutValues + omitted,
         `${quantity(withoutValues + omitted, "key has", "keys have")} no value in the export, so an empty one is written.`,
       ],
-      [mayBeBase64 && isLikely, `Every value looks like base64, but is taken as text. To decide, give ${choices}.`],
+      [
+        mayBeBase64 && isLikely,
+        `Every value looks like base64, but is taken as text. To decide, give ${choices}.`,
+      ],
     ];
-    return [...warnings.flatMap(([applies, text]) => (applies ? [text] : [])), ...this.#copies.warnings()];
+    return [
+      ...warnings.flatMap(([applies, text]) => (applies ? [text] : [])),
+      ...this.#copies.warnings(),
+    ];
   }
 
   #element(json: unknown): Entry[] {
-    if (!isObject(json)) throw new InputError('it must be an object, such as {"key":"a","value":"1"}');
+    if (!isObject(json))
+      throw new InputError('it must be an object, such as {"key":"a","value":"1"}');
     if (this.frames.take(json)) return [];
     if (isObject(json["header"]) || "kvs" in json) return this.#response(json);
     const format = this.#options.format ?? this.#settle(formatOf(json));
@@ -170,17 +236,24 @@ export class EntryDecoder {
     return [this.#checked(entry)];
   }
 
-  /** A file has one format. Otherwise an entry that has lost its identifying field would be stored as base64. */
+  /**
+   * A file has one format. Otherwise an entry that has lost its identifying field would be stored
+   * as base64.
+   */
   #settle(format: EntryFormat): EntryFormat {
     this.#format ??= format;
     if (format === this.#format) return format;
-    const reason = this.#options.format === undefined ? "the entries before it are in" : "--format gives";
-    throw new InputError(`it is in the format "${format}", but ${reason} the format "${this.#format}". A file must have one format`);
+    const reason =
+      this.#options.format === undefined ? "the entries before it are in" : "--format gives";
+    throw new InputError(
+      `it is in the format "${format}", but ${reason} the format "${this.#format}". A file must have one format`,
+    );
   }
 
   #checked(inFile: Entry): Entry {
     const { prefix = "" } = this.#options;
-    // A prefix must not turn a record of the Consul gateway into data, nor an empty key into a valid one.
+    // A prefix must not turn a record of the Consul gateway into data, nor an empty key into a
+    // valid one.
     const keepsKey = prefix === "" || isEmpty(inFile.key) || isConsulRecord(inFile.key);
     const given = keepsKey ? inFile : { ...inFile, key: withPrefix(prefix, inFile.key) };
     const entry = this.#copies.copyOf(given);
@@ -201,10 +274,13 @@ export class EntryDecoder {
     const { key, value, isLeased } = entry;
     const evidence = this.#base64;
     if (!evidence.isPossible || value === "") return entry;
-    const text = typeof value === "string" && WRAPPED_BASE64.test(value) ? withoutLineBreaks(value) : value;
+    const text =
+      typeof value === "string" && WRAPPED_BASE64.test(value) ? withoutLineBreaks(value) : value;
     evidence.isWrapped ||= text !== value;
-    if (isLeased || typeof key !== "string" || typeof text !== "string" || !isBase64(text)) evidence.isPossible = false;
-    else if (!evidence.isLikely && evidence.samples++ < SAMPLES_MAX) evidence.isLikely = looksEncoded(text);
+    if (isLeased || typeof key !== "string" || typeof text !== "string" || !isBase64(text))
+      evidence.isPossible = false;
+    else if (!evidence.isLikely && evidence.samples++ < SAMPLES_MAX)
+      evidence.isLikely = looksEncoded(text);
     return entry;
   }
 
@@ -224,9 +300,14 @@ export class EntryDecoder {
     seen.areSeveral ||= namespace !== seen.first;
     const advice = "Import each namespace separately, with a prefix for its keys";
     if (seen.byKey.has(key) && seen.byKey.get(key) !== namespace)
-      throw new InputError(`its key is also in another namespace or partition, and one would overwrite the other. ${advice}`);
+      throw new InputError(
+        `its key is also in another namespace or partition, and one would overwrite the other. ${advice}`,
+      );
     if (seen.byKey.size < NAMESPACED_KEYS_MAX) seen.byKey.set(key, namespace);
-    else if (seen.areSeveral) throw new InputError(`a file with several namespaces has at most ${NAMESPACED_KEYS_MAX} keys. ${advice}`);
+    else if (seen.areSeveral)
+      throw new InputError(
+        `a file with several namespaces has at most ${NAMESPACED_KEYS_MAX} keys. ${advice}`,
+      );
     return this.#checked(entry);
   }
 
@@ -239,10 +320,16 @@ export class EntryDecoder {
   #response(response: Fields): Entry[] {
     this.#settle("etcd");
     const kvs = response["kvs"] ?? [];
-    if (!Array.isArray(kvs) || Object.keys(response).some((name) => !RESPONSE_FIELDS.includes(name)))
-      throw new InputError("it is not the response to a read of etcd. Export with: etcdctl get PREFIX --prefix -w json");
+    if (
+      !Array.isArray(kvs) ||
+      Object.keys(response).some((name) => !RESPONSE_FIELDS.includes(name))
+    )
+      throw new InputError(
+        "it is not the response to a read of etcd. Export with: etcdctl get PREFIX --prefix -w json",
+      );
     const count = etcdNumberOf(response["count"], "count") || 0;
-    if (kvs.length === 0 && count > 0) throw new InputError("it has only the number of keys. Export without etcdctl's --count-only");
+    if (kvs.length === 0 && count > 0)
+      throw new InputError("it has only the number of keys. Export without etcdctl's --count-only");
     const entries = kvs.map((each, index) =>
       inEntry(index, () => {
         if (!isObject(each)) throw new InputError("it must be an object");
@@ -250,21 +337,29 @@ export class EntryDecoder {
       }),
     );
     this.#pages.add(entries, count, response["more"] === true);
-    if (entries.every(({ value }) => isEmpty(value))) this.#counts.withoutValues += entries.filter(({ isLeased }) => !isLeased).length;
+    if (entries.every(({ value }) => isEmpty(value)))
+      this.#counts.withoutValues += entries.filter(({ isLeased }) => !isLeased).length;
     return entries;
   }
 }
 
-/** Words such as "blue" are valid base64 too, but they have no padding and rarely decode to text. */
+/**
+ * Words such as "blue" are valid base64 too, but they have no padding and rarely decode to text.
+ */
 function looksEncoded(base64: string): boolean {
   const start = Uint8Array.from(atob(base64.slice(0, 64)), (char) => char.charCodeAt(0));
-  return base64.endsWith("=") || !/\ufffd|[^\P{Cc}\t\n\r]/u.test(new TextDecoder().decode(start, { stream: base64.length > 64 }));
+  return (
+    base64.endsWith("=") ||
+    !/\ufffd|[^\P{Cc}\t\n\r]/u.test(new TextDecoder().decode(start, { stream: base64.length > 64 }))
+  );
 }
 
 function inEntry<Result>(index: number, decode: () => Result): Result {
   try {
     return decode();
   } catch (error) {
-    throw error instanceof InputError ? new InputError(`entry ${index + 1}: ${error.message}`) : error;
+    throw error instanceof InputError
+      ? new InputError(`entry ${index + 1}: ${error.message}`)
+      : error;
   }
 }

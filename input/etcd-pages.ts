@@ -1,4 +1,7 @@
-/** Finds out whether the truncated range responses of an etcd export are followed by their next pages. It also runs in browsers. */
+/**
+ * Finds out whether the truncated range responses of an etcd export are followed by their next
+ * pages. It also runs in browsers.
+ */
 import type { Entry } from "./entry-formats.ts";
 
 /** Call `add` with each response of one file. */
@@ -13,7 +16,10 @@ export class EtcdPages {
     return this.#skipped + this.#previous.remaining;
   }
 
-  /** The number of responses that were taken for a next page. A later range with the same number of keys looks the same. */
+  /**
+   * The number of responses that were taken for a next page. A later range with the same number of
+   * keys looks the same.
+   */
   get continued(): number {
     return this.#continued;
   }

@@ -1,6 +1,7 @@
 /**
- * The header and the trailer of `epoxy export --verifiable`. JSON lines that are cut after any line are still valid, so the header announces
- * a trailer, which counts the entries. A checksum would forbid editing or reformatting them. It also runs in browsers.
+ * The header and the trailer of `epoxy export --verifiable`. JSON lines that are cut after any line
+ * are still valid, so the header announces a trailer, which counts the entries. A checksum would
+ * forbid editing or reformatting them. It also runs in browsers.
  */
 import { type Fields, isObject } from "./entry-formats.ts";
 import { InputError } from "./input-error.ts";
@@ -53,16 +54,22 @@ export class ExportFrames {
   }
 
   #open(format: unknown): void {
-    if (format !== FORMAT) throw new InputError("it is an export in an unknown format. Import it with the version of Epoxy that wrote it");
+    if (format !== FORMAT)
+      throw new InputError(
+        "it is an export in an unknown format. Import it with the version of Epoxy that wrote it",
+      );
     if (this.#entries !== null) this.#damage ??= NO_TRAILER;
     this.#entries = 0;
   }
 
   #close({ keys, stale }: Fields): void {
     if (typeof keys !== "number" || typeof stale !== "boolean")
-      throw new InputError('the trailer of an export must have the number "keys" and the boolean "stale". Export it again');
+      throw new InputError(
+        'the trailer of an export must have the number "keys" and the boolean "stale". Export it again',
+      );
     if (this.#entries === null) this.#damage ??= "it has a trailer, but its header is missing";
-    else if (this.#entries !== keys) this.#damage ??= `its trailer counts ${quantity(keys, "key")}, but it has ${this.#entries}`;
+    else if (this.#entries !== keys)
+      this.#damage ??= `its trailer counts ${quantity(keys, "key")}, but it has ${this.#entries}`;
     this.#entries = null;
     this.#hasTrailer = true;
     this.#isStale ||= stale;

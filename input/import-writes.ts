@@ -1,10 +1,18 @@
-/** Writes the entries of an import in batches, for `epoxy import` and the console. It also runs in browsers. */
+/**
+ * Writes the entries of an import in batches, for `epoxy import` and the console. It also runs in
+ * browsers.
+ */
 import { createCopyFilter } from "./consul-entries.ts";
 import type { Entry, EntryBytes } from "./entry-formats.ts";
 
 export type ImportCommand =
   | { readonly kind: "set"; readonly key: EntryBytes; readonly value: EntryBytes }
-  | { readonly kind: "checkAndSet"; readonly key: EntryBytes; readonly expectOneOf: readonly [null]; readonly newValue: EntryBytes };
+  | {
+      readonly kind: "checkAndSet";
+      readonly key: EntryBytes;
+      readonly expectOneOf: readonly [null];
+      readonly newValue: EntryBytes;
+    };
 export type ImportCounts = {
   readonly written: number;
   /** The keys that existed, and were not overwritten. */
@@ -16,14 +24,20 @@ export type ImportCounts = {
 type Result = { readonly ok: boolean; readonly current?: EntryBytes | null | undefined };
 type Count = (command: ImportCommand, result: Result) => void;
 export type ImportTarget = {
-  /** Whether existing keys stay. Then the entries must not repeat a key, or its first value would stay too. */
+  /**
+   * Whether existing keys stay. Then the entries must not repeat a key, or its first value would
+   * stay too.
+   */
   readonly ifAbsent: boolean;
   readonly commandsMax: number;
   /** The maximum number of batches in flight. */
   readonly requestsMax: number;
   /** Chooses between text and base64. Equal bytes get the same form. */
   toShortWire(bytes: EntryBytes): EntryBytes;
-  /** Reads linearizably, since a stale read would skip a key that has been deleted. null: absent. @throws RequestError of the client */
+  /**
+   * Reads linearizably, since a stale read would skip a key that has been deleted. null: absent.
+   * @throws RequestError of the client
+   */
   read(keys: readonly EntryBytes[]): Promise<readonly ({ readonly value: EntryBytes } | null)[]>;
   /** @throws RequestError of the client */
   propose(commands: readonly ImportCommand[]): Promise<readonly Result[]>;
@@ -31,15 +45,24 @@ export type ImportTarget = {
 };
 type Batch = Map<string, ImportCommand>;
 
-/** The maximum size of a batch's keys and values. Batches have as many keys as a request allows, which minimizes the CPU time per key. */
+/**
+ * The maximum size of a batch's keys and values. Batches have as many keys as a request allows,
+ * which minimizes the CPU time per key.
+ */
 const BATCH_CHARS = 256 * 1024;
-/** The keys that are read together. Each may return 1 MiB, so more are read only after small values. */
+/**
+ * The keys that are read together. Each may return 1 MiB, so more are read only after small values.
+ */
 const READS = { least: 32, most: 256 };
 const NAMED_KEYS_MAX = 10;
 /** Most values are text that JSON need not escape. They are sent as they are. */
 const UNESCAPED = /^[ !#-[\]-~]*$/;
 
-/** Two writes of one key are applied in their order. @param pieces entries without a lease. @throws what `read` and `propose` throw */
+/**
+ * Two writes of one key are applied in their order.
+ * @param pieces entries without a lease.
+ * @throws what `read` and `propose` throw
+ */
 export async function writeEntries(
   pieces: AsyncIterable<readonly Entry[]> | Iterable<readonly Entry[]>,
   target: ImportTarget,
@@ -48,7 +71,11 @@ export async function writeEntries(
   const inFlight = new Map<Promise<void>, Batch>();
   const write = async (commands: readonly ImportCommand[]): Promise<void> => {
     try {
-      await writeBatch(target.ifAbsent ? await withoutExisting(commands, target, count) : commands, target, count);
+      await writeBatch(
+        target.ifAbsent ? await withoutExisting(commands, target, count) : commands,
+        target,
+        count,
+      );
     } finally {
       target.onProgress({ ...counts });
     }
@@ -73,14 +100,22 @@ export async function writeEntries(
         const value = shortest(entry.value, target);
         const name = nameOf(key, target);
         const length = lengthOf(key) + lengthOf(value);
-        if (batch.size > 0 && (batch.size >= target.commandsMax || chars + length > BATCH_CHARS || batch.has(name))) {
+        if (
+          batch.size > 0 &&
+          (batch.size >= target.commandsMax || chars + length > BATCH_CHARS || batch.has(name))
+        ) {
           await send(batch);
           batch = new Map();
           chars = 0;
         }
         // The key's previous entry may be in the batch that was just sent.
         if (isBusy(name)) await Promise.all(inFlight.keys());
-        batch.set(name, target.ifAbsent ? { kind: "checkAndSet", key, expectOneOf: [null], newValue: value } : { kind: "set", key, value });
+        batch.set(
+          name,
+          target.ifAbsent
+            ? { kind: "checkAndSet", key, expectOneOf: [null], newValue: value }
+            : { kind: "set", key, value },
+        );
         chars += length;
       }
     }
@@ -92,7 +127,10 @@ export async function writeEntries(
   }
 }
 
-function createCounter(target: ImportTarget): { readonly counts: ImportCounts; readonly count: Count } {
+function createCounter(target: ImportTarget): {
+  readonly counts: ImportCounts;
+  readonly count: Count;
+} {
   const counts = { written: 0, kept: 0, different: { count: 0, keys: [] as EntryBytes[] } };
   const copies = createCopyFilter();
   const count: Count = (command, { ok, current }) => {
@@ -107,10 +145,15 @@ function createCounter(target: ImportTarget): { readonly counts: ImportCounts; r
 }
 
 /**
- * Returns the commands whose keys are absent. A failed condition would keep a key too, but every datacenter would store its value again,
- * in the idempotency record and in the change stream. The commands keep their conditions, for keys that are created after this read.
+ * Returns the commands whose keys are absent. A failed condition would keep a key too, but every
+ * datacenter would store its value again, in the idempotency record and in the change stream. The
+ * commands keep their conditions, for keys that are created after this read.
  */
-async function withoutExisting(commands: readonly ImportCommand[], target: ImportTarget, count: Count): Promise<ImportCommand[]> {
+async function withoutExisting(
+  commands: readonly ImportCommand[],
+  target: ImportTarget,
+  count: Count,
+): Promise<ImportCommand[]> {
   const absent: ImportCommand[] = [];
   for (let [at, size] = [0, READS.least]; at < commands.length; ) {
     const part = commands.slice(at, at + size);
@@ -129,14 +172,20 @@ async function withoutExisting(commands: readonly ImportCommand[], target: Impor
 }
 
 /**
- * A condition that is not met returns the current value, so the results may be too large although the request is small. Such a request
- * changes nothing, and the rest of the batch is sent in parts of half its size.
+ * A condition that is not met returns the current value, so the results may be too large although
+ * the request is small. Such a request changes nothing, and the rest of the batch is sent in parts
+ * of half its size.
  */
-async function writeBatch(commands: readonly ImportCommand[], target: ImportTarget, count: Count): Promise<void> {
+async function writeBatch(
+  commands: readonly ImportCommand[],
+  target: ImportTarget,
+  count: Count,
+): Promise<void> {
   for (let [at, size] = [0, commands.length]; at < commands.length; ) {
     const part = commands.slice(at, at + size);
     try {
-      for (const [index, result] of (await target.propose(part)).entries()) count(part[index] as ImportCommand, result);
+      for (const [index, result] of (await target.propose(part)).entries())
+        count(part[index] as ImportCommand, result);
       at += part.length;
     } catch (error) {
       if (refusalStatusOf(error) !== 413 || part.length === 1) throw error;
@@ -149,12 +198,17 @@ async function writeBatch(commands: readonly ImportCommand[], target: ImportTarg
 export function adviceAfter(error: unknown): string {
   const status = refusalStatusOf(error) ?? 503;
   const isPermanent = status === 507 || (status < 500 && status !== 408 && status !== 429);
-  return isPermanent ? "The next request was refused: remove the cause before you run the import again." : "The import can be run again.";
+  return isPermanent
+    ? "The next request was refused: remove the cause before you run the import again."
+    : "The import can be run again.";
 }
 
 /** The status of a request that had no effect, or null for any other error. */
 function refusalStatusOf(error: unknown): number | null {
-  const { outcome, status = null } = Object(error) as { readonly outcome?: string; readonly status?: number | null };
+  const { outcome, status = null } = Object(error) as {
+    readonly outcome?: string;
+    readonly status?: number | null;
+  };
   return outcome === "nothing" ? status : null;
 }
 
@@ -164,7 +218,10 @@ export function nameOf(key: EntryBytes, target: Pick<ImportTarget, "toShortWire"
   return typeof short === "string" ? `t${short}` : `b${short.base64}`;
 }
 
-function shortest(bytes: EntryBytes, { toShortWire }: Pick<ImportTarget, "toShortWire">): EntryBytes {
+function shortest(
+  bytes: EntryBytes,
+  { toShortWire }: Pick<ImportTarget, "toShortWire">,
+): EntryBytes {
   return typeof bytes === "string" && UNESCAPED.test(bytes) ? bytes : toShortWire(bytes);
 }
 

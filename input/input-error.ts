@@ -1,9 +1,14 @@
-/** An error in text that a person wrote. The message never quotes the text, which may have secrets. */
+/**
+ * An error in text that a person wrote. The message never quotes the text, which may have secrets.
+ */
 export class InputError extends Error {
   override readonly name = "InputError";
 }
 
-/** A position in a text as editors show it: line and column. @param first the number of the text's first line */
+/**
+ * A position in a text as editors show it: line and column.
+ * @param first the number of the text's first line
+ */
 export function placeOf(text: string, at: number, first = 1): string {
   const lines = text.slice(0, at).split(/\r\n|\n|\r/);
   // A surrogate pair is one column.

@@ -10,5 +10,8 @@ export function exportLines(entries: readonly Listed[]): string {
 
 /** JSON without control characters. `JSON.stringify` leaves some, which a terminal obeys too. */
 export function inJson(value: unknown): string {
-  return JSON.stringify(value).replace(/\p{Cc}/gu, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`);
+  return JSON.stringify(value).replace(
+    /\p{Cc}/gu,
+    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
 }

@@ -1,4 +1,7 @@
-/** Streams the top-level values of a text: JSON lines, pretty-printed JSON, or any concatenation of them. Only one value is buffered. */
+/**
+ * Streams the top-level values of a text: JSON lines, pretty-printed JSON, or any concatenation of
+ * them. Only one value is buffered.
+ */
 import { utf8Length } from "./bytes.ts";
 import type { JsonValue } from "./entries.ts";
 import { InputError } from "./input-error.ts";
@@ -7,16 +10,28 @@ import { type Line, LineTooLong, linesOf } from "./lines.ts";
 
 /** The maximum size of one value in UTF-8. Parsing takes several times as much memory. */
 const JSON_BYTES_MAX = 64 * 1024 * 1024;
-/** `JSON.parse` needs 20 times the memory of nested brackets or empty objects, so both are bounded before it runs. */
+/**
+ * `JSON.parse` needs 20 times the memory of nested brackets or empty objects, so both are bounded
+ * before it runs.
+ */
 const DEPTH_MAX = 100;
-/** The smallest entry with its comma, `{"key":"YQ=="},`. A value of the maximum size holds no more objects than such entries. */
+/**
+ * The smallest entry with its comma, `{"key":"YQ=="},`. A value of the maximum size holds no more
+ * objects than such entries.
+ */
 const ENTRY_BYTES_MIN = 15;
 /** A shorter line is cheap to parse, whatever its shape. */
 const UNCHECKED_LINE_MAX = 1_024;
-/** Short lines are joined in groups, because a string for each would take several times the memory of its text. */
+/**
+ * Short lines are joined in groups, because a string for each would take several times the memory
+ * of its text.
+ */
 const PARTS_MAX = 4_096;
 
-/** A value whose closing bracket is still to come. `parts` follow `text`. `last`: its last character that is not white space. */
+/**
+ * A value whose closing bracket is still to come. `parts` follow `text`. `last`: its last character
+ * that is not white space.
+ */
 type Open = {
   readonly line: number;
   readonly column: number;
@@ -31,7 +46,10 @@ type Open = {
 };
 
 /** Yields the values in batches, as `linesOf` does. @throws InputError */
-export async function* jsonValuesOf(chunks: AsyncIterable<Uint8Array>, bytesMax = JSON_BYTES_MAX): AsyncGenerator<readonly JsonValue[]> {
+export async function* jsonValuesOf(
+  chunks: AsyncIterable<Uint8Array>,
+  bytesMax = JSON_BYTES_MAX,
+): AsyncGenerator<readonly JsonValue[]> {
   let open: Open | null = null;
   try {
     for await (const lines of linesOf(chunks, bytesMax)) {
@@ -49,7 +67,10 @@ export async function* jsonValuesOf(chunks: AsyncIterable<Uint8Array>, bytesMax 
   if (open !== null) yield [parsed(open)];
 }
 
-/** The fast path for JSON lines. undefined: the line is not exactly one value. @throws InputError */
+/**
+ * The fast path for JSON lines. undefined: the line is not exactly one value.
+ * @throws InputError
+ */
 function wholeLine({ number, text }: Line, bytesMax: number): unknown {
   // An exception for each pretty-printed object would cost more than parsing it.
   if (!/[}\]]/.test(text.trimEnd().slice(-1))) return undefined;
@@ -62,11 +83,29 @@ function wholeLine({ number, text }: Line, bytesMax: number): unknown {
 }
 
 function openAt(line: number, column: number): Open {
-  return { line, column, text: "", parts: [], bytes: 0, endLine: line, depth: 0, containers: 0, last: "" };
+  return {
+    line,
+    column,
+    text: "",
+    parts: [],
+    bytes: 0,
+    endLine: line,
+    depth: 0,
+    containers: 0,
+    last: "",
+  };
 }
 
-/** Adds the values that end in this line to `values`, and returns the one that continues in the next. */
-function split({ number, text }: Line, before: Open | null, values: JsonValue[], bytesMax: number): Open | null {
+/**
+ * Adds the values that end in this line to `values`, and returns the one that continues in the
+ * next.
+ */
+function split(
+  { number, text }: Line,
+  before: Open | null,
+  values: JsonValue[],
+  bytesMax: number,
+): Open | null {
   let open = before;
   for (let at = 0; ; open = null) {
     if (open === null) {
@@ -89,8 +128,9 @@ function split({ number, text }: Line, before: Open | null, values: JsonValue[],
 }
 
 /**
- * Finds where the open value ends, or returns null if it continues in the next line. The value also ends with this line if it cannot be
- * JSON, so that one truncated line is reported as such and the rest of the file is not buffered.
+ * Finds where the open value ends, or returns null if it continues in the next line. The value also
+ * ends with this line if it cannot be JSON, so that one truncated line is reported as such and the
+ * rest of the file is not buffered.
  *
  * @throws InputError
  */
@@ -115,8 +155,13 @@ function scan(text: string, start: number, open: Open, bytesMax: number): number
 function checkShape({ line, depth, containers }: Open, bytesMax: number): void {
   const containersMax = Math.floor(bytesMax / ENTRY_BYTES_MIN);
   if (depth <= DEPTH_MAX && containers <= containersMax) return;
-  const cause = depth > DEPTH_MAX ? `is nested more than ${DEPTH_MAX} levels deep` : `has more than ${containersMax} objects and arrays`;
-  throw new InputError(`line ${line}: the JSON value ${cause}, so it is not an export. Check that it is the right file`);
+  const cause =
+    depth > DEPTH_MAX
+      ? `is nested more than ${DEPTH_MAX} levels deep`
+      : `has more than ${containersMax} objects and arrays`;
+  throw new InputError(
+    `line ${line}: the JSON value ${cause}, so it is not an export. Check that it is the right file`,
+  );
 }
 
 function parsed({ text: start, parts, line, column }: Open): JsonValue {

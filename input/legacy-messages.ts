@@ -1,11 +1,16 @@
 /**
- * The only module that matches Epoxy's own messages. Servers and workers up to 0.3.0 send them without a code, so each function here
- * derives the code from the text, and a code that was sent always takes precedence. Their clients and commands match the same texts, which
- * servers therefore must keep sending.
+ * The only module that matches Epoxy's own messages. Servers and workers up to 0.3.0 send them
+ * without a code, so each function here derives the code from the text, and a code that was sent
+ * always takes precedence. Their clients and commands match the same texts, which servers therefore
+ * must keep sending.
  */
 
 /** The parts of a `RequestError` that tell why a request was refused. */
-type Refused = { readonly status: number | null; readonly message: string; readonly details: Readonly<Record<string, unknown>> };
+type Refused = {
+  readonly status: number | null;
+  readonly message: string;
+  readonly details: Readonly<Record<string, unknown>>;
+};
 type Patterns<Code extends string = string> = readonly (readonly [RegExp, Code])[];
 
 function codeIn<Code extends string>(patterns: Patterns<Code>, text: string): Code | undefined {
@@ -19,11 +24,16 @@ export function reasonOf({ status, message, details }: Refused): unknown {
   return status === 401 && message.includes("api-tls-ca") ? "clientCertificate" : undefined;
 }
 
-/** Whether the server refused the request because it does not know this query parameter or field. */
+/**
+ * Whether the server refused the request because it does not know this query parameter or field.
+ */
 export function isUnknownField({ status, message, details }: Refused, name: string): boolean {
   if (details["unknownField"] !== undefined) return details["unknownField"] === name;
   // A server of 0.1.0 does not say which parameter it is.
-  return status === 400 && (message.includes(name) || message.includes("a parameter that is not known here; known:"));
+  return (
+    status === 400 &&
+    (message.includes(name) || message.includes("a parameter that is not known here; known:"))
+  );
 }
 
 /** Whether the server has no route for the path. */
@@ -40,8 +50,14 @@ const PROBLEMS: Patterns = [
   [/^(Redis|PostgreSQL) /, "storeUnreachable"],
 ];
 
-/** The code of each reason why a datacenter is not ready. `other` stands for a text that no pattern matches. */
-export function problemCodesOf(problems: readonly string[] = [], codes?: readonly string[]): string[] {
+/**
+ * The code of each reason why a datacenter is not ready. `other` stands for a text that no pattern
+ * matches.
+ */
+export function problemCodesOf(
+  problems: readonly string[] = [],
+  codes?: readonly string[],
+): string[] {
   return problems.map((problem, i) => codes?.[i] ?? codeIn(PROBLEMS, problem) ?? "other");
 }
 
@@ -64,8 +80,17 @@ const STAGES: Patterns = [
   [/^updating/, "updating"],
 ];
 
-/** The steps of a membership change. `detail` has them as "tokyo: health check (ERROR); berlin: learning, 90 instances behind". */
-export function stepsOf({ steps, detail }: { readonly steps?: readonly Step[]; readonly detail: string }): readonly Step[] {
+/**
+ * The steps of a membership change. `detail` has them as "tokyo: health check (ERROR); berlin:
+ * learning, 90 instances behind".
+ */
+export function stepsOf({
+  steps,
+  detail,
+}: {
+  readonly steps?: readonly Step[];
+  readonly detail: string;
+}): readonly Step[] {
   if (steps !== undefined) return steps;
   // The text of an error may have a semicolon too.
   return detail.split(/; (?=[A-Za-z0-9][\w.-]*: )/).flatMap((entry) => {
@@ -76,7 +101,13 @@ export function stepsOf({ steps, detail }: { readonly steps?: readonly Step[]; r
     const lag = /, (\d{1,16}) instances behind$/.exec(head);
     const stage = head.slice(0, lag?.index);
     const error = errorAt === -1 ? null : text.slice(errorAt + 2).replace(/\)$/, "");
-    return { name, code: codeIn(STAGES, stage) ?? "other", stage, lag: lag === null ? null : Number(lag[1]), error };
+    return {
+      name,
+      code: codeIn(STAGES, stage) ?? "other",
+      stage,
+      lag: lag === null ? null : Number(lag[1]),
+      error,
+    };
   });
 }
 
@@ -90,8 +121,9 @@ const STEP_FAILURES = [
 export type StepFailureCause = (typeof STEP_FAILURES)[number][1];
 
 /**
- * The cause of a failed step whose code is too general, such as `notReady`. Two causes have no code of their own in any release, because a
- * peer reports them, and an older one takes an unknown code for `forbidden`: its Temporal is down, or its store holds another replica.
+ * The cause of a failed step whose code is too general, such as `notReady`. Two causes have no code
+ * of their own in any release, because a peer reports them, and an older one takes an unknown code
+ * for `forbidden`: its Temporal is down, or its store holds another replica.
  */
 export function stepFailureCauseOf(message: string): StepFailureCause | undefined {
   return codeIn(STEP_FAILURES, message);

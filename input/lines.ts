@@ -19,12 +19,16 @@ const LINE_END = 0x0a;
 const utf8 = new TextDecoder("utf-8", { fatal: true });
 
 /**
- * Yields the non-blank lines in batches, one per chunk, since awaiting each line would cost more than reading it.
+ * Yields the non-blank lines in batches, one per chunk, since awaiting each line would cost more
+ * than reading it.
  *
  * @param bytesMax the maximum length of a line in UTF-8
  * @throws InputError with the place of the first byte that is not text
  */
-export async function* linesOf(chunks: AsyncIterable<Uint8Array>, bytesMax: number): AsyncGenerator<readonly Line[]> {
+export async function* linesOf(
+  chunks: AsyncIterable<Uint8Array>,
+  bytesMax: number,
+): AsyncGenerator<readonly Line[]> {
   let parts: Uint8Array[] = [];
   let length = 0;
   let next = 1;
@@ -34,7 +38,12 @@ export async function* linesOf(chunks: AsyncIterable<Uint8Array>, bytesMax: numb
     const lines = textOf(bytes, first).split("\n");
     next += lines.length;
     // Concatenated files may each have a byte-order mark.
-    return lines.map((text, i) => ({ number: first + i, text: text.startsWith("\ufeff") ? text.slice(1) : text })).filter(isWritten);
+    return lines
+      .map((text, i) => ({
+        number: first + i,
+        text: text.startsWith("\ufeff") ? text.slice(1) : text,
+      }))
+      .filter(isWritten);
   };
   for await (const chunk of inUtf8(chunks)) {
     const end = chunk.lastIndexOf(LINE_END);

@@ -3,7 +3,10 @@
 /** 16 MiB. With three probes, ten million keys cause about 25,000 false positives. */
 const FILTER_BITS = 2 ** 27;
 const PROBES = 3;
-/** The approximate memory for the keys that may be repeated, and what one takes besides its characters. */
+/**
+ * The approximate memory for the keys that may be repeated, and what one takes besides its
+ * characters.
+ */
 const CANDIDATES_BYTES_MAX = 128 * 1024 * 1024;
 const CANDIDATE_BYTES = 80;
 
@@ -12,8 +15,9 @@ export function repeatedKeysWarning(count: number): string {
 }
 
 /**
- * The file is read twice: first `add` is called for each entry, then `isSuperseded`. A Bloom filter selects the keys that may have come
- * before, and only their last positions are kept. A false positive costs memory, and changes no result.
+ * The file is read twice: first `add` is called for each entry, then `isSuperseded`. A Bloom filter
+ * selects the keys that may have come before, and only their last positions are kept. A false
+ * positive costs memory, and changes no result.
  */
 export class RepeatedKeys {
   readonly #filter = new Uint8Array(FILTER_BITS / 8);

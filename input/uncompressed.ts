@@ -18,15 +18,18 @@ async function* gunzipped(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uin
   } catch (error) {
     const { code = "" } = error as NodeJS.ErrnoException;
     if (!code.startsWith("Z_")) throw error;
-    throw new InputError(`its gzip data is ${code === "Z_BUF_ERROR" ? "truncated" : "corrupt"}: copy or export it again`);
+    throw new InputError(
+      `its gzip data is ${code === "Z_BUF_ERROR" ? "truncated" : "corrupt"}: copy or export it again`,
+    );
   } finally {
     gunzip.destroy();
   }
 }
 
 /**
- * zlib takes a zero byte after a member for padding, ends its output and ignores the rest. So each chunk is written only when the previous
- * one has been processed, and what zlib did not consume must be padding.
+ * zlib takes a zero byte after a member for padding, ends its output and ignores the rest. So each
+ * chunk is written only when the previous one has been processed, and what zlib did not consume
+ * must be padding.
  */
 async function feed(gunzip: Gunzip, chunks: AsyncIterable<Uint8Array>): Promise<void> {
   let offset = 0;
@@ -34,7 +37,9 @@ async function feed(gunzip: Gunzip, chunks: AsyncIterable<Uint8Array>): Promise<
     if (gunzip.bytesWritten === offset && !gunzip.destroyed) await write(gunzip, chunk);
     if (gunzip.destroyed && !gunzip.readableEnded) return;
     if (chunk.subarray(Math.max(0, gunzip.bytesWritten - offset)).some((byte) => byte !== 0))
-      throw new InputError("its gzip data continues after zero padding: import the files that it was joined from separately");
+      throw new InputError(
+        "its gzip data continues after zero padding: import the files that it was joined from separately",
+      );
     offset += chunk.length;
   }
   gunzip.end();

@@ -1,4 +1,7 @@
-/** An SVG grid of latency percentiles: one row per workload, one column per region, and one line per protocol. */
+/**
+ * An SVG grid of latency percentiles: one row per workload, one column per region, and one line per
+ * protocol.
+ */
 
 import type { LabReport, Percentiles } from "./report.ts";
 import { axes, colorOf, escaped, svgStart } from "./svg.ts";
@@ -10,10 +13,15 @@ const legend = { width: 145, height: 16 };
 const ladder = ["p50", "p90", "p99", "p999"] as const;
 const labels = ["p50", "p90", "p99", "p99.9"];
 
-/** Solid lines show execution latency, which clients see, and dashed lines commit latency. Each row has one scale. */
+/**
+ * Solid lines show execution latency, which clients see, and dashed lines commit latency. Each row
+ * has one scale.
+ */
 export function drawChart(title: string, rows: readonly ChartRow[]): string {
   const regions = rows[0]?.reports[0]?.regions.map(({ region }) => region) ?? [];
-  const names = [...new Set(rows.flatMap(({ reports }) => reports.map(({ protocol }) => protocol)))];
+  const names = [
+    ...new Set(rows.flatMap(({ reports }) => reports.map(({ protocol }) => protocol))),
+  ];
   const width = 120 + regions.length * (cell.width + cell.gap);
   const perLine = Math.floor((width - 12) / legend.width);
   const top = 44 + Math.ceil(names.length / perLine) * legend.height;
@@ -32,11 +40,22 @@ export function drawChart(title: string, rows: readonly ChartRow[]): string {
     const y = top + 18 + r * (cell.height + cell.top + cell.gap);
     const most = Math.max(
       1,
-      ...row.reports.flatMap(({ regions: all }) => all.flatMap((each) => [each.write?.p999 ?? 0, each.commit?.p999 ?? 0])),
+      ...row.reports.flatMap(({ regions: all }) =>
+        all.flatMap((each) => [each.write?.p999 ?? 0, each.commit?.p999 ?? 0]),
+      ),
     );
     parts.push(`<text x="12" y="${y + 12}" font-weight="bold">${escaped(row.title)}</text>`);
     regions.forEach((region, c) => {
-      parts.push(drawCell({ x: 60 + c * (cell.width + cell.gap), y: y + cell.top, region, most, reports: row.reports, names }));
+      parts.push(
+        drawCell({
+          x: 60 + c * (cell.width + cell.gap),
+          y: y + cell.top,
+          region,
+          most,
+          reports: row.reports,
+          names,
+        }),
+      );
     });
   });
   return `${parts.join("\n")}\n</svg>\n`;
@@ -62,11 +81,17 @@ function drawCell({ x, y, region, most, reports, names }: Cell): string {
   return [
     ...axes(x + cell.left, y, inner.width, inner.height, most),
     `<text x="${px(0)}" y="${y - 4}">${escaped(region)}</text>`,
-    ...labels.map((label, i) => `<text x="${px(i)}" y="${y + inner.height + 12}" text-anchor="middle">${label}</text>`),
+    ...labels.map(
+      (label, i) =>
+        `<text x="${px(i)}" y="${y + inner.height + 12}" text-anchor="middle">${label}</text>`,
+    ),
     ...reports.flatMap((report) => {
       const found = report.regions.find((each) => each.region === region);
       const color = colorOf(names.indexOf(report.protocol));
-      return [line(found?.commit ?? null, color, ' stroke-dasharray="3 3"'), line(found?.write ?? null, color, "")];
+      return [
+        line(found?.commit ?? null, color, ' stroke-dasharray="3 3"'),
+        line(found?.write ?? null, color, ""),
+      ];
     }),
   ].join("\n");
 }

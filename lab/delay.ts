@@ -3,10 +3,21 @@ import type { Rng } from "../sim/random.ts";
 import { roundTripMs } from "./matrix.ts";
 import type { Setting } from "./setting.ts";
 
-/** The one-way latency between two datacenters in milliseconds, including half of the processing overhead of a round trip. */
-export function oneWay({ matrix, placement, overheadMs, jitter }: Setting, rng: Rng | null, from: number, to: number): number {
+/**
+ * The one-way latency between two datacenters in milliseconds, including half of the processing
+ * overhead of a round trip.
+ */
+export function oneWay(
+  { matrix, placement, overheadMs, jitter }: Setting,
+  rng: Rng | null,
+  from: number,
+  to: number,
+): number {
   const delayMs = roundTripMs(matrix, placement[from] as string, placement[to] as string) / 2;
-  return delayMs * (1 + (jitter > 0 && rng !== null ? jitter * rng.next() : 0)) + handlingMs(overheadMs, rng) / 2;
+  return (
+    delayMs * (1 + (jitter > 0 && rng !== null ? jitter * rng.next() : 0)) +
+    handlingMs(overheadMs, rng) / 2
+  );
 }
 
 /** Samples the overhead. Without `rng`, returns the middle value. */

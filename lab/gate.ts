@@ -1,7 +1,8 @@
 /**
- * Bounds dependency chains in front of the shipped protocol. Writes of a key go in waves, and a wave starts once the previous one is
- * executed. The writes of a wave are batched, so a datacenter has at most two unexecuted instances per key: that of the first request and
- * that of all others. The gate only delays requests, so it cannot affect safety.
+ * Bounds dependency chains in front of the shipped protocol. Writes of a key go in waves, and a
+ * wave starts once the previous one is executed. The writes of a wave are batched, so a datacenter
+ * has at most two unexecuted instances per key: that of the first request and that of all others.
+ * The gate only delays requests, so it cannot affect safety.
  */
 export type Gate = { through(key: string, send: () => Promise<void>): Promise<void> };
 

@@ -11,7 +11,9 @@ import { tempo } from "./protocols/tempo.ts";
 import type { Cluster, Operation, ProtocolName, Setting, ShippedName } from "./setting.ts";
 
 /** Each model has its own messages; here they are only carried. */
-type AnyModel = Pick<Model<never>, "name" | "source"> & { readonly create: (io: Io<unknown>) => Actor<unknown> };
+type AnyModel = Pick<Model<never>, "name" | "source"> & {
+  readonly create: (io: Io<unknown>) => Actor<unknown>;
+};
 
 export function modelOf(name: Exclude<ProtocolName, ShippedName>, leader: number): AnyModel {
   const models = {
@@ -32,12 +34,19 @@ type Running = { readonly operation: Operation; readonly done: () => void };
 type Replica = {
   readonly order: Map<string, number[]>;
   readonly executed: Set<number>;
-  /** For each command that is committed but not executed, the dependencies that it was waiting for. */
+  /**
+   * For each command that is committed but not executed, the dependencies that it was waiting for.
+   */
   readonly waits: Map<number, readonly number[]>;
   readonly depths: Map<number, number>;
 };
 
-export function createModelCluster(schedule: Schedule, rng: Rng, setting: Setting, model: AnyModel): Cluster {
+export function createModelCluster(
+  schedule: Schedule,
+  rng: Rng,
+  setting: Setting,
+  model: AnyModel,
+): Cluster {
   const n = setting.placement.length;
   const running = new Map<number, Running>();
   const decided = new Map<number, string>();
@@ -54,7 +63,8 @@ export function createModelCluster(schedule: Schedule, rng: Rng, setting: Settin
 
   function onCommitted(self: number, command: Command, { value, deps, path }: Decided): void {
     const before = decided.get(command.id);
-    if (before !== undefined && before !== value) problems.push(`command ${command.id} was decided as ${before} and as ${value}`);
+    if (before !== undefined && before !== value)
+      problems.push(`command ${command.id} was decided as ${before} and as ${value}`);
     decided.set(command.id, value);
     const replica = replicas[self] as Replica;
     replica.waits.set(
@@ -68,10 +78,16 @@ export function createModelCluster(schedule: Schedule, rng: Rng, setting: Settin
   }
   function onExecuted(self: number, command: Command): void {
     const replica = replicas[self] as Replica;
-    if (replica.executed.has(command.id)) problems.push(`command ${command.id} was executed twice at ${self}`);
+    if (replica.executed.has(command.id))
+      problems.push(`command ${command.id} was executed twice at ${self}`);
     replica.executed.add(command.id);
     executions.set(command.id, (executions.get(command.id) ?? 0) + 1);
-    const depth = 1 + Math.max(0, ...(replica.waits.get(command.id) ?? []).map((id) => replica.depths.get(id) ?? 0));
+    const depth =
+      1 +
+      Math.max(
+        0,
+        ...(replica.waits.get(command.id) ?? []).map((id) => replica.depths.get(id) ?? 0),
+      );
     replica.depths.set(command.id, depth);
     replica.waits.delete(command.id);
     const writes = replica.order.get(command.key) ?? [];

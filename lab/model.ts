@@ -1,6 +1,12 @@
-/** The interface of a protocol model: deterministic code without I/O that reacts to commands and messages. */
+/**
+ * The interface of a protocol model: deterministic code without I/O that reacts to commands and
+ * messages.
+ */
 
-/** `wallMs`: the origin's clock when it was submitted, for ties between commands that depend on each other. */
+/**
+ * `wallMs`: the origin's clock when it was submitted, for ties between commands that depend on each
+ * other.
+ */
 export type Command = {
   readonly id: number;
   readonly origin: number;
@@ -20,16 +26,29 @@ export type Io<Message> = {
   /** Decided, as this replica has learned; what was decided must be the same everywhere. */
   committed(command: Command, decided: Decided): void;
   executed(command: Command): void;
-  /** Executed at every replica, so that nobody needs to name it any more. Stands in for the garbage collection of each protocol. */
+  /**
+   * Executed at every replica, so that nobody needs to name it any more. Stands in for the garbage
+   * collection of each protocol.
+   */
   isSettled(id: number): boolean;
   /** For protocols that wait on purpose. */
   after(ms: number, run: () => void): void;
 };
 
-/** `value`: dependencies, a timestamp or a position, as text. `deps`: what must be executed before, where that is a list. */
-export type Decided = { readonly value: string; readonly deps: readonly number[]; readonly path: "fast" | "slow" };
+/**
+ * `value`: dependencies, a timestamp or a position, as text. `deps`: what must be executed before,
+ * where that is a list.
+ */
+export type Decided = {
+  readonly value: string;
+  readonly deps: readonly number[];
+  readonly path: "fast" | "slow";
+};
 
-export type Actor<Message> = { submit(command: Command): void; receive(from: number, message: Message): void };
+export type Actor<Message> = {
+  submit(command: Command): void;
+  receive(from: number, message: Message): void;
+};
 
 export type Model<Message> = {
   readonly name: string;

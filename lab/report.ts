@@ -3,7 +3,12 @@ import { quantile } from "./quantile.ts";
 import type { Operation, Setting } from "./setting.ts";
 
 /** Milliseconds; null where nothing was measured. */
-export type Percentiles = { readonly p50: number; readonly p90: number; readonly p99: number; readonly p999: number };
+export type Percentiles = {
+  readonly p50: number;
+  readonly p90: number;
+  readonly p99: number;
+  readonly p999: number;
+};
 export type RegionReport = {
   readonly region: string;
   readonly operations: number;
@@ -26,7 +31,11 @@ export type LabReport = {
 
 type Traffic = { readonly messages: number; readonly bytes: number; readonly operations: number };
 
-export function summarize(setting: Setting, operations: readonly Operation[], traffic: Traffic): LabReport {
+export function summarize(
+  setting: Setting,
+  operations: readonly Operation[],
+  traffic: Traffic,
+): LabReport {
   const completed = operations.filter(({ endMs }) => endMs !== null);
   const ordered = completed.filter(({ path }) => path !== null);
   const chains = ordered.map(({ chain }) => chain).sort((a, b) => a - b);
@@ -58,7 +67,9 @@ export function summarize(setting: Setting, operations: readonly Operation[], tr
 
 function regionReport(region: string, completed: readonly Operation[]): RegionReport {
   const took = (some: readonly Operation[], end: "commitMs" | "endMs") =>
-    percentiles(some.filter((each) => each[end] !== null).map((each) => (each[end] as number) - each.startMs));
+    percentiles(
+      some.filter((each) => each[end] !== null).map((each) => (each[end] as number) - each.startMs),
+    );
   return {
     region,
     operations: completed.length,

@@ -1,4 +1,7 @@
-/** The comparison of EPaxos Revisited (NSDI'21): five regions, reads and writes mixed, keys by Zipf's law, commit and execution apart. */
+/**
+ * The comparison of EPaxos Revisited (NSDI'21): five regions, reads and writes mixed, keys by
+ * Zipf's law, commit and execution apart.
+ */
 import { builtIn } from "./matrix.ts";
 import type { LabReport } from "./report.ts";
 import { runSetting } from "./run.ts";
@@ -7,7 +10,11 @@ import { defaults, protocolNames, type Setting } from "./setting.ts";
 export const revisitedPlacement = ["CA", "VA", "EU", "OR", "JP"];
 const KEYS = 1_000_000;
 
-export const revisitedWorkloads: readonly { readonly title: string; readonly readShare: number; readonly exponent: number }[] = [
+export const revisitedWorkloads: readonly {
+  readonly title: string;
+  readonly readShare: number;
+  readonly exponent: number;
+}[] = [
   { title: "writes only, Zipf 0.9", readShare: 0, exponent: 0.9 },
   { title: "50 % reads, Zipf 0.9", readShare: 0.5, exponent: 0.9 },
   { title: "90 % reads, Zipf 0.9", readShare: 0.9, exponent: 0.9 },
@@ -27,7 +34,12 @@ export async function runRevisited(
     for (const protocol of protocolNames) {
       onProgress(`${title}: ${protocol}`);
       const keys = { kind: "zipf", exponent, count: KEYS } as const;
-      const workload = { ...defaults.workload, readShare, keys, clientsPerRegion: options.clientsPerRegion };
+      const workload = {
+        ...defaults.workload,
+        readShare,
+        keys,
+        clientsPerRegion: options.clientsPerRegion,
+      };
       const { seconds, seed } = options;
       const setting: Setting = {
         ...defaults,

@@ -6,19 +6,30 @@ export function checkSafety(cluster: Cluster, operations: readonly Operation[]):
   return [...cluster.problems, ...checkOrders(cluster.orders()), ...checkRealTime(operations)];
 }
 
-export function checkOrders([first, ...rest]: readonly ReadonlyMap<string, readonly number[]>[]): string[] {
+export function checkOrders([first, ...rest]: readonly ReadonlyMap<
+  string,
+  readonly number[]
+>[]): string[] {
   const wrong: string[] = [];
   for (const [key, order] of first ?? new Map<string, readonly number[]>()) {
     for (const [i, other] of rest.entries()) {
       const theirs = other.get(key) ?? [];
-      const at = order.findIndex((id, position) => position < theirs.length && theirs[position] !== id);
-      if (at >= 0) wrong.push(`key ${key}: replica 1 executed ${order[at]} as its number ${at + 1}, replica ${i + 2} ${theirs[at]}`);
+      const at = order.findIndex(
+        (id, position) => position < theirs.length && theirs[position] !== id,
+      );
+      if (at >= 0)
+        wrong.push(
+          `key ${key}: replica 1 executed ${order[at]} as its number ${at + 1}, replica ${i + 2} ${theirs[at]}`,
+        );
     }
   }
   return wrong;
 }
 
-/** Versions of one key never go back in real time: together with one order of writes that is linearizability of reads and writes. */
+/**
+ * Versions of one key never go back in real time: together with one order of writes that is
+ * linearizability of reads and writes.
+ */
 export function checkRealTime(operations: readonly Operation[]): string[] {
   const byKey = new Map<string, Operation[]>();
   for (const operation of operations) {
@@ -34,11 +45,17 @@ export function checkRealTime(operations: readonly Operation[]): string[] {
     let at = 0;
     let newest = 0;
     for (const operation of begun) {
-      for (; at < ended.length && ((ended[at] as Operation).endMs as number) < operation.startMs; at++)
+      for (
+        ;
+        at < ended.length && ((ended[at] as Operation).endMs as number) < operation.startMs;
+        at++
+      )
         newest = Math.max(newest, (ended[at] as Operation).version);
       const least = operation.isRead ? newest : newest + 1;
       if (operation.version < least)
-        wrong.push(`key ${key}: operation ${operation.number} has version ${operation.version} after one with ${newest} had ended`);
+        wrong.push(
+          `key ${key}: operation ${operation.number} has version ${operation.version} after one with ${newest} had ended`,
+        );
     }
   }
   return wrong;

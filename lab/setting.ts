@@ -4,7 +4,10 @@ import type { Matrix } from "./matrix.ts";
 export type Workload = {
   /** Of all operations, in [0, 1]. */
   readonly readShare: number;
-  /** Either that share of operations goes to one key and the rest to keys of their own, or keys are drawn by Zipf's law. */
+  /**
+   * Either that share of operations goes to one key and the rest to keys of their own, or keys are
+   * drawn by Zipf's law.
+   */
   readonly keys:
     | { readonly kind: "conflicts"; readonly share: number }
     | { readonly kind: "zipf"; readonly exponent: number; readonly count: number };
@@ -21,17 +24,26 @@ export type Setting = {
   readonly protocol: ProtocolName;
   /** Index in `placement`; of use to multi-paxos alone. */
   readonly leader: number;
-  /** Index of the datacenter to which all clients send their writes of the hot key. With null, each uses its own. */
+  /**
+   * Index of the datacenter to which all clients send their writes of the hot key. With null, each
+   * uses its own.
+   */
   readonly hotKeyAt: number | null;
   readonly workload: Workload;
   /** The measured virtual time, and the warm-up before it. */
   readonly seconds: number;
   readonly warmupSeconds: number;
-  /** The cost of a request and its response beyond network latency: fixed milliseconds, or measurements that are sampled uniformly. */
+  /**
+   * The cost of a request and its response beyond network latency: fixed milliseconds, or
+   * measurements that are sampled uniformly.
+   */
   readonly overheadMs: number | readonly number[];
   /** The maximum extra delay of a message, as a share of its latency. */
   readonly jitter: number;
-  /** Index of a datacenter that is down all the while, or null. Only the shipped protocol is run with one. */
+  /**
+   * Index of a datacenter that is down all the while, or null. Only the shipped protocol is run
+   * with one.
+   */
   readonly down: number | null;
   readonly seed: number;
 };
@@ -53,7 +65,8 @@ export const protocolNames = [
 export type ProtocolName = (typeof protocolNames)[number];
 /** The code that ships, as it is or with something in front of it; the others are models. */
 export type ShippedName = Extract<ProtocolName, `epaxos-star${string}`>;
-export const isShipped = (name: ProtocolName): name is ShippedName => name.startsWith("epaxos-star");
+export const isShipped = (name: ProtocolName): name is ShippedName =>
+  name.startsWith("epaxos-star");
 
 /** Times are virtual milliseconds. */
 export type Operation = {
@@ -67,7 +80,10 @@ export type Operation = {
   /** The key's version that it wrote or read. */
   version: number;
   path: "fast" | "slow" | null;
-  /** The length of the dependency chain that had to be executed after it was committed, including itself. */
+  /**
+   * The length of the dependency chain that had to be executed after it was committed, including
+   * itself.
+   */
   chain: number;
 };
 

@@ -1,11 +1,27 @@
-/** The shipped protocol: the replicas of proposals/ on memory stores, with the simulator's invariants checked at each write. */
+/**
+ * The shipped protocol: the replicas of proposals/ on memory stores, with the simulator's
+ * invariants checked at each write.
+ */
 import { type PeerResponse, type Peers, PeerUnreachable } from "../proposals/ports.ts";
 import { createUnencodedCodec } from "../proposals/store/record-codec.ts";
 import { instanceName } from "../protocol/ids.ts";
 import type { PeerRequest, RequestEnvelope } from "../protocol/messages.ts";
-import type { Bytes, Change, InstanceId, InstanceRecord, Key, ReplicaId } from "../protocol/types.ts";
+import type {
+  Bytes,
+  Change,
+  InstanceId,
+  InstanceRecord,
+  Key,
+  ReplicaId,
+} from "../protocol/types.ts";
 import { encodeReply, encodeRequest, LATEST_VERSION } from "../protocol/wire/versioned.ts";
-import { createDatacenter, openProcess, type Process, running, type SimDatacenter } from "../sim/datacenter.ts";
+import {
+  createDatacenter,
+  openProcess,
+  type Process,
+  running,
+  type SimDatacenter,
+} from "../sim/datacenter.ts";
 import { type Desired, startDriver } from "../sim/driver.ts";
 import { CALM } from "../sim/fault-profile.ts";
 import { createObserver } from "../sim/invariants/observer.ts";
@@ -33,9 +49,17 @@ export function createShippedCluster(world: World, setting: Setting): Cluster {
   const observer = createObserver(world);
   const traffic = { messages: 0, bytes: 0 };
   const problems: string[] = [];
-  const datacenters = setting.placement.map((_, i) => createDatacenter({ number: i + 1, region: 0, codec: createUnencodedCodec() }));
+  const datacenters = setting.placement.map((_, i) =>
+    createDatacenter({ number: i + 1, region: 0, codec: createUnencodedCodec() }),
+  );
   const seen = datacenters.map((datacenter): Seen => {
-    const found: Seen = { committedMs: new Map(), executed: new Set(), waits: new Map(), depths: new Map(), order: new Map() };
+    const found: Seen = {
+      committedMs: new Map(),
+      executed: new Set(),
+      waits: new Map(),
+      depths: new Map(),
+      order: new Map(),
+    };
     observer.datacenterOpened(datacenter);
     const check = datacenter.disk.watch;
     datacenter.disk.watch = (applied) => {
@@ -53,7 +77,13 @@ export function createShippedCluster(world: World, setting: Setting): Cluster {
   async function form(): Promise<void> {
     for (const datacenter of datacenters) {
       const { replica } = openProcess(
-        { world, faultProfile: () => CALM, peers, workflows: temporal.workflows, busyShare: () => 0 },
+        {
+          world,
+          faultProfile: () => CALM,
+          peers,
+          workflows: temporal.workflows,
+          busyShare: () => 0,
+        },
         datacenter,
         "server",
       );
@@ -63,11 +93,16 @@ export function createShippedCluster(world: World, setting: Setting): Cluster {
     const [first] = datacenters as [SimDatacenter];
     const input = { clusterName: "lab", name: "dc-1", peerUrl: first.url, apiUrl: first.apiUrl };
     await within(world, 10_000, processOf(first).replica.bootstrap(input));
-    const driver = startDriver({ world, temporal, datacenters: () => datacenters, desired, rng: world.rng.fork("driver") }, first);
-    for (let waited = 0; waited < FORM_MS && !driver.settled; waited += 100) await pause(world, 100);
+    const driver = startDriver(
+      { world, temporal, datacenters: () => datacenters, desired, rng: world.rng.fork("driver") },
+      first,
+    );
+    for (let waited = 0; waited < FORM_MS && !driver.settled; waited += 100)
+      await pause(world, 100);
     if (!driver.settled) throw new Error("the cluster did not form");
     driver.stopped = true;
-    if (setting.down !== null) processOf(datacenters[setting.down] as SimDatacenter).kill("it is down in this setting");
+    if (setting.down !== null)
+      processOf(datacenters[setting.down] as SimDatacenter).kill("it is down in this setting");
   }
   return {
     form,
@@ -82,7 +117,9 @@ export function createShippedCluster(world: World, setting: Setting): Cluster {
           problems,
         );
       const gate = gates[operation.datacenter];
-      return isBounded && !operation.isRead && gate !== undefined ? gate.through(operation.key, send) : send();
+      return isBounded && !operation.isRead && gate !== undefined
+        ? gate.through(operation.key, send)
+        : send();
     },
     orders: () => seen.filter((_, i) => i !== setting.down).map(({ order }) => order),
     traffic: () => ({ ...traffic }),
@@ -96,7 +133,14 @@ function processOf(datacenter: SimDatacenter): Process {
   return process;
 }
 
-async function run(world: World, process: Process, seen: Seen, operation: Operation, setting: Setting, problems: string[]): Promise<void> {
+async function run(
+  world: World,
+  process: Process,
+  seen: Seen,
+  operation: Operation,
+  setting: Setting,
+  problems: string[],
+): Promise<void> {
   const key = operation.key as Key;
   try {
     if (operation.isRead) {
@@ -104,13 +148,18 @@ async function run(world: World, process: Process, seen: Seen, operation: Operat
       Object.assign(operation, { version, commitMs: world.schedule.nowMs() });
     } else {
       const value: Bytes = new Uint8Array(setting.workload.valueBytes);
-      const input = { commands: [{ kind: "set", key, value } as const], idempotencyKey: null, timeoutMs: TIMEOUT_MS };
+      const input = {
+        commands: [{ kind: "set", key, value } as const],
+        idempotencyKey: null,
+        timeoutMs: TIMEOUT_MS,
+      };
       const { instance, path } = await process.replica.propose(input);
       operation.version = (seen.order.get(key)?.indexOf(instance) ?? -1) + 1;
       operation.commitMs = seen.committedMs.get(instance) ?? null;
       operation.path = path === "fast" ? "fast" : "slow";
       operation.chain = seen.depths.get(instance) ?? 1;
-      if (operation.version === 0) problems.push(`${instanceName(instance)} was acknowledged but not executed`);
+      if (operation.version === 0)
+        problems.push(`${instanceName(instance)} was acknowledged but not executed`);
     }
     operation.endMs = world.schedule.nowMs();
   } catch (error) {
@@ -121,7 +170,12 @@ async function run(world: World, process: Process, seen: Seen, operation: Operat
 
 type Applied = Parameters<NonNullable<SimDatacenter["disk"]["watch"]>>[0];
 
-function readAlong({ schedule }: World, { codec }: SimDatacenter, seen: Seen, { puts, appends }: Applied): void {
+function readAlong(
+  { schedule }: World,
+  { codec }: SimDatacenter,
+  seen: Seen,
+  { puts, appends }: Applied,
+): void {
   for (const { name, bytes } of puts) {
     if (name[0] !== "i" || name[1] !== ":") continue;
     const record = codec.decode({ kind: "instance", name }, bytes).record as InstanceRecord;
@@ -135,7 +189,10 @@ function readAlong({ schedule }: World, { codec }: SimDatacenter, seen: Seen, { 
   for (const bytes of appends) {
     const { instance, writes } = codec.decodeChange(bytes) as Change;
     seen.executed.add(instance);
-    seen.depths.set(instance, 1 + Math.max(0, ...(seen.waits.get(instance) ?? []).map((id) => seen.depths.get(id) ?? 0)));
+    seen.depths.set(
+      instance,
+      1 + Math.max(0, ...(seen.waits.get(instance) ?? []).map((id) => seen.depths.get(id) ?? 0)),
+    );
     seen.waits.delete(instance);
     for (const { kind, id } of writes) {
       if (kind !== "value" || id === "") continue;
@@ -155,20 +212,34 @@ type PeersDeps = {
 };
 
 /** A lossless network with the latencies of the matrix. Traffic is counted in encoded bytes. */
-function createPeers({ world, setting, datacenters, observer, traffic }: PeersDeps): (process: () => Process) => Peers {
+function createPeers({
+  world,
+  setting,
+  datacenters,
+  observer,
+  traffic,
+}: PeersDeps): (process: () => Process) => Peers {
   const rng = world.rng.fork("ways");
-  const delayMs = (from: SimDatacenter, to: SimDatacenter) => oneWay(setting, rng, from.number - 1, to.number - 1);
+  const delayMs = (from: SimDatacenter, to: SimDatacenter) =>
+    oneWay(setting, rng, from.number - 1, to.number - 1);
   const due = setting.protocol === "epaxos-star-toq" ? dueMs(setting) : null;
   const count = (bytes: Uint8Array) => {
     traffic.messages++;
     traffic.bytes += bytes.length;
   };
   type Options = Parameters<Peers["request"]>[2];
-  const send = (from: Process, url: string, to: ReplicaId | 0, request: PeerRequest, { timeoutMs, signal }: Options) =>
+  const send = (
+    from: Process,
+    url: string,
+    to: ReplicaId | 0,
+    request: PeerRequest,
+    { timeoutMs, signal }: Options,
+  ) =>
     new Promise<PeerResponse>((resolve, reject) => {
       if (!from.alive) return;
       const datacenter = datacenters.find((each) => each.url === url);
-      if (datacenter === undefined || signal?.aborted === true) return reject(new PeerUnreachable(`nothing is sent to ${url}`));
+      if (datacenter === undefined || signal?.aborted === true)
+        return reject(new PeerUnreachable(`nothing is sent to ${url}`));
       const fail = (why: string) => {
         world.schedule.cancel(timer);
         signal?.removeEventListener("abort", giveUp);
@@ -182,7 +253,10 @@ function createPeers({ world, setting, datacenters, observer, traffic }: PeersDe
       count(encodeRequest(LATEST_VERSION, envelope));
       const isHeld = due !== null && request.kind === "preAccept";
       world.schedule.after(
-        Math.max(delayMs(from.datacenter, datacenter), isHeld ? (due[from.datacenter.number - 1] as number) : 0),
+        Math.max(
+          delayMs(from.datacenter, datacenter),
+          isHeld ? (due[from.datacenter.number - 1] as number) : 0,
+        ),
         async () => {
           const [target] = running(datacenter);
           if (target === undefined) return;
@@ -203,7 +277,8 @@ function createPeers({ world, setting, datacenters, observer, traffic }: PeersDe
   return (process) => {
     let addresses: ReadonlyMap<ReplicaId, string> = new Map();
     return {
-      request: async (to, request, options) => send(process(), addresses.get(to) ?? "", to, request, options),
+      request: async (to, request, options) =>
+        send(process(), addresses.get(to) ?? "", to, request, options),
       requestUrl: (url, to, request, options) => send(process(), url, to, request, options),
       setAddresses(next) {
         addresses = new Map(next);

@@ -1,6 +1,9 @@
 /** What the writers of SVG charts share. */
 
-const COLORS = "#1b6ca8 #d1495b #edae49 #00798c #7b4b94 #2e933c #8d5524 #555555 #e07be0 #5fa8d3 #9a031e #b5c99a".split(" ");
+const COLORS =
+  "#1b6ca8 #d1495b #edae49 #00798c #7b4b94 #2e933c #8d5524 #555555 #e07be0 #5fa8d3 #9a031e #b5c99a".split(
+    " ",
+  );
 
 /** The opening tag, and the title for screen readers. */
 export function svgStart(width: number, height: number, title: string, fontSize: number): string {
@@ -8,11 +11,18 @@ export function svgStart(width: number, height: number, title: string, fontSize:
 }
 
 /** Both axes of a plot, with labels from 0 to `most` on the vertical one. */
-export function axes(left: number, top: number, width: number, height: number, most: number): string[] {
+export function axes(
+  left: number,
+  top: number,
+  width: number,
+  height: number,
+  most: number,
+): string[] {
   return [
     `<path d="M${left} ${top}V${top + height}H${left + width}" fill="none" stroke="#999"/>`,
     ...[0, 0.5, 1].map(
-      (share) => `<text x="${left - 6}" y="${round(top + height * (1 - share)) + 4}" text-anchor="end">${Math.round(share * most)}</text>`,
+      (share) =>
+        `<text x="${left - 6}" y="${round(top + height * (1 - share)) + 4}" text-anchor="end">${Math.round(share * most)}</text>`,
     ),
   ];
 }
@@ -26,5 +36,9 @@ export function round(coordinate: number): number {
 }
 
 export function escaped(text: string): string {
-  return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;").replaceAll('"', "&quot;");
+  return text
+    .replaceAll("&", "&amp;")
+    .replaceAll("<", "&lt;")
+    .replaceAll(">", "&gt;")
+    .replaceAll('"', "&quot;");
 }

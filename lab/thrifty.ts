@@ -1,28 +1,48 @@
 /**
- * EPaxos Revisited's example 3: the owner commits in one round because its followers agree with each other, though not with it.
- * Every case of five replicas, two of which crash, against the optimized recovery of EPaxos (SOSP'13) 4.7.
+ * EPaxos Revisited's example 3: the owner commits in one round because its followers agree with
+ * each other, though not with it. Every case of five replicas, two of which crash, against the
+ * optimized recovery of EPaxos (SOSP'13) 4.7.
  */
 
 import { agrees } from "./protocols/epaxos.ts";
 import { ownerDeps } from "./thrifty-shipped.ts";
 
-export type Rule = "owner, sent to all" | "followers, sent to the quorum alone" | "followers, sent to all" | "as shipped";
+export type Rule =
+  | "owner, sent to all"
+  | "followers, sent to the quorum alone"
+  | "followers, sent to all"
+  | "as shipped";
 export type Case = {
   readonly quorum: readonly number[];
   readonly crashed: readonly number[];
   readonly committed: string;
   readonly recovered: string;
 };
-export type Verdict = { readonly rule: Rule; readonly cases: number; readonly violations: readonly Case[] };
+export type Verdict = {
+  readonly rule: Rule;
+  readonly cases: number;
+  readonly violations: readonly Case[];
+};
 
-export const rules: readonly Rule[] = ["owner, sent to all", "followers, sent to the quorum alone", "followers, sent to all", "as shipped"];
+export const rules: readonly Rule[] = [
+  "owner, sent to all",
+  "followers, sent to the quorum alone",
+  "followers, sent to all",
+  "as shipped",
+];
 
 const N = 5;
 const FAST = 3;
-/** Replica 0 owns a write of x and knows of no earlier one. Some of the others have seen a conflicting write, 9. */
+/**
+ * Replica 0 owns a write of x and knows of no earlier one. Some of the others have seen a
+ * conflicting write, 9.
+ */
 const OTHER = [9];
 
-/** Goes through every set of replicas that know the other write, every fast quorum and every pair that crashes, the owner in it. */
+/**
+ * Goes through every set of replicas that know the other write, every fast quorum and every pair
+ * that crashes, the owner in it.
+ */
 export function checkRule(rule: Rule): Verdict {
   const violations: Case[] = [];
   let cases = 0;
@@ -55,10 +75,14 @@ export function checkRule(rule: Rule): Verdict {
 }
 
 /**
- * Which dependencies a recovery may take for those of a fast commit; null: it must find out more first. Sent to all, the only
- * fast commit there can be is that of the owner's own, and floor((F+1)/2) = 1 replica that has it is enough to believe in it.
+ * Which dependencies a recovery may take for those of a fast commit; null: it must find out more
+ * first. Sent to all, the only fast commit there can be is that of the owner's own, and
+ * floor((F+1)/2) = 1 replica that has it is enough to believe in it.
  */
-function recoverOptimized(found: readonly (readonly number[])[], toAll: boolean): readonly number[] | null {
+function recoverOptimized(
+  found: readonly (readonly number[])[],
+  toAll: boolean,
+): readonly number[] | null {
   if (found.length === 0) return null;
   if (toAll) return found.find((deps) => deps.length === 0) ?? null;
   return found.every((deps) => deps.join() === found[0]?.join()) ? (found[0] ?? null) : null;

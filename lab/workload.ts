@@ -7,7 +7,12 @@ import type { Cluster, Operation, Setting, Workload } from "./setting.ts";
 const HOT_KEY = "hot";
 
 /** Sends requests from every live region until `endMs`, and resolves once all have completed. */
-export async function runWorkload(world: World, cluster: Cluster, setting: Setting, endMs: number): Promise<Operation[]> {
+export async function runWorkload(
+  world: World,
+  cluster: Cluster,
+  setting: Setting,
+  endMs: number,
+): Promise<Operation[]> {
   const { workload } = setting;
   const operations: Operation[] = [];
   const pickKey = keyPicker(workload);
@@ -27,7 +32,10 @@ export async function runWorkload(world: World, cluster: Cluster, setting: Setti
       chain: 0,
     };
     operations.push(operation);
-    const at = operation.key === HOT_KEY && !operation.isRead ? (setting.hotKeyAt ?? datacenter) : datacenter;
+    const at =
+      operation.key === HOT_KEY && !operation.isRead
+        ? (setting.hotKeyAt ?? datacenter)
+        : datacenter;
     return at === datacenter ? cluster.run(operation) : runRemotely(operation, at, rng);
   };
   const runRemotely = async (operation: Operation, at: number, rng: Rng): Promise<void> => {
@@ -37,7 +45,10 @@ export async function runWorkload(world: World, cluster: Cluster, setting: Setti
     await cluster.run(remote);
     const backMs = oneWay(setting, rng, at, datacenter);
     await pause(world, backMs);
-    Object.assign(operation, remote, { datacenter, endMs: remote.endMs === null ? null : remote.endMs + backMs });
+    Object.assign(operation, remote, {
+      datacenter,
+      endMs: remote.endMs === null ? null : remote.endMs + backMs,
+    });
   };
   const closed = async (datacenter: number, rng: Rng) => {
     // Stagger the clients' starts.
@@ -62,14 +73,17 @@ export async function runWorkload(world: World, cluster: Cluster, setting: Setti
     datacenters.flatMap((datacenter) => {
       const rng = world.rng.fork(`clients ${datacenter}`);
       if (workload.openPerSecond !== null) return [open(datacenter, rng, workload.openPerSecond)];
-      return Array.from({ length: workload.clientsPerRegion }, (_, i) => closed(datacenter, rng.fork(`${i}`)));
+      return Array.from({ length: workload.clientsPerRegion }, (_, i) =>
+        closed(datacenter, rng.fork(`${i}`)),
+      );
     }),
   );
   return operations;
 }
 
 function keyPicker({ keys }: Workload): (rng: Rng, number: number) => string {
-  if (keys.kind === "conflicts") return (rng, number) => (rng.chance(keys.share) ? HOT_KEY : `own${number}`);
+  if (keys.kind === "conflicts")
+    return (rng, number) => (rng.chance(keys.share) ? HOT_KEY : `own${number}`);
   const { exponent, count } = keys;
   // The cumulative distribution by rank, for binary search.
   const upTo = new Float64Array(count);

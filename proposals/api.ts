@@ -1,10 +1,16 @@
 /**
- * The interface of a replica, used by the server, the workers' activities and the simulator. `createReplica` in replica.ts implements it.
+ * The interface of a replica, used by the server, the workers' activities and the simulator.
+ * `createReplica` in replica.ts implements it.
  */
 
 import type { ProblemCode } from "../protocol/codes.ts";
 import type { Difference } from "../protocol/comparison.ts";
-import type { ReplicaStatus, ReplyEnvelope, RequestEnvelope, RequestHeader } from "../protocol/messages.ts";
+import type {
+  ReplicaStatus,
+  ReplyEnvelope,
+  RequestEnvelope,
+  RequestHeader,
+} from "../protocol/messages.ts";
 import type { MemberFields } from "../protocol/parse-member.ts";
 import type {
   ChainLink,
@@ -26,20 +32,36 @@ export type ProposeInput = {
   readonly commands: readonly Command[];
   readonly idempotencyKey: string | null;
   readonly timeoutMs: number;
-  /** The client's W3C traceparent. It is sent to the other datacenters alongside the instance, and is never part of it. */
+  /**
+   * The client's W3C traceparent. It is sent to the other datacenters alongside the instance, and
+   * is never part of it.
+   */
   readonly trace?: string | null;
 };
-export type ProposeResult = { readonly instance: InstanceId; readonly path: CommitPath; readonly outcome: EntryOutcome };
+export type ProposeResult = {
+  readonly instance: InstanceId;
+  readonly path: CommitPath;
+  readonly outcome: EntryOutcome;
+};
 
-/** Commits the commands and resolves once they are executed here. It throws what `Replica.propose` throws. */
+/**
+ * Commits the commands and resolves once they are executed here. It throws what `Replica.propose`
+ * throws.
+ */
 export type Propose = (input: ProposeInput) => Promise<ProposeResult>;
 
 export type ReadMode = "linearizable" | "local" | "optimistic";
 
-/** Wraps the step of a read that loads the value from the store. It may delay that step, or fail the read by throwing. */
+/**
+ * Wraps the step of a read that loads the value from the store. It may delay that step, or fail the
+ * read by throwing.
+ */
 export type Throttle = {
   <Loaded extends Pick<KeyState, "value">>(load: () => Promise<Loaded>): Promise<Loaded>;
-  /** Deduplicates the peer queries of the optimistic reads in one request. Throttling those would add round trips. */
+  /**
+   * Deduplicates the peer queries of the optimistic reads in one request. Throttling those would
+   * add round trips.
+   */
   readonly peerQueries?: Map<string, Promise<KeyState | null>>;
 };
 
@@ -48,7 +70,10 @@ export type ListInput = {
   readonly after: Key | null;
   /** The maximum number of entries and folders in the page. */
   readonly limit: number;
-  /** Groups keys into folders: a key with the delimiter after the prefix is listed only up to that delimiter. "" disables folders. */
+  /**
+   * Groups keys into folders: a key with the delimiter after the prefix is listed only up to that
+   * delimiter. "" disables folders.
+   */
   readonly delimiter: string;
   readonly read: "linearizable" | "local";
   /** Also lists tombstones. */
@@ -60,7 +85,10 @@ export type KeyEntry = KeyState & { readonly key: Key };
 export type ListPage = {
   readonly entries: readonly KeyEntry[];
   readonly folders: readonly Key[];
-  /** The next page begins after it; null at the end of the list. A page may have few keys, or none, before the end. */
+  /**
+   * The next page begins after it; null at the end of the list. A page may have few keys, or none,
+   * before the end.
+   */
   readonly next: Key | null;
 };
 
@@ -75,15 +103,26 @@ export type PeerHealth = {
   readonly lag: number;
   /** Whether the global floor has passed its last known position, so that it needs a snapshot. */
   readonly isLeftBehind: boolean;
-  /** By how much its wall clock is certainly ahead of this one, or behind if negative. Null without a recent response. */
+  /**
+   * By how much its wall clock is certainly ahead of this one, or behind if negative. Null without
+   * a recent response.
+   */
   readonly clockAheadMs: number | null;
 };
 
 /** The number of tombstones, and an estimate of the space that they take in the store. */
 export type TombstoneCount = { readonly count: number; readonly bytes: number };
 
-/** The replicas `senders` of a cluster take this datacenter for their replica `id`. Their last request came `agoMs` ago. */
-export type Addressed = { readonly clusterId: string; readonly id: number; readonly senders: readonly number[]; readonly agoMs: number };
+/**
+ * The replicas `senders` of a cluster take this datacenter for their replica `id`. Their last
+ * request came `agoMs` ago.
+ */
+export type Addressed = {
+  readonly clusterId: string;
+  readonly id: number;
+  readonly senders: readonly number[];
+  readonly agoMs: number;
+};
 
 /** The state of the replica, from this process's memory. */
 export type ReplicaReport = {
@@ -102,7 +141,10 @@ export type ReplicaReport = {
   readonly addressed?: Addressed | null;
   readonly voters: readonly ReplicaId[];
   readonly members: Members | null;
-  /** The base of fencing tokens in units of 2^32, rounded down (LEASES step 16). 0 if this data was never restored. */
+  /**
+   * The base of fencing tokens in units of 2^32, rounded down (LEASES step 16). 0 if this data was
+   * never restored.
+   */
   readonly restores: number;
   /** The format of the cluster in the current epoch. */
   readonly format: number;
@@ -110,7 +152,10 @@ export type ReplicaReport = {
   readonly forgetting: boolean;
   /** The tombstone count. Null until this process has finished its first scan. */
   readonly deletedKeys: TombstoneCount | null;
-  /** The number of keys that the last scan for tombstones saw. Null before the first, and with a store that needs no such scan. */
+  /**
+   * The number of keys that the last scan for tombstones saw. Null before the first, and with a
+   * store that needs no such scan.
+   */
   readonly keys: number | null;
   /** The number of leases that this process times, without the long ones. A worker times none. */
   readonly leases: number;
@@ -144,8 +189,14 @@ export type ReplicaReport = {
   readonly inFlight: number;
 };
 
-/** The first differences that this process knows, and when its background comparison last finished a pass with all members. */
-export type VerificationReport = { readonly differences: readonly Difference[]; readonly completedAtMs: number | null };
+/**
+ * The first differences that this process knows, and when its background comparison last finished a
+ * pass with all members.
+ */
+export type VerificationReport = {
+  readonly differences: readonly Difference[];
+  readonly completedAtMs: number | null;
+};
 
 /** The result of comparing one range of the state index. */
 export type ComparedPage = {
@@ -153,20 +204,42 @@ export type ComparedPage = {
   /** The records that were written too often to be compared. */
   readonly changing: readonly string[];
   /** `unverified` says why a member took no part. */
-  readonly members: readonly { readonly replica: ReplicaId; readonly hasLoss: boolean; readonly unverified: string | null }[];
+  readonly members: readonly {
+    readonly replica: ReplicaId;
+    readonly hasLoss: boolean;
+    readonly unverified: string | null;
+  }[];
   /** The number of records that this replica has in the range. */
   readonly count: number;
   readonly next: string | null;
 };
 
 /** An instance that is not decided here. The sweep recovers it when it is this replica's turn. */
-export type StuckInstance = { readonly id: InstanceId; readonly sinceMs: number; readonly recoveries: number };
+export type StuckInstance = {
+  readonly id: InstanceId;
+  readonly sinceMs: number;
+  readonly recoveries: number;
+};
 
-/** `sinceMs` counts from when this process first saw the instance committed. `cause` is null if it is not known. */
-export type UnexecutedInstance = { readonly id: InstanceId; readonly sinceMs: number; readonly cause: string | null };
+/**
+ * `sinceMs` counts from when this process first saw the instance committed. `cause` is null if it
+ * is not known.
+ */
+export type UnexecutedInstance = {
+  readonly id: InstanceId;
+  readonly sinceMs: number;
+  readonly cause: string | null;
+};
 
-/** `sinceMs` counts from when this process first saw the epoch frozen. `cause` is null if it is not known. */
-export type FrozenEpoch = { readonly epoch: Epoch; readonly sinceMs: number; readonly cause: string | null };
+/**
+ * `sinceMs` counts from when this process first saw the epoch frozen. `cause` is null if it is not
+ * known.
+ */
+export type FrozenEpoch = {
+  readonly epoch: Epoch;
+  readonly sinceMs: number;
+  readonly cause: string | null;
+};
 
 export type LearnPage = {
   /** Contains no key names, because Temporal stores it in the workflow's history. */
@@ -190,37 +263,60 @@ export type Lease = {
 
 export type BootstrapInput = MemberFields & {
   readonly clusterName: string;
-  /** The other founding members. The coordinator adds them, and the cluster serves no client until they vote (RECONFIGURE 0c). */
+  /**
+   * The other founding members. The coordinator adds them, and the cluster serves no client until
+   * they vote (RECONFIGURE 0c).
+   */
   readonly others?: readonly MemberFields[];
 };
 
 export type Replica = {
   /**
-   * Commits the commands and resolves once they are executed here (spec/PROPOSAL.md). An outcome without results means that the results
-   * would have exceeded limits.resultsBytesMax, and nothing was done.
-   * @throws EpoxyError noQuorum, notReady, reconfiguring, overloaded, storageFull: nothing was proposed
-   * @throws EpoxyError outcomeUnknown, with details.instance: the commands may have been executed, or may still be
+   * Commits the commands and resolves once they are executed here (spec/PROPOSAL.md). An outcome
+   * without results means that the results would have exceeded limits.resultsBytesMax, and nothing
+   * was done.
+   * @throws EpoxyError noQuorum, notReady, reconfiguring, overloaded, storageFull: nothing was
+   *   proposed
+   * @throws EpoxyError outcomeUnknown, with details.instance: the commands may have been executed,
+   *   or may still be
    */
   propose(input: ProposeInput): Promise<ProposeResult>;
-  /** The cluster time, from which clients derive the hour in their idempotency keys. Null if they must use plain keys. Does no I/O. */
+  /**
+   * The cluster time, from which clients derive the hour in their idempotency keys. Null if they
+   * must use plain keys. Does no I/O.
+   */
   time(): number | null;
   /** An absent key has the value null. @throws EpoxyError noQuorum, notReady */
   read(key: Key, mode: ReadMode, timeoutMs: number, throttle?: Throttle): Promise<KeyState>;
-  /** A page of the keys that exist, in byte order. The first one begins after `after`: null. @throws EpoxyError as `read` */
+  /**
+   * A page of the keys that exist, in byte order. The first one begins after `after`: null.
+   * @throws EpoxyError as `read`
+   */
   list(input: ListInput): Promise<ListPage>;
-  /** The read barrier: waits until every write that was acknowledged anywhere before the call is executed here. @throws as `read` */
+  /**
+   * The read barrier: waits until every write that was acknowledged anywhere before the call is
+   * executed here.
+   * @throws as `read`
+   */
   awaitAllWrites(timeoutMs: number): Promise<void>;
   /**
-   * A local read that includes every write acknowledged anywhere more than `maxAgeMs` ago. Null if the store is not known to be that fresh.
+   * A local read that includes every write acknowledged anywhere more than `maxAgeMs` ago. Null if
+   * the store is not known to be that fresh.
    *
    * @throws EpoxyError notReady
    */
-  readIfFresh(key: Key, maxAgeMs: number, timeoutMs: number, throttle?: Throttle): Promise<KeyState | null>;
+  readIfFresh(
+    key: Key,
+    maxAgeMs: number,
+    timeoutMs: number,
+    throttle?: Throttle,
+  ): Promise<KeyState | null>;
   /** The same for a page of a list. */
   listIfFresh(input: Omit<ListInput, "read">, maxAgeMs: number): Promise<ListPage | null>;
   /**
-   * Runs a read barrier at least once a second, and calls the listener after each that completes. Every write that was acknowledged
-   * anywhere before `beganMs` (monotonic) is then executed here, and therefore in the change stream.
+   * Runs a read barrier at least once a second, and calls the listener after each that completes.
+   * Every write that was acknowledged anywhere before `beganMs` (monotonic) is then executed here,
+   * and therefore in the change stream.
    *
    * @returns a function that unsubscribes
    */
@@ -232,80 +328,151 @@ export type Replica = {
    */
   keepPrevious(): Promise<void>;
   /**
-   * Grants a lease with a unique id. The `attach` command binds a key to it, and the key is deleted when the lease expires or is revoked.
-   * The holder counts the TTL from its first attempt, because a retry returns the original lease, which may have expired.
+   * Grants a lease with a unique id. The `attach` command binds a key to it, and the key is deleted
+   * when the lease expires or is revoked. The holder counts the TTL from its first attempt, because
+   * a retry returns the original lease, which may have expired.
    *
-   * @throws EpoxyError as `propose`; badRequest for a TTL out of bounds; notReady if the cluster's format is too old for it
+   * @throws EpoxyError as `propose`; badRequest for a TTL out of bounds; notReady if the cluster's
+   *   format is too old for it
    */
   grantLease(
-    input: Omit<ProposeInput, "commands"> & { readonly ttlMs: number; readonly forKey?: boolean; readonly replaces?: LeaseId | undefined },
+    input: Omit<ProposeInput, "commands"> & {
+      readonly ttlMs: number;
+      readonly forKey?: boolean;
+      readonly replaces?: LeaseId | undefined;
+    },
   ): Promise<{ readonly lease: LeaseId; readonly ttlMs: number }>;
   /**
-   * Restarts the lease's TTL. Returns null if the lease has expired, was revoked, was never granted, or predates a restore. Waits up to
-   * limits.renewTogetherMs to batch with other renewals.
+   * Restarts the lease's TTL. Returns null if the lease has expired, was revoked, was never
+   * granted, or predates a restore. Waits up to limits.renewTogetherMs to batch with other
+   * renewals.
    *
-   * @throws EpoxyError as `propose`. The holder must treat an unknown outcome as a failed renewal and retry
+   * @throws EpoxyError as `propose`. The holder must treat an unknown outcome as a failed renewal
+   *   and retry
    */
-  renewLease(input: { readonly lease: LeaseId; readonly timeoutMs: number }): Promise<{ readonly ttlMs: number } | null>;
-  /** Revokes the lease, and resolves once its keys are deleted. False if it was already gone. @throws EpoxyError as `propose` */
+  renewLease(input: {
+    readonly lease: LeaseId;
+    readonly timeoutMs: number;
+  }): Promise<{ readonly ttlMs: number } | null>;
+  /**
+   * Revokes the lease, and resolves once its keys are deleted. False if it was already gone.
+   * @throws EpoxyError as `propose`
+   */
   endLease(input: { readonly lease: LeaseId; readonly timeoutMs: number }): Promise<boolean>;
-  /** Ends a lease that was granted with `forKey`, if it has no keys (LEASES 29, 29a). False if it did not. @throws EpoxyError as `propose` */
-  releaseLease(input: { readonly lease: LeaseId; readonly keepShort?: boolean; readonly timeoutMs: number }): Promise<boolean>;
+  /**
+   * Ends a lease that was granted with `forKey`, if it has no keys (LEASES 29, 29a). False if it
+   * did not.
+   * @throws EpoxyError as `propose`
+   */
+  releaseLease(input: {
+    readonly lease: LeaseId;
+    readonly keepShort?: boolean;
+    readonly timeoutMs: number;
+  }): Promise<boolean>;
   /** A local read. Null if the lease does not exist, has expired or was revoked. */
   lease(id: LeaseId): Promise<Lease | null>;
-  /** A local read of all leases, in the order of their ids after `after`. The next page begins after `next`; null at the end of the list. */
-  leases(after: LeaseId | null, limit: number): Promise<{ readonly entries: readonly Lease[]; readonly next: LeaseId | null }>;
+  /**
+   * A local read of all leases, in the order of their ids after `after`. The next page begins after
+   * `next`; null at the end of the list.
+   */
+  leases(
+    after: LeaseId | null,
+    limit: number,
+  ): Promise<{ readonly entries: readonly Lease[]; readonly next: LeaseId | null }>;
   /** A local read of the keys attached to the lease, in byte order after `after`. */
-  leaseKeys(id: LeaseId, after: Key | null, limit: number): Promise<{ readonly keys: readonly Key[]; readonly next: Key | null }>;
-  /** Handles a peer's requests and returns the replies in the same order. Works while this replica is joining or learning, too. */
+  leaseKeys(
+    id: LeaseId,
+    after: Key | null,
+    limit: number,
+  ): Promise<{ readonly keys: readonly Key[]; readonly next: Key | null }>;
+  /**
+   * Handles a peer's requests and returns the replies in the same order. Works while this replica
+   * is joining or learning, too.
+   */
   handle(envelope: RequestEnvelope): Promise<ReplyEnvelope>;
-  /** Why `handle` refuses this sender: it was removed, for example, or is in another cluster. null: it does not. */
+  /**
+   * Why `handle` refuses this sender: it was removed, for example, or is in another cluster. null:
+   * it does not.
+   */
   refusal(sender: Sender): string | null;
   /** Whether peers should reconnect, to reach another server of this datacenter (PROPOSAL 77b). */
   isBackingOff(): boolean;
   instance(id: InstanceId): Promise<InstanceRecord | null>;
-  /** Recovers the instance now, without waiting for this replica's turn. @throws EpoxyError noQuorum, notReady, notFound, outcomeUnknown */
+  /**
+   * Recovers the instance now, without waiting for this replica's turn.
+   * @throws EpoxyError noQuorum, notReady, notFound, outcomeUnknown
+   */
   recover(id: InstanceId, timeoutMs: number): Promise<InstanceRecord>;
   /** Reads from memory, so it never blocks. */
   report(): ReplicaReport;
-  /** Like `report`, but first rereads the store, which another process may have changed. Falls back to memory if the store is slow. */
+  /**
+   * Like `report`, but first rereads the store, which another process may have changed. Falls back
+   * to memory if the store is slow.
+   */
   reportNow(): Promise<ReplicaReport>;
-  /** The instances that this process has seen undecided for at least this long, the oldest first. From memory. */
+  /**
+   * The instances that this process has seen undecided for at least this long, the oldest first.
+   * From memory.
+   */
   stuck(atLeastMs: number): readonly StuckInstance[];
-  /** Compares a page of records with all members but `skip`. The first page is from "" (spec/INTEGRITY.md). @throws EpoxyError notReady */
-  verifyPage(input: { readonly from: string; readonly skip?: readonly number[] }): Promise<ComparedPage>;
+  /**
+   * Compares a page of records with all members but `skip`. The first page is from ""
+   * (spec/INTEGRITY.md).
+   * @throws EpoxyError notReady
+   */
+  verifyPage(input: {
+    readonly from: string;
+    readonly skip?: readonly number[];
+  }): Promise<ComparedPage>;
   /** Searches the whole store for proof of a loss. @throws EpoxyError notReady */
   scanStore(): Promise<void>;
-  /** Serves again without the lost records. False if none are known. @throws EpoxyError badRequest if that is not safe, notReady */
+  /**
+   * Serves again without the lost records. False if none are known.
+   * @throws EpoxyError badRequest if that is not safe, notReady
+   */
   acceptLoss(): Promise<boolean>;
   chain(): Promise<readonly ChainLink[]>;
-  /** Loads this replica's identity and starts its background loops. It votes once the others have verified its storage: see `problems`. */
+  /**
+   * Loads this replica's identity and starts its background loops. It votes once the others have
+   * verified its storage: see `problems`.
+   */
   start(): Promise<void>;
   stop(): Promise<void>;
-  /** Call after reconnecting to the store. It may have come back with older data, so writes stop until a quorum has verified it. */
+  /**
+   * Call after reconnecting to the store. It may have come back with older data, so writes stop
+   * until a quorum has verified it.
+   */
   verifyStorage(): void;
-  /** Suspends voting for the given reason; null resumes it. Only the caller knows whether the store is configured to be durable. */
+  /**
+   * Suspends voting for the given reason; null resumes it. Only the caller knows whether the store
+   * is configured to be durable.
+   */
   setUnsafeStore(reason: string | null): void;
   /** The header of this replica's requests to the replica `to`. For implementations of Peers. */
   header(to: ReplicaId | 0): RequestHeader;
-  /** Reads the store and syncs with the peers once. Call it before using a replica that runs no loops. */
+  /**
+   * Reads the store and syncs with the peers once. Call it before using a replica that runs no
+   * loops.
+   */
   refresh(): Promise<void>;
 
   /**
-   * Makes a new cluster on an empty store, with this replica as replica 1 and only voter. Does nothing if the store has data of this cluster.
+   * Makes a new cluster on an empty store, with this replica as replica 1 and only voter. Does
+   * nothing if the store has data of this cluster.
    *
    * @returns whether this call made the cluster
    * @throws EpoxyError badRequest for data of another cluster
    */
   bootstrap(input: BootstrapInput): Promise<boolean>;
   /**
-   * Updates the members key by check-and-set, retrying until it succeeds. `change` returns null if there is nothing to do. Only for the
-   * coordinator's datacenter, or one that takes over as coordinator.
+   * Updates the members key by check-and-set, retrying until it succeeds. `change` returns null if
+   * there is nothing to do. Only for the coordinator's datacenter, or one that takes over as
+   * coordinator.
    */
   changeMembers(change: (members: Members) => Members | null, timeoutMs: number): Promise<Members>;
   /**
-   * Freezes and closes the current epoch, drains it, and activates the next one (RECONFIGURE R3-R7). Resolves when an epoch with exactly
-   * these voters is live. Idempotent.
+   * Freezes and closes the current epoch, drains it, and activates the next one (RECONFIGURE
+   * R3-R7). Resolves when an epoch with exactly these voters is live. Idempotent.
    *
    * @throws EpoxyError noQuorum when it cannot continue now
    */
@@ -318,8 +485,9 @@ export type Replica = {
     },
   ): Promise<Epoch>;
   /**
-   * Starts an epoch with the current voters and the newest format that this build knows, if the cluster has an older one. `check` throws if
-   * some process does not support it yet. It runs before each attempt, since members may have joined meanwhile (RECONFIGURE step 20). With
+   * Starts an epoch with the current voters and the newest format that this build knows, if the
+   * cluster has an older one. `check` throws if some process does not support it yet. It runs
+   * before each attempt, since members may have joined meanwhile (RECONFIGURE step 20). With
    * `forgetting`, this epoch and all later ones purge tombstones (spec/TOMBSTONES.md).
    *
    * @throws EpoxyError noQuorum when it cannot continue now
@@ -338,7 +506,9 @@ export type Replica = {
     readonly status: ReplicaStatus;
     readonly build: string;
   }>;
-  /** Sends a joining replica its identity and the config chain, and starts its snapshot transfer. */
+  /**
+   * Sends a joining replica its identity and the config chain, and starts its snapshot transfer.
+   */
   requestLearning(input: {
     readonly id: ReplicaId;
     readonly url: string;
@@ -348,8 +518,8 @@ export type Replica = {
   /** Cancels the snapshot transfer that a replica runs under this `learnId`. */
   cancelLearning(input: { readonly id: ReplicaId; readonly learnId: string }): Promise<void>;
   /**
-   * On a learner, transfers one snapshot page from a source. The cursor "" starts a transfer, and the returned cursor continues it. Storing
-   * a page is idempotent.
+   * On a learner, transfers one snapshot page from a source. The cursor "" starts a transfer, and
+   * the returned cursor continues it. Storing a page is idempotent.
    *
    * @throws PeerUnreachable if the source does not respond; another source may
    */
@@ -359,8 +529,14 @@ export type Replica = {
   /** Reports this replica's status to the coordinator's datacenter, which may be this one. */
   reportStatus(input: { readonly learnId: string }): Promise<void>;
   /** Forwards an update to the coordinator's datacenter. @throws EpoxyError */
-  coordinatorRequest(name: string, argument: unknown): Promise<{ readonly generation: number; readonly id: number }>;
+  coordinatorRequest(
+    name: string,
+    argument: unknown,
+  ): Promise<{ readonly generation: number; readonly id: number }>;
 };
 
-/** The estimated size of the log that is retained for lagging members, and the size at which it is truncated: null below format 9. */
+/**
+ * The estimated size of the log that is retained for lagging members, and the size at which it is
+ * truncated: null below format 9.
+ */
 export type LogReport = { readonly retainedBytes: number; readonly boundBytes: number | null };

@@ -30,18 +30,24 @@ export type ProcessOptions = {
   readonly processName: string;
   /** Records previous values only while a watcher requests them. */
   readonly omitPreviousValues?: boolean;
-  /** Peer URLs by member name, in place of the recorded ones. A wrong one is harmless, since a replica refuses requests for another. */
+  /**
+   * Peer URLs by member name, in place of the recorded ones. A wrong one is harmless, since a
+   * replica refuses requests for another.
+   */
   readonly peerOverrides?: ReadonlyMap<string, string>;
   /**
-   * Called once with an InvariantViolation: our own code is wrong, so this process must not go on. Without this function the error is thrown
-   * where nothing catches it, which ends the process too.
+   * Called once with an InvariantViolation: our own code is wrong, so this process must not go on.
+   * Without this function the error is thrown where nothing catches it, which ends the process too.
    */
   readonly onFatal?: (error: InvariantViolation) => void;
 };
 
 export function createContext(ports: Ports, options: ProcessOptions, upcalls: Upcalls): Context {
   const stopIfInvariantViolated = stopperOf(options);
-  const failures = { stopIfInvariantViolated, logFailure: createFailureLog(ports.log, ports.clock) };
+  const failures = {
+    stopIfInvariantViolated,
+    logFailure: createFailureLog(ports.log, ports.clock),
+  };
   const stop = createStop();
   const identity = createIdentity({ ...ports, onMembersChanged: () => setAddresses(ctx, options) });
   const votingGuard = createVotingGuard(identity, ports.store.database);
@@ -90,7 +96,10 @@ function stopperOf({ onFatal }: ProcessOptions): Context["stopIfInvariantViolate
   };
 }
 
-/** Wraps a store to report an invariant violation in a transaction, even if the transaction's caller catches the error. */
+/**
+ * Wraps a store to report an invariant violation in a transaction, even if the transaction's caller
+ * catches the error.
+ */
 function watched(store: Store, stopIfInvariantViolated: Context["stopIfInvariantViolated"]): Store {
   return {
     ...store,
@@ -103,8 +112,9 @@ function watched(store: Store, stopIfInvariantViolated: Context["stopIfInvariant
 }
 
 /**
- * Sets the addresses of all members and of the voters of the two newest links. The addresses under the members key are newer than those in
- * the chain, unless this replica is behind and has yet to execute the newest members.
+ * Sets the addresses of all members and of the voters of the two newest links. The addresses under
+ * the members key are newer than those in the chain, unless this replica is behind and has yet to
+ * execute the newest members.
  */
 function setAddresses(ctx: Context, { peerOverrides }: ProcessOptions): void {
   const addresses = new Map<ReplicaId, string>();
@@ -112,7 +122,9 @@ function setAddresses(ctx: Context, { peerOverrides }: ProcessOptions): void {
   const links = chain.slice(-2).map((link) => link.members);
   const isBehind = (chain.at(-1)?.epoch ?? 0) > (replica?.epoch ?? 0);
   const lists = isBehind ? [members, ...links] : [...links, members];
-  for (const list of lists) for (const { id, name, peerUrl } of list?.members ?? []) addresses.set(id, peerOverrides?.get(name) ?? peerUrl);
+  for (const list of lists)
+    for (const { id, name, peerUrl } of list?.members ?? [])
+      addresses.set(id, peerOverrides?.get(name) ?? peerUrl);
   for (const id of members?.removed ?? []) addresses.delete(id);
   if (replica !== null) addresses.delete(replica.self);
   ctx.peers.setAddresses(addresses);

@@ -1,4 +1,7 @@
-/** Builds and wires the parts of one replica process. Each part owns its state, and receives the parts that it calls. */
+/**
+ * Builds and wires the parts of one replica process. Each part owns its state, and receives the
+ * parts that it calls.
+ */
 
 import type { Propose } from "./api.ts";
 import type { Context } from "./core/context.ts";
@@ -113,16 +116,28 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
   const recovery = createRecovery(ctx, fetcher, relay);
   const logBound = createLogBound(ctx);
   const resync = createResync(ctx);
-  const enterNewestEpoch = createEpochEntry(ctx, { drainStep: createDrainStep(ctx, { recovery, fetcher }), fetcher, resync });
+  const enterNewestEpoch = createEpochEntry(ctx, {
+    drainStep: createDrainStep(ctx, { recovery, fetcher }),
+    fetcher,
+    resync,
+  });
 
   const closedHours = createClosedHours(ctx);
   const timestamps = createTimestamps(ctx, closedHours);
   const cluster = createClusterStatus(ctx);
   const keyCounts = createKeyCounts(ctx);
   const leaseAdmission = createLeaseAdmission(ctx, { cluster, keyCounts });
-  const propose = createProposer(ctx, { batcher: buildWriteBatcher(ctx), timestamps, leaseAdmission, medianClock });
+  const propose = createProposer(ctx, {
+    batcher: buildWriteBatcher(ctx),
+    timestamps,
+    leaseAdmission,
+    medianClock,
+  });
   const reader = buildReader(ctx, propose);
-  const barriers = createPeriodicBarrier({ ...ctx, awaitAllWrites: (timeoutMs) => awaitAllWrites(ctx, timeoutMs) });
+  const barriers = createPeriodicBarrier({
+    ...ctx,
+    awaitAllWrites: (timeoutMs) => awaitAllWrites(ctx, timeoutMs),
+  });
   const leases = buildLeases(ctx, { cluster, keyCounts, propose });
 
   return {
@@ -151,7 +166,10 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
     verifier: createVerifier(ctx),
     tombstoneCounter: createTombstoneCounter(ctx),
     purgeTombstones: createPurgeStep(ctx, { propose, reader, closedHours }),
-    advanceProgress: createProgressStep(ctx, { openColumns: recovery.openColumns, advertisedFloor: syncer.advertisedFloor }),
+    advanceProgress: createProgressStep(ctx, {
+      openColumns: recovery.openColumns,
+      advertisedFloor: syncer.advertisedFloor,
+    }),
     prune: createPruneStep(ctx, closedHours.newest),
   };
 }
@@ -159,7 +177,12 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
 function buildWriteBatcher(ctx: Context): WriteBatcher {
   const { clock, limits, meter, stop } = ctx;
   const predecessors = createPredecessors(ctx);
-  const owner = { slots: createSlots(ctx), contention: createContention(ctx), backpressure: createBackpressure(ctx), predecessors };
+  const owner = {
+    slots: createSlots(ctx),
+    contention: createContention(ctx),
+    backpressure: createBackpressure(ctx),
+    predecessors,
+  };
   return createWriteBatcher({
     clock,
     limits,
@@ -185,10 +208,19 @@ function buildReader(ctx: Context, propose: Propose): Reader {
     queryReadIndex: (keys, deadlineMs) => queryReadIndex(ctx, keys, deadlineMs),
     isExecuted: (id) => ctx.executed.has(id),
   });
-  return createReader(ctx, { batcher, optimisticCache: createOptimisticCache(ctx), readInTurn: createLocalReader(ctx), propose });
+  return createReader(ctx, {
+    batcher,
+    optimisticCache: createOptimisticCache(ctx),
+    readInTurn: createLocalReader(ctx),
+    propose,
+  });
 }
 
-type LeaseInputs = { readonly cluster: ClusterStatus; readonly keyCounts: KeyCounts; readonly propose: Propose };
+type LeaseInputs = {
+  readonly cluster: ClusterStatus;
+  readonly keyCounts: KeyCounts;
+  readonly propose: Propose;
+};
 
 function buildLeases(ctx: Context, { cluster, keyCounts, propose }: LeaseInputs): Leases {
   const { store, clock, random, limits, permissions, stopIfInvariantViolated } = ctx;
@@ -196,8 +228,31 @@ function buildLeases(ctx: Context, { cluster, keyCounts, propose }: LeaseInputs)
   const watch = createLeaseWatch(expiryClock, limits);
   const scan = createLeaseScan({ store, clock, limits, cluster, watch, keyCounts });
   const counts = createLeaseCounts({ store, clock, limits, cluster, expiryClock, watch });
-  const expiry = createExpiry({ store, clock, limits, cluster, expiryClock, watch, scan, counts, propose });
+  const expiry = createExpiry({
+    store,
+    clock,
+    limits,
+    cluster,
+    expiryClock,
+    watch,
+    scan,
+    counts,
+    propose,
+  });
   const renewals = createRenewals({ clock, limits, propose, stopIfInvariantViolated });
-  const api = createLeaseApi({ store, clock, random, limits, permissions, cluster, expiryClock, watch, scan, expiry, renewals, propose });
+  const api = createLeaseApi({
+    store,
+    clock,
+    random,
+    limits,
+    permissions,
+    cluster,
+    expiryClock,
+    watch,
+    scan,
+    expiry,
+    renewals,
+    propose,
+  });
   return { api, expiryClock, watch, scan, expiry };
 }

@@ -1,4 +1,7 @@
-/** Handles requests from peers. The header is checked first, and each request takes effect in one transaction. */
+/**
+ * Handles requests from peers. The header is checked first, and each request takes effect in one
+ * transaction.
+ */
 
 import { readIndex, readOpen, stepAcceptor } from "../protocol/acceptor.ts";
 import { Contradiction, unreachable } from "../protocol/assert.ts";
@@ -51,11 +54,19 @@ type Dependencies = {
   readonly backoff: Pick<Backoff, "refuses">;
 };
 
-export async function handleEnvelope(ctx: Context, parts: Dependencies, envelope: RequestEnvelope): Promise<ReplyEnvelope> {
+export async function handleEnvelope(
+  ctx: Context,
+  parts: Dependencies,
+  envelope: RequestEnvelope,
+): Promise<ReplyEnvelope> {
   const { header } = envelope;
   const refusal = checkSender(ctx, header);
   if (ctx.identity.replica === null) ctx.identity.recordAddressed(header);
-  if (refusal === null && ctx.identity.members !== null && header.from !== ctx.identity.replica?.self) {
+  if (
+    refusal === null &&
+    ctx.identity.members !== null &&
+    header.from !== ctx.identity.replica?.self
+  ) {
     ctx.health.recordStorage(header.from, header.incarnation, header.counter);
     ctx.health.recordRequest(header.from);
   }
@@ -64,8 +75,12 @@ export async function handleEnvelope(ctx: Context, parts: Dependencies, envelope
       const isHandledAnyway =
         request.kind === "healthCheck" ||
         (request.kind === "beginLearning" && ctx.identity.replica === null) ||
-        (request.kind === "updateConfig" && refusal?.kind === "refused" && refusal.code === UNKNOWN);
-      return refusal === null || isHandledAnyway ? dispatchSafely(ctx, parts, request, header) : refusal;
+        (request.kind === "updateConfig" &&
+          refusal?.kind === "refused" &&
+          refusal.code === UNKNOWN);
+      return refusal === null || isHandledAnyway
+        ? dispatchSafely(ctx, parts, request, header)
+        : refusal;
     }),
   );
   const { replica } = ctx.identity;
@@ -87,21 +102,38 @@ export function refusalOf(ctx: Context, sender: Sender): string | null {
   return reply?.kind === "refused" ? reply.message : null;
 }
 
-/** Checks the cluster, the receiver, the sender and the sender's incarnation (spec/decisions/0019). Null if all match. */
+/**
+ * Checks the cluster, the receiver, the sender and the sender's incarnation (spec/decisions/0019).
+ * Null if all match.
+ */
 function checkSender(ctx: Context, header: Sender): PeerReply | null {
   const { replica, members, chain } = ctx.identity;
   if (replica === null) return { kind: "notVoting", epoch: 0, status: "joining" };
-  const refuse = (message: string, code = "forbidden"): PeerReply => ({ kind: "refused", code, message });
-  if (header.clusterId !== replica.clusterId) return refuse(`this is cluster ${replica.clusterId}, not ${header.clusterId}`);
-  if (header.to !== 0 && header.to !== replica.self) return refuse(`this is replica ${replica.self}, not ${header.to}`);
-  // During a snapshot transfer this replica does not know the members. That is safe, because it does not vote then.
+  const refuse = (message: string, code = "forbidden"): PeerReply => ({
+    kind: "refused",
+    code,
+    message,
+  });
+  if (header.clusterId !== replica.clusterId)
+    return refuse(`this is cluster ${replica.clusterId}, not ${header.clusterId}`);
+  if (header.to !== 0 && header.to !== replica.self)
+    return refuse(`this is replica ${replica.self}, not ${header.to}`);
+  // During a snapshot transfer this replica does not know the members. That is safe, because it
+  // does not vote then.
   if (members === null) return null;
   if (members.removed.includes(header.from))
-    return refuse(`replica ${header.from} was removed from the cluster; its id is never used again`, REMOVED);
+    return refuse(
+      `replica ${header.from} was removed from the cluster; its id is never used again`,
+      REMOVED,
+    );
   // The newest link of the chain may have members that were not executed here yet.
   const known = [...members.members, ...(chain.at(-1)?.members.members ?? [])];
   const member = known.find(({ id }) => id === header.from);
-  if (member === undefined) return refuse(`replica ${replica.self} does not know replica ${header.from} as a member yet`, UNKNOWN);
+  if (member === undefined)
+    return refuse(
+      `replica ${replica.self} does not know replica ${header.from} as a member yet`,
+      UNKNOWN,
+    );
   if (member.incarnation !== null && member.incarnation !== header.incarnation) {
     return refuse(
       `replica ${header.from} has another disk than the one it joined with: start it with an empty Redis or PostgreSQL, then run epoxy members rejoin`,
@@ -110,43 +142,75 @@ function checkSender(ctx: Context, header: Sender): PeerReply | null {
   return null;
 }
 
-async function dispatchSafely(ctx: Context, parts: Dependencies, request: PeerRequest, header: RequestHeader): Promise<PeerReply> {
-  if (parts.backoff.refuses(request)) return { kind: "refused", code: "notReady", message: BACKING_OFF };
+async function dispatchSafely(
+  ctx: Context,
+  parts: Dependencies,
+  request: PeerRequest,
+  header: RequestHeader,
+): Promise<PeerReply> {
+  if (parts.backoff.refuses(request))
+    return { kind: "refused", code: "notReady", message: BACKING_OFF };
   try {
     return await dispatch(ctx, parts, request, header);
   } catch (error) {
-    if (error instanceof EpoxyError) return { kind: "refused", code: error.code, message: error.message };
+    if (error instanceof EpoxyError)
+      return { kind: "refused", code: error.code, message: error.message };
     ctx.stopIfInvariantViolated(error);
-    about(ctx.log, { ...instanceOf(request), peer: header.from }).error({ request: request.kind, err: error }, "a peer request failed");
-    if (error instanceof Contradiction) return { kind: "refused", code: "contradiction", message: error.message };
-    return { kind: "refused", code: "internal", message: "this replica could not handle the request; its log says why" };
+    about(ctx.log, { ...instanceOf(request), peer: header.from }).error(
+      { request: request.kind, err: error },
+      "a peer request failed",
+    );
+    if (error instanceof Contradiction)
+      return { kind: "refused", code: "contradiction", message: error.message };
+    return {
+      kind: "refused",
+      code: "internal",
+      message: "this replica could not handle the request; its log says why",
+    };
   }
 }
 
 /** Handles a request from this replica to itself. */
-export async function handleLocally(ctx: Context, parts: Dependencies, request: PeerRequest): Promise<PeerReply> {
+export async function handleLocally(
+  ctx: Context,
+  parts: Dependencies,
+  request: PeerRequest,
+): Promise<PeerReply> {
   const { replica } = ctx.identity;
   if (replica === null) return { kind: "notVoting", epoch: 0, status: "joining" };
   return dispatch(ctx, parts, request, requestHeader(ctx, replica.self));
 }
 
-async function dispatch(ctx: Context, parts: Dependencies, request: PeerRequest, header: RequestHeader): Promise<PeerReply> {
+async function dispatch(
+  ctx: Context,
+  parts: Dependencies,
+  request: PeerRequest,
+  header: RequestHeader,
+): Promise<PeerReply> {
   switch (request.kind) {
     case "preAccept":
-      return header.from === ownerOf(request.id) ? vote(ctx, request) : parts.relay.track(request.id, vote(ctx, request));
+      return header.from === ownerOf(request.id)
+        ? vote(ctx, request)
+        : parts.relay.track(request.id, vote(ctx, request));
     case "recover":
       return parts.relay.after(request.id, () => vote(ctx, request));
     case "accept":
     case "validate":
       return vote(ctx, request);
     case "commit":
-      return parts.logBound.dropsCommit(request.epoch) ? { kind: "ok" } : handleAcceptor(ctx, request);
+      return parts.logBound.dropsCommit(request.epoch)
+        ? { kind: "ok" }
+        : handleAcceptor(ctx, request);
     case "waiting":
       return handleAcceptor(ctx, request);
     case "shortCommit":
-      return parts.logBound.dropsCommit(request.epoch) ? { kind: "ok" } : handleShortCommit(ctx, request);
+      return parts.logBound.dropsCommit(request.epoch)
+        ? { kind: "ok" }
+        : handleShortCommit(ctx, request);
     case "readIndex":
-      return ctx.votingGuard.suspension() === null ? handleReadIndex(ctx, request, header.from) : noVote(ctx);
+      return ctx.votingGuard.suspension() === null
+        ? handleReadIndex(ctx, request, header.from)
+        : noVote(ctx);
     case "sync":
       return parts.syncer.reply(request, header.from);
     case "downloadInstances":
@@ -169,7 +233,10 @@ async function dispatch(ctx: Context, parts: Dependencies, request: PeerRequest,
       });
       return { kind: "ok" };
     case "coordinatorRequest": {
-      const { generation, id } = await ctx.workflows.coordinatorUpdate(request.name, parseArgument(request.argument));
+      const { generation, id } = await ctx.workflows.coordinatorUpdate(
+        request.name,
+        parseArgument(request.argument),
+      );
       return { kind: "coordinatorReply", generation, id };
     }
     case "updateConfig":
@@ -200,8 +267,9 @@ async function dispatch(ctx: Context, parts: Dependencies, request: PeerRequest,
 }
 
 async function handleHealthCheck(ctx: Context): Promise<PeerReply> {
-  // The members key registers the incarnation in this reply, so it must be the stored one: another process may have written its own first.
-  // The identity is reloaded too, since the store may have been emptied while this process was running.
+  // The members key registers the incarnation in this reply, so it must be the stored one: another
+  // process may have written its own first. The identity is reloaded too, since the store may have
+  // been emptied while this process was running.
   await loadIdentity(ctx);
   await assignIncarnation(ctx);
   const { replica } = ctx.identity;
@@ -215,14 +283,20 @@ async function handleHealthCheck(ctx: Context): Promise<PeerReply> {
   };
 }
 
-async function handleReadIndex(ctx: Context, { epoch, footprints }: PeerRequestOf<"readIndex">, from: ReplicaId | 0): Promise<PeerReply> {
+async function handleReadIndex(
+  ctx: Context,
+  { epoch, footprints }: PeerRequestOf<"readIndex">,
+  from: ReplicaId | 0,
+): Promise<PeerReply> {
   if (footprints.length === 0) {
-    // Read before the transaction: what is executed in between is below the prefix that the transaction reads.
+    // Read before the transaction: what is executed in between is below the prefix that the
+    // transaction reads.
     const open = await ctx.scanOpen();
     return ctx.store.transact((tx) => readOpen(tx, epoch, open).reply);
   }
   return ctx.store.transact((tx) => {
-    const announce = (ids: readonly InstanceId[]) => tx.need(() => ids.map((id) => ({ kind: "instance", id: instanceName(id) })));
+    const announce = (ids: readonly InstanceId[]) =>
+      tx.need(() => ids.map((id) => ({ kind: "instance", id: instanceName(id) })));
     return readIndex(tx, epoch, footprints, executedBy(ctx, from), announce).reply;
   });
 }
@@ -246,16 +320,28 @@ function parseArgument(text: string): unknown {
 /** A replica cannot serve a snapshot while its own is incomplete. */
 function assertSource(ctx: Context): void {
   if (ctx.identity.replica === null || isReceivingSnapshot(ctx.identity.replica))
-    throw new EpoxyError("notReady", "this replica cannot serve a snapshot: its own snapshot transfer is not complete");
+    throw new EpoxyError(
+      "notReady",
+      "this replica cannot serve a snapshot: its own snapshot transfer is not complete",
+    );
 }
 
 function vote(ctx: Context, request: AcceptorRequest): Promise<PeerReply> {
-  return ctx.votingGuard.suspension() === null ? handleAcceptor(ctx, request) : Promise.resolve(noVote(ctx));
+  return ctx.votingGuard.suspension() === null
+    ? handleAcceptor(ctx, request)
+    : Promise.resolve(noVote(ctx));
 }
 
-/** The reply while voting is suspended, for example because the storage may have lost promises. Peers count it as unreachable. */
+/**
+ * The reply while voting is suspended, for example because the storage may have lost promises.
+ * Peers count it as unreachable.
+ */
 function noVote(ctx: Context): PeerReply {
-  return { kind: "refused", code: "notReady", message: ctx.votingGuard.suspension() ?? "this replica does not vote" };
+  return {
+    kind: "refused",
+    code: "notReady",
+    message: ctx.votingGuard.suspension() ?? "this replica does not vote",
+  };
 }
 
 type AcceptorStep = {
@@ -266,7 +352,10 @@ type AcceptorStep = {
 };
 
 /** Runs a step of the acceptor. A commit is also executed in the same transaction, if possible. */
-export async function handleAcceptor(ctx: Context, request: AcceptorRequest): Promise<AcceptorReply> {
+export async function handleAcceptor(
+  ctx: Context,
+  request: AcceptorRequest,
+): Promise<AcceptorReply> {
   const executeIt = executeInFewRuns(ctx, request.id);
   ctx.failpoint?.(`${request.kind} received`);
   const options = { priority: () => priorityOfMessage(ctx, request) };
@@ -295,7 +384,9 @@ export async function handleAcceptor(ctx: Context, request: AcceptorRequest): Pr
 async function handleShortCommit(ctx: Context, request: ShortCommit): Promise<PeerReply> {
   const { epoch, id, deps } = request;
   const value = await payloadOf(ctx, request);
-  return value === null ? { kind: "payloadMissing" } : handleAcceptor(ctx, { kind: "commit", epoch, id, value, deps });
+  return value === null
+    ? { kind: "payloadMissing" }
+    : handleAcceptor(ctx, { kind: "commit", epoch, id, value, deps });
 }
 
 /** PROPOSAL 24a. The reply to the owner does not wait for this transaction. */
@@ -308,7 +399,11 @@ async function commitAccepted(ctx: Context, commit: PeerRequestOf<"commit">): Pr
   }
 }
 
-async function followCommit(ctx: Context, id: InstanceId, executed: Executed | null): Promise<void> {
+async function followCommit(
+  ctx: Context,
+  id: InstanceId,
+  executed: Executed | null,
+): Promise<void> {
   try {
     await afterCommit(ctx, [[id, executed]]);
   } catch (error) {
@@ -317,7 +412,10 @@ async function followCommit(ctx: Context, id: InstanceId, executed: Executed | n
   }
 }
 
-/** What a replica has executed, by its last sync. An executed instance stays executed, so this is still true. */
+/**
+ * What a replica has executed, by its last sync. An executed instance stays executed, so this is
+ * still true.
+ */
 function executedBy(ctx: Context, replica: number): Frontier {
   if (replica === ctx.identity.replica?.self) return ctx.progress.executed;
   return ctx.health.get(replica as ReplicaId)?.sync?.executed ?? [];

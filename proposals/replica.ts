@@ -45,11 +45,17 @@ import { within } from "./timers.ts";
 export type ReplicaOptions = ProcessOptions & {
   /** "sync" is for a worker process: a server process of the same replica runs all loops. */
   readonly loops: "all" | "sync";
-  /** The interval between two pages of the background comparison. Default: 0, which turns it off. */
+  /**
+   * The interval between two pages of the background comparison. Default: 0, which turns it off.
+   */
   readonly verifyIntervalMs?: number;
 };
 
-type ClientMethods = Pick<Replica, "propose" | "read" | "list" | "readIfFresh" | "listIfFresh" | "keepPrevious"> & Parts["leases"]["api"];
+type ClientMethods = Pick<
+  Replica,
+  "propose" | "read" | "list" | "readIfFresh" | "listIfFresh" | "keepPrevious"
+> &
+  Parts["leases"]["api"];
 
 export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
   const parts = createParts(ports, options);
@@ -74,7 +80,9 @@ export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
     recover: (id, timeoutMs) => recoverNow(parts, id, timeoutMs),
     report: () => report(parts),
     async reportNow() {
-      await within(ctx.clock, ctx.limits.syncEveryMs, readStore(parts)).catch(stopOrLog(ctx, "the store could not be read for a report"));
+      await within(ctx.clock, ctx.limits.syncEveryMs, readStore(parts)).catch(
+        stopOrLog(ctx, "the store could not be read for a report"),
+      );
       return report(parts);
     },
     verifyPage: parts.verifier.verifyPage,
@@ -93,11 +101,15 @@ export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
     async stop() {
       ctx.stop.abort();
       await Promise.all(loops);
-      await parts.heartbeats.deregister().catch(stopOrLog(ctx, "the heartbeat of this process could not be removed"));
+      await parts.heartbeats
+        .deregister()
+        .catch(stopOrLog(ctx, "the heartbeat of this process could not be removed"));
     },
     verifyStorage() {
       markUnverified(ctx);
-      syncStep(parts).catch(stopOrLog(ctx, "the storage could not be verified; the next sync will retry"));
+      syncStep(parts).catch(
+        stopOrLog(ctx, "the storage could not be verified; the next sync will retry"),
+      );
     },
     setUnsafeStore: ctx.votingGuard.setUnsafeStore,
     header: (to) => requestHeader(ctx, to),
@@ -109,7 +121,11 @@ export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
     healthCheck: (url) => healthCheck(ctx, url),
     requestLearning: (input) => requestLearning(ctx, input),
     cancelLearning: async ({ id, learnId }) => {
-      const { reply } = await ctx.peers.request(id, { kind: "abortLearning", learnId }, { timeoutMs: ctx.limits.peerTimeoutMs });
+      const { reply } = await ctx.peers.request(
+        id,
+        { kind: "abortLearning", learnId },
+        { timeoutMs: ctx.limits.peerTimeoutMs },
+      );
       expect(reply, "ok", `replica ${id}`);
     },
     learnPage: parts.learner.learnPage,
@@ -119,32 +135,56 @@ export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
   };
 }
 
-async function recoverNow({ ctx, recovery }: Parts, id: InstanceId, timeoutMs: number): Promise<InstanceRecord> {
+async function recoverNow(
+  { ctx, recovery }: Parts,
+  id: InstanceId,
+  timeoutMs: number,
+): Promise<InstanceRecord> {
   const { epoch, self } = requireIdentity(ctx);
   const suspension = ctx.votingGuard.suspension();
   if (suspension !== null) throw new EpoxyError("notReady", suspension);
-  if (!isVoter(ctx.identity.chain, epoch, self)) throw new EpoxyError("notReady", `replica ${self} does not vote: use another datacenter`);
-  if (!quorumReachable(ctx)) throw new EpoxyError("noQuorum", "too few datacenters can be reached to decide anything");
+  if (!isVoter(ctx.identity.chain, epoch, self))
+    throw new EpoxyError("notReady", `replica ${self} does not vote: use another datacenter`);
+  if (!quorumReachable(ctx))
+    throw new EpoxyError("noQuorum", "too few datacenters can be reached to decide anything");
   const deadlineMs = ctx.clock.monotonicMs() + timeoutMs;
   while (ctx.clock.monotonicMs() < deadlineMs && !ctx.stop.signal.aborted) {
     const [before] = await ctx.store.read("instance", [instanceName(id)]);
     if (before?.phase === "committed") return before;
     if (before === null || before === undefined) await assertNear(ctx, id);
     const height = frontierSlot(ctx.progress.executed, ownerOf(id));
-    if (slotOf(id) <= height) throw new EpoxyError("notFound", `instance ${instanceName(id)} was executed everywhere and dropped`);
+    if (slotOf(id) <= height)
+      throw new EpoxyError(
+        "notFound",
+        `instance ${instanceName(id)} was executed everywhere and dropped`,
+      );
     await within(ctx.clock, deadlineMs - ctx.clock.monotonicMs(), recovery.recoverer.recover(id));
     await ctx.clock.sleep(20 * (1 + ctx.random.next()), ctx.stop.signal);
   }
-  throw new EpoxyError("outcomeUnknown", `instance ${instanceName(id)} is not decided yet`, { instance: instanceName(id) });
+  throw new EpoxyError("outcomeUnknown", `instance ${instanceName(id)} is not decided yet`, {
+    instance: instanceName(id),
+  });
 }
 
-/** Recovering a slot also recovers all slots below it. A slot far above every known one must be a typo, so it is refused. */
+/**
+ * Recovering a slot also recovers all slots below it. A slot far above every known one must be a
+ * typo, so it is refused.
+ */
 async function assertNear(ctx: Context, id: InstanceId): Promise<void> {
   const owner = ownerOf(id);
   const open = (await allOpen(ctx)).filter((one) => ownerOf(one) === owner);
-  const heights = [ctx.progress.executed, highestKnown(ctx)].map((frontier) => frontierSlot(frontier, owner));
-  if (slotOf(id) <= Math.max(...heights, slotOf(open.at(-1) ?? (0 as InstanceId))) + ctx.limits.slotBlock) return;
-  throw new EpoxyError("notFound", `no datacenter that can be reached knows an instance near ${instanceName(id)}: check its number`);
+  const heights = [ctx.progress.executed, highestKnown(ctx)].map((frontier) =>
+    frontierSlot(frontier, owner),
+  );
+  if (
+    slotOf(id) <=
+    Math.max(...heights, slotOf(open.at(-1) ?? (0 as InstanceId))) + ctx.limits.slotBlock
+  )
+    return;
+  throw new EpoxyError(
+    "notFound",
+    `no datacenter that can be reached knows an instance near ${instanceName(id)}: check its number`,
+  );
 }
 
 function report(parts: Parts): ReplicaReport {
@@ -206,15 +246,23 @@ function report(parts: Parts): ReplicaReport {
   };
 }
 
-function problemsOf({ ctx, resync }: Parts, status: ReplicaReport["status"], quorum: boolean): Problem[] {
+function problemsOf(
+  { ctx, resync }: Parts,
+  status: ReplicaReport["status"],
+  quorum: boolean,
+): Problem[] {
   const { identity, votingGuard } = ctx;
   const problems: Problem[] = [];
   const add = (code: ProblemCode, message: string | null) => {
-    if (message !== null && !problems.some((known) => known.message === message)) problems.push({ code, message });
+    if (message !== null && !problems.some((known) => known.message === message))
+      problems.push({ code, message });
   };
   add("recordsLost", votingGuard.lossProblem());
   if (status !== "active") {
-    add("notVoter", status === "learning" && resync.isRunning() ? RESYNCING : statusProblem(status));
+    add(
+      "notVoter",
+      status === "learning" && resync.isRunning() ? RESYNCING : statusProblem(status),
+    );
     add("corrupt", votingGuard.corruption());
   } else add(suspensionCode(ctx), votingGuard.suspension());
   if (problems.length === 0 && !quorum) add("noQuorum", quorumProblem(ctx));
@@ -250,22 +298,35 @@ function statusProblem(status: "joining" | "learning" | "removed"): string {
 }
 
 async function healthCheck(ctx: Context, url: string): ReturnType<Replica["healthCheck"]> {
-  const { reply } = await ctx.peers.requestUrl(url, 0, { kind: "healthCheck" }, { timeoutMs: ctx.limits.peerTimeoutMs });
+  const { reply } = await ctx.peers.requestUrl(
+    url,
+    0,
+    { kind: "healthCheck" },
+    { timeoutMs: ctx.limits.peerTimeoutMs },
+  );
   return expect(reply, "healthOk", url);
 }
 
-async function requestLearning(ctx: Context, input: Parameters<Replica["requestLearning"]>[0]): Promise<void> {
+async function requestLearning(
+  ctx: Context,
+  input: Parameters<Replica["requestLearning"]>[0],
+): Promise<void> {
   const { id, url, learnId, sources } = input;
   const { clusterName } = requireIdentity(ctx);
   await loadIdentity(ctx);
   await loadMembers(ctx);
   await renewAddresses(ctx);
   const reply = await sendChain(
-    async (request) => (await ctx.peers.requestUrl(url, id, request, { timeoutMs: ctx.limits.downloadTimeoutMs })).reply,
+    async (request) =>
+      (await ctx.peers.requestUrl(url, id, request, { timeoutMs: ctx.limits.downloadTimeoutMs }))
+        .reply,
     { kind: "beginLearning", learnId, clusterName, links: ctx.identity.chain, sources },
   );
   // Builds before formats only say that the links do not fit together.
-  const hint = clusterFormat(ctx) === 1 ? "" : ` (a joining replica needs a build that knows format ${clusterFormat(ctx)} of the cluster)`;
+  const hint =
+    clusterFormat(ctx) === 1
+      ? ""
+      : ` (a joining replica needs a build that knows format ${clusterFormat(ctx)} of the cluster)`;
   expect(reply.kind === "refused" ? { ...reply, message: reply.message + hint } : reply, "ok", url);
 }
 
@@ -275,16 +336,21 @@ async function coordinatorRequest(
   argument: unknown,
 ): Promise<{ readonly generation: number; readonly id: number }> {
   const status = ownStatus(ctx);
-  if (status === "joining" || status === "removed") throw new EpoxyError("notReady", statusProblem(status));
+  if (status === "joining" || status === "removed")
+    throw new EpoxyError("notReady", statusProblem(status));
   const coordinator = coordinatorOf(ctx);
-  if (coordinator === requireIdentity(ctx).self) return ctx.workflows.coordinatorUpdate(name, argument);
-  // An unreachable coordinator is found out before the request is sent: only then is it certain that nothing was changed.
-  await ctx.peers.request(coordinator, { kind: "healthCheck" }, { timeoutMs: ctx.limits.peerTimeoutMs }).catch((error: Error) => {
-    throw new EpoxyError(
-      "coordinatorUnreachable",
-      `the coordinator's datacenter (replica ${coordinator}) does not respond: ${error.message}`,
-    );
-  });
+  if (coordinator === requireIdentity(ctx).self)
+    return ctx.workflows.coordinatorUpdate(name, argument);
+  // An unreachable coordinator is found out before the request is sent: only then is it certain
+  // that nothing was changed.
+  await ctx.peers
+    .request(coordinator, { kind: "healthCheck" }, { timeoutMs: ctx.limits.peerTimeoutMs })
+    .catch((error: Error) => {
+      throw new EpoxyError(
+        "coordinatorUnreachable",
+        `the coordinator's datacenter (replica ${coordinator}) does not respond: ${error.message}`,
+      );
+    });
   try {
     const { reply } = await ctx.peers.request(
       coordinator,

@@ -1,6 +1,12 @@
-/** A weighted FIFO semaphore. It bounds the memory of loaded records, such as those that transactions hold until they commit. */
+/**
+ * A weighted FIFO semaphore. It bounds the memory of loaded records, such as those that
+ * transactions hold until they commit.
+ */
 export type Semaphore = {
-  /** Resolves with a function that releases the permits. A holder must not acquire again, because two holders could deadlock. */
+  /**
+   * Resolves with a function that releases the permits. A holder must not acquire again, because
+   * two holders could deadlock.
+   */
   acquire(needs: number): Promise<() => void>;
 };
 

@@ -1,6 +1,7 @@
 /**
- * A small AbortController. Each request to the voters needs one. Node's own is an event target that holds its listeners weakly, and costs more
- * than all other bookkeeping of a proposal. An AbortSignal can be used as a StopSignal.
+ * A small AbortController. Each request to the voters needs one. Node's own is an event target that
+ * holds its listeners weakly, and costs more than all other bookkeeping of a proposal. An
+ * AbortSignal can be used as a StopSignal.
  */
 export type StopSignal = {
   readonly aborted: boolean;

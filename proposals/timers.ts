@@ -17,7 +17,11 @@ export function sleepBy(after: Clock["after"]): Clock["sleep"] {
 }
 
 /** The result of `work`, or null after `ms`. `work` is not stopped then. */
-export function within<T>(clock: Pick<Clock, "after">, ms: number, work: Promise<T>): Promise<T | null> {
+export function within<T>(
+  clock: Pick<Clock, "after">,
+  ms: number,
+  work: Promise<T>,
+): Promise<T | null> {
   return new Promise((resolve, reject) => {
     const cancel = clock.after(ms, () => resolve(null));
     work.then(

@@ -1,6 +1,6 @@
 /**
- * The steps in which a replica writes to its own log without a request of a peer, to lead an instance or to start a recovery. Steps 9-11,
- * 19, 20, 25, 28.
+ * The steps in which a replica writes to its own log without a request of a peer, to lead an
+ * instance or to start a recovery. Steps 9-11, 19, 20, 25, 28.
  */
 import { assert } from "./assert.ts";
 import { compareBallots, nextBallot } from "./ballot.ts";
@@ -19,16 +19,35 @@ import {
 } from "./epoch-fence.ts";
 import { covers, maxFrontier } from "./frontier.ts";
 import { ownerOf } from "./ids.ts";
-import { blankInstance, type CommitInput, commitInstance, getInstance, putInstance } from "./instance.ts";
+import {
+  blankInstance,
+  type CommitInput,
+  commitInstance,
+  getInstance,
+  putInstance,
+} from "./instance.ts";
 import { fixedLimits, type Limits } from "./limits.ts";
 import type { RefusedByEpoch } from "./messages.ts";
 import { inSettled } from "./settled.ts";
 import { withAbove } from "./tombstones.ts";
-import type { Ballot, CommitPath, Deps, Epoch, InstanceId, InstanceRecord, Payload, ReplicaId, Step, Value, View } from "./types.ts";
+import type {
+  Ballot,
+  CommitPath,
+  Deps,
+  Epoch,
+  InstanceId,
+  InstanceRecord,
+  Payload,
+  ReplicaId,
+  Step,
+  Value,
+  View,
+} from "./types.ts";
 
 /**
- * Steps 9-11: takes an unused slot of this replica's own column for `payload`, with every conflict known here as its deps. The reply has
- * the instance's payload, which may have gained an entry (TOMBSTONES step 3).
+ * Steps 9-11: takes an unused slot of this replica's own column for `payload`, with every conflict
+ * known here as its deps. The reply has the instance's payload, which may have gained an entry
+ * (TOMBSTONES step 3).
  *
  * @param input.predecessors further dependencies, all of which are executed here (step 10a)
  */
@@ -36,23 +55,40 @@ export function submit(
   view: View,
   input: { id: InstanceId; payload: Payload; predecessors?: Deps },
   limits: Limits,
-): Step<{ kind: "submitted"; payload: Payload; deps: Deps } | { kind: "slotTaken" } | RefusedByEpoch> {
+): Step<
+  { kind: "submitted"; payload: Payload; deps: Deps } | { kind: "slotTaken" } | RefusedByEpoch
+> {
   const { id, predecessors = NO_DEPS } = input;
   const state = voterStateOf(view);
   const refused = refusesNew(state);
   if (refused !== null) return { reply: refused, writes: [] };
   assert(state !== null && state.link !== null, "a replica that does not vote was not refused");
   const { replica, chain, link, progress } = state;
-  assert(ownerOf(id) === replica.self, `slot of replica ${ownerOf(id)} submitted by ${replica.self}`);
-  // Step 9. The record of an executed slot may be dropped already. A slot that an earlier epoch could have decided is never used again.
+  assert(
+    ownerOf(id) === replica.self,
+    `slot of replica ${ownerOf(id)} submitted by ${replica.self}`,
+  );
+  // Step 9. The record of an executed slot may be dropped already. A slot that an earlier epoch
+  // could have decided is never used again.
   const before = getInstance(view, id);
-  const fresh = before === null || (before.epoch === replica.epoch && before.phase === "initial" && before.ballot.counter === 0);
-  if (!fresh || covers(progress.executed, id) || covers(progress.globalFloor, id) || chainOutcomeOf(chain, replica.epoch, id) !== "open") {
+  const fresh =
+    before === null ||
+    (before.epoch === replica.epoch && before.phase === "initial" && before.ballot.counter === 0);
+  if (
+    !fresh ||
+    covers(progress.executed, id) ||
+    covers(progress.globalFloor, id) ||
+    chainOutcomeOf(chain, replica.epoch, id) !== "open"
+  ) {
     return { reply: { kind: "slotTaken" }, writes: [] };
   }
   const payload = withAbove(view, link, input.payload);
   // Steps 10 and 10a.
-  const { conflicts, writes } = register(view, { id, payload, known: progress.executed, progress }, limits);
+  const { conflicts, writes } = register(
+    view,
+    { id, payload, known: progress.executed, progress },
+    limits,
+  );
   const deps = makeDeps(
     maxFrontier([progress.executed, predecessors.floor]),
     [...conflicts, ...predecessors.explicit].filter((other) => !inSettled(link.settled, other)),
@@ -69,7 +105,10 @@ export function submit(
   return { reply: { kind: "submitted", payload, deps }, writes: [...writes, putInstance(record)] };
 }
 
-/** Step 19, with both guards. If the store's reply was lost, the same step runs again and finds its own commit. */
+/**
+ * Step 19, with both guards. If the store's reply was lost, the same step runs again and finds its
+ * own commit.
+ */
 export function fastCommit(
   view: View,
   input: { id: InstanceId },
@@ -79,8 +118,10 @@ export function fastCommit(
   if (record?.phase === "committed" && record.path === "fast" && record.value !== null) {
     return { reply: { kind: "committed", value: record.value, deps: record.deps }, writes: [] };
   }
-  if (record === null || record.phase !== "preaccepted" || record.ballot.counter !== 0) return { reply: { kind: "lost" }, writes: [] };
-  if (chainOutcomeOf(state.chain, record.epoch, input.id) !== "open") return { reply: { kind: "lost" }, writes: [] };
+  if (record === null || record.phase !== "preaccepted" || record.ballot.counter !== 0)
+    return { reply: { kind: "lost" }, writes: [] };
+  if (chainOutcomeOf(state.chain, record.epoch, input.id) !== "open")
+    return { reply: { kind: "lost" }, writes: [] };
   const { epoch, initPayload: value, initDeps: deps } = record;
   assert(value !== null && deps !== null, "pre-accepted without its initial value");
   return {
@@ -89,28 +130,54 @@ export function fastCommit(
   };
 }
 
-/** Step 20: from here on the instance cannot be committed on the fast path. `deps` is the union of the replies. */
-export function selfAccept(view: View, input: { id: InstanceId; deps: Deps }): Step<{ kind: "accepted" } | { kind: "lost" }> {
+/**
+ * Step 20: from here on the instance cannot be committed on the fast path. `deps` is the union of
+ * the replies.
+ */
+export function selfAccept(
+  view: View,
+  input: { id: InstanceId; deps: Deps },
+): Step<{ kind: "accepted" } | { kind: "lost" }> {
   const { id, deps } = input;
   const { state, record } = ownRound(view, id);
-  if (record === null || record.ballot.counter !== 0) return { reply: { kind: "lost" }, writes: [] };
-  if (record.phase === "accepted" && sameDeps(record.deps, deps)) return { reply: { kind: "accepted" }, writes: [] };
-  if (record.phase !== "preaccepted" || record.epoch !== state.replica.epoch) return { reply: { kind: "lost" }, writes: [] };
-  if (!state.voter || !mayTake(state, id) || chainOutcomeOf(state.chain, record.epoch, id) !== "open")
+  if (record === null || record.ballot.counter !== 0)
     return { reply: { kind: "lost" }, writes: [] };
-  const accepted: InstanceRecord = { ...record, phase: "accepted", acceptedBallot: record.ballot, value: record.initPayload, deps };
+  if (record.phase === "accepted" && sameDeps(record.deps, deps))
+    return { reply: { kind: "accepted" }, writes: [] };
+  if (record.phase !== "preaccepted" || record.epoch !== state.replica.epoch)
+    return { reply: { kind: "lost" }, writes: [] };
+  if (
+    !state.voter ||
+    !mayTake(state, id) ||
+    chainOutcomeOf(state.chain, record.epoch, id) !== "open"
+  )
+    return { reply: { kind: "lost" }, writes: [] };
+  const accepted: InstanceRecord = {
+    ...record,
+    phase: "accepted",
+    acceptedBallot: record.ballot,
+    value: record.initPayload,
+    deps,
+  };
   return { reply: { kind: "accepted" }, writes: [putInstance(accepted)] };
 }
 
-function ownRound(view: View, id: InstanceId): { state: VoterState; record: InstanceRecord | null } {
+function ownRound(
+  view: View,
+  id: InstanceId,
+): { state: VoterState; record: InstanceRecord | null } {
   const state = voterStateOf(view);
   assert(state !== null, "a replica without identity leads nothing");
-  assert(ownerOf(id) === state.replica.self, `round 0 of replica ${ownerOf(id)} at ${state.replica.self}`);
+  assert(
+    ownerOf(id) === state.replica.self,
+    `round 0 of replica ${ownerOf(id)} at ${state.replica.self}`,
+  );
   return { state, record: getInstance(view, id) };
 }
 
 /**
- * Step 25, for a decision that this replica reached itself. `lost`: the instance was executed and dropped here long ago. Nothing is written.
+ * Step 25, for a decision that this replica reached itself. `lost`: the instance was executed and
+ * dropped here long ago. Nothing is written.
  *
  * @throws Contradiction if the instance is committed here with another decision
  */
@@ -122,22 +189,31 @@ export function ownCommit(
   const state = voterStateOf(view);
   assert(state !== null, "a replica without identity decides nothing");
   const dropped = getInstance(view, input.id) === null && covers(state.progress.executed, input.id);
-  if (dropped || covers(state.progress.globalFloor, input.id)) return { reply: { kind: "lost" }, writes: [] };
+  if (dropped || covers(state.progress.globalFloor, input.id))
+    return { reply: { kind: "lost" }, writes: [] };
   const { value } = input;
   const deps = value === "nop" ? NO_DEPS : input.deps;
-  return { reply: { kind: "committed", value, deps }, writes: commitInstance(view, state, input, limits) };
+  return {
+    reply: { kind: "committed", value, deps },
+    writes: commitInstance(view, state, input, limits),
+  };
 }
 
 /**
- * Step 28: takes an unused ballot of this replica, which must be durable before Recover is sent. This replica's own RecoverOK comes from
- * `stepAcceptor` at that ballot (step 30). If the chain says that the instance is a Nop, the reply is `committed` and nothing is written.
- * `above` is the highest ballot in the last attempt's nacks. The new ballot is higher, so that it is not refused for the same reason.
+ * Step 28: takes an unused ballot of this replica, which must be durable before Recover is sent.
+ * This replica's own RecoverOK comes from `stepAcceptor` at that ballot (step 30). If the chain
+ * says that the instance is a Nop, the reply is `committed` and nothing is written. `above` is the
+ * highest ballot in the last attempt's nacks. The new ballot is higher, so that it is not refused
+ * for the same reason.
  */
 export function startRecovery(
   view: View,
   input: { id: InstanceId; self: ReplicaId; above: Ballot | null },
 ): Step<
-  { kind: "started"; ballot: Ballot; epoch: Epoch } | { kind: "committed"; value: Value; deps: Deps } | { kind: "settled" } | RefusedByEpoch
+  | { kind: "started"; ballot: Ballot; epoch: Epoch }
+  | { kind: "committed"; value: Value; deps: Deps }
+  | { kind: "settled" }
+  | RefusedByEpoch
 > {
   const { id, self, above } = input;
   const state = voterStateOf(view);
@@ -152,19 +228,33 @@ export function startRecovery(
     return { reply: { kind: "committed", value: known.value, deps: known.deps }, writes: [] };
   }
   if (!state.voter) return { reply: notVoting(state), writes: [] };
-  const outcome = isOf(known, replica.epoch) ? chainOutcomeOf(chain, replica.epoch, id) : chainOutcomeOfSlot(chain, replica.epoch, id);
-  if (outcome === "nop") return { reply: { kind: "committed", value: "nop", deps: NO_DEPS }, writes: [] };
-  // An earlier epoch decided it, and this replica lacks the value. The value is fetched. There is no second vote on it.
+  const outcome = isOf(known, replica.epoch)
+    ? chainOutcomeOf(chain, replica.epoch, id)
+    : chainOutcomeOfSlot(chain, replica.epoch, id);
+  if (outcome === "nop")
+    return { reply: { kind: "committed", value: "nop", deps: NO_DEPS }, writes: [] };
+  // An earlier epoch decided it, and this replica lacks the value. The value is fetched. There is
+  // no second vote on it.
   if (outcome === "earlier") return { reply: notVoting(state), writes: [] };
   // The id may belong to the next epoch.
   if (!mayTake(state, id)) return { reply: { kind: "frozen", epoch: replica.epoch }, writes: [] };
   const record = recordIn(known, replica.epoch) ?? blankInstance(replica.epoch, id);
   const ballot = nextBallot(seenBallot(record.ballot, above), self);
-  return { reply: { kind: "started", ballot, epoch: replica.epoch }, writes: [putInstance({ ...record, ballot })] };
+  return {
+    reply: { kind: "started", ballot, epoch: replica.epoch },
+    writes: [putInstance({ ...record, ballot })],
+  };
 }
 
-/** Step 8 also bounds the ballots in the replies of peers. One message must not use up the counters. */
+/**
+ * Step 8 also bounds the ballots in the replies of peers. One message must not use up the counters.
+ */
 function seenBallot(own: Ballot, above: Ballot | null): Ballot {
-  if (above === null || above.epoch !== own.epoch || above.counter >= own.counter + fixedLimits.ballotJumpMax) return own;
+  if (
+    above === null ||
+    above.epoch !== own.epoch ||
+    above.counter >= own.counter + fixedLimits.ballotJumpMax
+  )
+    return own;
   return compareBallots(above, own) > 0 ? above : own;
 }

@@ -1,15 +1,23 @@
 /** A voter's side of a linearizable read (spec/PROPOSAL.md steps 58 and 59). */
 import { assert } from "./assert.ts";
 import { pagesAbove } from "./conflict-index.ts";
-import { chainOutcomeOf, notVoting, refusesNew, staleEpoch, type VoterState, voterStateOf } from "./epoch-fence.ts";
+import {
+  chainOutcomeOf,
+  notVoting,
+  refusesNew,
+  staleEpoch,
+  type VoterState,
+  voterStateOf,
+} from "./epoch-fence.ts";
 import { covers, maxFrontier } from "./frontier.ts";
 import { getIndexed } from "./instance.ts";
 import type { PeerReplyOf, RefusedByEpoch } from "./messages.ts";
 import type { Epoch, Footprint, Frontier, InstanceId, Step, View } from "./types.ts";
 
 /**
- * Every id that is registered here as writing `wanted` or adding to it, in any phase, above the floor that the reply names. Committed Nops
- * are left out. The floor covers the global floor and `executedThere`, which the reader is known to have executed.
+ * Every id that is registered here as writing `wanted` or adding to it, in any phase, above the
+ * floor that the reply names. Committed Nops are left out. The floor covers the global floor and
+ * `executedThere`, which the reader is known to have executed.
  *
  * @param announce is called with all instances that will be read, before the first one is read
  */
@@ -26,15 +34,19 @@ export function readIndex(
   const ids = new Set<InstanceId>();
   let hasAdders = false;
   for (const footprint of wanted) {
-    for (const { id, access } of pagesAbove(view, footprint, floor).flatMap(({ entries }) => entries)) {
-      // An add that the reader has executed counts too: a later add may come that does not wait for it.
+    for (const { id, access } of pagesAbove(view, footprint, floor).flatMap(
+      ({ entries }) => entries,
+    )) {
+      // An add that the reader has executed counts too: a later add may come that does not wait for
+      // it.
       if (access === "add" && !covers(state.progress.globalFloor, id)) hasAdders = true;
       if (access !== "read" && !covers(floor, id)) ids.add(id);
     }
   }
   const found = [...ids].sort((a, b) => a - b);
-  // Instances that are executed here are listed even if they are Nops. After an outage a reader lacks thousands of them, and the voter
-  // would have to load the whole value of each one to filter out the Nops.
+  // Instances that are executed here are listed even if they are Nops. After an outage a reader
+  // lacks thousands of them, and the voter would have to load the whole value of each one to filter
+  // out the Nops.
   const isPassed = (id: InstanceId) => covers(state.progress.executed, id);
   announce(found.filter((id) => !isPassed(id)));
   const named = found.filter((id) => isPassed(id) || !isNop(view, state, id));
@@ -42,15 +54,22 @@ export function readIndex(
 }
 
 /**
- * Step 61b: the same for a list. `open` has every id above the executed prefix that had a record here at some moment after the request
- * arrived, and before this step runs.
+ * Step 61b: the same for a list. `open` has every id above the executed prefix that had a record
+ * here at some moment after the request arrived, and before this step runs.
  */
-export function readOpen(view: View, epoch: Epoch, open: readonly InstanceId[]): Step<PeerReplyOf<"readIndexOk"> | RefusedByEpoch> {
+export function readOpen(
+  view: View,
+  epoch: Epoch,
+  open: readonly InstanceId[],
+): Step<PeerReplyOf<"readIndexOk"> | RefusedByEpoch> {
   const state = readerState(view, epoch);
   if ("kind" in state) return { reply: state, writes: [] };
   const { executed } = state.progress;
   const ids = open.filter((id) => !covers(executed, id));
-  return { reply: { kind: "readIndexOk", ids, hasAdders: true, globalFloor: executed }, writes: [] };
+  return {
+    reply: { kind: "readIndexOk", ids, hasAdders: true, globalFloor: executed },
+    writes: [],
+  };
 }
 
 /** Step 59: the state of a voter of exactly this epoch, or the refusal to send to the reader. */
@@ -67,5 +86,7 @@ function readerState(view: View, epoch: Epoch): VoterState | RefusedByEpoch {
 function isNop(view: View, state: VoterState, id: InstanceId): boolean {
   const record = getIndexed(view, state, id);
   if (record === null) return false;
-  return record.phase === "committed" ? record.value === "nop" : chainOutcomeOf(state.chain, record.epoch, id) === "nop";
+  return record.phase === "committed"
+    ? record.value === "nop"
+    : chainOutcomeOf(state.chain, record.epoch, id) === "nop";
 }

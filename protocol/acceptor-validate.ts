@@ -1,4 +1,7 @@
-/** Validate: whether the value that a recovery wants to finish could have been decided at ballot 0. spec/PROPOSAL.md steps 37 to 39. */
+/**
+ * Validate: whether the value that a recovery wants to finish could have been decided at ballot 0.
+ * spec/PROPOSAL.md steps 37 to 39.
+ */
 import { compareBallots } from "./ballot.ts";
 import { register } from "./conflict-index.ts";
 import { hasDep, sameDeps } from "./deps.ts";
@@ -11,7 +14,10 @@ import { samePayload } from "./value.ts";
 
 type ValidateRequest = Extract<AcceptorRequest, { kind: "validate" }>;
 
-/** The scan and the entry in the index are one step. From then on every conflicting PreAccept at this replica gets `id` into its deps. */
+/**
+ * The scan and the entry in the index are one step. From then on every conflicting PreAccept at
+ * this replica gets `id` into its deps.
+ */
 export function onValidate(
   view: View,
   state: VoterState,
@@ -21,12 +27,20 @@ export function onValidate(
 ): Step<AcceptorReply> {
   const { id, ballot, payload, deps } = request;
   const { initPayload, initDeps } = record;
-  // Step 37. One id has one initial value. A different one comes from lost storage or a faulty peer, and gets no vote.
-  const sameInit = initPayload === null || initDeps === null || (samePayload(initPayload, payload) && sameDeps(initDeps, deps));
+  // Step 37. One id has one initial value. A different one comes from lost storage or a faulty
+  // peer, and gets no vote.
+  const sameInit =
+    initPayload === null ||
+    initDeps === null ||
+    (samePayload(initPayload, payload) && sameDeps(initDeps, deps));
   if (compareBallots(record.ballot, ballot) !== 0 || !sameInit) {
     return { reply: { kind: "nack", id, ballot: record.ballot }, writes: [] };
   }
-  const registration = register(view, { id, payload, known: deps.floor, progress: state.progress }, limits);
+  const registration = register(
+    view,
+    { id, payload, known: deps.floor, progress: state.progress },
+    limits,
+  );
   const conflicts: ValidateConflict[] = [];
   for (const other of [...registration.conflicts].sort((a, b) => a - b)) {
     const conflict = invalidating(view, state, request, other);
@@ -34,22 +48,37 @@ export function onValidate(
   }
   // Step 39: phase, value, deps and accepted ballot stay as they are.
   const writes = [...registration.writes];
-  if (initPayload === null) writes.push(putInstance({ ...record, initPayload: payload, initDeps: deps }));
+  if (initPayload === null)
+    writes.push(putInstance({ ...record, initPayload: payload, initDeps: deps }));
   return { reply: { kind: "validateOk", id, ballot, conflicts }, writes };
 }
 
-/** Step 38: `other`, if neither instance depends on the other one, or if it may end so. null: `other` does not speak against the value. */
-function invalidating(view: View, state: VoterState, { id, epoch, deps }: ValidateRequest, other: InstanceId): ValidateConflict | null {
+/**
+ * Step 38: `other`, if neither instance depends on the other one, or if it may end so. null:
+ * `other` does not speak against the value.
+ */
+function invalidating(
+  view: View,
+  state: VoterState,
+  { id, epoch, deps }: ValidateRequest,
+  other: InstanceId,
+): ValidateConflict | null {
   if (hasDep(deps, other)) return null;
   const record = getIndexed(view, state, other);
-  // The global floor passed `other` only because the owner knows that `id` is decided (step 57). Rules a and b find a value that was
-  // decided by accepts. So `id` was committed fast, and this scan must not speak against that.
+  // The global floor passed `other` only because the owner knows that `id` is decided (step 57).
+  // Rules a and b find a value that was decided by accepts. So `id` was committed fast, and this
+  // scan must not speak against that.
   if (record === null) return null;
-  // Epochs order these two: every instance of an earlier epoch comes before those of a later one, without being in their deps.
+  // Epochs order these two: every instance of an earlier epoch comes before those of a later one,
+  // without being in their deps.
   if (record.epoch !== epoch) return null;
   if (record.phase === "committed") {
-    return record.value !== "nop" && !hasDep(record.deps, id) ? { id: other, committed: true } : null;
+    return record.value !== "nop" && !hasDep(record.deps, id)
+      ? { id: other, committed: true }
+      : null;
   }
   if (record.initDeps === null || hasDep(record.initDeps, id)) return null;
-  return chainOutcomeOf(state.chain, epoch, other) === "nop" ? null : { id: other, committed: false };
+  return chainOutcomeOf(state.chain, epoch, other) === "nop"
+    ? null
+    : { id: other, committed: false };
 }

@@ -1,7 +1,7 @@
 /**
- * The acceptor: from one replica's record of an instance and one request it makes a reply, and the writes that must be durable before the
- * reply is sent. Every request is checked by every guard, because requests come late, twice, out of order and after crashes.
- * spec/PROPOSAL.md.
+ * The acceptor: from one replica's record of an instance and one request it makes a reply, and the
+ * writes that must be durable before the reply is sent. Every request is checked by every guard,
+ * because requests come late, twice, out of order and after crashes. spec/PROPOSAL.md.
  */
 import { onValidate } from "./acceptor-validate.ts";
 import { unreachable } from "./assert.ts";
@@ -26,7 +26,16 @@ import { blankInstance, commitInstance, getInstance, putInstance, takeValue } fr
 import { fixedLimits, type Limits } from "./limits.ts";
 import type { AcceptorReply, AcceptorRequest } from "./messages.ts";
 import { inSettled } from "./settled.ts";
-import type { Ballot, ChainLink, Deps, InstanceId, InstanceRecord, Step, Value, View } from "./types.ts";
+import type {
+  Ballot,
+  ChainLink,
+  Deps,
+  InstanceId,
+  InstanceRecord,
+  Step,
+  Value,
+  View,
+} from "./types.ts";
 import { samePayload, sameValue } from "./value.ts";
 
 export { fastCommit, ownCommit, selfAccept, startRecovery, submit } from "./acceptor-own.ts";
@@ -48,7 +57,8 @@ export function stepAcceptor(view: View, request: AcceptorRequest, limits: Limit
   const { id } = request;
   const notice = request.kind === "commit" || request.kind === "waiting";
   // Step 2.
-  if (covers(state.progress.globalFloor, id)) return replyOnly(notice ? { kind: "ok" } : { kind: "settled", id });
+  if (covers(state.progress.globalFloor, id))
+    return replyOnly(notice ? { kind: "ok" } : { kind: "settled", id });
   switch (request.kind) {
     case "commit":
       return onCommit(view, state, request, limits);
@@ -77,30 +87,45 @@ function fence(view: View, state: VoterState, request: VoteRequest): AcceptorSte
   const { replica, chain } = state;
   const { id, epoch } = request;
   const known = getInstance(view, id);
-  // The reply names no epoch, so the sender would store the decision under its own. Reveal it only to requests of the same epoch.
+  // The reply names no epoch, so the sender would store the decision under its own. Reveal it only
+  // to requests of the same epoch.
   const isDecidedInEpoch = known?.phase === "committed" && known.epoch === epoch;
-  const decided = isDecidedInEpoch && known.value !== null ? committed(id, known.value, known.deps) : null;
-  const outcome = isOf(known, epoch) ? chainOutcomeOf(chain, epoch, id) : chainOutcomeOfSlot(chain, epoch, id);
-  // Step 3. The chain says which ids of a closed epoch are Nops. A settled instance that is not here must come from a member that has it.
+  const decided =
+    isDecidedInEpoch && known.value !== null ? committed(id, known.value, known.deps) : null;
+  const outcome = isOf(known, epoch)
+    ? chainOutcomeOf(chain, epoch, id)
+    : chainOutcomeOfSlot(chain, epoch, id);
+  // Step 3. The chain says which ids of a closed epoch are Nops. A settled instance that is not
+  // here must come from a member that has it.
   if (epoch < replica.epoch) {
     if (decided !== null) return decided;
-    return request.kind !== "preAccept" && outcome === "nop" ? committed(id, "nop", NO_DEPS) : replyOnly(staleEpoch(state, epoch));
+    return request.kind !== "preAccept" && outcome === "nop"
+      ? committed(id, "nop", NO_DEPS)
+      : replyOnly(staleEpoch(state, epoch));
   }
   // Steps 4 and 5.
   if (epoch > replica.epoch || !state.voter) return replyOnly(notVoting(state));
   if (decided !== null) return decided;
-  if (known?.phase === "committed") return replyOnly(known.epoch < epoch ? notVoting(state) : { kind: "frozen", epoch });
+  if (known?.phase === "committed")
+    return replyOnly(known.epoch < epoch ? notVoting(state) : { kind: "frozen", epoch });
   // Step 7, before step 6: the owner learns that the epoch is ending, and retries in the next one.
   if (request.kind === "preAccept" && state.frozen) return replyOnly({ kind: "frozen", epoch });
-  // Step 6. An instance of an earlier epoch that came with a snapshot has no record here, and there is nothing to vote on.
+  // Step 6. An instance of an earlier epoch that came with a snapshot has no record here, and there
+  // is nothing to vote on.
   if (outcome === "nop") return committed(id, "nop", NO_DEPS);
-  if (outcome === "earlier" || (known === null && covers(state.progress.executed, id))) return replyOnly(notVoting(state));
-  // Step 7. Until K is known, a Nop may be accepted: a slow quorum has joined the recovery that proposes it, so K will have the id.
-  const isNop = request.kind === "accept" && request.value === "nop" && linkOf(chain, epoch + 1) === null;
+  if (outcome === "earlier" || (known === null && covers(state.progress.executed, id)))
+    return replyOnly(notVoting(state));
+  // Step 7. Until K is known, a Nop may be accepted: a slow quorum has joined the recovery that
+  // proposes it, so K will have the id.
+  const isNop =
+    request.kind === "accept" && request.value === "nop" && linkOf(chain, epoch + 1) === null;
   return isNop || mayTake(state, id) ? null : replyOnly({ kind: "frozen", epoch });
 }
 
-/** The request is of this replica's epoch, this replica votes in it, and the instance is not decided here. */
+/**
+ * The request is of this replica's epoch, this replica votes in it, and the instance is not decided
+ * here.
+ */
 function vote(view: View, state: VoterState, request: VoteRequest, limits: Limits): AcceptorStep {
   const { id, epoch } = request;
   const record = recordIn(getInstance(view, id), epoch) ?? blankInstance(epoch, id);
@@ -122,8 +147,15 @@ function nack({ id, ballot }: InstanceRecord): AcceptorStep {
   return replyOnly({ kind: "nack", id, ballot });
 }
 
-/** Step 8: counter 0 belongs to the owner, and only for Accept. Every other ballot belongs to a voter, and its counter may not jump too far. */
-function isValidBallot(link: ChainLink | null, record: InstanceRecord, request: Exclude<VoteRequest, { kind: "preAccept" }>): boolean {
+/**
+ * Step 8: counter 0 belongs to the owner, and only for Accept. Every other ballot belongs to a
+ * voter, and its counter may not jump too far.
+ */
+function isValidBallot(
+  link: ChainLink | null,
+  record: InstanceRecord,
+  request: Exclude<VoteRequest, { kind: "preAccept" }>,
+): boolean {
   const { ballot, epoch, id } = request;
   if (ballot.epoch !== epoch || !(link?.voters.includes(ballot.replica) ?? false)) return false;
   if (ballot.counter === 0) return request.kind === "accept" && ballot.replica === ownerOf(id);
@@ -131,11 +163,18 @@ function isValidBallot(link: ChainLink | null, record: InstanceRecord, request: 
 }
 
 /** Steps 12 to 15. */
-function onPreAccept(view: View, state: VoterState, record: InstanceRecord, request: RequestOf<"preAccept">, limits: Limits): AcceptorStep {
+function onPreAccept(
+  view: View,
+  state: VoterState,
+  record: InstanceRecord,
+  request: RequestOf<"preAccept">,
+  limits: Limits,
+): AcceptorStep {
   const { id, payload, deps: ownerDeps } = request;
   // Step 12: this replica joined a recovery, or the owner itself has already sent Accept.
   if (record.ballot.counter !== 0 || record.phase === "accepted") return nack(record);
-  // Step 13: a duplicate gets the first reply again. Another payload under the same id comes from an owner that lost its storage.
+  // Step 13: a duplicate gets the first reply again. Another payload under the same id comes from
+  // an owner that lost its storage.
   if (record.phase === "preaccepted") {
     const same =
       record.initPayload !== null &&
@@ -145,40 +184,72 @@ function onPreAccept(view: View, state: VoterState, record: InstanceRecord, requ
     return same ? replyOnly({ kind: "preAcceptOk", id, deps: record.deps }) : nack(record);
   }
   if (state.link === null || !state.link.voters.includes(ownerOf(id))) return nack(record);
-  // Step 14. Every conflict known here counts, even a later slot of the owner's own column. Several processes reserve slots in blocks, so
-  // the order of the slots is not the order of submission. An id too many in the deps does no harm.
+  // Step 14. Every conflict known here counts, even a later slot of the owner's own column. Several
+  // processes reserve slots in blocks, so the order of the slots is not the order of submission. An
+  // id too many in the deps does no harm.
   const { settled } = state.link;
-  const { conflicts, writes } = register(view, { id, payload, known: ownerDeps.floor, progress: state.progress }, limits);
-  const deps = makeDeps(ownerDeps.floor, [...ownerDeps.explicit, ...conflicts.filter((other) => !inSettled(settled, other))]);
-  // The owner is far behind. The ids that all voters add must fit into one message, so the instance is refused and left to recovery.
+  const { conflicts, writes } = register(
+    view,
+    { id, payload, known: ownerDeps.floor, progress: state.progress },
+    limits,
+  );
+  const deps = makeDeps(ownerDeps.floor, [
+    ...ownerDeps.explicit,
+    ...conflicts.filter((other) => !inSettled(settled, other)),
+  ]);
+  // The owner is far behind. The ids that all voters add must fit into one message, so the instance
+  // is refused and left to recovery.
   if (deps.explicit.length > ownerDeps.explicit.length + limits.submitDepsMax) return nack(record);
   // Step 15.
-  const next: InstanceRecord = { ...record, phase: "preaccepted", value: payload, deps, initPayload: payload, initDeps: ownerDeps };
+  const next: InstanceRecord = {
+    ...record,
+    phase: "preaccepted",
+    value: payload,
+    deps,
+    initPayload: payload,
+    initDeps: ownerDeps,
+  };
   return { reply: { kind: "preAcceptOk", id, deps }, writes: [...writes, putInstance(next)] };
 }
 
 /** Steps 21 to 23. */
-function onAccept(view: View, state: VoterState, record: InstanceRecord, request: RequestOf<"accept">, limits: Limits): AcceptorStep {
+function onAccept(
+  view: View,
+  state: VoterState,
+  record: InstanceRecord,
+  request: RequestOf<"accept">,
+  limits: Limits,
+): AcceptorStep {
   const { id, ballot, value } = request;
   const deps = value === "nop" ? NO_DEPS : request.deps;
   // Step 22.
   if (compareBallots(record.ballot, ballot) > 0) return nack(record);
   if (record.phase === "accepted" && compareBallots(record.acceptedBallot, ballot) === 0) {
     // One ballot proposes one value. A second value gets no vote.
-    const same = record.value !== null && sameValue(record.value, value) && sameDeps(record.deps, deps);
+    const same =
+      record.value !== null && sameValue(record.value, value) && sameDeps(record.deps, deps);
     return same ? replyOnly({ kind: "acceptOk", id, ballot }) : nack(record);
   }
   // Step 23.
   const taken = takeValue(view, state, record, value, limits);
-  const next: InstanceRecord = { ...record, phase: "accepted", ballot, acceptedBallot: ballot, value: taken.value, deps };
+  const next: InstanceRecord = {
+    ...record,
+    phase: "accepted",
+    ballot,
+    acceptedBallot: ballot,
+    value: taken.value,
+    deps,
+  };
   return { reply: { kind: "acceptOk", id, ballot }, writes: [...taken.writes, putInstance(next)] };
 }
 
 /** Steps 29 and 30. */
 function onRecover(record: InstanceRecord, { ballot }: RequestOf<"recover">): AcceptorStep {
   const order = compareBallots(ballot, record.ballot);
-  if (order > 0) return { reply: recoverOk(record, ballot), writes: [putInstance({ ...record, ballot })] };
-  // Step 30: a repeated Recover gets the same reply until a value was accepted at its ballot. One lost reply must not waste a ballot.
+  if (order > 0)
+    return { reply: recoverOk(record, ballot), writes: [putInstance({ ...record, ballot })] };
+  // Step 30: a repeated Recover gets the same reply until a value was accepted at its ballot. One
+  // lost reply must not waste a ballot.
   const again = order === 0 && compareBallots(record.acceptedBallot, ballot) < 0;
   return again ? replyOnly(recoverOk(record, ballot)) : nack(record);
 }
@@ -200,17 +271,41 @@ function recoverOk(record: InstanceRecord, ballot: Ballot): AcceptorReply {
   };
 }
 
-/** Steps 25 to 27: voters and learners take a commit of any epoch, because every replica has the same decision. */
-function onCommit(view: View, state: VoterState, { id, epoch, value, deps }: RequestOf<"commit">, limits: Limits): AcceptorStep {
-  return { reply: { kind: "ok" }, writes: commitInstance(view, state, { id, epoch, value, deps, path: null }, limits) };
+/**
+ * Steps 25 to 27: voters and learners take a commit of any epoch, because every replica has the
+ * same decision.
+ */
+function onCommit(
+  view: View,
+  state: VoterState,
+  { id, epoch, value, deps }: RequestOf<"commit">,
+  limits: Limits,
+): AcceptorStep {
+  return {
+    reply: { kind: "ok" },
+    writes: commitInstance(view, state, { id, epoch, value, deps, path: null }, limits),
+  };
 }
 
-/** Step 45: the notice is a fact about the past, which is true in every ballot. So the highest count is kept. */
-function onWaiting(view: View, state: VoterState, { id, epoch, count }: RequestOf<"waiting">): AcceptorStep {
+/**
+ * Step 45: the notice is a fact about the past, which is true in every ballot. So the highest count
+ * is kept.
+ */
+function onWaiting(
+  view: View,
+  state: VoterState,
+  { id, epoch, count }: RequestOf<"waiting">,
+): AcceptorStep {
   const { replica, chain, progress } = state;
   const known = getInstance(view, id);
   const late = known?.phase === "committed" || (known === null && covers(progress.executed, id));
-  if (late || epoch !== replica.epoch || !state.voter || chainOutcomeOf(chain, epoch, id) !== "open") return replyOnly({ kind: "ok" });
+  if (
+    late ||
+    epoch !== replica.epoch ||
+    !state.voter ||
+    chainOutcomeOf(chain, epoch, id) !== "open"
+  )
+    return replyOnly({ kind: "ok" });
   const record = recordIn(known, epoch) ?? blankInstance(epoch, id);
   if (count <= record.waitingCount) return replyOnly({ kind: "ok" });
   return { reply: { kind: "ok" }, writes: [putInstance({ ...record, waitingCount: count })] };

@@ -4,8 +4,9 @@ export class InvariantViolation extends Error {
 }
 
 /**
- * Another replica names a decision that differs from the decision here. One of the two replicas is wrong, perhaps the other one. So the
- * message is refused whole, and the process goes on (decision 0014).
+ * Another replica names a decision that differs from the decision here. One of the two replicas is
+ * wrong, perhaps the other one. So the message is refused whole, and the process goes on
+ * (decision 0014).
  */
 export class Contradiction extends InvariantViolation {
   override readonly name = "Contradiction";

@@ -11,7 +11,10 @@ export function compareBallots(a: Ballot, b: Ballot): number {
   return a.epoch - b.epoch || a.counter - b.counter || a.replica - b.replica;
 }
 
-/** A ballot of `replica` above `seen`. The caller must store it before sending it, so that no ballot is used twice, even after a restart. */
+/**
+ * A ballot of `replica` above `seen`. The caller must store it before sending it, so that no ballot
+ * is used twice, even after a restart.
+ */
 export function nextBallot(seen: Ballot, replica: ReplicaId): Ballot {
   return { epoch: seen.epoch, counter: seen.counter + 1, replica };
 }

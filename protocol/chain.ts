@@ -1,4 +1,7 @@
-/** The chain of configurations: one link for each epoch, with its voters and what was settled before it. spec/RECONFIGURE.md. */
+/**
+ * The chain of configurations: one link for each epoch, with its voters and what was settled before
+ * it. spec/RECONFIGURE.md.
+ */
 import { assert } from "./assert.ts";
 import { type Formats, knownNumbers, mayFollow, numberOf, withFormat } from "./format.ts";
 import { frontierWithin } from "./frontier.ts";
@@ -6,7 +9,16 @@ import { fixedLimits } from "./limits.ts";
 import { membersText } from "./members.ts";
 import type { ReplicaStatus } from "./messages.ts";
 import { inSettled, NOTHING_SETTLED } from "./settled.ts";
-import type { ChainLink, Epoch, Members, Progress, ReplicaId, ReplicaState, Settled, View } from "./types.ts";
+import type {
+  ChainLink,
+  Epoch,
+  Members,
+  Progress,
+  ReplicaId,
+  ReplicaState,
+  Settled,
+  View,
+} from "./types.ts";
 
 /** SHA-256 of a text, hex. The caller passes it in, because protocol/ imports no package. */
 export type Hash = (text: string) => string;
@@ -16,10 +28,20 @@ export const PAGE_LINKS_MAX = 32;
 
 /** Epoch 1: one voter, nothing settled. */
 export function genesisLink(
-  { voter, members, format }: { readonly voter: ReplicaId; readonly members: Members; readonly format: number },
+  {
+    voter,
+    members,
+    format,
+  }: { readonly voter: ReplicaId; readonly members: Members; readonly format: number },
   hash: Hash,
 ): ChainLink {
-  const link = { epoch: 1 as Epoch, voters: [voter], settled: NOTHING_SETTLED, members, previousHash: "" };
+  const link = {
+    epoch: 1 as Epoch,
+    voters: [voter],
+    settled: NOTHING_SETTLED,
+    members,
+    previousHash: "",
+  };
   return hashed(withFormat(link, format), hash);
 }
 
@@ -42,7 +64,19 @@ export function makeLink(input: Next, hash: Hash): ChainLink {
   );
   assert(includes(settled, previous.settled), "K never shrinks");
   assert(mayFollow(previous, { format }), "no epoch has an older format than the one before it");
-  return hashed(withFormat({ epoch: (previous.epoch + 1) as Epoch, voters, settled, members, previousHash: previous.hash }, format), hash);
+  return hashed(
+    withFormat(
+      {
+        epoch: (previous.epoch + 1) as Epoch,
+        voters,
+        settled,
+        members,
+        previousHash: previous.hash,
+      },
+      format,
+    ),
+    hash,
+  );
 }
 
 function hashed(link: Omit<ChainLink, "hash">, hash: Hash): ChainLink {
@@ -59,13 +93,30 @@ function titleText(format: number): string {
   return format === 1 ? '["epoxy config link",' : `["epoxy config link of format ${format}",`;
 }
 
-function fieldsText({ epoch, voters, settled, members, previousHash }: Omit<ChainLink, "hash">): string {
-  return JSON.stringify([epoch, voters, settled.frontier, settled.listed, membersText(members), previousHash]).slice(1);
+function fieldsText({
+  epoch,
+  voters,
+  settled,
+  members,
+  previousHash,
+}: Omit<ChainLink, "hash">): string {
+  return JSON.stringify([
+    epoch,
+    voters,
+    settled.frontier,
+    settled.listed,
+    membersText(members),
+    previousHash,
+  ]).slice(1);
 }
 
-/** The link in the format that its hash shows, which a message does not name. null: the hash fits no format that this build knows. Step 19. */
+/**
+ * The link in the format that its hash shows, which a message does not name. null: the hash fits no
+ * format that this build knows. Step 19.
+ */
 function verified(link: ChainLink, hash: Hash, formats: Formats): ChainLink | null {
-  // The members are the value of a key, so no real link has longer ones. They would be hashed once for each format.
+  // The members are the value of a key, so no real link has longer ones. They would be hashed once
+  // for each format.
   if (membersText(link.members).length > fixedLimits.valueBytesMax) return null;
   const fields = fieldsText(link);
   const format = knownNumbers(formats).find((each) => link.hash === hash(titleText(each) + fields));
@@ -74,30 +125,46 @@ function verified(link: ChainLink, hash: Hash, formats: Formats): ChainLink | nu
 
 /** Whether `high` has every instance of `low`. */
 function includes(high: Settled, low: Settled): boolean {
-  return frontierWithin(low.frontier, high.frontier) && low.listed.every((id) => inSettled(high, id));
+  return (
+    frontierWithin(low.frontier, high.frontier) && low.listed.every((id) => inSettled(high, id))
+  );
 }
 
 export type VerifiedLinks =
   | { readonly kind: "ok"; readonly chain: Chain }
-  /** `more` does not continue the chain: there is a gap or a wrong hash. No link of it was taken. */
+  /**
+   * `more` does not continue the chain: there is a gap or a wrong hash. No link of it was taken.
+   */
   | { readonly kind: "bad"; readonly reason: string }
-  /** One epoch has two configurations. This must never happen, and an operator has to look at it. */
+  /**
+   * One epoch has two configurations. This must never happen, and an operator has to look at it.
+   */
   | { readonly kind: "fork"; readonly epoch: Epoch };
 
 /** The chain with `more` appended. Links that it already has must be the same ones. */
-export function verifyLinks(chain: Chain, more: Chain, hash: Hash, formats: Formats): VerifiedLinks {
+export function verifyLinks(
+  chain: Chain,
+  more: Chain,
+  hash: Hash,
+  formats: Formats,
+): VerifiedLinks {
   const result = [...chain];
   for (const given of [...more].sort((a, b) => a.epoch - b.epoch)) {
     const link = verified(given, hash, formats);
     if (link === null)
-      return { kind: "bad", reason: `the hash of link ${given.epoch} does not match its content in any format up to ${formats.newest}` };
+      return {
+        kind: "bad",
+        reason: `the hash of link ${given.epoch} does not match its content in any format up to ${formats.newest}`,
+      };
     const known = linkOf(result, link.epoch);
     if (known !== null) {
       if (known.hash !== link.hash) return { kind: "fork", epoch: link.epoch };
       continue;
     }
     const last = result.at(-1) ?? null;
-    const reason = !mayFollow(last, link) ? `link ${link.epoch} has an older format than the one before it` : notNext(last, link);
+    const reason = !mayFollow(last, link)
+      ? `link ${link.epoch} has an older format than the one before it`
+      : notNext(last, link);
     if (reason !== null) return { kind: "bad", reason };
     result.push(link);
   }
@@ -106,8 +173,10 @@ export function verifyLinks(chain: Chain, more: Chain, hash: Hash, formats: Form
 
 /** Why `link` cannot follow `last` directly; null if it can. */
 export function notNext(last: ChainLink | null, link: ChainLink): string | null {
-  if (link.epoch !== (last?.epoch ?? 0) + 1) return `link ${link.epoch} does not follow link ${last?.epoch ?? 0}`;
-  if (link.previousHash !== (last?.hash ?? "")) return `link ${link.epoch} belongs to another chain`;
+  if (link.epoch !== (last?.epoch ?? 0) + 1)
+    return `link ${link.epoch} does not follow link ${last?.epoch ?? 0}`;
+  if (link.previousHash !== (last?.hash ?? ""))
+    return `link ${link.epoch} belongs to another chain`;
   const sorted = link.voters.every((id, i) => i === 0 || id > (link.voters[i - 1] as ReplicaId));
   if (!sorted || link.voters.length < 1 || link.voters.length > fixedLimits.votersMax)
     return `link ${link.epoch} has an invalid list of voters`;
@@ -120,7 +189,10 @@ export function linkOf(chain: Chain, epoch: number): ChainLink | null {
   return chain[epoch - 1] ?? null;
 }
 
-/** The next page of links for a replica that knows `epoch` (step 14). A long chain would not arrive within a request's timeout. */
+/**
+ * The next page of links for a replica that knows `epoch` (step 14). A long chain would not arrive
+ * within a request's timeout.
+ */
 export function linksAfter(chain: Chain, epoch: number): Chain {
   return chain.slice(epoch, epoch + PAGE_LINKS_MAX);
 }
@@ -129,29 +201,46 @@ export function isVoter(chain: Chain, epoch: number, replica: ReplicaId): boolea
   return linkOf(chain, epoch)?.voters.includes(replica) ?? false;
 }
 
-/** A replica that has never voted has made no promise, so it may continue with new storage (RECONFIGURE step 2). */
+/**
+ * A replica that has never voted has made no promise, so it may continue with new storage
+ * (RECONFIGURE step 2).
+ */
 export function hasVoted(chain: Chain, replica: ReplicaId): boolean {
   return chain.some(({ voters }) => voters.includes(replica));
 }
 
-/** The number of members in the first link. It is 1 unless `epoxy init` formed the cluster. Step 0b. */
+/**
+ * The number of members in the first link. It is 1 unless `epoxy init` formed the cluster. Step 0b.
+ */
 export function founderCount(chain: Chain): number {
   return chain[0]?.members.members.length ?? 0;
 }
 
-/** Whether the cluster has never had as many voters as founding members. Until then it serves no client. Step 0c. */
+/**
+ * Whether the cluster has never had as many voters as founding members. Until then it serves no
+ * client. Step 0c.
+ */
 export function isForming(chain: Chain): boolean {
   const founders = founderCount(chain);
   return founders > 1 && !chain.some(({ voters }) => voters.length >= founders);
 }
 
-/** What a replica says of itself. A voter is active once it has activated an epoch in which it votes. */
-export function statusOf(replica: ReplicaState | null, chain: Chain, members: Members | null): ReplicaStatus {
+/**
+ * What a replica says of itself. A voter is active once it has activated an epoch in which it
+ * votes.
+ */
+export function statusOf(
+  replica: ReplicaState | null,
+  chain: Chain,
+  members: Members | null,
+): ReplicaStatus {
   if (replica === null) return "joining";
   const newest = chain.at(-1) ?? null;
   const votesOn = newest === null || newest.voters.includes(replica.self);
   if (votesOn && isVoter(chain, replica.epoch, replica.self)) return "active";
-  const gone = [members, newest?.members ?? null].some((list) => list?.removed.includes(replica.self) ?? false);
+  const gone = [members, newest?.members ?? null].some(
+    (list) => list?.removed.includes(replica.self) ?? false,
+  );
   return gone && !votesOn ? "removed" : "learning";
 }
 

@@ -1,7 +1,18 @@
 /** What a replica does while one epoch ends and the next one begins: spec/RECONFIGURE.md. */
 import { assert, Contradiction } from "./assert.ts";
 import { compareBallots, nextBallot } from "./ballot.ts";
-import { type Chain, chainOf, type Hash, isVoter, linkOf, linksAfter, notNext, progressOf, statusOf, verifyLinks } from "./chain.ts";
+import {
+  type Chain,
+  chainOf,
+  type Hash,
+  isVoter,
+  linkOf,
+  linksAfter,
+  notNext,
+  progressOf,
+  statusOf,
+  verifyLinks,
+} from "./chain.ts";
 import { NO_DEPS } from "./deps.ts";
 import { isOf } from "./epoch-fence.ts";
 import { MalformedError } from "./errors.ts";
@@ -37,33 +48,52 @@ function executedHere(view: View, progress: Progress, id: InstanceId): boolean {
 
 type Voter = { readonly kind: "voter"; readonly replica: ReplicaState; readonly chain: Chain };
 
-/** This replica as a voter that has activated `epoch` and knows no later epoch. Otherwise the reason why it takes no part. */
+/**
+ * This replica as a voter that has activated `epoch` and knows no later epoch. Otherwise the reason
+ * why it takes no part.
+ */
 function asVoter(view: View, epoch: Epoch): Voter | RefusedByEpoch {
   const replica = view.get("replica", "");
   const chain = chainOf(view);
-  if (linkOf(chain, epoch + 1) !== null) return { kind: "staleEpoch", links: linksAfter(chain, epoch) };
+  if (linkOf(chain, epoch + 1) !== null)
+    return { kind: "staleEpoch", links: linksAfter(chain, epoch) };
   if (replica === null || replica.epoch !== epoch || !isVoter(chain, epoch, replica.self)) {
-    return { kind: "notVoting", epoch: replica?.epoch ?? 0, status: statusOf(replica, chain, null) };
+    return {
+      kind: "notVoting",
+      epoch: replica?.epoch ?? 0,
+      status: statusOf(replica, chain, null),
+    };
   }
   return { kind: "voter", replica, chain };
 }
 
-export type FreezeReply = { readonly kind: "frozen" } | { readonly kind: "already"; readonly reported: Settled } | RefusedByEpoch;
+export type FreezeReply =
+  | { readonly kind: "frozen" }
+  | { readonly kind: "already"; readonly reported: Settled }
+  | RefusedByEpoch;
 
-/** Step 4: from now on this replica starts nothing new in `epoch`. `report` fixes Rep after the caller has listed the records. */
+/**
+ * Step 4: from now on this replica starts nothing new in `epoch`. `report` fixes Rep after the
+ * caller has listed the records.
+ */
 export function freeze(view: View, epoch: Epoch): Step<FreezeReply> {
   const voter = asVoter(view, epoch);
   if (voter.kind !== "voter") return { reply: voter, writes: [] };
   const { replica } = voter;
-  if (replica.reported !== null) return { reply: { kind: "already", reported: replica.reported }, writes: [] };
+  if (replica.reported !== null)
+    return { reply: { kind: "already", reported: replica.reported }, writes: [] };
   if (replica.frozen) return { reply: { kind: "frozen" }, writes: [] };
-  return { reply: { kind: "frozen" }, writes: [{ kind: "replica", id: "", record: { ...replica, frozen: true } }] };
+  return {
+    reply: { kind: "frozen" },
+    writes: [{ kind: "replica", id: "", record: { ...replica, frozen: true } }],
+  };
 }
 
 /**
  * Step 5: fixes Rep of `epoch`. The first Rep stays.
- * `reported` must have every id that has a record at this replica. So the caller waits until the freeze is durable, lists the records,
- * and then reads the executed prefix. An instance that is executed in between is then in the list or in the prefix.
+ * `reported` must have every id that has a record at this replica. So the caller waits until the
+ * freeze is durable, lists the records, and then reads the executed prefix. An instance that is
+ * executed in between is then in the list or in the prefix.
  */
 export function report(
   view: View,
@@ -71,15 +101,21 @@ export function report(
 ): Step<{ readonly reported: Settled }> {
   const replica = view.get("replica", "");
   assert(replica !== null && replica.epoch >= epoch, `epoch ${epoch} is not active here`);
-  // This replica is in a later epoch, so the close is already decided and this report changes nothing.
+  // This replica is in a later epoch, so the close is already decided and this report changes
+  // nothing.
   if (replica.epoch > epoch) return { reply: { reported }, writes: [] };
   assert(replica.frozen, "Rep is fixed after freezing");
   if (replica.reported !== null) return { reply: { reported: replica.reported }, writes: [] };
-  return { reply: { reported }, writes: [{ kind: "replica", id: "", record: { ...replica, reported } }] };
+  return {
+    reply: { reported },
+    writes: [{ kind: "replica", id: "", record: { ...replica, reported } }],
+  };
 }
 
-export type ClosePrepareReply = PeerReplyOf<"closePromise"> | PeerReplyOf<"closeNack"> | RefusedByEpoch;
-export type CloseAcceptReply = PeerReplyOf<"closeAccepted"> | PeerReplyOf<"closeNack"> | RefusedByEpoch;
+export type ClosePrepareReply =
+  PeerReplyOf<"closePromise"> | PeerReplyOf<"closeNack"> | RefusedByEpoch;
+export type CloseAcceptReply =
+  PeerReplyOf<"closeAccepted"> | PeerReplyOf<"closeNack"> | RefusedByEpoch;
 type CloseBallot = { readonly epoch: Epoch; readonly ballot: Ballot };
 
 /** The acceptor's current state for the decree that closes `epoch`. */
@@ -90,8 +126,9 @@ function closeRecord(view: View, epoch: Epoch): CloseRecord {
 }
 
 /**
- * Step 6: takes a ballot that this replica has never used, and promises it to itself in the same step. Two processes of one replica must
- * not share a ballot, and a repeated `closePrepare` succeeds again. So a proposer takes its ballots from here only.
+ * Step 6: takes a ballot that this replica has never used, and promises it to itself in the same
+ * step. Two processes of one replica must not share a ballot, and a repeated `closePrepare`
+ * succeeds again. So a proposer takes its ballots from here only.
  */
 export function reserveCloseBallot(
   view: View,
@@ -100,9 +137,13 @@ export function reserveCloseBallot(
   const voter = asVoter(view, epoch);
   if (voter.kind !== "voter") return { reply: voter, writes: [] };
   const record = closeRecord(view, epoch);
-  const seen = above !== null && compareBallots(above, record.promised) > 0 ? above : record.promised;
+  const seen =
+    above !== null && compareBallots(above, record.promised) > 0 ? above : record.promised;
   const ballot = nextBallot({ ...seen, epoch }, voter.replica.self);
-  return { reply: { kind: "reserved", ballot }, writes: [{ kind: "close", id: "", record: { ...record, promised: ballot } }] };
+  return {
+    reply: { kind: "reserved", ballot },
+    writes: [{ kind: "close", id: "", record: { ...record, promised: ballot } }],
+  };
 }
 
 /** Step 6, acceptor: phase 1 of single-decree Paxos. */
@@ -122,36 +163,58 @@ export function closePrepare(view: View, { epoch, ballot }: CloseBallot): Step<C
  *
  * @throws MalformedError for a link that does not follow the link of this epoch
  */
-export function closeAccept(view: View, { epoch, ballot, link }: CloseBallot & { readonly link: ChainLink }): Step<CloseAcceptReply> {
+export function closeAccept(
+  view: View,
+  { epoch, ballot, link }: CloseBallot & { readonly link: ChainLink },
+): Step<CloseAcceptReply> {
   const voter = asVoter(view, epoch);
   if (voter.kind !== "voter") return { reply: voter, writes: [] };
   const reason = notNext(linkOf(voter.chain, epoch), link);
   if (reason !== null) throw new MalformedError(reason);
   const record = closeRecord(view, epoch);
-  if (compareBallots(ballot, record.promised) < 0) return { reply: { kind: "closeNack", ballot: record.promised }, writes: [] };
+  if (compareBallots(ballot, record.promised) < 0)
+    return { reply: { kind: "closeNack", ballot: record.promised }, writes: [] };
   const accepted: CloseRecord = { epoch, promised: ballot, accepted: { ballot, link } };
-  return { reply: { kind: "closeAccepted" }, writes: [{ kind: "close", id: "", record: accepted }] };
+  return {
+    reply: { kind: "closeAccepted" },
+    writes: [{ kind: "close", id: "", record: accepted }],
+  };
 }
 
-/** Step 7, proposer: the link with the highest accepted ballot among the promises of a quorum. Without one, the proposer's own link. */
-export function chooseClose(promises: readonly { readonly accepted: CloseRecord["accepted"] }[], own: ChainLink): ChainLink {
+/**
+ * Step 7, proposer: the link with the highest accepted ballot among the promises of a quorum.
+ * Without one, the proposer's own link.
+ */
+export function chooseClose(
+  promises: readonly { readonly accepted: CloseRecord["accepted"] }[],
+  own: ChainLink,
+): ChainLink {
   let best: CloseRecord["accepted"] = null;
   for (const { accepted } of promises) {
-    if (accepted !== null && (best === null || compareBallots(accepted.ballot, best.ballot) > 0)) best = accepted;
+    if (accepted !== null && (best === null || compareBallots(accepted.ballot, best.ballot) > 0))
+      best = accepted;
   }
   return best?.link ?? own;
 }
 
 /**
- * Step 8: appends decided links. A replica that learns the link after its own epoch is frozen in its epoch (R7).
+ * Step 8: appends decided links. A replica that learns the link after its own epoch is frozen in
+ * its epoch (R7).
  *
  * @throws Contradiction when one epoch has two configurations
  */
-export function learnLinks(view: View, links: Chain, hash: Hash, formats: Formats): Step<{ readonly learned: boolean }> {
+export function learnLinks(
+  view: View,
+  links: Chain,
+  hash: Hash,
+  formats: Formats,
+): Step<{ readonly learned: boolean }> {
   const chain = chainOf(view);
   const verified = verifyLinks(chain, links, hash, formats);
-  if (verified.kind === "fork") throw new Contradiction(`epoch ${verified.epoch} has two configurations`);
-  if (verified.kind === "bad" || verified.chain.length === chain.length) return { reply: { learned: false }, writes: [] };
+  if (verified.kind === "fork")
+    throw new Contradiction(`epoch ${verified.epoch} has two configurations`);
+  if (verified.kind === "bad" || verified.chain.length === chain.length)
+    return { reply: { learned: false }, writes: [] };
   const writes: Write[] = [{ kind: "chain", id: "", record: { links: verified.chain } }];
   const replica = view.get("replica", "");
   if (replica !== null && !replica.frozen && verified.chain.length > replica.epoch) {
@@ -161,13 +224,15 @@ export function learnLinks(view: View, links: Chain, hash: Hash, formats: Format
 }
 
 /**
- * Step 9: an instance that a closed epoch did not settle is a committed Nop for ever (R4), even if a wrong peer said that it was committed.
- * This gives the writes for such instances among `ids`. A record decides which epoch its instance is of, unless the record is only a
- * promise to a recovery. An id without a record counts as one of this replica's epoch or an earlier one, because the caller has seen a
- * later slot of its column that is.
+ * Step 9: an instance that a closed epoch did not settle is a committed Nop for ever (R4), even if
+ * a wrong peer said that it was committed. This gives the writes for such instances among `ids`. A
+ * record decides which epoch its instance is of, unless the record is only a promise to a recovery.
+ * An id without a record counts as one of this replica's epoch or an earlier one, because the
+ * caller has seen a later slot of its column that is.
  *
- * @returns as `reply` the ids that were committed here as a command and are not executed yet. A quorum decided K, so the replica that
- * committed them was wrong. If one was executed, that shows when the states at the end of the epoch are compared.
+ * @returns as `reply` the ids that were committed here as a command and are not executed yet. A
+ *   quorum decided K, so the replica that committed them was wrong. If one was executed, that shows
+ *   when the states at the end of the epoch are compared.
  */
 export function settleOutside(view: View, ids: readonly InstanceId[]): Step<readonly InstanceId[]> {
   const chain = chainOf(view);
@@ -177,10 +242,16 @@ export function settleOutside(view: View, ids: readonly InstanceId[]): Step<read
   const wrong: InstanceId[] = [];
   for (const id of ids) {
     const known = getInstance(view, id);
-    if (known === null && (replica === null || replica.epoch === 0 || covers(executed, id))) continue;
+    if (known === null && (replica === null || replica.epoch === 0 || covers(executed, id)))
+      continue;
     const record = known ?? blankInstance((replica as ReplicaState).epoch, id);
     const next = linkOf(chain, record.epoch + 1);
-    if (next === null || inSettled(next.settled, id) || (known !== null && !isOf(known, known.epoch))) continue;
+    if (
+      next === null ||
+      inSettled(next.settled, id) ||
+      (known !== null && !isOf(known, known.epoch))
+    )
+      continue;
     if (record.phase === "committed") {
       if (record.value === "nop" || record.executed) continue;
       wrong.push(id);
@@ -191,11 +262,13 @@ export function settleOutside(view: View, ids: readonly InstanceId[]): Step<read
 }
 
 export type Activable =
-  { readonly kind: "ready"; readonly boundary: Frontier } | { readonly kind: "missing"; readonly ids: readonly InstanceId[] };
+  | { readonly kind: "ready"; readonly boundary: Frontier }
+  | { readonly kind: "missing"; readonly ids: readonly InstanceId[] };
 
 /**
- * Step 11: whether all of K is executed here, so that this replica may activate its next epoch. Otherwise some of the ids that it has to
- * recover or fetch. The list is empty if the next link is not known.
+ * Step 11: whether all of K is executed here, so that this replica may activate its next epoch.
+ * Otherwise some of the ids that it has to recover or fetch. The list is empty if the next link is
+ * not known.
  */
 export function canActivate(view: View, chain: Chain): Activable {
   const replica = view.get("replica", "");
@@ -208,19 +281,28 @@ export function canActivate(view: View, chain: Chain): Activable {
     ids.push(id);
     if (ids.length === MISSING_MAX) break;
   }
-  return ids.length === 0 ? { kind: "ready", boundary: boundary(next.settled) } : { kind: "missing", ids };
+  return ids.length === 0
+    ? { kind: "ready", boundary: boundary(next.settled) }
+    : { kind: "missing", ids };
 }
 
 export type ActivateReply =
-  { readonly kind: "activated"; readonly epoch: Epoch } | { readonly kind: "notReady"; readonly ids: readonly InstanceId[] };
+  | { readonly kind: "activated"; readonly epoch: Epoch }
+  | { readonly kind: "notReady"; readonly ids: readonly InstanceId[] };
 
-/** Step 12: this replica enters the next epoch. Every id below the boundary of K that K lacks is a Nop for ever. */
+/**
+ * Step 12: this replica enters the next epoch. Every id below the boundary of K that K lacks is a
+ * Nop for ever.
+ */
 export function activate(view: View): Step<ActivateReply> {
   const replica = view.get("replica", "");
   const chain = chainOf(view);
   const able = canActivate(view, chain);
   if (replica === null || able.kind === "missing")
-    return { reply: { kind: "notReady", ids: able.kind === "missing" ? able.ids : [] }, writes: [] };
+    return {
+      reply: { kind: "notReady", ids: able.kind === "missing" ? able.ids : [] },
+      writes: [],
+    };
   const epoch = (replica.epoch + 1) as Epoch;
   const progress = progressOf(view);
   const executed = maxFrontier([progress.executed, able.boundary]);

@@ -1,4 +1,7 @@
-/** The codes that programs read in place of a message. Responses carry them to other releases, so a code never changes (spec/ERRORS.md). */
+/**
+ * The codes that programs read in place of a message. Responses carry them to other releases, so a
+ * code never changes (spec/ERRORS.md).
+ */
 
 /** Why a datacenter is not ready. */
 export const PROBLEM_CODES = [

@@ -5,8 +5,8 @@ import type { Access, Command, Entry, Footprint, Key, LeaseId, Payload } from ".
 /** Milliseconds of one idempotency bucket. */
 export const BUCKET_MS = 3_600_000;
 /**
- * With several buckets, processes that register instances at the same time seldom change the same index. There are few, because the record
- * of each closed bucket stays for ever.
+ * With several buckets, processes that register instances at the same time seldom change the same
+ * index. There are few, because the record of each closed bucket stays for ever.
  */
 export const BUCKETS_PER_HOUR = 16;
 
@@ -51,8 +51,9 @@ export function timestampHour(stampMs: number): number {
 }
 
 /**
- * The bucket of all entries of an instance: FNV-1a of their first idempotency key. Every replica must compute the same one, for ever.
- * Any bucket would do, since all buckets of an hour are closed at one point (decision 0018).
+ * The bucket of all entries of an instance: FNV-1a of their first idempotency key. Every replica
+ * must compute the same one, for ever. Any bucket would do, since all buckets of an hour are closed
+ * at one point (decision 0018).
  */
 export function bucketOf(entries: readonly Entry[]): number {
   const key = entries.find(({ idempotency }) => idempotency !== null)?.idempotency?.key ?? "";
@@ -61,17 +62,27 @@ export function bucketOf(entries: readonly Entry[]): number {
   return (hash >>> 0) % BUCKETS_PER_HOUR;
 }
 
-/** The hours of the entries' idempotency timestamps. An instance touches its bucket in each of these hours. */
+/**
+ * The hours of the entries' idempotency timestamps. An instance touches its bucket in each of these
+ * hours.
+ */
 export function hoursOf(entries: readonly Entry[]): ReadonlySet<number> {
   const hours = new Set<number>();
-  for (const { idempotency } of entries) if (idempotency !== null) hours.add(timestampHour(idempotency.stampMs));
+  for (const { idempotency } of entries)
+    if (idempotency !== null) hours.add(timestampHour(idempotency.stampMs));
   return hours;
 }
 
-/** The footprints of payloads in use. A payload never changes, and every step from its submit to its pruning needs them. */
+/**
+ * The footprints of payloads in use. A payload never changes, and every step from its submit to its
+ * pruning needs them.
+ */
 const known = new WeakMap<Payload, ReadonlyMap<Footprint, Access>>();
 
-/** Everything that a payload touches, and how. A footprint that it touches in two ways counts as written. */
+/**
+ * Everything that a payload touches, and how. A footprint that it touches in two ways counts as
+ * written.
+ */
 export function footprints(payload: Payload): ReadonlyMap<Footprint, Access> {
   let found = known.get(payload);
   if (found === undefined) {
@@ -91,11 +102,15 @@ function findFootprints(payload: Payload): ReadonlyMap<Footprint, Access> {
     for (const command of commands) touchCommand(command, touch);
     if (idempotency !== null) touch(idempotencyFootprint(idempotency.key), "write");
   }
-  for (const hour of hoursOf(payload.entries)) touch(bucketFootprint(hour, bucketOf(payload.entries)), "add");
+  for (const hour of hoursOf(payload.entries))
+    touch(bucketFootprint(hour, bucketOf(payload.entries)), "add");
   return found;
 }
 
-function touchCommand(command: Command, touch: (footprint: Footprint, access: Access) => void): void {
+function touchCommand(
+  command: Command,
+  touch: (footprint: Footprint, access: Access) => void,
+): void {
   switch (command.kind) {
     case "set":
     case "checkAndSet":
@@ -113,9 +128,12 @@ function touchCommand(command: Command, touch: (footprint: Footprint, access: Ac
       return touch(keyFootprint(command.key), "read");
     case "txn": {
       for (const { key } of command.checks) touch(keyFootprint(key), "read");
-      // An add inside a transaction depends on the checks. It does not commute, so it is a write of its key.
-      for (const inner of command.commands) touch(keyFootprint(inner.key), inner.kind === "get" ? "read" : "write");
-      for (const inner of command.commands) if (inner.kind === "attach") touch(leaseFootprint(inner.lease), "add");
+      // An add inside a transaction depends on the checks. It does not commute, so it is a write of
+      // its key.
+      for (const inner of command.commands)
+        touch(keyFootprint(inner.key), inner.kind === "get" ? "read" : "write");
+      for (const inner of command.commands)
+        if (inner.kind === "attach") touch(leaseFootprint(inner.lease), "add");
       return;
     }
     case "grantLease":

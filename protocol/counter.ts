@@ -3,7 +3,10 @@ import type { Bytes } from "./types.ts";
 const DIGITS = /^(?:0|-?[1-9][0-9]{0,18})$/;
 const CHARS_MAX = 20;
 
-/** The number in a counter's value, which is the canonical decimal text of a signed 64-bit integer. An absent key is 0. null: not a counter. */
+/**
+ * The number in a counter's value, which is the canonical decimal text of a signed 64-bit integer.
+ * An absent key is 0. null: not a counter.
+ */
 export function parseCounter(value: Bytes | null): bigint | null {
   if (value === null) return 0n;
   if (value.length > CHARS_MAX) return null;

@@ -35,5 +35,9 @@ export function unionDeps(a: Deps, b: Deps): Deps {
 
 /** Whether two sets are equal. Both must be in normal form. */
 export function sameDeps(a: Deps, b: Deps): boolean {
-  return sameFrontier(a.floor, b.floor) && a.explicit.length === b.explicit.length && a.explicit.every((id, i) => id === b.explicit[i]);
+  return (
+    sameFrontier(a.floor, b.floor) &&
+    a.explicit.length === b.explicit.length &&
+    a.explicit.every((id, i) => id === b.explicit[i])
+  );
 }

@@ -1,19 +1,28 @@
 /**
- * Compares replicas by digest: a snapshot with its source, and all members at the end of an epoch, when all of K is executed and nothing
- * later (spec/RECONFIGURE.md steps 3b and 10a).
+ * Compares replicas by digest: a snapshot with its source, and all members at the end of an epoch,
+ * when all of K is executed and nothing later (spec/RECONFIGURE.md steps 3b and 10a).
  */
 
 import { fixedLimits } from "./limits.ts";
 import { thresholds } from "./quorum.ts";
 import type { EndsRecord, Epoch, ReplicaId } from "./types.ts";
 
-/** The default for a replica that founded the cluster, or that finished its snapshot transfer before these records existed. */
+/**
+ * The default for a replica that founded the cluster, or that finished its snapshot transfer before
+ * these records existed.
+ */
 const NOTHING_KEPT: EndsRecord = { copiedIn: 0, differed: null, ends: [] };
-/** The prefix of a resync's learnId. Its text must not change, because coordinators of other builds match it. */
+/**
+ * The prefix of a resync's learnId. Its text must not change, because coordinators of other builds
+ * match it.
+ */
 export const RESYNC_PREFIX = "copy anew";
 const DIGEST = /^[0-9a-f]{32}$/;
 
-/** A pseudo-position that requests the digest at the end of the epoch. A build that does not know it refuses the request. */
+/**
+ * A pseudo-position that requests the digest at the end of the epoch. A build that does not know it
+ * refuses the request.
+ */
 export function endPosition(epoch: Epoch): string {
   return `end of epoch ${epoch}`;
 }
@@ -37,11 +46,17 @@ export function asDigest(text: string): string | null {
 export type StateSummary = {
   readonly position: string;
   readonly digest: string;
-  /** The number of replicated records, including idempotency records and closed buckets, which the digest omits. Null if unknown. */
+  /**
+   * The number of replicated records, including idempotency records and closed buckets, which the
+   * digest omits. Null if unknown.
+   */
   readonly records: number | null;
 };
 
-/** Encodes the final position of a snapshot transfer. No changes are read after it, so its text can also carry the summary. */
+/**
+ * Encodes the final position of a snapshot transfer. No changes are read after it, so its text can
+ * also carry the summary.
+ */
 export function formatSummary({ position, digest, records }: StateSummary): string {
   return `${position} ${digest} ${records ?? "-"}`;
 }
@@ -54,28 +69,43 @@ export function parseSummary(text: string): StateSummary | null {
 }
 
 /**
- * Describes how a complete snapshot differs from its source, or returns null. The snapshot may have more records, since the source may have
- * pruned idempotency records after sending them.
+ * Describes how a complete snapshot differs from its source, or returns null. The snapshot may have
+ * more records, since the source may have pruned idempotency records after sending them.
  */
-export function snapshotDiffers(own: Omit<StateSummary, "position">, source: Omit<StateSummary, "position">): string | null {
+export function snapshotDiffers(
+  own: Omit<StateSummary, "position">,
+  source: Omit<StateSummary, "position">,
+): string | null {
   if (own.digest !== source.digest) return "its keys, values or versions";
   if (own.records === null || source.records === null) return null;
-  return own.records < source.records ? `${source.records - own.records} of ${source.records} records` : null;
+  return own.records < source.records
+    ? `${source.records - own.records} of ${source.records} records`
+    : null;
 }
 
-/** Adds the digest at the end of an epoch. Skips an epoch that may predate this replica's snapshot, whose end state it never had. */
+/**
+ * Adds the digest at the end of an epoch. Skips an epoch that may predate this replica's snapshot,
+ * whose end state it never had.
+ */
 export function withEnd(record: EndsRecord | null, epoch: Epoch, digest: string): EndsRecord {
   const kept = record ?? NOTHING_KEPT;
   if (epoch < kept.copiedIn) return kept;
   const others = kept.ends.filter((end) => end.epoch !== epoch);
-  return { ...kept, ends: [...others, { epoch, digest }].sort((a, b) => a.epoch - b.epoch).slice(-fixedLimits.epochEndsKept) };
+  return {
+    ...kept,
+    ends: [...others, { epoch, digest }]
+      .sort((a, b) => a.epoch - b.epoch)
+      .slice(-fixedLimits.epochEndsKept),
+  };
 }
 
 export function digestAtEnd(record: EndsRecord | null, epoch: Epoch): string | null {
   return record?.ends.find((end) => end.epoch === epoch)?.digest ?? null;
 }
 
-/** Whether this replica's data is exactly that of the epoch's end, once all of K is executed here. */
+/**
+ * Whether this replica's data is exactly that of the epoch's end, once all of K is executed here.
+ */
 export function standsAtEnd(record: EndsRecord | null, epoch: number): boolean {
   return epoch > 0 && epoch >= (record?.copiedIn ?? 0);
 }
@@ -90,8 +120,9 @@ export type DigestComparison =
   | { readonly kind: "open" };
 
 /**
- * Compares a learner's digest with those of the epoch's voters. A slow quorum with the same digest decides. If there is none, and no more
- * replies will come, one voter with the learner's digest is enough: these voters go on voting with the same data in any case.
+ * Compares a learner's digest with those of the epoch's voters. A slow quorum with the same digest
+ * decides. If there is none, and no more replies will come, one voter with the learner's digest is
+ * enough: these voters go on voting with the same data in any case.
  *
  * @param input.digests the digest of each voter that replied, or null if it has none
  * @param input.isLast no more replies will come

@@ -1,18 +1,36 @@
-/** Epoch fencing: which requests a replica may vote on in each epoch (spec/PROPOSAL.md steps 2 to 8). */
+/**
+ * Epoch fencing: which requests a replica may vote on in each epoch (spec/PROPOSAL.md steps 2 to
+ * 8).
+ */
 import { chainOf, linkOf, linksAfter, progressOf, statusOf } from "./chain.ts";
 import { ownerOf } from "./ids.ts";
 import type { RefusedByEpoch } from "./messages.ts";
 import { inSettled } from "./settled.ts";
-import type { ChainLink, Epoch, InstanceId, InstanceRecord, Progress, ReplicaId, ReplicaState, Settled, View } from "./types.ts";
+import type {
+  ChainLink,
+  Epoch,
+  InstanceId,
+  InstanceRecord,
+  Progress,
+  ReplicaId,
+  ReplicaState,
+  Settled,
+  View,
+} from "./types.ts";
 
 /** The epoch, the configuration and the progress of this replica. Each step reads them once. */
 export type VoterState = {
   readonly replica: ReplicaState;
   readonly chain: readonly ChainLink[];
-  /** The link of the replica's own epoch. null: the replica is learning and has activated no epoch. */
+  /**
+   * The link of the replica's own epoch. null: the replica is learning and has activated no epoch.
+   */
   readonly link: ChainLink | null;
   readonly voter: boolean;
-  /** The replica starts nothing new in its epoch, because it acknowledged Freeze or knows the next link. */
+  /**
+   * The replica starts nothing new in its epoch, because it acknowledged Freeze or knows the next
+   * link.
+   */
   readonly frozen: boolean;
   readonly progress: Progress;
 };
@@ -35,16 +53,21 @@ export function voterStateOf(view: View): VoterState | null {
 
 /**
  * What the chain alone says about an instance that a message names as one of `epoch`:
- * `earlier`: K of the earlier epochs has it, so it is decided, and no vote of `epoch` may change it.
- * `nop`: K of the epoch that could have decided it lacks it, so it is a committed Nop everywhere, with or without a record.
- * `open`: neither of these.
+ * `earlier`: K of the earlier epochs has it, so it is decided, and no vote of `epoch` may change
+ * it. `nop`: K of the epoch that could have decided it lacks it, so it is a committed Nop
+ * everywhere, with or without a record. `open`: neither of these.
  */
 export type ChainOutcome = "open" | "earlier" | "nop";
 
 /**
- * Step 6, for an instance known to be of `epoch`. If the link of `epoch` is not known yet, as with an early commit, the result is `open`.
+ * Step 6, for an instance known to be of `epoch`. If the link of `epoch` is not known yet, as with
+ * an early commit, the result is `open`.
  */
-export function chainOutcomeOf(chain: readonly ChainLink[], epoch: Epoch, id: InstanceId): ChainOutcome {
+export function chainOutcomeOf(
+  chain: readonly ChainLink[],
+  epoch: Epoch,
+  id: InstanceId,
+): ChainOutcome {
   const outcome = chainOutcomeOfSlot(chain, epoch, id);
   if (outcome !== "open") return outcome;
   const closed = linkOf(chain, epoch + 1)?.settled ?? null;
@@ -52,10 +75,15 @@ export function chainOutcomeOf(chain: readonly ChainLink[], epoch: Epoch, id: In
 }
 
 /**
- * Step 6, for an id whose epoch no record shows. The sender may have inferred the id from later slots of its column. Above the boundary of
- * K the id may belong to the next epoch, and a closed epoch must not call it a Nop.
+ * Step 6, for an id whose epoch no record shows. The sender may have inferred the id from later
+ * slots of its column. Above the boundary of K the id may belong to the next epoch, and a closed
+ * epoch must not call it a Nop.
  */
-export function chainOutcomeOfSlot(chain: readonly ChainLink[], epoch: Epoch, id: InstanceId): ChainOutcome {
+export function chainOutcomeOfSlot(
+  chain: readonly ChainLink[],
+  epoch: Epoch,
+  id: InstanceId,
+): ChainOutcome {
   const opened = linkOf(chain, epoch)?.settled ?? null;
   if (opened !== null) {
     if (inSettled(opened, id)) return "earlier";
@@ -66,16 +94,23 @@ export function chainOutcomeOfSlot(chain: readonly ChainLink[], epoch: Epoch, id
 }
 
 /**
- * RECONFIGURE 9a, for an id that no member has a record of. It is a Nop for ever if its owner was removed and K of the last epoch in which
- * the owner voted lacks the id. This gives that epoch, or null if the id may be something else. `removed` must come from the members key
- * as executed here. Then no link that this replica lacks has the owner among its voters.
+ * RECONFIGURE 9a, for an id that no member has a record of. It is a Nop for ever if its owner was
+ * removed and K of the last epoch in which the owner voted lacks the id. This gives that epoch, or
+ * null if the id may be something else. `removed` must come from the members key as executed here.
+ * Then no link that this replica lacks has the owner among its voters.
  */
-export function epochOfAbandoned(chain: readonly ChainLink[], removed: readonly ReplicaId[], id: InstanceId): Epoch | null {
+export function epochOfAbandoned(
+  chain: readonly ChainLink[],
+  removed: readonly ReplicaId[],
+  id: InstanceId,
+): Epoch | null {
   const owner = ownerOf(id);
   if (!removed.includes(owner)) return null;
   const last = chain.findLast(({ voters }) => voters.includes(owner));
   const closed = last === undefined ? null : linkOf(chain, last.epoch + 1);
-  return last !== undefined && closed !== null && !inSettled(closed.settled, id) ? last.epoch : null;
+  return last !== undefined && closed !== null && !inSettled(closed.settled, id)
+    ? last.epoch
+    : null;
 }
 
 /** Whether K names a later slot of the same column. No later epoch uses a slot below that one. */
@@ -85,19 +120,29 @@ function isBelowBoundary({ listed }: Settled, id: InstanceId): boolean {
 }
 
 /**
- * Whether this record shows that its instance is of `epoch`. A promise to a recovery does not show it: the recovering replica may have
- * inferred the slot, in an epoch that it did not know to be over.
+ * Whether this record shows that its instance is of `epoch`. A promise to a recovery does not show
+ * it: the recovering replica may have inferred the slot, in an epoch that it did not know to be
+ * over.
  */
 export function isOf(record: InstanceRecord | null, epoch: Epoch): boolean {
-  return record !== null && record.epoch === epoch && (record.phase !== "initial" || record.initPayload !== null);
+  return (
+    record !== null &&
+    record.epoch === epoch &&
+    (record.phase !== "initial" || record.initPayload !== null)
+  );
 }
 
-/** The record as `epoch` sees it. An undecided record of an earlier epoch counts as absent, since its id is no instance of that epoch any more. */
+/**
+ * The record as `epoch` sees it. An undecided record of an earlier epoch counts as absent, since
+ * its id is no instance of that epoch any more.
+ */
 export function recordIn(record: InstanceRecord | null, epoch: Epoch): InstanceRecord | null {
   return record !== null && record.phase !== "committed" && record.epoch < epoch ? null : record;
 }
 
-/** Step 7: whether this voter may join a recovery of `id`, validate it, or accept a command for it. */
+/**
+ * Step 7: whether this voter may join a recovery of `id`, validate it, or accept a command for it.
+ */
 export function mayTake(state: VoterState, id: InstanceId): boolean {
   if (!state.frozen) return true;
   const next = linkOf(state.chain, state.replica.epoch + 1);
@@ -105,7 +150,10 @@ export function mayTake(state: VoterState, id: InstanceId): boolean {
   return allowed !== null && inSettled(allowed, id);
 }
 
-/** Steps 4, 5 and 7, for a request that starts something new in the replica's own epoch. null: it is not refused. */
+/**
+ * Steps 4, 5 and 7, for a request that starts something new in the replica's own epoch. null: it is
+ * not refused.
+ */
 export function refusesNew(state: VoterState | null): RefusedByEpoch | null {
   if (state === null || !state.voter) return notVoting(state);
   return state.frozen ? { kind: "frozen", epoch: state.replica.epoch } : null;

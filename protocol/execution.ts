@@ -1,7 +1,8 @@
 /**
- * Plans which committed instances may be executed now, and in which order, and executes them: PROPOSAL 53 to 55.
- * A dependency on an instance of an earlier epoch is dropped. If K has the instance, it was executed before the next epoch began here. If K
- * lacks it, it is a Nop (RECONFIGURE R4, R7).
+ * Plans which committed instances may be executed now, and in which order, and executes them:
+ * PROPOSAL 53 to 55. A dependency on an instance of an earlier epoch is dropped. If K has the
+ * instance, it was executed before the next epoch began here. If K lacks it, it is a Nop
+ * (RECONFIGURE R4, R7).
  */
 import { assert } from "./assert.ts";
 import { chainOf, linkOf, progressOf } from "./chain.ts";
@@ -32,31 +33,51 @@ import type {
 import { earlierFirst } from "./value.ts";
 
 /**
- * The most blockers that a plan names, and the most instances that it visits after it has found one. The plan is made again when the
- * blocker is gone.
+ * The most blockers that a plan names, and the most instances that it visits after it has found
+ * one. The plan is made again when the blocker is gone.
  */
 const BLOCKERS_MAX = 8;
 const BLOCKED_VISIT_MAX = 64;
 export type ExecutionPlan =
-  /** Each component depends only on itself and on those before it. The caller executes all of them, then plans the root again. */
+  /**
+   * Each component depends only on itself and on those before it. The caller executes all of them,
+   * then plans the root again.
+   */
   | { readonly kind: "ready"; readonly components: readonly (readonly InstanceId[])[] }
   /**
-   * The root depends on the instances in `on`, which are not committed here. `on` is empty while this replica has not activated the
-   * instance's epoch. `waiting` has the root and the other instances that were found to depend on the last one of `on`.
+   * The root depends on the instances in `on`, which are not committed here. `on` is empty while
+   * this replica has not activated the instance's epoch. `waiting` has the root and the other
+   * instances that were found to depend on the last one of `on`.
    */
-  | { readonly kind: "blocked"; readonly on: readonly InstanceId[]; readonly waiting: readonly InstanceId[] }
+  | {
+      readonly kind: "blocked";
+      readonly on: readonly InstanceId[];
+      readonly waiting: readonly InstanceId[];
+    }
   | { readonly kind: "done" };
 
 export type PlanOptions = {
   /** Whether this process remembers that the instance is executed here. False is always safe. */
   readonly executedHint: (id: InstanceId) => boolean;
-  /** This process remembers that everything up to here is executed. It is ahead of the durable prefix. Empty is always safe. */
+  /**
+   * This process remembers that everything up to here is executed. It is ahead of the durable
+   * prefix. Empty is always safe.
+   */
   readonly executedFrontier?: Frontier;
-  /** The instance that this one was last found to wait for. If that one is still not committed, the plan stops there. None is always safe. */
+  /**
+   * The instance that this one was last found to wait for. If that one is still not committed, the
+   * plan stops there. None is always safe.
+   */
   readonly waitsFor?: (id: InstanceId) => InstanceId | undefined;
-  /** Whether a reachable peer has executed the instance, so that it will be fetched. False is always safe. */
+  /**
+   * Whether a reachable peer has executed the instance, so that it will be fetched. False is always
+   * safe.
+   */
   readonly isExecutedByPeer?: (id: InstanceId) => boolean;
-  /** After this many instances the plan ends with the component that it completes next, so that one plan stays small. */
+  /**
+   * After this many instances the plan ends with the component that it completes next, so that one
+   * plan stays small.
+   */
   readonly visitMax: number;
 };
 
@@ -68,7 +89,9 @@ type Graph = {
   readonly epoch: number;
   readonly links: readonly ChainLink[];
   readonly nodes: Map<InstanceId, Node>;
-  /** For each column, the slot up to which everything is executed. Floors are walked above it only. */
+  /**
+   * For each column, the slot up to which everything is executed. Floors are walked above it only.
+   */
   readonly passed: Frontier;
   /** For each `EPOCH.COLUMN`, the slot up to which floors of that epoch's instances were walked. */
   readonly entered: Map<string, number>;
@@ -97,18 +120,40 @@ export function planExecution(view: View, root: InstanceId, options: PlanOptions
   const epoch = view.get("replica", "")?.epoch ?? 0;
   const links = chainOf(view);
   if (isExecuted({ view, options, progress }, root)) return { kind: "done" };
-  const passed = maxFrontier([progress.globalFloor, progress.executed, options.executedFrontier ?? []]);
+  const passed = maxFrontier([
+    progress.globalFloor,
+    progress.executed,
+    options.executedFrontier ?? [],
+  ]);
   // Most instances conflict with none, and their floor is executed. They need no search.
   const record = committed({ view }, root);
-  const isFree = record !== null && record.deps.explicit.length === 0 && frontierWithin(record.deps.floor, passed);
+  const isFree =
+    record !== null &&
+    record.deps.explicit.length === 0 &&
+    frontierWithin(record.deps.floor, passed);
   if (isFree && record.epoch <= epoch) return { kind: "ready", components: [[root]] };
-  const graph: Graph = { view, options, progress, epoch, links, nodes: new Map(), passed, entered: new Map() };
+  const graph: Graph = {
+    view,
+    options,
+    progress,
+    epoch,
+    links,
+    nodes: new Map(),
+    passed,
+    entered: new Map(),
+  };
   const blocker = record === null || record.epoch > epoch ? null : distantBlocker(graph, record);
   return blocker === null ? walk(graph, root) : { kind: "blocked", on: [blocker], waiting: [root] };
 }
 
-/** Step 52a: the top of a floor that is far above execution if that instance is missing, or else the missing one that it waits for. */
-function distantBlocker(graph: Graph, { id, epoch, value, deps }: InstanceRecord): InstanceId | null {
+/**
+ * Step 52a: the top of a floor that is far above execution if that instance is missing, or else the
+ * missing one that it waits for.
+ */
+function distantBlocker(
+  graph: Graph,
+  { id, epoch, value, deps }: InstanceRecord,
+): InstanceId | null {
   if (value === "nop") return null;
   for (const [replica, slot] of deps.floor) {
     if (slot - frontierSlot(graph.passed, replica) <= BLOCKED_VISIT_MAX) continue;
@@ -121,8 +166,12 @@ function distantBlocker(graph: Graph, { id, epoch, value, deps }: InstanceRecord
   return null;
 }
 
-function isExecuted({ view, options, progress }: Pick<Graph, "view" | "options" | "progress">, id: InstanceId): boolean {
-  if (covers(progress.executed, id) || covers(progress.globalFloor, id) || options.executedHint(id)) return true;
+function isExecuted(
+  { view, options, progress }: Pick<Graph, "view" | "options" | "progress">,
+  id: InstanceId,
+): boolean {
+  if (covers(progress.executed, id) || covers(progress.globalFloor, id) || options.executedHint(id))
+    return true;
   return getInstance(view, id)?.executed ?? false;
 }
 
@@ -143,7 +192,8 @@ function walk(graph: Graph, root: InstanceId): ExecutionPlan {
   let waiting: InstanceId[] = [];
 
   const blockOn = (blocker: InstanceId): void => {
-    // Every instance on the path waits for this blocker, so it becomes the last one, even if it was found before.
+    // Every instance on the path waits for this blocker, so it becomes the last one, even if it was
+    // found before.
     blockers.delete(blocker);
     blockers.add(blocker);
     waiting = path.map(({ id }) => id);
@@ -167,7 +217,8 @@ function walk(graph: Graph, root: InstanceId): ExecutionPlan {
   enter(root);
   for (let node = path.at(-1); node !== undefined; node = path.at(-1)) {
     const blocked = waits || blockers.size > 0;
-    if (isKnown || blockers.size >= BLOCKERS_MAX || (blocked && nodes.size >= BLOCKED_VISIT_MAX)) break;
+    if (isKnown || blockers.size >= BLOCKERS_MAX || (blocked && nodes.size >= BLOCKED_VISIT_MAX))
+      break;
     const to = nextEdge(node);
     if (to !== null) {
       const seen = nodes.get(to);
@@ -187,12 +238,15 @@ function walk(graph: Graph, root: InstanceId): ExecutionPlan {
     components.push(closeComponent(open, node));
     if (!blocked && nodes.size >= options.visitMax) break;
   }
-  return waits || blockers.size > 0 ? { kind: "blocked", on: [...blockers], waiting } : { kind: "ready", components };
+  return waits || blockers.size > 0
+    ? { kind: "blocked", on: [...blockers], waiting }
+    : { kind: "ready", components };
 }
 
 /**
- * Whether the dependency of `node` on `id` is void (PROPOSAL 53a): each depends on the other, and `id` is the later one. If `id` is not
- * committed, the deps that its owner chose decide, since `id` will be committed with them, or as a Nop.
+ * Whether the dependency of `node` on `id` is void (PROPOSAL 53a): each depends on the other, and
+ * `id` is the later one. If `id` is not committed, the deps that its owner chose decide, since `id`
+ * will be committed with them, or as a Nop.
  */
 function runsAfter({ view }: Graph, id: InstanceId, node: Node): boolean {
   const record = getInstance(view, id);
@@ -223,7 +277,10 @@ function makeNode(graph: Graph, { id, epoch, value, deps }: InstanceRecord): Nod
   };
 }
 
-/** The next instance that this one depends on. A plain loop, because a search spends most of its time here. */
+/**
+ * The next instance that this one depends on. A plain loop, because a search spends most of its
+ * time here.
+ */
 function nextEdge(node: Node): InstanceId | null {
   if (node.walked < 0) {
     const next = node.floors.next();
@@ -240,12 +297,21 @@ function nextEdge(node: Node): InstanceId | null {
 function countsFor(graph: Graph, id: InstanceId, epoch: Epoch): Node["counts"] {
   const closed = linkOf(graph.links, epoch + 1)?.settled ?? null;
   const before = linkOf(graph.links, epoch)?.settled ?? null;
-  return (other) => other !== id && (closed === null || inSettled(closed, other)) && (before === null || !inSettled(before, other));
+  return (other) =>
+    other !== id &&
+    (closed === null || inSettled(closed, other)) &&
+    (before === null || !inSettled(before, other));
 }
 
-function* floorsOf(graph: Graph, epoch: Epoch, floor: Frontier, counts: Node["counts"]): Generator<InstanceId, void, undefined> {
+function* floorsOf(
+  graph: Graph,
+  epoch: Epoch,
+  floor: Frontier,
+  counts: Node["counts"],
+): Generator<InstanceId, void, undefined> {
   for (const [replica, top] of floor) {
-    if (top > frontierSlot(graph.passed, replica)) yield* floorColumn(graph, { epoch, replica, top, counts });
+    if (top > frontierSlot(graph.passed, replica))
+      yield* floorColumn(graph, { epoch, replica, top, counts });
   }
 }
 
@@ -257,11 +323,16 @@ type FloorColumn = {
 };
 
 /**
- * Yields the instances below a floor in one column. One search reaches each slot by a floor only once (decision 0006). A slot that was
- * reached before is in a completed component: an instance that the owner executed before this one existed cannot depend on this one,
- * unless a wrong peer says so. So the cost of a search is the number of instances that it visits, however long the floors are.
+ * Yields the instances below a floor in one column. One search reaches each slot by a floor only
+ * once (decision 0006). A slot that was reached before is in a completed component: an instance
+ * that the owner executed before this one existed cannot depend on this one, unless a wrong peer
+ * says so. So the cost of a search is the number of instances that it visits, however long the
+ * floors are.
  */
-function* floorColumn(graph: Graph, { epoch, replica, top, counts }: FloorColumn): Generator<InstanceId, void, undefined> {
+function* floorColumn(
+  graph: Graph,
+  { epoch, replica, top, counts }: FloorColumn,
+): Generator<InstanceId, void, undefined> {
   const { passed, entered } = graph;
   const column = `${epoch}.${replica}`;
   const from = frontierSlot(passed, replica);
@@ -275,7 +346,10 @@ function* floorColumn(graph: Graph, { epoch, replica, top, counts }: FloorColumn
   }
 }
 
-/** The next slot to look at. In a closed epoch only ids of K count, since a wrong peer may have named a floor that no column ever reaches. */
+/**
+ * The next slot to look at. In a closed epoch only ids of K count, since a wrong peer may have
+ * named a floor that no column ever reaches.
+ */
 function nextSlot(closed: Settled | null, replica: ReplicaId, after: number): number {
   if (closed === null || after < frontierSlot(closed.frontier, replica)) return after + 1;
   const next = closed.listed.find((id) => id > instanceId(replica, after as Slot));
@@ -289,27 +363,46 @@ function closeComponent(open: Node[], node: Node): InstanceId[] {
   return members.sort(earlierFirst).map((member) => member.id);
 }
 
-export type ExecutedInstance = { readonly id: InstanceId; readonly outcomes: readonly EntryOutcome[] };
-export type ExecutionStep = Step<{ readonly executed: readonly ExecutedInstance[] }> & { readonly changes: readonly Change[] };
+export type ExecutedInstance = {
+  readonly id: InstanceId;
+  readonly outcomes: readonly EntryOutcome[];
+};
+export type ExecutionStep = Step<{ readonly executed: readonly ExecutedInstance[] }> & {
+  readonly changes: readonly Change[];
+};
 
 /**
- * Executes components in the order of the plan. Each component must be executed in one transaction. If it were interrupted, the rest of it
- * would get another order.
+ * Executes components in the order of the plan. Each component must be executed in one transaction.
+ * If it were interrupted, the rest of it would get another order.
  */
-export function executeComponents(view: View, components: readonly (readonly InstanceId[])[], limits: Limits): ExecutionStep {
+export function executeComponents(
+  view: View,
+  components: readonly (readonly InstanceId[])[],
+  limits: Limits,
+): ExecutionStep {
   const state = overlay(view);
   const self = view.get("replica", "")?.self ?? null;
   const executed: ExecutedInstance[] = [];
   const changes: Change[] = [];
   const execute = (id: InstanceId): void => {
     const record = getInstance(state, id);
-    assert(record !== null && record.phase === "committed", `${instanceName(id)} is executed before it is committed`);
+    assert(
+      record !== null && record.phase === "committed",
+      `${instanceName(id)} is executed before it is committed`,
+    );
     assert(!record.executed, `${instanceName(id)} is executed twice`);
     const from = state.writes.length;
-    const outcomes = applyEntries(state, id, record.value === null || record.value === "nop" ? [] : record.value.entries, limits);
+    const outcomes = applyEntries(
+      state,
+      id,
+      record.value === null || record.value === "nop" ? [] : record.value.entries,
+      limits,
+    );
     changes.push({ instance: id, writes: state.writes.slice(from) });
     const own = ownerOf(id) === self;
-    state.put(putInstance({ ...record, executed: true, outcomes: own ? outcomes : record.outcomes }));
+    state.put(
+      putInstance({ ...record, executed: true, outcomes: own ? outcomes : record.outcomes }),
+    );
     executed.push({ id, outcomes });
   };
   for (const component of components) for (const id of component) execute(id);

@@ -1,10 +1,13 @@
 /**
- * Cluster formats (RECONFIGURE steps 18 to 21). Records, commands and voting rules that older builds do not know start a new format, and
- * are used only in epochs of that format or later.
+ * Cluster formats (RECONFIGURE steps 18 to 21). Records, commands and voting rules that older
+ * builds do not know start a new format, and are used only in epochs of that format or later.
  */
 import type { ChainLink, Command, Expectation } from "./types.ts";
 
-/** The first format of every kind of command, every kind of expectation, and every feature that format 1 lacks. */
+/**
+ * The first format of every kind of command, every kind of expectation, and every feature that
+ * format 1 lacks.
+ */
 export const FIRST_FORMAT = {
   // Commands
   set: 1,
@@ -51,18 +54,29 @@ export const FIRST_FORMAT = {
   tombstoneIndex: 9,
 } as const satisfies Record<Command["kind"] | Expectation["kind"], number> & Record<string, number>;
 
-/** The formats that a process supports. They are passed in, so that the simulator and tests can stand in for an older build. */
+/**
+ * The formats that a process supports. They are passed in, so that the simulator and tests can
+ * stand in for an older build.
+ */
 export type Formats = { readonly newest: number };
 
 export const defaultFormats: Formats = Object.freeze({
-  /** The newest format that this build knows. A new cluster begins with it, and an older one moves to it by `epoxy members upgrade`. */
+  /**
+   * The newest format that this build knows. A new cluster begins with it, and an older one moves
+   * to it by `epoxy members upgrade`.
+   */
   newest: Math.max(...Object.values(FIRST_FORMAT)),
 });
 
-/** Added to the format of an epoch that purges tombstones, so that a build without purging refuses its link. */
+/**
+ * Added to the format of an epoch that purges tombstones, so that a build without purging refuses
+ * its link.
+ */
 const PURGING = 1_000;
 
-/** The format of the cluster in the epoch of this link. Without a link only format 1 may be used. */
+/**
+ * The format of the cluster in the epoch of this link. Without a link only format 1 may be used.
+ */
 export function formatOf(link: Pick<ChainLink, "format"> | null): number {
   return numberOf(link) % PURGING;
 }
@@ -72,29 +86,51 @@ export function purgesTombstones(link: Pick<ChainLink, "format"> | null): boolea
   return numberOf(link) > PURGING;
 }
 
-/** The format number as it appears in the link's hash and in the stored chain, including the purge flag. */
+/**
+ * The format number as it appears in the link's hash and in the stored chain, including the purge
+ * flag.
+ */
 export function numberOf(link: Pick<ChainLink, "format"> | null): number {
   return link?.format ?? 1;
 }
 
 /** The number of a link of the newest format that may follow `link`. */
-export function newestAfter(link: Pick<ChainLink, "format"> | null, formats: Formats, isPurging = purgesTombstones(link)): number {
+export function newestAfter(
+  link: Pick<ChainLink, "format"> | null,
+  formats: Formats,
+  isPurging = purgesTombstones(link),
+): number {
   return formats.newest + (isPurging ? PURGING : 0);
 }
 
 /** Every number of a link that this build knows. */
 export function knownNumbers(formats: Formats): readonly number[] {
   const known = Array.from({ length: formats.newest }, (_, i) => i + 1);
-  return [...known, ...known.filter((format) => format >= FIRST_FORMAT.purging).map((format) => format + PURGING)];
+  return [
+    ...known,
+    ...known.filter((format) => format >= FIRST_FORMAT.purging).map((format) => format + PURGING),
+  ];
 }
 
-/** Formats never go back, and purging cannot be turned off: versions must stay above those of purged tombstones forever. */
-export function mayFollow(last: Pick<ChainLink, "format"> | null, next: Pick<ChainLink, "format">): boolean {
+/**
+ * Formats never go back, and purging cannot be turned off: versions must stay above those of purged
+ * tombstones forever.
+ */
+export function mayFollow(
+  last: Pick<ChainLink, "format"> | null,
+  next: Pick<ChainLink, "format">,
+): boolean {
   return formatOf(next) >= formatOf(last) && (purgesTombstones(next) || !purgesTombstones(last));
 }
 
-/** The same link in another format. Format 1 has no field, so that such links are those of the first version. */
-export function withFormat<Link extends Omit<ChainLink, "hash" | "format">>(link: Link, format: number): Link & Pick<ChainLink, "format"> {
+/**
+ * The same link in another format. Format 1 has no field, so that such links are those of the first
+ * version.
+ */
+export function withFormat<Link extends Omit<ChainLink, "hash" | "format">>(
+  link: Link,
+  format: number,
+): Link & Pick<ChainLink, "format"> {
   const { format: _, ...rest }: Link & Pick<ChainLink, "format"> = link;
   return (format === 1 ? rest : { ...rest, format }) as Link;
 }

@@ -7,7 +7,10 @@ export const REPLICA_ID_MAX = 8191;
 export const SLOT_MAX = COLUMN - 1;
 
 export function replicaId(value: number): ReplicaId {
-  assert(Number.isInteger(value) && value >= 1 && value <= REPLICA_ID_MAX, `replica id out of range: ${value}`);
+  assert(
+    Number.isInteger(value) && value >= 1 && value <= REPLICA_ID_MAX,
+    `replica id out of range: ${value}`,
+  );
   return value as ReplicaId;
 }
 

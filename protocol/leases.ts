@@ -1,12 +1,15 @@
-/** What commands do to leases. spec/LEASES.md has the rules, and the argument why they are the same at every replica. */
+/**
+ * What commands do to leases. spec/LEASES.md has the rules, and the argument why they are the same
+ * at every replica.
+ */
 import { unreachable } from "./assert.ts";
 import type { Limits } from "./limits.ts";
 import type { Overlay } from "./overlay.ts";
 import type { CommandResult, LeaseCommand, LeaseId, LeaseState, View } from "./types.ts";
 
 /**
- * A placeholder for an expired or revoked lease during a snapshot transfer, so that a late page cannot resurrect it. All other replicas
- * drop the record at once. Commands treat both the same.
+ * A placeholder for an expired or revoked lease during a snapshot transfer, so that a late page
+ * cannot resurrect it. All other replicas drop the record at once. Commands treat both the same.
  */
 export const ENDED_LEASE: LeaseState = { ttlMs: 0, renewals: 0 };
 
@@ -33,11 +36,15 @@ export function isLaterLease(a: LeaseState, b: LeaseState): boolean {
 /** Makes a release in flight fail (LEASES step 29). @returns false if the lease does not exist */
 export function attachTo(state: Overlay, id: LeaseId): boolean {
   const lease = getLease(state, id);
-  if (lease?.attachments !== undefined) state.put({ kind: "lease", id, record: { ...lease, attachments: lease.attachments + 1 } });
+  if (lease?.attachments !== undefined)
+    state.put({ kind: "lease", id, record: { ...lease, attachments: lease.attachments + 1 } });
   return lease !== null;
 }
 
-export function applyToLease(state: Overlay, command: Exclude<LeaseCommand, { kind: "deleteLeased" }>): CommandResult {
+export function applyToLease(
+  state: Overlay,
+  command: Exclude<LeaseCommand, { kind: "deleteLeased" }>,
+): CommandResult {
   const { lease: id } = command;
   if (command.kind === "grantLease") {
     const { ttlMs } = command;
@@ -52,7 +59,8 @@ export function applyToLease(state: Overlay, command: Exclude<LeaseCommand, { ki
       return { kind: "leaseRenewed", ttlMs: lease.ttlMs };
     case "endLease":
       // The number is in no result, because renewals that commute would give different ones.
-      if (command.renewals !== null && command.renewals !== lease.renewals) return { kind: "leaseRenewed", ttlMs: lease.ttlMs };
+      if (command.renewals !== null && command.renewals !== lease.renewals)
+        return { kind: "leaseRenewed", ttlMs: lease.ttlMs };
       state.put({ kind: "lease", id, record: null });
       return { kind: "leaseEnded" };
     case "releaseLease":
@@ -60,7 +68,8 @@ export function applyToLease(state: Overlay, command: Exclude<LeaseCommand, { ki
         state.put({ kind: "lease", id, record: null });
         return { kind: "leaseEnded" };
       }
-      if (lease.attachments === undefined) state.put({ kind: "lease", id, record: { ...lease, attachments: 0 } });
+      if (lease.attachments === undefined)
+        state.put({ kind: "lease", id, record: { ...lease, attachments: 0 } });
       return { kind: "leaseRenewed", ttlMs: lease.ttlMs };
     default:
       return unreachable(command);
@@ -68,7 +77,7 @@ export function applyToLease(state: Overlay, command: Exclude<LeaseCommand, { ki
 }
 
 /**
- * No lease has this many renewals, so an `endLease` that expects them is only a barrier. The probes of expiry expect one more, by which a
- * full store tells them from a client's request.
+ * No lease has this many renewals, so an `endLease` that expects them is only a barrier. The probes
+ * of expiry expect one more, by which a full store tells them from a client's request.
  */
 export const BARRIER_RENEWALS = Number.MAX_SAFE_INTEGER - 1;

@@ -1,11 +1,16 @@
-/** The members key: the datacenters of this cluster, as the value of the reserved empty key. spec/RECONFIGURE.md step 1. */
+/**
+ * The members key: the datacenters of this cluster, as the value of the reserved empty key.
+ * spec/RECONFIGURE.md step 1.
+ */
 import { MalformedError } from "./errors.ts";
 import { REPLICA_ID_MAX, replicaId } from "./ids.ts";
 import type { MemberFields } from "./parse-member.ts";
 import type { Bytes, Member, Members, PurgeState, ReplicaId } from "./types.ts";
 
 /** The members without the removed one, or the reason why it cannot be removed. */
-export type Removal = { readonly kind: "ok"; readonly members: Members } | { readonly kind: "refused"; readonly message: string };
+export type Removal =
+  | { readonly kind: "ok"; readonly members: Members }
+  | { readonly kind: "refused"; readonly message: string };
 
 /** The members of a new cluster: replica 1, voter and coordinator. */
 export function firstMembers(input: {
@@ -15,42 +20,79 @@ export function firstMembers(input: {
   readonly incarnation: string | null;
 }): Members {
   const { name, peerUrl, apiUrl, incarnation } = input;
-  const first: Member = { id: 1 as ReplicaId, name, peerUrl, apiUrl, voter: true, incarnation, leaving: false };
+  const first: Member = {
+    id: 1 as ReplicaId,
+    name,
+    peerUrl,
+    apiUrl,
+    voter: true,
+    incarnation,
+    leaving: false,
+  };
   return { coordinator: 1 as ReplicaId, nextId: 2 as ReplicaId, members: [first], removed: [] };
 }
 
-/** Adds the other founding members, with the next ids. Their stores are registered when they join. Step 0b. */
+/**
+ * Adds the other founding members, with the next ids. Their stores are registered when they join.
+ * Step 0b.
+ */
 export function withFounders(first: Members, others: readonly MemberFields[]): Members {
   const added = others.map(({ name, peerUrl, apiUrl }, i): Member => {
-    return { id: replicaId(first.nextId + i), name, peerUrl, apiUrl, voter: true, incarnation: null, leaving: false };
+    return {
+      id: replicaId(first.nextId + i),
+      name,
+      peerUrl,
+      apiUrl,
+      voter: true,
+      incarnation: null,
+      leaving: false,
+    };
   });
-  return { ...first, nextId: replicaId(first.nextId + added.length), members: [...first.members, ...added] };
+  return {
+    ...first,
+    nextId: replicaId(first.nextId + added.length),
+    members: [...first.members, ...added],
+  };
 }
 
 /** The ids that are wanted as voters, ascending, without the members that are being removed. */
 export function wantedVoters(members: Members): readonly ReplicaId[] {
-  return members.members.filter((member) => member.voter && !member.leaving).map((member) => member.id);
-}
-
-/** Removes a member for good: its id is never used again. The caller makes sure first that it votes in no epoch. */
-export function removeMember(members: Members, id: ReplicaId): Removal {
-  if (members.removed.includes(id)) return refuse(`replica ${id} was removed; its id is never used again`);
-  const rest = { ...members, members: members.members.filter((member) => member.id !== id) };
-  if (rest.members.length === members.members.length) return refuse(`there is no replica ${id}`);
-  if (members.coordinator === id) return refuse(`the coordinator runs at replica ${id}: let another datacenter take over first`);
-  if (wantedVoters(rest).length === 0) return refuse(`replica ${id} is the last voter: add another voter first`);
-  return { kind: "ok", members: { ...rest, removed: [...members.removed, id].sort((a, b) => a - b) } };
+  return members.members
+    .filter((member) => member.voter && !member.leaving)
+    .map((member) => member.id);
 }
 
 /**
- * Raises the term, too. A datacenter that lost the coordinator and has it again sees by the term that another datacenter had it in
- * between.
+ * Removes a member for good: its id is never used again. The caller makes sure first that it votes
+ * in no epoch.
+ */
+export function removeMember(members: Members, id: ReplicaId): Removal {
+  if (members.removed.includes(id))
+    return refuse(`replica ${id} was removed; its id is never used again`);
+  const rest = { ...members, members: members.members.filter((member) => member.id !== id) };
+  if (rest.members.length === members.members.length) return refuse(`there is no replica ${id}`);
+  if (members.coordinator === id)
+    return refuse(`the coordinator runs at replica ${id}: let another datacenter take over first`);
+  if (wantedVoters(rest).length === 0)
+    return refuse(`replica ${id} is the last voter: add another voter first`);
+  return {
+    kind: "ok",
+    members: { ...rest, removed: [...members.removed, id].sort((a, b) => a - b) },
+  };
+}
+
+/**
+ * Raises the term, too. A datacenter that lost the coordinator and has it again sees by the term
+ * that another datacenter had it in between.
  */
 export function setCoordinator(members: Members, id: ReplicaId): Members {
   return { ...members, coordinator: id, term: (members.term ?? 0) + 1 };
 }
 
-/** The id of a snapshot transfer, derived from the incarnation. A repeated request is idempotent, and emptied storage gets a new id. */
+/**
+ * The id of a snapshot transfer, derived from the incarnation. A repeated request is idempotent,
+ * and emptied storage gets a new id.
+ */
 export function learnIdOf(member: Pick<Member, "id" | "incarnation">): string {
   return `${member.id}.${(member.incarnation ?? "").slice(0, 16)}`;
 }
@@ -59,17 +101,23 @@ function refuse(message: string): Removal {
   return { kind: "refused", message };
 }
 
-/** A restore raises the version of the members key by this. The version holds the base of fencing tokens: see tokens.ts. */
+/**
+ * A restore raises the version of the members key by this. The version holds the base of fencing
+ * tokens: see tokens.ts.
+ */
 export const VERSIONS_OF_A_RESTORE = 2 ** 32;
 
-/** The token base in units of 2^32, which is how earlier releases read it from a backup. 0 if the data was never restored. */
+/**
+ * The token base in units of 2^32, which is how earlier releases read it from a backup. 0 if the
+ * data was never restored.
+ */
 export function restoresOf(version: number): number {
   return Math.floor(version / VERSIONS_OF_A_RESTORE);
 }
 
 /**
- * JSON with the fields in a fixed order. Equal members have equal text, which the hash of a chain link needs. A link has neither the term
- * nor the purge state.
+ * JSON with the fields in a fixed order. Equal members have equal text, which the hash of a chain
+ * link needs. A link has neither the term nor the purge state.
  */
 export function membersText({ term: _, forgetting: _purge, ...members }: Members): string {
   return textOf(members);
@@ -98,8 +146,14 @@ export function encodeMembers(members: Members): Bytes {
  * @throws MalformedError for bytes that are not a list of members
  */
 export function decodeMembers(bytes: Bytes): Members {
-  const { term, forgetting, ...rest } = Object(parseJson(bytes)) as { readonly term?: unknown; readonly forgetting?: unknown };
-  ensure(term === undefined || (Number.isSafeInteger(term) && (term as number) >= 1), "a term counts from 1");
+  const { term, forgetting, ...rest } = Object(parseJson(bytes)) as {
+    readonly term?: unknown;
+    readonly forgetting?: unknown;
+  };
+  ensure(
+    term === undefined || (Number.isSafeInteger(term) && (term as number) >= 1),
+    "a term counts from 1",
+  );
   const body = asObject(rest, ["coordinator", "nextId", "members", "removed"]);
   const members = asArray(body["members"]).map(decodeMember);
   const removed = asArray(body["removed"]).map((id) => asId(id, REPLICA_ID_MAX));
@@ -136,8 +190,18 @@ function decodePurgeState(json: unknown): PurgeState {
 }
 
 function decodeMember(json: unknown): Member {
-  const body = asObject(json, ["id", "name", "peerUrl", "apiUrl", "voter", "incarnation", "leaving"]);
-  const { id, name, peerUrl, apiUrl, voter, incarnation, leaving } = body as { [K in keyof Member]: unknown };
+  const body = asObject(json, [
+    "id",
+    "name",
+    "peerUrl",
+    "apiUrl",
+    "voter",
+    "incarnation",
+    "leaving",
+  ]);
+  const { id, name, peerUrl, apiUrl, voter, incarnation, leaving } = body as {
+    [K in keyof Member]: unknown;
+  };
   return {
     id: asId(id, REPLICA_ID_MAX),
     name: asString(name),
@@ -162,9 +226,15 @@ function ensure(condition: boolean, message: string): asserts condition {
 }
 
 function asObject(json: unknown, fields: readonly string[]): Readonly<Record<string, unknown>> {
-  ensure(typeof json === "object" && json !== null && !Array.isArray(json), "an object was expected");
+  ensure(
+    typeof json === "object" && json !== null && !Array.isArray(json),
+    "an object was expected",
+  );
   const names = Object.keys(json);
-  ensure(names.length === fields.length && fields.every((field) => names.includes(field)), `expected the fields ${fields.join(", ")}`);
+  ensure(
+    names.length === fields.length && fields.every((field) => names.includes(field)),
+    `expected the fields ${fields.join(", ")}`,
+  );
   return json as Record<string, unknown>;
 }
 
@@ -184,7 +254,10 @@ function asBoolean(json: unknown): boolean {
 }
 
 function asId(json: unknown, max: number): ReplicaId {
-  ensure(typeof json === "number" && Number.isInteger(json) && json >= 1 && json <= max, "a replica id was expected");
+  ensure(
+    typeof json === "number" && Number.isInteger(json) && json >= 1 && json <= max,
+    "a replica id was expected",
+  );
   return json as ReplicaId;
 }
 

@@ -1,6 +1,7 @@
 /**
- * The messages between datacenters, in their latest form. wire/ turns them into bytes, and maps older versions to these types.
- * The steps named here are those of spec/PROPOSAL.md and spec/RECONFIGURE.md.
+ * The messages between datacenters, in their latest form. wire/ turns them into bytes, and maps
+ * older versions to these types. The steps named here are those of spec/PROPOSAL.md and
+ * spec/RECONFIGURE.md.
  */
 import type {
   Ballot,
@@ -29,7 +30,9 @@ export type ReplicaStatus = "joining" | "learning" | "active" | "removed";
 export type RequestHeader = {
   readonly clusterId: string;
   readonly from: ReplicaId;
-  /** 0 if the sender does not know the receiver's id, as in the health check of a joining replica. */
+  /**
+   * 0 if the sender does not know the receiver's id, as in the health check of a joining replica.
+   */
   readonly to: ReplicaId | 0;
   readonly incarnation: string;
   /** The sender's epoch. */
@@ -46,9 +49,17 @@ export type ReplyHeader = {
   readonly counter: number;
 };
 
-/** Requests about one instance. protocol/acceptor.ts handles them. `epoch` is that of the instance. */
+/**
+ * Requests about one instance. protocol/acceptor.ts handles them. `epoch` is that of the instance.
+ */
 export type AcceptorRequest =
-  | { readonly kind: "preAccept"; readonly epoch: Epoch; readonly id: InstanceId; readonly payload: Payload; readonly deps: Deps }
+  | {
+      readonly kind: "preAccept";
+      readonly epoch: Epoch;
+      readonly id: InstanceId;
+      readonly payload: Payload;
+      readonly deps: Deps;
+    }
   | {
       readonly kind: "accept";
       readonly epoch: Epoch;
@@ -57,9 +68,20 @@ export type AcceptorRequest =
       readonly value: Value;
       readonly deps: Deps;
     }
-  | { readonly kind: "commit"; readonly epoch: Epoch; readonly id: InstanceId; readonly value: Value; readonly deps: Deps }
+  | {
+      readonly kind: "commit";
+      readonly epoch: Epoch;
+      readonly id: InstanceId;
+      readonly value: Value;
+      readonly deps: Deps;
+    }
   /** The explicit prepare of the paper. */
-  | { readonly kind: "recover"; readonly epoch: Epoch; readonly id: InstanceId; readonly ballot: Ballot }
+  | {
+      readonly kind: "recover";
+      readonly epoch: Epoch;
+      readonly id: InstanceId;
+      readonly ballot: Ballot;
+    }
   | {
       readonly kind: "validate";
       readonly epoch: Epoch;
@@ -68,13 +90,30 @@ export type AcceptorRequest =
       readonly payload: Payload;
       readonly deps: Deps;
     }
-  | { readonly kind: "waiting"; readonly epoch: Epoch; readonly id: InstanceId; readonly count: number };
+  | {
+      readonly kind: "waiting";
+      readonly epoch: Epoch;
+      readonly id: InstanceId;
+      readonly count: number;
+    };
 
 export type PeerRequest =
   | AcceptorRequest
-  /** A Commit that names its payload by the SHA-256 of its bytes, in hex (PROPOSAL 25b). Only in epochs of format 6 or later. */
-  | { readonly kind: "shortCommit"; readonly epoch: Epoch; readonly id: InstanceId; readonly payloadHash: string; readonly deps: Deps }
-  /** Requests the ids in the conflict index of these footprints that a read must wait for (PROPOSAL 58). */
+  /**
+   * A Commit that names its payload by the SHA-256 of its bytes, in hex (PROPOSAL 25b). Only in
+   * epochs of format 6 or later.
+   */
+  | {
+      readonly kind: "shortCommit";
+      readonly epoch: Epoch;
+      readonly id: InstanceId;
+      readonly payloadHash: string;
+      readonly deps: Deps;
+    }
+  /**
+   * Requests the ids in the conflict index of these footprints that a read must wait for
+   * (PROPOSAL 58).
+   */
   | { readonly kind: "readIndex"; readonly epoch: Epoch; readonly footprints: readonly Footprint[] }
   /** A heartbeat that says what the sender has, so that each side sees what it lacks. */
   | ({ readonly kind: "sync" } & SyncState)
@@ -82,7 +121,9 @@ export type PeerRequest =
   | { readonly kind: "downloadInstances"; readonly ranges: readonly SlotRange[] }
   | { readonly kind: "kvGet"; readonly key: Key }
   | { readonly kind: "healthCheck" }
-  /** Gives a joining replica its identity and starts its replica workflow. Idempotent by learnId. */
+  /**
+   * Gives a joining replica its identity and starts its replica workflow. Idempotent by learnId.
+   */
   | {
       readonly kind: "beginLearning";
       readonly learnId: string;
@@ -91,36 +132,64 @@ export type PeerRequest =
       readonly sources: readonly ReplicaId[];
     }
   | { readonly kind: "abortLearning"; readonly learnId: string }
-  | { readonly kind: "updateReplicaStatus"; readonly replica: ReplicaId; readonly status: ReplicaStatus; readonly learnId: string }
-  /** A change of the desired members, passed on to the coordinator's datacenter. `argument` is the JSON of the update. */
+  | {
+      readonly kind: "updateReplicaStatus";
+      readonly replica: ReplicaId;
+      readonly status: ReplicaStatus;
+      readonly learnId: string;
+    }
+  /**
+   * A change of the desired members, passed on to the coordinator's datacenter. `argument` is the
+   * JSON of the update.
+   */
   | { readonly kind: "coordinatorRequest"; readonly name: string; readonly argument: string }
   /** Links of the chain that the receiver may lack. */
   | { readonly kind: "updateConfig"; readonly links: readonly ChainLink[] }
   | { readonly kind: "fetchConfig"; readonly afterEpoch: Epoch | 0 }
   | { readonly kind: "freeze"; readonly epoch: Epoch }
   | { readonly kind: "closePrepare"; readonly epoch: Epoch; readonly ballot: Ballot }
-  | { readonly kind: "closeAccept"; readonly epoch: Epoch; readonly ballot: Ballot; readonly link: ChainLink }
+  | {
+      readonly kind: "closeAccept";
+      readonly epoch: Epoch;
+      readonly ballot: Ballot;
+      readonly link: ChainLink;
+    }
   /** Requests a snapshot page: replicated records in the order of their names. */
   | { readonly kind: "snapshotPage"; readonly cursor: string }
   /**
-   * Requests the executed changes after a position of the stream. The last page also has the executed set at its position, and the text of
-   * that position has the digest and the number of records there. "" requests the current position, and `endPosition` the digest at the end
-   * of an epoch (see epoch-end.ts). An older build returns neither digest, and the sender continues without it.
+   * Requests the executed changes after a position of the stream. The last page also has the
+   * executed set at its position, and the text of that position has the digest and the number of
+   * records there. "" requests the current position, and `endPosition` the digest at the end of an
+   * epoch (see epoch-end.ts). An older build returns neither digest, and the sender continues
+   * without it.
    */
   | { readonly kind: "snapshotChanges"; readonly after: string }
-  /** Requests the records of a range, or else those with these names, once the instances `after` are executed (INTEGRITY step 8). */
+  /**
+   * Requests the records of a range, or else those with these names, once the instances `after` are
+   * executed (INTEGRITY step 8).
+   */
   | {
       readonly kind: "inspect";
       readonly after: ExecutedInstances;
-      readonly range: { readonly from: string; readonly before: string; readonly sum: number } | null;
+      readonly range: {
+        readonly from: string;
+        readonly before: string;
+        readonly sum: number;
+      } | null;
       readonly names: readonly string[];
     };
 
 export type { SlotRange };
 
-export type ExecutedInstances = { readonly prefix: Frontier; readonly listed: readonly InstanceId[] };
+export type ExecutedInstances = {
+  readonly prefix: Frontier;
+  readonly listed: readonly InstanceId[];
+};
 
-/** `name` is that in the state index. The version of a lease is its number of renewals. Both numbers are 0 unless the record is intact. */
+/**
+ * `name` is that in the state index. The version of a lease is its number of renewals. Both numbers
+ * are 0 unless the record is intact.
+ */
 export type InspectedRecord = {
   readonly name: string;
   readonly condition: "intact" | "lost" | "corrupt";
@@ -130,10 +199,16 @@ export type InspectedRecord = {
 
 export type SyncState = {
   readonly executed: Frontier;
-  /** The least of the executed prefix and the D0 floors of the sender's own undecided instances. The global floor is made from these. */
+  /**
+   * The least of the executed prefix and the D0 floors of the sender's own undecided instances. The
+   * global floor is made from these.
+   */
   readonly advertisedFloor: Frontier;
   readonly wallMs: number;
-  /** The highest durable counter and the incarnation that the sender has seen of the receiver; 0 and "" for none. */
+  /**
+   * The highest durable counter and the incarnation that the sender has seen of the receiver; 0 and
+   * "" for none.
+   */
   readonly seenCounter: number;
   readonly seenIncarnation: string;
   /** Epoch of the newest link of the sender's chain. */
@@ -142,7 +217,12 @@ export type SyncState = {
   readonly digest: string;
 };
 
-export type CommittedInstance = { readonly id: InstanceId; readonly epoch: Epoch; readonly value: Value; readonly deps: Deps };
+export type CommittedInstance = {
+  readonly id: InstanceId;
+  readonly epoch: Epoch;
+  readonly value: Value;
+  readonly deps: Deps;
+};
 
 export type AcceptorReply =
   | { readonly kind: "preAcceptOk"; readonly id: InstanceId; readonly deps: Deps }
@@ -158,9 +238,22 @@ export type AcceptorReply =
       readonly initPayload: Payload | null;
       readonly initDeps: Deps | null;
     }
-  | { readonly kind: "validateOk"; readonly id: InstanceId; readonly ballot: Ballot; readonly conflicts: readonly ValidateConflict[] }
-  | { readonly kind: "committed"; readonly id: InstanceId; readonly value: Value; readonly deps: Deps }
-  /** The instance is below the global floor: every member has executed it, and its record was dropped. */
+  | {
+      readonly kind: "validateOk";
+      readonly id: InstanceId;
+      readonly ballot: Ballot;
+      readonly conflicts: readonly ValidateConflict[];
+    }
+  | {
+      readonly kind: "committed";
+      readonly id: InstanceId;
+      readonly value: Value;
+      readonly deps: Deps;
+    }
+  /**
+   * The instance is below the global floor: every member has executed it, and its record was
+   * dropped.
+   */
   | { readonly kind: "settled"; readonly id: InstanceId }
   | { readonly kind: "nack"; readonly id: InstanceId; readonly ballot: Ballot }
   /** The reply to a commit or a waiting notice, which has no content. */
@@ -169,7 +262,10 @@ export type AcceptorReply =
 
 export type ValidateConflict = { readonly id: InstanceId; readonly committed: boolean };
 
-/** Why a replica does not vote: the epoch fence (RECONFIGURE R8), a freeze, or because it is no voter of this epoch. */
+/**
+ * Why a replica does not vote: the epoch fence (RECONFIGURE R8), a freeze, or because it is no
+ * voter of this epoch.
+ */
 export type RefusedByEpoch =
   | { readonly kind: "staleEpoch"; readonly links: readonly ChainLink[] }
   | { readonly kind: "frozen"; readonly epoch: Epoch }
@@ -179,7 +275,12 @@ export type PeerReply =
   | AcceptorReply
   /** The receiver of a short Commit lacks the payload, and needs the whole Commit. */
   | { readonly kind: "payloadMissing" }
-  | { readonly kind: "readIndexOk"; readonly ids: readonly InstanceId[]; readonly hasAdders: boolean; readonly globalFloor: Frontier }
+  | {
+      readonly kind: "readIndexOk";
+      readonly ids: readonly InstanceId[];
+      readonly hasAdders: boolean;
+      readonly globalFloor: Frontier;
+    }
   | ({ readonly kind: "syncOk" } & SyncState)
   | { readonly kind: "instances"; readonly instances: readonly CommittedInstance[] }
   | ({ readonly kind: "kvValue" } & KeyState)
@@ -194,10 +295,17 @@ export type PeerReply =
   | { readonly kind: "coordinatorReply"; readonly generation: number; readonly id: number }
   | { readonly kind: "config"; readonly links: readonly ChainLink[] }
   | { readonly kind: "freezeOk"; readonly reported: Settled }
-  | { readonly kind: "closePromise"; readonly accepted: { readonly ballot: Ballot; readonly link: ChainLink } | null }
+  | {
+      readonly kind: "closePromise";
+      readonly accepted: { readonly ballot: Ballot; readonly link: ChainLink } | null;
+    }
   | { readonly kind: "closeAccepted" }
   | { readonly kind: "closeNack"; readonly ballot: Ballot }
-  | { readonly kind: "snapshotRecords"; readonly writes: readonly Write[]; readonly cursor: string | null }
+  | {
+      readonly kind: "snapshotRecords";
+      readonly writes: readonly Write[];
+      readonly cursor: string | null;
+    }
   | {
       readonly kind: "snapshotChangesOk";
       readonly changes: readonly Change[];
@@ -222,6 +330,15 @@ export type PeerReply =
 export type PeerRequestOf<K extends PeerRequest["kind"]> = Extract<PeerRequest, { kind: K }>;
 export type PeerReplyOf<K extends PeerReply["kind"]> = Extract<PeerReply, { kind: K }>;
 
-/** The body of one POST and of its response: many requests, and one reply to each, in the same order. */
-export type RequestEnvelope = { readonly header: RequestHeader; readonly requests: readonly PeerRequest[] };
-export type ReplyEnvelope = { readonly header: ReplyHeader; readonly replies: readonly PeerReply[] };
+/**
+ * The body of one POST and of its response: many requests, and one reply to each, in the same
+ * order.
+ */
+export type RequestEnvelope = {
+  readonly header: RequestHeader;
+  readonly requests: readonly PeerRequest[];
+};
+export type ReplyEnvelope = {
+  readonly header: ReplyHeader;
+  readonly replies: readonly PeerReply[];
+};

@@ -1,7 +1,10 @@
 import { type ByRecord, getFrom, setIn } from "./by-record.ts";
 import type { RecordKind, Records, View, Write } from "./types.ts";
 
-/** A view that also shows the writes that were put into it, for steps that read what they have just written. */
+/**
+ * A view that also shows the writes that were put into it, for steps that read what they have just
+ * written.
+ */
 export type Overlay = View & {
   put(write: Write): void;
   /** Every write that was put, in order. */

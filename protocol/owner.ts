@@ -1,9 +1,15 @@
-/** What the owner of an instance concludes from the replies to its PreAccept. Steps 16 to 18 of spec/PROPOSAL.md. */
+/**
+ * What the owner of an instance concludes from the replies to its PreAccept. Steps 16 to 18 of
+ * spec/PROPOSAL.md.
+ */
 import { sameDeps, unionDeps } from "./deps.ts";
 import type { Thresholds } from "./quorum.ts";
 import type { Deps, ReplicaId } from "./types.ts";
 
-export type PreAcceptConclusion = { readonly kind: "fast" } | { readonly kind: "slow"; readonly deps: Deps } | { readonly kind: "wait" };
+export type PreAcceptConclusion =
+  | { readonly kind: "fast" }
+  | { readonly kind: "slow"; readonly deps: Deps }
+  | { readonly kind: "wait" };
 
 /**
  * @param input.oks the deps in each voter's OK, with the owner's own OK
@@ -18,7 +24,8 @@ export function concludePreAccepts(input: {
 }): PreAcceptConclusion {
   const { thresholds, initDeps, oks, fastTimedOut, refused } = input;
   const agreed = [...oks.values()].filter((deps) => sameDeps(deps, initDeps)).length;
-  // Step 16: a voter that has not replied has not agreed. A fast quorum also needs at least `slow` replies.
+  // Step 16: a voter that has not replied has not agreed. A fast quorum also needs at least `slow`
+  // replies.
   if (oks.size < thresholds.slow) return { kind: "wait" };
   // Step 17: the replies must equal the owner's deps. It is not enough that they equal each other.
   if (agreed >= thresholds.fast) return { kind: "fast" };

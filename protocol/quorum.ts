@@ -1,7 +1,9 @@
 import { assert } from "./assert.ts";
 import { fixedLimits } from "./limits.ts";
 
-/** How many voters must agree. The replica that counts them is one of them. spec/PROPOSAL.md step 1. */
+/**
+ * How many voters must agree. The replica that counts them is one of them. spec/PROPOSAL.md step 1.
+ */
 export type Thresholds = {
   readonly n: number;
   /** How many voters may crash. */
@@ -19,7 +21,10 @@ export type Thresholds = {
  * @throws InvariantViolation outside that range
  */
 export function thresholds(n: number): Thresholds {
-  assert(Number.isInteger(n) && n >= 1 && n <= fixedLimits.votersMax, `voters must be in [1, ${fixedLimits.votersMax}], got ${n}`);
+  assert(
+    Number.isInteger(n) && n >= 1 && n <= fixedLimits.votersMax,
+    `voters must be in [1, ${fixedLimits.votersMax}], got ${n}`,
+  );
   const f = Math.floor((n - 1) / 2);
   const e = Math.min(f, Math.floor((n - f + 1) / 2));
   assert(n >= 2 * f + 1, `n=${n}: two slow quorums could miss each other`);

@@ -1,4 +1,7 @@
-/** What the coordinator of a recovery concludes from the replies: rules a to l, steps 31 to 50 of spec/PROPOSAL.md. */
+/**
+ * What the coordinator of a recovery concludes from the replies: rules a to l, steps 31 to 50 of
+ * spec/PROPOSAL.md.
+ */
 import { assert, assertAgreed } from "./assert.ts";
 import { compareBallots } from "./ballot.ts";
 import { hasDep, NO_DEPS, sameDeps, unionDeps } from "./deps.ts";
@@ -11,7 +14,10 @@ import { samePayload } from "./value.ts";
 type RecoverOk = PeerReplyOf<"recoverOk">;
 /** The coordinator proposes this at the recovery's ballot. */
 export type Proposal = { readonly kind: "accept"; readonly value: Value; readonly deps: Deps };
-/** An initial value that may have been committed fast, and the replies that speak for it. Validate checks it. */
+/**
+ * An initial value that may have been committed fast, and the replies that speak for it. Validate
+ * checks it.
+ */
 export type Candidate = {
   readonly payload: Payload;
   readonly deps: Deps;
@@ -26,7 +32,8 @@ export type Candidate = {
 const NOP: Proposal = { kind: "accept", value: "nop", deps: NO_DEPS };
 
 /**
- * Rules a to e, k and l, on all replies so far. A ballot's first result other than `wait` is final: it must not be evaluated again.
+ * Rules a to e, k and l, on all replies so far. A ballot's first result other than `wait` is final:
+ * it must not be evaluated again.
  *
  * @param input.replies of voters of the instance's epoch, all at the recovery's ballot
  */
@@ -42,14 +49,16 @@ export function concludeRecover(input: {
   // Steps 32 and 33: rules a and b.
   const decided = acceptedValue([...replies.values()]);
   if (decided !== null) return decided;
-  // Step 33a: rule k. A slow quorum has found no conflict outside D0, and no other deps can have been committed.
+  // Step 33a: rule k. A slow quorum has found no conflict outside D0, and no other deps can have
+  // been committed.
   const preaccepted = [...replies.values()].filter(({ phase }) => phase === "preaccepted");
   const agreed = preaccepted.filter(agreesWithOwner);
   const confirmed = slowPathValue(thresholds, agreed);
   if (confirmed !== null) return confirmed;
   // Step 33b: rule l.
   const fallback = slowPathValue(thresholds, preaccepted) ?? NOP;
-  // Step 34: rule c. The owner has not committed. It has joined this ballot, so it never will commit at its own.
+  // Step 34: rule c. The owner has not committed. It has joined this ballot, so it never will
+  // commit at its own.
   if (replies.has(ownerOf(id))) return fallback;
   // Step 35: rule d.
   const [first] = agreed;
@@ -57,36 +66,58 @@ export function concludeRecover(input: {
     const { initPayload: payload, initDeps: deps } = first;
     assertAgreed(payload !== null && deps !== null, "agreed without an initial value");
     for (const { initDeps } of agreed)
-      assertAgreed(initDeps !== null && sameDeps(initDeps, deps), `${instanceName(id)}: two initial dependency sets`);
-    return { kind: "validate", payload, deps, quorum: [...replies.keys()].sort((a, b) => a - b), count: agreed.length, fallback };
+      assertAgreed(
+        initDeps !== null && sameDeps(initDeps, deps),
+        `${instanceName(id)}: two initial dependency sets`,
+      );
+    return {
+      kind: "validate",
+      payload,
+      deps,
+      quorum: [...replies.keys()].sort((a, b) => a - b),
+      count: agreed.length,
+      fallback,
+    };
   }
   // Step 36: rule e.
   return fallback;
 }
 
 /**
- * The value of a slow path with these pre-accepts, or null unless they are a slow quorum with one initial value. The owner's vote is never
- * assumed: its store may have lost it, and the slot may have been used again (decision 0034).
+ * The value of a slow path with these pre-accepts, or null unless they are a slow quorum with one
+ * initial value. The owner's vote is never assumed: its store may have lost it, and the slot may
+ * have been used again (decision 0034).
  */
 function slowPathValue({ slow }: Thresholds, votes: readonly RecoverOk[]): Proposal | null {
   const [first] = votes;
   if (first === undefined || votes.length < slow) return null;
   const { initPayload, initDeps } = first;
-  assertAgreed(initPayload !== null && initDeps !== null, `${instanceName(first.id)}: pre-accepted without an initial value`);
+  assertAgreed(
+    initPayload !== null && initDeps !== null,
+    `${instanceName(first.id)}: pre-accepted without an initial value`,
+  );
   for (const vote of votes) {
     if (vote.initPayload === null || !samePayload(vote.initPayload, initPayload)) return null;
     if (vote.initDeps === null || !sameDeps(vote.initDeps, initDeps)) return null;
   }
-  return { kind: "accept", value: initPayload, deps: votes.map(({ deps }) => deps).reduce(unionDeps, initDeps) };
+  return {
+    kind: "accept",
+    value: initPayload,
+    deps: votes.map(({ deps }) => deps).reduce(unionDeps, initDeps),
+  };
 }
 
-/** A committed value if there is one. Otherwise the value with the highest ballot at which it was accepted, not the highest ballot joined. */
+/**
+ * A committed value if there is one. Otherwise the value with the highest ballot at which it was
+ * accepted, not the highest ballot joined.
+ */
 function acceptedValue(replies: readonly RecoverOk[]): Proposal | null {
   let best: RecoverOk | null = null;
   for (const reply of replies) {
     if (reply.phase === "committed") return proposalOf(reply);
     if (reply.phase !== "accepted") continue;
-    if (best === null || compareBallots(reply.acceptedBallot, best.acceptedBallot) > 0) best = reply;
+    if (best === null || compareBallots(reply.acceptedBallot, best.acceptedBallot) > 0)
+      best = reply;
   }
   return best === null ? null : proposalOf(best);
 }
@@ -103,30 +134,45 @@ function agreesWithOwner({ deps, initDeps }: RecoverOk): boolean {
 function assertOneBallot(id: InstanceId, replies: readonly RecoverOk[]): void {
   const [first] = replies;
   for (const reply of replies) {
-    assertAgreed(reply.id === id, `a reply about ${instanceName(reply.id)} in the recovery of ${instanceName(id)}`);
-    assertAgreed(first !== undefined && compareBallots(reply.ballot, first.ballot) === 0, `${instanceName(id)}: replies of two ballots`);
+    assertAgreed(
+      reply.id === id,
+      `a reply about ${instanceName(reply.id)} in the recovery of ${instanceName(id)}`,
+    );
+    assertAgreed(
+      first !== undefined && compareBallots(reply.ballot, first.ballot) === 0,
+      `${instanceName(id)}: replies of two ballots`,
+    );
   }
 }
 
-/** Rules f to i. The result is `incomplete` until the whole quorum has replied. If one of them fails, the recovery needs a new ballot. */
+/**
+ * Rules f to i. The result is `incomplete` until the whole quorum has replied. If one of them
+ * fails, the recovery needs a new ballot.
+ */
 export function concludeValidate(
   input: Candidate & {
     readonly thresholds: Thresholds;
     readonly id: InstanceId;
     readonly conflicts: ReadonlyMap<ReplicaId, readonly ValidateConflict[]>;
   },
-): Proposal | { readonly kind: "waitFor"; readonly ids: readonly InstanceId[] } | { readonly kind: "incomplete" } {
+):
+  | Proposal
+  | { readonly kind: "waitFor"; readonly ids: readonly InstanceId[] }
+  | { readonly kind: "incomplete" } {
   const { thresholds, payload, deps, quorum, count, fallback, conflicts } = input;
   // Step 40.
   if (!quorum.every((replica) => conflicts.has(replica))) return { kind: "incomplete" };
   const all = quorum.flatMap((replica) => conflicts.get(replica) ?? []);
   // Step 41: rule f.
   if (all.length === 0) return { kind: "accept", value: payload, deps };
-  // Step 42: rule g. A conflicting instance is committed, and neither one depends on the other. So this instance was not committed fast.
+  // Step 42: rule g. A conflicting instance is committed, and neither one depends on the other. So
+  // this instance was not committed fast.
   if (all.some(({ committed }) => committed)) return fallback;
-  // Step 43: rule h. For a fast commit all voters outside the quorum must have agreed, and that owner among them, before it submitted its own
-  // instance. But then that instance would have this one in its deps.
-  if (count === quorum.length - thresholds.e && all.some(({ id }) => !quorum.includes(ownerOf(id)))) return fallback;
+  // Step 43: rule h. For a fast commit all voters outside the quorum must have agreed, and that
+  // owner among them, before it submitted its own instance. But then that instance would have this
+  // one in its deps.
+  if (count === quorum.length - thresholds.e && all.some(({ id }) => !quorum.includes(ownerOf(id))))
+    return fallback;
   // Step 44: rule i.
   return { kind: "waitFor", ids: [...new Set(all.map(({ id }) => id))].sort((a, b) => a - b) };
 }
@@ -134,8 +180,9 @@ export function concludeValidate(
 /**
  * Rules j1 to j4. The caller applies j5: a higher ballot ends this recovery.
  *
- * @param input.conflicts this replica's newest records of `waitFor`. An id whose record was dropped decides nothing: the global floor passed
- *   it only because this instance's owner knows that this instance is decided. A new ballot finds that decision
+ * @param input.conflicts this replica's newest records of `waitFor`. An id whose record was dropped
+ *   decides nothing: the global floor passed it only because this instance's owner knows that this
+ *   instance is decided. A new ballot finds that decision
  * @param input.late the RecoverOks at this ballot. Those of the quorum are ignored
  */
 export function concludeWaiting(
@@ -155,12 +202,21 @@ export function concludeWaiting(
   if (decided !== null) return decided;
   if (late.some(([replica]) => replica === ownerOf(id))) return fallback;
   const records = waitFor.map((other) => conflicts.get(other) ?? null);
-  const ordered = records.map((record) => record?.phase === "committed" && (record.value === "nop" || hasDep(record.deps, id)));
+  const ordered = records.map(
+    (record) =>
+      record?.phase === "committed" && (record.value === "nop" || hasDep(record.deps, id)),
+  );
   // Step 46: rule j1.
   if (records.some((record, i) => record?.phase === "committed" && !ordered[i])) return fallback;
   // Step 47: rule j2.
   if (ordered.every(Boolean)) return { kind: "accept", value: payload, deps };
-  // Step 48: rule j3. The count must be above n-f-e: at exactly n-f-e either one may have been committed fast.
-  if (records.some((record) => (record?.waitingCount ?? 0) > thresholds.n - thresholds.f - thresholds.e)) return fallback;
+  // Step 48: rule j3. The count must be above n-f-e: at exactly n-f-e either one may have been
+  // committed fast.
+  if (
+    records.some(
+      (record) => (record?.waitingCount ?? 0) > thresholds.n - thresholds.f - thresholds.e,
+    )
+  )
+    return fallback;
   return { kind: "wait" };
 }

@@ -1,7 +1,10 @@
 /** The size of results, for the limits on them. Every replica must compute the same number. */
 import type { CommandResult, EntryOutcome } from "./types.ts";
 
-/** The entry was not executed, because its results would have been too large. No other outcome has an empty list of results. */
+/**
+ * The entry was not executed, because its results would have been too large. No other outcome has
+ * an empty list of results.
+ */
 export const TOO_LARGE: EntryOutcome = { kind: "results", results: [] };
 
 export function isTooLarge(outcome: EntryOutcome): boolean {

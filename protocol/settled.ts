@@ -1,4 +1,7 @@
-/** The sets of instances that end an epoch: Rep of one voter, and K. spec/RECONFIGURE.md steps 5 and 7. */
+/**
+ * The sets of instances that end an epoch: Rep of one voter, and K. spec/RECONFIGURE.md steps 5 and
+ * 7.
+ */
 import { includesId, makeDeps } from "./deps.ts";
 import { covers, frontierOf, frontierSlot, maxFrontier } from "./frontier.ts";
 import { instanceId, ownerOf, slotOf } from "./ids.ts";
@@ -6,7 +9,10 @@ import type { Frontier, InstanceId, Settled, Slot } from "./types.ts";
 
 export const NOTHING_SETTLED: Settled = { frontier: [], listed: [] };
 
-/** The normal form of a frontier and any ids: ids ascend, each one once, none at or below the frontier. */
+/**
+ * The normal form of a frontier and any ids: ids ascend, each one once, none at or below the
+ * frontier.
+ */
 export function makeSettled(frontier: Frontier, ids: Iterable<InstanceId>): Settled {
   const { floor, explicit } = makeDeps(frontier, [...ids]);
   return { frontier: floor, listed: explicit };

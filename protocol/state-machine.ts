@@ -1,6 +1,6 @@
 /**
- * The state machine: applies commands to keys, idempotency records and buckets, by the rules of spec/KEYS.md. Every replica executes it in
- * the same order, so it must be deterministic.
+ * The state machine: applies commands to keys, idempotency records and buckets, by the rules of
+ * spec/KEYS.md. Every replica executes it in the same order, so it must be deterministic.
  */
 import { unreachable } from "./assert.ts";
 import { bucketName, bucketOf } from "./conflict.ts";
@@ -33,16 +33,27 @@ export const emptyKeyState: KeyState = { value: null, version: 0 };
 
 type Written = Extract<SimpleResult, { kind: "written" }>;
 type Txn = Extract<Command, { kind: "txn" }>;
-/** `above` is the version floor and purge day that the instance's owner attached. Null in an epoch that does not purge tombstones. */
+/**
+ * `above` is the version floor and purge day that the instance's owner attached. Null in an epoch
+ * that does not purge tombstones.
+ */
 type State = Overlay & { readonly above: Above | null };
 
 /**
- * Executes the entries of an instance, in order. An entry whose results do not fit beside those of the entries before it is not executed,
- * and its owner proposes it again.
+ * Executes the entries of an instance, in order. An entry whose results do not fit beside those of
+ * the entries before it is not executed, and its owner proposes it again.
  */
-export function applyEntries(state: Overlay, instance: InstanceId, entries: readonly Entry[], limits: Limits): EntryOutcome[] {
+export function applyEntries(
+  state: Overlay,
+  instance: InstanceId,
+  entries: readonly Entry[],
+  limits: Limits,
+): EntryOutcome[] {
   let left = limits.sharedResultsBytesMax;
-  /** Every replica stores the results in idempotency records, and a learner gets those of one instance in one message. */
+  /**
+   * Every replica stores the results in idempotency records, and a learner gets those of one
+   * instance in one message.
+   */
   let leftForRecords = limits.resultsBytesMax;
   const bucket = bucketOf(entries);
   const { get, put, writes, rollBackTo } = state;
@@ -50,7 +61,14 @@ export function applyEntries(state: Overlay, instance: InstanceId, entries: read
   return entries.map((entry, index) => {
     const isIdempotent = entry.idempotency !== null;
     const budget = isIdempotent ? Math.min(left, leftForRecords) : left;
-    const outcome = applyEntry(named, instance, entry, bucket, index === 0 ? Number.POSITIVE_INFINITY : budget, limits);
+    const outcome = applyEntry(
+      named,
+      instance,
+      entry,
+      bucket,
+      index === 0 ? Number.POSITIVE_INFINITY : budget,
+      limits,
+    );
     const bytes = outcomeBytes(outcome);
     left -= bytes;
     if (isIdempotent) leftForRecords -= bytes;
@@ -59,10 +77,18 @@ export function applyEntries(state: Overlay, instance: InstanceId, entries: read
 }
 
 /**
- * Executes one entry on `state`: its commands in order, each with its own result, and at most once per idempotency key. If its results
- * exceed `budget`, the entry changes nothing and leaves no idempotency record.
+ * Executes one entry on `state`: its commands in order, each with its own result, and at most once
+ * per idempotency key. If its results exceed `budget`, the entry changes nothing and leaves no
+ * idempotency record.
  */
-function applyEntry(state: State, instance: InstanceId, entry: Entry, bucket: number, budget: number, limits: Limits): EntryOutcome {
+function applyEntry(
+  state: State,
+  instance: InstanceId,
+  entry: Entry,
+  bucket: number,
+  budget: number,
+  limits: Limits,
+): EntryOutcome {
   const { idempotency } = entry;
   if (idempotency === null) return run(state, entry.commands, budget, limits).outcome;
   const lookup = lookUpIdempotency(state, idempotency, bucket);
@@ -76,7 +102,8 @@ function applyEntry(state: State, instance: InstanceId, entry: Entry, bucket: nu
     case "first": {
       const { outcome, fits } = run(state, entry.commands, budget, limits);
       const { key, fingerprint, stampMs } = idempotency;
-      if (fits) state.put({ kind: "row", id: key, record: { fingerprint, stampMs, instance, outcome } });
+      if (fits)
+        state.put({ kind: "row", id: key, record: { fingerprint, stampMs, instance, outcome } });
       return outcome;
     }
     default:
@@ -84,7 +111,10 @@ function applyEntry(state: State, instance: InstanceId, entry: Entry, bucket: nu
   }
 }
 
-/** `fits` is false if the other entries of the instance left too small a budget. Then the same entry may be proposed again. */
+/**
+ * `fits` is false if the other entries of the instance left too small a budget. Then the same entry
+ * may be proposed again.
+ */
 function run(
   state: State,
   commands: readonly Command[],
@@ -92,7 +122,10 @@ function run(
   limits: Limits,
 ): { readonly outcome: EntryOutcome; readonly fits: boolean } {
   const savepoint = state.writes.length;
-  const outcome: EntryOutcome = { kind: "results", results: commands.map((command) => applyCommand(state, command)) };
+  const outcome: EntryOutcome = {
+    kind: "results",
+    results: commands.map((command) => applyCommand(state, command)),
+  };
   const bytes = outcomeBytes(outcome);
   if (bytes <= limits.resultsBytesMax && bytes <= budget) return { outcome, fits: true };
   state.rollBackTo(savepoint);
@@ -105,7 +138,8 @@ function applyCommand(state: State, command: Command): CommandResult {
       return applyTxn(state, command);
     case "closeBucket": {
       const id = bucketName(command.hour, command.bucket);
-      if (state.get("bucket", id) === null) state.put({ kind: "bucket", id, record: { closed: true } });
+      if (state.get("bucket", id) === null)
+        state.put({ kind: "bucket", id, record: { closed: true } });
       return { kind: "bucketClosed" };
     }
     case "above":
@@ -152,17 +186,32 @@ function applySimple(state: State, command: SimpleCommand): SimpleResult {
       const number = parseCounter(before.value);
       if (number === null) return { kind: "notACounter" };
       const sum = number + command.delta;
-      if (isPastLimit(sum, command)) return { kind: "expectedValueDoesNotMatch", current: before.value, version: before.version };
+      if (isPastLimit(sum, command))
+        return {
+          kind: "expectedValueDoesNotMatch",
+          current: before.value,
+          version: before.version,
+        };
       const value = formatCounter(sum);
-      return { kind: "value", value, version: write(state, command.key, before, value, before.lease).version };
+      return {
+        kind: "value",
+        value,
+        version: write(state, command.key, before, value, before.lease).version,
+      };
     }
     case "get": {
       const { value, version, lease } = before;
-      return value === null || lease === undefined ? { kind: "value", value, version } : { kind: "leasedValue", value, version, lease };
+      return value === null || lease === undefined
+        ? { kind: "value", value, version }
+        : { kind: "leasedValue", value, version, lease };
     }
     case "attach":
       if (command.expect !== null && !meets(before, command.expect))
-        return { kind: "expectedValueDoesNotMatch", current: before.value, version: before.version };
+        return {
+          kind: "expectedValueDoesNotMatch",
+          current: before.value,
+          version: before.version,
+        };
       if (!attachTo(state, command.lease)) return { kind: "leaseNotFound" };
       return write(state, command.key, before, command.value, command.lease);
     default:
@@ -171,13 +220,21 @@ function applySimple(state: State, command: SimpleCommand): SimpleResult {
 }
 
 /** What fails a whole transaction. */
-const FAILURES: ReadonlySet<SimpleResult["kind"]> = new Set(["expectedValueDoesNotMatch", "notACounter", "leaseNotFound"]);
+const FAILURES: ReadonlySet<SimpleResult["kind"]> = new Set([
+  "expectedValueDoesNotMatch",
+  "notACounter",
+  "leaseNotFound",
+]);
 
-/** Executes all commands or none. If a check or a command fails, its failure is the result, and nothing is changed. */
+/**
+ * Executes all commands or none. If a check or a command fails, its failure is the result, and
+ * nothing is changed.
+ */
 function applyTxn(state: State, { checks, commands }: Txn): CommandResult {
   for (const [failed, check] of checks.entries()) {
     const found = state.get("value", check.key) ?? emptyKeyState;
-    if (!meets(found, check.expect)) return { kind: "checkFailed", failed, current: found.value, version: found.version };
+    if (!meets(found, check.expect))
+      return { kind: "checkFailed", failed, current: found.value, version: found.version };
   }
   const savepoint = state.writes.length;
   const results: SimpleResult[] = [];
@@ -193,10 +250,16 @@ function applyTxn(state: State, { checks, commands }: Txn): CommandResult {
 }
 
 /**
- * Every write is a change and raises the version, even with the same value. Only a delete of an absent key changes nothing. Without `lease`
- * the key belongs to no lease any more.
+ * Every write is a change and raises the version, even with the same value. Only a delete of an
+ * absent key changes nothing. Without `lease` the key belongs to no lease any more.
  */
-function write(state: State, key: Key, before: KeyState, value: Bytes | null, lease?: LeaseId): Written {
+function write(
+  state: State,
+  key: Key,
+  before: KeyState,
+  value: Bytes | null,
+  lease?: LeaseId,
+): Written {
   if (value === null && before.value === null) return { kind: "written", version: before.version };
   const version = baseOf(state, before) + 1;
   const day = value === null ? (state.above?.day ?? 0) : 0;
@@ -205,22 +268,35 @@ function write(state: State, key: Key, before: KeyState, value: Bytes | null, le
   return { kind: "written", version };
 }
 
-/** TOMBSTONES step 4: the base of the key's next version. A key without a record may have had a tombstone that was purged. */
+/**
+ * TOMBSTONES step 4: the base of the key's next version. A key without a record may have had a
+ * tombstone that was purged.
+ */
 function baseOf({ above }: State, { version }: KeyState): number {
   return version === 0 ? (above?.version ?? 0) : version;
 }
 
 /**
- * Adds must commute even if they carry different floors. So a counter that began with an add stores the base of its version, and an add
- * with a higher floor raises both by the difference (TOMBSTONES step 5).
+ * Adds must commute even if they carry different floors. So a counter that began with an add stores
+ * the base of its version, and an add with a higher floor raises both by the difference
+ * (TOMBSTONES step 5).
  */
 function add(state: State, key: Key, before: KeyState, value: Bytes): void {
   const { lease } = before;
   const base = baseOf(state, before);
-  const from = before.version === 0 && state.above !== null ? base : before.value === null ? undefined : before.note;
+  const from =
+    before.version === 0 && state.above !== null
+      ? base
+      : before.value === null
+        ? undefined
+        : before.note;
   if (from === undefined) return void write(state, key, before, value, lease);
   const lift = Math.max(0, (state.above?.version ?? 0) - from);
-  state.put({ kind: "value", id: key, record: { value, version: base + lift + 1, note: from + lift } });
+  state.put({
+    kind: "value",
+    id: key,
+    record: { value, version: base + lift + 1, note: from + lift },
+  });
 }
 
 export function meets(state: KeyState, expect: Expectation): boolean {
@@ -228,5 +304,8 @@ export function meets(state: KeyState, expect: Expectation): boolean {
   if (expect.kind === "permanent") return state.lease === undefined;
   const isOneOf = expect.values.some((value) => sameBytes(value, state.value));
   if (expect.kind === "oneOf") return isOneOf;
-  return (isOneOf || (state.value !== null && expect.versions.includes(state.version))) === expect.isListed;
+  return (
+    (isOneOf || (state.value !== null && expect.versions.includes(state.version))) ===
+    expect.isListed
+  );
 }

@@ -1,10 +1,18 @@
-/** The names of replicated records in the state index. Members exchange them as cursors and when they compare their records. */
+/**
+ * The names of replicated records in the state index. Members exchange them as cursors and when
+ * they compare their records.
+ */
 
 /** The kinds of records that are the same at every replica, and that a snapshot transfers. */
 export type ReplicatedKind = keyof typeof STATE_PREFIXES;
 
 const STATE_PREFIXES = { value: "k", row: "i", bucket: "b", lease: "l" } as const;
-const STATE_KINDS = new Map(Object.entries(STATE_PREFIXES).map(([kind, prefix]) => [prefix as string, kind as ReplicatedKind]));
+const STATE_KINDS = new Map(
+  Object.entries(STATE_PREFIXES).map(([kind, prefix]) => [
+    prefix as string,
+    kind as ReplicatedKind,
+  ]),
+);
 
 /** Sorts after the name of every record, and before the lease attachments. */
 export const RECORDS_END = "m";
@@ -15,14 +23,19 @@ export function stateName(kind: ReplicatedKind, id: string): string {
 }
 
 /** The inverse of `stateName`. Null for an attachment. */
-export function parseStateName(name: string): { readonly kind: ReplicatedKind; readonly id: string } | null {
+export function parseStateName(
+  name: string,
+): { readonly kind: ReplicatedKind; readonly id: string } | null {
   const kind = STATE_KINDS.get(name.charAt(0));
   return kind === undefined ? null : { kind, id: name.slice(1) };
 }
 
 export const ATTACHMENT_PREFIX = "x";
 
-/** The state index entry that attaches a key to a lease. It sorts after all records, so deleting those in order deletes it too. */
+/**
+ * The state index entry that attaches a key to a lease. It sorts after all records, so deleting
+ * those in order deletes it too.
+ */
 export function attachmentName(lease: string, key: string): string {
   return ATTACHMENT_PREFIX + lease + key;
 }

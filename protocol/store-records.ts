@@ -1,6 +1,9 @@
 /** The records that describe one store and its processes. No rule of consensus reads them. */
 
-/** The heartbeat of a process that uses this store, with the newest cluster format that it supports (RECONFIGURE step 21). */
+/**
+ * The heartbeat of a process that uses this store, with the newest cluster format that it supports
+ * (RECONFIGURE step 21).
+ */
 export type ProcessHeartbeat = {
   readonly name: string;
   readonly build: string;
@@ -10,11 +13,19 @@ export type ProcessHeartbeat = {
 };
 export type ProcessesRecord = { readonly processes: readonly ProcessHeartbeat[] };
 
-/** Until this wall-clock time, executed changes include previous values, because a watcher has requested them. */
+/**
+ * Until this wall-clock time, executed changes include previous values, because a watcher has
+ * requested them.
+ */
 export type PreviousRecord = { readonly untilMs: number };
 
-/** The random id of the storage, chosen by the first process that opened it. It identifies a joining replica that has no id yet. */
+/**
+ * The random id of the storage, chosen by the first process that opened it. It identifies a joining
+ * replica that has no id yet.
+ */
 export type StorageRecord = { readonly incarnation: string };
 
-/** The mark of a replica that has lost records, with the names of the first few (INTEGRITY step 4). */
+/**
+ * The mark of a replica that has lost records, with the names of the first few (INTEGRITY step 4).
+ */
 export type LossRecord = { readonly suspendsVoting: boolean; readonly names: readonly string[] };

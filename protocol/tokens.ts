@@ -1,13 +1,16 @@
 /**
- * The base of fencing tokens: spec/LEASES.md step 16. It is kept in the high bits of the members key's version, so every replica and
- * every snapshot has it.
+ * The base of fencing tokens: spec/LEASES.md step 16. It is kept in the high bits of the members
+ * key's version, so every replica and every snapshot has it.
  */
 import { VERSIONS_OF_A_RESTORE } from "./members.ts";
 
 /** A base is a multiple of this. The low bits of the version count changes of the members. */
 const BASE_STEP = 2 ** 20;
 
-/** The highest base that a backup or an operator may name. It leaves about 2^48 for key versions below 2^53. */
+/**
+ * The highest base that a backup or an operator may name. It leaves about 2^48 for key versions
+ * below 2^53.
+ */
 export const TOKEN_BASE_MAX = 2 ** 53 - 2 ** 48;
 
 /** A wall clock outside these years is certainly wrong, and is ignored. */
@@ -17,7 +20,10 @@ export function tokenBaseOf(membersVersion: number): number {
   return Math.floor(membersVersion / BASE_STEP) * BASE_STEP;
 }
 
-/** The version that a restore gives the members key. `floor` is the old cluster's base, or a token that the operator named. */
+/**
+ * The version that a restore gives the members key. `floor` is the old cluster's base, or a token
+ * that the operator named.
+ */
 export function restoredVersion(floor: number): number {
   return Math.ceil(floor / BASE_STEP) * BASE_STEP + VERSIONS_OF_A_RESTORE;
 }
@@ -29,10 +35,16 @@ export type NewBase = {
   readonly isFromClock: boolean;
 };
 
-/** Chooses the base of a restored cluster: the time in microseconds, or `restored` if the clock is not ahead of the old base. */
+/**
+ * Chooses the base of a restored cluster: the time in microseconds, or `restored` if the clock is
+ * not ahead of the old base.
+ */
 export function newTokenBase(restored: number, wallMs: number): NewBase {
   const base = tokenBaseOf(wallMs * 1_000);
-  const isFromClock = wallMs >= PLAUSIBLE_MS.from && wallMs < PLAUSIBLE_MS.to && base > restored - VERSIONS_OF_A_RESTORE;
+  const isFromClock =
+    wallMs >= PLAUSIBLE_MS.from &&
+    wallMs < PLAUSIBLE_MS.to &&
+    base > restored - VERSIONS_OF_A_RESTORE;
   if (!isFromClock) return { base: restored, waitMs: 0, isFromClock };
   // One millisecond more, because timers may fire early by that much.
   return { base, waitMs: Math.ceil((base + BASE_STEP) / 1_000 - wallMs) + 1, isFromClock };

@@ -1,4 +1,7 @@
-/** The version floor that every instance carries, so that no version is reused after a tombstone is purged (spec/TOMBSTONES.md). */
+/**
+ * The version floor that every instance carries, so that no version is reused after a tombstone is
+ * purged (spec/TOMBSTONES.md).
+ */
 import { purgesTombstones } from "./format.ts";
 import { decodeMembers } from "./members.ts";
 import type { Above, ChainLink, Entry, Key, KeyState, Payload, PurgeState, View } from "./types.ts";
@@ -25,10 +28,19 @@ function purgeStateOf(view: View): PurgeState {
 export function withAbove(view: View, link: ChainLink, payload: Payload): Payload {
   if (!purgesTombstones(link)) return payload;
   const { day, floor: version } = purgeStateOf(view);
-  return { ...payload, entries: [...payload.entries, { commands: [{ kind: "above", version, day }], idempotency: null }] };
+  return {
+    ...payload,
+    entries: [
+      ...payload.entries,
+      { commands: [{ kind: "above", version, day }], idempotency: null },
+    ],
+  };
 }
 
-/** The floor and purge day that the owner attached to these entries. Null in an epoch that does not purge tombstones. */
+/**
+ * The floor and purge day that the owner attached to these entries. Null in an epoch that does not
+ * purge tombstones.
+ */
 export function aboveOf(entries: readonly Entry[]): Above | null {
   const last = entries.at(-1)?.commands[0];
   return last?.kind === "above" ? last : null;

@@ -11,7 +11,8 @@ export function boundsLog(link: ChainLink | null | undefined): boolean {
 }
 
 /**
- * Step 3: raises the global floor without waiting for the other members. The reply says whether it rose.
+ * Step 3: raises the global floor without waiting for the other members. The reply says whether it
+ * rose.
  *
  * @param epochOf an epoch that the peer has activated
  */
@@ -22,7 +23,9 @@ export function truncate(view: View, epochOf: (peer: ReplicaId) => number): Step
   if (replica === null || progress === null) return { reply: false, writes: [] };
   const { epoch, self } = replica;
   const votes = isVoter(chain, epoch, self);
-  const link = votes ? liveLink(chain, epoch, (id) => (id === self ? epoch : epochOf(id))) : linkOf(chain, epoch);
+  const link = votes
+    ? liveLink(chain, epoch, (id) => (id === self ? epoch : epochOf(id)))
+    : linkOf(chain, epoch);
   if (link === null || !boundsLog(link)) return { reply: false, writes: [] };
   // A snapshot may have instances of a later epoch, in which this learner votes.
   if (!votes && (view.get("ends", "")?.copiedIn ?? 0) > epoch) return { reply: false, writes: [] };
@@ -33,25 +36,45 @@ export function truncate(view: View, epochOf: (peer: ReplicaId) => number): Step
 }
 
 /**
- * Step 6a: the same for a member that has discarded its data at the end of `epoch`. The reply is the progress of that data, with the floor.
+ * Step 6a: the same for a member that has discarded its data at the end of `epoch`. The reply is
+ * the progress of that data, with the floor.
  *
  * @param epochOf an epoch that the peer has activated
  */
-export function truncateDiscarded(view: View, epoch: number, epochOf: (peer: ReplicaId) => number): Step<Progress> {
+export function truncateDiscarded(
+  view: View,
+  epoch: number,
+  epochOf: (peer: ReplicaId) => number,
+): Step<Progress> {
   const resync = view.get("resync", "");
   const chain = chainOf(view);
   const next = linkOf(chain, epoch + 1);
   assert(resync !== null && next !== null, "only the data of a closed epoch is discarded");
   const live = liveLink(chain, chain.length, epochOf);
-  if (live === null || live.epoch <= epoch || !boundsLog(live)) return { reply: resync.discarded, writes: [] };
-  const discarded = { ...resync.discarded, globalFloor: maxFrontier([resync.discarded.globalFloor, next.settled.frontier]) };
-  return { reply: discarded, writes: [{ kind: "resync", id: "", record: { ...resync, discarded } }] };
+  if (live === null || live.epoch <= epoch || !boundsLog(live))
+    return { reply: resync.discarded, writes: [] };
+  const discarded = {
+    ...resync.discarded,
+    globalFloor: maxFrontier([resync.discarded.globalFloor, next.settled.frontier]),
+  };
+  return {
+    reply: discarded,
+    writes: [{ kind: "resync", id: "", record: { ...resync, discarded } }],
+  };
 }
 
-/** The newest link up to `epoch` that a slow quorum of its voters has activated. That is true of every closed epoch, since one froze it. */
-function liveLink(chain: Chain, epoch: number, epochOf: (voter: ReplicaId) => number): ChainLink | null {
+/**
+ * The newest link up to `epoch` that a slow quorum of its voters has activated. That is true of
+ * every closed epoch, since one froze it.
+ */
+function liveLink(
+  chain: Chain,
+  epoch: number,
+  epochOf: (voter: ReplicaId) => number,
+): ChainLink | null {
   const { voters } = linkOf(chain, epoch) as ChainLink;
-  const isLive = voters.filter((id) => epochOf(id) >= epoch).length >= thresholds(voters.length).slow;
+  const isLive =
+    voters.filter((id) => epochOf(id) >= epoch).length >= thresholds(voters.length).slow;
   return linkOf(chain, isLive || chain.length > epoch ? epoch : epoch - 1);
 }
 
@@ -62,6 +85,9 @@ function liveLink(chain: Chain, epoch: number, epochOf: (voter: ReplicaId) => nu
  */
 export function heldByOthers(prefix: Frontier, others: readonly Frontier[]): Frontier {
   const holders = Math.min(others.length, thresholds(others.length + 1).slow);
-  const heldIn = (column: ReplicaId) => others.map((executed) => frontierSlot(executed, column)).sort((a, b) => b - a)[holders - 1];
-  return frontierOf(new Map(prefix.map(([column, top]) => [column, Math.min(top, heldIn(column) ?? top)])));
+  const heldIn = (column: ReplicaId) =>
+    others.map((executed) => frontierSlot(executed, column)).sort((a, b) => b - a)[holders - 1];
+  return frontierOf(
+    new Map(prefix.map(([column, top]) => [column, Math.min(top, heldIn(column) ?? top)])),
+  );
 }

@@ -11,7 +11,10 @@ function seqOf(value: Value | null): number {
   return value === null || value === "nop" ? 0 : value.seq;
 }
 
-/** Whether two values have the same content. In most cases they are one object, so that is compared first. */
+/**
+ * Whether two values have the same content. In most cases they are one object, so that is compared
+ * first.
+ */
 export function sameValue(a: Value, b: Value): boolean {
   return a === b || (a !== "nop" && b !== "nop" && samePayload(a, b));
 }
@@ -23,7 +26,10 @@ export function samePayload(a: Payload, b: Payload): boolean {
 function sameEntry(a: Entry, b: Entry): boolean {
   const x = a.idempotency;
   const y = b.idempotency;
-  const sameKey = x === null || y === null ? x === y : x.key === y.key && x.fingerprint === y.fingerprint && x.stampMs === y.stampMs;
+  const sameKey =
+    x === null || y === null
+      ? x === y
+      : x.key === y.key && x.fingerprint === y.fingerprint && x.stampMs === y.stampMs;
   return sameKey && sameList(a.commands, b.commands, sameCommand);
 }
 
@@ -32,21 +38,44 @@ function sameCommand(a: Command, b: Command): boolean {
     case "set":
       return a.kind === b.kind && a.key === b.key && sameBytes(a.value, b.value);
     case "checkAndSet":
-      return a.kind === b.kind && a.key === b.key && sameBytes(a.newValue, b.newValue) && sameExpectation(a.expect, b.expect);
+      return (
+        a.kind === b.kind &&
+        a.key === b.key &&
+        sameBytes(a.newValue, b.newValue) &&
+        sameExpectation(a.expect, b.expect)
+      );
     case "delete":
     case "get":
       return a.kind === b.kind && a.key === b.key;
     case "add":
       return a.kind === b.kind && a.key === b.key && a.delta === b.delta;
     case "addWithin":
-      return a.kind === b.kind && a.key === b.key && a.delta === b.delta && a.min === b.min && a.max === b.max;
+      return (
+        a.kind === b.kind &&
+        a.key === b.key &&
+        a.delta === b.delta &&
+        a.min === b.min &&
+        a.max === b.max
+      );
     case "txn":
-      return a.kind === b.kind && sameList(a.checks, b.checks, sameCheck) && sameList(a.commands, b.commands, sameCommand);
+      return (
+        a.kind === b.kind &&
+        sameList(a.checks, b.checks, sameCheck) &&
+        sameList(a.commands, b.commands, sameCommand)
+      );
     case "closeBucket":
       return a.kind === b.kind && a.hour === b.hour && a.bucket === b.bucket;
     case "attach": {
-      if (a.kind !== b.kind || a.key !== b.key || a.lease !== b.lease || !sameBytes(a.value, b.value)) return false;
-      return a.expect === null || b.expect === null ? a.expect === b.expect : sameExpectation(a.expect, b.expect);
+      if (
+        a.kind !== b.kind ||
+        a.key !== b.key ||
+        a.lease !== b.lease ||
+        !sameBytes(a.value, b.value)
+      )
+        return false;
+      return a.expect === null || b.expect === null
+        ? a.expect === b.expect
+        : sameExpectation(a.expect, b.expect);
     }
     case "above":
       return a.kind === b.kind && a.version === b.version && a.day === b.day;
@@ -59,7 +88,12 @@ function sameCommand(a: Command, b: Command): boolean {
     case "endLease":
       return a.kind === b.kind && a.lease === b.lease && a.renewals === b.renewals;
     case "releaseLease":
-      return a.kind === b.kind && a.lease === b.lease && a.renewals === b.renewals && a.attachments === b.attachments;
+      return (
+        a.kind === b.kind &&
+        a.lease === b.lease &&
+        a.renewals === b.renewals &&
+        a.attachments === b.attachments
+      );
     case "deleteLeased":
       return a.kind === b.kind && a.lease === b.lease && a.key === b.key;
   }

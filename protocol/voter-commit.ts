@@ -1,4 +1,7 @@
-/** Step 24a of spec/PROPOSAL.md: where the owner and one more voter are a slow quorum, that voter's accept decides the instance. */
+/**
+ * Step 24a of spec/PROPOSAL.md: where the owner and one more voter are a slow quorum, that voter's
+ * accept decides the instance.
+ */
 import { chainOf, linkOf } from "./chain.ts";
 import { ownerOf } from "./ids.ts";
 import type { Limits } from "./limits.ts";
@@ -12,12 +15,25 @@ export function votersCommitIn(chain: readonly ChainLink[], epoch: Epoch, limits
   return limits.voterCommits === 1 && link !== null && thresholds(link.voters.length).slow === 2;
 }
 
-/** The Commit that this replica's reply to `request` implies, or null. It may be applied only after the reply's writes are durable. */
-export function impliedCommit(view: View, request: AcceptorRequest, reply: AcceptorReply, limits: Limits): PeerRequestOf<"commit"> | null {
+/**
+ * The Commit that this replica's reply to `request` implies, or null. It may be applied only after
+ * the reply's writes are durable.
+ */
+export function impliedCommit(
+  view: View,
+  request: AcceptorRequest,
+  reply: AcceptorReply,
+  limits: Limits,
+): PeerRequestOf<"commit"> | null {
   if (request.kind !== "accept" || reply.kind !== "acceptOk") return null;
   const { id, epoch, ballot, value, deps } = request;
-  // Only the owner accepts before it sends Accept (step 20). The coordinator of a recovery may never accept its own proposal.
+  // Only the owner accepts before it sends Accept (step 20). The coordinator of a recovery may
+  // never accept its own proposal.
   if (ballot.counter !== 0 || value === "nop") return null;
-  if (view.get("replica", "")?.self === ownerOf(id) || !votersCommitIn(chainOf(view), epoch, limits)) return null;
+  if (
+    view.get("replica", "")?.self === ownerOf(id) ||
+    !votersCommitIn(chainOf(view), epoch, limits)
+  )
+    return null;
   return { kind: "commit", id, epoch, value, deps };
 }

@@ -1,4 +1,5 @@
-// `npm run bench [-- --json]`: sets everything up, then runs bench/throughput.ts. `npm run bench -- overload` runs bench/overload.ts, and so on.
+// `npm run bench [-- --json]`: sets everything up, then runs bench/throughput.ts.
+// `npm run bench -- overload` runs bench/overload.ts, and so on.
 import { join } from "node:path";
 import { handOver } from "./run-after-setup.mjs";
 import { root } from "./setup/run.mjs";
@@ -21,7 +22,14 @@ const names = [
 ];
 
 const given = process.argv.slice(2);
-const [first = "", ...rest] = given[0] === "import" ? ["everyday", "--import", ...given.slice(1)] : given;
+const [first = "", ...rest] =
+  given[0] === "import" ? ["everyday", "--import", ...given.slice(1)] : given;
 const [name, args] = names.includes(first) ? [first, rest] : ["throughput", given];
 await setup({ stores: withPostgres.includes(name) ? ["redis", "postgres"] : ["redis"] });
-handOver([process.execPath, "--import", import.meta.resolve("tsx"), join(root, "bench", `${name}.ts`), ...args]);
+handOver([
+  process.execPath,
+  "--import",
+  import.meta.resolve("tsx"),
+  join(root, "bench", `${name}.ts`),
+  ...args,
+]);

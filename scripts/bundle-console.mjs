@@ -1,4 +1,5 @@
-// Bundles the web console. The build calls this; `node scripts/bundle-console.mjs` updates only the console in dist/.
+// Bundles the web console. The build calls this; `node scripts/bundle-console.mjs` updates only the
+// console in dist/.
 import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
@@ -11,7 +12,9 @@ const root = fileURLToPath(new URL("..", import.meta.url));
 const useBundledJsonc = {
   name: "use bundled jsonc",
   setup({ onResolve }) {
-    onResolve({ filter: /^\.\/jsonc\.ts$/ }, () => ({ path: join(root, "input", "jsonc-browser.ts") }));
+    onResolve({ filter: /^\.\/jsonc\.ts$/ }, () => ({
+      path: join(root, "input", "jsonc-browser.ts"),
+    }));
   },
 };
 
@@ -37,7 +40,8 @@ export async function bundleConsole(outdir) {
     metafile: true,
     logLevel: "error",
   });
-  for (const file of ["index.html", "icon.svg"]) copyFileSync(join(root, "console", file), join(outdir, file));
+  for (const file of ["index.html", "icon.svg"])
+    copyFileSync(join(root, "console", file), join(outdir, file));
   writeFileSync(join(outdir, "licenses.txt"), licensesOf(Object.keys(metafile.inputs)));
 }
 
@@ -48,13 +52,17 @@ export async function bundleConsole(outdir) {
  * @returns {string}
  */
 function licensesOf(inputs) {
-  const folders = new Set(inputs.flatMap((input) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(input) ?? []));
+  const folders = new Set(
+    inputs.flatMap((input) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(input) ?? []),
+  );
   const texts = [...folders].sort().map((folder) => {
     const file = readdirSync(join(root, folder)).find((name) => /^licen[cs]e/i.test(name));
-    if (file === undefined) throw new Error(`${folder} has no licence file, so the console cannot include it`);
+    if (file === undefined)
+      throw new Error(`${folder} has no licence file, so the console cannot include it`);
     return `${folder.split("node_modules/").at(-1)}\n\n${readFileSync(join(root, folder, file), "utf8").trim()}\n`;
   });
   return texts.join("\n----\n\n");
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) await bundleConsole(join(root, "dist", "console-bundle"));
+if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href)
+  await bundleConsole(join(root, "dist", "console-bundle"));

@@ -1,5 +1,6 @@
-// Rejects regular expressions whose matching time can grow faster than their input. It checks the literals and the JSON schema patterns
-// of all source but the tests, or of the files that are given as arguments.
+// Rejects regular expressions whose matching time can grow faster than their input. It checks the
+// literals and the JSON schema patterns of all source but the tests, or of the files that are given
+// as arguments.
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { parseSync, Visitor } from "oxc-parser";
@@ -41,14 +42,19 @@ function expressionsIn(file) {
   const add = (start, pattern, flags) => {
     // Without an unbounded quantifier, the time for each position of the input has a bound.
     if (/[*+]|,\}/.test(pattern))
-      found.push({ place: `${relative(root, file)}:${text.slice(0, start).split("\n").length}`, pattern, flags });
+      found.push({
+        place: `${relative(root, file)}:${text.slice(0, start).split("\n").length}`,
+        pattern,
+        flags,
+      });
   };
   new Visitor({
     Literal(node) {
       if ("regex" in node) add(node.start, node.regex.pattern, node.regex.flags);
     },
     Property({ key, value }) {
-      const isPattern = key.type === "Identifier" && key.name === "pattern" && value.type === "Literal";
+      const isPattern =
+        key.type === "Identifier" && key.name === "pattern" && value.type === "Literal";
       if (isPattern && typeof value.value === "string") add(value.start, value.value, "u");
     },
   }).visit(parseSync(file, text).program);
@@ -75,7 +81,9 @@ for (const { place, pattern, flags } of expressions) {
   const problem = linear.has(literal) ? null : await problemOf(pattern, flags);
   if (problem === null) linear.add(literal);
   else {
-    console.error(`${place}: ${literal} ${problem}. Anchor it, remove its ambiguity, or use string methods.`);
+    console.error(
+      `${place}: ${literal} ${problem}. Anchor it, remove its ambiguity, or use string methods.`,
+    );
     process.exitCode = 1;
   }
 }

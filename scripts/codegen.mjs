@@ -1,5 +1,6 @@
-// Makes protocol/wire/generated/ from the BARE schemas. `--check` writes nothing, and fails if the generated files are out of date.
-// It calls the compiler's transform(), because the compiler's command line is broken in version 0.16.
+// Makes protocol/wire/generated/ from the BARE schemas. `--check` writes nothing, and fails if the
+// generated files are out of date. It calls the compiler's transform(), because the compiler's
+// command line is broken in version 0.16.
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { transform } from "@bare-ts/tools";
@@ -20,14 +21,27 @@ const schemas = [
   "loss-v1",
 ];
 /** What later formats of the cluster add to published schemas. */
-const later = ["leases-v1", "listed-v1", "within-v1", "forgetting-v1", "release-v1", "permanent-v1"];
+const later = [
+  "leases-v1",
+  "listed-v1",
+  "within-v1",
+  "forgetting-v1",
+  "release-v1",
+  "permanent-v1",
+];
 /** @type {Record<string, string[]>} */
 const additions = { v1: [...later, "short-commit-v1", "inspect-v1"], "records-v1": later };
 
-const files = readdirSync(wire).flatMap((file) => (file.endsWith(".bare") ? [file.slice(0, -".bare".length)] : []));
-const unlisted = files.find((name) => ![...schemas, ...Object.values(additions).flat()].includes(name));
+const files = readdirSync(wire).flatMap((file) =>
+  file.endsWith(".bare") ? [file.slice(0, -".bare".length)] : [],
+);
+const unlisted = files.find(
+  (name) => ![...schemas, ...Object.values(additions).flat()].includes(name),
+);
 if (unlisted !== undefined)
-  throw new Error(`nothing is generated from ${unlisted}.bare: add it to \`schemas\` or \`later\` in scripts/codegen.mjs`);
+  throw new Error(
+    `nothing is generated from ${unlisted}.bare: add it to \`schemas\` or \`later\` in scripts/codegen.mjs`,
+  );
 
 /** Types with handwritten readers and writers in scalars.ts, which check their ranges. */
 const scalars = new Set([
@@ -56,8 +70,9 @@ const scalars = new Set([
 ]);
 
 /**
- * Members of unions that are read directly into objects with a `kind`, as types.ts defines them. Most sent and stored data consists of
- * them, and a wrapper object for each would double the cost. Members of other unions get a wrapper with a tag.
+ * Members of unions that are read directly into objects with a `kind`, as types.ts defines them.
+ * Most sent and stored data consists of them, and a wrapper object for each would double the cost.
+ * Members of other unions get a wrapper with a tag.
  *
  * @type {Record<string, string>}
  */
@@ -89,13 +104,16 @@ const kinds = {
 function commandKinds() {
   const text = files.map((name) => readFileSync(new URL(`${name}.bare`, wire), "utf8")).join("\n");
   const structs = [...text.matchAll(/^type ((\w)(\w*)Command) struct/gm)];
-  return Object.fromEntries(structs.map(([, name, first = "", rest]) => [name, `${first.toLowerCase()}${rest}`]));
+  return Object.fromEntries(
+    structs.map(([, name, first = "", rest]) => [name, `${first.toLowerCase()}${rest}`]),
+  );
 }
 
 /**
- * The TypeScript code for one schema. The compiler's own output does not pass this repository's tsconfig, and reads lists of any length.
- * So it is changed: enums become unions of strings, each list gets its bound from bounds.ts, scalars come from scalars.ts, some members
- * of unions have a kind instead of a tag, payloads go through encoding-cache.ts, and the runtime is bare.ts.
+ * The TypeScript code for one schema. The compiler's own output does not pass this repository's
+ * tsconfig, and reads lists of any length. So it is changed: enums become unions of strings, each
+ * list gets its bound from bounds.ts, scalars come from scalars.ts, some members of unions have a
+ * kind instead of a tag, payloads go through encoding-cache.ts, and the runtime is bare.ts.
  *
  * @param {string} schema
  */
@@ -107,9 +125,15 @@ export function generate(schema) {
   const head = [
     "// Made by scripts/codegen.mjs. Do not edit.",
     'import * as bare from "../bare.ts";',
-    ...(body.some((block) => block.includes("bounds.")) ? ['import { bounds } from "../bounds.ts";'] : []),
-    ...(body.some((block) => block.includes("Caching(")) ? ['import { readCaching, writeCaching } from "../encoding-cache.ts";'] : []),
-    ...(body.some((block) => block.includes("scalars.")) ? ['import * as scalars from "../scalars.ts";'] : []),
+    ...(body.some((block) => block.includes("bounds."))
+      ? ['import { bounds } from "../bounds.ts";']
+      : []),
+    ...(body.some((block) => block.includes("Caching("))
+      ? ['import { readCaching, writeCaching } from "../encoding-cache.ts";']
+      : []),
+    ...(body.some((block) => block.includes("scalars."))
+      ? ['import * as scalars from "../scalars.ts";']
+      : []),
   ];
   return `${[head.join("\n"), ...body].join("\n\n").trimEnd()}\n`;
 }
@@ -121,12 +145,19 @@ export function generate(schema) {
 function adapt(block, enums) {
   const [, kind, name = ""] = /^export (type|function|enum) (\w+)/m.exec(block) ?? [];
   if (/^(export type \w+Safe = number\n?)+$/.test(block)) return "";
-  if (kind === "type" && scalars.has(name)) return block.replace(/export type (\w+) = .*$/s, "export type $1 = scalars.$1");
-  if (kind === "function" && scalars.has(name.replace(/^(read|write)/, ""))) return `export const ${name} = scalars.${name}`;
+  if (kind === "type" && scalars.has(name))
+    return block.replace(/export type (\w+) = .*$/s, "export type $1 = scalars.$1");
+  if (kind === "function" && scalars.has(name.replace(/^(read|write)/, "")))
+    return `export const ${name} = scalars.${name}`;
   if (kind === "enum")
-    return block.replace(/export enum (\w+) \{([^{}]*)\}/, (_all, alias, members) => `export type ${alias} = ${stringsOf(members)}`);
+    return block.replace(
+      /export enum (\w+) \{([^{}]*)\}/,
+      (_all, alias, members) => `export type ${alias} = ${stringsOf(members)}`,
+    );
   return nameKinds(cachePayloads(boundLists(block, name), name), name.replace(/^(read|write)/, ""))
-    .replace(/\b(\w+)\.([A-Z]\w*)\b/g, (all, alias, member) => (enums.has(alias) ? `"${member.toLowerCase()}"` : all))
+    .replace(/\b(\w+)\.([A-Z]\w*)\b/g, (all, alias, member) =>
+      enums.has(alias) ? `"${member.toLowerCase()}"` : all,
+    )
     .replace(/\b(u?int)Safe\b/g, "number")
     .replace(/\bi64Safe\b/g, "bigint")
     .replace(/\b(read|write)I64Safe\b/g, "$1I64")
@@ -161,7 +192,9 @@ function nameKinds(block, name) {
 
 /** @param {string} members */
 function stringsOf(members) {
-  return [...members.matchAll(/= "(\w+)"/g)].map(([, name = ""]) => `"${name.toLowerCase()}"`).join(" | ");
+  return [...members.matchAll(/= "(\w+)"/g)]
+    .map(([, name = ""]) => `"${name.toLowerCase()}"`)
+    .join(" | ");
 }
 
 /**
@@ -171,21 +204,26 @@ function stringsOf(members) {
 function boundLists(block, name) {
   if (!/const len = |x\.length\)/.test(block)) return block;
   const list = name.replace(/^(read|write)/, "");
-  if (list === "") throw new Error(`this list has no name, so it can have no bound in bounds.ts:\n${block}`);
+  if (list === "")
+    throw new Error(`this list has no name, so it can have no bound in bounds.ts:\n${block}`);
   return block
     .replace("const len = bare.readUintSafe(bc)", `const len = bare.readLength(bc, bounds.${list})`)
     .replace("bare.writeUintSafe(bc, x.length)", `bare.writeLength(bc, x.length, bounds.${list})`);
 }
 
 /**
- * Wraps the reader and the writer of a payload. Messages and records share the cache, because their schemas define a payload alike.
+ * Wraps the reader and the writer of a payload. Messages and records share the cache, because their
+ * schemas define a payload alike.
  *
  * @param {string} block
  * @param {string} name
  */
 function cachePayloads(block, name) {
   if (name !== "readPayload" && name !== "writePayload") return block;
-  const call = name === "readPayload" ? `return readCaching(bc, ${name}Fields)` : `writeCaching(bc, x, ${name}Fields)`;
+  const call =
+    name === "readPayload"
+      ? `return readCaching(bc, ${name}Fields)`
+      : `writeCaching(bc, x, ${name}Fields)`;
   const [signature] = block.split("\n");
   return `${signature}\n    ${call}\n}\n\n${block.replace(`export function ${name}`, `function ${name}Fields`)}`;
 }
@@ -193,12 +231,16 @@ function cachePayloads(block, name) {
 /** @param {string} name */
 function schemaOf(name) {
   const text = readFileSync(new URL(`${name}.bare`, wire), "utf8");
-  return (additions[name] ?? []).reduce((schema, more) => extend(schema, readFileSync(new URL(`${more}.bare`, wire), "utf8")), text);
+  return (additions[name] ?? []).reduce(
+    (schema, more) => extend(schema, readFileSync(new URL(`${more}.bare`, wire), "utf8")),
+    text,
+  );
 }
 
 /**
- * The members of a union `MoreX` become members of the union X, if the schema has it. The definitions before `MoreX` are put before X, because
- * the compiler wants each type before its first use.
+ * The members of a union `MoreX` become members of the union X, if the schema has it. The
+ * definitions before `MoreX` are put before X, because the compiler wants each type before its
+ * first use.
  *
  * @param {string} schema
  * @param {string} more
@@ -210,7 +252,9 @@ function extend(schema, more) {
   for (let at = 0; at < parts.length; at += 3) {
     const [name, members, after] = parts.slice(at, at + 3);
     const union = new RegExp(`^type ${name} union \\{\n[^}]*?(?=\n\\})`, "m");
-    extended = union.test(extended) ? extended.replace(union, (found) => `${before}${found} |\n${members}`) : `${extended}${before}`;
+    extended = union.test(extended)
+      ? extended.replace(union, (found) => `${before}${found} |\n${members}`)
+      : `${extended}${before}`;
     before = after;
   }
   return extended;
@@ -223,7 +267,9 @@ for (const name of schemas) {
   if (!process.argv.includes("--check")) {
     writeFileSync(target, made);
   } else if (made !== read(target)) {
-    console.error(`codegen  ${fileURLToPath(target)} does not match ${name}.bare: run npm run codegen`);
+    console.error(
+      `codegen  ${fileURLToPath(target)} does not match ${name}.bare: run npm run codegen`,
+    );
     stale++;
   }
 }

@@ -2,8 +2,8 @@
 import { writeFileSync } from "node:fs";
 
 /**
- * By their unit. The first is the figure of the run, such as `runs`, and the others limit it, such as `undecided`. A run that has
- * anything `skipped` is incomplete.
+ * By their unit. The first is the figure of the run, such as `runs`, and the others limit it, such
+ * as `undecided`. A run that has anything `skipped` is incomplete.
  *
  * @typedef {Readonly<Record<string, number>>} Counts
  */

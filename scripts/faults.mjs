@@ -2,8 +2,17 @@
 import { runAfterSetup } from "./run-after-setup.mjs";
 
 const campaigns = [
-  { name: "torture", folder: "torture", what: "crashes, partitions and disk faults on real processes" },
-  { name: "stack", folder: "stack", what: "the client library's promises under faults", nodeOptions: ["--max-semi-space-size=64"] },
+  {
+    name: "torture",
+    folder: "torture",
+    what: "crashes, partitions and disk faults on real processes",
+  },
+  {
+    name: "stack",
+    folder: "stack",
+    what: "the client library's promises under faults",
+    nodeOptions: ["--max-semi-space-size=64"],
+  },
   {
     name: "slowdown",
     folder: "slowdown",
@@ -23,7 +32,8 @@ const usage = [
   "Each campaign lists its options with --help.",
 ].join("\n");
 
-if (campaign !== undefined) await runAfterSetup(`test/faults/${campaign.folder}/main.ts`, campaign.nodeOptions);
+if (campaign !== undefined)
+  await runAfterSetup(`test/faults/${campaign.folder}/main.ts`, campaign.nodeOptions);
 else if (given === "--help" || given === "-h") console.log(usage);
 else {
   console.error(`There is no campaign "${given}".\n${usage}`);

@@ -1,10 +1,14 @@
-/** Reads the command line of programs for developers. The help of a program is the first comment in its file. */
+/**
+ * Reads the command line of programs for developers. The help of a program is the first comment in
+ * its file.
+ */
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 
 /**
- * Prints the help and ends the process for `--help` (exit code 0) and for an unknown option (exit code 2).
+ * Prints the help and ends the process for `--help` (exit code 0) and for an unknown option (exit
+ * code 2).
  *
  * @template {NonNullable<import("node:util").ParseArgsConfig["options"]>} const T
  * @param {string} program the URL of the program's file
@@ -13,7 +17,9 @@ import { parseArgs } from "node:util";
  */
 export function readOptions(program, options) {
   try {
-    const { values } = parseArgs({ options: { ...options, help: { type: "boolean", short: "h" } } });
+    const { values } = parseArgs({
+      options: { ...options, help: { type: "boolean", short: "h" } },
+    });
     if (!("help" in values)) return parseArgs({ options }).values;
     console.log(headComment(program));
     process.exit(0);

@@ -7,5 +7,7 @@ const { env } = process;
 if (env["npm_command"] === "pack" && env["npm_config_dry_run"] !== "true") {
   const name = `${env["npm_package_name"]}-${env["npm_package_version"]}.tgz`;
   addLock(resolve(env["INIT_CWD"] ?? "", env["npm_config_pack_destination"] ?? "", name));
-  console.error(`pack  added package-lock.json to ${name}. The checksums that npm prints are those without it.`);
+  console.error(
+    `pack  added package-lock.json to ${name}. The checksums that npm prints are those without it.`,
+  );
 }

@@ -1,11 +1,13 @@
 /**
- * `npm run release:publish -- --from FOLDER --registry HOST/PATH --npm-registry URL`: publishes the files of `npm run release`.
- * Log in to both registries first. After a failure, run it again with the same folder: it skips what is published, and refuses to
- * replace a version that has other contents. It needs Helm, Skopeo, and Buildah or Docker with buildx.
+ * `npm run release:publish -- --from FOLDER --registry HOST/PATH --npm-registry
+ * URL`: publishes the files of `npm run release`. Log in to both registries first. After a failure,
+ * run it again with the same folder: it skips what is published, and refuses to replace a version
+ * that has other contents. It needs Helm, Skopeo, and Buildah or Docker with buildx.
  *   --from FOLDER         the release
  *   --registry HOST/PATH  gets the image HOST/PATH/epoxy and the chart HOST/PATH/charts/epoxy
  *   --npm-registry URL    gets the package epoxy-client
- *   --provenance          lets npm attest the package, which works only in a CI system that npm supports
+ *   --provenance          lets npm attest the package, which works only in a CI system that npm
+ *                         supports
  */
 import { readOptions } from "./options.mjs";
 import { parseFolder, parseRegistry, parseUrl } from "./release/arguments.mjs";
@@ -18,7 +20,12 @@ import { messageOf } from "./setup/run.mjs";
 import { interruptibly } from "./setup.mjs";
 
 const text = /** @type {const} */ ({ type: "string" });
-const options = readOptions(import.meta.url, { from: text, registry: text, "npm-registry": text, provenance: { type: "boolean" } });
+const options = readOptions(import.meta.url, {
+  from: text,
+  registry: text,
+  "npm-registry": text,
+  provenance: { type: "boolean" },
+});
 try {
   await interruptibly(publish);
 } catch (error) {
@@ -42,7 +49,9 @@ async function publish(job) {
   ];
   const taken = uploads.filter(({ found }) => found === "other").map(({ name }) => name);
   if (taken.length > 0) {
-    throw new Error(`another build is published as ${taken.join(" and ")}. Publish that build's folder, or set a new version.`);
+    throw new Error(
+      `another build is published as ${taken.join(" and ")}. Publish that build's folder, or set a new version.`,
+    );
   }
   for (const { name, found, upload } of uploads) {
     if (found === "nothing") await upload();

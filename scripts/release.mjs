@@ -1,14 +1,27 @@
 /**
- * `npm run release -- --out FOLDER --registry HOST/PATH`: builds the server's archive, the client's package, the image and the chart,
- * with release notes and checksums. It publishes nothing. It needs Helm, and Buildah or Docker with buildx.
+ * `npm run release -- --out FOLDER --registry HOST/PATH`: builds the server's archive, the client's
+ * package, the image and the chart, with release notes and checksums. It publishes nothing. It
+ * needs Helm, and Buildah or Docker with buildx.
  *   --out FOLDER          a new folder for the files
- *   --registry HOST/PATH  where the image will be published. The chart's default image is HOST/PATH/epoxy
- *   --repository URL      the repository that the packages and the image name, which npm's provenance needs
- *   --tag TAG             fails unless TAG is vVERSION, and the changelog has a section for that version
- *   --arch LIST           the image's architectures: amd64, arm64 or both. The default is this machine's
+ *   --registry HOST/PATH  where the image will be published. The chart's default image is
+ *                         HOST/PATH/epoxy
+ *   --repository URL      the repository that the packages and the image name, which npm's
+ *                         provenance needs
+ *   --tag TAG             fails unless TAG is vVERSION, and the changelog has a section for that
+ *                         version
+ *   --arch LIST           the image's architectures: amd64, arm64 or both. The default is this
+ *                         machine's
  *   --base IMAGE          another base image than the Dockerfile's
  */
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { dirname, join } from "node:path";
 import { readOptions } from "./options.mjs";
 import { parseArchitectures, parseFolder, parseRegistry, parseUrl } from "./release/arguments.mjs";
@@ -24,7 +37,14 @@ import { messageOf, root } from "./setup/run.mjs";
 import { interruptibly } from "./setup.mjs";
 
 const text = /** @type {const} */ ({ type: "string" });
-const options = readOptions(import.meta.url, { out: text, registry: text, repository: text, tag: text, arch: text, base: text });
+const options = readOptions(import.meta.url, {
+  out: text,
+  registry: text,
+  repository: text,
+  tag: text,
+  arch: text,
+  base: text,
+});
 try {
   await interruptibly(release);
 } catch (error) {
@@ -36,7 +56,8 @@ try {
 async function release(job) {
   const out = parseFolder("--out", options.out);
   const registry = parseRegistry(options.registry);
-  const repository = options.repository === undefined ? undefined : parseUrl("--repository", options.repository);
+  const repository =
+    options.repository === undefined ? undefined : parseUrl("--repository", options.repository);
   const architectures = parseArchitectures(options.arch);
   const version = readVersion(root);
   const notes = notesOf(readFileSync(join(root, "CHANGELOG.md"), "utf8"), version, options.tag);

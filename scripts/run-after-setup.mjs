@@ -7,7 +7,8 @@ import { storesOfDev, storesOfProgram } from "./setup/stores.mjs";
 import { setup } from "./setup.mjs";
 
 /**
- * Runs the set-up, and then a command of `epoxy` with the arguments of this process. It runs in this process, so it gets npm's signals.
+ * Runs the set-up, and then a command of `epoxy` with the arguments of this process. It runs in
+ * this process, so it gets npm's signals.
  *
  * @param {string} command
  */
@@ -26,7 +27,14 @@ export async function runEpoxyAfterSetup(command) {
  */
 export async function runAfterSetup(program, nodeOptions = []) {
   await setup({ stores: storesOfProgram(process.argv.slice(2)) });
-  handOver([process.execPath, ...nodeOptions, "--import", "tsx", join(root, program), ...process.argv.slice(2)]);
+  handOver([
+    process.execPath,
+    ...nodeOptions,
+    "--import",
+    "tsx",
+    join(root, program),
+    ...process.argv.slice(2),
+  ]);
 }
 
 /**
@@ -38,6 +46,7 @@ export function handOver([program, ...args], env = process.env) {
   const child = spawn(program, args, { env, stdio: "inherit" });
   // The terminal sends Ctrl-C to the child too. This process must not end before the child.
   process.on("SIGINT", () => undefined);
-  for (const signal of /** @type {const} */ (["SIGTERM", "SIGHUP"])) process.on(signal, () => child.kill(signal));
+  for (const signal of /** @type {const} */ (["SIGTERM", "SIGHUP"]))
+    process.on(signal, () => child.kill(signal));
   child.once("exit", (code) => process.exit(code ?? 1));
 }

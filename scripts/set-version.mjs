@@ -1,4 +1,5 @@
-// `npm run set-version -- VERSION`: sets the version of both packages, the lock file, the chart and the pages that name it.
+// `npm run set-version -- VERSION`: sets the version of both packages, the lock file, the chart and
+// the pages that name it.
 import { places, writeVersion } from "./release/version.mjs";
 import { messageOf, root } from "./setup/run.mjs";
 

@@ -1,9 +1,11 @@
 /**
- * `npm run setup`: installs what a checkout needs: npm packages, Redis, the Temporal CLI and the build. It can be repeated.
+ * `npm run setup`: installs what a checkout needs: npm packages, Redis, the Temporal CLI and the
+ * build. It can be repeated.
  *   --no-build     does not build dist/
  *   --store LIST   the databases to install: redis (the default), postgres, or redis,postgres
- *   --test-tools   also installs what `npm run test:slow` uses: PostgreSQL, PgBouncer, Patroni, Helm, Compose, Consul, OpenTofu,
- *                  Traefik, actionlint, and with apt-get Chromium, nginx, Apache, promtool, zsh and curl
+ *   --test-tools   also installs what `npm run test:slow` uses: PostgreSQL, PgBouncer, Patroni,
+ *                  Helm, Compose, Consul, OpenTofu, Traefik, actionlint, and with apt-get Chromium,
+ *                  nginx, Apache, promtool, zsh and curl
  */
 import { setMaxListeners } from "node:events";
 import { constants } from "node:os";
@@ -13,7 +15,17 @@ import { distIsCurrent } from "./build.mjs";
 import { readOptions } from "./options.mjs";
 import { installPrograms } from "./setup/install-programs.mjs";
 import { installPackages } from "./setup/packages.mjs";
-import { actionlint, compose, consulClients, helm, patroni, pgBouncer, postgres, redis, temporal } from "./setup/programs.mjs";
+import {
+  actionlint,
+  compose,
+  consulClients,
+  helm,
+  patroni,
+  pgBouncer,
+  postgres,
+  redis,
+  temporal,
+} from "./setup/programs.mjs";
 import { createProgress } from "./setup/progress.mjs";
 import { messageOf, root, run } from "./setup/run.mjs";
 import { installTestTools } from "./setup/test-tools.mjs";
@@ -28,14 +40,18 @@ import { isNodeTooOld, nodeWanted } from "./tools.mjs";
 const optionalPrograms = [pgBouncer, patroni, helm, compose, actionlint, ...consulClients];
 
 /**
- * Sets up, with progress on standard error. If something cannot be had, it prints one message and ends the process.
+ * Sets up, with progress on standard error. If something cannot be had, it prints one message and
+ * ends the process.
  *
  * @returns {Promise<import("./setup/install-programs.mjs").Search[]>} where the programs are
  */
 export async function setup({ withBuild = true, withTestTools = false, stores = ["redis"] } = {}) {
   // With an older Node.js, the build would fail later, with an error from some package.
   if (isNodeTooOld()) fail(`Node.js ${process.versions.node} is too old. Install ${nodeWanted}.`);
-  if (isMusl()) fail("Temporal's worker does not run on Linux with musl, such as Alpine. Use a Linux with glibc.");
+  if (isMusl())
+    fail(
+      "Temporal's worker does not run on Linux with musl, such as Alpine. Use a Linux with glibc.",
+    );
   const wanted = [
     ...(withTestTools || stores.includes("redis") ? [redis] : []),
     ...(withTestTools || stores.includes("postgres") ? [postgres] : []),
@@ -43,14 +59,29 @@ export async function setup({ withBuild = true, withTestTools = false, stores = 
     ...(withTestTools ? optionalPrograms : []),
   ];
   const { problems, searches } = await interruptibly(async (job) => {
-    const [checkout, programs] = await Promise.allSettled([prepareCheckout(job, withBuild), installPrograms(job, wanted)]);
+    const [checkout, programs] = await Promise.allSettled([
+      prepareCheckout(job, withBuild),
+      installPrograms(job, wanted),
+    ]);
     if (checkout.status === "rejected") throw checkout.reason;
     if (programs.status === "rejected") throw programs.reason;
     const how = "Install them on PATH, or leave out --test-tools: their tests are skipped then.";
-    const tools = withTestTools ? await problemsOf("The tools for test:slow are missing.", how, installTestTools(job)) : [];
-    return { problems: [...checkout.value, ...programs.value.flatMap(problemsOfSearch), ...tools], searches: programs.value };
+    const tools = withTestTools
+      ? await problemsOf("The tools for test:slow are missing.", how, installTestTools(job))
+      : [];
+    return {
+      problems: [...checkout.value, ...programs.value.flatMap(problemsOfSearch), ...tools],
+      searches: programs.value,
+    };
   });
-  if (problems.length > 0) fail(["Epoxy could not be set up.", ...problems.map(describe), "Then run the same command again."].join("\n\n"));
+  if (problems.length > 0)
+    fail(
+      [
+        "Epoxy could not be set up.",
+        ...problems.map(describe),
+        "Then run the same command again.",
+      ].join("\n\n"),
+    );
   return searches;
 }
 
@@ -60,10 +91,13 @@ export async function setup({ withBuild = true, withTestTools = false, stores = 
  * @returns {Promise<Problem[]>}
  */
 async function prepareCheckout(job, withBuild) {
-  const how = "Check the connection to the npm registry. If you changed package.json, update package-lock.json with npm install.";
+  const how =
+    "Check the connection to the npm registry. If you changed package.json, update package-lock.json with npm install.";
   const problems = await problemsOf("The npm packages are missing.", how, installPackages(job));
   if (problems.length > 0 || !withBuild || distIsCurrent()) return problems;
-  const building = job.progress.during("build", () => run(job, [process.execPath, join(root, "scripts", "build.mjs")]));
+  const building = job.progress.during("build", () =>
+    run(job, [process.execPath, join(root, "scripts", "build.mjs")]),
+  );
   return problemsOf("The build failed.", "Correct the source.", building);
 }
 
@@ -86,14 +120,20 @@ function problemsOf(what, how, step) {
  */
 function problemsOfSearch({ program, path, failures }) {
   if (optionalPrograms.includes(program)) return [];
-  // Servers can use the Temporal at that address. `epoxy dev` and the tests report the missing CLI themselves.
+  // Servers can use the Temporal at that address. `epoxy dev` and the tests report the missing CLI
+  // themselves.
   if (path !== null || (program === temporal && process.env["TEMPORAL_ADDRESS"])) return [];
-  return [{ what: `Missing: ${program.title} (${program.wanted}).`, how: program.how, causes: failures }];
+  return [
+    { what: `Missing: ${program.title} (${program.wanted}).`, how: program.how, causes: failures },
+  ];
 }
 
 /** @param {Problem} problem */
 function describe({ what, how, causes }) {
-  return [`${what} ${how}`, ...[...causes].map((cause) => `  - ${cause.replaceAll("\n", "\n    ")}`)].join("\n");
+  return [
+    `${what} ${how}`,
+    ...[...causes].map((cause) => `  - ${cause.replaceAll("\n", "\n    ")}`),
+  ].join("\n");
 }
 
 /**
@@ -124,7 +164,9 @@ function isMusl() {
   if (process.platform !== "linux") return false;
   // Otherwise the report would look up the host names of all connections.
   Object.assign(process.report, { excludeNetwork: true });
-  return !("glibcVersionRuntime" in /** @type {{ header: object }} */ (process.report.getReport()).header);
+  return !(
+    "glibcVersionRuntime" in /** @type {{ header: object }} */ (process.report.getReport()).header
+  );
 }
 
 /**
@@ -143,9 +185,22 @@ if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
     store: { type: "string" },
   });
   const stores = (options.store ?? "redis").split(",");
-  if (stores.some((store) => store !== "redis" && store !== "postgres")) fail("--store must be redis, postgres or redis,postgres", 2);
-  const searches = await setup({ withBuild: options["no-build"] !== true, withTestTools: options["test-tools"] === true, stores });
-  for (const { program, failures } of searches.filter(({ program, path }) => optionalPrograms.includes(program) && path === null))
-    console.error(describe({ what: `${program.title} is missing, so its tests are skipped.`, how: program.how, causes: failures }));
+  if (stores.some((store) => store !== "redis" && store !== "postgres"))
+    fail("--store must be redis, postgres or redis,postgres", 2);
+  const searches = await setup({
+    withBuild: options["no-build"] !== true,
+    withTestTools: options["test-tools"] === true,
+    stores,
+  });
+  for (const { program, failures } of searches.filter(
+    ({ program, path }) => optionalPrograms.includes(program) && path === null,
+  ))
+    console.error(
+      describe({
+        what: `${program.title} is missing, so its tests are skipped.`,
+        how: program.how,
+        causes: failures,
+      }),
+    );
   console.log(`Epoxy is set up, with ${searches.flatMap(({ path }) => path ?? []).join(" and ")}.`);
 }

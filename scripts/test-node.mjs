@@ -1,4 +1,5 @@
-// `npm run test:node -- 24 [--slow] [FILES] [PATTERN]`: runs the tests with another Node.js, from the npm registry.
+// `npm run test:node -- 24 [--slow] [FILES] [PATTERN]`: runs the tests with another Node.js, from
+// the npm registry.
 import { delimiter, join } from "node:path";
 import { handOver } from "./run-after-setup.mjs";
 import { messageOf, root } from "./setup/run.mjs";

@@ -1,4 +1,5 @@
-// Finds the other programs that Epoxy runs. It uses only Node's own modules, because it runs before any package is installed.
+// Finds the other programs that Epoxy runs. It uses only Node's own modules, because it runs before
+// any package is installed.
 import { spawnSync } from "node:child_process";
 import { accessSync, constants, existsSync, readdirSync, realpathSync, statSync } from "node:fs";
 import { homedir } from "node:os";
@@ -6,7 +7,10 @@ import { delimiter, dirname, isAbsolute, join, resolve } from "node:path";
 
 export const redisMajorMin = 7;
 export const postgresMajorMin = 15;
-/** The oldest version 1.N of Temporal's server. Older ones have updates turned off, which are needed to add a datacenter. */
+/**
+ * The oldest version 1.N of Temporal's server. Older ones have updates turned off, which are needed
+ * to add a datacenter.
+ */
 export const temporalMinorMin = 27;
 
 /** Epoxy's folder in the user's cache. The XDG specification says to ignore a relative path. */
@@ -33,35 +37,51 @@ export function onPath(name, path = process.env["PATH"] ?? "") {
 }
 
 /**
- * Every distinct copy of a program on PATH. Existing data may need one that another version shadows.
+ * Every distinct copy of a program on PATH. Existing data may need one that another version
+ * shadows.
  *
  * @param {string} name
  */
 function allOnPath(name) {
-  const paths = (process.env["PATH"] ?? "").split(delimiter).flatMap((folder) => onPath(name, folder) ?? []);
+  const paths = (process.env["PATH"] ?? "")
+    .split(delimiter)
+    .flatMap((folder) => onPath(name, folder) ?? []);
   const targets = paths.map((path) => realpathSync(path));
   return paths.filter((path, index) => targets.indexOf(realpathSync(path)) === index);
 }
 
-/** Every Redis on PATH and in the cache, in the order of preference. Valkey is compatible and never too old, so it comes first. */
+/**
+ * Every Redis on PATH and in the cache, in the order of preference. Valkey is compatible and never
+ * too old, so it comes first.
+ */
 export function redisCandidates() {
-  return [...allOnPath("valkey-server"), ...allOnPath("redis-server"), onPath("valkey-server", cacheBin())].filter((path) => path !== null);
+  return [
+    ...allOnPath("valkey-server"),
+    ...allOnPath("redis-server"),
+    onPath("valkey-server", cacheBin()),
+  ].filter((path) => path !== null);
 }
 
-/** The Temporal CLI in TEMPORAL_CLI if that is set, and otherwise those on PATH and in the cache. */
+/**
+ * The Temporal CLI in TEMPORAL_CLI if that is set, and otherwise those on PATH and in the cache.
+ */
 export function temporalCandidates() {
   const named = process.env["TEMPORAL_CLI"] ?? "";
   if (named !== "") return isExecutable(named) ? [named] : [];
   return [...allOnPath("temporal"), onPath("temporal", cacheBin())].filter((path) => path !== null);
 }
 
-/** @param {string} version the output of `--version`, such as `Redis server v=7.0.15 sha=…` or `Valkey server v=8.0.1 …` */
+/**
+ * @param {string} version the output of `--version`, such as `Redis server v=7.0.15 sha=…` or
+ *   `Valkey server v=8.0.1 …`
+ */
 export function isRedisSupported(version) {
   return Number(/\bv=(\d+)\./.exec(version)?.[1] ?? 0) >= redisMajorMin;
 }
 
 /**
- * Checks the version of the embedded server, because some builds of the CLI report their own version as 0.0.0-DEV.
+ * Checks the version of the embedded server, because some builds of the CLI report their own
+ * version as 0.0.0-DEV.
  *
  * @param {string} version the output of `--version`
  */
@@ -77,13 +97,15 @@ export function findRedis() {
 /** The path of the Temporal CLI, or null. */
 export function findTemporal() {
   // Release 0.1.0 installed it in ~/.cache whatever XDG_CACHE_HOME said.
-  const earlier = process.env["TEMPORAL_CLI"] ? null : onPath("temporal", join(homedir(), ".cache", "epoxy", "bin"));
+  const earlier = process.env["TEMPORAL_CLI"]
+    ? null
+    : onPath("temporal", join(homedir(), ".cache", "epoxy", "bin"));
   return preferSupported(temporalCandidates(), isTemporalSupported) ?? earlier;
 }
 
 /**
- * Skips a program on PATH that is too old, if the set-up installed another one. The last candidate is not run, which saves a process in the
- * usual case.
+ * Skips a program on PATH that is too old, if the set-up installed another one. The last candidate
+ * is not run, which saves a process in the usual case.
  *
  * @param {readonly string[]} candidates
  * @param {(version: string) => boolean} isSupported
@@ -99,7 +121,10 @@ function preferSupported(candidates, isSupported) {
 /** The programs that must be in one folder, so that they have the same version. */
 export const postgresPrograms = ["postgres", "initdb", "pg_ctl", "pg_basebackup"];
 
-/** Where packages install PostgreSQL outside PATH: a parent folder, and the names of its versioned subfolders. */
+/**
+ * Where packages install PostgreSQL outside PATH: a parent folder, and the names of its versioned
+ * subfolders.
+ */
 const postgresFolders = [
   { parent: "/usr/lib/postgresql", name: /^\d+$/ }, // Debian, Ubuntu
   { parent: "/usr", name: /^pgsql-\d+$/ }, // Red Hat
@@ -116,28 +141,40 @@ export function isRoot() {
 }
 
 /**
- * Whether the user that runs PostgreSQL can enter a folder by its path. The user nobody usually cannot enter /root.
+ * Whether the user that runs PostgreSQL can enter a folder by its path. The user nobody usually
+ * cannot enter /root.
  *
  * @param {string} folder
  */
 export function isReachable(folder) {
-  return !isRoot() || spawnSync("/bin/sh", ["-c", 'cd "$0"', folder], { ...nobody, cwd: "/", stdio: "ignore" }).status === 0;
+  return (
+    !isRoot() ||
+    spawnSync("/bin/sh", ["-c", 'cd "$0"', folder], { ...nobody, cwd: "/", stdio: "ignore" })
+      .status === 0
+  );
 }
 
-/** Where the set-up installs PostgreSQL: in the user's cache, unless that is root's and the user nobody cannot reach it. */
+/**
+ * Where the set-up installs PostgreSQL: in the user's cache, unless that is root's and the user
+ * nobody cannot reach it.
+ */
 export function postgresCacheFolder() {
   let existing = cacheFolder();
   while (!existsSync(existing)) existing = dirname(existing);
   return isReachable(existing) ? cacheFolder() : sharedCache;
 }
 
-/** The folder in EPOXY_POSTGRES_BIN if that is set. Otherwise those of PATH, the cache and the system's packages, newest first. */
+/**
+ * The folder in EPOXY_POSTGRES_BIN if that is set. Otherwise those of PATH, the cache and the
+ * system's packages, newest first.
+ */
 export function postgresCandidates() {
   const named = process.env["EPOXY_POSTGRES_BIN"] ?? "";
   // `postgres` is often a symbolic link, and the other programs are beside its target.
-  const linked = [...allOnPath("postgres"), onPath("postgres", join(postgresCacheFolder(), "bin"))].flatMap((path) =>
-    path === null ? [] : dirname(realpathSync(path)),
-  );
+  const linked = [
+    ...allOnPath("postgres"),
+    onPath("postgres", join(postgresCacheFolder(), "bin")),
+  ].flatMap((path) => (path === null ? [] : dirname(realpathSync(path))));
   const packaged = postgresFolders.flatMap(({ parent, name }) =>
     namesIn(parent)
       .filter((each) => name.test(each))
@@ -145,23 +182,31 @@ export function postgresCandidates() {
       .map((each) => join(parent, each, "bin")),
   );
   const folders = named === "" ? [...new Set([...linked, ...packaged])] : [resolve(named)];
-  return folders.filter((folder) => postgresPrograms.every((name) => isExecutable(join(folder, name))));
+  return folders.filter((folder) =>
+    postgresPrograms.every((name) => isExecutable(join(folder, name))),
+  );
 }
 
-/** @param {string} version the output of `--version`, such as `postgres (PostgreSQL) 15.8 (Debian 15.8-0+deb12u1)` */
+/**
+ * @param {string} version the output of `--version`, such as
+ *   `postgres (PostgreSQL) 15.8 (Debian 15.8-0+deb12u1)`
+ */
 export function postgresMajorOf(version) {
   return Number(/\(PostgreSQL\) (\d+)/.exec(version)?.[1] ?? 0);
 }
 
 /**
- * The folder of `postgres`, `initdb`, `pg_ctl` and `pg_basebackup` of a supported version that can be run, or null.
+ * The folder of `postgres`, `initdb`, `pg_ctl` and `pg_basebackup` of a supported version that can
+ * be run, or null.
  *
  * @param {number} [major] only this major version, because a data directory opens with no other
  */
 export function findPostgres(major) {
   const found = postgresCandidates().find((folder) => {
     const actual = postgresMajorOf(outputOf(join(folder, "postgres"), "--version") ?? "");
-    return (major === undefined ? actual >= postgresMajorMin : actual === major) && isReachable(folder);
+    return (
+      (major === undefined ? actual >= postgresMajorMin : actual === major) && isReachable(folder)
+    );
   });
   return found ?? null;
 }
@@ -171,7 +216,10 @@ export function helmCandidates() {
   return [onPath("helm"), onPath("helm", cacheBin())].filter((path) => path !== null);
 }
 
-/** @param {string} version the output of `helm version`, such as `version.BuildInfo{Version:"v3.19.0", …}` */
+/**
+ * @param {string} version the output of `helm version`, such as
+ *   `version.BuildInfo{Version:"v3.19.0", …}`
+ */
 export function isHelmSupported(version) {
   return Number(/Version:"v?(\d+)\./.exec(version)?.[1] ?? 0) >= 3;
 }
@@ -187,11 +235,14 @@ export function findActionlint() {
 
 /** Every standalone Docker Compose on PATH and in the cache, in the order of preference. */
 export function composeCandidates() {
-  return [onPath("docker-compose"), onPath("docker-compose", cacheBin())].filter((path) => path !== null);
+  return [onPath("docker-compose"), onPath("docker-compose", cacheBin())].filter(
+    (path) => path !== null,
+  );
 }
 
 /**
- * Checks the name, because some builds report their version as "dev". Version 1 calls itself `docker-compose`.
+ * Checks the name, because some builds report their version as "dev". Version 1 calls itself
+ * `docker-compose`.
  *
  * @param {string} version the output of `--version`, such as `Docker Compose version v2.40.0`
  */
@@ -201,7 +252,10 @@ export function isComposeSupported(version) {
 
 /** The path of Docker Compose 2 or newer, or null. */
 export function findCompose() {
-  return composeCandidates().find((path) => isComposeSupported(outputOf(path, "--version") ?? "")) ?? null;
+  return (
+    composeCandidates().find((path) => isComposeSupported(outputOf(path, "--version") ?? "")) ??
+    null
+  );
 }
 
 /** The path of PgBouncer, or null. */
@@ -209,7 +263,10 @@ export function findPgBouncer() {
   return onPath("pgbouncer") ?? onPath("pgbouncer", "/usr/sbin:/usr/local/sbin");
 }
 
-/** The Patroni that the set-up has installed, or null. One on PATH may lack the Raft support that the tests use. */
+/**
+ * The Patroni that the set-up has installed, or null. One on PATH may lack the Raft support that
+ * the tests use.
+ */
 export function findPatroni() {
   return onPath("patroni", join(postgresCacheFolder(), "bin"));
 }
@@ -222,7 +279,8 @@ export function findPyConsul() {
 }
 
 /**
- * A client of Consul's API that the set-up has installed, or null. PATH is ignored, because the tests rely on the pinned versions.
+ * A client of Consul's API that the set-up has installed, or null. PATH is ignored, because the
+ * tests rely on the pinned versions.
  *
  * @param {"consul" | "tofu" | "traefik" | "vault"} name
  */
@@ -239,17 +297,27 @@ function namesIn(folder) {
   }
 }
 
-/** The browser in CHROMIUM, or one with a usual name on PATH. It must run: some systems only have a stub. null: there is none. */
+/**
+ * The browser in CHROMIUM, or one with a usual name on PATH. It must run: some systems only have a
+ * stub. null: there is none.
+ */
 export function findChromium() {
   const named = process.env["CHROMIUM"];
-  const found = named ? [named] : ["chromium", "chromium-browser", "google-chrome"].map((name) => onPath(name));
-  return found.find((program) => program !== null && outputOf(program, "--version") !== null) ?? null;
+  const found = named
+    ? [named]
+    : ["chromium", "chromium-browser", "google-chrome"].map((name) => onPath(name));
+  return (
+    found.find((program) => program !== null && outputOf(program, "--version") !== null) ?? null
+  );
 }
 
 /** The proxies for tests of the API. They are often installed in folders that are not on PATH. */
 export function findProxies() {
   /** @param {string[]} names */
-  const find = (...names) => names.flatMap((name) => onPath(name) ?? onPath(name, "/usr/sbin:/usr/local/sbin") ?? []).at(0) ?? null;
+  const find = (...names) =>
+    names
+      .flatMap((name) => onPath(name) ?? onPath(name, "/usr/sbin:/usr/local/sbin") ?? [])
+      .at(0) ?? null;
   return { nginx: find("nginx"), apache: find("apache2", "httpd") };
 }
 
@@ -274,7 +342,10 @@ function isExecutable(file) {
   }
 }
 
-/** The same versions as "engines" in package.json, where npm only warns. From these on, `require` can load ES modules. */
+/**
+ * The same versions as "engines" in package.json, where npm only warns. From these on, `require`
+ * can load ES modules.
+ */
 export const nodeWanted = "20.19, 22.12 or newer";
 
 export function isNodeTooOld() {

@@ -38,7 +38,11 @@ import { addInstanceRoutes } from "./routes/instances.ts";
 import { addKvRoutes, hideKey, ignoreTypeOfValue } from "./routes/kv.ts";
 import { addLeaseRoutes } from "./routes/leases.ts";
 import { addListRoutes } from "./routes/lists.ts";
-import { addMultiplexedRoute, advertiseMultiplexing, MULTIPLEXED_PATH } from "./routes/multiplexed.ts";
+import {
+  addMultiplexedRoute,
+  advertiseMultiplexing,
+  MULTIPLEXED_PATH,
+} from "./routes/multiplexed.ts";
 import { openApiOptions } from "./routes/openapi/document.ts";
 import { addProposalRoutes } from "./routes/proposals.ts";
 import { addReadsRoute } from "./routes/reads.ts";
@@ -47,7 +51,10 @@ import { addWatchRoute } from "./routes/watch/watch.ts";
 
 export type { AppDeps } from "./http/app-deps.ts";
 
-/** Longer than any response takes and than a watch's heartbeat interval. A connection that is idle this long has lost its client. */
+/**
+ * Longer than any response takes and than a watch's heartbeat interval. A connection that is idle
+ * this long has lost its client.
+ */
 const idleTimeoutMs = 120_000;
 
 export function buildApp(deps: AppDeps, tls: Live<Tls | null> = live(null)): FastifyInstance {
@@ -55,7 +62,11 @@ export function buildApp(deps: AppDeps, tls: Live<Tls | null> = live(null)): Fas
     audit: deps.auditLog && { log: deps.auditLog, describe: describeRequest },
     bodyLimit: deps.limits.requestBytesMax,
     connectionTimeout: idleTimeoutMs,
-    http: { connectionsCheckingInterval: 1_000, headersTimeout: deps.requestTimeoutMs, requireHostHeader: false },
+    http: {
+      connectionsCheckingInterval: 1_000,
+      headersTimeout: deps.requestTimeoutMs,
+      requireHostHeader: false,
+    },
     forceCloseConnections: "idle",
     return503OnClosing: false,
     rewriteUrl: (request) => hideKey(request.url ?? "/"),
@@ -94,7 +105,11 @@ export function buildApp(deps: AppDeps, tls: Live<Tls | null> = live(null)): Fas
 type Shared = { readonly admission: Admission; readonly observers: readonly RequestObserver[] };
 
 /** A request with several faults gets the refusal of the first guard that finds one. */
-function guardRequests(app: FastifyInstance, deps: AppDeps, { admission, observers }: Shared): void {
+function guardRequests(
+  app: FastifyInstance,
+  deps: AppDeps,
+  { admission, observers }: Shared,
+): void {
   // The headers that every response has, including a refusal.
   addGuards(app, [forbidCaching, clusterHeader(deps.replica), timeHeader(deps.replica)]);
   addOrigins(app, deps.allowedOrigins);
@@ -116,11 +131,17 @@ function guardRequests(app: FastifyInstance, deps: AppDeps, { admission, observe
   ]);
 }
 
-async function addRoutes(app: FastifyInstance, deps: AppDeps, { admission, observers }: Shared): Promise<void> {
-  // Routes parse queries and parameters from the raw URL, since Fastify decodes them as UTF-8. Their schemas only document them.
+async function addRoutes(
+  app: FastifyInstance,
+  deps: AppDeps,
+  { admission, observers }: Shared,
+): Promise<void> {
+  // Routes parse queries and parameters from the raw URL, since Fastify decodes them as UTF-8.
+  // Their schemas only document them.
   const noCheck = () => true;
   app.addHook("onRoute", (route) => {
-    if (route.schema?.body === undefined && route.validatorCompiler === undefined) route.validatorCompiler = () => noCheck;
+    if (route.schema?.body === undefined && route.validatorCompiler === undefined)
+      route.validatorCompiler = () => noCheck;
   });
   const others = createOthers(deps);
   app.addHook("onClose", () => others.close());
@@ -147,12 +168,16 @@ async function addRoutes(app: FastifyInstance, deps: AppDeps, { admission, obser
   addDocsRoutes(app);
 }
 
-/** Streaming routes. Their duration depends on the client, or on the slowest multiplexed request, so it is not a latency. */
+/**
+ * Streaming routes. Their duration depends on the client, or on the slowest multiplexed request, so
+ * it is not a latency.
+ */
 const STREAMS: ReadonlySet<string> = new Set(["/v1/watch", "/v1/backup", MULTIPLEXED_PATH]);
 
 function requestCount({ meter }: AppDeps): RequestObserver {
   return ({ method, route, status, ms }) => {
     meter.count("epoxy_http_requests_total", { method, route, status: String(status) });
-    if (!STREAMS.has(route)) meter.observe("epoxy_http_request_seconds", ms / 1000, { method, route });
+    if (!STREAMS.has(route))
+      meter.observe("epoxy_http_request_seconds", ms / 1000, { method, route });
   };
 }

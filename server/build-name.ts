@@ -1,6 +1,9 @@
 import { existsSync, readFileSync } from "node:fs";
 
-/** The package's version. The compiled files are one folder deeper than the sources, hence two places to look. */
+/**
+ * The package's version. The compiled files are one folder deeper than the sources, hence two
+ * places to look.
+ */
 export function buildName(): string {
   const url = ["../package.json", "../../package.json"]
     .map((path) => new URL(path, import.meta.url))

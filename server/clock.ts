@@ -17,7 +17,8 @@ const monotonicMs = (): number => performance.now();
 export const systemClock: Clock = {
   monotonicMs,
   wallMs: () => Date.now(),
-  // macOS derives its uptime from the wall clock in whole seconds, which would only make a short interval look like a second.
+  // macOS derives its uptime from the wall clock in whole seconds, which would only make a short
+  // interval look like a second.
   uptimeMs: process.platform === "darwin" ? () => Date.now() : () => uptime() * 1_000,
   after: shareTimeouts({ after: systemTimer, monotonicMs }),
   afterTurn: (run) => void setImmediate(run),
@@ -26,7 +27,10 @@ export const systemClock: Clock = {
   busyShare: createBusyShare(),
 };
 
-/** Measures over windows of at least 100 ms. Calls within a window get the result of the window before. */
+/**
+ * Measures over windows of at least 100 ms. Calls within a window get the result of the window
+ * before.
+ */
 function createBusyShare(): () => number {
   let last = performance.eventLoopUtilization();
   let lastMs = performance.now();

@@ -1,4 +1,7 @@
-/** The components that server and worker processes share: a replica with its store, its peers and its Temporal client. */
+/**
+ * The components that server and worker processes share: a replica with its store, its peers and
+ * its Temporal client.
+ */
 
 import { hostname as machineName } from "node:os";
 import type { Replica } from "../proposals/api.ts";
@@ -35,7 +38,10 @@ import { createTemporal, type Temporal } from "./temporal/client.ts";
 
 const CLOSE_COMPONENT_MS = 1_000;
 const MEMBERS_MS = 5_000;
-/** A worker serves no clients. A cache of the usual size would fill with the records of a snapshot, which it does not read again. */
+/**
+ * A worker serves no clients. A cache of the usual size would fill with the records of a snapshot,
+ * which it does not read again.
+ */
 const WORKER_CACHE_ENTRIES_MAX = 20_000;
 
 export type Components = {
@@ -50,7 +56,10 @@ export type Components = {
   readonly store: DatabaseStore;
   readonly safetyCheck: SafetyCheck;
   readonly permissions: Permissions;
-  /** Queries other datacenters for their permissions. null in a worker, which takes no lease requests. */
+  /**
+   * Queries other datacenters for their permissions. null in a worker, which takes no lease
+   * requests.
+   */
   readonly others: Others | null;
   readonly connectPeer: ConnectPeer;
   readonly peers: HttpPeers;
@@ -62,11 +71,19 @@ export type Components = {
 };
 
 /** @param again reloads the settings */
-export async function assemble(settings: Settings, role: "server" | "worker", again = () => settings): Promise<Components> {
+export async function assemble(
+  settings: Settings,
+  role: "server" | "worker",
+  again = () => settings,
+): Promise<Components> {
   const limits = defaultLimits;
   const formats = defaultFormats;
   let replica: Replica | null = null;
-  const log = createLogger({ level: settings.logLevel, fields: { role, name: settings.name }, self: () => replica?.report() ?? null });
+  const log = createLogger({
+    level: settings.logLevel,
+    fields: { role, name: settings.name },
+    self: () => replica?.report() ?? null,
+  });
   for (const warning of settings.warnings) log.warn({}, warning);
   const liveSettings = followSettings({ settings, again, log });
   const auditLog = role === "server" ? openAuditLog(settings.auditLog, log) : undefined;
@@ -76,10 +93,15 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
     auditLog?.isStalled,
   );
   const { meter } = metrics;
-  const wan = settings.wanOneWayMs.size === 0 ? null : createWanDelays(settings.wanOneWayMs, () => replica?.report().members ?? null);
+  const wan =
+    settings.wanOneWayMs.size === 0
+      ? null
+      : createWanDelays(settings.wanOneWayMs, () => replica?.report().members ?? null);
   const database = databaseOf(settings.storeUrl);
   let checkEvictions: EvictionCheck | null = null;
-  const safetyCheck = createSafetyCheck(log, database, (why) => checkEvictions?.(why, store.evictions?.()));
+  const safetyCheck = createSafetyCheck(log, database, (why) =>
+    checkEvictions?.(why, store.evictions?.()),
+  );
   const checked = createPermissions({
     log,
     database,
@@ -87,7 +109,10 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
     report: () => replica?.report() ?? null,
     leaseProblemAt: async (member) => (await others?.leaseProblemAt(member)) ?? null,
   });
-  const permissions: Permissions = { ...checked, warnings: () => [...checked.warnings(), ...safetyCheck.failures()] };
+  const permissions: Permissions = {
+    ...checked,
+    warnings: () => [...checked.warnings(), ...safetyCheck.failures()],
+  };
   const store: DatabaseStore = await openStore({
     limits,
     formats,
@@ -98,7 +123,11 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
     ...(role === "worker" && { cacheEntriesMax: WORKER_CACHE_ENTRIES_MAX }),
     log,
     onStateChange(isReachable, problems) {
-      if (!isReachable) return log.warn(storeFields(settings), `${database} cannot be reached: until it is, this replica does not vote`);
+      if (!isReachable)
+        return log.warn(
+          storeFields(settings),
+          `${database} cannot be reached: until it is, this replica does not vote`,
+        );
       safetyCheck.recordDurability(problems);
       // A restart of Redis undoes an ACL change that was not saved.
       if (replica !== null) void permissions.checkOwn();
@@ -126,10 +155,28 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
     const members = await replica?.changeMembers(() => null, MEMBERS_MS);
     return members?.coordinator === self() ? (members?.term ?? 0) : null;
   };
-  const temporal = createTemporal({ settings: temporalSettings(settings, liveSettings.temporalApiKey), self, clusterId, ownTerm, log });
+  const temporal = createTemporal({
+    settings: temporalSettings(settings, liveSettings.temporalApiKey),
+    self,
+    clusterId,
+    ownTerm,
+    log,
+  });
   const workflows: Workflows = temporal.workflows;
   replica = createReplica(
-    { limits, formats, store, permissions, peers, clock: systemClock, random: systemRandom, workflows, log, meter, failpoint },
+    {
+      limits,
+      formats,
+      store,
+      permissions,
+      peers,
+      clock: systemClock,
+      random: systemRandom,
+      workflows,
+      log,
+      meter,
+      failpoint,
+    },
     {
       build,
       // Containers may share the name of their machine, and each has a process 1.
@@ -138,7 +185,10 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
       peerOverrides: new Map(settings.peerOverrides.map(({ name, peerUrl }) => [name, peerUrl])),
       loops: role === "server" ? "all" : "sync",
       verifyIntervalMs: settings.verifyIntervalMs,
-      onFatal: (error) => (error instanceof Contradiction ? reportContradiction(error, log, meter) : failStop(error, log)),
+      onFatal: (error) =>
+        error instanceof Contradiction
+          ? reportContradiction(error, log, meter)
+          : failStop(error, log),
     },
   );
   checkEvictions = createEvictionCheck({
@@ -147,7 +197,14 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
   });
   checkEvictions(safetyCheck.whyUnsafe(), store.evictions?.());
   const others: Others | null =
-    role === "server" ? createOthers({ clock: systemClock, replica, peerSecrets: liveSettings.peerSecrets, connectPeer }) : null;
+    role === "server"
+      ? createOthers({
+          clock: systemClock,
+          replica,
+          peerSecrets: liveSettings.peerSecrets,
+          connectPeer,
+        })
+      : null;
   return {
     limits,
     formats,
@@ -169,14 +226,24 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
   };
 }
 
-/** The log fields that name the store. Lines about a Redis also have its URL in `redis`, which log queries may rely on. */
+/**
+ * The log fields that name the store. Lines about a Redis also have its URL in `redis`, which log
+ * queries may rely on.
+ */
 function storeFields({ storeUrl }: Settings): { readonly store: string; readonly redis?: string } {
   const store = printableStoreUrl(storeUrl);
   return databaseOf(storeUrl) === "Redis" ? { store, redis: store } : { store };
 }
 
-/** Nothing was written: the decision of this replica stays. An operator must find out which of the two replicas is wrong. */
-function reportContradiction(error: Contradiction, log: Components["log"], meter: Metrics["meter"]): void {
+/**
+ * Nothing was written: the decision of this replica stays. An operator must find out which of the
+ * two replicas is wrong.
+ */
+function reportContradiction(
+  error: Contradiction,
+  log: Components["log"],
+  meter: Metrics["meter"],
+): void {
   meter.count("epoxy_contradictions_total");
   log.error(
     { err: error },
@@ -184,9 +251,15 @@ function reportContradiction(error: Contradiction, log: Components["log"], meter
   );
 }
 
-/** Fail-stop on a violated invariant. All state is in the store, so another process of the replica can continue. */
+/**
+ * Fail-stop on a violated invariant. All state is in the store, so another process of the replica
+ * can continue.
+ */
 function failStop(error: Error, log: Components["log"]): never {
-  log.error({ err: error }, "an invariant is violated, which is a bug of Epoxy: this process ends, and is safe to start again");
+  log.error(
+    { err: error },
+    "an invariant is violated, which is a bug of Epoxy: this process ends, and is safe to start again",
+  );
   process.exit(70);
 }
 
@@ -197,16 +270,29 @@ export function hostsOf({ apiUrl, peerUrl, allowedHosts, insecure }: Settings): 
 }
 
 /** @param apiKey the reloaded key, for a connection that stays open */
-export function temporalSettings({ cluster, temporal, temporalApiKey }: Settings, apiKey: Live<Secret | null> = live(temporalApiKey)) {
-  return { cluster, address: temporal.address, namespace: temporal.namespace, uiUrl: temporal.uiUrl, apiKey };
+export function temporalSettings(
+  { cluster, temporal, temporalApiKey }: Settings,
+  apiKey: Live<Secret | null> = live(temporalApiKey),
+) {
+  return {
+    cluster,
+    address: temporal.address,
+    namespace: temporal.namespace,
+    uiUrl: temporal.uiUrl,
+    apiKey,
+  };
 }
 
 /**
- * Suspends voting while the store may lose acknowledged writes, and refuses new leases while a Redis may be unable to store them.
+ * Suspends voting while the store may lose acknowledged writes, and refuses new leases while a
+ * Redis may be unable to store them.
  *
  * @returns `storeProblems`, for the readiness check
  */
-export function watchDurability(components: Components, signal: AbortSignal): () => readonly Problem[] {
+export function watchDurability(
+  components: Components,
+  signal: AbortSignal,
+): () => readonly Problem[] {
   void keepChecking(components.safetyCheck, components.store, signal);
   void repeatCheck(components.permissions.checkOwn, signal);
   void repeatCheck(components.permissions.checkPeers, signal);
@@ -214,12 +300,20 @@ export function watchDurability(components: Components, signal: AbortSignal): ()
 }
 
 /** The present problems of the store that the replica does not report itself. */
-export function storeProblems({ store, safetyCheck, replica }: Pick<Components, "store" | "safetyCheck" | "replica">): readonly Problem[] {
-  if (!store.reachable()) return [{ code: "storeUnreachable", message: `${store.database} ${store.whyUnusable()}` }];
+export function storeProblems({
+  store,
+  safetyCheck,
+  replica,
+}: Pick<Components, "store" | "safetyCheck" | "replica">): readonly Problem[] {
+  if (!store.reachable())
+    return [{ code: "storeUnreachable", message: `${store.database} ${store.whyUnusable()}` }];
   const { problems } = replica.report();
   const unreported = (code: ProblemCode, message: string | null) =>
     message === null || problems.includes(message) ? [] : [{ code, message }];
-  return [...unreported("storeUnsafe", safetyCheck.whyUnsafe()), ...unreported("storeFull", safetyCheck.full())];
+  return [
+    ...unreported("storeUnsafe", safetyCheck.whyUnsafe()),
+    ...unreported("storeFull", safetyCheck.full()),
+  ];
 }
 
 /** Waits for `work`, up to the shutdown timeout of one component. */
@@ -227,7 +321,13 @@ export function bounded(work: Promise<unknown>): Promise<unknown> {
   return within(systemClock, CLOSE_COMPONENT_MS, work);
 }
 
-export async function close({ replica, store, peers, others, temporal }: Components): Promise<void> {
+export async function close({
+  replica,
+  store,
+  peers,
+  others,
+  temporal,
+}: Components): Promise<void> {
   await bounded(replica.stop());
   await bounded(Promise.all([peers.close(), others?.close(), store.close()]));
   await bounded(temporal.close());

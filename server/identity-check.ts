@@ -5,7 +5,8 @@ import { storeTerms } from "./settings/store.ts";
 import { SETTINGS } from "./settings/table.ts";
 
 /**
- * Under another cluster's name this replica would find no workflows. Under another member's name the cluster would take it for that member.
+ * Under another cluster's name this replica would find no workflows. Under another member's name
+ * the cluster would take it for that member.
  *
  * @throws EpoxyError badRequest
  */
@@ -23,7 +24,8 @@ export function identityMismatch({ replica, settings }: About): string | null {
   const { noun, flag } = storeTerms(settings);
   if (clusterName !== settings.cluster)
     return `this ${noun} holds replica ${self} of cluster "${clusterName}", not of "${settings.cluster}": give the right ${flag} or --cluster`;
-  // A replacement may reuse the name of the datacenter that it replaces. During its snapshot transfer it is not in its own members.
+  // A replacement may reuse the name of the datacenter that it replaces. During its snapshot
+  // transfer it is not in its own members.
   const own = members?.members.find(({ id }) => id === self);
   if (own === undefined || own.name === settings.name) return null;
   const other = members?.members.find(({ name }) => name === settings.name);
@@ -32,7 +34,10 @@ export function identityMismatch({ replica, settings }: About): string | null {
   return `this ${noun} holds replica ${self}, and "${settings.name}" is replica ${other.id}: give the right ${flag} or --name`;
 }
 
-/** How the cluster's entry for this datacenter differs from its settings. Usually it was changed since, so the server starts anyway. */
+/**
+ * How the cluster's entry for this datacenter differs from its settings. Usually it was changed
+ * since, so the server starts anyway.
+ */
 export function changedSince({ replica, settings }: About): string | null {
   const { self, members } = replica.report();
   const member = members?.members.find(({ id }) => id === self);
@@ -45,6 +50,10 @@ export function changedSince({ replica, settings }: About): string | null {
     return `this ${noun} holds replica ${self}, datacenter "${member.name}"; the settings call it "${settings.name}": ${fix}. If that is another datacenter, ${flag} is wrong`;
   }
   // The URLs of an added datacenter come from the command that added it, not from its settings.
-  if (!settings.bootstrap || (member.peerUrl === settings.peerUrl && member.apiUrl === settings.apiUrl)) return null;
+  if (
+    !settings.bootstrap ||
+    (member.peerUrl === settings.peerUrl && member.apiUrl === settings.apiUrl)
+  )
+    return null;
   return `the other datacenters reach this one at ${member.peerUrl} and ${member.apiUrl}, not at ${settings.peerUrl} and ${settings.apiUrl}: the URLs of the settings are read only when a cluster begins. If they are right, change the cluster's by PATCH /v1/cluster/replicas/${self}`;
 }

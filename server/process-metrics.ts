@@ -13,12 +13,22 @@ import { addOutlookGauges } from "./telemetry/outlook.ts";
 import { trackReplication } from "./telemetry/replication.ts";
 import { addServerGauges } from "./telemetry/server-gauges.ts";
 
-/** Measures the store until `signal` is aborted. @returns what the API reports to the metrics, and reads from them */
-export function exportServerMetrics(components: Components, signal: AbortSignal): Pick<AppDeps, "onWatchers" | "outlook"> {
+/**
+ * Measures the store until `signal` is aborted.
+ * @returns what the API reports to the metrics, and reads from them
+ */
+export function exportServerMetrics(
+  components: Components,
+  signal: AbortSignal,
+): Pick<AppDeps, "onWatchers" | "outlook"> {
   const { settings, limits, replica, store, safetyCheck, metrics, log } = components;
   const deps = { clock: systemClock, log, signal };
   const { countKeys } = store;
-  const contents = createContentsEstimator({ ...deps, store, tombstoneBytes: () => replica.report().deletedKeys?.bytes ?? null });
+  const contents = createContentsEstimator({
+    ...deps,
+    store,
+    tombstoneBytes: () => replica.report().deletedKeys?.bytes ?? null,
+  });
   const measureUsage = async () => {
     const usage = await store.usage();
     await contents.update(usage.usedBytes);
@@ -30,12 +40,23 @@ export function exportServerMetrics(components: Components, signal: AbortSignal)
     limits,
     report: () => replica.report(),
     storeTakesWrites: () => store.reachable() && safetyCheck.full() === null,
-    usage: startSampler(deps, { what: "the size of the store", isScan: false, measure: measureUsage }),
-    keys: countKeys === undefined ? () => null : startSampler(deps, { what: "the number of keys", isScan: true, measure: countKeys }),
+    usage: startSampler(deps, {
+      what: "the size of the store",
+      isScan: false,
+      measure: measureUsage,
+    }),
+    keys:
+      countKeys === undefined
+        ? () => null
+        : startSampler(deps, { what: "the number of keys", isScan: true, measure: countKeys }),
     capacityBytes: settings.storeCapacity,
     workers: () => countWorkers(replica.report().processes),
     watchers: () => watchers,
-    lastBackupMs: startSampler(deps, { what: "the time of the last backup", isScan: false, measure: () => readLastBackupMs(store) }),
+    lastBackupMs: startSampler(deps, {
+      what: "the time of the last backup",
+      isScan: false,
+      measure: () => readLastBackupMs(store),
+    }),
   });
   const replication = trackReplication({ ...deps, store, report: () => replica.report() });
   const outlook = () => ({ contents: contents.latest(), replication: replication() });
@@ -48,17 +69,26 @@ export function exportServerMetrics(components: Components, signal: AbortSignal)
   };
 }
 
-export function exportWorkerMetrics(components: Components, temporalIsReachable: () => boolean): void {
+export function exportWorkerMetrics(
+  components: Components,
+  temporalIsReachable: () => boolean,
+): void {
   exportIdentity(components, "worker");
   addWorkerGauges(components.metrics.registry, temporalIsReachable);
 }
 
-function exportIdentity({ settings, liveSettings, build, replica, metrics }: Components, role: "server" | "worker"): void {
+function exportIdentity(
+  { settings, liveSettings, build, replica, metrics }: Components,
+  role: "server" | "worker",
+): void {
   addIdentityGauges(metrics.registry, {
     role,
     version: build,
     settings,
     report: () => replica.report(),
-    certificates: () => [...validityOf("api", liveSettings.apiTls.now()), ...validityOf("peer", liveSettings.peerTls.now())],
+    certificates: () => [
+      ...validityOf("api", liveSettings.apiTls.now()),
+      ...validityOf("peer", liveSettings.peerTls.now()),
+    ],
   });
 }

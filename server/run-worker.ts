@@ -1,8 +1,19 @@
-/** A worker process: it runs the workflows of its datacenter. Not in run-server.ts, so that neither process loads the other's packages. */
+/**
+ * A worker process: it runs the workflows of its datacenter. Not in run-server.ts, so that neither
+ * process loads the other's packages.
+ */
 import { once } from "node:events";
 import type { Problem } from "../protocol/codes.ts";
 import { systemClock, systemRandom } from "./clock.ts";
-import { assemble, bounded, type Components, close, hostsOf, temporalSettings, watchDurability } from "./components.ts";
+import {
+  assemble,
+  bounded,
+  type Components,
+  close,
+  hostsOf,
+  temporalSettings,
+  watchDurability,
+} from "./components.ts";
 import { listen, REQUEST_TIMEOUT_MS } from "./http/listen.ts";
 import { checkIdentity } from "./identity-check.ts";
 import { exportWorkerMetrics } from "./process-metrics.ts";
@@ -11,18 +22,26 @@ import { stopOnSignals } from "./stop-on-signals.ts";
 import { connectionSettings } from "./temporal/connection.ts";
 import { startWorker } from "./temporal/worker.ts";
 
-/** Temporal's worker would wait 30 s for an unresponsive Temporal, but systemd and Docker kill a process after 20 s. */
+/**
+ * Temporal's worker would wait 30 s for an unresponsive Temporal, but systemd and Docker kill a
+ * process after 20 s.
+ */
 const STOP_MS = 12_000;
 
 /** Runs `epoxy worker` until it is told to stop. @param again reloads the settings */
-export async function runWorker(settings: Settings, again: () => Settings, lifecycleOf = stopOnSignals): Promise<void> {
+export async function runWorker(
+  settings: Settings,
+  again: () => Settings,
+  lifecycleOf = stopOnSignals,
+): Promise<void> {
   const components = await assemble(settings, "worker", again);
   const { log, replica } = components;
   const { stopping, onStarted } = lifecycleOf(log);
   const durability = watchDurability(components, stopping);
   await replica.start();
   checkIdentity(components);
-  // Temporal is not contacted before this replica has an identity. Until then it counts as reachable.
+  // Temporal is not contacted before this replica has an identity. Until then it counts as
+  // reachable.
   let temporalIsReachable = true;
   const app = await listenForMetrics(components, durability, () => temporalIsReachable);
   onStarted?.();
@@ -36,7 +55,9 @@ export async function runWorker(settings: Settings, again: () => Settings, lifec
     signal: stopping,
     onTemporal,
   });
-  const stopped = (stopping.aborted ? Promise.resolve() : once(stopping, "abort")).then(() => systemClock.sleep(STOP_MS));
+  const stopped = (stopping.aborted ? Promise.resolve() : once(stopping, "abort")).then(() =>
+    systemClock.sleep(STOP_MS),
+  );
   await Promise.race([worker, stopped]);
   if (app !== null) await bounded(app.close());
   await close(components);
@@ -46,7 +67,11 @@ function temporalAddress(settings: Settings): string {
   return connectionSettings(temporalSettings(settings)).connection.address;
 }
 
-async function listenForMetrics(components: Components, durability: () => readonly Problem[], temporalIsReachable: () => boolean) {
+async function listenForMetrics(
+  components: Components,
+  durability: () => readonly Problem[],
+  temporalIsReachable: () => boolean,
+) {
   const { settings, liveSettings, replica, store, log, metrics } = components;
   if (settings.metricsListen === null) return null;
   exportWorkerMetrics(components, temporalIsReachable);
@@ -64,7 +89,12 @@ async function listenForMetrics(components: Components, durability: () => readon
       ...durability(),
       ...(temporalIsReachable()
         ? []
-        : [{ code: "temporalUnreachable", message: `Temporal cannot be reached at ${temporalAddress(settings)}` } as const]),
+        : [
+            {
+              code: "temporalUnreachable",
+              message: `Temporal cannot be reached at ${temporalAddress(settings)}`,
+            } as const,
+          ]),
     ],
     requestTimeoutMs: REQUEST_TIMEOUT_MS,
   };

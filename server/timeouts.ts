@@ -1,6 +1,7 @@
 /**
- * Long timeouts share one timer while they are young. Each request, quorum call and frame has a timeout, and nearly all of them are
- * cancelled within a round trip. Only one that outlives the shared timer gets a timer of its own, so each still expires on time.
+ * Long timeouts share one timer while they are young. Each request, quorum call and frame has a
+ * timeout, and nearly all of them are cancelled within a round trip. Only one that outlives the
+ * shared timer gets a timer of its own, so each still expires on time.
  */
 import type { Clock } from "../proposals/ports.ts";
 
@@ -9,8 +10,14 @@ const SHARED_MS = 250;
 
 type Timeout = { readonly dueMs: number; run: (() => void) | null; cancelOwn: (() => void) | null };
 
-/** @returns an `after` that is built on the given one. After a process pause, its young timeouts expire after other overdue timers */
-export function shareTimeouts({ after, monotonicMs }: Pick<Clock, "after" | "monotonicMs">): Clock["after"] {
+/**
+ * @returns an `after` that is built on the given one. After a process pause, its young timeouts
+ *   expire after other overdue timers
+ */
+export function shareTimeouts({
+  after,
+  monotonicMs,
+}: Pick<Clock, "after" | "monotonicMs">): Clock["after"] {
   /** The timeouts since the shared timer was set. Cancelled ones have no `run`. */
   let young: Timeout[] = [];
   let pending = 0;
@@ -18,11 +25,16 @@ export function shareTimeouts({ after, monotonicMs }: Pick<Clock, "after" | "mon
 
   function setOwnTimers(): void {
     const nowMs = monotonicMs();
-    // After a process pause many of these are overdue, and they expire in the order of their deadlines.
+    // After a process pause many of these are overdue, and they expire in the order of their
+    // deadlines.
     const left = young.filter(({ run }) => run !== null).sort((a, b) => a.dueMs - b.dueMs);
     young = [];
     pending = 0;
-    for (const timeout of left) timeout.cancelOwn = after(Math.max(0, Math.ceil(timeout.dueMs - nowMs)), timeout.run as () => void);
+    for (const timeout of left)
+      timeout.cancelOwn = after(
+        Math.max(0, Math.ceil(timeout.dueMs - nowMs)),
+        timeout.run as () => void,
+      );
   }
 
   function cancel(timeout: Timeout): void {

@@ -1,26 +1,43 @@
-/** The V8 flags that lower the peak memory of a server and a worker, most of which is garbage between two collections. */
+/**
+ * The V8 flags that lower the peak memory of a server and a worker, most of which is garbage
+ * between two collections.
+ */
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 
 const MIB = 1024 * 1024;
-/** From this heap limit on, V8 lets the heap grow to four times its live size. Below it, its own factor is less than two. */
+/**
+ * From this heap limit on, V8 lets the heap grow to four times its live size. Below it, its own
+ * factor is less than two.
+ */
 const LARGE_HEAP_BYTES = 2048 * MIB;
 /** V8 scales the semi-space with the heap limit, so a smaller heap keeps its default. */
 const SMALL_HEAP_BYTES = 512 * MIB;
-/** The young generation of each thread takes three times this. The units in deploy/systemd repeat it. */
+/**
+ * The young generation of each thread takes three times this. The units in deploy/systemd repeat
+ * it.
+ */
 const SEMI_SPACE_MIB = 16;
 
-/** For the command line of a child that inherits this process's options. It omits what the user has set, which it would override. */
+/**
+ * For the command line of a child that inherits this process's options. It omits what the user has
+ * set, which it would override.
+ */
 export function v8FlagsOf(role: "server" | "worker"): string[] {
   return [...semiSpaceFlags(), ...(role === "server" ? heapGrowthFlags() : [])];
 }
 
-/** For a server without a supervisor, since NODE_OPTIONS does not allow this flag. V8 reads it at each full collection. */
+/**
+ * For a server without a supervisor, since NODE_OPTIONS does not allow this flag. V8 reads it at
+ * each full collection.
+ */
 export function limitHeapGrowth(): void {
   for (const flag of heapGrowthFlags()) setFlagsFromString(flag);
 }
 
 function heapGrowthFlags(): string[] {
-  return isSet("heap-growing-percent") || getHeapStatistics().heap_size_limit < LARGE_HEAP_BYTES ? [] : ["--heap-growing-percent=100"];
+  return isSet("heap-growing-percent") || getHeapStatistics().heap_size_limit < LARGE_HEAP_BYTES
+    ? []
+    : ["--heap-growing-percent=100"];
 }
 
 function semiSpaceFlags(): string[] {
@@ -28,9 +45,13 @@ function semiSpaceFlags(): string[] {
   if (Number.parseInt(process.versions.node, 10) <= 22) return [];
   // V8 derives the semi-space from --max-heap-size, and aborts if the old space is given too.
   const isChosen = isSet("semi-space-size") || isSet("max-heap-size");
-  return isChosen || getHeapStatistics().heap_size_limit < SMALL_HEAP_BYTES ? [] : [`--max-semi-space-size=${SEMI_SPACE_MIB}`];
+  return isChosen || getHeapStatistics().heap_size_limit < SMALL_HEAP_BYTES
+    ? []
+    : [`--max-semi-space-size=${SEMI_SPACE_MIB}`];
 }
 
 function isSet(name: string): boolean {
-  return [...process.execArgv, process.env["NODE_OPTIONS"] ?? ""].some((options) => options.replaceAll("_", "-").includes(name));
+  return [...process.execArgv, process.env["NODE_OPTIONS"] ?? ""].some((options) =>
+    options.replaceAll("_", "-").includes(name),
+  );
 }

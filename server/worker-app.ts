@@ -1,4 +1,7 @@
-/** A worker's health and metrics over HTTP. It does not listen by itself: run-worker.ts does, and tests inject requests. */
+/**
+ * A worker's health and metrics over HTTP. It does not listen by itself: run-worker.ts does, and
+ * tests inject requests.
+ */
 
 import type { FastifyInstance } from "fastify";
 import type { Tls } from "./access/certificates.ts";
@@ -12,12 +15,19 @@ import { createErrorHandler, refuseUnknownRoutes } from "./http/errors.ts";
 import { addHealthRoutes, type HealthDeps } from "./routes/health.ts";
 
 export function buildWorkerApp(
-  deps: HealthDeps & Pick<AppDeps, "log" | "random" | "tokens" | "allowedOrigins" | "hosts" | "requestTimeoutMs">,
+  deps: HealthDeps &
+    Pick<AppDeps, "log" | "random" | "tokens" | "allowedOrigins" | "hosts" | "requestTimeoutMs">,
   tls: Live<Tls | null> = live(null),
 ): FastifyInstance {
   const app = createApp(deps, tls, { forceCloseConnections: true });
   app.setErrorHandler(createErrorHandler(deps));
-  addGuards(app, [forbidCaching, requireOneHost, refuseUnknownRoutes(app), requireToken(app, deps.tokens), refuseOtherSites(deps)]);
+  addGuards(app, [
+    forbidCaching,
+    requireOneHost,
+    refuseUnknownRoutes(app),
+    requireToken(app, deps.tokens),
+    refuseOtherSites(deps),
+  ]);
   addHealthRoutes(app, deps);
   return app;
 }

@@ -1,4 +1,7 @@
-/** A bandwidth-limited link. Transfers in flight share the bandwidth equally, and a cancelled transfer frees its share. */
+/**
+ * A bandwidth-limited link. Transfers in flight share the bandwidth equally, and a cancelled
+ * transfer frees its share.
+ */
 
 /** A virtual or real clock. */
 type Timer<Event> = {
@@ -8,13 +11,18 @@ type Timer<Event> = {
 };
 
 export type LimitedLink = {
-  /** Calls `arrive` once `bytes` have been transferred. @returns a function that cancels the transfer */
+  /**
+   * Calls `arrive` once `bytes` have been transferred.
+   * @returns a function that cancels the transfer
+   */
   carry(bytes: number, arrive: () => void): () => void;
   /** The bytes transferred so far, including those of cancelled transfers. */
   carried(): number;
 };
 
-/** `endsAt`: the value of the per-transfer byte counter (`each`) at which this transfer completes. */
+/**
+ * `endsAt`: the value of the per-transfer byte counter (`each`) at which this transfer completes.
+ */
 type Transfer = { readonly endsAt: number; readonly arrive: () => void };
 
 /** Tolerance for floating-point error, in bytes. */
@@ -22,7 +30,9 @@ const ROUNDING = 0.01;
 
 export function createLimitedLink<Event>(timer: Timer<Event>, bytesPerMs: number): LimitedLink {
   const transfers = new Set<Transfer>();
-  /** The bytes that a transfer would have received had it been active since the link was created. */
+  /**
+   * The bytes that a transfer would have received had it been active since the link was created.
+   */
   let each = 0;
   let carried = 0;
   let sinceMs = timer.nowMs();

@@ -1,7 +1,15 @@
 /** A simulated cluster, with controls for membership changes and fault injection. */
 import type { MemoryDisk } from "../proposals/store/memory.ts";
 import { createChecksumCodec, createUnencodedCodec } from "../proposals/store/record-codec.ts";
-import { createDatacenter, type DatacenterDeps, openProcess, type Process, type Role, running, type SimDatacenter } from "./datacenter.ts";
+import {
+  createDatacenter,
+  type DatacenterDeps,
+  openProcess,
+  type Process,
+  type Role,
+  running,
+  type SimDatacenter,
+} from "./datacenter.ts";
 import { type Desired, type Driver, startDriver } from "./driver.ts";
 import { CALM, type FaultProfile } from "./fault-profile.ts";
 import { createNetwork, type Network, type NetworkDeps, REGIONS } from "./network.ts";
@@ -11,14 +19,19 @@ import { pause, type World, within } from "./world.ts";
 
 export type ClusterOptions = {
   readonly replicas: number;
-  /** The number of server processes per datacenter, and whether a worker process runs beside them. */
+  /**
+   * The number of server processes per datacenter, and whether a worker process runs beside them.
+   */
   readonly servers: number;
   readonly worker: boolean;
   readonly encodes: boolean;
   readonly speedup: number;
   /** Link bandwidths in bytes per millisecond. Each datacenter draws one; null is unlimited. */
   readonly bandwidths: readonly (number | null)[];
-  /** Whether a third of the processes report a busy CPU, so that their writes and reads are batched. Default: true. */
+  /**
+   * Whether a third of the processes report a busy CPU, so that their writes and reads are batched.
+   * Default: true.
+   */
   readonly isBatched?: boolean | undefined;
   /** The size of each process's record cache. Default: as in a server. */
   readonly cacheEntriesMax?: number;
@@ -26,7 +39,9 @@ export type ClusterOptions = {
   readonly firstDisk?: MemoryDisk;
   /** Replaces the simulator's network, whose controls then have no effect. */
   readonly peers?: DatacenterDeps["peers"];
-  readonly watch: Pick<NetworkDeps, "onRequest" | "onReply"> & { datacenterOpened(datacenter: SimDatacenter): void };
+  readonly watch: Pick<NetworkDeps, "onRequest" | "onReply"> & {
+    datacenterOpened(datacenter: SimDatacenter): void;
+  };
 };
 
 export type Cluster = {
@@ -66,7 +81,8 @@ export function createCluster(world: World, options: ClusterOptions): Cluster {
     peers: options.peers ?? network.peers,
     workflows: temporal.workflows,
     cacheEntriesMax: options.cacheEntriesMax,
-    busyShare: ({ number, opened }) => (options.isBatched !== false && (number + opened) % 3 === 0 ? 0.9 : 0),
+    busyShare: ({ number, opened }) =>
+      options.isBatched !== false && (number + opened) % 3 === 0 ? 0.9 : 0,
   };
 
   const startProcess = (datacenter: SimDatacenter, role: Role): Process => {
@@ -90,7 +106,8 @@ export function createCluster(world: World, options: ClusterOptions): Cluster {
         codec,
         rate: drawRate(rateRng),
       });
-      if (datacenters.length === 0 && options.firstDisk !== undefined) datacenter.disk = options.firstDisk;
+      if (datacenters.length === 0 && options.firstDisk !== undefined)
+        datacenter.disk = options.firstDisk;
       datacenters.push(datacenter);
       network.limitBandwidth(datacenter, bandwidthRng.pick(options.bandwidths));
       options.watch.datacenterOpened(datacenter);
@@ -99,12 +116,20 @@ export function createCluster(world: World, options: ClusterOptions): Cluster {
     },
     boot(datacenter) {
       if (datacenter.lost) return;
-      for (let servers = running(datacenter).length; servers < options.servers; servers++) startProcess(datacenter, "server");
-      if (options.worker && running(datacenter, "worker").length === 0) startProcess(datacenter, "worker");
+      for (let servers = running(datacenter).length; servers < options.servers; servers++)
+        startProcess(datacenter, "server");
+      if (options.worker && running(datacenter, "worker").length === 0)
+        startProcess(datacenter, "worker");
     },
     drive(datacenter) {
       const driver = startDriver(
-        { world, temporal, datacenters: () => datacenters, desired, rng: rng.fork(`driver ${cluster.drivers.length}`) },
+        {
+          world,
+          temporal,
+          datacenters: () => datacenters,
+          desired,
+          rng: rng.fork(`driver ${cluster.drivers.length}`),
+        },
         datacenter,
       );
       cluster.drivers.push(driver);
@@ -115,7 +140,12 @@ export function createCluster(world: World, options: ClusterOptions): Cluster {
   return cluster;
 }
 
-async function form(world: World, cluster: Cluster, replicas: number, withinMs: number): Promise<boolean> {
+async function form(
+  world: World,
+  cluster: Cluster,
+  replicas: number,
+  withinMs: number,
+): Promise<boolean> {
   const all = Array.from({ length: replicas }, () => cluster.addDatacenter());
   const [first] = all as [SimDatacenter];
   const [process] = running(first) as [Process];
@@ -124,6 +154,11 @@ async function form(world: World, cluster: Cluster, replicas: number, withinMs: 
   await within(world, 10_000, process.replica.bootstrap(input));
   for (const datacenter of all) cluster.desired.wanted.set(datacenter.number, { voter: true });
   const driver = cluster.drive(first);
-  for (let waited = 0; waited < withinMs && !driver.settled && world.violation === null; waited += 100) await pause(world, 100);
+  for (
+    let waited = 0;
+    waited < withinMs && !driver.settled && world.violation === null;
+    waited += 100
+  )
+    await pause(world, 100);
   return driver.settled;
 }

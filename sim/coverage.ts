@@ -1,4 +1,7 @@
-/** Coverage counters of a run: the faults injected, the writes at which processes crashed, and the protocol rules that were applied. */
+/**
+ * Coverage counters of a run: the faults injected, the writes at which processes crashed, and the
+ * protocol rules that were applied.
+ */
 import { sameDeps } from "../protocol/deps.ts";
 import type { PeerReply, PeerRequest } from "../protocol/messages.ts";
 import type { Ballot, Deps, Epoch, InstanceId, RecordKind, Records } from "../protocol/types.ts";
@@ -24,7 +27,17 @@ const GROUPS = {
     "blink",
     "datacenter lost",
   ],
-  members: ["add", "remove", "replace", "learner", "turn", "swap", "newer format", "lost meanwhile", "lost while frozen"],
+  members: [
+    "add",
+    "remove",
+    "replace",
+    "learner",
+    "turn",
+    "swap",
+    "newer format",
+    "lost meanwhile",
+    "lost while frozen",
+  ],
   outage: [
     "limited capacity",
     "a survivor is away at the return",
@@ -36,9 +49,37 @@ const GROUPS = {
     "a peer crashes during the resync",
     "a peer is partitioned during the resync",
   ],
-  message: ["lost", "reply lost", "twice", "late", "nobody there", "over a limited link", "abandoned on a limited link"],
-  store: ["requestLost", "replyLost", "unreachable", "doubtNotDone", "doubtDone", "crashBefore", "crashAfter"],
-  "died after": ["initial", "preaccepted", "accepted", "committed", "executed", "replica", "chain", "close", "progress", "slots", "value"],
+  message: [
+    "lost",
+    "reply lost",
+    "twice",
+    "late",
+    "nobody there",
+    "over a limited link",
+    "abandoned on a limited link",
+  ],
+  store: [
+    "requestLost",
+    "replyLost",
+    "unreachable",
+    "doubtNotDone",
+    "doubtDone",
+    "crashBefore",
+    "crashAfter",
+  ],
+  "died after": [
+    "initial",
+    "preaccepted",
+    "accepted",
+    "committed",
+    "executed",
+    "replica",
+    "chain",
+    "close",
+    "progress",
+    "slots",
+    "value",
+  ],
   commit: ["fast", "slow", "nop"],
   "short commit": ["acknowledged", "payload missing"],
   rule: ["a", "b", "c or e", "d", "f", "g or h", "i", "j Nop", "j command", "k", "l", "24a"],
@@ -46,16 +87,48 @@ const GROUPS = {
   validate: ["4 voters", "5 voters"],
   hedge: ["recovery", "fetch"],
   build: ["without 24a"],
-  snapshot: ["page", "partial page", "changes", "partial changes", "record lost", "record lost without a digest", "restarted"],
+  snapshot: [
+    "page",
+    "partial page",
+    "changes",
+    "partial changes",
+    "record lost",
+    "record lost without a digest",
+    "restarted",
+  ],
   payload: ["of one request", "of several", "with an idempotency key"],
-  "idempotency key": ["retried", "several instances", "lapsed", "record", "record dropped", "names its hour", "hour over"],
+  "idempotency key": [
+    "retried",
+    "several instances",
+    "lapsed",
+    "record",
+    "record dropped",
+    "names its hour",
+    "hour over",
+  ],
   tombstone: ["day", "purged"],
   backup: ["taken at rest", "taken while keys changed", "restored", "restored with a floor"],
   lease: ["granted", "renewed", "lost", "died", "ended by its holder", "lock taken"],
-  "bounded read": ["key local", "key linearizable", "list local", "list linearizable", "refused", "history checked"],
+  "bounded read": [
+    "key local",
+    "key linearizable",
+    "list local",
+    "list linearizable",
+    "refused",
+    "history checked",
+  ],
   /** Of the requests that I26 checks. */
   "round trips": ["1", "2", "3"],
-  reply: ["nack", "frozen", "staleEpoch", "notVoting", "committed", "settled", "refused", "closeNack"],
+  reply: [
+    "nack",
+    "frozen",
+    "staleEpoch",
+    "notVoting",
+    "committed",
+    "settled",
+    "refused",
+    "closeNack",
+  ],
 } as const;
 type Group = keyof typeof GROUPS;
 type Counts = ReadonlyMap<string, number>;
@@ -74,7 +147,12 @@ export type Coverage = {
 
 type Accept = Extract<PeerRequest, { kind: "accept" }>;
 /** What is known of one ballot of one recovery. */
-type Round = { foundCommitted: boolean; foundAccepted: boolean; validated: boolean; proposed: boolean };
+type Round = {
+  foundCommitted: boolean;
+  foundAccepted: boolean;
+  validated: boolean;
+  proposed: boolean;
+};
 
 export function createCoverage(): Coverage {
   const counts = new Map<string, number>();
@@ -92,11 +170,19 @@ export function createCoverage(): Coverage {
   };
   const roundOf = (id: InstanceId, { epoch, counter, replica }: Ballot): Round => {
     const name = `${id}@${epoch}.${counter}.${replica}`;
-    const round = rounds.get(name) ?? { foundCommitted: false, foundAccepted: false, validated: false, proposed: false };
+    const round = rounds.get(name) ?? {
+      foundCommitted: false,
+      foundAccepted: false,
+      validated: false,
+      proposed: false,
+    };
     rounds.set(name, round);
     return round;
   };
-  /** Infers the recovery rule from the proposed value and the earlier messages. The coordinator's reply to itself is no message. */
+  /**
+   * Infers the recovery rule from the proposed value and the earlier messages. The coordinator's
+   * reply to itself is no message.
+   */
   const ruleOf = ({ id, value, deps }: Accept, { validated, foundAccepted }: Round): string => {
     const hasOtherDeps = !sameDeps(deps, initialDeps.get(id) ?? deps);
     if (validated && value === "nop") return waiting.has(id) ? "j Nop" : "g or h";
@@ -124,7 +210,8 @@ export function createCoverage(): Coverage {
         const { entries } = request.payload;
         const requests = entries.filter(({ commands }) => commands[0]?.kind !== "above");
         count("payload", requests.length > 1 ? "of several" : "of one request");
-        if (entries.some(({ idempotency }) => idempotency !== null)) count("payload", "with an idempotency key");
+        if (entries.some(({ idempotency }) => idempotency !== null))
+          count("payload", "with an idempotency key");
       } else if (request.kind === "accept") propose(request);
       else if (request.kind === "validate") {
         const round = roundOf(request.id, request.ballot);
@@ -139,10 +226,12 @@ export function createCoverage(): Coverage {
     },
     reply(request, reply) {
       if ((GROUPS.reply as readonly string[]).includes(reply.kind)) count("reply", reply.kind);
-      if (reply.kind === "snapshotRecords") count("snapshot", reply.cursor === null ? "page" : "partial page");
+      if (reply.kind === "snapshotRecords")
+        count("snapshot", reply.cursor === null ? "page" : "partial page");
       if (reply.kind === "snapshotChangesOk" && reply.changes.length > 0)
         count("snapshot", reply.executed === null ? "partial changes" : "changes");
-      if (request.kind === "shortCommit" && reply.kind === "ok") count("short commit", "acknowledged");
+      if (request.kind === "shortCommit" && reply.kind === "ok")
+        count("short commit", "acknowledged");
       if (reply.kind === "payloadMissing") count("short commit", "payload missing");
       if (request.kind !== "recover") return;
       if (reply.kind === "committed") {
@@ -150,7 +239,8 @@ export function createCoverage(): Coverage {
         if (!round.foundCommitted) count("rule", "a");
         round.foundCommitted = true;
       }
-      if (reply.kind === "recoverOk" && reply.phase === "accepted") roundOf(reply.id, reply.ballot).foundAccepted = true;
+      if (reply.kind === "recoverOk" && reply.phase === "accepted")
+        roundOf(reply.id, reply.ballot).foundAccepted = true;
     },
     wrote(datacenter, kind, record) {
       if (kind === "row") count("idempotency key", record === null ? "record dropped" : "record");
@@ -174,7 +264,10 @@ export function addCounts(total: Map<string, number>, counts: Counts): void {
   for (const [name, times] of counts) total.set(name, (total.get(name) ?? 0) + times);
 }
 
-/** The events that nearly every run should reach. A total would hide that a few runs have all of them. */
+/**
+ * The events that nearly every run should reach. A total would hide that a few runs have all of
+ * them.
+ */
 const PER_RUN = ["rule: 24a", "short commit: acknowledged", "short commit: payload missing"];
 
 /** Those events of `PER_RUN` that this run reached, and "all of these" if none is missing. */
@@ -191,12 +284,23 @@ export function recoveryCounts(counts: Counts): Counts {
 /** One line per group, followed by the events that were never reached. */
 export function formatCoverage(total: Counts): string {
   const lines = Object.entries(GROUPS).map(([group, expected]) => {
-    const others = [...total.keys()].filter((name) => name.startsWith(`${group}: `)).map((name) => name.slice(group.length + 2));
-    const names = [...new Set<string>([...expected, ...others.sort((a, b) => a.localeCompare(b, "en", { numeric: true }))])];
+    const others = [...total.keys()]
+      .filter((name) => name.startsWith(`${group}: `))
+      .map((name) => name.slice(group.length + 2));
+    const names = [
+      ...new Set<string>([
+        ...expected,
+        ...others.sort((a, b) => a.localeCompare(b, "en", { numeric: true })),
+      ]),
+    ];
     return `  ${group}: ${names.map((name) => `${name} ${total.get(`${group}: ${name}`) ?? 0}`).join(", ")}`;
   });
   const never = Object.entries(GROUPS).flatMap(([group, expected]) =>
     expected.map((name) => `${group}: ${name}`).filter((name) => !total.has(name)),
   );
-  return ["cover:", ...lines, never.length === 0 ? "  nothing of these is missing" : `  never: ${never.join("; ")}`].join("\n");
+  return [
+    "cover:",
+    ...lines,
+    never.length === 0 ? "  nothing of these is missing" : `  never: ${never.join("; ")}`,
+  ].join("\n");
 }

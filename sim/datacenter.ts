@@ -3,7 +3,13 @@
 import type { Replica } from "../proposals/api.ts";
 import type { Clock, Logger, Peers, Ports, Workflows } from "../proposals/ports.ts";
 import { createReplica } from "../proposals/replica.ts";
-import { createMemoryDisk, type MemoryDisk, type MemoryStore, type OperationOutcome, openMemoryStore } from "../proposals/store/memory.ts";
+import {
+  createMemoryDisk,
+  type MemoryDisk,
+  type MemoryStore,
+  type OperationOutcome,
+  openMemoryStore,
+} from "../proposals/store/memory.ts";
 import type { RecordCodec } from "../proposals/store/record-codec.ts";
 import { sleepBy } from "../proposals/timers.ts";
 import type { Limits } from "../protocol/limits.ts";
@@ -22,9 +28,15 @@ export type Process = {
   readonly store: MemoryStore;
   readonly clock: Clock;
   alive: boolean;
-  /** The process is paused until this virtual time, as by SIGSTOP. Its timers and store operations wait, but its clocks keep running. */
+  /**
+   * The process is paused until this virtual time, as by SIGSTOP. Its timers and store operations
+   * wait, but its clocks keep running.
+   */
   pausedUntilMs: number;
-  /** Crashes the process. Writes that have not reached storage are lost, and it neither sends nor receives any more messages. */
+  /**
+   * Crashes the process. Writes that have not reached storage are lost, and it neither sends nor
+   * receives any more messages.
+   */
   kill(why: string): void;
 };
 
@@ -39,11 +51,17 @@ export type SimDatacenter = {
   wallSkewMs: number;
   /** The rate of its monotonic clocks relative to virtual time. */
   readonly rate: number;
-  /** The virtual time span in which its machines are suspended. Nothing runs, and their monotonic clocks stop. */
+  /**
+   * The virtual time span in which its machines are suspended. Nothing runs, and their monotonic
+   * clocks stop.
+   */
   suspended: { readonly fromMs: number; readonly untilMs: number };
   /** The total duration of earlier suspensions. */
   suspendedMs: number;
-  /** Until this virtual time, each operation of its store takes `ms`. With infinity, the store hangs until then. */
+  /**
+   * Until this virtual time, each operation of its store takes `ms`. With infinity, the store hangs
+   * until then.
+   */
   slowStore: { readonly ms: number; readonly untilMs: number };
   /** Whether its storage is permanently lost. */
   lost: boolean;
@@ -59,7 +77,10 @@ export type DatacenterDeps = {
   readonly faultProfile: () => FaultProfile;
   readonly peers: (process: () => Process) => Peers;
   readonly workflows: (datacenter: SimDatacenter) => Workflows;
-  /** The constant CPU load that a process reports. It is made up, because computation takes no virtual time. */
+  /**
+   * The constant CPU load that a process reports. It is made up, because computation takes no
+   * virtual time.
+   */
   readonly busyShare: (datacenter: SimDatacenter) => number;
   readonly cacheEntriesMax?: number | undefined;
 };
@@ -92,7 +113,9 @@ export function createDatacenter(input: {
 
 /** The running processes with this role, by default the servers. */
 export function running(datacenter: SimDatacenter, role: Role | "any" = "server"): Process[] {
-  return datacenter.processes.filter((process) => process.alive && (role === "any" || process.role === role));
+  return datacenter.processes.filter(
+    (process) => process.alive && (role === "any" || process.role === role),
+  );
 }
 
 /** Starts one process on the datacenter's storage. */
@@ -146,7 +169,8 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
       count: (name, labels) => {
         if (name === "epoxy_commits_total") world.coverage.count("commit", labels?.["path"] ?? "");
         if (name === "epoxy_hedges_total") world.coverage.count("hedge", labels?.["kind"] ?? "");
-        if (name === "epoxy_contention_backoffs_total") world.coverage.count("outage", "a server backed off");
+        if (name === "epoxy_contention_backoffs_total")
+          world.coverage.count("outage", "a server backed off");
         if (name === "epoxy_log_truncations_total") world.coverage.count("outage", "epoch ended");
       },
       observe: () => {},
@@ -159,14 +183,27 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
     verifyIntervalMs: world.verifyIntervalMs,
     onFatal: (error) => violate(world, "assert", error.message),
   });
-  const process: Process = { name, datacenter, role, replica, store, clock: ports.clock, alive: true, pausedUntilMs: 0, kill: die };
+  const process: Process = {
+    name,
+    datacenter,
+    role,
+    replica,
+    store,
+    clock: ports.clock,
+    alive: true,
+    pausedUntilMs: 0,
+    kill: die,
+  };
   datacenter.processes = [...datacenter.processes.filter(({ alive }) => alive), process];
   world.trace.mix("open", datacenter.number, datacenter.opened);
   world.trace.line([], () => `process ${name} starts`);
   return process;
 }
 
-/** In some runs, some processes stand in for a build without PROPOSAL 24a, 51c and the stall check. A restart may change the build. */
+/**
+ * In some runs, some processes stand in for a build without PROPOSAL 24a, 51c and the stall check.
+ * A restart may change the build.
+ */
 function limitsOf(world: World, name: string): Limits {
   if (!world.rng.fork(`build of ${name}`).chance(world.olderShare)) return world.limits;
   world.coverage.count("build", "without 24a");
@@ -174,10 +211,18 @@ function limitsOf(world: World, name: string): Limits {
   return Object.create(world.limits, { voterCommits: { value: 0 }, stalledAfterMs: { value: 0 } });
 }
 
-/** A turn of the event loop in a saturated process. Requests arrive and the store changes while its reads wait for the end of it. */
+/**
+ * A turn of the event loop in a saturated process. Requests arrive and the store changes while its
+ * reads wait for the end of it.
+ */
 const BUSY_TURN_MS = 5;
 
-function createClock({ world, busyShare: shareOf }: DatacenterDeps, datacenter: SimDatacenter, process: () => Process, rng: Rng): Clock {
+function createClock(
+  { world, busyShare: shareOf }: DatacenterDeps,
+  datacenter: SimDatacenter,
+  process: () => Process,
+  rng: Rng,
+): Clock {
   const { schedule } = world;
   const busyShare = shareOf(datacenter);
   // The monotonic clocks of different processes have unrelated origins.
@@ -193,8 +238,13 @@ function createClock({ world, busyShare: shareOf }: DatacenterDeps, datacenter: 
     return () => schedule.cancel(timer);
   };
   return {
-    monotonicMs: () => startMs + datacenter.rate * (awakeMs(datacenter, schedule.nowMs()) + world.passedMs),
-    wallMs: () => Math.max(0, Math.floor(WALL_START_MS + schedule.nowMs() + world.passedMs + datacenter.wallSkewMs)),
+    monotonicMs: () =>
+      startMs + datacenter.rate * (awakeMs(datacenter, schedule.nowMs()) + world.passedMs),
+    wallMs: () =>
+      Math.max(
+        0,
+        Math.floor(WALL_START_MS + schedule.nowMs() + world.passedMs + datacenter.wallSkewMs),
+      ),
     uptimeMs: () => startMs + datacenter.rate * (schedule.nowMs() + world.passedMs),
     after,
     afterTurn: (run) => void after(busyShare * BUSY_TURN_MS, run),
@@ -217,7 +267,10 @@ export function stalledUntilMs({ slowStore, processes }: SimDatacenter): number 
 }
 
 /** The virtual time so far, minus the time for which the datacenter was suspended. */
-function awakeMs({ suspended: { fromMs, untilMs }, suspendedMs }: SimDatacenter, nowMs: number): number {
+function awakeMs(
+  { suspended: { fromMs, untilMs }, suspendedMs }: SimDatacenter,
+  nowMs: number,
+): number {
   return nowMs - suspendedMs - Math.max(0, Math.min(nowMs, untilMs) - fromMs);
 }
 
@@ -238,9 +291,19 @@ function storeLatency({ world, faultProfile }: DatacenterDeps, rng: Rng): Promis
   return ms > 0 ? pause(world, ms) : null;
 }
 
-const STORE_ERRORS: readonly OperationOutcome[] = ["requestLost", "replyLost", "unreachable", "doubtNotDone", "doubtDone"];
+const STORE_ERRORS: readonly OperationOutcome[] = [
+  "requestLost",
+  "replyLost",
+  "unreachable",
+  "doubtNotDone",
+  "doubtDone",
+];
 
-function drawStoreOutcome({ crash, storeError }: FaultProfile, rng: Rng, operation: "read" | "commit"): OperationOutcome {
+function drawStoreOutcome(
+  { crash, storeError }: FaultProfile,
+  rng: Rng,
+  operation: "read" | "commit",
+): OperationOutcome {
   if (operation === "commit" && rng.chance(crash)) return rng.pick(["crashBefore", "crashAfter"]);
   return rng.chance(storeError) ? rng.pick(STORE_ERRORS) : "ok";
 }
@@ -249,12 +312,17 @@ function createLog(world: World, name: string): Logger {
   const say = (level: string) => (fields: object, message: string) => {
     for (const value of Object.values(fields)) {
       // Detect programming errors, whether they are logged as an Error or as text.
-      if (/^(Type|Range|Reference)Error\b/.test(String(value))) violate(world, "crash", `${name}: ${value.stack ?? value}`);
+      if (/^(Type|Range|Reference)Error\b/.test(String(value)))
+        violate(world, "crash", `${name}: ${value.stack ?? value}`);
     }
     // No simulated fault damages a store, so these alarms are false.
-    const isAlarm = message.includes("has lost records") || (message.includes("run epoxy verify") && !world.hasDefectiveSnapshot);
-    if (level === "error" && isAlarm) violate(world, "assert", `${name}: ${message} ${short(fields)}`);
-    if (level !== "debug") world.trace.line([], () => `${name} ${level}: ${message} ${short(fields)}`);
+    const isAlarm =
+      message.includes("has lost records") ||
+      (message.includes("run epoxy verify") && !world.hasDefectiveSnapshot);
+    if (level === "error" && isAlarm)
+      violate(world, "assert", `${name}: ${message} ${short(fields)}`);
+    if (level !== "debug")
+      world.trace.line([], () => `${name} ${level}: ${message} ${short(fields)}`);
   };
   return { debug: say("debug"), info: say("info"), warn: say("warn"), error: say("error") };
 }

@@ -1,6 +1,7 @@
 /**
- * Stresses tombstone purging (spec/TOMBSTONES.md): purge days last a second or two, and keys are rewritten just as their tombstones are
- * due. The simulated hours alone would give few purge days, and the clients' keys seldom stay deleted for two of them.
+ * Stresses tombstone purging (spec/TOMBSTONES.md): purge days last a second or two, and keys are
+ * rewritten just as their tombstones are due. The simulated hours alone would give few purge days,
+ * and the clients' keys seldom stay deleted for two of them.
  */
 import type { Key, SimpleCommand } from "../protocol/types.ts";
 import type { Clients } from "./clients.ts";
@@ -11,7 +12,10 @@ import { pause, type World } from "./world.ts";
 
 const KEYS = 6;
 const FIRST_CLIENT = 500;
-/** A day length with which every voter tries to begin the next purge day at once. Safety does not depend on the length. */
+/**
+ * A day length with which every voter tries to begin the next purge day at once. Safety does not
+ * depend on the length.
+ */
 const NO_HOURS = -1_000;
 
 export type DayDeps = {
@@ -20,7 +24,10 @@ export type DayDeps = {
   readonly ledger: Ledger;
   readonly clients: Clients;
 };
-export type Days = { /** Starts no further operations. */ stop(): void /** Whether no request is in flight. */; isDone(): boolean };
+export type Days = {
+  /** Starts no further operations. */ stop(): void /** Whether no request is in flight. */;
+  isDone(): boolean;
+};
 
 /** `due`: the latest purge day that the voters were made to begin. */
 type State = { isOver: boolean; due: number; inFlight: number };
@@ -49,15 +56,24 @@ async function passDays({ world, ledger }: DayDeps, state: State): Promise<void>
   }
 }
 
-/** Writes a key from one or two clients at once, deletes it, and waits until its tombstone is about to be purged. */
-async function rewrite({ world, datacenters, ledger, clients }: DayDeps, state: State, number: number): Promise<void> {
+/**
+ * Writes a key from one or two clients at once, deletes it, and waits until its tombstone is about
+ * to be purged.
+ */
+async function rewrite(
+  { world, datacenters, ledger, clients }: DayDeps,
+  state: State,
+  number: number,
+): Promise<void> {
   const rng = world.rng.fork(`rewriter ${number}`);
   const key = `d${number}` as Key;
   const send = async (lane: number, command: SimpleCommand | null) => {
     if (state.isOver) return;
     state.inFlight++;
     const request =
-      command === null ? ({ kind: "read", key } as const) : ({ kind: "propose", commands: [command], idempotencyKey: null } as const);
+      command === null
+        ? ({ kind: "read", key } as const)
+        : ({ kind: "propose", commands: [command], idempotencyKey: null } as const);
     await clients.request(FIRST_CLIENT + 2 * number + lane, rng.pick(datacenters()), request);
     state.inFlight--;
   };
@@ -77,7 +93,10 @@ async function rewrite({ world, datacenters, ledger, clients }: DayDeps, state: 
 }
 
 /** Every write of a key is unique, so that the checker can distinguish them. */
-function drawWrite(rng: Rng, { key, isCounter, number }: { key: Key; isCounter: boolean; number: number }): SimpleCommand {
+function drawWrite(
+  rng: Rng,
+  { key, isCounter, number }: { key: Key; isCounter: boolean; number: number },
+): SimpleCommand {
   if (isCounter) return { kind: "add", key, delta: 2n ** BigInt(number % 60) };
   const value = new TextEncoder().encode(`${key}.${number}`);
   return rng.chance(0.5)

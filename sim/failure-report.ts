@@ -1,4 +1,7 @@
-/** Formats a failed run: the violation, the command that replays it, and the last trace lines about the instances involved. */
+/**
+ * Formats a failed run: the violation, the command that replays it, and the last trace lines about
+ * the instances involved.
+ */
 import type { RunOptions, RunResult } from "./run.ts";
 
 const LINES_MAX = 250;

@@ -1,4 +1,7 @@
-/** The fault rates of a run. They are drawn once, and reset to CALM at its end. Rates are probabilities per message or store operation. */
+/**
+ * The fault rates of a run. They are drawn once, and reset to CALM at its end. Rates are
+ * probabilities per message or store operation.
+ */
 import type { Rng } from "./random.ts";
 
 export type FaultProfile = {
@@ -7,22 +10,37 @@ export type FaultProfile = {
   /** Additional loss of replies, after the receiver has processed the request. */
   readonly replyLoss: number;
   readonly duplicate: number;
-  /** Extra delay of up to `slowMs`. The message is reordered, and may arrive after its sender has timed out. */
+  /**
+   * Extra delay of up to `slowMs`. The message is reordered, and may arrive after its sender has
+   * timed out.
+   */
   readonly slow: number;
   readonly slowMs: number;
   /** Per store commit: the process crashes just before or just after the write. */
   readonly crash: number;
-  /** Per store operation: the request or reply is lost, the store is unreachable, or the outcome is in doubt. */
+  /**
+   * Per store operation: the request or reply is lost, the store is unreachable, or the outcome is
+   * in doubt.
+   */
   readonly storeError: number;
   /** The maximum normal latency of the store. 0 disables it. */
   readonly storeMs: number;
   /** Per store operation: a latency spike of up to a second. */
   readonly storeSlow: number;
-  /** Per snapshot page: a record is dropped, at most once per learner. This is outside the fault model, and tests the digest checks. */
+  /**
+   * Per snapshot page: a record is dropped, at most once per learner. This is outside the fault
+   * model, and tests the digest checks.
+   */
   readonly snapshotLoss: number;
-  /** Per PreAccept, in addition to `loss`. So even a run without other losses has voters that lack the payload of a short Commit. */
+  /**
+   * Per PreAccept, in addition to `loss`. So even a run without other losses has voters that lack
+   * the payload of a short Commit.
+   */
   readonly preAcceptLoss: number;
-  /** A snapshot ends without its source's digest, as from an older build. Only the check at the end of the epoch can then find a loss. */
+  /**
+   * A snapshot ends without its source's digest, as from an older build. Only the check at the end
+   * of the epoch can then find a loss.
+   */
   readonly omitsDigest: boolean;
 };
 
@@ -41,7 +59,10 @@ export const CALM: FaultProfile = {
   omitsDigest: false,
 };
 
-/** Snapshot faults while the cluster forms. There are no partitions then, so every difference is detected. */
+/**
+ * Snapshot faults while the cluster forms. There are no partitions then, so every difference is
+ * detected.
+ */
 export function drawForming(rng: Rng): FaultProfile {
   return { ...CALM, snapshotLoss: rng.pick([0, 0, 1]), omitsDigest: rng.chance(0.7) };
 }

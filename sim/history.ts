@@ -1,4 +1,7 @@
-/** The clients' requests and responses, for the checker. Times are virtual milliseconds on one clock. */
+/**
+ * The clients' requests and responses, for the checker. Times are virtual milliseconds on one
+ * clock.
+ */
 import type { ListPage } from "../proposals/api.ts";
 import type { Command, EntryOutcome, InstanceId, Key, KeyState } from "../protocol/types.ts";
 
@@ -12,11 +15,16 @@ export type ClientRequest =
     }
   | { readonly kind: "read"; readonly key: Key }
   /** A linearizable list. */
-  | { readonly kind: "list"; readonly prefix: string; readonly after: Key | null; readonly limit: number };
+  | {
+      readonly kind: "list";
+      readonly prefix: string;
+      readonly after: Key | null;
+      readonly limit: number;
+    };
 
 /**
- * done: the proposal's response arrived. refused: the request is guaranteed to have no effect. unknown: it may have taken effect, may do so
- * later, or never (it has no end time).
+ * done: the proposal's response arrived. refused: the request is guaranteed to have no effect.
+ * unknown: it may have taken effect, may do so later, or never (it has no end time).
  */
 export type ClientResponse =
   | { readonly kind: "done"; readonly outcome: EntryOutcome }
@@ -32,7 +40,10 @@ export type Operation = {
   readonly datacenter: number;
   readonly request: ClientRequest;
   readonly startMs: number;
-  /** A local page with a bounded age may have an add without an earlier one, so its counters are not checked as reads. */
+  /**
+   * A local page with a bounded age may have an add without an earlier one, so its counters are not
+   * checked as reads.
+   */
   readonly skipsCounters?: boolean;
   endMs: number | null;
   response: ClientResponse;

@@ -4,8 +4,8 @@ import { defaultLimits, type Limits } from "../protocol/limits.ts";
 export type MutableLimits = { -readonly [Name in keyof Limits]: number };
 
 /**
- * A copy of the defaults with `overrides`. It is sealed, so assigning to a fixed or misspelled limit throws, even in code that is not
- * type-checked.
+ * A copy of the defaults with `overrides`. It is sealed, so assigning to a fixed or misspelled
+ * limit throws, even in code that is not type-checked.
  */
 export function createLimits(overrides: Partial<Limits> = {}): MutableLimits {
   return Object.assign(Object.seal<MutableLimits>({ ...defaultLimits }), overrides);

@@ -1,7 +1,14 @@
 /** Converts the simulator's history for the linearizability checker, and runs it. */
 import { unreachable } from "../protocol/assert.ts";
 import { parseCounter } from "../protocol/counter.ts";
-import type { Check, Command, CommandResult, EntryOutcome, Expectation, KeyState } from "../protocol/types.ts";
+import type {
+  Check,
+  Command,
+  CommandResult,
+  EntryOutcome,
+  Expectation,
+  KeyState,
+} from "../protocol/types.ts";
 import { checkHistory } from "./checker/check-history.ts";
 import * as checker from "./checker/history.ts";
 import type { Operation } from "./history.ts";
@@ -12,16 +19,28 @@ import { inferOutcomes, type Outcome, type Request } from "./unknown-outcomes.ts
 const CONFIGURATIONS_MAX = 2_000_000;
 
 export type HistoryVerdict =
-  { readonly kind: "ok" } | { readonly kind: "unknown"; readonly reason: string } | { readonly kind: "violation"; readonly reason: string };
+  | { readonly kind: "ok" }
+  | { readonly kind: "unknown"; readonly reason: string }
+  | { readonly kind: "violation"; readonly reason: string };
 
-/** @param versions whether versions count a key's changes, which is false if tombstones are purged */
-export function verifyHistory(history: readonly Operation[], ledger: Ledger, versions = true): HistoryVerdict {
+/**
+ * @param versions whether versions count a key's changes, which is false if tombstones are purged
+ */
+export function verifyHistory(
+  history: readonly Operation[],
+  ledger: Ledger,
+  versions = true,
+): HistoryVerdict {
   const operations: checker.Operation[] = [];
   const requests = [...requestsOf(history).values()];
   const outcomeOf = inferOutcomes(ledger, requests);
   const keys = keysOf(history);
   for (const attempts of requests) {
-    const outcomes = new Set(attempts.flatMap(({ response }) => (response.kind === "done" ? [describe(response.outcome)] : [])));
+    const outcomes = new Set(
+      attempts.flatMap(({ response }) =>
+        response.kind === "done" ? [describe(response.outcome)] : [],
+      ),
+    );
     if (outcomes.size > 1)
       return {
         kind: "violation",
@@ -41,14 +60,19 @@ export function verifyHistory(history: readonly Operation[], ledger: Ledger, ver
       };
     operations.push(operationOf(attempts, request, inferred));
   }
-  if (!operations.some(({ status }) => status === "ok")) return { kind: "unknown", reason: "no request got a response" };
+  if (!operations.some(({ status }) => status === "ok"))
+    return { kind: "unknown", reason: "no request got a response" };
   return verdictOf(operations, versions);
 }
 
 function verdictOf(operations: readonly checker.Operation[], versions: boolean): HistoryVerdict {
   let verdict: ReturnType<typeof checkHistory>;
   try {
-    verdict = checkHistory(operations, { timeoutMs: 600_000, configurationsMax: CONFIGURATIONS_MAX, versions });
+    verdict = checkHistory(operations, {
+      timeoutMs: 600_000,
+      configurationsMax: CONFIGURATIONS_MAX,
+      versions,
+    });
   } catch (error) {
     if (!(error instanceof checker.HistoryError)) throw error;
     return { kind: "violation", reason: `a malformed response: ${error.message}` };
@@ -59,7 +83,10 @@ function verdictOf(operations: readonly checker.Operation[], versions: boolean):
     case "unknown":
       return { kind: "unknown", reason: verdict.reason };
     case "violation":
-      return { kind: "violation", reason: `keys ${verdict.keys.join(", ")}: ${verdict.reason}\n${verdict.window}` };
+      return {
+        kind: "violation",
+        reason: `keys ${verdict.keys.join(", ")}: ${verdict.reason}\n${verdict.window}`,
+      };
   }
 }
 
@@ -68,7 +95,10 @@ function requestsOf(history: readonly Operation[]): Map<string, [Operation, ...O
   const requests = new Map<string, [Operation, ...Operation[]]>();
   for (const operation of history) {
     const { request, number } = operation;
-    const name = request.kind === "propose" && request.idempotencyKey !== null ? request.idempotencyKey : `#${number}`;
+    const name =
+      request.kind === "propose" && request.idempotencyKey !== null
+        ? request.idempotencyKey
+        : `#${number}`;
     const before = requests.get(name);
     if (before === undefined) requests.set(name, [operation]);
     else before.push(operation);
@@ -84,7 +114,8 @@ function keysOf(history: readonly Operation[]): ReadonlySet<string> {
     if (request.kind !== "propose") continue;
     for (const command of request.commands) {
       if ("key" in command) keys.add(command.key);
-      if (command.kind === "txn") for (const { key } of [...command.checks, ...command.commands]) keys.add(key);
+      if (command.kind === "txn")
+        for (const { key } of [...command.checks, ...command.commands]) keys.add(key);
     }
   }
   return keys;
@@ -97,20 +128,33 @@ function readsOfList(operation: Operation, keys: ReadonlySet<string>): checker.O
   const { entries, next } = response.page;
   const found = new Map<string, KeyState>(entries.map(({ key, ...state }) => [key, state]));
   const isCovered = (key: string) =>
-    key.startsWith(request.prefix) && (request.after === null || key > request.after) && (next === null || key <= next);
-  const isChecked = (key: string) => !skipsCounters || !found.has(key) || parseCounter(found.get(key)?.value ?? null) === null;
+    key.startsWith(request.prefix) &&
+    (request.after === null || key > request.after) &&
+    (next === null || key <= next);
+  const isChecked = (key: string) =>
+    !skipsCounters || !found.has(key) || parseCounter(found.get(key)?.value ?? null) === null;
   return [...keys]
     .filter((key) => isCovered(key) && isChecked(key))
     .map((key) => {
       const state = found.get(key);
-      const result = state === undefined ? { value: null } : { value: text(state.value), version: state.version };
+      const result =
+        state === undefined
+          ? { value: null }
+          : { value: text(state.value), version: state.version };
       const times = { startNs: nanoseconds(startMs), endNs: nanoseconds(endMs ?? startMs) };
       return { client, status: "ok", ...times, op: "get", key, result: { ok: true, ...result } };
     });
 }
 
-/** The operation lasts from its first attempt to its first response. Without a response, its outcome is inferred from storage. */
-function operationOf(attempts: Request, request: Exclude<Operation["request"], { kind: "list" }>, inferred: Outcome): checker.Operation {
+/**
+ * The operation lasts from its first attempt to its first response. Without a response, its outcome
+ * is inferred from storage.
+ */
+function operationOf(
+  attempts: Request,
+  request: Exclude<Operation["request"], { kind: "list" }>,
+  inferred: Outcome,
+): checker.Operation {
   const [first] = attempts;
   const done = attempts
     .filter(({ response }) => response.kind === "done" || response.kind === "read")
@@ -118,7 +162,14 @@ function operationOf(attempts: Request, request: Exclude<Operation["request"], {
   const refused = attempts.every(({ response }) => response.kind === "refused");
   const base = {
     client: first.client,
-    status: done !== undefined ? "ok" : refused || inferred.kind === "never" ? "fail" : inferred.kind === "by" ? "happened" : "info",
+    status:
+      done !== undefined
+        ? "ok"
+        : refused || inferred.kind === "never"
+          ? "fail"
+          : inferred.kind === "by"
+            ? "happened"
+            : "info",
     startNs: nanoseconds(first.startMs),
     endNs: nanoseconds(done?.endMs ?? (inferred.kind === "by" ? inferred.atMs : first.startMs)),
     ...(inferred.kind === "by" ? { likely: inferred.place } : {}),
@@ -129,7 +180,8 @@ function operationOf(attempts: Request, request: Exclude<Operation["request"], {
       ...base,
       op: "get",
       key: request.key,
-      result: state === null ? null : { ok: true, value: text(state.value), version: state.version },
+      result:
+        state === null ? null : { ok: true, value: text(state.value), version: state.version },
     };
   }
   const outcome = done?.response.kind === "done" ? done.response.outcome : null;
@@ -145,7 +197,9 @@ function operationOf(attempts: Request, request: Exclude<Operation["request"], {
 function describeRequest(request: Operation["request"]): string {
   return request.kind !== "propose"
     ? `${request.kind} ${"key" in request ? request.key : request.prefix}`
-    : JSON.stringify(request.commands.map(commandOf), (_key, inner) => (typeof inner === "bigint" ? `${inner}` : inner));
+    : JSON.stringify(request.commands.map(commandOf), (_key, inner) =>
+        typeof inner === "bigint" ? `${inner}` : inner,
+      );
 }
 
 function nanoseconds(ms: number): number {
@@ -164,7 +218,9 @@ function expectation(expect: Expectation): checker.Expectation {
   if (expect.kind === "version") return { expectVersion: expect.version };
   // The keys of a history never have a lease.
   if (expect.kind === "permanent") return { expectNoneOf: [] };
-  return expect.kind === "oneOf" ? { expectOneOf: expect.values.map(text) } : { expectNoneOf: expect.values.map(text) };
+  return expect.kind === "oneOf"
+    ? { expectOneOf: expect.values.map(text) }
+    : { expectNoneOf: expect.values.map(text) };
 }
 
 function commandOf(command: Command): checker.Command {
@@ -181,13 +237,23 @@ function simpleOf(command: Exclude<Command, { kind: "txn" }>): checker.SimpleCom
     case "set":
       return { kind: "set", key: command.key, value: text(command.value) };
     case "checkAndSet":
-      return { kind: "checkAndSet", key: command.key, newValue: text(command.newValue), ...expectation(command.expect) };
+      return {
+        kind: "checkAndSet",
+        key: command.key,
+        newValue: text(command.newValue),
+        ...expectation(command.expect),
+      };
     case "add":
     case "delete":
     case "get":
       return command;
     case "addWithin":
-      return { kind: "add", key: command.key, delta: command.delta, within: [command.min, command.max] };
+      return {
+        kind: "add",
+        key: command.key,
+        delta: command.delta,
+        within: [command.min, command.max],
+      };
     case "attach":
     case "grantLease":
     case "renewLease":
@@ -214,9 +280,20 @@ function resultOf(result: CommandResult): checker.Result {
     case "txn":
       return { ok: true, results: result.results.map(resultOf) };
     case "expectedValueDoesNotMatch":
-      return { ok: false, error: result.kind, current: text(result.current), version: result.version };
+      return {
+        ok: false,
+        error: result.kind,
+        current: text(result.current),
+        version: result.version,
+      };
     case "checkFailed":
-      return { ok: false, error: result.kind, failed: result.failed, current: text(result.current), version: result.version };
+      return {
+        ok: false,
+        error: result.kind,
+        failed: result.failed,
+        current: text(result.current),
+        version: result.version,
+      };
     default:
       return { ok: false, error: result.kind };
   }

@@ -1,14 +1,21 @@
 /**
- * `npm run sim`: runs simulator seeds one after another. Exits with code 1 if an invariant was violated.
- *   --seeds N      how many; default 100         --replicas N    overrides what the seed draws
- *   --from S       the first seed; default 1     --operations N  overrides what the seed draws
- *   --trace        prints each run's trace       --narrow        limits bandwidth in every run, not in a quarter
- *   --servers N    the servers of each datacenter; by default two in a quarter of the runs, and otherwise one
- *   --forgetting   purges tombstones in every run, not in a third
- *   --leases       adds lease holders to every run, not to four in five
- *   --bounded      adds reads with a bounded age to every run, not to two in five
- *   --outage       adds an outage that outlasts the bound of the log to every run, not to a quarter
- *   --load         adds an open-loop load on hot keys to every run, not to a few, and checks that its requests finish in time
+ * `npm run sim`: runs simulator seeds one after another. Exits with code 1 if an invariant was
+ * violated.
+ *   --seeds N       how many; default 100
+ *   --replicas N    overrides what the seed draws
+ *   --from S        the first seed; default 1
+ *   --operations N  overrides what the seed draws
+ *   --trace         prints each run's trace
+ *   --narrow        limits bandwidth in every run, not in a quarter
+ *   --servers N     the servers of each datacenter; by default two in a quarter of the runs, and
+ *                   otherwise one
+ *   --forgetting    purges tombstones in every run, not in a third
+ *   --leases        adds lease holders to every run, not to four in five
+ *   --bounded       adds reads with a bounded age to every run, not to two in five
+ *   --outage        adds an outage that outlasts the bound of the log to every run, not to a
+ *                   quarter
+ *   --load          adds an open-loop load on hot keys to every run, not to a few, and checks that
+ *                   its requests finish in time
  */
 import { reportCounts } from "../scripts/counts.mjs";
 import { readOptions } from "../scripts/options.mjs";
@@ -62,7 +69,8 @@ for (let seed = from; seed < from + count; seed++) {
   operations += result.history.length;
   events += result.events;
   addCounts(coverage, result.coverage);
-  for (const name of reachedInRun(result.coverage)) seedsWith.set(name, (seedsWith.get(name) ?? 0) + 1);
+  for (const name of reachedInRun(result.coverage))
+    seedsWith.set(name, (seedsWith.get(name) ?? 0) + 1);
   if (result.undecided !== null) undecided.push(replayCommand({ seed, ...fixed }));
   if (result.violation !== null) {
     failed.push(replayCommand({ seed, ...fixed }));
@@ -70,8 +78,10 @@ for (let seed = from; seed < from + count; seed++) {
     const traced = values.trace ? result : await runSeed({ seed, ...fixed, keepsLines: true });
     console.log(formatFailure(traced, fixed));
   }
-  if (values.trace) console.log(`seed ${seed}: hash ${result.hash}, ${JSON.stringify(result.plan)}`);
-  if ((seed - from + 1) % 50 === 0) console.log(`${seed - from + 1} seeds, ${failed.length} violations, ${rate()}`);
+  if (values.trace)
+    console.log(`seed ${seed}: hash ${result.hash}, ${JSON.stringify(result.plan)}`);
+  if ((seed - from + 1) % 50 === 0)
+    console.log(`${seed - from + 1} seeds, ${failed.length} violations, ${rate()}`);
 }
 
 function rate(): string {
@@ -83,11 +93,14 @@ console.log(
   `${count} seeds from ${from}: ${operations} operations, ${events} events, ${(virtualMs / 1000).toFixed(0)} simulated seconds, ${rate()}`,
 );
 console.log(formatCoverage(coverage));
-for (const [name, seeds] of seedsWith) console.log(`  ${seeds} of ${count} seeds reached "${name}"`);
+for (const [name, seeds] of seedsWith)
+  console.log(`  ${seeds} of ${count} seeds reached "${name}"`);
 if (undecided.length > 0)
   console.log(
     `the linearizability check was undecided for ${undecided.length} seeds; every other invariant was checked:\n${undecided.join("\n")}`,
   );
-console.log(failed.length === 0 ? "no violations" : `${failed.length} violations:\n${failed.join("\n")}`);
+console.log(
+  failed.length === 0 ? "no violations" : `${failed.length} violations:\n${failed.join("\n")}`,
+);
 reportCounts({ runs: count, undecided: undecided.length });
 process.exitCode = failed.length === 0 ? 0 : 1;

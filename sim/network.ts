@@ -1,9 +1,28 @@
-/** The simulated network: regional latencies, loss, duplication, delay spikes, one-way partitions and bandwidth limits. */
-import { type PeerRequestOptions, type PeerResponse, type Peers, PeerUnreachable } from "../proposals/ports.ts";
+/**
+ * The simulated network: regional latencies, loss, duplication, delay spikes, one-way partitions
+ * and bandwidth limits.
+ */
+import {
+  type PeerRequestOptions,
+  type PeerResponse,
+  type Peers,
+  PeerUnreachable,
+} from "../proposals/ports.ts";
 import { assert } from "../protocol/assert.ts";
-import type { PeerReply, PeerRequest, ReplyEnvelope, RequestEnvelope } from "../protocol/messages.ts";
+import type {
+  PeerReply,
+  PeerRequest,
+  ReplyEnvelope,
+  RequestEnvelope,
+} from "../protocol/messages.ts";
 import type { InstanceId, ReplicaId } from "../protocol/types.ts";
-import { decodeReply, decodeRequest, encodeReply, encodeRequest, LATEST_VERSION } from "../protocol/wire/versioned.ts";
+import {
+  decodeReply,
+  decodeRequest,
+  encodeReply,
+  encodeRequest,
+  LATEST_VERSION,
+} from "../protocol/wire/versioned.ts";
 import { createLimitedLink, type LimitedLink } from "./bandwidth.ts";
 import { type Process, running, type SimDatacenter } from "./datacenter.ts";
 import type { FaultProfile } from "./fault-profile.ts";
@@ -11,7 +30,10 @@ import type { Event } from "./schedule.ts";
 import { short } from "./trace.ts";
 import { violate, type World } from "./world.ts";
 
-/** Round trips in milliseconds between nine regions (public measurements between clouds' regions, rounded). */
+/**
+ * Round trips in milliseconds between nine regions (public measurements between clouds' regions,
+ * rounded).
+ */
 const ROUND_TRIPS: readonly (readonly number[])[] = [
   [1, 60, 141, 21, 112, 170, 138, 200, 230],
   [60, 1, 71, 73, 152, 210, 198, 115, 190],
@@ -35,7 +57,10 @@ export type Network = {
   slowDown(from: SimDatacenter, to: SimDatacenter, ms: number): void;
   /** The round trip without jitter and faults. */
   roundTripMs(a: SimDatacenter, b: SimDatacenter): number;
-  /** Limits the datacenter's inbound and outbound bandwidth, each to `bytesPerMs`. null removes the limit. */
+  /**
+   * Limits the datacenter's inbound and outbound bandwidth, each to `bytesPerMs`. null removes the
+   * limit.
+   */
   limitBandwidth(datacenter: SimDatacenter, bytesPerMs: number | null): LimitedLinks | null;
 };
 
@@ -64,7 +89,8 @@ export function createNetwork(deps: NetworkDeps): Network {
   const linkId = (from: SimDatacenter, to: SimDatacenter) => from.number * 1024 + to.number;
   const slowLinks = new Map<number, number>();
   const oneWayMs = (from: SimDatacenter, to: SimDatacenter) =>
-    (ROUND_TRIPS[from.region]?.[to.region] ?? 100) / 2 / deps.speedup + (slowLinks.get(linkId(from, to)) ?? 0);
+    (ROUND_TRIPS[from.region]?.[to.region] ?? 100) / 2 / deps.speedup +
+    (slowLinks.get(linkId(from, to)) ?? 0);
 
   function delay(from: SimDatacenter, to: SimDatacenter): number {
     const { slow, slowMs } = deps.faultProfile();
@@ -73,9 +99,20 @@ export function createNetwork(deps: NetworkDeps): Network {
     world.coverage.count("message", "late");
     return ordinary + rng.next() * slowMs;
   }
-  /** Applies the latency, then the bandwidth limits of both ends. An abandoned call uses no more bandwidth. */
-  function carry(call: Call, from: SimDatacenter, to: SimDatacenter, bytes: () => number, arrive: () => void): void {
-    const bottlenecks = [limitedLinks.get(from)?.outOf, limitedLinks.get(to)?.into].filter((link) => link !== undefined);
+  /**
+   * Applies the latency, then the bandwidth limits of both ends. An abandoned call uses no more
+   * bandwidth.
+   */
+  function carry(
+    call: Call,
+    from: SimDatacenter,
+    to: SimDatacenter,
+    bytes: () => number,
+    arrive: () => void,
+  ): void {
+    const bottlenecks = [limitedLinks.get(from)?.outOf, limitedLinks.get(to)?.into].filter(
+      (link) => link !== undefined,
+    );
     const go = (at: number) => {
       const link = bottlenecks[at];
       if (link === undefined) return arrive();
@@ -91,12 +128,14 @@ export function createNetwork(deps: NetworkDeps): Network {
       else if (!call.isOver) go(0);
     });
   }
-  const passes = (from: SimDatacenter, to: SimDatacenter, loss: number) => !blockedLinks.has(linkId(from, to)) && !rng.chance(loss);
+  const passes = (from: SimDatacenter, to: SimDatacenter, loss: number) =>
+    !blockedLinks.has(linkId(from, to)) && !rng.chance(loss);
 
   /** A frozen process handles its messages and timeouts when it resumes. */
   function whenResumed(process: Process, run: () => void): void {
     const frozenMs = process.pausedUntilMs - world.schedule.nowMs();
-    if (frozenMs > 0) world.schedule.after(frozenMs, () => void (process.alive && whenResumed(process, run)));
+    if (frozenMs > 0)
+      world.schedule.after(frozenMs, () => void (process.alive && whenResumed(process, run)));
     else run();
   }
 
@@ -124,11 +163,21 @@ export function createNetwork(deps: NetworkDeps): Network {
     let response: ReplyEnvelope;
     try {
       response = await target.replica.handle(
-        deps.encodes ? decodeRequest(LATEST_VERSION, bounded(world, encodeRequest(LATEST_VERSION, envelope))) : envelope,
+        deps.encodes
+          ? decodeRequest(LATEST_VERSION, bounded(world, encodeRequest(LATEST_VERSION, envelope)))
+          : envelope,
       );
-      if (deps.encodes) response = decodeReply(LATEST_VERSION, bounded(world, encodeReply(LATEST_VERSION, response)));
+      if (deps.encodes)
+        response = decodeReply(
+          LATEST_VERSION,
+          bounded(world, encodeReply(LATEST_VERSION, response)),
+        );
     } catch (error) {
-      violate(world, "crash", `${target.name} could not handle ${short(call.request)}: ${error instanceof Error ? error.stack : error}`);
+      violate(
+        world,
+        "crash",
+        `${target.name} could not handle ${short(call.request)}: ${error instanceof Error ? error.stack : error}`,
+      );
       return;
     }
     if (!target.alive) return;
@@ -143,8 +192,16 @@ export function createNetwork(deps: NetworkDeps): Network {
     const bytes = () => encodeReply(LATEST_VERSION, { header, replies: [reply] }).length;
     carry(call, target.datacenter, call.from.datacenter, bytes, () => {
       if (!call.from.alive) return;
-      world.trace.mix(reply.kind, target.datacenter.number, call.from.datacenter.number, instanceOf(reply) ?? 0);
-      world.trace.line(idsOf(call.request), () => `${call.from.name} <- ${target.name}  ${short(reply)}`);
+      world.trace.mix(
+        reply.kind,
+        target.datacenter.number,
+        call.from.datacenter.number,
+        instanceOf(reply) ?? 0,
+      );
+      world.trace.line(
+        idsOf(call.request),
+        () => `${call.from.name} <- ${target.name}  ${short(reply)}`,
+      );
       call.succeed({ header, reply });
     });
   }
@@ -154,14 +211,20 @@ export function createNetwork(deps: NetworkDeps): Network {
     if (reply.kind === "snapshotChangesOk" && reply.executed !== null && omitsDigest)
       return { ...reply, position: reply.position.split(" ")[0] ?? "" };
     if (reply.kind !== "snapshotRecords" || corrupted.has(learner)) return reply;
-    // Without the source's digest, only the loss of a key can be detected: the digest at the end of an epoch covers nothing else.
-    const places = reply.writes.flatMap(({ kind }, i) => (kind === "value" || !omitsDigest ? [i] : []));
+    // Without the source's digest, only the loss of a key can be detected: the digest at the end of
+    // an epoch covers nothing else.
+    const places = reply.writes.flatMap(({ kind }, i) =>
+      kind === "value" || !omitsDigest ? [i] : [],
+    );
     if (places.length === 0 || !corruptionRng.chance(snapshotLoss)) return reply;
     corrupted.add(learner);
     world.hasDefectiveSnapshot ||= omitsDigest;
     const gone = corruptionRng.pick(places);
     world.coverage.count("snapshot", omitsDigest ? "record lost without a digest" : "record lost");
-    world.trace.line([], () => `datacenter ${learner.number} is not given ${short(reply.writes[gone])}`);
+    world.trace.line(
+      [],
+      () => `datacenter ${learner.number} is not given ${short(reply.writes[gone])}`,
+    );
     return { ...reply, writes: reply.writes.filter((_, i) => i !== gone) };
   }
 
@@ -175,9 +238,11 @@ export function createNetwork(deps: NetworkDeps): Network {
     return new Promise((resolve, reject) => {
       // A dead process sends nothing, and nobody awaits its promise.
       if (!from.alive) return;
-      if (signal?.aborted === true) return reject(new PeerUnreachable("abandoned before it was sent"));
+      if (signal?.aborted === true)
+        return reject(new PeerUnreachable("abandoned before it was sent"));
       const datacenter = deps.datacenters().find((each) => each.url === url);
-      if (datacenter === undefined) return reject(new PeerUnreachable(`there is nothing at ${url}`));
+      if (datacenter === undefined)
+        return reject(new PeerUnreachable(`there is nothing at ${url}`));
       const end = () => {
         world.schedule.cancel(timer);
         signal?.removeEventListener("abort", abandon);
@@ -195,7 +260,8 @@ export function createNetwork(deps: NetworkDeps): Network {
       // Bytes keep arriving while a message is on a limited link.
       const expireAfter = (leftMs: number): Event =>
         world.schedule.after(Math.min(leftMs, idleTimeoutMs), () => {
-          if (leftMs > idleTimeoutMs && call.inFlight.size > 0) timer = expireAfter(leftMs - idleTimeoutMs);
+          if (leftMs > idleTimeoutMs && call.inFlight.size > 0)
+            timer = expireAfter(leftMs - idleTimeoutMs);
           else fail(`no reply within ${idleTimeoutMs} ms`);
         });
       let timer = expireAfter(timeoutMs);
@@ -205,7 +271,15 @@ export function createNetwork(deps: NetworkDeps): Network {
         whenResumed(from, () => resolve(response));
       };
       deps.onRequest(from, request);
-      const call: Call = { from, to: datacenter, request, succeed, fail, inFlight: new Set(), isOver: false };
+      const call: Call = {
+        from,
+        to: datacenter,
+        request,
+        succeed,
+        fail,
+        inFlight: new Set(),
+        isOver: false,
+      };
       const envelope: RequestEnvelope = { header: from.replica.header(to), requests: [request] };
       deliver(call, envelope);
       if (!rng.chance(deps.faultProfile().duplicate)) return;
@@ -237,7 +311,10 @@ export function createNetwork(deps: NetworkDeps): Network {
     limitBandwidth(datacenter, bytesPerMs) {
       limitedLinks.delete(datacenter);
       if (bytesPerMs === null) return null;
-      const both = { into: createLimitedLink(world.schedule, bytesPerMs), outOf: createLimitedLink(world.schedule, bytesPerMs) };
+      const both = {
+        into: createLimitedLink(world.schedule, bytesPerMs),
+        outOf: createLimitedLink(world.schedule, bytesPerMs),
+      };
       limitedLinks.set(datacenter, both);
       return both;
     },

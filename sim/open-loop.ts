@@ -1,7 +1,8 @@
 /**
- * An open-loop workload on hot keys: requests arrive at random times, whether or not earlier ones have finished. The closed-loop clients of
- * clients.ts stop sending when they wait, which ends any livelock. The clock offsets and slow links of this workload are no faults, so they
- * stay for the whole run.
+ * An open-loop workload on hot keys: requests arrive at random times, whether or not earlier ones
+ * have finished. The closed-loop clients of clients.ts stop sending when they wait, which ends any
+ * livelock. The clock offsets and slow links of this workload are no faults, so they stay for the
+ * whole run.
  */
 import type { Command, Key } from "../protocol/types.ts";
 import { startClients, type Workload } from "./clients.ts";
@@ -12,10 +13,15 @@ import type { Rng } from "./random.ts";
 import { pause, type World } from "./world.ts";
 
 export type Load = {
-  /** Requests for each datacenter in one round trip, during the faults and in the check of progress. */
+  /**
+   * Requests for each datacenter in one round trip, during the faults and in the check of progress.
+   */
   readonly faultyRate: number;
   readonly rate: number;
-  /** Whether some processes delay their batches. That thins out their instances, which shortens dependency chains. */
+  /**
+   * Whether some processes delay their batches. That thins out their instances, which shortens
+   * dependency chains.
+   */
   readonly isBatched: boolean;
   readonly hotKeys: number;
   /** Each wall clock is ahead or behind by up to this much. */
@@ -25,9 +31,15 @@ export type Load = {
 };
 
 export type OpenLoop = {
-  /** The slowest round trip between two datacenters, but at least 100 ms, since timers dominate below that. */
+  /**
+   * The slowest round trip between two datacenters, but at least 100 ms, since timers dominate
+   * below that.
+   */
   roundTripMs(): number;
-  /** Replaces the clock skews that faults have left, which may be days, by offsets that the cluster tolerates. */
+  /**
+   * Replaces the clock skews that faults have left, which may be days, by offsets that the cluster
+   * tolerates.
+   */
   resetClocks(): void;
   /** Changes to the full rate, and reports each request from now on with its response. */
   observe(listener: (datacenter: SimDatacenter, response: Promise<Operation | null>) => void): void;
@@ -70,28 +82,43 @@ export function startOpenLoop({ world, cluster, load, workload, history }: Depen
     workload: { ...workload, clients: 0, timeoutMs: TIMEOUT_MS },
   });
   const resetClocks = () => {
-    for (const datacenter of datacenters) datacenter.wallSkewMs = Math.round((2 * rng.next() - 1) * load.clockOffsetMs);
+    for (const datacenter of datacenters)
+      datacenter.wallSkewMs = Math.round((2 * rng.next() - 1) * load.clockOffsetMs);
   };
   resetClocks();
   for (const from of datacenters) {
-    for (const to of datacenters) if (to !== from && rng.chance(1 / 3)) network.slowDown(from, to, rng.next() * load.slowLinkMs);
+    for (const to of datacenters)
+      if (to !== from && rng.chance(1 / 3))
+        network.slowDown(from, to, rng.next() * load.slowLinkMs);
   }
   let listener: Parameters<OpenLoop["observe"]>[0] | null = null;
   let isStopped = false;
   let inFlight = 0;
 
-  const wanted = () => datacenters.filter(({ number, lost }) => !lost && cluster.desired.wanted.has(number));
-  const roundTripMs = () => Math.max(ROUND_TRIP_MS_MIN, ...wanted().flatMap((a) => wanted().map((b) => network.roundTripMs(a, b))));
+  const wanted = () =>
+    datacenters.filter(({ number, lost }) => !lost && cluster.desired.wanted.has(number));
+  const roundTripMs = () =>
+    Math.max(
+      ROUND_TRIP_MS_MIN,
+      ...wanted().flatMap((a) => wanted().map((b) => network.roundTripMs(a, b))),
+    );
 
   async function run(): Promise<void> {
     for (let number = 0; !isStopped && world.violation === null; number++) {
-      const voters = wanted().filter((datacenter) => cluster.desired.wanted.get(datacenter.number)?.voter === true);
+      const voters = wanted().filter(
+        (datacenter) => cluster.desired.wanted.get(datacenter.number)?.voter === true,
+      );
       const datacenter = rng.pick(voters.length === 0 ? datacenters : voters);
-      const response = sender.request(FIRST_CLIENT + number, datacenter, drawRequest(rng, load, number));
+      const response = sender.request(
+        FIRST_CLIENT + number,
+        datacenter,
+        drawRequest(rng, load, number),
+      );
       inFlight++;
       void response.then(() => inFlight--);
       listener?.(datacenter, response);
-      const perRoundTrip = (listener === null ? load.faultyRate : load.rate) * Math.max(1, voters.length);
+      const perRoundTrip =
+        (listener === null ? load.faultyRate : load.rate) * Math.max(1, voters.length);
       // Exponential gaps: a Poisson process.
       await pause(world, (-Math.log(1 - rng.next()) * roundTripMs()) / perRoundTrip);
     }
@@ -111,12 +138,20 @@ export function startOpenLoop({ world, cluster, load, workload, history }: Depen
   };
 }
 
-/** The keys are not those of the closed-loop clients, so that the linearizability checker can search the two histories apart. */
+/**
+ * The keys are not those of the closed-loop clients, so that the linearizability checker can search
+ * the two histories apart.
+ */
 function drawRequest(rng: Rng, { hotKeys }: Load, number: number): ClientRequest {
   const key = () => `h${rng.between(1, hotKeys)}` as Key;
-  const set = (): Command => ({ kind: "set", key: key(), value: new TextEncoder().encode(`o${number}`) });
+  const set = (): Command => ({
+    kind: "set",
+    key: key(),
+    value: new TextEncoder().encode(`o${number}`),
+  });
   const kind = rng.weighted({ set: 80, twoSets: 5, get: 5, read: 10 });
   if (kind === "read") return { kind, key: key() };
-  const commands = kind === "get" ? [{ kind, key: key() }] : kind === "set" ? [set()] : [set(), set()];
+  const commands =
+    kind === "get" ? [{ kind, key: key() }] : kind === "set" ? [set()] : [set(), set()];
   return { kind: "propose", commands, idempotencyKey: rng.chance(0.5) ? `o${number}` : null };
 }

@@ -1,6 +1,8 @@
 import type { Random } from "../proposals/ports.ts";
 
-/** A seeded pseudorandom generator (sfc32). It is small and fast, and not cryptographically secure. */
+/**
+ * A seeded pseudorandom generator (sfc32). It is small and fast, and not cryptographically secure.
+ */
 export type Rng = Random & {
   /** An integer in [low, high]. */
   between(low: number, high: number): number;
@@ -9,7 +11,10 @@ export type Rng = Random & {
   /** By weight; the weights need not add up to 1. */
   weighted<T extends string>(weights: Readonly<Record<T, number>>): T;
   shuffle<T>(list: readonly T[]): T[];
-  /** An independent generator for one purpose, so that extra draws for one purpose do not affect the others. */
+  /**
+   * An independent generator for one purpose, so that extra draws for one purpose do not affect the
+   * others.
+   */
   fork(purpose: string): Rng;
 };
 
@@ -29,7 +34,8 @@ export function createRng(seed: string): Rng {
   return {
     next,
     between,
-    id: () => [word(), word(), word(), word()].map((each) => each.toString(16).padStart(8, "0")).join(""),
+    id: () =>
+      [word(), word(), word(), word()].map((each) => each.toString(16).padStart(8, "0")).join(""),
     chance: (probability) => probability > 0 && next() < probability,
     pick<T>(from: readonly T[]): T {
       return from[between(0, from.length - 1)] as T;

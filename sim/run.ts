@@ -87,15 +87,22 @@ export type Plan = {
 const FAULTY_MS = 20_000;
 /** Under an open-loop load, each virtual second costs more. */
 const FAULTY_UNDER_LOAD_MS = 6_000;
-/** The minimum workload duration if tombstones are purged, which is enough for several purge days. */
+/**
+ * The minimum workload duration if tombstones are purged, which is enough for several purge days.
+ */
 const PURGE_WORK_MS = 8_000;
 /** The same in a run with a long outage, so that clients still work during the resync. */
 const OUTAGE_WORK_MS = 12_000;
 /** I19: once faults have stopped, no instance is open for longer. */
 const SETTLE_MS = 30_000;
-/** The timeout for a membership change. A learner makes three attempts of 10 s at each lost source. */
+/**
+ * The timeout for a membership change. A learner makes three attempts of 10 s at each lost source.
+ */
 const MEMBERS_SETTLE_MS = 120_000;
-/** Concurrent readers per datacenter in the final check. Sequential reads would take longer than the rest of the run. */
+/**
+ * Concurrent readers per datacenter in the final check. Sequential reads would take longer than the
+ * rest of the run.
+ */
 const READERS = 6;
 
 export async function runSeed(options: RunOptions): Promise<RunResult> {
@@ -109,10 +116,19 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   const history: Operation[] = [];
   const boundedReads: BoundedRead[] = [];
   const observer = createObserver(world);
-  const cluster = createCluster(world, { replicas, ...plan, isBatched: plan.load?.isBatched, watch: observer });
+  const cluster = createCluster(world, {
+    replicas,
+    ...plan,
+    isBatched: plan.load?.isBatched,
+    watch: observer,
+  });
 
   const onRejection = (error: unknown) =>
-    violate(world, "crash", `a promise nobody waits for failed: ${error instanceof Error ? error.stack : error}`);
+    violate(
+      world,
+      "crash",
+      `a promise nobody waits for failed: ${error instanceof Error ? error.stack : error}`,
+    );
   process.on("unhandledRejection", onRejection);
   const untune = tune(world, {
     rng: rng.fork("tuning"),
@@ -125,7 +141,10 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   });
   const upgrade = planUpgrade(world, plan.workload.purgesTombstones);
   try {
-    const backup = await runUntil(world, scenario({ world, cluster, observer, plan, history, boundedReads, upgrade }));
+    const backup = await runUntil(
+      world,
+      scenario({ world, cluster, observer, plan, history, boundedReads, upgrade }),
+    );
     if (backup !== null && world.violation === null) await verifyRestore(world, backup);
   } catch (error) {
     onRejection(error);
@@ -135,10 +154,19 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   }
   if (world.violation === null) verifyVersions(world, history);
   if (world.violation === null) checkConsecutive(observer.ledger, history);
-  const verdict = world.violation === null ? verifyHistory(history, observer.ledger, !plan.workload.purgesTombstones) : null;
+  const verdict =
+    world.violation === null
+      ? verifyHistory(history, observer.ledger, !plan.workload.purgesTombstones)
+      : null;
   if (verdict?.kind === "violation") violate(world, "I14", verdict.reason);
   let undecided = verdict?.kind === "unknown" ? verdict.reason : null;
-  if (verdict?.kind === "ok") undecided = verifyBoundedReads(observer.ledger, history, boundedReads, !plan.workload.purgesTombstones);
+  if (verdict?.kind === "ok")
+    undecided = verifyBoundedReads(
+      observer.ledger,
+      history,
+      boundedReads,
+      !plan.workload.purgesTombstones,
+    );
   const { violation } = world;
   return {
     seed,
@@ -162,7 +190,8 @@ function drawPlan(all: Rng, { operations = 200, narrow, ...given }: RunOptions):
   const loadRng = all.fork("plan of load");
   // With more replicas, a run under load takes minutes.
   const drawnLoad = loadRng.chance(0.1) && (given.replicas ?? 0) <= 5;
-  // The bound on progress holds below the cluster's capacity, and a link of low bandwidth has next to none.
+  // The bound on progress holds below the cluster's capacity, and a link of low bandwidth has next
+  // to none.
   const isLowBandwidth = narrow ?? (drawn && given.load !== true);
   const hasLoad = given.load ?? (drawnLoad && !isLowBandwidth);
   const quiet = rng.chance(0.1);
@@ -173,7 +202,11 @@ function drawPlan(all: Rng, { operations = 200, narrow, ...given }: RunOptions):
   const outageRng = all.fork("plan of outage");
   const drawnOutage = outageRng.chance(0.25) && !hasLoad;
   const outage = (given.outage ?? drawnOutage) ? drawOutage(outageRng) : null;
-  const workMs = Math.max(rng.pick([1_000, 3_000, 6_000, 12_000]), purges ? PURGE_WORK_MS : 0, outage === null ? 0 : OUTAGE_WORK_MS);
+  const workMs = Math.max(
+    rng.pick([1_000, 3_000, 6_000, 12_000]),
+    purges ? PURGE_WORK_MS : 0,
+    outage === null ? 0 : OUTAGE_WORK_MS,
+  );
   const reconfigurations = rng.chance(0.5) ? rng.between(1, 4) : 0;
   const losses = rng.chance(0.25) ? rng.between(1, 2) : 0;
   const holderRng = all.fork("plan of holders");
@@ -204,7 +237,10 @@ function drawPlan(all: Rng, { operations = 200, narrow, ...given }: RunOptions):
       reconfigurations,
       losses,
       membersEveryMs: workMs / (reconfigurations + losses + 1),
-      hours: Math.max(rng.chance(0.3) ? rng.between(4, 23) : 0, purges && dayRng.chance(0.5) ? dayRng.between(4, 23) : 0),
+      hours: Math.max(
+        rng.chance(0.3) ? rng.between(4, 23) : 0,
+        purges && dayRng.chance(0.5) ? dayRng.between(4, 23) : 0,
+      ),
     },
   };
 }
@@ -220,7 +256,15 @@ type Scenario = {
 };
 
 /** @returns the last backup that was taken */
-async function scenario({ world, cluster, observer, plan, history, boundedReads, upgrade }: Scenario): Promise<Backup | null> {
+async function scenario({
+  world,
+  cluster,
+  observer,
+  plan,
+  history,
+  boundedReads,
+  upgrade,
+}: Scenario): Promise<Backup | null> {
   cluster.faultProfile = drawForming(world.rng.fork("forming"));
   if (!(await cluster.form())) {
     violate(world, "I19", "the cluster did not form");
@@ -231,15 +275,33 @@ async function scenario({ world, cluster, observer, plan, history, boundedReads,
   cluster.faultProfile = CALM;
   if (faulty) cluster.faultProfile = drawFaultProfile(world.rng.fork("weather"));
   const injector = startFaults({ world, cluster, ledger: observer.ledger, faults: plan.faults });
-  const clients = startClients({ world, datacenters: () => cluster.datacenters, workload: plan.workload, history });
-  const killHolders = startHolders({ world, datacenters: () => cluster.datacenters, trust: observer.ledger.trust, count: plan.holders });
+  const clients = startClients({
+    world,
+    datacenters: () => cluster.datacenters,
+    workload: plan.workload,
+    history,
+  });
+  const killHolders = startHolders({
+    world,
+    datacenters: () => cluster.datacenters,
+    trust: observer.ledger.trust,
+    count: plan.holders,
+  });
   const days = plan.workload.purgesTombstones
     ? startDays({ world, datacenters: () => cluster.datacenters, ledger: observer.ledger, clients })
     : null;
   const stopReaders = plan.hasBoundedReads
-    ? startBoundedReads({ world, datacenters: () => cluster.datacenters, workload: plan.workload, reads: boundedReads })
+    ? startBoundedReads({
+        world,
+        datacenters: () => cluster.datacenters,
+        workload: plan.workload,
+        reads: boundedReads,
+      })
     : null;
-  const load = plan.load === null ? null : startOpenLoop({ world, cluster, load: plan.load, workload: plan.workload, history });
+  const load =
+    plan.load === null
+      ? null
+      : startOpenLoop({ world, cluster, load: plan.load, workload: plan.workload, history });
   const lastBackup = startBackups(world, observer.ledger);
   const endMs = world.schedule.nowMs() + (load === null ? FAULTY_MS : FAULTY_UNDER_LOAD_MS);
   let isOutageOver = plan.outage === null;
@@ -247,10 +309,15 @@ async function scenario({ world, cluster, observer, plan, history, boundedReads,
     void runOutage({ world, cluster, ledger: observer.ledger }, plan.outage).then(() => {
       isOutageOver = true;
     });
-  while (world.violation === null && (!isOutageOver || (!clients.isDone() && world.schedule.nowMs() < endMs))) {
+  while (
+    world.violation === null &&
+    (!isOutageOver || (!clients.isDone() && world.schedule.nowMs() < endMs))
+  ) {
     await pause(world, 250);
     // Restart processes that crashed at a write.
-    if (faulty) for (const datacenter of cluster.datacenters) if (world.rng.chance(0.2)) cluster.boot(datacenter);
+    if (faulty)
+      for (const datacenter of cluster.datacenters)
+        if (world.rng.chance(0.2)) cluster.boot(datacenter);
   }
   clients.stop();
   days?.stop();
@@ -262,31 +329,55 @@ async function scenario({ world, cluster, observer, plan, history, boundedReads,
   observer.ledger.calmSinceMs = world.schedule.nowMs();
   world.trace.line([], () => "all faults end");
   const isCalm = () => upgrade.isDone() && days?.isDone() !== false;
-  const settled = settle(world, cluster, observer, () => clients.isDone() && isCalm() && load?.isDone() !== false);
+  const settled = settle(
+    world,
+    cluster,
+    observer,
+    () => clients.isDone() && isCalm() && load?.isDone() !== false,
+  );
   const isSettled = () =>
     isCalm() &&
     cluster.datacenters.every(({ suspended }) => suspended.untilMs <= world.schedule.nowMs()) &&
     cluster.drivers.some((driver) => driver.settled && !driver.stopped) &&
-    members(cluster, observer).every(({ replica }) => replica?.epoch === observer.ledger.chain.at(-1)?.epoch);
+    members(cluster, observer).every(
+      ({ replica }) => replica?.epoch === observer.ledger.chain.at(-1)?.epoch,
+    );
   if (load !== null)
-    await verifyProgress({ world, load, voters: () => voters(cluster, observer), mirrors: observer.ledger.mirrors, isSettled });
+    await verifyProgress({
+      world,
+      load,
+      voters: () => voters(cluster, observer),
+      mirrors: observer.ledger.mirrors,
+      isSettled,
+    });
   await settled;
   await awaitLeaseExpiry(world, cluster, observer);
   const voting = cluster.datacenters.filter(
-    (datacenter) => !datacenter.lost && cluster.desired.wanted.get(datacenter.number)?.voter === true,
+    (datacenter) =>
+      !datacenter.lost && cluster.desired.wanted.get(datacenter.number)?.voter === true,
   );
-  // With f voters down, the slow path takes two round trips to the farthest peer. Over slow links, that exceeds the clients' timeout.
+  // With f voters down, the slow path takes two round trips to the farthest peer. Over slow links,
+  // that exceeds the clients' timeout.
   const timeoutMs = Math.max(plan.workload.timeoutMs, 3 * (load?.roundTripMs() ?? 0));
-  const prober = startClients({ world, datacenters: () => voting, history, workload: { ...plan.workload, clients: 0, timeoutMs } });
+  const prober = startClients({
+    world,
+    datacenters: () => voting,
+    history,
+    workload: { ...plan.workload, clients: 0, timeoutMs },
+  });
   await probeAll(world, voting, prober, plan);
   const stopped = world.rng.fork("away").shuffle(voting).slice(0, thresholds(voting.length).f);
-  for (const datacenter of stopped) for (const process of running(datacenter, "any")) process.kill("its datacenter is down");
+  for (const datacenter of stopped)
+    for (const process of running(datacenter, "any")) process.kill("its datacenter is down");
   const left = voting.filter((datacenter) => !stopped.includes(datacenter));
   await probeAll(world, left, prober, plan);
   return lastBackup();
 }
 
-/** Waits until no request is in flight and the members have converged. Meanwhile it runs a membership driver at a remaining voter. */
+/**
+ * Waits until no request is in flight and the members have converged. Meanwhile it runs a
+ * membership driver at a remaining voter.
+ */
 export async function settle(
   world: World,
   cluster: Cluster,
@@ -298,7 +389,8 @@ export async function settle(
   const since: OpenSince = new Map();
   for (const driver of cluster.drivers) driver.stopped = true;
   // Remove lost datacenters, as an operator would.
-  for (const { number, lost } of cluster.datacenters) if (lost) cluster.desired.wanted.delete(number);
+  for (const { number, lost } of cluster.datacenters)
+    if (lost) cluster.desired.wanted.delete(number);
   let driver: Driver | null = null;
   while (world.violation === null) {
     // A process that started just before the faults ended may have been killed by one.
@@ -319,14 +411,18 @@ export async function settle(
       return violate(
         world,
         "I19",
-        left?.message ?? `the members are not as they were wanted: ${JSON.stringify([...cluster.desired.wanted])}`,
+        left?.message ??
+          `the members are not as they were wanted: ${JSON.stringify([...cluster.desired.wanted])}`,
         left?.ids,
       );
     await pause(world, 100);
   }
 }
 
-/** L3 and L4: all holders are dead, so their leases and keys must be gone within the longest TTL plus 5 s. */
+/**
+ * L3 and L4: all holders are dead, so their leases and keys must be gone within the longest TTL
+ * plus 5 s.
+ */
 async function awaitLeaseExpiry(world: World, cluster: Cluster, observer: Observer): Promise<void> {
   const untilMs = world.schedule.nowMs() + TTL_MS_MAX / SLOWEST_RATE + 5_000;
   while (world.violation === null) {
@@ -340,22 +436,40 @@ async function awaitLeaseExpiry(world: World, cluster: Cluster, observer: Observ
 /** The voters of the newest epoch. Those that will remain voters come first. */
 function voters(cluster: Cluster, { ledger }: Observer): SimDatacenter[] {
   const voting = [...ledger.mirrors.values()].filter(
-    ({ datacenter, replica }) => !datacenter.lost && replica !== null && (ledger.chain.at(-1)?.voters.includes(replica.self) ?? false),
+    ({ datacenter, replica }) =>
+      !datacenter.lost &&
+      replica !== null &&
+      (ledger.chain.at(-1)?.voters.includes(replica.self) ?? false),
   );
-  const stays = (datacenter: SimDatacenter) => (cluster.desired.wanted.get(datacenter.number)?.voter === true ? 0 : 1);
-  return voting.map(({ datacenter }) => datacenter).sort((a, b) => stays(a) - stays(b) || a.number - b.number);
+  const stays = (datacenter: SimDatacenter) =>
+    cluster.desired.wanted.get(datacenter.number)?.voter === true ? 0 : 1;
+  return voting
+    .map(({ datacenter }) => datacenter)
+    .sort((a, b) => stays(a) - stays(b) || a.number - b.number);
 }
 
 /** The replicas that must converge: the desired members that are not lost. */
 function members(cluster: Cluster, { ledger }: Observer): Mirror[] {
   return [...ledger.mirrors.values()].filter(
-    ({ datacenter, replica }) => !datacenter.lost && cluster.desired.wanted.has(datacenter.number) && replica !== null,
+    ({ datacenter, replica }) =>
+      !datacenter.lost && cluster.desired.wanted.has(datacenter.number) && replica !== null,
   );
 }
 
-/** Reads every key and writes once at each of these datacenters. It retries, because one may just have restarted or lost peers. */
-async function probeAll(world: World, voting: readonly SimDatacenter[], clients: Clients, plan: Plan): Promise<void> {
-  const keys = Array.from({ length: plan.workload.keys }, (_, i) => [`k${i + 1}`, `c${i + 1}`]).flat();
+/**
+ * Reads every key and writes once at each of these datacenters. It retries, because one may just
+ * have restarted or lost peers.
+ */
+async function probeAll(
+  world: World,
+  voting: readonly SimDatacenter[],
+  clients: Clients,
+  plan: Plan,
+): Promise<void> {
+  const keys = Array.from({ length: plan.workload.keys }, (_, i) => [
+    `k${i + 1}`,
+    `c${i + 1}`,
+  ]).flat();
   const probe = async (client: number, datacenter: SimDatacenter, request: ClientRequest) => {
     for (let attempts = 0; attempts < 20 && world.violation === null; attempts++) {
       const operation = await clients.request(client, datacenter, request);
@@ -363,7 +477,11 @@ async function probeAll(world: World, voting: readonly SimDatacenter[], clients:
       await pause(world, 500);
     }
     if (world.violation === null)
-      violate(world, "I19", `datacenter ${datacenter.number} does not serve a ${request.kind} after all faults have ended`);
+      violate(
+        world,
+        "I19",
+        `datacenter ${datacenter.number} does not serve a ${request.kind} after all faults have ended`,
+      );
   };
   const write = (datacenter: SimDatacenter): ClientRequest => ({
     kind: "propose",
@@ -375,7 +493,8 @@ async function probeAll(world: World, voting: readonly SimDatacenter[], clients:
       Array.from({ length: READERS }, async (_, lane) => {
         const client = 1_000 + i * READERS + lane;
         if (lane === 0) await probe(client, datacenter, write(datacenter));
-        for (let at = lane; at < keys.length; at += READERS) await probe(client, datacenter, { kind: "read", key: keys[at] as Key });
+        for (let at = lane; at < keys.length; at += READERS)
+          await probe(client, datacenter, { kind: "read", key: keys[at] as Key });
       }),
     ),
   );

@@ -1,4 +1,7 @@
-/** The discrete-event scheduler. Events run in order of virtual time, ties in order of creation, and promises settle between events. */
+/**
+ * The discrete-event scheduler. Events run in order of virtual time, ties in order of creation, and
+ * promises settle between events.
+ */
 
 /** A scheduled event. `run` is null once it has run or was cancelled. */
 export type Event = { readonly atMs: number; readonly order: number; run: (() => void) | null };
@@ -19,14 +22,20 @@ export type Schedule = {
 /** Times are multiples of 1/1024 ms, so that their sums are exact. */
 const TICKS_A_MS = 1024;
 
-/** Every positive delay advances the clock. Otherwise a timer that is rearmed for a rounding remainder would loop for ever. */
+/**
+ * Every positive delay advances the clock. Otherwise a timer that is rearmed for a rounding
+ * remainder would loop for ever.
+ */
 function later(nowMs: number, delayMs: number): number {
   if (delayMs <= 0) return nowMs;
   const ticks = Math.ceil((nowMs + delayMs) * TICKS_A_MS);
   return Math.max(ticks, nowMs * TICKS_A_MS + 1) / TICKS_A_MS;
 }
 
-/** The number of `setImmediate` callbacks queued at once. Node settles all promises between two of them. */
+/**
+ * The number of `setImmediate` callbacks queued at once. Node settles all promises between two of
+ * them.
+ */
 const TURNS = 64;
 
 export function createSchedule(): Schedule {
@@ -120,7 +129,8 @@ function pop(heap: Event[]): Event | undefined {
   for (;;) {
     let below = 2 * at + 1;
     if (below >= heap.length) break;
-    if (below + 1 < heap.length && before(heap[below + 1] as Event, heap[below] as Event) < 0) below++;
+    if (below + 1 < heap.length && before(heap[below + 1] as Event, heap[below] as Event) < 0)
+      below++;
     if (before(last, heap[below] as Event) <= 0) break;
     heap[at] = heap[below] as Event;
     at = below;

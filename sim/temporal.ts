@@ -1,18 +1,29 @@
-/** A minimal model of each datacenter's Temporal: the replica workflow, and the status reports that the coordinator receives. */
+/**
+ * A minimal model of each datacenter's Temporal: the replica workflow, and the status reports that
+ * the coordinator receives.
+ */
 import type { Workflows } from "../proposals/ports.ts";
 import { EpoxyError } from "../protocol/errors.ts";
 import type { ReplicaId } from "../protocol/types.ts";
 import { type Process, running, type SimDatacenter } from "./datacenter.ts";
 import { pause, type World, within } from "./world.ts";
 
-type Learning = { readonly learnId: string; readonly sources: readonly ReplicaId[]; requests: number; joined: boolean };
+type Learning = {
+  readonly learnId: string;
+  readonly sources: readonly ReplicaId[];
+  requests: number;
+  joined: boolean;
+};
 type Memory = { learning: Learning | null; readonly learned: Map<ReplicaId, string> };
 
 export type Temporal = {
   /** While this is set, no signal reaches a workflow. */
   isDown: boolean;
   workflows(datacenter: SimDatacenter): Workflows;
-  /** Whether the coordinator at this datacenter was notified that the replica finished learning under this id. */
+  /**
+   * Whether the coordinator at this datacenter was notified that the replica finished learning
+   * under this id.
+   */
   hasLearned(datacenter: SimDatacenter, id: ReplicaId, learnId: string): boolean;
 };
 
@@ -20,7 +31,10 @@ export type Temporal = {
 const ATTEMPTS_PER_SOURCE = 3;
 const BACKOFF_MS = 250;
 const LAG_MAX = 100;
-/** Activity heartbeats skip pages, so a retry resumes from an older cursor than the failed attempt had reached. */
+/**
+ * Activity heartbeats skip pages, so a retry resumes from an older cursor than the failed attempt
+ * had reached.
+ */
 const HEARTBEAT_PAGES = 4;
 const HEARTBEAT_TIMEOUT_MS = 12_000;
 const ACTIVITY_TIMEOUT_MS = 600_000;
@@ -59,7 +73,10 @@ export function createTemporal(world: World): Temporal {
         memoryOf(datacenter).learned.set(id, learnId);
       },
       async coordinatorUpdate() {
-        throw new EpoxyError("coordinatorUnreachable", "the simulator changes the membership without Temporal");
+        throw new EpoxyError(
+          "coordinatorUnreachable",
+          "the simulator changes the membership without Temporal",
+        );
       },
     }),
   };
@@ -71,7 +88,12 @@ export function workerOf(datacenter: SimDatacenter): Process | undefined {
   return running(datacenter, "worker")[0] ?? running(datacenter)[0];
 }
 
-async function learn(world: World, datacenter: SimDatacenter, learning: Learning, current: () => Learning | null): Promise<void> {
+async function learn(
+  world: World,
+  datacenter: SimDatacenter,
+  learning: Learning,
+  current: () => Learning | null,
+): Promise<void> {
   let at = 0;
   let cursor = "";
   let failures = 0;
@@ -79,7 +101,9 @@ async function learn(world: World, datacenter: SimDatacenter, learning: Learning
   let pages = 0;
   while (current() === learning && !datacenter.lost && world.violation === null) {
     const source = learning.sources[at % learning.sources.length] as ReplicaId;
-    const page = await attempt(world, datacenter, (process) => process.replica.learnPage({ source, cursor }));
+    const page = await attempt(world, datacenter, (process) =>
+      process.replica.learnPage({ source, cursor }),
+    );
     if (page?.done === true) break;
     if (page !== null) {
       cursor = page.cursor;
@@ -105,8 +129,15 @@ async function learn(world: World, datacenter: SimDatacenter, learning: Learning
   await reportJoined(world, datacenter, learning);
 }
 
-async function reportJoined(world: World, datacenter: SimDatacenter, learning: Learning): Promise<void> {
-  for (let requests = -1; requests !== learning.requests && !datacenter.lost && world.violation === null; ) {
+async function reportJoined(
+  world: World,
+  datacenter: SimDatacenter,
+  learning: Learning,
+): Promise<void> {
+  for (
+    let requests = -1;
+    requests !== learning.requests && !datacenter.lost && world.violation === null;
+  ) {
     requests = learning.requests;
     const reported = await attempt(world, datacenter, async (process) => {
       await process.replica.reportStatus({ learnId: learning.learnId });
@@ -121,7 +152,11 @@ async function reportJoined(world: World, datacenter: SimDatacenter, learning: L
 }
 
 /** Runs one activity in the datacenter. Returns null if it failed or its process crashed. */
-async function attempt<T>(world: World, datacenter: SimDatacenter, run: (process: Process) => Promise<T>): Promise<T | null> {
+async function attempt<T>(
+  world: World,
+  datacenter: SimDatacenter,
+  run: (process: Process) => Promise<T>,
+): Promise<T | null> {
   const process = workerOf(datacenter);
   if (process === undefined) return null;
   try {

@@ -1,7 +1,8 @@
 /**
- * Upgrades the cluster format during some runs, optionally turning on tombstone purging (spec/TOMBSTONES.md). At a random time every
- * process gets a newer build, and one server after another tries to upgrade the cluster (RECONFIGURE step 20). The features of a format
- * must be correct before, during and after the upgrade.
+ * Upgrades the cluster format during some runs, optionally turning on tombstone purging
+ * (spec/TOMBSTONES.md). At a random time every process gets a newer build, and one server after
+ * another tries to upgrade the cluster (RECONFIGURE step 20). The features of a format must be
+ * correct before, during and after the upgrade.
  */
 import { FIRST_FORMAT } from "../protocol/format.ts";
 import type { Cluster } from "./cluster.ts";
@@ -35,7 +36,11 @@ export function planUpgrade(world: World, purges: boolean): Upgrade {
       if (up.length === 0) continue;
       const process = rng.pick(up);
       try {
-        const begun = process.replica.upgradeFormat({ timeoutMs: ATTEMPT_MS, check: async () => {}, forgetting: purges || undefined });
+        const begun = process.replica.upgradeFormat({
+          timeoutMs: ATTEMPT_MS,
+          check: async () => {},
+          forgetting: purges || undefined,
+        });
         isDone = (await within(world, ATTEMPT_MS + 1_000, begun)) !== null;
       } catch (error) {
         world.trace.line([], () => `${process.name} cannot upgrade the cluster: ${error}`);

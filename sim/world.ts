@@ -19,7 +19,9 @@ export type Violation = {
 
 export type World = {
   readonly schedule: Schedule;
-  /** Replaced before a second cluster is created, which would otherwise draw the ids of the first. */
+  /**
+   * Replaced before a second cluster is created, which would otherwise draw the ids of the first.
+   */
   rng: Rng;
   readonly trace: Trace;
   readonly coverage: Coverage;
@@ -30,7 +32,10 @@ export type World = {
   olderShare: number;
   /** The interval of the background comparison in new servers. At 0 it is off. */
   verifyIntervalMs: number;
-  /** Whether a learner has got a snapshot that lacks a key and has no digest. Its data then really differs, until it resyncs. */
+  /**
+   * Whether a learner has got a snapshot that lacks a key and has no digest. Its data then really
+   * differs, until it resyncs.
+   */
   hasDefectiveSnapshot: boolean;
   /** The skipped hours: time that passed on all clocks while no events ran. */
   passedMs: number;
@@ -40,10 +45,17 @@ export type World = {
   violation: Violation | null;
 };
 
-type WorldOptions = { readonly keepsLines?: boolean; readonly limits?: Partial<Limits>; readonly verifyIntervalMs?: number };
+type WorldOptions = {
+  readonly keepsLines?: boolean;
+  readonly limits?: Partial<Limits>;
+  readonly verifyIntervalMs?: number;
+};
 
 /** Creates an empty world. `keepsLines`: the trace is kept as text. */
-export function createWorld(seed: string, { keepsLines = false, limits, verifyIntervalMs = 0 }: WorldOptions = {}): World {
+export function createWorld(
+  seed: string,
+  { keepsLines = false, limits, verifyIntervalMs = 0 }: WorldOptions = {},
+): World {
   const schedule = createSchedule();
   return {
     schedule,
@@ -61,7 +73,10 @@ export function createWorld(seed: string, { keepsLines = false, limits, verifyIn
   };
 }
 
-/** Runs events until the promise settles. Returns null if a violation occurred or the events ran out first. */
+/**
+ * Runs events until the promise settles. Returns null if a violation occurred or the events ran out
+ * first.
+ */
 export async function runUntil<T>(world: World, promise: Promise<T>): Promise<T | null> {
   let isOver = false;
   const end = () => {
@@ -72,7 +87,12 @@ export async function runUntil<T>(world: World, promise: Promise<T>): Promise<T 
   return isOver ? promise : null;
 }
 
-export function violate(world: World, invariant: string, message: string, ids: readonly InstanceId[] = []): void {
+export function violate(
+  world: World,
+  invariant: string,
+  message: string,
+  ids: readonly InstanceId[] = [],
+): void {
   world.trace.line(ids, () => `VIOLATION ${invariant}: ${message}`);
   world.violation ??= { invariant, message, ids, atMs: world.schedule.nowMs() };
 }

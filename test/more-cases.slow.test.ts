@@ -1,4 +1,7 @@
-/** Repeats the random tests that `npm test` keeps short with more cases. Each test's name is the command that repeats it. */
+/**
+ * Repeats the random tests that `npm test` keeps short with more cases. Each test's name is the
+ * command that repeats it.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { runNode } from "./support/run-node.ts";

@@ -1,4 +1,7 @@
-/** A user's first minutes, on real Redis and Temporal: start a cluster, run the commands that it suggests, use the client, press Ctrl-C. */
+/**
+ * A user's first minutes, on real Redis and Temporal: start a cluster, run the commands that it
+ * suggests, use the client, press Ctrl-C.
+ */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { test } from "node:test";
@@ -18,17 +21,30 @@ test("epoxy dev serves the commands that it prints and the client, and leaves no
   const { stdout, stderr } = dev.output;
   assert.equal(stderr, "Starting 3 datacenters...\n");
   assert.equal(stdout.split("\n")[0], `Console: ${api(1)}/`);
-  assert.match(await (await fetch(`${api(1)}/`, { headers: { accept: "text/html" } })).text(), /<!doctype html>/i);
+  assert.match(
+    await (await fetch(`${api(1)}/`, { headers: { accept: "text/html" } })).text(),
+    /<!doctype html>/i,
+  );
   assert.match(stdout, /^ID +NAME +STATUS +API +REDIS$/m);
-  for (const n of [1, 2, 3]) assert.match(stdout, new RegExp(`^${n} +dc-${n} +active +${api(n)} `, "m"));
+  for (const n of [1, 2, 3])
+    assert.match(stdout, new RegExp(`^${n} +dc-${n} +active +${api(n)} `, "m"));
 
-  const env = { ...process.env, npm_config_cache: temporaryFolder(t), npm_config_offline: "true", npm_config_update_notifier: "false" };
-  const shell = async (script: string) => (await promisify(execFile)("sh", ["-c", script], { cwd: packageRoot, env })).stdout;
+  const env = {
+    ...process.env,
+    npm_config_cache: temporaryFolder(t),
+    npm_config_offline: "true",
+    npm_config_update_notifier: "false",
+  };
+  const shell = async (script: string) =>
+    (await promisify(execFile)("sh", ["-c", script], { cwd: packageRoot, env })).stdout;
   const [put = "", get = "", ...more] = stdout.match(/^ +npx epoxy .*$/gm) ?? [];
   assert.deepEqual(more, []);
   await shell(put);
   assert.equal(await shell(get), "hello");
-  assert.equal(await shell(`${/alias epoxy=.*/.exec(stdout)?.[0]}\n${get.replace("npx ", "")}`), "hello");
+  assert.equal(
+    await shell(`${/alias epoxy=.*/.exec(stdout)?.[0]}\n${get.replace("npx ", "")}`),
+    "hello",
+  );
 
   const [here, there] = [2, 3].map((n) => createClient({ endpoints: [api(n)], timeoutMs: 60_000 }));
   t.after(() => Promise.all([here.close(), there.close()]));
@@ -41,7 +57,8 @@ test("epoxy dev serves the commands that it prints and the client, and leaves no
 
   const processes = below(dev.child.pid as number);
   // Nine of the datacenters, Temporal and the watchdog. Only Linux lists them.
-  if (process.platform === "linux") assert.ok(processes.length >= 11, `only ${processes.length} processes were found`);
+  if (process.platform === "linux")
+    assert.ok(processes.length >= 11, `only ${processes.length} processes were found`);
   assert.equal(dev.folders().length, 2, "the data and the control socket");
   dev.child.kill("SIGINT");
   assert.equal(await dev.exited, 0);

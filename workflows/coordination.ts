@@ -1,4 +1,7 @@
-/** What one run of the coordinator workflow holds in memory, and how it changes. `state` alone is carried on to the next run. */
+/**
+ * What one run of the coordinator workflow holds in memory, and how it changes. `state` alone is
+ * carried on to the next run.
+ */
 import { type CancellationScope, condition, log, patched } from "@temporalio/workflow";
 import type { ClusterView } from "../activities/view.ts";
 import type { VotersChanged } from "../activities/voters.ts";
@@ -14,7 +17,16 @@ import {
   TIMING,
   type Timing,
 } from "./messages.ts";
-import { adopt, leavingId, type NextStep, neededVoters, nextStep, type Plannable, phaseOf, wantedButRemoved } from "./plan.ts";
+import {
+  adopt,
+  leavingId,
+  type NextStep,
+  neededVoters,
+  nextStep,
+  type Plannable,
+  phaseOf,
+  wantedButRemoved,
+} from "./plan.ts";
 import { type CoordinatorState, HISTORY_ENTRIES_MAX, initialState, upgrade } from "./state.ts";
 
 /** The work for one datacenter that joins, changes or leaves. */
@@ -42,7 +54,10 @@ export type Coordination = {
   readonly input: CoordinatorInput;
   readonly timing: Timing;
   state: CoordinatorState;
-  /** Counts every event that may give the main loop something to do. Predicates read this, never the history's length. */
+  /**
+   * Counts every event that may give the main loop something to do. Predicates read this, never the
+   * history's length.
+   */
   wake: number;
   /** This run is ending. */
   closing: boolean;
@@ -57,7 +72,10 @@ export type Coordination = {
   membersBusy: boolean;
   readonly fibers: Map<string, Fiber>;
   readonly voterRequests: Map<string, VoterRequest>;
-  readonly lags: Map<number, { readonly lag: number; readonly at: number; readonly ratePerSecond: number | null }>;
+  readonly lags: Map<
+    number,
+    { readonly lag: number; readonly at: number; readonly ratePerSecond: number | null }
+  >;
   phase: ReconfigurationPhase;
   /** When the cluster last became settled, or stopped being settled. */
   phaseSince: number;
@@ -86,15 +104,22 @@ export function createCoordination(input: CoordinatorInput): Coordination {
 /** The part of the state that planning reads. Only to be called once the cluster was read. */
 export function plannable(c: Coordination): Plannable {
   if (c.state.view === null) throw new Error("the cluster was not read yet");
-  return { desired: c.state.desired, learned: c.state.learned, view: c.state.view, demotesEarly: c.demotesEarly };
+  return {
+    desired: c.state.desired,
+    learned: c.state.learned,
+    view: c.state.view,
+    demotesEarly: c.demotesEarly,
+  };
 }
 
 /**
- * Turns on RECONFIGURE step 1a, unless a history without it is being replayed. Call it before acting on the plan. The patch is recorded
- * only once the rule matters, so that an older build can still replay all other runs after a rollback.
+ * Turns on RECONFIGURE step 1a, unless a history without it is being replayed. Call it before
+ * acting on the plan. The patch is recorded only once the rule matters, so that an older build can
+ * still replay all other runs after a rollback.
  */
 export function patchPlan(c: Coordination): void {
-  const matters = c.demotesEarly && neededVoters({ ...plannable(c), demotesEarly: false }, 0).length > 0;
+  const matters =
+    c.demotesEarly && neededVoters({ ...plannable(c), demotesEarly: false }, 0).length > 0;
   if (matters && patched("promote-before-demoting")) c.demotesEarly = false;
 }
 
@@ -106,11 +131,17 @@ export function nameOf(c: Coordination, id: number): string {
 export function addHistory(c: Coordination, text: string): void {
   const entry = { at: Date.now(), generation: c.state.desired.generation, text };
   c.state = { ...c.state, history: [...c.state.history, entry].slice(-HISTORY_ENTRIES_MAX) };
-  log.info(text, { generation: entry.generation, ...(c.state.view === null ? {} : { epoch: c.state.view.epoch }) });
+  log.info(text, {
+    generation: entry.generation,
+    ...(c.state.view === null ? {} : { epoch: c.state.view.epoch }),
+  });
   c.wake += 1;
 }
 
-/** A mutex for calls that return the members. If two results were reordered, older members would replace newer ones. */
+/**
+ * A mutex for calls that return the members. If two results were reordered, older members would
+ * replace newer ones.
+ */
 export async function inTurn(c: Coordination, run: () => Promise<void>): Promise<void> {
   // A loop, because all callers that wait are woken at once.
   while (c.membersBusy) await condition(() => !c.membersBusy);
@@ -122,7 +153,10 @@ export async function inTurn(c: Coordination, run: () => Promise<void>): Promise
   }
 }
 
-/** Applies the result of a change of voters. That takes long, so it does not run in `inTurn`, and only its epoch and voters are used. */
+/**
+ * Applies the result of a change of voters. That takes long, so it does not run in `inTurn`, and
+ * only its epoch and voters are used.
+ */
 export function takeVoters(c: Coordination, { stepsMs = {}, ...view }: VotersChanged): void {
   const steps = Object.entries(stepsMs).map(([step, ms]) => `${step} ${ms} ms`);
   const known = plannable(c).view;
@@ -131,15 +165,19 @@ export function takeVoters(c: Coordination, { stepsMs = {}, ...view }: VotersCha
 }
 
 /**
- * Takes the cluster as a replica reported it. A change of voters may have finished since, so an older epoch is ignored. The members are
- * never older: see `inTurn`.
+ * Takes the cluster as a replica reported it. A change of voters may have finished since, so an
+ * older epoch is ignored. The members are never older: see `inTurn`.
  */
 export function takeView(c: Coordination, view: ClusterView, how = ""): void {
   const known = c.state.view;
   const isHere = view.members.coordinator === view.self;
-  if (known !== null && known.clusterId !== view.clusterId) discardView(c, `another cluster has this name now: ${view.clusterId}`);
+  if (known !== null && known.clusterId !== view.clusterId)
+    discardView(c, `another cluster has this name now: ${view.clusterId}`);
   else if (known !== null && isHere && known.members.term !== view.members.term)
-    discardView(c, "another datacenter had the coordinator in the meantime: the members that it left are the desired set now");
+    discardView(
+      c,
+      "another datacenter had the coordinator in the meantime: the members that it left are the desired set now",
+    );
   else if (known !== null && isHere && view.voters.some((id) => id >= known.members.nextId))
     discardView(
       c,
@@ -147,37 +185,60 @@ export function takeView(c: Coordination, view: ClusterView, how = ""): void {
     );
   const before = c.state.view;
   const overtaken = before !== null && view.epoch < before.epoch;
-  c.state = { ...c.state, view: overtaken ? { ...view, epoch: before.epoch, voters: before.voters } : view };
+  c.state = {
+    ...c.state,
+    view: overtaken ? { ...view, epoch: before.epoch, voters: before.voters } : view,
+  };
   for (const peer of view.peers) takeLag(c, peer.id, peer.lag);
   if (!isHere) c.stopped = true;
   if (before === null) {
     const { members, nextId } = view.members;
-    // Generations must be higher than those of earlier coordinators, which may be unknown here. So they continue from the time in seconds.
-    const first = view.epoch === 1 && members.length === 1 && nextId === 2 ? 0 : Math.floor(Date.now() / 1000);
+    // Generations must be higher than those of earlier coordinators, which may be unknown here. So
+    // they continue from the time in seconds.
+    const first =
+      view.epoch === 1 && members.length === 1 && nextId === 2 ? 0 : Math.floor(Date.now() / 1000);
     const { desired } = c.state;
     const waiting = known === null ? c.input.waiting : undefined;
-    c.state = { ...c.state, desired: adopt(desired, view, Math.max(first, desired.generation), waiting) };
-    for (const { id, name, peerUrl } of c.state.desired.wanted) if (id === null) addHistory(c, `still to add: ${name} (${peerUrl})`);
+    c.state = {
+      ...c.state,
+      desired: adopt(desired, view, Math.max(first, desired.generation), waiting),
+    };
+    for (const { id, name, peerUrl } of c.state.desired.wanted)
+      if (id === null) addHistory(c, `still to add: ${name} (${peerUrl})`);
   }
   const gone = wantedButRemoved(c.state.desired, view);
   if (gone.length > 0) {
     const { desired } = c.state;
-    c.state = { ...c.state, desired: { ...desired, wanted: desired.wanted.filter((w) => !gone.includes(w)) } };
-    addHistory(c, `no longer wanted, because already removed: ${gone.map(({ id, name }) => `${name} (replica ${id})`).join(", ")}`);
+    c.state = {
+      ...c.state,
+      desired: { ...desired, wanted: desired.wanted.filter((w) => !gone.includes(w)) },
+    };
+    addHistory(
+      c,
+      `no longer wanted, because already removed: ${gone.map(({ id, name }) => `${name} (replica ${id})`).join(", ")}`,
+    );
   }
-  if (before !== null && before.epoch < view.epoch) addHistory(c, `epoch ${view.epoch}: voters ${view.voters.join(", ")}${how}`);
+  if (before !== null && before.epoch < view.epoch)
+    addHistory(c, `epoch ${view.epoch}: voters ${view.voters.join(", ")}${how}`);
   c.wake += 1;
 }
 
 /**
- * Discards the cluster's view, so that the desired set is rebuilt from the members. The desired set is out of date in three cases:
- * - the cluster was restored from a backup under its old name, and found the coordinator workflow of the lost cluster;
+ * Discards the cluster's view, so that the desired set is rebuilt from the members. The desired set
+ * is out of date in three cases:
+ * - the cluster was restored from a backup under its old name, and found the coordinator workflow
+ *   of the lost cluster;
  * - another datacenter coordinated for a while, and this one's Temporal was down then;
  * - Temporal's own data was restored, so that this workflow continues from an earlier time.
  */
 function discardView(c: Coordination, why: string): void {
   const { desired } = c.state;
-  c.state = { ...c.state, view: null, learned: {}, desired: { ...desired, generation: desired.generation + 1 } };
+  c.state = {
+    ...c.state,
+    view: null,
+    learned: {},
+    desired: { ...desired, generation: desired.generation + 1 },
+  };
   c.lags.clear();
   addHistory(c, why);
 }
@@ -187,12 +248,17 @@ function takeLag(c: Coordination, id: number, lag: number): void {
   const at = Date.now();
   const passedMs = before === undefined ? 0 : at - before.at;
   const ratePerSecond =
-    before === undefined || passedMs < 1000 ? (before?.ratePerSecond ?? null) : Math.round(((before.lag - lag) * 1000) / passedMs);
+    before === undefined || passedMs < 1000
+      ? (before?.ratePerSecond ?? null)
+      : Math.round(((before.lag - lag) * 1000) / passedMs);
   c.lags.set(id, { lag, at, ratePerSecond });
 }
 
 /** Reads the cluster through consensus, and retries until that succeeds. */
-export async function refresh(c: Coordination, onError: (failure: StepFailure) => void): Promise<void> {
+export async function refresh(
+  c: Coordination,
+  onError: (failure: StepFailure) => void,
+): Promise<void> {
   const { timing } = c;
   await inTurn(c, async () => {
     takeView(
@@ -208,7 +274,12 @@ export async function refresh(c: Coordination, onError: (failure: StepFailure) =
   });
 }
 
-export function setStage(c: Coordination, fiber: Fiber, code: StageCode, stage: string = STAGE_TEXTS[code]): void {
+export function setStage(
+  c: Coordination,
+  fiber: Fiber,
+  code: StageCode,
+  stage: string = STAGE_TEXTS[code],
+): void {
   if (fiber.stage !== stage) fiber.since = Date.now();
   fiber.stageCode = code;
   fiber.stage = stage;
@@ -228,11 +299,20 @@ export function describeNow(c: Coordination): Reconfiguration {
   const replicas = running.map((f) => progressOf(c, f));
   const { view, settledGeneration } = c.state;
   const { generation } = c.state.desired;
-  // The desired set is compared with the cluster only after the cluster was read, and that needs a quorum.
+  // The desired set is compared with the cluster only after the cluster was read, and that needs a
+  // quorum.
   const isReading = view === null || (c.phase === "settled" && settledGeneration < generation);
   const detail = isReading ? "reading the cluster" : detailLine(replicas);
   const steps = isReading ? [] : running.map((f) => stepOf(c, f));
-  return { generation, settledGeneration, phase: isReading ? "checking" : c.phase, since: c.phaseSince, detail, steps, replicas };
+  return {
+    generation,
+    settledGeneration,
+    phase: isReading ? "checking" : c.phase,
+    since: c.phaseSince,
+    detail,
+    steps,
+    replicas,
+  };
 }
 
 function stepOf(c: Coordination, fiber: Fiber): ChangeStep {
@@ -250,7 +330,8 @@ export function updatePhase(c: Coordination): void {
           running.map((f) => nextStep(plannable(c), f.desiredId)),
           c.changingVoters,
         );
-  // A change that is retried goes back and forth between phases. It is still the same change, so its time does not start again.
+  // A change that is retried goes back and forth between phases. It is still the same change, so
+  // its time does not start again.
   if ((phase === "settled") !== (c.phase === "settled")) c.phaseSince = Date.now();
   c.phase = phase;
 }

@@ -1,6 +1,7 @@
 /**
- * The coordinator workflow, a reconciliation loop. It holds the desired set of replicas, and changes the cluster until it matches. Each
- * cluster has one, in one of its datacenters. It never ends by itself.
+ * The coordinator workflow, a reconciliation loop. It holds the desired set of replicas, and
+ * changes the cluster until it matches. Each cluster has one, in one of its datacenters. It never
+ * ends by itself.
  */
 
 import { ApplicationFailure } from "@temporalio/common";
@@ -43,8 +44,8 @@ import { runFiber } from "./steps.ts";
 import { changeVotersOnRequest } from "./voters.ts";
 
 /**
- * A run with unfinished work ends at this many times the usual length. Temporal takes 2,000 updates in a run, with five events or more
- * each.
+ * A run with unfinished work ends at this many times the usual length. Temporal takes 2,000 updates
+ * in a run, with five events or more each.
  */
 const HISTORY_HARD_FACTOR = 2;
 const SETTLED_WAIT_MS_MAX = 60_000;
@@ -64,12 +65,18 @@ export async function coordinator(input: messages.CoordinatorInput): Promise<voi
   // Before the first await: a message may already be waiting.
   handleChanges(c);
   handleQueries(c);
-  const published = { details: "", attributes: "", waiting: JSON.stringify(input.waiting ?? waitingOf(c.state.desired)) };
+  const published = {
+    details: "",
+    attributes: "",
+    waiting: JSON.stringify(input.waiting ?? waitingOf(c.state.desired)),
+  };
   publish(c, published);
-  await refresh(c, (message) => setCurrentDetails(`Reading the cluster: ${message}. The coordinator keeps trying.`));
+  await refresh(c, (message) =>
+    setCurrentDetails(`Reading the cluster: ${message}. The coordinator keeps trying.`),
+  );
   const voterLoop = changeVotersOnRequest(c);
-  // A cancelled run ends without waiting for this promise. Without this handler, the cancellation would fail the run's last task
-  // repeatedly.
+  // A cancelled run ends without waiting for this promise. Without this handler, the cancellation
+  // would fail the run's last task repeatedly.
   voterLoop.catch((error: unknown) => {
     if (!isCancellation(error)) throw error;
   });
@@ -79,7 +86,8 @@ export async function coordinator(input: messages.CoordinatorInput): Promise<voi
     reconcile(c);
     publish(c, published);
     if (historyIsLong(c)) break;
-    const summary = c.phase === "settled" ? "idle until the next change" : "wait for the change in progress";
+    const summary =
+      c.phase === "settled" ? "idle until the next change" : "wait for the change in progress";
     const woken = await condition(() => c.wake !== seen, c.timing.refreshMs, { summary });
     if (!woken) await refresh(c, ({ message }) => addHistory(c, message));
   }
@@ -90,17 +98,27 @@ export async function coordinator(input: messages.CoordinatorInput): Promise<voi
   }
   const { waiting: _, ...rest } = input;
   // Without this memo, the next run would start with the memo that this run started with.
-  const next = makeContinueAsNewFunc<typeof coordinator>({ memo: memoOf(c), workflowTaskTimeout: messages.STEP_MS });
+  const next = makeContinueAsNewFunc<typeof coordinator>({
+    memo: memoOf(c),
+    workflowTaskTimeout: messages.STEP_MS,
+  });
   await next({ ...rest, state: c.state });
 }
 
-/** Only this function reads the history's length, and only after a wake: see CONTRIBUTING.md, "Workflow code". */
+/**
+ * Only this function reads the history's length, and only after a wake: see
+ * CONTRIBUTING.md, "Workflow code".
+ */
 function historyIsLong(c: Coordination): boolean {
   const { historyLength, continueAsNewSuggested } = workflowInfo();
   const length = historyLength / c.timing.historyEventsMax;
   if (length > HISTORY_HARD_FACTOR) return true;
   if (c.fibers.size > 0) return false;
-  return continueAsNewSuggested || length > 1 || (historyLength > c.timing.idleEventsMax && patched("shorter-idle-runs"));
+  return (
+    continueAsNewSuggested ||
+    length > 1 ||
+    (historyLength > c.timing.idleEventsMax && patched("shorter-idle-runs"))
+  );
 }
 
 async function close(c: Coordination, voterLoop: Promise<void>): Promise<void> {
@@ -117,14 +135,22 @@ async function close(c: Coordination, voterLoop: Promise<void>): Promise<void> {
 function reconcile(c: Coordination): void {
   const needed = unfinished(plannable(c));
   for (const [desiredId, fiber] of [...c.fibers]) {
-    if (!fiber.done && needed.includes(desiredId) && fiber.basis === basisOf(c, desiredId)) continue;
+    if (!fiber.done && needed.includes(desiredId) && fiber.basis === basisOf(c, desiredId))
+      continue;
     fiber.scope.cancel();
-    // The next fiber of this datacenter starts only when this one has ended, so that no step runs twice at once.
+    // The next fiber of this datacenter starts only when this one has ended, so that no step runs
+    // twice at once.
     if (fiber.done) c.fibers.delete(desiredId);
   }
   for (const desiredId of needed) if (!c.fibers.has(desiredId)) startFiber(c, desiredId);
   const { desired, settledGeneration } = c.state;
-  if (needed.length > 0 || c.fibers.size > 0 || c.changingVoters || settledGeneration >= desired.generation) return;
+  if (
+    needed.length > 0 ||
+    c.fibers.size > 0 ||
+    c.changingVoters ||
+    settledGeneration >= desired.generation
+  )
+    return;
   c.state = {
     ...c.state,
     settledGeneration: desired.generation,
@@ -147,7 +173,8 @@ function startFiber(c: Coordination, desiredId: string): void {
     error: null,
   };
   c.fibers.set(desiredId, fiber);
-  // Not awaited: the end of the fiber wakes the main loop. Any error except a cancellation fails the workflow task, as it should.
+  // Not awaited: the end of the fiber wakes the main loop. Any error except a cancellation fails
+  // the workflow task, as it should.
   void scope
     .run(() => runFiber(c, fiber))
     .catch((error: unknown) => {
@@ -159,20 +186,30 @@ function startFiber(c: Coordination, desiredId: string): void {
     });
 }
 
-/** The goal of a fiber, as text to compare. It omits the replica id, which a joining replica gets while its fiber runs. */
+/**
+ * The goal of a fiber, as text to compare. It omits the replica id, which a joining replica gets
+ * while its fiber runs.
+ */
 function basisOf(c: Coordination, desiredId: string): string {
   const entry = c.state.desired.wanted.find((w) => w.ticket === desiredId);
-  return entry === undefined ? desiredId : JSON.stringify([entry.name, entry.peerUrl, entry.apiUrl, entry.voter]);
+  return entry === undefined
+    ? desiredId
+    : JSON.stringify([entry.name, entry.peerUrl, entry.apiUrl, entry.voter]);
 }
 
 function handleChanges(c: Coordination): void {
   for (const name of CHANGES) {
-    const validator = (argument: unknown, term?: number, clusterId?: string) => validate(c, name, argument, { term, clusterId });
+    const validator = (argument: unknown, term?: number, clusterId?: string) =>
+      validate(c, name, argument, { term, clusterId });
     const update = defineUpdate<messages.Accepted, [unknown, number?, string?]>(name);
-    setHandler(update, (argument, term, clusterId) => change(c, name, argument, { term, clusterId }), {
-      validator,
-      description: `${DESCRIPTIONS[name]}; responds at once`,
-    });
+    setHandler(
+      update,
+      (argument, term, clusterId) => change(c, name, argument, { term, clusterId }),
+      {
+        validator,
+        description: `${DESCRIPTIONS[name]}; responds at once`,
+      },
+    );
     const signalled = async (argument: unknown) => {
       // A signal has no response, so a refusal is added to the history, which the details show.
       await change(c, name, argument).catch((error: unknown) =>
@@ -184,7 +221,9 @@ function handleChanges(c: Coordination): void {
   setHandler(messages.replicaStatusChanged, (status) => replicaStatusChanged(c, status), {
     description: "Sent by a replica: its new status",
   });
-  setHandler(messages.lookAgain, () => refresh(c, ({ message }) => addHistory(c, message)), { description: "Reads the cluster again" });
+  setHandler(messages.lookAgain, () => refresh(c, ({ message }) => addHistory(c, message)), {
+    description: "Reads the cluster again",
+  });
   setHandler(messages.awaitSettled, (request) => awaitSettled(c, request), {
     validator: (request) => {
       if (!isShaped(request, { generation: ["number"], ms: ["number"] }))
@@ -195,17 +234,32 @@ function handleChanges(c: Coordination): void {
 }
 
 /**
- * What the server that forwards a change knows: the coordinator's term, and the id of its cluster. Changes that operators send directly to
- * Temporal lack both.
+ * What the server that forwards a change knows: the coordinator's term, and the id of its cluster.
+ * Changes that operators send directly to Temporal lack both.
  */
 type SenderInfo = { readonly term?: number | undefined; readonly clusterId?: string | undefined };
 
-/** Synchronous, because the SDK does not wait for a validator's promise. An update that is refused here leaves nothing in the history. */
-function validate(c: Coordination, name: messages.ChangeName, argument: unknown, sender: SenderInfo = {}): void {
+/**
+ * Synchronous, because the SDK does not wait for a validator's promise. An update that is refused
+ * here leaves nothing in the history.
+ */
+function validate(
+  c: Coordination,
+  name: messages.ChangeName,
+  argument: unknown,
+  sender: SenderInfo = {},
+): void {
   if (acceptedBefore(c) !== undefined) return;
-  if (c.stopped) throw failure("coordinatorUnreachable", "another datacenter has the coordinator now: send the change again");
+  if (c.stopped)
+    throw failure(
+      "coordinatorUnreachable",
+      "another datacenter has the coordinator now: send the change again",
+    );
   if (c.handingOver)
-    throw failure("coordinatorUnreachable", "the coordinator is moving to another datacenter: send the change again in a moment");
+    throw failure(
+      "coordinatorUnreachable",
+      "the coordinator is moving to another datacenter: send the change again in a moment",
+    );
   if (c.state.view === null || isOutdated(c, sender)) return;
   try {
     accept(c.state.desired, c.state.view, c.state.settledGeneration, name, argument);
@@ -214,7 +268,10 @@ function validate(c: Coordination, name: messages.ChangeName, argument: unknown,
   }
 }
 
-/** Whether another datacenter had the coordinator since this run last read the cluster, or another cluster has this name now. */
+/**
+ * Whether another datacenter had the coordinator since this run last read the cluster, or another
+ * cluster has this name now.
+ */
 function isOutdated(c: Coordination, sender: SenderInfo): boolean {
   return (sender.term ?? 0) > (plannable(c).view.members.term ?? 0) || isOfAnother(c, sender);
 }
@@ -223,17 +280,26 @@ function isOfAnother(c: Coordination, { clusterId = "" }: SenderInfo): boolean {
   return clusterId !== "" && clusterId !== plannable(c).view.clusterId;
 }
 
-/** Deduplicates updates across runs: the response that an earlier run gave to this update, if that response was lost. */
+/**
+ * Deduplicates updates across runs: the response that an earlier run gave to this update, if that
+ * response was lost.
+ */
 function acceptedBefore(c: Coordination): messages.Accepted | undefined {
   const updateId = currentUpdateInfo()?.id;
   return c.state.accepted?.find((each) => each.updateId === updateId)?.answer;
 }
 
-async function change(c: Coordination, name: messages.ChangeName, argument: unknown, sender: SenderInfo = {}): Promise<messages.Accepted> {
+async function change(
+  c: Coordination,
+  name: messages.ChangeName,
+  argument: unknown,
+  sender: SenderInfo = {},
+): Promise<messages.Accepted> {
   const before = acceptedBefore(c);
   if (before !== undefined) return before;
   await condition(() => c.state.view !== null);
-  // The desired set is out of date then, and will be discarded. The change must be applied to the new one.
+  // The desired set is out of date then, and will be discarded. The change must be applied to the
+  // new one.
   if (isOutdated(c, sender)) await refresh(c, ({ message }) => addHistory(c, message));
   if (isOfAnother(c, sender))
     throw failure(
@@ -242,23 +308,42 @@ async function change(c: Coordination, name: messages.ChangeName, argument: unkn
     );
   validate(c, name, argument);
   // Longer URLs were refused before. A replay of such a history must refuse them again.
-  if (hasLongerUrl(argument) && !patched("longer-urls")) throw failure("badRequest", "a URL has more than 512 characters");
-  // A terminal would obey a control character. Older histories took such URLs, so their replay must take them again.
-  if (hasControlCharacter(argument) && patched("no-control-characters")) throw failure("badRequest", "a URL has a control character");
-  const { desired, id, text } = accept(c.state.desired, plannable(c).view, c.state.settledGeneration, name, argument);
+  if (hasLongerUrl(argument) && !patched("longer-urls"))
+    throw failure("badRequest", "a URL has more than 512 characters");
+  // A terminal would obey a control character. Older histories took such URLs, so their replay must
+  // take them again.
+  if (hasControlCharacter(argument) && patched("no-control-characters"))
+    throw failure("badRequest", "a URL has a control character");
+  const { desired, id, text } = accept(
+    c.state.desired,
+    plannable(c).view,
+    c.state.settledGeneration,
+    name,
+    argument,
+  );
   const changed = desired.generation !== c.state.desired.generation;
-  // Older histories refused a change that left a surplus of voters, so their replay must refuse it again.
-  if (changed && votersIn(desired.wanted) > fixedLimits.votersMax && !patched("remove-surplus-voters"))
+  // Older histories refused a change that left a surplus of voters, so their replay must refuse it
+  // again.
+  if (
+    changed &&
+    votersIn(desired.wanted) > fixedLimits.votersMax &&
+    !patched("remove-surplus-voters")
+  )
     throw failure("badRequest", `at most ${fixedLimits.votersMax} replicas can vote`);
   c.state = { ...c.state, desired };
   if (changed) addHistory(c, text);
-  // A member may have started to leave before this run knew that it must wait for its replacement. Its fiber is stopped.
+  // A member may have started to leave before this run knew that it must wait for its replacement.
+  // Its fiber is stopped.
   if (changed && name === "goOnWith")
-    for (const { desiredId, scope } of c.fibers.values()) if (!desired.wanted.some((w) => w.ticket === desiredId)) scope.cancel();
+    for (const { desiredId, scope } of c.fibers.values())
+      if (!desired.wanted.some((w) => w.ticket === desiredId)) scope.cancel();
   const response = { generation: desired.generation, id };
   const updateId = currentUpdateInfo()?.id;
   if (updateId !== undefined)
-    c.state = { ...c.state, accepted: [...(c.state.accepted ?? []), { updateId, answer: response }].slice(-ACCEPTED_MAX) };
+    c.state = {
+      ...c.state,
+      accepted: [...(c.state.accepted ?? []), { updateId, answer: response }].slice(-ACCEPTED_MAX),
+    };
   return response;
 }
 
@@ -269,17 +354,32 @@ function failure(code: string, message: string): ApplicationFailure {
   return refusal;
 }
 
-async function awaitSettled(c: Coordination, { generation, ms }: messages.AwaitSettled): Promise<messages.Settled> {
+async function awaitSettled(
+  c: Coordination,
+  { generation, ms }: messages.AwaitSettled,
+): Promise<messages.Settled> {
   const settled = () => c.state.settledGeneration >= generation;
   // A closing run does not wait for these clients. They retry on the next run.
   const summary = `a client waits until generation ${generation} is settled`;
-  await condition(() => settled() || c.closing, Math.max(1, Math.min(ms, SETTLED_WAIT_MS_MAX)), { summary });
-  return { settled: settled(), generation: c.state.desired.generation, epoch: c.state.view?.epoch ?? 0 };
+  await condition(() => settled() || c.closing, Math.max(1, Math.min(ms, SETTLED_WAIT_MS_MAX)), {
+    summary,
+  });
+  return {
+    settled: settled(),
+    generation: c.state.desired.generation,
+    epoch: c.state.view?.epoch ?? 0,
+  };
 }
 
-async function replicaStatusChanged(c: Coordination, message: messages.ReplicaStatusChanged): Promise<void> {
+async function replicaStatusChanged(
+  c: Coordination,
+  message: messages.ReplicaStatusChanged,
+): Promise<void> {
   if (!isShaped(message, { id: ["number"], status: ["string"], learnId: ["string", "undefined"] }))
-    return addHistory(c, 'refused replicaStatusChanged: it takes {"id","status","epoch","learnId"?}');
+    return addHistory(
+      c,
+      'refused replicaStatusChanged: it takes {"id","status","epoch","learnId"?}',
+    );
   const { id, status, learnId } = message;
   await condition(() => c.state.view !== null);
   const member = plannable(c).view.members.members.find((m) => m.id === id);
@@ -293,16 +393,21 @@ async function replicaStatusChanged(c: Coordination, message: messages.ReplicaSt
     return;
   }
   const current = learnIdOf(member);
-  if (learnId !== undefined && learnId !== current) return addHistory(c, `replica ${id} reports an earlier learning (${learnId})`);
+  if (learnId !== undefined && learnId !== current)
+    return addHistory(c, `replica ${id} reports an earlier learning (${learnId})`);
   if (c.state.learned[String(id)] === current) return;
   c.state = { ...c.state, learned: { ...c.state.learned, [String(id)]: current } };
   addHistory(c, `replica ${id} has learned`);
 }
 
 function handleQueries(c: Coordination): void {
-  setHandler(messages.reconfiguration, () => describeNow(c), { description: "Phase, and what each replica waits for" });
+  setHandler(messages.reconfiguration, () => describeNow(c), {
+    description: "Phase, and what each replica waits for",
+  });
   setHandler(messages.history, () => c.state.history, { description: "The last 100 changes" });
-  setHandler(messages.clusterConfig, () => clusterConfig(c), { description: "Epoch, voters and learners" });
+  setHandler(messages.clusterConfig, () => clusterConfig(c), {
+    description: "Epoch, voters and learners",
+  });
 }
 
 function clusterConfig(c: Coordination): messages.ClusterConfigResponse | null {
@@ -315,18 +420,38 @@ function clusterConfig(c: Coordination): messages.ClusterConfigResponse | null {
       name,
       peerUrl,
       apiUrl,
-      status: gone ? ("leaving" as const) : view.voters.includes(id) ? ("active" as const) : ("learning" as const),
+      status: gone
+        ? ("leaving" as const)
+        : view.voters.includes(id)
+          ? ("active" as const)
+          : ("learning" as const),
     };
   });
-  return { clusterId: view.clusterId, epoch: view.epoch, coordinator: view.members.coordinator, replicas };
+  return {
+    clusterId: view.clusterId,
+    epoch: view.epoch,
+    coordinator: view.members.coordinator,
+    replicas,
+  };
 }
 
 function memoOf(c: Coordination) {
-  return { [messages.waitingMemo]: { clusterId: plannable(c).view.clusterId, ...waitingOf(c.state.desired) } };
+  return {
+    [messages.waitingMemo]: {
+      clusterId: plannable(c).view.clusterId,
+      ...waitingOf(c.state.desired),
+    },
+  };
 }
 
-/** Publishes details, memo and search attributes, but only those that changed, because each upsert adds an event to the history. */
-function publish(c: Coordination, published: { details: string; attributes: string; waiting: string }): void {
+/**
+ * Publishes details, memo and search attributes, but only those that changed, because each upsert
+ * adds an event to the history.
+ */
+function publish(
+  c: Coordination,
+  published: { details: string; attributes: string; waiting: string },
+): void {
   updatePhase(c);
   const { view } = c.state;
   const details = coordinatorDetails(view, describeNow(c), c.state.history);

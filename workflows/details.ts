@@ -6,7 +6,10 @@ import type { StageCode } from "../protocol/codes.ts";
 import { stepRefusals } from "../protocol/errors.ts";
 import type { HistoryEntry, LearnProgress, Reconfiguration, ReplicaProgress } from "./messages.ts";
 
-/** The stages in words. Commands up to 0.3.0 match these texts in `detailLine`. A stage that waits gives its reason instead. */
+/**
+ * The stages in words. Commands up to 0.3.0 match these texts in `detailLine`. A stage that waits
+ * gives its reason instead.
+ */
 export const STAGE_TEXTS: Readonly<Record<StageCode, string>> = {
   starting: "starting",
   healthCheck: "health check",
@@ -23,7 +26,11 @@ export const STAGE_TEXTS: Readonly<Record<StageCode, string>> = {
   failed: "failed",
 };
 
-export function coordinatorDetails(view: ClusterView | null, now: Reconfiguration, history: readonly HistoryEntry[]): string {
+export function coordinatorDetails(
+  view: ClusterView | null,
+  now: Reconfiguration,
+  history: readonly HistoryEntry[],
+): string {
   const head = [
     `**${now.phase}** since ${time(now.since)}: ${now.detail}`,
     "",
@@ -39,31 +46,53 @@ export function coordinatorDetails(view: ClusterView | null, now: Reconfiguratio
           ...now.replicas.map(row),
         ];
   // Temporal's UI shows a list as a list only after an empty line.
-  const advice = now.replicas.flatMap((r) => (r.error === null ? [] : [`- **${cell(r.name)}**: ${advise(r)}`]));
+  const advice = now.replicas.flatMap((r) =>
+    r.error === null ? [] : [`- **${cell(r.name)}**: ${advise(r)}`],
+  );
   const fixes = advice.length === 0 ? [] : ["", "What to do:", "", ...advice];
   const last = history
     .slice(-10)
     .reverse()
     .map((h) => `- ${time(h.at)} (${h.generation}) ${cell(h.text)}`);
-  return [...head, ...table, ...fixes, ...(last.length === 0 ? [] : ["", "Last changes:", "", ...last])].join("\n");
+  return [
+    ...head,
+    ...table,
+    ...fixes,
+    ...(last.length === 0 ? [] : ["", "Last changes:", "", ...last]),
+  ].join("\n");
 }
 
 /** One line for `/v1/cluster`: the stage of each replica that is changing, and its last error. */
 export function detailLine(replicas: readonly ReplicaProgress[]): string {
   if (replicas.length === 0) return "the cluster is as desired";
   return replicas
-    .map((r) => `${r.name}: ${r.stage}${r.lag === null ? "" : `, ${r.lag} instances behind`}${r.error === null ? "" : ` (${r.error})`}`)
+    .map(
+      (r) =>
+        `${r.name}: ${r.stage}${r.lag === null ? "" : `, ${r.lag} instances behind`}${r.error === null ? "" : ` (${r.error})`}`,
+    )
     .join("; ");
 }
 
 export function replicaDetails(id: number, p: LearnProgress): string {
   const lines = [`Replica ${id}: **${p.stage}**${p.learnId === null ? "" : ` (${p.learnId})`}`];
-  if (p.stage === "idle") return [...lines, "No snapshot transfer is running. The coordinator requests one when it is needed."].join("\n");
-  lines.push("", "| copied | source | rate | lag | last error |", "| --- | --- | --- | --- | --- |");
+  if (p.stage === "idle")
+    return [
+      ...lines,
+      "No snapshot transfer is running. The coordinator requests one when it is needed.",
+    ].join("\n");
+  lines.push(
+    "",
+    "| copied | source | rate | lag | last error |",
+    "| --- | --- | --- | --- | --- |",
+  );
   lines.push(
     `| ${p.copied} | ${p.source ?? "-"} | ${p.ratePerSecond === null ? "-" : `${p.ratePerSecond}/s`} | ${p.lag ?? "-"} | ${cell(p.error ?? "-")} |`,
   );
-  if (p.isRestarted === true) lines.push("", "No action is needed. This replica votes only once it has the same data as the others.");
+  if (p.isRestarted === true)
+    lines.push(
+      "",
+      "No action is needed. This replica votes only once it has the same data as the others.",
+    );
   else if (p.error !== null)
     lines.push(
       "",
@@ -73,7 +102,10 @@ export function replicaDetails(id: number, p: LearnProgress): string {
 }
 
 function row(r: ReplicaProgress): string {
-  const left = r.lag === null || r.ratePerSecond === null || r.ratePerSecond <= 0 ? "-" : `${Math.ceil(r.lag / r.ratePerSecond)} s`;
+  const left =
+    r.lag === null || r.ratePerSecond === null || r.ratePerSecond <= 0
+      ? "-"
+      : `${Math.ceil(r.lag / r.ratePerSecond)} s`;
   return `| ${r.id ?? "new"} ${cell(r.name)} | ${cell(r.stage)} | ${time(r.since)} | ${r.lag ?? "-"} | ${left} | ${cell(r.error ?? "-")} |`;
 }
 
@@ -96,7 +128,9 @@ function advise({ id, error, errorCode }: ReplicaProgress): string {
       return "The datacenter that would coordinate next does not respond, or cannot use its Temporal. The change continues by itself once both work.";
     case "unreachable": {
       const correction =
-        id === null ? "send addReplica again with this name and the right URL" : `send updateReplica {"id":${id},"peerUrl":…}`;
+        id === null
+          ? "send addReplica again with this name and the right URL"
+          : `send updateReplica {"id":${id},"peerUrl":…}`;
       return `It does not respond. Check that its server runs and can be reached at its peer URL. If the URL is wrong, ${correction}. Epoxy keeps trying, and other datacenters do not wait for this one. To abandon the change, send cancelReconfiguration.`;
     }
     case "votersAway":

@@ -1,4 +1,7 @@
-/** Plans the next step for each datacenter, from the desired set and the present state. Pure: the workflow only carries the steps out. */
+/**
+ * Plans the next step for each datacenter, from the desired set and the present state. Pure: the
+ * workflow only carries the steps out.
+ */
 
 import type { ClusterView } from "../activities/view.ts";
 import { fixedLimits } from "../protocol/limits.ts";
@@ -33,10 +36,15 @@ export function leavingId(id: number): string {
   return `x${id}`;
 }
 
-/** The `desiredId` of each datacenter with something left to do, in a fixed order: wanted datacenters first. */
+/**
+ * The `desiredId` of each datacenter with something left to do, in a fixed order: wanted
+ * datacenters first.
+ */
 export function unfinished(state: Plannable): readonly string[] {
   const wanted = state.desired.wanted.map((w) => w.ticket);
-  const unwanted = state.view.members.members.filter((m) => !isWanted(state.desired, m.id)).map((m) => leavingId(m.id));
+  const unwanted = state.view.members.members
+    .filter((m) => !isWanted(state.desired, m.id))
+    .map((m) => leavingId(m.id));
   return [...wanted, ...unwanted].filter((desiredId) => nextStep(state, desiredId) !== null);
 }
 
@@ -45,7 +53,9 @@ export function nextStep(state: Plannable, desiredId: string): NextStep | null {
   const entry = state.desired.wanted.find((w) => w.ticket === desiredId);
   if (entry !== undefined) return stepOfWanted(state, entry);
   const member = state.view.members.members.find((m) => leavingId(m.id) === desiredId);
-  return member === undefined || isWanted(state.desired, member.id) ? null : stepOfUnwanted(state, member);
+  return member === undefined || isWanted(state.desired, member.id)
+    ? null
+    : stepOfUnwanted(state, member);
 }
 
 function stepOfWanted(state: Plannable, entry: Wanted): NextStep | null {
@@ -70,38 +80,59 @@ function stepOfUnwanted(state: Plannable, member: Member): NextStep {
   if (neededVoters(state).includes(id) && (member.leaving || !areVotersRecorded(state)))
     return { kind: "wait", reason: whyNeeded(state), whileReachable: id };
   const missing = awaited(state, id);
-  // Only a member whose replacements have arrived is marked as leaving. A next coordinator that lacks the list of replacements removes
-  // every marked member.
+  // Only a member whose replacements have arrived is marked as leaving. A next coordinator that
+  // lacks the list of replacements removes every marked member.
   if (!member.leaving && missing.length === 0) return { kind: "markLeaving", id };
-  if (missing.length > 0) return { kind: "wait", reason: `waits until ${missing.join(", ")} has taken its place` };
-  return handingOver(state, id) ?? (state.view.voters.includes(id) ? demotion(state, id) : { kind: "drop", id });
+  if (missing.length > 0)
+    return { kind: "wait", reason: `waits until ${missing.join(", ")} has taken its place` };
+  return (
+    handingOver(state, id) ??
+    (state.view.voters.includes(id) ? demotion(state, id) : { kind: "drop", id })
+  );
 }
 
 /**
- * The outgoing voters that must keep their vote, because the next epoch would have fewer voters than desired (RECONFIGURE step 1a). Those
- * that wait for a named replacement are not listed.
+ * The outgoing voters that must keep their vote, because the next epoch would have fewer voters
+ * than desired (RECONFIGURE step 1a). Those that wait for a named replacement are not listed.
  *
  * @param promotions how many learners become voters in that epoch
  */
-export function neededVoters(state: Plannable, promotions: number = blockedPromotions(state)): readonly number[] {
+export function neededVoters(
+  state: Plannable,
+  promotions: number = blockedPromotions(state),
+): readonly number[] {
   if (state.demotesEarly === true) return [];
   const { desired, view } = state;
   const wanted = desired.wanted.filter((w) => w.voter);
   const voters = view.members.members.map((m) => m.id).filter((id) => view.voters.includes(id));
-  const outgoing = voters.filter((id) => !wanted.some((w) => w.id === id) && awaited(state, id).length === 0);
+  const outgoing = voters.filter(
+    (id) => !wanted.some((w) => w.id === id) && awaited(state, id).length === 0,
+  );
   // A voter that is being replaced stands in for its replacement only while it is reachable.
-  const staying = voters.filter((id) => !outgoing.includes(id) && (isWanted(desired, id) || isReachable(view, id)));
+  const staying = voters.filter(
+    (id) => !outgoing.includes(id) && (isWanted(desired, id) || isReachable(view, id)),
+  );
   const candidates = outgoing.filter((id) => isWanted(desired, id) || isReachable(view, id));
-  // A successor at the same address cannot join before its predecessor has left, so one such voter at a time does not wait.
-  const rejoining = view.members.members.find((m) => candidates.includes(m.id) && wanted.some((w) => w.peerUrl === m.peerUrl))?.id;
-  const shortfall = wanted.length - (staying.length + promotions) - (rejoining === undefined ? 0 : 1);
-  const rank = (id: number) => (id === rejoining ? 3 : id === view.members.coordinator ? 0 : isReachable(view, id) ? 1 : 2);
+  // A successor at the same address cannot join before its predecessor has left, so one such voter
+  // at a time does not wait.
+  const rejoining = view.members.members.find(
+    (m) => candidates.includes(m.id) && wanted.some((w) => w.peerUrl === m.peerUrl),
+  )?.id;
+  const shortfall =
+    wanted.length - (staying.length + promotions) - (rejoining === undefined ? 0 : 1);
+  const rank = (id: number) =>
+    id === rejoining ? 3 : id === view.members.coordinator ? 0 : isReachable(view, id) ? 1 : 2;
   return candidates.sort((a, b) => rank(a) - rank(b)).slice(0, Math.max(0, shortfall));
 }
 
-/** How many learners wait only for a voter to step down, because the cluster has the maximum number of voters. */
+/**
+ * How many learners wait only for a voter to step down, because the cluster has the maximum number
+ * of voters.
+ */
 function blockedPromotions(state: Plannable): number {
-  return state.view.voters.length < fixedLimits.votersMax ? 0 : incomingVoters(state).filter((w) => arrived(state, w, true)).length;
+  return state.view.voters.length < fixedLimits.votersMax
+    ? 0
+    : incomingVoters(state).filter((w) => arrived(state, w, true)).length;
 }
 
 function incomingVoters({ desired, view }: Plannable): readonly Wanted[] {
@@ -110,7 +141,9 @@ function incomingVoters({ desired, view }: Plannable): readonly Wanted[] {
 
 /** Whether the next coordinator would find every incoming voter in the members key. */
 function areVotersRecorded(state: Plannable): boolean {
-  return incomingVoters(state).every((w) => state.view.members.members.some((m) => m.id === w.id && m.voter && !m.leaving));
+  return incomingVoters(state).every((w) =>
+    state.view.members.members.some((m) => m.id === w.id && m.voter && !m.leaving),
+  );
 }
 
 function whyNeeded(state: Plannable): string {
@@ -123,34 +156,49 @@ export function isReachable({ self, peers }: ClusterView, id: number): boolean {
 }
 
 /**
- * The coordinator changes members by consensus, which only a voter can do. So it hands over before it stops voting. null: not the
- * coordinator.
+ * The coordinator changes members by consensus, which only a voter can do. So it hands over before
+ * it stops voting. null: not the coordinator.
  */
 function handingOver(state: Plannable, id: number): NextStep | null {
-  return id === state.view.members.coordinator ? { kind: "handOver", id, to: successor(state, id) } : null;
+  return id === state.view.members.coordinator
+    ? { kind: "handOver", id, to: successor(state, id) }
+    : null;
 }
 
 function demotion(state: Plannable, id: number): NextStep {
   const others = state.view.voters.filter((v) => v !== id);
-  return others.length === 0 ? { kind: "wait", reason: "is the only voter, and waits for another one" } : { kind: "demote", id };
+  return others.length === 0
+    ? { kind: "wait", reason: "is the only voter, and waits for another one" }
+    : { kind: "demote", id };
 }
 
 /**
- * The members that the next coordinator must not find marked as leaving: those that are wanted, and those that leave only after a
- * replacement has arrived.
+ * The members that the next coordinator must not find marked as leaving: those that are wanted, and
+ * those that leave only after a replacement has arrived.
  */
 export function stayingMembers(state: Plannable): readonly Omit<Wanted, "ticket">[] {
   const { wanted } = state.desired;
-  return [...wanted, ...state.view.members.members.filter(({ id }) => !isWanted(state.desired, id) && awaited(state, id).length > 0)];
+  return [
+    ...wanted,
+    ...state.view.members.members.filter(
+      ({ id }) => !isWanted(state.desired, id) && awaited(state, id).length > 0,
+    ),
+  ];
 }
 
-/** Names of the replacements that must have joined before replica `id` leaves. A learner can leave at once. */
+/**
+ * Names of the replacements that must have joined before replica `id` leaves. A learner can leave
+ * at once.
+ */
 function awaited(state: Plannable, id: number): readonly string[] {
   if (!state.view.voters.includes(id)) return [];
   const awaited = state.desired.after.find((a) => a.id === id)?.tickets ?? [];
-  // If the cluster has the maximum number of voters, a replacement is promoted in the same epoch in which the old replica is demoted.
+  // If the cluster has the maximum number of voters, a replacement is promoted in the same epoch in
+  // which the old replica is demoted.
   const full = state.view.voters.length >= fixedLimits.votersMax;
-  return state.desired.wanted.filter((w) => awaited.includes(w.ticket) && !arrived(state, w, full)).map((w) => w.name);
+  return state.desired.wanted
+    .filter((w) => awaited.includes(w.ticket) && !arrived(state, w, full))
+    .map((w) => w.name);
 }
 
 function arrived(state: Plannable, entry: Wanted, full: boolean): boolean {
@@ -165,11 +213,13 @@ function hasLearned(state: Plannable, member: Member): boolean {
 }
 
 /**
- * The next coordinator when `id` leaves: of the voters that stay, the reachable one with the lowest id, or the lowest id if none is
- * reachable.
+ * The next coordinator when `id` leaves: of the voters that stay, the reachable one with the lowest
+ * id, or the lowest id if none is reachable.
  */
 function successor(state: Plannable, id: number): number | null {
-  const staying = state.view.voters.filter((v) => v !== id && state.desired.wanted.some((w) => w.id === v && w.voter));
+  const staying = state.view.voters.filter(
+    (v) => v !== id && state.desired.wanted.some((w) => w.id === v && w.voter),
+  );
   const reachable = staying.filter((v) => state.view.peers.some((p) => p.id === v && p.reachable));
   return reachable[0] ?? staying[0] ?? null;
 }
@@ -189,17 +239,32 @@ function differs(member: Member, entry: Wanted): boolean {
 }
 
 /** The voters of the next epoch. null: nothing would change, or no voter would be left. */
-export function nextVoters(voters: readonly number[], joining: readonly number[], leaving: readonly number[]): readonly number[] | null {
+export function nextVoters(
+  voters: readonly number[],
+  joining: readonly number[],
+  leaving: readonly number[],
+): readonly number[] | null {
   const staying = voters.filter((v) => !leaving.includes(v));
   const free = Math.max(0, fixedLimits.votersMax - staying.length);
   const fresh = [...new Set(joining)].filter((v) => !staying.includes(v)).slice(0, free);
   const next = [...staying, ...fresh].sort((a, b) => a - b);
-  if (next.length === 0 || JSON.stringify(next) === JSON.stringify([...voters].sort((a, b) => a - b))) return null;
+  if (
+    next.length === 0 ||
+    JSON.stringify(next) === JSON.stringify([...voters].sort((a, b) => a - b))
+  )
+    return null;
   return next;
 }
 
-/** Like `nextVoters`, but postpones the demotions that would leave too few voters: they may have been planned for an earlier state. */
-export function plannedVoters(state: Plannable, joining: readonly number[], leaving: readonly number[]): readonly number[] | null {
+/**
+ * Like `nextVoters`, but postpones the demotions that would leave too few voters: they may have
+ * been planned for an earlier state.
+ */
+export function plannedVoters(
+  state: Plannable,
+  joining: readonly number[],
+  leaving: readonly number[],
+): readonly number[] | null {
   const { voters } = state.view;
   const needed = neededVoters(state, joining.filter((id) => !voters.includes(id)).length);
   const surplus = leaving.filter((id) => !needed.includes(id));
@@ -208,13 +273,24 @@ export function plannedVoters(state: Plannable, joining: readonly number[], leav
 
 const NOTHING: Waiting = { wanted: [], after: [] };
 
-/** The desired set of a coordinator that starts without one: the members, and the unfinished requests of the previous coordinator. */
-export function adopt(desired: Desired, view: ClusterView, firstGeneration: number, waiting: Waiting = NOTHING): Desired {
+/**
+ * The desired set of a coordinator that starts without one: the members, and the unfinished
+ * requests of the previous coordinator.
+ */
+export function adopt(
+  desired: Desired,
+  view: ClusterView,
+  firstGeneration: number,
+  waiting: Waiting = NOTHING,
+): Desired {
   const members = view.members.members.filter((m) => !m.leaving);
-  // A replica is admitted with a member's name or address only to replace that member. Two voters may have exchanged one of these, so
-  // between voters all of them must be the same.
-  const replaces = (by: Member, m: Member) => m.id < by.id && (view.voters.includes(by.id) ? isAlike(m, by) : clash(m, by));
-  const after = members.flatMap((by) => members.filter((m) => replaces(by, m)).map(({ id }) => ({ id, tickets: [`r${by.id}`] })));
+  // A replica is admitted with a member's name or address only to replace that member. Two voters
+  // may have exchanged one of these, so between voters all of them must be the same.
+  const replaces = (by: Member, m: Member) =>
+    m.id < by.id && (view.voters.includes(by.id) ? isAlike(m, by) : clash(m, by));
+  const after = members.flatMap((by) =>
+    members.filter((m) => replaces(by, m)).map(({ id }) => ({ id, tickets: [`r${by.id}`] })),
+  );
   const wanted = members.filter((m) => !after.some(({ id }) => id === m.id)).map(wantedAsIs);
   const settledIds = members.filter((m) => !m.voter || view.voters.includes(m.id)).map((m) => m.id);
   const adopted = { ...desired, generation: firstGeneration, wanted, after, settledIds };
@@ -235,7 +311,10 @@ function clash(one: Omit<Wanted, "ticket">, other: Omit<Wanted, "ticket">): bool
   return one.name === other.name || one.peerUrl === other.peerUrl || one.apiUrl === other.apiUrl;
 }
 
-/** Adds the unfinished requests of another coordinator to the desired set. The same requests again change nothing. */
+/**
+ * Adds the unfinished requests of another coordinator to the desired set. The same requests again
+ * change nothing.
+ */
 export function withWaiting(desired: Desired, waiting: Waiting): Desired {
   const heard = JSON.stringify([waiting.wanted, waiting.after]);
   if (heard === desired.heard) return desired;
@@ -243,8 +322,11 @@ export function withWaiting(desired: Desired, waiting: Waiting): Desired {
   let { nextTicket } = desired;
   const newIds = new Map<string, string>();
   for (const entry of waiting.wanted) {
-    const taken = wanted.find((w) => clash(w, entry) && !waiting.after.some(({ id }) => id === w.id));
-    // The replica was admitted in the meantime, or its name or address belongs to another datacenter now.
+    const taken = wanted.find(
+      (w) => clash(w, entry) && !waiting.after.some(({ id }) => id === w.id),
+    );
+    // The replica was admitted in the meantime, or its name or address belongs to another
+    // datacenter now.
     if (taken?.name === entry.name) newIds.set(entry.ticket, taken.ticket);
     if (taken !== undefined || entry.id !== null) continue;
     newIds.set(entry.ticket, `n${nextTicket}`);
@@ -256,7 +338,13 @@ export function withWaiting(desired: Desired, waiting: Waiting): Desired {
   });
   const isReplaced = ({ id }: { readonly id: number | null }) => after.some((a) => a.id === id);
   const others = desired.after.filter((a) => !isReplaced(a));
-  return { ...desired, wanted: wanted.filter((w) => !isReplaced(w)), after: [...others, ...after], nextTicket, heard };
+  return {
+    ...desired,
+    wanted: wanted.filter((w) => !isReplaced(w)),
+    after: [...others, ...after],
+    nextTicket,
+    heard,
+  };
 }
 
 /** The requests that the next coordinator could not learn from the replicas. */
@@ -266,8 +354,8 @@ export function waitingOf({ wanted, after }: Desired): Waiting {
 }
 
 /**
- * Wanted datacenters that were removed nevertheless, by another coordinator or by a removal that was in progress when it was cancelled. An
- * id is never used again, so they cannot come back.
+ * Wanted datacenters that were removed nevertheless, by another coordinator or by a removal that
+ * was in progress when it was cancelled. An id is never used again, so they cannot come back.
  */
 export function wantedButRemoved({ wanted }: Desired, { members }: ClusterView): readonly Wanted[] {
   return wanted.filter((w) => members.removed.some((id) => id === w.id));
@@ -275,11 +363,17 @@ export function wantedButRemoved({ wanted }: Desired, { members }: ClusterView):
 
 /** The desired set with the id that a joining replica was given. */
 export function withId(desired: Desired, desiredId: string, id: number): Desired {
-  return { ...desired, wanted: desired.wanted.map((w) => (w.ticket === desiredId ? { ...w, id } : w)) };
+  return {
+    ...desired,
+    wanted: desired.wanted.map((w) => (w.ticket === desiredId ? { ...w, id } : w)),
+  };
 }
 
 /** The phase that people see: that of the datacenter that has got furthest. */
-export function phaseOf(steps: readonly (NextStep | null)[], changingVoters: boolean): ReconfigurationPhase {
+export function phaseOf(
+  steps: readonly (NextStep | null)[],
+  changingVoters: boolean,
+): ReconfigurationPhase {
   if (changingVoters) return "freezing";
   const kinds = steps.map((step) => step?.kind);
   if (kinds.every((kind) => kind === undefined)) return "settled";

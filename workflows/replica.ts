@@ -1,6 +1,7 @@
 /**
- * The replica workflow, one for each datacenter. At the coordinator's request, it transfers a snapshot from a peer, catches up, and reports
- * back. It runs until its replica is removed, when a server terminates it.
+ * The replica workflow, one for each datacenter. At the coordinator's request, it transfers a
+ * snapshot from a peer, catches up, and reports back. It runs until its replica is removed, when a
+ * server terminates it.
  */
 import {
   allHandlersFinished,
@@ -20,7 +21,10 @@ import { replicaDetails } from "./details.ts";
 import * as messages from "./messages.ts";
 import { isShaped } from "./shape.ts";
 
-/** How long one transfer activity runs. Each adds six events to the history, so a transfer of a day adds about nine thousand. */
+/**
+ * How long one transfer activity runs. Each adds six events to the history, so a transfer of a day
+ * adds about nine thousand.
+ */
 const CHUNK_MS = 60_000;
 /** A replica that is at most this many instances behind catches up while the epoch changes. */
 const LAG_MAX = 100;
@@ -85,10 +89,16 @@ export async function replica(input: messages.ReplicaInput): Promise<void> {
     progress: l.progress,
     config: l.config,
   };
-  await makeContinueAsNewFunc<typeof replica>({ workflowTaskTimeout: messages.STEP_MS })({ ...input, state: carried });
+  await makeContinueAsNewFunc<typeof replica>({ workflowTaskTimeout: messages.STEP_MS })({
+    ...input,
+    state: carried,
+  });
 }
 
-/** Only this function reads the history's length, and only after a wake: see CONTRIBUTING.md, "Workflow code". */
+/**
+ * Only this function reads the history's length, and only after a wake: see
+ * CONTRIBUTING.md, "Workflow code".
+ */
 function historyIsLong(l: Learning): boolean {
   const { historyLength, continueAsNewSuggested } = workflowInfo();
   return continueAsNewSuggested || historyLength > l.timing.historyEventsMax;
@@ -96,7 +106,10 @@ function historyIsLong(l: Learning): boolean {
 
 class HistoryTooLong extends Error {}
 
-/** Called between two rounds of retries. Requests keep arriving while a step fails, and Temporal limits the signals of one run. */
+/**
+ * Called between two rounds of retries. Requests keep arriving while a step fails, and Temporal
+ * limits the signals of one run.
+ */
 function onRoundFailed(l: Learning, { message }: StepFailure): void {
   show(l, { error: message });
   if (historyIsLong(l) && patched("continue-as-new-while-retrying")) throw new HistoryTooLong();
@@ -106,7 +119,8 @@ function handle(l: Learning): void {
   const begin = (request: messages.BeginLearning) => {
     if (!isShaped(request, { learnId: ["string"] }) || !Array.isArray(request.sources)) return;
     const same = l.request?.learnId === request.learnId;
-    // A repeated request means that the coordinator did not get the report. So the replica reports again once it is done.
+    // A repeated request means that the coordinator did not get the report. So the replica reports
+    // again once it is done.
     l.requestCount += 1;
     l.request = request;
     if (same && l.progress.stage !== "joined") return;
@@ -118,7 +132,8 @@ function handle(l: Learning): void {
     show(l, { ...IDLE, stage: "learning", learnId: request.learnId });
   };
   const abort = (message: { readonly learnId: string }) => {
-    const isMeant = isShaped(message, { learnId: ["string"] }) && l.request?.learnId === message.learnId;
+    const isMeant =
+      isShaped(message, { learnId: ["string"] }) && l.request?.learnId === message.learnId;
     if (!isMeant || l.progress.stage === "joined") return;
     l.wake += 1;
     l.request = null;
@@ -131,12 +146,16 @@ function handle(l: Learning): void {
     if (isShaped(message, {})) l.config = message.config;
   };
   setHandler(messages.beginLearning, begin, {
-    description: "Transfer a snapshot from these sources. The same learnId again only repeats the report",
+    description:
+      "Transfer a snapshot from these sources. The same learnId again only repeats the report",
   });
   setHandler(messages.abortLearning, abort, { description: "Stop learning" });
-  setHandler(messages.configChanged, changed, { description: "The newest configuration, only to be shown" });
+  setHandler(messages.configChanged, changed, {
+    description: "The newest configuration, only to be shown",
+  });
   setHandler(messages.progress, () => l.progress, {
-    description: "Progress of the snapshot transfer: stage, records received, source, cursor, rate, lag",
+    description:
+      "Progress of the snapshot transfer: stage, records received, source, cursor, rate, lag",
   });
 }
 
@@ -149,14 +168,20 @@ async function learnInScope(l: Learning, request: messages.BeginLearning): Promi
     if (error instanceof StepRefused) {
       show(l, { error: error.message });
       const seen = l.wake;
-      await condition(() => l.wake !== seen, l.timing.failedHoldMs, { summary: "wait before retrying a refused step" });
+      await condition(() => l.wake !== seen, l.timing.failedHoldMs, {
+        summary: "wait before retrying a refused step",
+      });
     } else if (!isCancellation(error) && !(error instanceof HistoryTooLong)) throw error;
   } finally {
     l.scope = null;
   }
 }
 
-async function learn(l: Learning, { learnId, sources }: messages.BeginLearning, scope: CancellationScope): Promise<void> {
+async function learn(
+  l: Learning,
+  { learnId, sources }: messages.BeginLearning,
+  scope: CancellationScope,
+): Promise<void> {
   const onError = (failure: StepFailure) => onRoundFailed(l, failure);
   if (l.progress.stage !== "reporting") {
     if (!l.copyDone) l.copyDone = await transferSnapshot(l, learnId, sources, scope);
@@ -180,29 +205,50 @@ async function learn(l: Learning, { learnId, sources }: messages.BeginLearning, 
   for (let requestCount = -1; requestCount !== l.requestCount; ) {
     requestCount = l.requestCount;
     const summary = "report to the coordinator that the snapshot is complete";
-    await retryUntilDone({ timing: l.timing, options: OPTIONS.notify, summary, run: (a) => a.reportStatus({ learnId }), onError });
+    await retryUntilDone({
+      timing: l.timing,
+      options: OPTIONS.notify,
+      summary,
+      run: (a) => a.reportStatus({ learnId }),
+      onError,
+    });
   }
   show(l, { stage: "joined", error: null });
 }
 
-/** Transfers the snapshot in chunks. False if the run has to end first, or the transfer was cancelled. */
-async function transferSnapshot(l: Learning, learnId: string, sources: readonly number[], scope: CancellationScope): Promise<boolean> {
+/**
+ * Transfers the snapshot in chunks. False if the run has to end first, or the transfer was
+ * cancelled.
+ */
+async function transferSnapshot(
+  l: Learning,
+  learnId: string,
+  sources: readonly number[],
+  scope: CancellationScope,
+): Promise<boolean> {
   const onError = (failure: StepFailure) => onRoundFailed(l, failure);
   for (;;) {
     const from = l.position;
-    const summary = from === null ? "start the snapshot transfer" : `continue the snapshot transfer after ${from.copied} records`;
+    const summary =
+      from === null
+        ? "start the snapshot transfer"
+        : `continue the snapshot transfer after ${from.copied} records`;
     const result = await retryUntilDone({
       timing: l.timing,
       options: OPTIONS.snapshot,
       summary,
       // The newest list of sources counts, because those of the first request may be gone for good.
-      run: (a) => a.learn({ learnId, sources: l.request?.sources ?? sources, from, chunkMs: CHUNK_MS }),
+      run: (a) =>
+        a.learn({ learnId, sources: l.request?.sources ?? sources, from, chunkMs: CHUNK_MS }),
       onError,
     });
     // The activity returns its result even if it was cancelled. Nothing needs the result then.
     if (scope.consideredCancelled) return false;
     const { source, cursor, copied, tookMs, done, problem } = result;
-    const ratePerSecond = tookMs === 0 ? null : Math.round(((copied - (from?.source === source ? from.copied : 0)) * 1000) / tookMs);
+    const ratePerSecond =
+      tookMs === 0
+        ? null
+        : Math.round(((copied - (from?.source === source ? from.copied : 0)) * 1000) / tookMs);
     l.position = { source, cursor, copied };
     show(l, {
       stage: "learning",

@@ -1,6 +1,6 @@
 /**
- * The search attributes that the workflows set, with their types. This file imports nothing: `epoxy dev` names them to its Temporal
- * without loading Temporal's library, which takes a second.
+ * The search attributes that the workflows set, with their types. This file imports nothing:
+ * `epoxy dev` names them to its Temporal without loading Temporal's library, which takes a second.
  */
 export const searchAttributes = {
   phase: { name: "EpoxyPhase", type: "KEYWORD" },

@@ -1,9 +1,14 @@
-/** The state that a coordinator carries from one run to the next: plain JSON with a schema number. */
+/**
+ * The state that a coordinator carries from one run to the next: plain JSON with a schema number.
+ */
 import type { ClusterView } from "../activities/view.ts";
 
 /** One datacenter that is wanted as a member. */
 export type Wanted = {
-  /** The stored name of `desiredId`, the id of this desired member. It exists before the replica id does, and never changes. */
+  /**
+   * The stored name of `desiredId`, the id of this desired member. It exists before the replica id
+   * does, and never changes.
+   */
   readonly ticket: string;
   readonly id: number | null;
   readonly name: string;
@@ -12,7 +17,10 @@ export type Wanted = {
   readonly voter: boolean;
 };
 
-/** The desired set: the membership that operators requested. It changes only by `accept`, and when a joining replica gets its id. */
+/**
+ * The desired set: the membership that operators requested. It changes only by `accept`, and when a
+ * joining replica gets its id.
+ */
 export type Desired = {
   readonly generation: number;
   readonly wanted: readonly Wanted[];
@@ -22,24 +30,37 @@ export type Desired = {
   /** The ids that were wanted when the cluster was last settled. A cancel goes back to them. */
   readonly settledIds: readonly number[];
   /**
-   * The requests that the previous coordinator passed on, as text. Duplicates are ignored, because operators may have requested other
-   * changes since.
+   * The requests that the previous coordinator passed on, as text. Duplicates are ignored, because
+   * operators may have requested other changes since.
    */
   readonly heard?: string;
 };
 
-/** The requests that no replica knows of yet. They would be lost with the coordinator if it did not pass them on. */
+/**
+ * The requests that no replica knows of yet. They would be lost with the coordinator if it did not
+ * pass them on.
+ */
 export type Waiting = {
-  /** The cluster that the requests are for. Another cluster, restored under the same name, ignores them. Only memos have this field. */
+  /**
+   * The cluster that the requests are for. Another cluster, restored under the same name, ignores
+   * them. Only memos have this field.
+   */
   readonly clusterId?: string;
   /** Joining replicas without an id, and the replacements that a leaving member waits for. */
   readonly wanted: readonly Wanted[];
   readonly after: Desired["after"];
 };
 
-/** `id` is 0 if the change concerns no replica with an id. A joining replica gets its id after its health check. */
+/**
+ * `id` is 0 if the change concerns no replica with an id. A joining replica gets its id after its
+ * health check.
+ */
 export type Accepted = { readonly generation: number; readonly id: number };
-export type HistoryEntry = { readonly at: number; readonly generation: number; readonly text: string };
+export type HistoryEntry = {
+  readonly at: number;
+  readonly generation: number;
+  readonly text: string;
+};
 
 export type CoordinatorState = {
   readonly schema: 1;
@@ -49,7 +70,10 @@ export type CoordinatorState = {
   /** By replica id: the learnId of the last learning that the replica reported as done. */
   readonly learned: Readonly<Record<string, string>>;
   readonly history: readonly HistoryEntry[];
-  /** The newest accepted updates and their responses. Temporal deduplicates updates by id only within one run. */
+  /**
+   * The newest accepted updates and their responses. Temporal deduplicates updates by id only
+   * within one run.
+   */
   readonly accepted?: readonly { readonly updateId: string; readonly answer: Accepted }[];
 };
 
@@ -68,7 +92,9 @@ export function initialState(): CoordinatorState {
   };
 }
 
-/** Converts the state of any released schema to the present one. New fields get their values here. */
+/**
+ * Converts the state of any released schema to the present one. New fields get their values here.
+ */
 export function upgrade(state: CoordinatorState): CoordinatorState {
   switch (state.schema) {
     case 1:

@@ -1,4 +1,6 @@
-/** The steps with which one datacenter joins, changes or leaves. Each is retried until it succeeds. */
+/**
+ * The steps with which one datacenter joins, changes or leaves. Each is retried until it succeeds.
+ */
 import { CancellationScope, condition, sleep } from "@temporalio/workflow";
 import type { Activities } from "../activities/index.ts";
 import type { ClusterView } from "../activities/view.ts";
@@ -21,10 +23,21 @@ import {
   takeView,
   type VoterRequest,
 } from "./coordination.ts";
-import { isReachable, type NextStep, neededVoters, nextStep, stayingMembers, waitingOf, withId } from "./plan.ts";
+import {
+  isReachable,
+  type NextStep,
+  neededVoters,
+  nextStep,
+  stayingMembers,
+  waitingOf,
+  withId,
+} from "./plan.ts";
 import type { Wanted } from "./state.ts";
 
-/** Plans the next step from the present state, carries it out, and plans again, until nothing is left to do. */
+/**
+ * Plans the next step from the present state, carries it out, and plans again, until nothing is
+ * left to do.
+ */
 export async function runFiber(c: Coordination, fiber: Fiber): Promise<void> {
   for (;;) {
     patchPlan(c);
@@ -42,9 +55,13 @@ export async function runFiber(c: Coordination, fiber: Fiber): Promise<void> {
   }
 }
 
-/** Waits after a refused step. If the fiber ended instead, the main loop would start it again at once. */
+/**
+ * Waits after a refused step. If the fiber ended instead, the main loop would start it again at
+ * once.
+ */
 async function hold(c: Coordination, fiber: Fiber, refusal: StepRefused): Promise<void> {
-  if (refusal.code === stepRefusals.notCoordinator) return refresh(c, (failure) => setError(c, fiber, failure));
+  if (refusal.code === stepRefusals.notCoordinator)
+    return refresh(c, (failure) => setError(c, fiber, failure));
   setStage(c, fiber, "failed");
   setError(c, fiber, refusal);
   // The step is retried every minute. Recording every refusal would soon fill the history.
@@ -56,7 +73,8 @@ async function hold(c: Coordination, fiber: Fiber, refusal: StepRefused): Promis
     summary: "wait before retrying a refused step",
   });
   // Nothing else reads the cluster during this wait, and the datacenter's Temporal may be back.
-  if (refusal.code === stepRefusals.withoutTemporal) await refresh(c, (failure) => setError(c, fiber, failure));
+  if (refusal.code === stepRefusals.withoutTemporal)
+    await refresh(c, (failure) => setError(c, fiber, failure));
 }
 
 async function runStep(c: Coordination, fiber: Fiber, step: NextStep): Promise<void> {
@@ -76,8 +94,10 @@ async function runStep(c: Coordination, fiber: Fiber, step: NextStep): Promise<v
         a.updateMember({ id: step.id, fields: { leaving: true } }),
       );
     case "handOver":
-      if (step.to === null) return wait(c, fiber, step, "waits for another voter that can take over the coordinator");
-      if (!isReachable(plannable(c).view, step.to)) return waitForSuccessor(c, fiber, step, step.to);
+      if (step.to === null)
+        return wait(c, fiber, step, "waits for another voter that can take over the coordinator");
+      if (!isReachable(plannable(c).view, step.to))
+        return waitForSuccessor(c, fiber, step, step.to);
       return handOver(c, fiber, step.to);
     case "drop":
       return drop(c, fiber, step.id);
@@ -98,8 +118,16 @@ function isOver(c: Coordination, fiber: Fiber, step: NextStep): boolean {
   return JSON.stringify(nextStep(plannable(c), fiber.desiredId)) !== JSON.stringify(step);
 }
 
-/** Waits until the next step is another one, and polls the cluster meanwhile, since no event reports the failure of replica `id`. */
-async function waitWhileReachable(c: Coordination, fiber: Fiber, step: NextStep, id: number): Promise<void> {
+/**
+ * Waits until the next step is another one, and polls the cluster meanwhile, since no event reports
+ * the failure of replica `id`.
+ */
+async function waitWhileReachable(
+  c: Coordination,
+  fiber: Fiber,
+  step: NextStep,
+  id: number,
+): Promise<void> {
   const poll = async () => {
     await refresh(c, (failure) => setError(c, fiber, failure));
     // This clears the last error.
@@ -108,7 +136,11 @@ async function waitWhileReachable(c: Coordination, fiber: Fiber, step: NextStep,
   await poll();
   if (isOver(c, fiber, step)) return;
   const summary = `wait for the new voters before ${nameOf(c, id)} steps down`;
-  for (let pollMs = c.timing.pollFirstMs; !isOver(c, fiber, step); pollMs = Math.min(c.timing.pollMaxMs, pollMs * 2))
+  for (
+    let pollMs = c.timing.pollFirstMs;
+    !isOver(c, fiber, step);
+    pollMs = Math.min(c.timing.pollMaxMs, pollMs * 2)
+  )
     if (!(await condition(() => isOver(c, fiber, step), pollMs, { summary }))) await poll();
   if (isReachable(plannable(c).view, id)) return;
   // Just after a restart or a partition, the failure detector suspects healthy peers too.
@@ -117,11 +149,22 @@ async function waitWhileReachable(c: Coordination, fiber: Fiber, step: NextStep,
 }
 
 /**
- * Waits until the next coordinator is reachable, or until another replica can take its place. If the coordinator were handed to a
- * datacenter that is down, nobody could change the members any more, or even undo this.
+ * Waits until the next coordinator is reachable, or until another replica can take its place. If
+ * the coordinator were handed to a datacenter that is down, nobody could change the members any
+ * more, or even undo this.
  */
-async function waitForSuccessor(c: Coordination, fiber: Fiber, step: NextStep, to: number): Promise<void> {
-  setStage(c, fiber, "waiting", `waits for replica ${to}, which will have the coordinator next, but does not answer`);
+async function waitForSuccessor(
+  c: Coordination,
+  fiber: Fiber,
+  step: NextStep,
+  to: number,
+): Promise<void> {
+  setStage(
+    c,
+    fiber,
+    "waiting",
+    `waits for replica ${to}, which will have the coordinator next, but does not answer`,
+  );
   const summary = `wait until ${nameOf(c, to)} responds, to hand the coordinator over`;
   if (await condition(() => isOver(c, fiber, step), c.timing.pollMaxMs, { summary })) return;
   await refresh(c, (failure) => setError(c, fiber, failure));
@@ -145,7 +188,9 @@ async function check(c: Coordination, fiber: Fiber, entry: Wanted): Promise<void
     onError,
   });
   if (id !== null)
-    return change(c, fiber, "registering", `register the store of ${name}`, (a) => a.registerIncarnation({ id, incarnation }));
+    return change(c, fiber, "registering", `register the store of ${name}`, (a) =>
+      a.registerIncarnation({ id, incarnation }),
+    );
   setStage(c, fiber, "admission");
   const { clusterId } = plannable(c).view;
   const member = { name, peerUrl, apiUrl, voter };
@@ -160,19 +205,26 @@ async function check(c: Coordination, fiber: Fiber, entry: Wanted): Promise<void
       onError,
     });
     takeView(c, admitted.view);
-    // If the fiber was cancelled in the meantime, the new member is not wanted, and another fiber removes it.
+    // If the fiber was cancelled in the meantime, the new member is not wanted, and another fiber
+    // removes it.
     if (CancellationScope.current().consideredCancelled) return;
     c.state = { ...c.state, desired: withId(c.state.desired, desiredId, admitted.id) };
     addHistory(c, `${name} is replica ${admitted.id}`);
   });
 }
 
-async function update(c: Coordination, fiber: Fiber, { id, name, peerUrl, apiUrl, voter }: Wanted): Promise<void> {
+async function update(
+  c: Coordination,
+  fiber: Fiber,
+  { id, name, peerUrl, apiUrl, voter }: Wanted,
+): Promise<void> {
   if (id === null) throw new Error(`${name} has no id yet, so it cannot be updated`);
   const { members, voters } = plannable(c).view;
   const learner = members.members.find((m) => m.id === id && !m.voter && m.incarnation !== null);
-  // A learner's store may have been emptied since its snapshot transfer. So request learning again before it becomes a voter.
-  if (voter && learner !== undefined && !voters.includes(id)) await requestLearning(c, fiber, learner, peerUrl);
+  // A learner's store may have been emptied since its snapshot transfer. So request learning again
+  // before it becomes a voter.
+  if (voter && learner !== undefined && !voters.includes(id))
+    await requestLearning(c, fiber, learner, peerUrl);
   await change(c, fiber, "updating", `update the addresses and role of ${name}`, (a) =>
     a.updateMember({ id, fields: { name, peerUrl, apiUrl, voter, leaving: false } }),
   );
@@ -189,27 +241,50 @@ async function change(
   const { timing } = c;
   const { clusterId } = plannable(c).view;
   const onError = (failure: StepFailure) => setError(c, fiber, failure);
-  await inTurn(c, async () => takeView(c, await retryUntilDone({ timing, clusterId, options: OPTIONS.change, summary, run, onError })));
+  await inTurn(c, async () =>
+    takeView(
+      c,
+      await retryUntilDone({ timing, clusterId, options: OPTIONS.change, summary, run, onError }),
+    ),
+  );
 }
 
-/** Starts the learner's snapshot transfer and waits for its report. Repeats the request with backoff, in case a message was lost. */
+/**
+ * Starts the learner's snapshot transfer and waits for its report. Repeats the request with
+ * backoff, in case a message was lost.
+ */
 async function learn(c: Coordination, fiber: Fiber, id: number, entry: Wanted): Promise<void> {
   const isDone = () => nextStep(plannable(c), fiber.desiredId)?.kind !== "learn";
   for (let pollMs = c.timing.pollFirstMs; ; pollMs = Math.min(c.timing.pollMaxMs, pollMs * 2)) {
     const member = plannable(c).view.members.members.find((m) => m.id === id);
     if (member === undefined) return;
     await requestLearning(c, fiber, member, entry.peerUrl);
-    if (await condition(isDone, pollMs, { summary: `wait for the snapshot transfer to ${member.name}` })) return;
+    if (
+      await condition(isDone, pollMs, {
+        summary: `wait for the snapshot transfer to ${member.name}`,
+      })
+    )
+      return;
     await refresh(c, (failure) => setError(c, fiber, failure));
     if (isDone()) return;
   }
 }
 
 /** Requests a member's snapshot transfer. A member that has finished it only repeats its report. */
-async function requestLearning(c: Coordination, fiber: Fiber, member: Member, url: string): Promise<void> {
+async function requestLearning(
+  c: Coordination,
+  fiber: Fiber,
+  member: Member,
+  url: string,
+): Promise<void> {
   setStage(c, fiber, "learning");
   const { clusterId, voters } = plannable(c).view;
-  const input = { id: member.id, url, learnId: learnIdOf(member), sources: voters.filter((v) => v !== member.id) };
+  const input = {
+    id: member.id,
+    url,
+    learnId: learnIdOf(member),
+    sources: voters.filter((v) => v !== member.id),
+  };
   await retryUntilDone({
     timing: c.timing,
     clusterId,
@@ -223,7 +298,12 @@ async function requestLearning(c: Coordination, fiber: Fiber, member: Member, ur
 }
 
 /** Requests a change of the voters and waits for it. Only voters.ts changes epochs. */
-async function requestVoterChange(c: Coordination, fiber: Fiber, kind: VoterRequest["kind"], id: number): Promise<void> {
+async function requestVoterChange(
+  c: Coordination,
+  fiber: Fiber,
+  kind: VoterRequest["kind"],
+  id: number,
+): Promise<void> {
   setStage(c, fiber, kind === "join" ? "readyToVote" : "steppingDown");
   const request: VoterRequest = { kind, id, refusal: null };
   c.voterRequests.set(fiber.desiredId, request);
@@ -231,15 +311,21 @@ async function requestVoterChange(c: Coordination, fiber: Fiber, kind: VoterRequ
     const votes = () => plannable(c).view.voters.includes(id);
     // An epoch change that has begun is not withdrawn, since that would prolong the freeze.
     const isPostponed = () => !c.changingVoters && neededVoters(plannable(c)).includes(id);
-    await condition(() => request.refusal !== null || votes() === (kind === "join") || isPostponed());
+    await condition(
+      () => request.refusal !== null || votes() === (kind === "join") || isPostponed(),
+    );
   } finally {
     if (c.voterRequests.get(fiber.desiredId) === request) c.voterRequests.delete(fiber.desiredId);
     c.wake += 1;
   }
-  if (request.refusal !== null) throw new StepRefused(request.refusal.code, request.refusal.message);
+  if (request.refusal !== null)
+    throw new StepRefused(request.refusal.code, request.refusal.message);
 }
 
-/** Gives the coordinator to another datacenter, with all requests that are not carried out yet. No request is accepted from then on. */
+/**
+ * Gives the coordinator to another datacenter, with all requests that are not carried out yet. No
+ * request is accepted from then on.
+ */
 async function handOver(c: Coordination, fiber: Fiber, to: number): Promise<void> {
   try {
     await change(c, fiber, "handingOver", `hand the coordinator over to ${nameOf(c, to)}`, (a) => {
@@ -250,11 +336,18 @@ async function handOver(c: Coordination, fiber: Fiber, to: number): Promise<void
     });
   } catch (error) {
     if (!(error instanceof StepRefused) || error.code !== stepRefusals.withoutTemporal) throw error;
-    // A datacenter without its Temporal cannot coordinate. It counts as unreachable until the cluster is read again.
+    // A datacenter without its Temporal cannot coordinate. It counts as unreachable until the
+    // cluster is read again.
     const state = plannable(c);
-    const view = { ...state.view, peers: state.view.peers.map((peer) => (peer.id === to ? { ...peer, reachable: false } : peer)) };
+    const view = {
+      ...state.view,
+      peers: state.view.peers.map((peer) =>
+        peer.id === to ? { ...peer, reachable: false } : peer,
+      ),
+    };
     const next = nextStep({ ...state, view }, fiber.desiredId);
-    const isNextReachable = next?.kind === "handOver" && view.peers.some((peer) => peer.id === next.to && peer.reachable);
+    const isNextReachable =
+      next?.kind === "handOver" && view.peers.some((peer) => peer.id === next.to && peer.reachable);
     if (!isNextReachable) throw error;
     c.state = { ...c.state, view };
   } finally {
@@ -274,6 +367,8 @@ async function drop(c: Coordination, fiber: Fiber, id: number): Promise<void> {
       a.abortLearning({ id, learnId: learnIdOf(member) }),
     );
   }
-  await change(c, fiber, "leaving", `remove ${nameOf(c, id)} from the members`, (a) => a.dropMember({ id }));
+  await change(c, fiber, "leaving", `remove ${nameOf(c, id)} from the members`, (a) =>
+    a.dropMember({ id }),
+  );
   addHistory(c, `replica ${id} is gone`);
 }

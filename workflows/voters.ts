@@ -1,10 +1,20 @@
 /**
- * The only code that changes epochs. It batches the fibers' requests to join or leave the voters, and carries them out one epoch at a time.
+ * The only code that changes epochs. It batches the fibers' requests to join or leave the voters,
+ * and carries them out one epoch at a time.
  */
 import { CancellationScope, condition, isCancellation } from "@temporalio/workflow";
 import { stepRefusals } from "../protocol/errors.ts";
 import { OPTIONS, retryUntilDone, type StepFailure, StepRefused } from "./calls.ts";
-import { type Coordination, nameOf, patchPlan, plannable, refresh, setError, takeVoters, type VoterRequest } from "./coordination.ts";
+import {
+  type Coordination,
+  nameOf,
+  patchPlan,
+  plannable,
+  refresh,
+  setError,
+  takeVoters,
+  type VoterRequest,
+} from "./coordination.ts";
 import { type NextStep, plannedVoters } from "./plan.ts";
 
 /** A fiber at one of these steps will soon request a change of the voters. */
@@ -19,7 +29,8 @@ export async function changeVotersOnRequest(c: Coordination): Promise<void> {
       summary: "collect changes of the voters for one epoch",
     });
     const requests = [...c.voterRequests].filter(([, request]) => request.refusal === null);
-    const ids = (kind: VoterRequest["kind"]) => requests.filter(([, request]) => request.kind === kind).map(([, request]) => request.id);
+    const ids = (kind: VoterRequest["kind"]) =>
+      requests.filter(([, request]) => request.kind === kind).map(([, request]) => request.id);
     patchPlan(c);
     const target = c.closing ? null : plannedVoters(plannable(c), ids("join"), ids("leave"));
     if (target === null) {
@@ -36,8 +47,11 @@ export async function changeVotersOnRequest(c: Coordination): Promise<void> {
       c.changingVoters = false;
       c.wake += 1;
     }
-    backoffMs = lacksQuorum ? Math.min(c.timing.failedHoldMs, Math.max(c.timing.retryFirstMs, 2 * backoffMs)) : 0;
-    // A worker that has just started may not have reached any peer yet, so the first retries follow soon. A new request ends the wait.
+    backoffMs = lacksQuorum
+      ? Math.min(c.timing.failedHoldMs, Math.max(c.timing.retryFirstMs, 2 * backoffMs))
+      : 0;
+    // A worker that has just started may not have reached any peer yet, so the first retries follow
+    // soon. A new request ends the wait.
     const before = openRequests(c);
     if (lacksQuorum)
       await condition(() => c.closing || openRequests(c) !== before, backoffMs, {
@@ -48,15 +62,24 @@ export async function changeVotersOnRequest(c: Coordination): Promise<void> {
 
 function openRequests(c: Coordination): string {
   return JSON.stringify(
-    [...c.voterRequests].filter(([, request]) => request.refusal === null).map(([desiredId, { kind }]) => [desiredId, kind]),
+    [...c.voterRequests]
+      .filter(([, request]) => request.refusal === null)
+      .map(([desiredId, { kind }]) => [desiredId, kind]),
   );
 }
 
-/** Whether a fiber without an error will soon request a change too. Both changes then fit into one epoch. */
+/**
+ * Whether a fiber without an error will soon request a change too. Both changes then fit into one
+ * epoch.
+ */
 function moreRequestsAreNear(c: Coordination): boolean {
   return [...c.fibers.values()].some(
     (f) =>
-      !f.done && f.error === null && !c.voterRequests.has(f.desiredId) && f.step !== null && STEPS_BEFORE_REQUEST.includes(f.step.kind),
+      !f.done &&
+      f.error === null &&
+      !c.voterRequests.has(f.desiredId) &&
+      f.step !== null &&
+      STEPS_BEFORE_REQUEST.includes(f.step.kind),
   );
 }
 
@@ -65,7 +88,9 @@ async function changeTo(
   voters: readonly number[],
   requests: readonly (readonly [string, VoterRequest])[],
 ): Promise<"tried" | "away"> {
-  const withdrawn = () => c.closing || requests.some(([desiredId, request]) => c.voterRequests.get(desiredId) !== request);
+  const withdrawn = () =>
+    c.closing ||
+    requests.some(([desiredId, request]) => c.voterRequests.get(desiredId) !== request);
   const onError = (failure: StepFailure) => {
     for (const [desiredId] of requests) {
       const fiber = c.fibers.get(desiredId);
@@ -96,11 +121,13 @@ async function changeTo(
       return "away";
     }
     if (error instanceof StepRefused) {
-      for (const [, request] of requests) request.refusal = { code: error.code, message: error.message };
+      for (const [, request] of requests)
+        request.refusal = { code: error.code, message: error.message };
       return "tried";
     }
     if (!isCancellation(error)) throw error;
-    // The change was cancelled halfway. The epoch may have been decided before that, so the cluster is read again.
+    // The change was cancelled halfway. The epoch may have been decided before that, so the cluster
+    // is read again.
     if (!c.closing) await refresh(c, onError);
   }
   return "tried";

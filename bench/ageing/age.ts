@@ -19,7 +19,9 @@ export async function age(measured: Measured, { deletes, leases, epochs }: Age):
   const useLeases = async (n: number): Promise<void> => {
     await client.put(keyOf("jobs/expired-", n), value, { ttlMs: TTL_MS });
     await client.lock(keyOf("jobs/lock-", n), { ordered: n % 2 === 0 }, async () => {});
-    const { ID } = JSON.parse((await gateway("PUT", "/v1/session/create", '{"TTL":"600s","LockDelay":"0s"}')).text) as { ID: string };
+    const { ID } = JSON.parse(
+      (await gateway("PUT", "/v1/session/create", '{"TTL":"600s","LockDelay":"0s"}')).text,
+    ) as { ID: string };
     const path = `/v1/kv/${keyOf("jobs/held-", n)}`;
     await gateway("PUT", `${path}?acquire=${ID}`, value);
     await gateway("DELETE", path);
@@ -29,7 +31,9 @@ export async function age(measured: Measured, { deletes, leases, epochs }: Age):
   await waitFor(measured, async () => (await client.count({ prefix: "jobs/expired-" })) === 0);
   await untilPruned(measured);
   const others = (await client.count()) - LIVE_KEYS;
-  console.log(`aged to epoch ${(await client.cluster()).epoch}; locks and sessions have left ${others} live keys`);
+  console.log(
+    `aged to epoch ${(await client.cluster()).epoch}; locks and sessions have left ${others} live keys`,
+  );
 }
 
 /** A second datacenter joins, is demoted and promoted in turn, and leaves. */
@@ -46,16 +50,23 @@ async function passEpochs(measured: Measured, epochs: number): Promise<void> {
     });
   // The join has taken an epoch, and the removal may take another.
   for (let epoch = 3; epoch < epochs; epoch++) {
-    const wanted = members.map((member) => ({ ...member, voter: epoch % 2 === 0 || member.name === first.name }));
+    const wanted = members.map((member) => ({
+      ...member,
+      voter: epoch % 2 === 0 || member.name === first.name,
+    }));
     await settle(await client.setReplicas({ replicas: wanted }));
   }
-  await settle(await client.setReplicas({ replicas: members.filter(({ name }) => name === first.name) }));
+  await settle(
+    await client.setReplicas({ replicas: members.filter(({ name }) => name === first.name) }),
+  );
   await cluster.killDatacenter(place.number);
 }
 
 /** Otherwise the pruning of the last minute's log would be charged to the first measurements. */
 async function untilPruned(measured: Measured): Promise<void> {
-  const { instance } = await measured.client.propose([{ kind: "delete", key: keyOf(DELETED_PREFIX, 0) }]);
+  const { instance } = await measured.client.propose([
+    { kind: "delete", key: keyOf(DELETED_PREFIX, 0) },
+  ]);
   await waitFor(measured, async () => (await measured.client.instance(instance)) === null);
 }
 

@@ -1,4 +1,7 @@
-/** A local cluster with the benchmark's live keys, and the CPU time of its servers, workers, gateways and databases. */
+/**
+ * A local cluster with the benchmark's live keys, and the CPU time of its servers, workers,
+ * gateways and databases.
+ */
 import { cpuSecondsOf } from "../../cli/bench/process-usage.ts";
 import { type LocalCluster, startCluster } from "../../cli/dev/cluster.ts";
 import { clientOf } from "../../cli/dev/join.ts";
@@ -31,24 +34,41 @@ export const LIVE_KEYS = 10;
 export const TIMEOUT_MS = 3_600_000;
 
 /** The signal of the returned scope is also aborted when a process of the cluster dies. */
-export async function startMeasured(outer: Scope, store: StoreKind, settings: Settings): Promise<Measured> {
+export async function startMeasured(
+  outer: Scope,
+  store: StoreKind,
+  settings: Settings,
+): Promise<Measured> {
   const dying = new AbortController();
   const signal = AbortSignal.any([outer.signal, dying.signal]);
   const scope: Scope = { ...outer, signal };
-  const onDied = ({ name, how, tail }: Died): void => dying.abort(new CommandError(`${name} ended unexpectedly (${how}):\n${tail}`));
-  const starting = startCluster({ datacenters: 1, stores: [store], port: settings.port, consul: true, restart: false, signal }, { onDied });
+  const onDied = ({ name, how, tail }: Died): void =>
+    dying.abort(new CommandError(`${name} ended unexpectedly (${how}):\n${tail}`));
+  const starting = startCluster(
+    { datacenters: 1, stores: [store], port: settings.port, consul: true, restart: false, signal },
+    { onDied },
+  );
   const cluster = await scope.acquire(starting, (started) => started.stop());
   const first = cluster.layout.datacenters[0] as DatacenterPlace;
   await untilReady([consulUrl(first)], scope.signal);
   const client = clientOf(first, [0], { timeoutMs: 60_000 });
   scope.defer(() => client.close());
   await writeKeys(client, LIVE_PREFIX, 0, LIVE_KEYS);
-  return { ...settings, scope, cluster, first, client, native: connect(scope, apiUrl(first)), gateway: connect(scope, consulUrl(first)) };
+  return {
+    ...settings,
+    scope,
+    cluster,
+    first,
+    client,
+    native: connect(scope, apiUrl(first)),
+    gateway: connect(scope, consulUrl(first)),
+  };
 }
 
 /** Otherwise autovacuum would run during the measurements. */
 export async function vacuum({ first }: Measured): Promise<void> {
-  if (first.store === "postgres") await inspectPostgres(storeUrl(first), TIMEOUT_MS).query("VACUUM (ANALYZE)");
+  if (first.store === "postgres")
+    await inspectPostgres(storeUrl(first), TIMEOUT_MS).query("VACUUM (ANALYZE)");
 }
 
 /** No process may end during `work`. */
@@ -59,7 +79,10 @@ export async function cpuMsOf(measured: Measured, work: () => Promise<unknown>):
 }
 
 /** The mean of repeated calls. The first one is not counted, since it fills caches. */
-export async function cpuMsPerCall(measured: Measured, call: () => Promise<unknown>): Promise<number> {
+export async function cpuMsPerCall(
+  measured: Measured,
+  call: () => Promise<unknown>,
+): Promise<number> {
   await call();
   const beforeMs = totalCpuMs(measured);
   for (let calls = 0; ; ) {
@@ -73,9 +96,17 @@ export async function cpuMsPerCall(measured: Measured, call: () => Promise<unkno
 
 function totalCpuMs({ cluster, first }: Measured): number {
   const all = cluster.datacenters().map((each) => each.pids());
-  const nodes = all.flatMap(({ server, worker, consul }) => [...server, ...worker, consul ?? []].flat());
+  const nodes = all.flatMap(({ server, worker, consul }) =>
+    [...server, ...worker, consul ?? []].flat(),
+  );
   const databases = all.flatMap(({ store }) => store ?? []);
-  const seconds = first.store === "redis" ? cpuSecondsOf([...nodes, ...databases], []) : cpuSecondsOf(nodes, databases);
-  if (seconds === null) throw new CommandError("the CPU time is not in /proc: a process of the cluster has ended, or this is not Linux");
+  const seconds =
+    first.store === "redis"
+      ? cpuSecondsOf([...nodes, ...databases], [])
+      : cpuSecondsOf(nodes, databases);
+  if (seconds === null)
+    throw new CommandError(
+      "the CPU time is not in /proc: a process of the cluster has ended, or this is not Linux",
+    );
   return 1_000 * seconds;
 }

@@ -23,19 +23,46 @@ const seconds = 60;
 
 /** The round trip of a region to the nearest majority, itself included. */
 export function majorityRoundTripMs(placement: readonly string[], from: string): number {
-  const roundTrips = placement.filter((to) => to !== from).map((to) => roundTripMs(builtIn, from, to));
+  const roundTrips = placement
+    .filter((to) => to !== from)
+    .map((to) => roundTripMs(builtIn, from, to));
   return roundTrips.sort((a, b) => a - b)[Math.floor(placement.length / 2) - 1] as number;
 }
 
-/** @param overheadMs the cost of a request and its response beyond network latency, as in lab/setting.ts */
-export async function compare(measured: Measured, overheadMs: number | readonly number[]): Promise<Row[]> {
+/**
+ * @param overheadMs the cost of a request and its response beyond network latency, as in
+ *   lab/setting.ts
+ */
+export async function compare(
+  measured: Measured,
+  overheadMs: number | readonly number[],
+): Promise<Row[]> {
   const { placement, conflicts, clients } = measured;
-  const workload = { ...defaults.workload, keys: { kind: "conflicts", share: conflicts } as const, clientsPerRegion: clients };
-  const report = await runSetting({ ...defaults, matrix: builtIn, placement, protocol: "epaxos-star", workload, seconds, overheadMs });
+  const workload = {
+    ...defaults.workload,
+    keys: { kind: "conflicts", share: conflicts } as const,
+    clientsPerRegion: clients,
+  };
+  const report = await runSetting({
+    ...defaults,
+    matrix: builtIn,
+    placement,
+    protocol: "epaxos-star",
+    workload,
+    seconds,
+    overheadMs,
+  });
   return placement.map((region, datacenter) => {
     const { writes = 0, p50 = 0, p99 = 0 } = measured.regions[datacenter] ?? {};
     const lab = report.regions[datacenter]?.write ?? { p50: 0, p99: 0 };
-    return { conflicts, clients, region, writes, real: { p50, p99 }, lab: { p50: lab.p50, p99: lab.p99 } };
+    return {
+      conflicts,
+      clients,
+      region,
+      writes,
+      real: { p50, p99 },
+      lab: { p50: lab.p50, p99: lab.p99 },
+    };
   });
 }
 

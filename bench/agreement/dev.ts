@@ -1,9 +1,12 @@
 /**
- * Validates the lab against real processes. It runs the same settings on `epoxy dev --wan` and in virtual time, and prints p50 and p99 of
- * writes by region. It also prints the CPU time per write, which shows how much of the difference is due to the machine.
- *   node --import tsx bench/agreement/dev.ts [--regions CA,VA,EU] [--seconds 8] [--overhead MS] [--cases CONFLICTS:CLIENTS,…] [--json]
- * Without --overhead, the lab samples its overhead from the first case's write latencies minus the round trip to the nearest majority. The
- * first case is then only the calibration, and the others test it.
+ * Validates the lab against real processes. It runs the same settings on `epoxy dev --wan` and in
+ * virtual time, and prints p50 and p99 of writes by region. It also prints the CPU time per write,
+ * which shows how much of the difference is due to the machine.
+ *   node --import tsx bench/agreement/dev.ts [--regions CA,VA,EU] [--seconds 8] [--overhead MS]
+ *   [--cases CONFLICTS:CLIENTS,…] [--json]
+ * Without --overhead, the lab samples its overhead from the first case's write latencies minus the
+ * round trip to the nearest majority. The first case is then only the calibration, and the others
+ * test it.
  */
 
 import { runLoad } from "../../cli/bench/load.ts";
@@ -12,7 +15,14 @@ import { builtIn, parseRegions } from "../../lab/matrix.ts";
 import { quantile } from "../../lab/quantile.ts";
 import { readOptions } from "../../scripts/options.mjs";
 import { type CpuUse, cpuUseOf } from "../run-queue.ts";
-import { type Case, compare, type Measured, majorityRoundTripMs, type Row, tableOf } from "./compare.ts";
+import {
+  type Case,
+  compare,
+  type Measured,
+  majorityRoundTripMs,
+  type Row,
+  tableOf,
+} from "./compare.ts";
 
 const warmUpSeconds = 2;
 /** An unmeasured warm-up, because a server's first requests are slow. */
@@ -40,11 +50,17 @@ async function measure(apis: readonly string[], { conflicts, clients }: Case): P
     seconds,
     makeRequest(fresh) {
       const key = Math.random() < conflicts ? `${name}/hot` : `${name}/${fresh}`;
-      return { path: "/v1/proposals", body: `{"commands":[{"kind":"set","key":"${key}","value":"${"v".repeat(16)}"}]}` };
+      return {
+        path: "/v1/proposals",
+        body: `{"commands":[{"kind":"set","key":"${key}","value":"${"v".repeat(16)}"}]}`,
+      };
     },
     onLatency: (ms, region) => found[region]?.push(ms),
   });
-  if (all.refused + all.errors > 0) throw new Error(`${all.refused} writes were refused, ${all.errors} failed: ${errorTexts.join(" ")}`);
+  if (all.refused + all.errors > 0)
+    throw new Error(
+      `${all.refused} writes were refused, ${all.errors} failed: ${errorTexts.join(" ")}`,
+    );
   return found.map((each) => each.sort((a, b) => a - b));
 }
 
@@ -64,13 +80,20 @@ try {
     const after = cpuUseOf(cluster.pid);
     measured.push(found);
     const writes = Math.max(1, (found.flat().length * (warmUpSeconds + seconds)) / seconds);
-    uses.push({ ranMs: (after.ranMs - before.ranMs) / writes, waitedMs: (after.waitedMs - before.waitedMs) / writes });
+    uses.push({
+      ranMs: (after.ranMs - before.ranMs) / writes,
+      waitedMs: (after.waitedMs - before.waitedMs) / writes,
+    });
   }
 } finally {
   await cluster.stop();
 }
 const settings = cases.map((each, i): Measured => {
-  const regions = (measured[i] ?? []).map((sorted) => ({ writes: sorted.length, p50: quantile(sorted, 0.5), p99: quantile(sorted, 0.99) }));
+  const regions = (measured[i] ?? []).map((sorted) => ({
+    writes: sorted.length,
+    p50: quantile(sorted, 0.5),
+    p99: quantile(sorted, 0.99),
+  }));
   return { ...each, placement, regions };
 });
 const overheads = placement.flatMap((region, datacenter) => {
@@ -78,11 +101,18 @@ const overheads = placement.flatMap((region, datacenter) => {
   return (measured[0]?.[datacenter] ?? []).map((ms) => Math.max(0, ms - networkMs));
 });
 const rows: Row[] = [];
-for (const each of settings) rows.push(...(await compare(each, options.overhead === undefined ? overheads : Number(options.overhead))));
+for (const each of settings)
+  rows.push(
+    ...(await compare(each, options.overhead === undefined ? overheads : Number(options.overhead))),
+  );
 if (options.json) console.log(JSON.stringify({ rows, uses }));
 else {
   console.log(tableOf(rows));
-  console.log("\n| conflicts | clients | cores, ms a write | waited for a core, ms a write |\n|---|---|---|---|");
+  console.log(
+    "\n| conflicts | clients | cores, ms a write | waited for a core, ms a write |\n|---|---|---|---|",
+  );
   for (const [i, { conflicts, clients }] of cases.entries())
-    console.log(`| ${conflicts} | ${clients} | ${uses[i]?.ranMs.toFixed(1)} | ${uses[i]?.waitedMs.toFixed(1)} |`);
+    console.log(
+      `| ${conflicts} | ${clients} | ${uses[i]?.ranMs.toFixed(1)} | ${uses[i]?.waitedMs.toFixed(1)} |`,
+    );
 }

@@ -1,4 +1,7 @@
-/** The two operations that copy all keys: a backup, and the snapshot transfer to a new datacenter. Neither runs under client load here. */
+/**
+ * The two operations that copy all keys: a backup, and the snapshot transfer to a new datacenter.
+ * Neither runs under client load here.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { addAll, clientOf, untilSettled } from "../../cli/dev/join.ts";
 import { apiUrl, type DatacenterPlace, storeUrl } from "../../cli/dev/layout.ts";
@@ -21,12 +24,16 @@ export function measureBackup({ cluster, first, keys, signal }: LoadedCluster): 
       bytes += chunk.length;
       tail = Buffer.concat([tail, chunk.subarray(-trailerBytes)]).subarray(-trailerBytes);
     }
-    if (!tail.includes(`"keys":${keys},`)) throw new Error(`the backup does not have ${keys} keys. It ends with: ${tail}`);
+    if (!tail.includes(`"keys":${keys},`))
+      throw new Error(`the backup does not have ${keys} keys. It ends with: ${tail}`);
   }
-  return peaksDuring({ "the server during the backup": cluster.partsOf(first.number).servers }, async () => {
-    const took = await timeKeys(keys, () => `${formatMegabytes(bytes)} of the backup`, download);
-    console.log(`backup: ${formatMegabytes(bytes)} in ${took}`);
-  });
+  return peaksDuring(
+    { "the server during the backup": cluster.partsOf(first.number).servers },
+    async () => {
+      const took = await timeKeys(keys, () => `${formatMegabytes(bytes)} of the backup`, download);
+      console.log(`backup: ${formatMegabytes(bytes)} in ${took}`);
+    },
+  );
 }
 
 export async function measureJoin({ cluster, first, keys, signal }: LoadedCluster): Promise<Peaks> {
@@ -40,9 +47,14 @@ export async function measureJoin({ cluster, first, keys, signal }: LoadedCluste
     const waiting = { deadlineMs: Number.POSITIVE_INFINITY, signal, say: () => undefined };
     await addAll(first, [place], waiting);
     await untilVotes(place, signal);
-    for (const each of cluster.datacenters()) await untilSettled(each.place, "active", [place.name], waiting);
+    for (const each of cluster.datacenters())
+      await untilSettled(each.place, "active", [place.name], waiting);
   }
-  const roles = { "the source's server": sources, "the learner's server": servers, "the learner's worker": workers };
+  const roles = {
+    "the source's server": sources,
+    "the learner's server": servers,
+    "the learner's worker": workers,
+  };
   return peaksDuring(roles, async () => {
     const took = await timeKeys(keys, size, join);
     console.log(`join: ${place.name} votes after ${took}; it has ${await size()}`);
@@ -52,7 +64,8 @@ export async function measureJoin({ cluster, first, keys, signal }: LoadedCluste
 async function untilVotes(place: DatacenterPlace, signal: AbortSignal): Promise<void> {
   const client = clientOf(place, [0], { timeoutMs: 30_000, maxAttempts: 10 });
   try {
-    while ((await client.cluster()).replica.status !== "active") await sleep(pollMs, undefined, { signal });
+    while ((await client.cluster()).replica.status !== "active")
+      await sleep(pollMs, undefined, { signal });
   } finally {
     await client.close();
   }

@@ -1,4 +1,7 @@
-/** Starts a local cluster that has the data set. On PostgreSQL, shared_buffers is a tenth of its size. */
+/**
+ * Starts a local cluster that has the data set. On PostgreSQL, shared_buffers is a tenth of its
+ * size.
+ */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type LocalCluster, startCluster } from "../../cli/dev/cluster.ts";
@@ -24,7 +27,12 @@ export type LoadedCluster = {
   /** Aborted by Ctrl-C, and when a process of the cluster dies. */
   readonly signal: AbortSignal;
 };
-type Wanted = { readonly keys: number; readonly folder: string; readonly port: number; readonly store: StoreKind };
+type Wanted = {
+  readonly keys: number;
+  readonly folder: string;
+  readonly port: number;
+  readonly store: StoreKind;
+};
 
 /** As in deploy/postgres. A local cluster has less. */
 const walSettings = { max_wal_size: "4GB" };
@@ -37,40 +45,78 @@ export async function startLoadedCluster(scope: Scope, wanted: Wanted): Promise<
   const { keys, folder, port, store } = wanted;
   const dying = new AbortController();
   const signal = AbortSignal.any([scope.signal, dying.signal]);
-  const onDied = ({ name, how, tail }: Died) => dying.abort(new CommandError(`${name} ended unexpectedly (${how}):\n${tail}`));
+  const onDied = ({ name, how, tail }: Died) =>
+    dying.abort(new CommandError(`${name} ended unexpectedly (${how}):\n${tail}`));
   // Written after the restore, so that an interrupted one starts over.
   const marker = join(folder, "restored.json");
-  if (!existsSync(marker)) writeFileSync(marker, JSON.stringify({ bytes: await restore({ ...scope, signal }, wanted, onDied) }));
+  if (!existsSync(marker))
+    writeFileSync(
+      marker,
+      JSON.stringify({ bytes: await restore({ ...scope, signal }, wanted, onDied) }),
+    );
   const { bytes } = JSON.parse(readFileSync(marker, "utf8")) as { bytes: number };
 
-  const postgresSettings = { ...walSettings, shared_buffers: `${Math.max(buffersKiBMin, Math.round(bytes / 10 / 1_024))}kB` };
+  const postgresSettings = {
+    ...walSettings,
+    shared_buffers: `${Math.max(buffersKiBMin, Math.round(bytes / 10 / 1_024))}kB`,
+  };
   const cluster = await scope.acquire(
-    startCluster({ datacenters: 1, stores: [store], port, data: folder, postgresSettings, restart: false, signal }, { onDied }),
+    startCluster(
+      {
+        datacenters: 1,
+        stores: [store],
+        port,
+        data: folder,
+        postgresSettings,
+        restart: false,
+        signal,
+      },
+      { onDied },
+    ),
     (started) => started.stop(),
   );
   const first = cluster.layout.datacenters[0] as DatacenterPlace;
   if (store === "redis") return { cluster, first, keys, signal };
-  const settings = "SELECT current_setting('server_version'), pg_size_bytes(current_setting('shared_buffers'))";
+  const settings =
+    "SELECT current_setting('server_version'), pg_size_bytes(current_setting('shared_buffers'))";
   const [[version, buffers] = []] = await inspectPostgres(storeUrl(first)).query(settings);
-  console.log(`disk: ${formatMegabytes(bytes)} after the restore, ${formatNumber(bytes / keys)} bytes a key, without WAL`);
+  console.log(
+    `disk: ${formatMegabytes(bytes)} after the restore, ${formatNumber(bytes / keys)} bytes a key, without WAL`,
+  );
   console.log(`PostgreSQL ${version}, shared_buffers ${formatMegabytes(Number(buffers))}`);
   return { cluster, first, keys, signal };
 }
 
-/** Runs only the first datacenter's store, because a restore needs one that no server has opened. @returns the size of the data */
-async function restore(scope: Scope, { keys, folder, port, store }: Wanted, onDied: (died: Died) => void): Promise<number> {
-  const layout = layoutOf({ datacenters: 1, learners: 0, servers: 1, port, stores: [store] }, folder);
+/**
+ * Runs only the first datacenter's store, because a restore needs one that no server has opened.
+ * @returns the size of the data
+ */
+async function restore(
+  scope: Scope,
+  { keys, folder, port, store }: Wanted,
+  onDied: (died: Died) => void,
+): Promise<number> {
+  const layout = layoutOf(
+    { datacenters: 1, learners: 0, servers: 1, port, stores: [store] },
+    folder,
+  );
   const place = layout.datacenters[0] as DatacenterPlace;
-  if (await portIsTaken(place.storePort)) throw new CommandError(`port ${place.storePort} is in use: choose other ports with --port N`);
+  if (await portIsTaken(place.storePort))
+    throw new CommandError(`port ${place.storePort} is in use: choose other ports with --port N`);
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   rmSync(storeFolder(place), { recursive: true, force: true });
   const watchdog = createWatchdog();
   // The shutdown checkpoint may have gigabytes to sync.
-  const running = supervise({ ...storeSpec(layout, place, walSettings), graceMs: timeoutMs }, { watchdog, restart: false, onDied });
+  const running = supervise(
+    { ...storeSpec(layout, place, walSettings), graceMs: timeoutMs },
+    { watchdog, restart: false, onDied },
+  );
   scope.defer(() => running.kill().then(watchdog.end));
 
   const database = await inspectStore(storeUrl(place), timeoutMs);
-  await until({ deadlineMs: performance.now() + timeoutMs, signal: scope.signal }, () => database.isReady());
+  await until({ deadlineMs: performance.now() + timeoutMs, signal: scope.signal }, () =>
+    database.isReady(),
+  );
   let written = 0;
   const took = await timeKeys(
     keys,
@@ -82,7 +128,8 @@ async function restore(scope: Scope, { keys, folder, port, store }: Wanted, onDi
   );
   console.log(`restore: ${took}`);
   // Otherwise autovacuum would do this during the measurements.
-  if (store === "postgres") await inspectPostgres(storeUrl(place), timeoutMs).query("VACUUM (ANALYZE)");
+  if (store === "postgres")
+    await inspectPostgres(storeUrl(place), timeoutMs).query("VACUUM (ANALYZE)");
   const bytes = await database.usedBytes();
   await running.stop();
   return bytes;

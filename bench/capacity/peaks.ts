@@ -9,7 +9,10 @@ export type Peaks = ReadonlyMap<string, number>;
 const sampleMs = 50;
 
 /** @param roles the processes of each role, of which the largest counts */
-export async function peaksDuring(roles: Readonly<Record<string, readonly Supervised[]>>, act: () => Promise<void>): Promise<Peaks> {
+export async function peaksDuring(
+  roles: Readonly<Record<string, readonly Supervised[]>>,
+  act: () => Promise<void>,
+): Promise<Peaks> {
   const peaks = new Map<string, number>();
   function sample(): void {
     for (const [role, processes] of Object.entries(roles)) {

@@ -1,4 +1,7 @@
-/** A local cluster with gateways, and one HTTP client for both APIs, so that their latencies are comparable. */
+/**
+ * A local cluster with gateways, and one HTTP client for both APIs, so that their latencies are
+ * comparable.
+ */
 import { type Dispatcher, Pool } from "undici";
 import { type ClusterOptions, startCluster } from "../../cli/dev/cluster.ts";
 import type { Datacenter } from "../../cli/dev/datacenter.ts";
@@ -11,7 +14,12 @@ export const value = "v".repeat(256);
 /** `version` is the ETag of the native API, or Consul's index. */
 type Response = { readonly text: string; readonly version: string };
 /** @throws Error unless the request succeeds */
-export type Send = (method: Dispatcher.HttpMethod, path: string, body?: string, headers?: Record<string, string>) => Promise<Response>;
+export type Send = (
+  method: Dispatcher.HttpMethod,
+  path: string,
+  body?: string,
+  headers?: Record<string, string>,
+) => Promise<Response>;
 /** The first datacenter's native API, and its gateway with that one's URL and process id. */
 export type Apis = {
   readonly native: Send;
@@ -23,7 +31,10 @@ export type Apis = {
   readonly pids: readonly number[];
 };
 
-export async function startApis(scope: Scope, options: Pick<ClusterOptions, "datacenters" | "regions" | "port">): Promise<Apis> {
+export async function startApis(
+  scope: Scope,
+  options: Pick<ClusterOptions, "datacenters" | "regions" | "port">,
+): Promise<Apis> {
   const starting = startCluster({ ...options, consul: true, restart: false, signal: scope.signal });
   const cluster = await scope.acquire(starting, (started) => started.stop());
   const { place, pids } = cluster.datacenters()[0] as Datacenter;
@@ -32,7 +43,14 @@ export async function startApis(scope: Scope, options: Pick<ClusterOptions, "dat
   const nativeUrl = apiUrl(place);
   const pid = pids().consul as number;
   const all = [pid, ...pids().server, pids().store as number];
-  return { native: connect(scope, nativeUrl), nativeUrl, gateway: connect(scope, url), url, pid, pids: all };
+  return {
+    native: connect(scope, nativeUrl),
+    nativeUrl,
+    gateway: connect(scope, url),
+    url,
+    pid,
+    pids: all,
+  };
 }
 
 /** The connections close with the scope. */
@@ -43,13 +61,24 @@ export function connect(scope: Scope, url: string): Send {
     const response = await pool.request({ method, path, body: body ?? null, headers });
     const text = await response.body.text();
     // Consul reports a failed cas or acquire with status 200.
-    if (response.statusCode >= 300 || text.trim() === "false") throw new Error(`${method} ${path}: ${response.statusCode} ${text}`);
-    return { text, version: String(response.headers["x-consul-index"] ?? response.headers["etag"]) };
+    if (response.statusCode >= 300 || text.trim() === "false")
+      throw new Error(`${method} ${path}: ${response.statusCode} ${text}`);
+    return {
+      text,
+      version: String(response.headers["x-consul-index"] ?? response.headers["etag"]),
+    };
   };
 }
 
-/** Runs a closed loop of `clients`. Calls are numbered from 0, and begin while `goesOn` holds for their number. */
-export async function repeat(clients: number, goesOn: (n: number) => boolean, call: (n: number) => Promise<unknown>): Promise<void> {
+/**
+ * Runs a closed loop of `clients`. Calls are numbered from 0, and begin while `goesOn` holds for
+ * their number.
+ */
+export async function repeat(
+  clients: number,
+  goesOn: (n: number) => boolean,
+  call: (n: number) => Promise<unknown>,
+): Promise<void> {
   let next = 0;
   const loop = async (): Promise<void> => {
     while (goesOn(next)) await call(next++);

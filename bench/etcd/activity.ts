@@ -1,4 +1,7 @@
-/** What Epoxy's servers did during a run. It tells whether latency comes from the protocol or from the shared cores. */
+/**
+ * What Epoxy's servers did during a run. It tells whether latency comes from the protocol or from
+ * the shared cores.
+ */
 import { type CpuUse, threadUseOf } from "../run-queue.ts";
 
 /** Sums over the servers. The times are those of their main threads. */
@@ -11,12 +14,18 @@ export type Activity = CpuUse & {
 };
 
 /** Reads the running totals, of which only a difference has a meaning. */
-export async function readActivity(endpoints: readonly string[], pids: readonly number[]): Promise<Activity> {
+export async function readActivity(
+  endpoints: readonly string[],
+  pids: readonly number[],
+): Promise<Activity> {
   const threads = pids.map((pid) => threadUseOf(pid, pid));
   const elapsedMs = pids.length * performance.now();
-  const pages = await Promise.all(endpoints.map(async (endpoint) => (await fetch(`${endpoint}/metrics`)).text()));
+  const pages = await Promise.all(
+    endpoints.map(async (endpoint) => (await fetch(`${endpoint}/metrics`)).text()),
+  );
   const lines = pages.flatMap((page) => page.split("\n"));
-  const total = (series: RegExp): number => sum(lines.filter((line) => series.test(line)).map((line) => Number(line.split(" ").at(-1))));
+  const total = (series: RegExp): number =>
+    sum(lines.filter((line) => series.test(line)).map((line) => Number(line.split(" ").at(-1))));
   return {
     elapsedMs,
     ranMs: sum(threads.map(({ ranMs }) => ranMs)),
@@ -32,7 +41,8 @@ export async function readActivity(endpoints: readonly string[], pids: readonly 
 export function activityBetween(before: Activity | null, after: Activity | null): Activity | null {
   if (before === null || after === null) return null;
   const change = { ...after };
-  for (const name of Object.keys(change) as (keyof Activity)[]) change[name] = Math.round(after[name] - before[name]);
+  for (const name of Object.keys(change) as (keyof Activity)[])
+    change[name] = Math.round(after[name] - before[name]);
   return Object.values(change).some((value) => value < 0) ? null : change;
 }
 

@@ -1,4 +1,7 @@
-/** Draws the write latency in each region as an SVG: Epoxy, etcd with its leader in each region, and the network's limit. */
+/**
+ * Draws the write latency in each region as an SVG: Epoxy, etcd with its leader in each region, and
+ * the network's limit.
+ */
 
 import type { Region } from "../../cli/dev/wan.ts";
 import { round } from "../../lab/svg.ts";
@@ -22,7 +25,12 @@ const barWidthMax = 48;
 /** @returns null if no regions were measured */
 export function chartOf(results: Results): string | null {
   const panels = regionParts
-    .map((part) => ({ part, series: seriesOf(results, part, acrossRegions.single).filter(({ candidate }) => candidate !== "baseline") }))
+    .map((part) => ({
+      part,
+      series: seriesOf(results, part, acrossRegions.single).filter(
+        ({ candidate }) => candidate !== "baseline",
+      ),
+    }))
     .filter(({ series }) => series.length > 0);
   if (panels.length === 0) return null;
   const height = headerHeight + panels.length * panelHeight;
@@ -52,7 +60,9 @@ function legend(y: number): string[] {
 
 function drawPanel({ part, series }: Panel, top: number): string[] {
   const regions: readonly Region[] = regionsOf[part];
-  const highestMs = Math.max(...regions.flatMap((_, region) => series.map((each) => latencyMs(each, region, "p50Ms"))));
+  const highestMs = Math.max(
+    ...regions.flatMap((_, region) => series.map((each) => latencyMs(each, region, "p50Ms"))),
+  );
   const bottom = top + barTop + barHeightMax;
   const yOf = (ms: number) => bottom - (barHeightMax * ms) / highestMs;
   const groupWidth = (width - 2 * margin) / regions.length;
@@ -65,14 +75,28 @@ function drawPanel({ part, series }: Panel, top: number): string[] {
       const ms = latencyMs(each, index, "p50Ms");
       return [
         rectangle(each.candidate, x + 1, yOf(ms), barWidth - 2, bottom - yOf(ms)),
-        text(each.leader === null ? "small name" : "small", x + barWidth / 2, yOf(ms) - 5, `${Math.round(ms)}`),
-        ...(each.leader === null ? [] : [text("small", x + barWidth / 2, bottom + 14, each.leader)]),
+        text(
+          each.leader === null ? "small name" : "small",
+          x + barWidth / 2,
+          yOf(ms) - 5,
+          `${Math.round(ms)}`,
+        ),
+        ...(each.leader === null
+          ? []
+          : [text("small", x + barWidth / 2, bottom + 14, each.leader)]),
       ];
     });
     const limit = limitLine(left - 3, 2 * middle - left + 3, yOf(limitMs(regions, region)));
-    return [...bars, limit, text("name", middle, bottom + 34, `${regionNames[region]} (${region})`)];
+    return [
+      ...bars,
+      limit,
+      text("name", middle, bottom + 34, `${regionNames[region]} (${region})`),
+    ];
   });
-  return [text("left name", margin, top + 18, `${regions.length} regions, by the region of the client`), ...groups];
+  return [
+    text("left name", margin, top + 18, `${regions.length} regions, by the region of the client`),
+    ...groups,
+  ];
 }
 
 function limitLine(from: number, to: number, y: number): string {

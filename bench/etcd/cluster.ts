@@ -10,7 +10,10 @@ export type Cluster = {
   readonly hasBoundedReads: boolean;
   readonly endpoints: readonly string[];
   readonly peers: readonly RelayedMember[];
-  /** How long after a pause it may still begin work that the pause caused. Until then it may look idle. */
+  /**
+   * How long after a pause it may still begin work that the pause caused. Until then it may look
+   * idle.
+   */
   readonly resumeMs: number;
   /** The processes of all members, and Temporal's if the store has it. */
   pids(): { readonly store: readonly number[]; readonly temporal: readonly number[] };
@@ -21,7 +24,9 @@ export type Cluster = {
   /** null for etcd, and while a server is down. */
   activity(): Promise<Activity | null>;
   signal(signal: "SIGSTOP" | "SIGCONT"): void;
-  /** Ends all processes of a member by SIGKILL. They stay down until `restart`, and are no incident. */
+  /**
+   * Ends all processes of a member by SIGKILL. They stay down until `restart`, and are no incident.
+   */
   kill(member: number): Promise<void>;
   restart(member: number): Promise<void>;
   /** Waits until every member serves, and makes this member the leader if the store has one. */

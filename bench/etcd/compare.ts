@@ -48,15 +48,23 @@ const idleTimeoutMsPerSecond = 2_500;
 export async function compare(settings: Settings, signal: AbortSignal): Promise<Results> {
   checkMachine();
   // In a scope, so that Ctrl-C waits until a half-built folder is removed from the cache.
-  const programs = await withScope(signal, (scope) => scope.acquire(prepare(settings, signal), () => undefined));
+  const programs = await withScope(signal, (scope) =>
+    scope.acquire(prepare(settings, signal), () => undefined),
+  );
   const base = beginSitting(settings, programs);
   const { results, progress } = base;
   const has = (part: Settings["parts"][number]) => settings.parts.includes(part);
-  progress(`etcd ${programs.etcd.version} (${programs.etcd.path}); the raw figures go to ${settings.out}`);
+  progress(
+    `etcd ${programs.etcd.version} (${programs.etcd.path}); the raw figures go to ${settings.out}`,
+  );
 
   const widest = regionParts.findLast(has) ?? (has("loss") ? "three" : undefined);
   if (widest !== undefined)
-    results.roundTrips.push(...(await withScope(signal, (scope) => measureRoundTrips(scope, programs.goTool, regionsOf[widest]))));
+    results.roundTrips.push(
+      ...(await withScope(signal, (scope) =>
+        measureRoundTrips(scope, programs.goTool, regionsOf[widest]),
+      )),
+    );
   if (has("machine") || has("three") || has("loss")) {
     await withScope(signal, async (scope) => {
       const injected = has("loss") ? await possibleFaults(scope, base) : [];
@@ -68,7 +76,14 @@ export async function compare(settings: Settings, signal: AbortSignal): Promise<
   }
   if (has("five")) {
     await withScope(signal, async (scope) => {
-      await measureRegions({ ...base, candidates: await startCandidates(scope, base, { ...programs, etcd3: null }, 5) }, "five", false);
+      await measureRegions(
+        {
+          ...base,
+          candidates: await startCandidates(scope, base, { ...programs, etcd3: null }, 5),
+        },
+        "five",
+        false,
+      );
     });
   }
   writeResults(settings.out, results);
@@ -76,7 +91,10 @@ export async function compare(settings: Settings, signal: AbortSignal): Promise<
   return results;
 }
 
-async function possibleFaults(scope: Scope, { results, progress }: Base): Promise<readonly Fault[]> {
+async function possibleFaults(
+  scope: Scope,
+  { results, progress }: Base,
+): Promise<readonly Fault[]> {
   const problem = await whyNoSlowDisk(scope);
   if (problem === null) return faults;
   const incident = `the slow disk is skipped: ${problem}`;
@@ -86,14 +104,20 @@ async function possibleFaults(scope: Scope, { results, progress }: Base): Promis
 }
 
 function checkMachine(): void {
-  if (process.platform !== "linux") throw new CommandError("the comparison runs only on Linux: it needs /proc and timerfd");
+  if (process.platform !== "linux")
+    throw new CommandError("the comparison runs only on Linux: it needs /proc and timerfd");
   if (memoryFileSystems.includes(statfsSync(tmpdir()).type))
-    throw new CommandError(`${tmpdir()} is in memory, so writes would not be durable: set TMPDIR to a folder on a disk`);
+    throw new CommandError(
+      `${tmpdir()} is in memory, so writes would not be durable: set TMPDIR to a folder on a disk`,
+    );
 }
 
 async function prepare({ baseline, parts }: Settings, signal: AbortSignal): Promise<Programs> {
   const found = findEtcd();
-  if (!distIsCurrent()) throw new CommandError("dist/ is out of date, and the sources would be measured in its place: run npm run build");
+  if (!distIsCurrent())
+    throw new CommandError(
+      "dist/ is out of date, and the sources would be measured in its place: run npm run build",
+    );
   return {
     epoxy: currentBuild(),
     baseline: baseline === null ? null : await buildCommit(baseline, signal),
@@ -128,7 +152,8 @@ function beginSitting(settings: Settings, { baseline }: Programs): Base {
       writeResults(settings.out, results);
     },
     save: () => writeResults(settings.out, results),
-    progress: (text) => console.error(`${new Date(Date.now() - startedMs).toISOString().slice(11, 19)} ${text}`),
+    progress: (text) =>
+      console.error(`${new Date(Date.now() - startedMs).toISOString().slice(11, 19)} ${text}`),
   };
 }
 
@@ -149,11 +174,16 @@ async function startCandidates(
     progress(`starting ${name}`);
     const plan = { members, port: settings.port + portOffsets[id], onIncident };
     const build = id === "etcd" ? null : programs[id];
-    const cluster = await (build === null ? startEtcd(scope, etcd, goTool, plan) : startEpoxy(scope, build, plan));
-    results.versions[id] ??= `${cluster.version}${build === null && etcd3 !== null ? ` (etcd3 ${etcd3Version} for Node.js)` : ""}`;
+    const cluster = await (build === null
+      ? startEtcd(scope, etcd, goTool, plan)
+      : startEpoxy(scope, build, plan));
+    results.versions[id] ??=
+      `${cluster.version}${build === null && etcd3 !== null ? ` (etcd3 ${etcd3Version} for Node.js)` : ""}`;
     const library = etcd3 === null ? null : (build?.root ?? etcd3);
     const idleTimeoutMs = idleTimeoutMsPerSecond * settings.seconds;
-    candidates.push(await createCandidate(scope, { id, cluster, goTool, library, idleTimeoutMs, onIncident }));
+    candidates.push(
+      await createCandidate(scope, { id, cluster, goTool, library, idleTimeoutMs, onIncident }),
+    );
   }
   return candidates;
 }

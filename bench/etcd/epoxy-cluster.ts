@@ -1,4 +1,7 @@
-/** Epoxy as it is deployed: the build, a worker beside each server, Temporal, a peer secret, and Redis with the files of deploy/redis. */
+/**
+ * Epoxy as it is deployed: the build, a worker beside each server, Temporal, a peer secret, and
+ * Redis with the files of deploy/redis.
+ */
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { type LocalCluster, startCluster } from "../../cli/dev/cluster.ts";
@@ -16,16 +19,34 @@ import type { Build } from "./programs.ts";
 
 /** Only guards against a hang. */
 const hangTimeoutMs = 180_000;
-/** A worker takes a pause for an outage of Temporal. After its next probe it restarts, which costs about half a second of CPU time. */
+/**
+ * A worker takes a pause for an outage of Temporal. After its next probe it restarts, which costs
+ * about half a second of CPU time.
+ */
 const resumeMs = 2_000;
 const patient = { timeoutMs: 60_000, maxAttempts: 100 };
 
-export async function startEpoxy(scope: Scope, build: Build, { members, port, onIncident }: ClusterPlan): Promise<Cluster> {
+export async function startEpoxy(
+  scope: Scope,
+  build: Build,
+  { members, port, onIncident }: ClusterPlan,
+): Promise<Cluster> {
   const { signal } = scope;
   const epoxy = join(build.root, "cli", "epoxy.mjs");
-  const onDied = ({ name, how, tail }: Died) => onIncident(`${name} died (${how}): ${lastCause(tail)}`);
+  const onDied = ({ name, how, tail }: Died) =>
+    onIncident(`${name} died (${how}): ${lastCause(tail)}`);
   const cluster = await scope.acquire(
-    startCluster({ datacenters: members, port, epoxy, peerSecret: randomBytes(32).toString("hex"), restart: true, signal }, { onDied }),
+    startCluster(
+      {
+        datacenters: members,
+        port,
+        epoxy,
+        peerSecret: randomBytes(32).toString("hex"),
+        restart: true,
+        signal,
+      },
+      { onDied },
+    ),
     (started) => {
       signalAll(started, "SIGCONT");
       return started.stop();
@@ -42,7 +63,10 @@ export async function startEpoxy(scope: Scope, build: Build, { members, port, on
     version: `Epoxy at ${build.commit} (cluster format ${format}, ${await describeRedis(redisUrl(first))})`,
     hasBoundedReads: await hasBoundedReads(first),
     endpoints,
-    peers: places.map((place) => ({ target: new URL(peerUrl(place)).host, header: `epoxy-from: ${idOf(place)}` })),
+    peers: places.map((place) => ({
+      target: new URL(peerUrl(place)).host,
+      header: `epoxy-from: ${idOf(place)}`,
+    })),
     resumeMs,
     pids: () => pidsOf(cluster),
     serverPids,
@@ -65,16 +89,27 @@ async function hasBoundedReads(place: DatacenterPlace): Promise<boolean> {
 function pidsOf(cluster: LocalCluster): ReturnType<Cluster["pids"]> {
   const members = cluster.datacenters().map((each) => each.pids());
   return {
-    store: members.flatMap(({ server, worker, store }) => [...server, ...worker, store]).filter((pid) => pid !== null),
+    store: members
+      .flatMap(({ server, worker, store }) => [...server, ...worker, store])
+      .filter((pid) => pid !== null),
     temporal: [cluster.temporal.pid()].filter((pid) => pid !== null),
   };
 }
 
 /** A change of addresses restarts no process, so the servers stay warm. */
-async function setPeerUrls(places: readonly DatacenterPlace[], urls: readonly string[], signal: AbortSignal): Promise<void> {
+async function setPeerUrls(
+  places: readonly DatacenterPlace[],
+  urls: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
   const first = places[0] as DatacenterPlace;
   const urlOf = (name: string) => urls[places.findIndex((place) => place.name === name)];
-  const replicas = (await viewAt(first)).replicas.map(({ id, name, apiUrl }) => ({ id, name, apiUrl, peerUrl: urlOf(name) }));
+  const replicas = (await viewAt(first)).replicas.map(({ id, name, apiUrl }) => ({
+    id,
+    name,
+    apiUrl,
+    peerUrl: urlOf(name),
+  }));
   const client = clientOf(first, [0], patient);
   await client.setReplicas({ replicas }).finally(() => client.close());
   for (const place of places) {

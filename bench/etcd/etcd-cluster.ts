@@ -17,11 +17,21 @@ import { batchKeys } from "./workloads.ts";
 
 type Member = { readonly name: string; readonly clientUrl: string; readonly peerUrl: string };
 /** See go/admin.go. */
-type AdminRequest = { readonly endpoints: readonly string[]; readonly leader?: number; readonly peerUrls?: readonly string[] };
+type AdminRequest = {
+  readonly endpoints: readonly string[];
+  readonly leader?: number;
+  readonly peerUrls?: readonly string[];
+};
 
-export async function startEtcd(scope: Scope, etcd: Etcd, goTool: string, plan: ClusterPlan): Promise<Cluster> {
+export async function startEtcd(
+  scope: Scope,
+  etcd: Etcd,
+  goTool: string,
+  plan: ClusterPlan,
+): Promise<Cluster> {
   for (let port = plan.port; port < plan.port + 2 * plan.members; port++)
-    if (await portIsTaken(port)) throw new CommandError(`port ${port} (etcd) is in use: choose other ports with --port N`);
+    if (await portIsTaken(port))
+      throw new CommandError(`port ${port} (etcd) is in use: choose other ports with --port N`);
   const urlAt = (offset: number) => `http://${host}:${plan.port + offset}`;
   const members = Array.from({ length: plan.members }, (_, i) => ({
     name: `etcd-${i + 1}`,
@@ -29,13 +39,19 @@ export async function startEtcd(scope: Scope, etcd: Etcd, goTool: string, plan: 
     peerUrl: urlAt(2 * i + 1),
   }));
   const endpoints = members.map(({ clientUrl }) => clientUrl);
-  const admin = startLineProcess<AdminRequest, number>(scope, "etcd's administration", [goTool, "admin"]);
+  const admin = startLineProcess<AdminRequest, number>(scope, "etcd's administration", [
+    goTool,
+    "admin",
+  ]);
 
   const watchdog = createWatchdog();
   const folder = mkdtempSync(join(tmpdir(), "epoxy-bench-etcd-"));
   watchdog.add(folder);
-  const onDied = ({ name, how, tail }: Died) => plan.onIncident(`${name} died (${how}): ${lastCause(tail)}`);
-  const processes = members.map((member) => supervise(specOf(etcd, folder, member, members), { watchdog, restart: true, onDied }));
+  const onDied = ({ name, how, tail }: Died) =>
+    plan.onIncident(`${name} died (${how}): ${lastCause(tail)}`);
+  const processes = members.map((member) =>
+    supervise(specOf(etcd, folder, member, members), { watchdog, restart: true, onDied }),
+  );
   const killAll = () => Promise.all(processes.map((each) => each.kill()));
   scope.defer(async () => {
     await killAll();
@@ -49,7 +65,10 @@ export async function startEtcd(scope: Scope, etcd: Etcd, goTool: string, plan: 
     version: `etcd ${etcd.version}`,
     hasBoundedReads: false,
     endpoints,
-    peers: members.map(({ peerUrl }) => ({ target: new URL(peerUrl).host, header: `x-peerurls: ${peerUrl}` })),
+    peers: members.map(({ peerUrl }) => ({
+      target: new URL(peerUrl).host,
+      header: `x-peerurls: ${peerUrl}`,
+    })),
     resumeMs: 0,
     pids: () => ({ store: serverPids(), temporal: [] }),
     serverPids,
@@ -68,7 +87,8 @@ export async function startEtcd(scope: Scope, etcd: Etcd, goTool: string, plan: 
     leader: () => admin.call({ endpoints }),
     async setPeerUrls(peerUrls) {
       await admin.call({ endpoints, peerUrls });
-      // etcd keeps its open streams to the old URLs until it restarts. It has no JIT compiler that would be cold then.
+      // etcd keeps its open streams to the old URLs until it restarts. It has no JIT compiler that
+      // would be cold then.
       await Promise.all(processes.map((each) => each.stop()));
       scope.signal.throwIfAborted();
       for (const each of processes) each.start();
@@ -77,7 +97,12 @@ export async function startEtcd(scope: Scope, etcd: Etcd, goTool: string, plan: 
   };
 }
 
-function specOf(etcd: Etcd, folder: string, { name, clientUrl, peerUrl }: Member, all: readonly Member[]): ProcessSpec {
+function specOf(
+  etcd: Etcd,
+  folder: string,
+  { name, clientUrl, peerUrl }: Member,
+  all: readonly Member[],
+): ProcessSpec {
   const settings = {
     name,
     "data-dir": join(folder, name),
@@ -93,5 +118,12 @@ function specOf(etcd: Etcd, folder: string, { name, clientUrl, peerUrl }: Member
   };
   const args = Object.entries(settings).map(([flag, value]) => `--${flag}=${value}`);
   // An empty environment, because ETCD_ variables are settings too.
-  return { name, command: etcd.path, args, env: {}, logFile: join(folder, `${name}.log`), graceMs: 10_000 };
+  return {
+    name,
+    command: etcd.path,
+    args,
+    env: {},
+    logFile: join(folder, `${name}.log`),
+    graceMs: 10_000,
+  };
 }

@@ -2,14 +2,31 @@
 import type { Region } from "../../cli/dev/wan.ts";
 import { median } from "../paired/rounds.ts";
 import { limitMs, type RegionPart, regionNames, regionsOf } from "./network.ts";
-import { type CandidateId, type CpuMs, candidatesOf, nameOf, type Results, type Run, runsOf } from "./results.ts";
+import {
+  type CandidateId,
+  type CpuMs,
+  candidatesOf,
+  nameOf,
+  type Results,
+  type Run,
+  runsOf,
+} from "./results.ts";
 import { batchKeys, countedBatches, onMachine, underWrites, type Workload } from "./workloads.ts";
 
 /** A figure of the part on one machine. `of` is NaN for a run that lacks it. */
-export type Figure = { readonly title: string; readonly workload: Workload; readonly digits: number; of(run: Run): number };
+export type Figure = {
+  readonly title: string;
+  readonly workload: Workload;
+  readonly digits: number;
+  of(run: Run): number;
+};
 export type Percentile = "p50Ms" | "p99Ms";
 /** The runs of one workload across regions, for one candidate and one place of the leader. */
-export type Series = { readonly candidate: CandidateId; readonly leader: Region | null; readonly runs: readonly Run[] };
+export type Series = {
+  readonly candidate: CandidateId;
+  readonly leader: Region | null;
+  readonly runs: readonly Run[];
+};
 
 export function rateOf(workload: Workload): Figure {
   const unit = workload.keysPerRequest > 1 ? "keys" : "requests";
@@ -41,7 +58,12 @@ export const bytesPerKey: Figure = {
 };
 
 function runsFor(results: Results, { workload }: Figure, candidate: CandidateId): Run[] {
-  return runsOf(results, "machine", candidate === "etcd" ? (workload.etcdCounterpart ?? workload) : workload, candidate);
+  return runsOf(
+    results,
+    "machine",
+    candidate === "etcd" ? (workload.etcdCounterpart ?? workload) : workload,
+    candidate,
+  );
 }
 
 export function valuesOf(results: Results, figure: Figure, candidate: CandidateId): number[] {
@@ -49,15 +71,31 @@ export function valuesOf(results: Results, figure: Figure, candidate: CandidateI
 }
 
 /** The ratio within each round that both candidates have finished. */
-export function pairedRatios(results: Results, figure: Figure, candidate: CandidateId, reference: CandidateId): number[] {
+export function pairedRatios(
+  results: Results,
+  figure: Figure,
+  candidate: CandidateId,
+  reference: CandidateId,
+): number[] {
   const references = runsFor(results, figure, reference);
   return runsFor(results, figure, candidate)
-    .flatMap((run) => references.filter(({ round }) => round === run.round).map((other) => figure.of(run) / figure.of(other)))
+    .flatMap((run) =>
+      references
+        .filter(({ round }) => round === run.round)
+        .map((other) => figure.of(run) / figure.of(other)),
+    )
     .filter(Number.isFinite);
 }
 
-/** Over all rounds together. Reads fall back in bursts, which the median of the rounds would hide. Empty if it was not measured. */
-export function pooledLocalShare(results: Results, part: RegionPart, candidate: CandidateId): number[] {
+/**
+ * Over all rounds together. Reads fall back in bursts, which the median of the rounds would hide.
+ * Empty if it was not measured.
+ */
+export function pooledLocalShare(
+  results: Results,
+  part: RegionPart,
+  candidate: CandidateId,
+): number[] {
   const runs = runsOf(results, part, underWrites.bounded, candidate);
   const local = runs.reduce((sum, { requests, localShare = 0 }) => sum + requests * localShare, 0);
   const all = runs.reduce((sum, { requests }) => sum + requests, 0);
@@ -74,17 +112,30 @@ export function multiplesOfLocal(results: Results, runs: readonly Run[]): number
 }
 
 /** The mean over the regions of latency divided by the network's limit. */
-export function multipleOfLimit({ endpoints }: Run, part: RegionPart, percentile: Percentile): number {
+export function multipleOfLimit(
+  { endpoints }: Run,
+  part: RegionPart,
+  percentile: Percentile,
+): number {
   const regions = regionsOf[part];
-  const multiples = regions.map((region, index) => (endpoints[index]?.[percentile] ?? Number.NaN) / limitMs(regions, region));
+  const multiples = regions.map(
+    (region, index) => (endpoints[index]?.[percentile] ?? Number.NaN) / limitMs(regions, region),
+  );
   return multiples.reduce((sum, each) => sum + each) / multiples.length;
 }
 
 /** Epoxy's builds, and then etcd with its leader in each region. */
 export function seriesOf(results: Results, part: RegionPart, workload: Workload): Series[] {
-  const builds = candidatesOf(results).flatMap((candidate) => (candidate === "etcd" ? [] : [{ candidate, leader: null }]));
+  const builds = candidatesOf(results).flatMap((candidate) =>
+    candidate === "etcd" ? [] : [{ candidate, leader: null }],
+  );
   return [...builds, ...regionsOf[part].map((leader) => ({ candidate: "etcd" as const, leader }))]
-    .map((each) => ({ ...each, runs: runsOf(results, part, workload, each.candidate).filter(({ leader }) => leader === each.leader) }))
+    .map((each) => ({
+      ...each,
+      runs: runsOf(results, part, workload, each.candidate).filter(
+        ({ leader }) => leader === each.leader,
+      ),
+    }))
     .filter(({ runs }) => runs.length > 0);
 }
 

@@ -26,10 +26,12 @@ export function readResults(file: string): Results {
 
 /** @returns the paths of the charts whose parts were measured */
 export function writeCharts(resultsFile: string, results: Results): string[] {
-  return Object.entries({ ".svg": chartOf(results), "-loss.svg": lossChartOf(results) }).flatMap(([ending, chart]) => {
-    if (chart === null) return [];
-    const file = resultsFile.replace(/\.json$/, ending);
-    writeFileSync(file, chart);
-    return [file];
-  });
+  return Object.entries({ ".svg": chartOf(results), "-loss.svg": lossChartOf(results) }).flatMap(
+    ([ending, chart]) => {
+      if (chart === null) return [];
+      const file = resultsFile.replace(/\.json$/, ending);
+      writeFileSync(file, chart);
+      return [file];
+    },
+  );
 }

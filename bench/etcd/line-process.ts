@@ -1,4 +1,7 @@
-/** A child process that responds to one JSON request at a time, in the protocol that go/main.go describes. */
+/**
+ * A child process that responds to one JSON request at a time, in the protocol that go/main.go
+ * describes.
+ */
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { CommandError } from "../../cli/exit.ts";
@@ -32,7 +35,10 @@ export function startLineProcess<Request, Result, Event = never>(
     async call(request, onEvent) {
       child.stdin.write(`${JSON.stringify(request)}\n`);
       for (let line = await lines.next(); line.done !== true; line = await lines.next()) {
-        const message = JSON.parse(line.value) as { event: Event } | { result: Result } | { error: string };
+        const message = JSON.parse(line.value) as
+          | { event: Event }
+          | { result: Result }
+          | { error: string };
         if ("result" in message) return message.result;
         if ("error" in message) throw new CommandError(`${name}: ${message.error}`);
         onEvent?.(message.event);

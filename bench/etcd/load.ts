@@ -1,4 +1,7 @@
-/** The interface of the two load generators: go/load.go, and service.ts for the client libraries of Node.js. */
+/**
+ * The interface of the two load generators: go/load.go, and service.ts for the client libraries of
+ * Node.js.
+ */
 
 /** Closed loops. Keys have 16 bytes and values 64. */
 export type Load = {
@@ -6,26 +9,48 @@ export type Load = {
   readonly endpoints: readonly string[];
   /** Spread evenly over the endpoints, from the first. */
   readonly clients: number;
-  /** Writes and batches have new keys. Reads are of preloaded keys, and fail if they find no value. */
+  /**
+   * Writes and batches have new keys. Reads are of preloaded keys, and fail if they find no value.
+   */
   readonly operation: "write" | "read" | "batch";
   readonly keysPerRequest: number;
   /** The share of writes that go to one common key. */
   readonly conflictShare: number;
-  /** Without it, reads are linearizable. `bounded` has `maxAgeMs=1000`. In etcd each of these is a serializable read. */
+  /**
+   * Without it, reads are linearizable. `bounded` has `maxAgeMs=1000`. In etcd each of these is a
+   * serializable read.
+   */
   readonly readMode?: "local" | "optimistic" | "bounded" | undefined;
   /** The number of keys from which each read chooses uniformly. Default 1. */
   readonly readKeys?: number | undefined;
-  /** In a timed run, each client begins one request in this interval, so that slow requests are as frequent as fast ones. */
+  /**
+   * In a timed run, each client begins one request in this interval, so that slow requests are as
+   * frequent as fast ones.
+   */
   readonly intervalMs?: number | undefined;
-  /** In a timed run, this many more clients at each endpoint write new keys. Their latencies are not measured. */
+  /**
+   * In a timed run, this many more clients at each endpoint write new keys. Their latencies are not
+   * measured.
+   */
   readonly writersEach?: number | undefined;
 } & Length;
 
-/** A number of successful requests, or a time. The ramp begins when every client has had a response, and is not measured. */
-export type Length = { readonly count: number } | { readonly rampSeconds: number; readonly seconds: number };
+/**
+ * A number of successful requests, or a time. The ramp begins when every client has had a response,
+ * and is not measured.
+ */
+export type Length =
+  { readonly count: number } | { readonly rampSeconds: number; readonly seconds: number };
 
-/** Of the requests that succeeded in the measured period. A failed request is retried, and its latency includes all attempts. */
-export type Latencies = { readonly requests: number; readonly p50Ms: number; readonly p99Ms: number };
+/**
+ * Of the requests that succeeded in the measured period. A failed request is retried, and its
+ * latency includes all attempts.
+ */
+export type Latencies = {
+  readonly requests: number;
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+};
 export type Measured = Latencies & {
   readonly seconds: number;
   /** The failed attempts of the whole run, including its ramp. */
@@ -33,7 +58,10 @@ export type Measured = Latencies & {
   readonly firstError: string;
   /** The share of bounded reads that were served locally. Other runs do not have it. */
   readonly localShare?: number;
-  /** For each endpoint that had clients. Empty for a client library, which chooses its endpoint itself. */
+  /**
+   * For each endpoint that had clients. Empty for a client library, which chooses its endpoint
+   * itself.
+   */
   readonly endpoints: readonly Latencies[];
 };
 

@@ -1,12 +1,28 @@
-/** Draws the write latency over time as an SVG, with a row for each fault: Epoxy beside etcd with the fault at its leader and at a follower. */
+/**
+ * Draws the write latency over time as an SVG, with a row for each fault: Epoxy beside etcd with
+ * the fault at its leader and at a follower.
+ */
 import { round } from "../../lab/svg.ts";
 import { formatNumber } from "../paired/report.ts";
 import { median } from "../paired/rounds.ts";
-import { type Fault, faults, type KeyClass, keyClasses, type LossTiming, slowDisk, worstMs } from "./loss.ts";
+import {
+  type Fault,
+  faults,
+  type KeyClass,
+  keyClasses,
+  type LossTiming,
+  slowDisk,
+  worstMs,
+} from "./loss.ts";
 import { type LossRun, lossesOf, type Results } from "./results.ts";
 import { rectangle, style, text } from "./svg.ts";
 
-type Panel = { readonly title: string; readonly runs: readonly LossRun[]; readonly column: number; readonly row: number };
+type Panel = {
+  readonly title: string;
+  readonly runs: readonly LossRun[];
+  readonly column: number;
+  readonly row: number;
+};
 
 const width = 840;
 const margin = 20;
@@ -27,7 +43,10 @@ const titles: Record<Fault, string> = {
   "slow disk": `Its disk takes ${slowDisk.syncMs} ms to sync`,
   "cut link": "One of its two links is cut",
 };
-const legend: Record<KeyClass, string> = { fresh: "fresh keys", contended: "a shared key, which all three regions write" };
+const legend: Record<KeyClass, string> = {
+  fresh: "fresh keys",
+  contended: "a shared key, which all three regions write",
+};
 const lineStyle = `
 .fresh, .contended, .grid, .loss { fill: none; stroke-linejoin: round } .right { text-anchor: end }
 .fresh { stroke: #0969da; stroke-width: 2.5 } .contended { stroke: #bc4c00; stroke-width: 2; stroke-dasharray: 5 3 }
@@ -38,7 +57,9 @@ const lineStyle = `
 
 /** @returns null if no loss was measured */
 export function lossChartOf(results: Results): string | null {
-  const rows = faults.filter((fault) => results.losses?.some((run) => run.fault === fault)).reverse();
+  const rows = faults
+    .filter((fault) => results.losses?.some((run) => run.fault === fault))
+    .reverse();
   const panels = rows
     .flatMap((fault, row) =>
       columns.map(({ subject, name }, column) => ({
@@ -70,33 +91,60 @@ export function lossChartOf(results: Results): string | null {
       `<path class="${keys}" d="M${margin + 130 * index} 66h26"/>`,
       text("left", margin + 130 * index + 32, 70, legend[keys]),
     ]),
-    ...columns.map(({ name }, column) => text("title", margin + column * panel.width + plot.left + plot.width / 2, headerHeight - 6, name)),
-    ...rows.map((fault, row) => text("left name", margin, headerHeight + row * panel.height + 16, titles[fault])),
+    ...columns.map(({ name }, column) =>
+      text(
+        "title",
+        margin + column * panel.width + plot.left + plot.width / 2,
+        headerHeight - 6,
+        name,
+      ),
+    ),
+    ...rows.map((fault, row) =>
+      text("left name", margin, headerHeight + row * panel.height + 16, titles[fault]),
+    ),
     ...panels.flatMap((each) => drawPanel(each, first.timing)),
-    text("", width / 2, height - 12, "When the write began, in seconds after the fault. Latency is on a logarithmic scale."),
+    text(
+      "",
+      width / 2,
+      height - 12,
+      "When the write began, in seconds after the fault. Latency is on a logarithmic scale.",
+    ),
     "</svg>\n",
   ].join("\n");
 }
 
 /** For each bucket, the median over the rounds of the slowest write at either survivor. */
 function curveMs(runs: readonly LossRun[], keys: KeyClass): number[] {
-  const timelines = runs.map(({ survivors }) => survivors.map((survivor) => survivor[keys].timelineMs));
-  return (timelines[0]?.[0] ?? []).map((_, bucket) => median(timelines.map((both) => Math.max(...both.map((each) => each[bucket] ?? 0)))));
+  const timelines = runs.map(({ survivors }) =>
+    survivors.map((survivor) => survivor[keys].timelineMs),
+  );
+  return (timelines[0]?.[0] ?? []).map((_, bucket) =>
+    median(timelines.map((both) => Math.max(...both.map((each) => each[bucket] ?? 0)))),
+  );
 }
 
 function captionOf(runs: readonly LossRun[]): string {
-  const [fresh, shared] = keyClasses.map((keys) => formatNumber(median(runs.map((run) => worstMs(run, keys, "slowestMs"))) / 1_000, 2));
+  const [fresh, shared] = keyClasses.map((keys) =>
+    formatNumber(median(runs.map((run) => worstMs(run, keys, "slowestMs"))) / 1_000, 2),
+  );
   return `Slowest: ${fresh} s fresh, ${shared} s shared`;
 }
 
 function heightShare(ms: number): number {
-  return Math.min(1, Math.max(0, Math.log(ms / axis.lowestMs) / Math.log(axis.highestMs / axis.lowestMs)));
+  return Math.min(
+    1,
+    Math.max(0, Math.log(ms / axis.lowestMs) / Math.log(axis.highestMs / axis.lowestMs)),
+  );
 }
 
-function drawPanel({ runs, column, row }: Panel, { beforeMs, afterMs, bucketMs }: LossTiming): string[] {
+function drawPanel(
+  { runs, column, row }: Panel,
+  { beforeMs, afterMs, bucketMs }: LossTiming,
+): string[] {
   const left = margin + column * panel.width;
   const top = headerHeight + row * panel.height;
-  const xOf = (ms: number) => round(left + plot.left + (plot.width * (ms + beforeMs)) / (beforeMs + afterMs));
+  const xOf = (ms: number) =>
+    round(left + plot.left + (plot.width * (ms + beforeMs)) / (beforeMs + afterMs));
   const yOf = (ms: number) => round(top + plot.top + plot.height * (1 - heightShare(ms)));
   const curves = keyClasses.map((keys) => {
     const points = curveMs(runs, keys).flatMap((ms, bucket) =>
@@ -110,7 +158,9 @@ function drawPanel({ runs, column, row }: Panel, { beforeMs, afterMs, bucketMs }
       `<path class="grid" d="M${xOf(-beforeMs)} ${yOf(ms)}h${plot.width}"/>`,
       text("right small", xOf(-beforeMs) - 6, yOf(ms) + 4, `${ms / 1_000} s`),
     ]),
-    ...ticksOf(afterMs / 1_000).map((seconds) => text("small", xOf(1_000 * seconds), yOf(0) + 16, seconds === 0 ? "fault" : `${seconds}`)),
+    ...ticksOf(afterMs / 1_000).map((seconds) =>
+      text("small", xOf(1_000 * seconds), yOf(0) + 16, seconds === 0 ? "fault" : `${seconds}`),
+    ),
     `<path class="loss" d="M${xOf(0)} ${top + plot.top}v${plot.height + 4}"/>`,
     ...curves,
   ];

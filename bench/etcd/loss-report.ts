@@ -1,6 +1,18 @@
-/** The tables of the faults in one region: an overview of each figure, and each healthy region for each class of keys. */
+/**
+ * The tables of the faults in one region: an overview of each figure, and each healthy region for
+ * each class of keys.
+ */
 import { formatNumber } from "../paired/report.ts";
-import { faults, type KeyClass, keyClasses, keyTitles, type OutageFigure, quorumMs, slowDisk, worstMs } from "./loss.ts";
+import {
+  faults,
+  type KeyClass,
+  keyClasses,
+  keyTitles,
+  type OutageFigure,
+  quorumMs,
+  slowDisk,
+  worstMs,
+} from "./loss.ts";
 import { regionNames, regionsOf } from "./network.ts";
 import { type LossRun, type LossSubject, lossesOf, nameOf, type Results } from "./results.ts";
 import { buildsOf, section, spread } from "./tables.ts";
@@ -9,14 +21,21 @@ export function lossSections(results: Results): (string | null)[] {
   const first = results.losses?.[0];
   if (first === undefined) return [];
   const loads = subjectsOf(results).map((subject) => {
-    const percents = faults.flatMap((fault) => lossesOf(results, fault, subject)).flatMap(({ cpuPercent }) => cpuPercent ?? []);
+    const percents = faults
+      .flatMap((fault) => lossesOf(results, fault, subject))
+      .flatMap(({ cpuPercent }) => cpuPercent ?? []);
     return `${titleOf(results, subject)} ${spread(percents, 0)}`;
   });
   const method = `${methodOf(first)} The CPU time of all members before the fault, in % of a core: ${loads.join(", ")}.`;
   return [
     overview(results, "pauseMs", "the longest pause", method),
     overview(results, "slowestMs", "the slowest write", "A write's latency includes its retries."),
-    overview(results, "medianMs", "the median write", "These are the writes that began during the fault."),
+    overview(
+      results,
+      "medianMs",
+      "the median write",
+      "These are the writes that began during the fault.",
+    ),
     ...keyClasses.map((keys) => byRegion(results, keys)),
   ];
 }
@@ -30,7 +49,12 @@ function titleOf(results: Results, subject: LossSubject): string {
   return subject === "etcd" ? "etcd, at the leader" : nameOf(results, subject);
 }
 
-function overview(results: Results, figure: OutageFigure, title: string, text: string): string | null {
+function overview(
+  results: Results,
+  figure: OutageFigure,
+  title: string,
+  text: string,
+): string | null {
   const subjects = subjectsOf(results);
   const rows = faults.flatMap((fault) =>
     keyClasses.flatMap((keys) => {
@@ -39,7 +63,9 @@ function overview(results: Results, figure: OutageFigure, title: string, text: s
           .map((run) => worstMs(run, keys, figure))
           .filter(Number.isFinite),
       );
-      return cells.flat().length === 0 ? [] : [[fault, keyTitles[keys], ...cells.map((values) => spread(values, 0))]];
+      return cells.flat().length === 0
+        ? []
+        : [[fault, keyTitles[keys], ...cells.map((values) => spread(values, 0))]];
     }),
   );
   const head = ["fault", "writes to", ...subjects.map((subject) => titleOf(results, subject))];
@@ -58,15 +84,28 @@ function byRegion(results: Results, keys: KeyClass): string | null {
         );
         if (outages.flat().length === 0) return [];
         const cells = (["pauseMs", "slowestMs"] as const).flatMap((figure) =>
-          outages.map((rounds) => rounds.map((outage) => outage[figure])).map((values) => spread(values, 0)),
+          outages
+            .map((rounds) => rounds.map((outage) => outage[figure]))
+            .map((values) => spread(values, 0)),
         );
-        return [[fault, regionNames[lost], regionNames[region], formatNumber(quorumMs(lost)), ...cells]];
+        return [
+          [fault, regionNames[lost], regionNames[region], formatNumber(quorumMs(lost)), ...cells],
+        ];
       }),
     ),
   );
-  const figures = ["pause", "slowest write"].flatMap((what) => subjects.map((subject) => `${what}, ${titleOf(results, subject)}`));
-  const text = "The round trip is that between the healthy regions. The fault moves on in each round, so a row has fewer runs.";
-  return section(`Each healthy region: ${keyTitles[keys]}`, text, ["fault", "in", "client", "round trip", ...figures], rows, 3);
+  const figures = ["pause", "slowest write"].flatMap((what) =>
+    subjects.map((subject) => `${what}, ${titleOf(results, subject)}`),
+  );
+  const text =
+    "The round trip is that between the healthy regions. The fault moves on in each round, so a row has fewer runs.";
+  return section(
+    `Each healthy region: ${keyTitles[keys]}`,
+    text,
+    ["fault", "in", "client", "round trip", ...figures],
+    rows,
+    3,
+  );
 }
 
 function methodOf({ timing, electionTimeoutMs }: LossRun): string {

@@ -1,4 +1,7 @@
-/** A fault in one of three regions, which is called lost even if it still serves: its load, which go/loss.go generates, and its figures. */
+/**
+ * A fault in one of three regions, which is called lost even if it still serves: its load, which
+ * go/loss.go generates, and its figures.
+ */
 import { type Region, roundTripMs } from "../../cli/dev/wan.ts";
 import type { Load } from "./load.ts";
 import { regionsOf } from "./network.ts";
@@ -8,19 +11,31 @@ export const faults = ["cut link", "slow disk", "partition", "kill"] as const;
 export type Fault = (typeof faults)[number];
 export const keyClasses = ["fresh", "contended"] as const;
 export type KeyClass = (typeof keyClasses)[number];
-export const keyTitles: Record<KeyClass, string> = { fresh: "fresh keys", contended: "the shared key" };
-/** `syncMs` is added to each sync. The usual timeout would cancel writes that are only slow, and so turn the delay into an outage. */
+export const keyTitles: Record<KeyClass, string> = {
+  fresh: "fresh keys",
+  contended: "the shared key",
+};
+/**
+ * `syncMs` is added to each sync. The usual timeout would cancel writes that are only slow, and so
+ * turn the delay into an outage.
+ */
 export const slowDisk = { syncMs: 500, timeoutMs: 5_000 } as const;
 
 /**
- * Each survivor writes fresh keys, and the one contended key that the lost region writes. These are open loops, so that a request that
- * waits for its timeout does not lengthen a pause.
+ * Each survivor writes fresh keys, and the one contended key that the lost region writes. These are
+ * open loops, so that a request that waits for its timeout does not lengthen a pause.
  */
 export type LossLoad = Pick<Load, "store" | "endpoints"> & { readonly lost: number } & LossTiming;
 export type LossTiming = {
-  /** Of a survivor's fresh keys, and of the lost region. It is below any round trip, so that region always has a write in flight. */
+  /**
+   * Of a survivor's fresh keys, and of the lost region. It is below any round trip, so that region
+   * always has a write in flight.
+   */
   readonly intervalMs: number;
-  /** Of a survivor's writes to the contended key. Their pause is long, so a lower rate resolves it and saves CPU time. */
+  /**
+   * Of a survivor's writes to the contended key. Their pause is long, so a lower rate resolves it
+   * and saves CPU time.
+   */
   readonly contendedIntervalMs: number;
   /** Of one attempt. A survivor's client then retries at the same member. */
   readonly timeoutMs: number;
@@ -32,9 +47,15 @@ export type LossTiming = {
 };
 
 export type Outage = {
-  /** The longest time between two consecutive successful responses, the later of which came after the loss. */
+  /**
+   * The longest time between two consecutive successful responses, the later of which came after
+   * the loss.
+   */
   readonly pauseMs: number;
-  /** The highest latency of a write that ended after the loss, with its retries. It shows a write that waits while others succeed. */
+  /**
+   * The highest latency of a write that ended after the loss, with its retries. It shows a write
+   * that waits while others succeed.
+   */
   readonly slowestMs: number;
   /** Of the writes that began within `afterMs` of the loss. Absent in older files. */
   readonly medianMs?: number;
@@ -70,7 +91,10 @@ export function worstMs({ survivors }: Loss, keys: KeyClass, figure: OutageFigur
   return Math.max(...survivors.map((survivor) => survivor[keys][figure] ?? Number.NaN));
 }
 
-/** A cut link is that to `next`, so three rounds cut each link once. For a fault at a follower, `third` is etcd's leader. */
+/**
+ * A cut link is that to `next`, so three rounds cut each link once. For a fault at a follower,
+ * `third` is etcd's leader.
+ */
 export function peersOf(lost: number): { readonly next: number; readonly third: number } {
   return { next: (lost + 1) % 3, third: (lost + 2) % 3 };
 }

@@ -6,10 +6,24 @@ import { inTurn } from "../paired/rounds.ts";
 import type { Candidate } from "./candidate.ts";
 import type { Length } from "./load.ts";
 import { type Fault, keyClasses, keyTitles, lossTimingOf, peersOf, worstMs } from "./loss.ts";
-import { electionTimeoutMs, leadersOfRound, limitMs, type RegionPart, regionsOf } from "./network.ts";
+import {
+  electionTimeoutMs,
+  leadersOfRound,
+  limitMs,
+  type RegionPart,
+  regionsOf,
+} from "./network.ts";
 import { nameOf, type Results, type Run, type Usage } from "./results.ts";
 import type { Settings } from "./settings.ts";
-import { acrossRegions, beforeLoss, countedBatches, onMachine, type Part, underWrites, type Workload } from "./workloads.ts";
+import {
+  acrossRegions,
+  beforeLoss,
+  countedBatches,
+  onMachine,
+  type Part,
+  underWrites,
+  type Workload,
+} from "./workloads.ts";
 
 export type Sitting = {
   readonly settings: Settings;
@@ -38,20 +52,36 @@ const rewarmWritesPerSecond = 250;
 export async function measureMachine(sitting: Sitting): Promise<void> {
   const { candidates, settings, results } = sitting;
   const { pairs, seconds } = settings;
-  const timed = (workload: Workload) => ({ rampSeconds: rampSecondsOf(workload, seconds / 8), seconds });
+  const timed = (workload: Workload) => ({
+    rampSeconds: rampSecondsOf(workload, seconds / 8),
+    seconds,
+  });
   const workloadsOf = ({ id, hasBoundedReads }: Candidate) =>
     Object.values<Workload>(onMachine).filter(({ etcdCounterpart, readMode }) =>
       id === "etcd" ? etcdCounterpart === undefined : readMode !== "bounded" || hasBoundedReads,
     );
   const usage: Usage[] = [];
   results.usage = usage;
-  const turnOf = (candidate: Candidate, round: Run["round"]): Turn => ({ part: "machine", candidate, round, leader: null });
+  const turnOf = (candidate: Candidate, round: Run["round"]): Turn => ({
+    part: "machine",
+    candidate,
+    round,
+    leader: null,
+  });
   const { single, writes64 } = onMachine;
   for (const candidate of candidates) {
     await candidate.takeTurn(0, async () => {
-      usage.push({ candidate: candidate.id, idleCpuPercent: await candidate.idleCpuPercent(idleTimeFactor * seconds), serverMiB: [] });
-      for (const workload of [single, writes64]) sitting.record(await run(sitting, turnOf(candidate, "cold"), workload, timed(workload)));
-      await warmUp(sitting, "machine", candidate, [writes64, ...workloadsOf(candidate).filter((each) => each !== writes64)]);
+      usage.push({
+        candidate: candidate.id,
+        idleCpuPercent: await candidate.idleCpuPercent(idleTimeFactor * seconds),
+        serverMiB: [],
+      });
+      for (const workload of [single, writes64])
+        sitting.record(await run(sitting, turnOf(candidate, "cold"), workload, timed(workload)));
+      await warmUp(sitting, "machine", candidate, [
+        writes64,
+        ...workloadsOf(candidate).filter((each) => each !== writes64),
+      ]);
     });
   }
   for (let round = 0; round < pairs; round++) {
@@ -59,7 +89,9 @@ export async function measureMachine(sitting: Sitting): Promise<void> {
       await candidate.takeTurn(0, async () => {
         for (const workload of workloadsOf(candidate))
           sitting.record(await run(sitting, turnOf(candidate, round), workload, timed(workload)));
-        usage.find((each) => each.candidate === candidate.id)?.serverMiB.push(...candidate.serverMiB());
+        usage
+          .find((each) => each.candidate === candidate.id)
+          ?.serverMiB.push(...candidate.serverMiB());
       });
     }
   }
@@ -81,33 +113,54 @@ export async function measureMachine(sitting: Sitting): Promise<void> {
 }
 
 /** @param isWarm whether the clusters have had the warm-up of the part on one machine */
-export async function measureRegions(sitting: Sitting, part: RegionPart, isWarm: boolean): Promise<void> {
+export async function measureRegions(
+  sitting: Sitting,
+  part: RegionPart,
+  isWarm: boolean,
+): Promise<void> {
   if (sitting.settings.only !== "tail") return regionRounds(sitting, part, isWarm);
-  // After a long pause, Epoxy's workers restart and collect garbage, which shows in a p99. So each cluster has all its rounds in a row.
-  for (const candidate of sitting.candidates) await regionRounds({ ...sitting, candidates: [candidate] }, part, isWarm);
+  // After a long pause, Epoxy's workers restart and collect garbage, which shows in a p99. So each
+  // cluster has all its rounds in a row.
+  for (const candidate of sitting.candidates)
+    await regionRounds({ ...sitting, candidates: [candidate] }, part, isWarm);
 }
 
 async function regionRounds(sitting: Sitting, part: RegionPart, isWarm: boolean): Promise<void> {
   const { candidates, settings } = sitting;
   const regions: readonly Region[] = regionsOf[part];
   const seconds = regionsTimeFactor * settings.seconds;
-  const subsets = { reads: Object.values(underWrites), tail: [acrossRegions.many, acrossRegions.conflicts] };
-  const all: Workload[] = settings.only === null ? [...Object.values(acrossRegions), ...subsets.reads] : subsets[settings.only];
-  const workloadsOf = ({ hasBoundedReads }: Candidate) => all.filter(({ readMode }) => readMode !== "bounded" || hasBoundedReads);
+  const subsets = {
+    reads: Object.values(underWrites),
+    tail: [acrossRegions.many, acrossRegions.conflicts],
+  };
+  const all: Workload[] =
+    settings.only === null
+      ? [...Object.values(acrossRegions), ...subsets.reads]
+      : subsets[settings.only];
+  const workloadsOf = ({ hasBoundedReads }: Candidate) =>
+    all.filter(({ readMode }) => readMode !== "bounded" || hasBoundedReads);
   for (const candidate of candidates) {
     await candidate.takeTurn(0, async () => {
-      await warmUp(sitting, part, candidate, [...(isWarm ? [] : [onMachine.writes64]), ...workloadsOf(candidate)]);
+      await warmUp(sitting, part, candidate, [
+        ...(isWarm ? [] : [onMachine.writes64]),
+        ...workloadsOf(candidate),
+      ]);
       await candidate.useRelay();
     });
   }
   for (let round = 0; round < settings.pairs; round++) {
     for (const candidate of inTurn(candidates, round)) {
-      for (const leader of candidate.id === "etcd" ? leadersOfRound(regions, round, settings.pairs) : [null]) {
+      for (const leader of candidate.id === "etcd"
+        ? leadersOfRound(regions, round, settings.pairs)
+        : [null]) {
         await candidate.takeTurn(leader === null ? 0 : regions.indexOf(leader), async () => {
           await candidate.delay(regions);
           for (const workload of workloadsOf(candidate)) {
             const rampSeconds = rampSecondsOf(workload, seconds / 10);
-            const measured = await run(sitting, { part, candidate, round, leader }, workload, { rampSeconds, seconds });
+            const measured = await run(sitting, { part, candidate, round, leader }, workload, {
+              rampSeconds,
+              seconds,
+            });
             // Local and bounded reads need no quorum.
             if (workload.readMode === undefined) checkDelayed(measured, regions);
             sitting.record(measured);
@@ -119,15 +172,23 @@ async function regionRounds(sitting: Sitting, part: RegionPart, isWarm: boolean)
 }
 
 /**
- * The lost region moves on in each round. etcd takes two turns, with its leader in that region and in another.
+ * The lost region moves on in each round. etcd takes two turns, with its leader in that region and
+ * in another.
  *
  * @param isWarm whether an earlier part has run on the clusters
  */
-export async function measureLoss(sitting: Sitting, faults: readonly Fault[], isWarm: boolean): Promise<void> {
+export async function measureLoss(
+  sitting: Sitting,
+  faults: readonly Fault[],
+  isWarm: boolean,
+): Promise<void> {
   const { candidates, settings, results } = sitting;
   const regions = regionsOf.three;
   const turns = candidates.flatMap((candidate) =>
-    (candidate.id === "etcd" ? [false, true] : [false]).map((isAtFollower) => ({ candidate, isAtFollower })),
+    (candidate.id === "etcd" ? [false, true] : [false]).map((isAtFollower) => ({
+      candidate,
+      isAtFollower,
+    })),
   );
   const rewarm = { count: Math.ceil(rewarmWritesPerSecond * settings.seconds) };
   for (const candidate of candidates) {
@@ -142,18 +203,42 @@ export async function measureLoss(sitting: Sitting, faults: readonly Fault[], is
     for (const { candidate, isAtFollower } of inTurn(turns, round)) {
       const leader = isAtFollower ? peersOf(member).third : member;
       const name = `${nameOf(results, candidate.id)}${isAtFollower ? " at a follower" : ""}`;
-      const turn = { candidate: candidate.id, round, lost, isAtFollower, electionTimeoutMs: electionTimeoutMs.three };
+      const turn = {
+        candidate: candidate.id,
+        round,
+        lost,
+        isAtFollower,
+        electionTimeoutMs: electionTimeoutMs.three,
+      };
       await candidate.takeTurn(leader, async () => {
         // The previous turn ended with a restart.
-        sitting.record(await run(sitting, { part: "loss", candidate, round: "warm-up", leader: null }, beforeLoss, rewarm));
+        sitting.record(
+          await run(
+            sitting,
+            { part: "loss", candidate, round: "warm-up", leader: null },
+            beforeLoss,
+            rewarm,
+          ),
+        );
         await candidate.delay(regions);
         for (const fault of faults) {
           const timing = lossTimingOf(settings.seconds, fault);
-          const loss = { ...turn, fault, timing, ...(await candidate.lose(member, leader, fault, timing)) };
+          const loss = {
+            ...turn,
+            fault,
+            timing,
+            ...(await candidate.lose(member, leader, fault, timing)),
+          };
           results.losses = [...(results.losses ?? []), loss];
           sitting.save();
-          const pauses = keyClasses.map((keys) => `${formatNumber(worstMs(loss, keys, "pauseMs"))} ms for ${keyTitles[keys]}`).join(", ");
-          sitting.progress(`loss, round ${round + 1}, ${name}, ${fault} in ${lost}: longest pause ${pauses}`);
+          const pauses = keyClasses
+            .map(
+              (keys) => `${formatNumber(worstMs(loss, keys, "pauseMs"))} ms for ${keyTitles[keys]}`,
+            )
+            .join(", ");
+          sitting.progress(
+            `loss, round ${round + 1}, ${name}, ${fault} in ${lost}: longest pause ${pauses}`,
+          );
         }
       });
     }
@@ -164,27 +249,49 @@ function rampSecondsOf({ readMode }: Workload, usualSeconds: number): number {
   return Math.max(usualSeconds, readMode === "bounded" ? boundedRampSeconds : 0);
 }
 
-async function warmUp(sitting: Sitting, part: Part, candidate: Candidate, workloads: readonly Workload[]): Promise<void> {
+async function warmUp(
+  sitting: Sitting,
+  part: Part,
+  candidate: Candidate,
+  workloads: readonly Workload[],
+): Promise<void> {
   for (const workload of workloads) {
     const count = workload.warmUp(sitting.settings.warmUp);
-    if (count > 0) sitting.record(await run(sitting, { part, candidate, round: "warm-up", leader: null }, workload, { count }));
+    if (count > 0)
+      sitting.record(
+        await run(sitting, { part, candidate, round: "warm-up", leader: null }, workload, {
+          count,
+        }),
+      );
   }
 }
 
-async function run({ results, progress }: Sitting, turn: Turn, workload: Workload, length: Length): Promise<Run> {
+async function run(
+  { results, progress }: Sitting,
+  turn: Turn,
+  workload: Workload,
+  length: Length,
+): Promise<Run> {
   const { part, candidate, round, leader } = turn;
   const measured = await candidate.run(workload, length);
   const { requests, seconds, p50Ms, p99Ms, failed, firstError } = measured;
   const phase = typeof round === "number" ? `round ${round + 1}` : round;
   const name = `${nameOf(results, candidate.id)}${leader === null ? "" : ` led from ${leader}`}`;
   const figures = `${formatNumber(requests / seconds)} a second, p50 ${formatNumber(p50Ms, 2)} ms, p99 ${formatNumber(p99Ms, 2)} ms`;
-  progress(`${part}, ${phase}, ${name}, ${workload.title}: ${figures}${failed === 0 ? "" : `, ${failed} failed (${firstError})`}`);
+  progress(
+    `${part}, ${phase}, ${name}, ${workload.title}: ${figures}${failed === 0 ? "" : `, ${failed} failed (${firstError})`}`,
+  );
   return { ...turn, candidate: candidate.id, workload: workload.id, ...measured };
 }
 
-/** @throws CommandError if a latency is below the network's limit, which means that peers bypass the delay */
+/**
+ * @throws CommandError if a latency is below the network's limit, which means that peers bypass the
+ *   delay
+ */
 function checkDelayed({ candidate, workload, endpoints }: Run, regions: readonly Region[]): void {
-  const tooFast = regions.find((region, index) => (endpoints[index]?.p50Ms ?? 0) < limitMs(regions, region));
+  const tooFast = regions.find(
+    (region, index) => (endpoints[index]?.p50Ms ?? 0) < limitMs(regions, region),
+  );
   if (tooFast !== undefined)
     throw new CommandError(
       `${candidate} was faster than the network allows in ${tooFast} (${workload}): its peers bypass the relay's delay`,

@@ -1,4 +1,7 @@
-/** Finds or builds the programs that the comparison runs. What it builds or installs is kept in the user's cache. */
+/**
+ * Finds or builds the programs that the comparison runs. What it builds or installs is kept in the
+ * user's cache.
+ */
 import { execFile } from "node:child_process";
 import { existsSync, renameSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -27,12 +30,15 @@ export function findGo(): string | null {
  */
 export function findEtcd(env: NodeJS.ProcessEnv = process.env): Etcd | null {
   const named = env["ETCD"] ?? "";
-  for (const path of named === "" ? [onPath("etcd", env["PATH"]), onPath("etcd", cacheBin())] : [named]) {
+  for (const path of named === ""
+    ? [onPath("etcd", env["PATH"]), onPath("etcd", cacheBin())]
+    : [named]) {
     if (path === null) continue;
     const version = /^etcd Version: (\S+)/.exec(outputOf(path, "--version") ?? "")?.[1];
     if (version?.startsWith("3.6.")) return { path, version };
     const problem = `${path} is ${version === undefined ? "not a working etcd" : `etcd ${version}`}`;
-    if (named !== "") throw new UsageError(`${problem}: set ETCD to etcd 3.6, or unset it to have that built`);
+    if (named !== "")
+      throw new UsageError(`${problem}: set ETCD to etcd 3.6, or unset it to have that built`);
     console.error(`${problem}, and is skipped: the comparison needs etcd 3.6`);
   }
   return null;
@@ -43,7 +49,8 @@ export async function buildEtcd(signal: AbortSignal): Promise<Etcd> {
   console.error("building etcd with Go, which takes some minutes, once");
   await goBuild("etcd", "go.etcd.io/etcd/server/v3", signal);
   const built = findEtcd();
-  if (built === null) throw new CommandError(`the etcd that was built in ${cacheBin()} does not run`);
+  if (built === null)
+    throw new CommandError(`the etcd that was built in ${cacheBin()} does not run`);
   return built;
 }
 
@@ -60,7 +67,10 @@ async function goBuild(name: string, goPackage: string, signal: AbortSignal): Pr
   return path;
 }
 
-/** Installs etcd's client for Node.js outside the checkout, since it is no dependency of Epoxy. @returns the folder of its node_modules */
+/**
+ * Installs etcd's client for Node.js outside the checkout, since it is no dependency of Epoxy.
+ * @returns the folder of its node_modules
+ */
 export function installEtcd3(signal: AbortSignal): Promise<string> {
   return cached(`etcd3-${etcd3Version}`, (folder) =>
     run(["npm", "install", "--prefix", ".", ...npmFlags, `etcd3@${etcd3Version}`], folder, signal),
@@ -69,14 +79,37 @@ export function installEtcd3(signal: AbortSignal): Promise<string> {
 
 /** This checkout, which scripts/bench.mjs has built. */
 export function currentBuild(): Build {
-  const commit = outputOf("git", "-C", packageRoot, "describe", "--always", "--dirty", "--abbrev=7", "--exclude=*");
+  const commit = outputOf(
+    "git",
+    "-C",
+    packageRoot,
+    "describe",
+    "--always",
+    "--dirty",
+    "--abbrev=7",
+    "--exclude=*",
+  );
   return { root: packageRoot, commit: commit ?? "an unknown commit" };
 }
 
-/** Builds a commit with the packages of its own lock file. @throws UsageError if there is no such commit */
+/**
+ * Builds a commit with the packages of its own lock file.
+ * @throws UsageError if there is no such commit
+ */
 export async function buildCommit(name: string, signal: AbortSignal): Promise<Build> {
-  const id = outputOf("git", "-C", packageRoot, "rev-parse", "--verify", "--end-of-options", `${name}^{commit}`);
-  if (id === null) throw new UsageError(`--baseline must name a commit of this repository, not ${JSON.stringify(name)}`);
+  const id = outputOf(
+    "git",
+    "-C",
+    packageRoot,
+    "rev-parse",
+    "--verify",
+    "--end-of-options",
+    `${name}^{commit}`,
+  );
+  if (id === null)
+    throw new UsageError(
+      `--baseline must name a commit of this repository, not ${JSON.stringify(name)}`,
+    );
   const root = await cached(`build-${id}`, async (folder) => {
     await run(["git", "archive", "--output", join(folder, "source.tar"), id], packageRoot, signal);
     await run(["tar", "-xf", "source.tar"], folder, signal);
@@ -90,9 +123,16 @@ export async function buildCommit(name: string, signal: AbortSignal): Promise<Bu
 }
 
 /** The `epoxy` command of a built checkout, or else of the commit with that name. */
-export async function baselineLauncher(folderOrCommit: string, signal: AbortSignal): Promise<string> {
+export async function baselineLauncher(
+  folderOrCommit: string,
+  signal: AbortSignal,
+): Promise<string> {
   const launcherIn = (root: string) => resolve(root, "cli", "epoxy.mjs");
-  return launcherIn(existsSync(launcherIn(folderOrCommit)) ? folderOrCommit : (await buildCommit(folderOrCommit, signal)).root);
+  return launcherIn(
+    existsSync(launcherIn(folderOrCommit))
+      ? folderOrCommit
+      : (await buildCommit(folderOrCommit, signal)).root,
+  );
 }
 
 /** The folder gets its name only when it is complete. */
@@ -107,8 +147,14 @@ async function cached(name: string, fill: (folder: string) => Promise<void>): Pr
   return folder;
 }
 
-function run([program, ...args]: readonly [string, ...string[]], cwd: string, signal: AbortSignal): Promise<void> {
+function run(
+  [program, ...args]: readonly [string, ...string[]],
+  cwd: string,
+  signal: AbortSignal,
+): Promise<void> {
   return new Promise((resolve, reject) => {
-    execFile(program, args, { cwd, signal }, (error) => (error === null ? resolve() : reject(new CommandError(error.message.trim()))));
+    execFile(program, args, { cwd, signal }, (error) =>
+      error === null ? resolve() : reject(new CommandError(error.message.trim())),
+    );
   });
 }

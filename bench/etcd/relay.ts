@@ -1,4 +1,7 @@
-/** Controls the relay of go/relay.go, which delays or partitions the traffic between the members of one cluster. */
+/**
+ * Controls the relay of go/relay.go, which delays or partitions the traffic between the members of
+ * one cluster.
+ */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { host } from "../../cli/dev/layout.ts";
@@ -8,7 +11,10 @@ import type { Scope } from "../paired/run.ts";
 import { startLineProcess } from "./line-process.ts";
 import type { RoundTrip } from "./results.ts";
 
-/** `target` is the address of the peer port, and `header` a line in lower case that only this member sends to its peers. */
+/**
+ * `target` is the address of the peer port, and `header` a line in lower case that only this member
+ * sends to its peers.
+ */
 export type RelayedMember = { readonly target: string; readonly header: string };
 export type Relay = {
   readonly pid: number;
@@ -35,7 +41,11 @@ type State = { readonly ports: readonly number[]; readonly bytes: number };
 
 const pings = 11;
 
-export async function startRelay(scope: Scope, goTool: string, members: readonly RelayedMember[]): Promise<Relay> {
+export async function startRelay(
+  scope: Scope,
+  goTool: string,
+  members: readonly RelayedMember[],
+): Promise<Relay> {
   const relay = startLineProcess<Request, State>(scope, "the relay", [goTool, "relay"]);
   const { ports } = await relay.call({ members });
   return {
@@ -53,8 +63,14 @@ export async function startRelay(scope: Scope, goTool: string, members: readonly
 }
 
 /** Times an echo between each pair of regions, through a relay of its own. */
-export async function measureRoundTrips(scope: Scope, goTool: string, regions: readonly Region[]): Promise<RoundTrip[]> {
-  const echo = createServer({ noDelay: true }, (socket) => socket.on("error", () => undefined).pipe(socket)).listen(0, host);
+export async function measureRoundTrips(
+  scope: Scope,
+  goTool: string,
+  regions: readonly Region[],
+): Promise<RoundTrip[]> {
+  const echo = createServer({ noDelay: true }, (socket) =>
+    socket.on("error", () => undefined).pipe(socket),
+  ).listen(0, host);
   scope.defer(() => echo.close());
   await once(echo, "listening");
   const target = `${host}:${(echo.address() as AddressInfo).port}`;
@@ -62,10 +78,16 @@ export async function measureRoundTrips(scope: Scope, goTool: string, regions: r
   const members = regions.map((region) => ({ target, header: headerOf(region) }));
   const relay = await startRelay(scope, goTool, members);
   await relay.setDelays(regions);
-  const pairs = regions.flatMap((from, index) => regions.slice(index + 1).map((to) => ({ from, to })));
+  const pairs = regions.flatMap((from, index) =>
+    regions.slice(index + 1).map((to) => ({ from, to })),
+  );
   return Promise.all(
     pairs.map(async ({ from, to }) => {
-      const socket = connect({ host, port: Number(new URL(relay.urls[regions.indexOf(to)] ?? "").port), noDelay: true });
+      const socket = connect({
+        host,
+        port: Number(new URL(relay.urls[regions.indexOf(to)] ?? "").port),
+        noDelay: true,
+      });
       const timesMs: number[] = [];
       while (timesMs.length < pings) {
         const sentMs = performance.now();

@@ -8,7 +8,12 @@ import type { Part, WarmUpCounts, Workload } from "./workloads.ts";
 export type CandidateId = "etcd" | "epoxy" | "baseline";
 
 /** In the measured period. `store` is all members: for Epoxy their servers, workers and Redis. */
-export type CpuMs = { readonly store: number; readonly temporal: number; readonly generator: number; readonly relay: number };
+export type CpuMs = {
+  readonly store: number;
+  readonly temporal: number;
+  readonly generator: number;
+  readonly relay: number;
+};
 export type Run = Measured & {
   readonly part: Part;
   readonly workload: Workload["id"];
@@ -37,8 +42,15 @@ export type LossRun = Loss & {
 };
 /** `etcd` has the fault at its leader, and `follower` is etcd with the fault at a follower. */
 export type LossSubject = CandidateId | "follower";
-/** `idleCpuPercent` is of one core, and null if a process ended meanwhile. `serverMiB` has each server after each turn. */
-export type Usage = { readonly candidate: CandidateId; readonly idleCpuPercent: number | null; readonly serverMiB: number[] };
+/**
+ * `idleCpuPercent` is of one core, and null if a process ended meanwhile. `serverMiB` has each
+ * server after each turn.
+ */
+export type Usage = {
+  readonly candidate: CandidateId;
+  readonly idleCpuPercent: number | null;
+  readonly serverMiB: number[];
+};
 export type RoundTrip = { readonly from: Region; readonly to: Region; readonly measuredMs: number };
 
 export type Results = {
@@ -71,12 +83,24 @@ export function nameOf({ baseline }: Results, candidate: CandidateId): string {
 }
 
 /** The runs of the rounds, in order. */
-export function runsOf({ runs }: Results, part: Part, workload: Workload, candidate: CandidateId): Run[] {
+export function runsOf(
+  { runs }: Results,
+  part: Part,
+  workload: Workload,
+  candidate: CandidateId,
+): Run[] {
   return runs.filter(
-    (run) => run.part === part && run.workload === workload.id && run.candidate === candidate && typeof run.round === "number",
+    (run) =>
+      run.part === part &&
+      run.workload === workload.id &&
+      run.candidate === candidate &&
+      typeof run.round === "number",
   );
 }
 
 export function lossesOf({ losses = [] }: Results, fault: Fault, subject: LossSubject): LossRun[] {
-  return losses.filter((run) => run.fault === fault && (run.isAtFollower === true ? "follower" : run.candidate) === subject);
+  return losses.filter(
+    (run) =>
+      run.fault === fault && (run.isAtFollower === true ? "follower" : run.candidate) === subject,
+  );
 }

@@ -1,6 +1,7 @@
 /**
- * A Node.js service that writes through a client library, with many calls in flight. It stays up between runs, so that its compiled code
- * stays warm. Its argument is the folder from which it resolves the library, and it speaks the protocol of go/main.go.
+ * A Node.js service that writes through a client library, with many calls in flight. It stays up
+ * between runs, so that its compiled code stays warm. Its argument is the folder from which it
+ * resolves the library, and it speaks the protocol of go/main.go.
  */
 import { createRequire } from "node:module";
 import { join } from "node:path";
@@ -23,13 +24,19 @@ const hangTimeoutMs = 180_000;
 const requireLibrary = createRequire(join(process.argv[2] ?? "", "package.json"));
 let written = 0;
 
-/** Each library has its default settings. Both get only the first endpoint, which is etcd's leader. */
+/**
+ * Each library has its default settings. Both get only the first endpoint, which is etcd's leader.
+ */
 async function connect({ store, endpoints }: Load): Promise<Writer> {
   if (store === "etcd") {
-    const client = new (requireLibrary("etcd3") as { Etcd3: Etcd3 }).Etcd3({ hosts: endpoints.slice(0, 1) });
+    const client = new (requireLibrary("etcd3") as { Etcd3: Etcd3 }).Etcd3({
+      hosts: endpoints.slice(0, 1),
+    });
     return { write: (key) => client.put(key).value(value), close: () => client.close() };
   }
-  const library: { createClient: typeof createClient } = await import(pathToFileURL(requireLibrary.resolve("epoxy/client")).href);
+  const library: { createClient: typeof createClient } = await import(
+    pathToFileURL(requireLibrary.resolve("epoxy/client")).href
+  );
   const client = library.createClient({ endpoints: endpoints.slice(0, 1) });
   return { write: (key) => client.put(key, value), close: () => client.close() };
 }
@@ -57,7 +64,8 @@ async function run(load: Load): Promise<Measured> {
   async function loop(): Promise<void> {
     while (remaining-- > 0) await write();
   }
-  const startAll = (act: () => Promise<void>) => Promise.all(Array.from({ length: load.clients }, act));
+  const startAll = (act: () => Promise<void>) =>
+    Promise.all(Array.from({ length: load.clients }, act));
 
   if ("seconds" in load) await startAll(write);
   const loops = startAll(loop);

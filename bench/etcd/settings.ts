@@ -8,7 +8,10 @@ import { type Part, parts, type WarmUpCounts } from "./workloads.ts";
 
 export type Settings = {
   readonly parts: readonly Part[];
-  /** Not null if only the reads under a write load, or only the writes of 16 clients a region, are measured. */
+  /**
+   * Not null if only the reads under a write load, or only the writes of 16 clients a region, are
+   * measured.
+   */
   readonly only: "reads" | "tail" | null;
   readonly baseline: string | null;
   readonly pairs: number;
@@ -38,7 +41,8 @@ const countRange = { min: 1, max: 10_000_000 };
 /** @throws UsageError */
 export function settingsOf(options: Options): Settings {
   const other = Object.keys(options).find((name) => name !== "from");
-  if (options.from !== undefined && other !== undefined) throw new UsageError(`--from measures nothing: leave out --${other}`);
+  if (options.from !== undefined && other !== undefined)
+    throw new UsageError(`--from measures nothing: leave out --${other}`);
   const time = new Date().toISOString().slice(0, 19).replaceAll(":", "");
   const only = onlyOf(options);
   const defaults = {
@@ -47,7 +51,10 @@ export function settingsOf(options: Options): Settings {
   };
   const chosen = partsOf(options.parts ?? defaults.parts.join(","));
   // The load during a loss is light, so it does not need fully optimized code.
-  const warmUp = chosen.join() === "loss" ? { writes: "5000", single: "3000" } : { writes: defaults.writes, single: "20000" };
+  const warmUp =
+    chosen.join() === "loss"
+      ? { writes: "5000", single: "3000" }
+      : { writes: defaults.writes, single: "20000" };
   return {
     parts: chosen,
     only,
@@ -56,7 +63,10 @@ export function settingsOf(options: Options): Settings {
     seconds: numberOf("--seconds", options.seconds ?? "2", 0.1, 600),
     warmUp: {
       writes: integer("--warmup-writes", options["warmup-writes"] ?? warmUp.writes, countRange),
-      single: only !== null ? 0 : integer("--warmup-single", options["warmup-single"] ?? warmUp.single, countRange),
+      single:
+        only !== null
+          ? 0
+          : integer("--warmup-single", options["warmup-single"] ?? warmUp.single, countRange),
     },
     out: jsonFile("--out", options.out ?? join(packageRoot, ".epoxy", `etcd-${time}.json`)),
     from: options.from === undefined ? null : jsonFile("--from", options.from),
@@ -66,21 +76,29 @@ export function settingsOf(options: Options): Settings {
 
 function onlyOf({ only, parts = "", "warmup-single": single }: Options): Settings["only"] {
   if (only === undefined) return null;
-  if (only !== "reads" && only !== "tail") throw new UsageError(`--only takes reads or tail, not ${JSON.stringify(only)}`);
-  if (parts.split(",").includes("machine")) throw new UsageError(`--only ${only} measures across regions: leave machine out of --parts`);
-  if (parts.split(",").includes("loss")) throw new UsageError(`--only ${only} loses no region: leave loss out of --parts`);
-  if (single !== undefined) throw new UsageError(`--only ${only} has no single writers: leave out --warmup-single`);
+  if (only !== "reads" && only !== "tail")
+    throw new UsageError(`--only takes reads or tail, not ${JSON.stringify(only)}`);
+  if (parts.split(",").includes("machine"))
+    throw new UsageError(`--only ${only} measures across regions: leave machine out of --parts`);
+  if (parts.split(",").includes("loss"))
+    throw new UsageError(`--only ${only} loses no region: leave loss out of --parts`);
+  if (single !== undefined)
+    throw new UsageError(`--only ${only} has no single writers: leave out --warmup-single`);
   return only;
 }
 
 function partsOf(list: string): Part[] {
   const names = list.split(",");
   const unknown = names.find((name) => !parts.some((part) => part === name));
-  if (unknown !== undefined) throw new UsageError(`--parts has no part ${JSON.stringify(unknown)}: choose from ${parts.join(", ")}`);
+  if (unknown !== undefined)
+    throw new UsageError(
+      `--parts has no part ${JSON.stringify(unknown)}: choose from ${parts.join(", ")}`,
+    );
   return parts.filter((part) => names.includes(part));
 }
 
 function jsonFile(option: string, path: string): string {
-  if (!path.endsWith(".json")) throw new UsageError(`${option} must name a .json file, not ${JSON.stringify(path)}`);
+  if (!path.endsWith(".json"))
+    throw new UsageError(`${option} must name a .json file, not ${JSON.stringify(path)}`);
   return resolve(path);
 }

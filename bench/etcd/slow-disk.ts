@@ -1,4 +1,7 @@
-/** Emulates a slow disk by delaying the syncs of a process. It uses strace, because etcd calls the kernel without libc. */
+/**
+ * Emulates a slow disk by delaying the syncs of a process. It uses strace, because etcd calls the
+ * kernel without libc.
+ */
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { CommandError, messageOf } from "../../cli/exit.ts";
@@ -6,11 +9,25 @@ import type { Scope } from "../paired/run.ts";
 
 const syncCalls = "fsync,fdatasync";
 
-/** @returns a function that ends the delay  @throws CommandError if strace is missing, or may not attach */
-export async function delaySyncs(scope: Scope, pid: number, delayMs: number): Promise<() => Promise<void>> {
+/**
+ * @returns a function that ends the delay
+ * @throws CommandError if strace is missing, or may not attach
+ */
+export async function delaySyncs(
+  scope: Scope,
+  pid: number,
+  delayMs: number,
+): Promise<() => Promise<void>> {
   scope.signal.throwIfAborted();
-  const injection = ["-e", `trace=${syncCalls}`, "-e", `inject=${syncCalls}:delay_exit=${1_000 * delayMs}`];
-  const strace = spawn("strace", ["-f", "-o", "/dev/null", ...injection, "-p", `${pid}`], { stdio: ["ignore", "ignore", "pipe"] });
+  const injection = [
+    "-e",
+    `trace=${syncCalls}`,
+    "-e",
+    `inject=${syncCalls}:delay_exit=${1_000 * delayMs}`,
+  ];
+  const strace = spawn("strace", ["-f", "-o", "/dev/null", ...injection, "-p", `${pid}`], {
+    stdio: ["ignore", "ignore", "pipe"],
+  });
   const closed = new Promise<void>((resolve) => strace.once("close", () => resolve()));
   const detach = (): Promise<void> => {
     if (strace.pid !== undefined) strace.kill("SIGINT");
@@ -27,7 +44,9 @@ export async function delaySyncs(scope: Scope, pid: number, delayMs: number): Pr
       else cause = line;
     });
     const remedy = "install strace, and run as root or with kernel.yama.ptrace_scope=0";
-    strace.once("close", () => reject(new CommandError(`cannot delay the syncs of process ${pid} (${cause}): ${remedy}`)));
+    strace.once("close", () =>
+      reject(new CommandError(`cannot delay the syncs of process ${pid} (${cause}): ${remedy}`)),
+    );
   });
   return detach;
 }

@@ -12,7 +12,15 @@ import {
   singleCpu,
   singleP50,
 } from "./figures.ts";
-import { type Fault, faults, type KeyClass, keyClasses, keyTitles, quorumMs, worstMs } from "./loss.ts";
+import {
+  type Fault,
+  faults,
+  type KeyClass,
+  keyClasses,
+  keyTitles,
+  quorumMs,
+  worstMs,
+} from "./loss.ts";
 import { type RegionPart, regionParts } from "./network.ts";
 import { type CandidateId, lossesOf, type Results, runsOf } from "./results.ts";
 import { acrossRegions, onMachine, underWrites, type Workload } from "./workloads.ts";
@@ -32,7 +40,9 @@ export const summaryRows: readonly SummaryRow[] = [
   toLimit(acrossRegions.many, "p50Ms"),
   ...regionParts.flatMap(boundedReads),
   ...faults.flatMap(pauses),
-  ...[onMachine.local64, onMachine.optimistic64, onMachine.bounded64, onMachine.linearizable64].map(rateOf).map(toEtcd),
+  ...[onMachine.local64, onMachine.optimistic64, onMachine.bounded64, onMachine.linearizable64]
+    .map(rateOf)
+    .map(toEtcd),
   ...[onMachine.local1, onMachine.linearizable1].map(p50Of).map(toEtcd),
   toEtcd(singleP50),
   toEtcd(singleCpu),
@@ -48,7 +58,10 @@ function toLimit(workload: Workload, percentile: Percentile): SummaryRow {
   return {
     title: `three regions, ${workload.title}: ${percentile.replace("Ms", "")}`,
     reference: "the network's limit",
-    ratios: (results, candidate) => runsOf(results, "three", workload, candidate).map((run) => multipleOfLimit(run, "three", percentile)),
+    ratios: (results, candidate) =>
+      runsOf(results, "three", workload, candidate).map((run) =>
+        multipleOfLimit(run, "three", percentile),
+      ),
   };
 }
 
@@ -63,7 +76,8 @@ function boundedReads(part: RegionPart): SummaryRow[] {
     {
       title: `${title}: p50`,
       reference: "a local read",
-      ratios: (results, candidate) => multiplesOfLocal(results, runsOf(results, part, underWrites.bounded, candidate)),
+      ratios: (results, candidate) =>
+        multiplesOfLocal(results, runsOf(results, part, underWrites.bounded, candidate)),
     },
   ];
 }
@@ -76,7 +90,9 @@ function pauses(fault: Fault): SummaryRow[] {
       title: titleOf("fresh"),
       reference: "the round trip between the others",
       ratios: (results, candidate) =>
-        lossesOf(results, fault, candidate).map((run) => worstMs(run, "fresh", "pauseMs") / quorumMs(run.lost)),
+        lossesOf(results, fault, candidate).map(
+          (run) => worstMs(run, "fresh", "pauseMs") / quorumMs(run.lost),
+        ),
     },
     ...keyClasses.map(
       (keys): SummaryRow => ({
@@ -95,6 +111,15 @@ function pauses(fault: Fault): SummaryRow[] {
 
 function toEtcd(figure: Figure): SummaryRow {
   const { generator, readMode } = figure.workload;
-  const reference = generator === "node" ? "etcd with `etcd3`" : readMode === undefined ? "etcd" : "etcd's serializable reads";
-  return { title: figure.title, reference, ratios: (results, candidate) => pairedRatios(results, figure, candidate, "etcd") };
+  const reference =
+    generator === "node"
+      ? "etcd with `etcd3`"
+      : readMode === undefined
+        ? "etcd"
+        : "etcd's serializable reads";
+  return {
+    title: figure.title,
+    reference,
+    ratios: (results, candidate) => pairedRatios(results, figure, candidate, "etcd"),
+  };
 }

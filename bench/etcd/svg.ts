@@ -2,7 +2,10 @@
 
 import { round } from "../../lab/svg.ts";
 
-/** The picture has its own background, because a page's theme may differ from the colour scheme of the browser. */
+/**
+ * The picture has its own background, because a page's theme may differ from the colour scheme of
+ * the browser.
+ */
 export const style = `
 text { font: 12px system-ui, sans-serif; fill: #1f2328; text-anchor: middle }
 .left { text-anchor: start } .title { font-size: 15px; font-weight: 600 } .name { font-weight: 600 } .small { font-size: 11px }
@@ -11,7 +14,13 @@ text { font: 12px system-ui, sans-serif; fill: #1f2328; text-anchor: middle }
   text { fill: #e6edf3 } .page { fill: #0d1117 } .epoxy { fill: #4493f8 } .etcd { fill: #545d68 } .limit { stroke: #ffa657 }
 }`;
 
-export function rectangle(kind: string, x: number, y: number, across: number, down: number): string {
+export function rectangle(
+  kind: string,
+  x: number,
+  y: number,
+  across: number,
+  down: number,
+): string {
   return `<rect class="${kind}" x="${round(x)}" y="${round(y)}" width="${round(across)}" height="${round(down)}"/>`;
 }
 

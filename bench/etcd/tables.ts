@@ -24,7 +24,13 @@ export function number(value: number, digits: number): string {
 }
 
 /** @param textColumns the leading columns, which are aligned left  @returns null without rows */
-export function section(title: string, text: string, head: Row, rows: readonly Row[], textColumns: number): string | null {
+export function section(
+  title: string,
+  text: string,
+  head: Row,
+  rows: readonly Row[],
+  textColumns: number,
+): string | null {
   if (rows.length === 0) return null;
   const rule = head.map((_, column) => (column < textColumns ? "---" : "---:"));
   const table = [head, rule, ...rows].map((cells) => `| ${cells.join(" | ")} |`).join("\n");

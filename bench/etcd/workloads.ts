@@ -1,11 +1,22 @@
-/** What is measured. A workload that is added to a list here is warmed up, measured and reported. */
+/**
+ * What is measured. A workload that is added to a list here is warmed up, measured and reported.
+ */
 import type { Load } from "./load.ts";
 
 export const parts = ["machine", "three", "loss", "five"] as const;
 export type Part = (typeof parts)[number];
 export type WarmUpCounts = { readonly writes: number; readonly single: number };
 
-type Requests = Pick<Load, "operation" | "keysPerRequest" | "conflictShare" | "readMode" | "readKeys" | "intervalMs" | "writersEach">;
+type Requests = Pick<
+  Load,
+  | "operation"
+  | "keysPerRequest"
+  | "conflictShare"
+  | "readMode"
+  | "readKeys"
+  | "intervalMs"
+  | "writersEach"
+>;
 export type Workload = Requests & {
   /** Identifies its runs in the JSON file. */
   readonly id: string;
@@ -19,7 +30,13 @@ export type Workload = Requests & {
 };
 
 export const batchKeys = 500;
-const writes = { generator: "go", operation: "write", keysPerRequest: 1, conflictShare: 0, warmUp: () => 0 } as const;
+const writes = {
+  generator: "go",
+  operation: "write",
+  keysPerRequest: 1,
+  conflictShare: 0,
+  warmUp: () => 0,
+} as const;
 const reads = { ...writes, operation: "read" } as const;
 const service = { ...writes, generator: "node" } as const;
 
@@ -39,21 +56,53 @@ function readsOf(kind: string, clients: 1 | 64): Workload {
 }
 const local64: Workload = { ...readsOf("local", 64), readMode: "local" };
 
-/** In the order of a turn. The light ones are first, so that the deferred work of the heavy ones does not fall into their runs. */
+/**
+ * In the order of a turn. The light ones are first, so that the deferred work of the heavy ones
+ * does not fall into their runs.
+ */
 export const onMachine = {
-  single: { ...writes, id: "write-1", title: "writes, one client", clients: () => 1, warmUp: (counts) => counts.single },
+  single: {
+    ...writes,
+    id: "write-1",
+    title: "writes, one client",
+    clients: () => 1,
+    warmUp: (counts) => counts.single,
+  },
   local1: { ...readsOf("local", 1), readMode: "local" },
   linearizable1: readsOf("linearizable", 1),
   local64,
   optimistic64: { ...readsOf("optimistic", 64), readMode: "optimistic", etcdCounterpart: local64 },
   linearizable64: readsOf("linearizable", 64),
-  reads: { ...reads, id: "read-64", title: "linearizable reads of one key, 64 clients", clients: () => 64, warmUp: shareOfWrites(0.2) },
+  reads: {
+    ...reads,
+    id: "read-64",
+    title: "linearizable reads of one key, 64 clients",
+    clients: () => 64,
+    warmUp: shareOfWrites(0.2),
+  },
   // After the other reads, because its barriers go on for a while.
   bounded64: { ...readsOf("bounded", 64), readMode: "bounded", etcdCounterpart: local64 },
-  writes64: { ...writes, id: "write-64", title: "writes, 64 clients", clients: () => 64, warmUp: shareOfWrites(1) },
+  writes64: {
+    ...writes,
+    id: "write-64",
+    title: "writes, 64 clients",
+    clients: () => 64,
+    warmUp: shareOfWrites(1),
+  },
   writes256: { ...writes, id: "write-256", title: "writes, 256 clients", clients: () => 256 },
-  service64: { ...service, id: "service-64", title: "a Node service, 64 calls", clients: () => 64, warmUp: shareOfWrites(0.2) },
-  service256: { ...service, id: "service-256", title: "a Node service, 256 calls", clients: () => 256 },
+  service64: {
+    ...service,
+    id: "service-64",
+    title: "a Node service, 64 calls",
+    clients: () => 64,
+    warmUp: shareOfWrites(0.2),
+  },
+  service256: {
+    ...service,
+    id: "service-256",
+    title: "a Node service, 256 calls",
+    clients: () => 256,
+  },
   batches: {
     ...writes,
     id: "batch",
@@ -66,13 +115,34 @@ export const onMachine = {
 } as const satisfies Record<string, Workload>;
 
 /** The batches again, through the relay, which counts their bytes. */
-export const countedBatches: Workload = { ...onMachine.batches, id: "batch-bytes", title: "batches through the relay" };
+export const countedBatches: Workload = {
+  ...onMachine.batches,
+  id: "batch-bytes",
+  title: "batches through the relay",
+};
 
 /** Each of these needs a quorum, so its latency cannot be below the network's limit. */
 export const acrossRegions = {
-  single: { ...writes, id: "region-write-1", title: "writes, 1 client a region", clients: (n) => n, warmUp: (counts) => counts.single },
-  reads: { ...reads, id: "region-read-1", title: "linearizable reads, 1 client a region", clients: (n) => n, warmUp: shareOfWrites(0.05) },
-  many: { ...writes, id: "region-write-16", title: "writes, 16 clients a region", clients: (n) => 16 * n },
+  single: {
+    ...writes,
+    id: "region-write-1",
+    title: "writes, 1 client a region",
+    clients: (n) => n,
+    warmUp: (counts) => counts.single,
+  },
+  reads: {
+    ...reads,
+    id: "region-read-1",
+    title: "linearizable reads, 1 client a region",
+    clients: (n) => n,
+    warmUp: shareOfWrites(0.05),
+  },
+  many: {
+    ...writes,
+    id: "region-write-16",
+    title: "writes, 16 clients a region",
+    clients: (n) => 16 * n,
+  },
   conflicts: {
     ...writes,
     id: "region-conflict-16",
@@ -83,7 +153,10 @@ export const acrossRegions = {
   },
 } as const satisfies Record<string, Workload>;
 
-/** The warm-up for the loss of a region. Few clients, so that each write has its own instance, as it has under that light load. */
+/**
+ * The warm-up for the loss of a region. Few clients, so that each write has its own instance, as it
+ * has under that light load.
+ */
 export const beforeLoss: Workload = {
   ...acrossRegions.conflicts,
   id: "region-conflict-2",
@@ -92,7 +165,10 @@ export const beforeLoss: Workload = {
   warmUp: (counts) => counts.single,
 };
 
-/** 100 reads a second in each region. The interval is longer than a linearizable read of Epoxy, so its slow reads do not lower the rate. */
+/**
+ * 100 reads a second in each region. The interval is longer than a linearizable read of Epoxy, so
+ * its slow reads do not lower the rate.
+ */
 export const readsBesideWrites = { readersEach: 25, intervalMs: 250, writersEach: 4 } as const;
 const { readersEach, ...pacing } = readsBesideWrites;
 const pacedReads = {
@@ -104,7 +180,22 @@ const pacedReads = {
 
 /** In the order of a turn. The bounded reads are last, because their barriers go on for a while. */
 export const underWrites = {
-  linearizable: { ...pacedReads, id: "region-read-linearizable", title: "linearizable", warmUp: shareOfWrites(0.05) },
-  local: { ...pacedReads, id: "region-read-local", title: "local (etcd: serializable)", readMode: "local" },
-  bounded: { ...pacedReads, id: "region-read-bounded", title: "maxAgeMs=1000", readMode: "bounded" },
+  linearizable: {
+    ...pacedReads,
+    id: "region-read-linearizable",
+    title: "linearizable",
+    warmUp: shareOfWrites(0.05),
+  },
+  local: {
+    ...pacedReads,
+    id: "region-read-local",
+    title: "local (etcd: serializable)",
+    readMode: "local",
+  },
+  bounded: {
+    ...pacedReads,
+    id: "region-read-bounded",
+    title: "maxAgeMs=1000",
+    readMode: "bounded",
+  },
 } as const satisfies Record<string, Workload>;

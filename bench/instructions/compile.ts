@@ -1,4 +1,7 @@
-/** Compiles the counted program as the build compiles a server. A loader such as tsx would add its own instructions to many calls. */
+/**
+ * Compiles the counted program as the build compiles a server. A loader such as tsx would add its
+ * own instructions to many calls.
+ */
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -13,8 +16,15 @@ export function compile(scope: Scope): string {
   const target = mkdtempSync(join(cache, "instructions-"));
   scope.defer(() => rmSync(target, { recursive: true, force: true }));
   const tsc = join(packageRoot, "node_modules", "typescript", "bin", "tsc");
-  execFileSync(process.execPath, [tsc, "-p", join(packageRoot, "bench", "instructions"), "--outDir", target], { stdio: "inherit" });
+  execFileSync(
+    process.execPath,
+    [tsc, "-p", join(packageRoot, "bench", "instructions"), "--outDir", target],
+    { stdio: "inherit" },
+  );
   for (const asset of ["proposals/store/redis", "package.json"])
-    cpSync(join(packageRoot, asset), join(target, asset), { recursive: true, filter: (file) => !file.endsWith(".ts") });
+    cpSync(join(packageRoot, asset), join(target, asset), {
+      recursive: true,
+      filter: (file) => !file.endsWith(".ts"),
+    });
   return join(target, "bench", "instructions", "counted", "main.js");
 }

@@ -1,4 +1,6 @@
-/** One Redis with the shipped configuration, which holds the three datacenters in three databases. */
+/**
+ * One Redis with the shipped configuration, which holds the three datacenters in three databases.
+ */
 import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -32,25 +34,38 @@ const overrides = [
   "0",
 ];
 
-export async function startRedis(scope: Scope, folder: string, counter: Counter): Promise<CountedRedis> {
+export async function startRedis(
+  scope: Scope,
+  folder: string,
+  counter: Counter,
+): Promise<CountedRedis> {
   const program = findRedis();
   if (program === null) throw new CommandError("Redis was not found: run npm run setup");
   const data = join(folder, "data");
   const path = join(folder, "redis.sock");
   mkdirSync(data);
   const config = writeRedisFiles({ folder, data, port: 0, allowsAnonymous: true });
-  const [command = "", ...args] = counter.command([program, config, "--unixsocket", path, ...overrides]);
+  const [command = "", ...args] = counter.command([
+    program,
+    config,
+    "--unixsocket",
+    path,
+    ...overrides,
+  ]);
   const child = spawn(command, args, { stdio: "ignore" });
   scope.defer(() => child.kill("SIGKILL"));
   while (!existsSync(path)) {
-    if (child.exitCode !== null) throw new CommandError(`${program} ended with exit code ${child.exitCode} as it started`);
+    if (child.exitCode !== null)
+      throw new CommandError(`${program} ended with exit code ${child.exitCode} as it started`);
     await sleep(POLL_MS);
   }
   // The socket's file exists a moment before Redis listens on it. ioredis retries until then.
   const operator = new Redis({ path }).on("error", () => undefined);
   scope.defer(() => operator.disconnect());
-  // The periodic jobs of Redis run by the real clock, so their share would depend on the machine's speed.
-  const pauseCron = (isPaused: boolean): Promise<unknown> => operator.call("DEBUG", "PAUSE-CRON", Number(isPaused));
+  // The periodic jobs of Redis run by the real clock, so their share would depend on the machine's
+  // speed.
+  const pauseCron = (isPaused: boolean): Promise<unknown> =>
+    operator.call("DEBUG", "PAUSE-CRON", Number(isPaused));
   await pauseCron(true);
   // BGSAVE forks, and without a data directory the fork ends at once. The open AOF is not affected.
   rmSync(data, { recursive: true });

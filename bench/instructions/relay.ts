@@ -1,6 +1,7 @@
 /**
- * A relay between the counted process and Redis, which makes the replies deterministic. The counted process blocks while its commands are
- * executed, so it finds all replies at the next turn of its event loop, however fast Redis is.
+ * A relay between the counted process and Redis, which makes the replies deterministic. The counted
+ * process blocks while its commands are executed, so it finds all replies at the next turn of its
+ * event loop, however fast Redis is.
  */
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
@@ -12,25 +13,42 @@ import { DATACENTERS } from "./counted/control.ts";
 export type Relay = {
   /** The store of each datacenter. */
   readonly urls: readonly string[];
-  /** Waits for this many bytes from each datacenter in all, forwards them, and resolves once the replies are written. */
+  /**
+   * Waits for this many bytes from each datacenter in all, forwards them, and resolves once the
+   * replies are written.
+   */
   flush(bytesWritten: readonly number[]): Promise<void>;
 };
 
-/** Ends the commands of a flush, so that the relay need not parse them to know when it has all replies. */
-const MARKER = { request: "*2\r\n$4\r\nPING\r\n$7\r\nflushed\r\n", reply: Buffer.from("$7\r\nflushed\r\n") };
+/**
+ * Ends the commands of a flush, so that the relay need not parse them to know when it has all
+ * replies.
+ */
+const MARKER = {
+  request: "*2\r\n$4\r\nPING\r\n$7\r\nflushed\r\n",
+  reply: Buffer.from("$7\r\nflushed\r\n"),
+};
 
 export async function startRelay(scope: Scope, folder: string, redisPath: string): Promise<Relay> {
-  const paths = Array.from({ length: DATACENTERS }, (_, index) => join(folder, `store-${index}.sock`));
+  const paths = Array.from({ length: DATACENTERS }, (_, index) =>
+    join(folder, `store-${index}.sock`),
+  );
   const links = await Promise.all(paths.map((path) => startLink(scope, path, redisPath)));
   return {
-    urls: paths.map((path, index) => `unix:${path}?db=${index}&username=epoxy&password=${redisPasswords.epoxy}`),
+    urls: paths.map(
+      (path, index) => `unix:${path}?db=${index}&username=epoxy&password=${redisPasswords.epoxy}`,
+    ),
     async flush(bytesWritten) {
       for (const [index, flush] of links.entries()) await flush(bytesWritten[index] ?? 0);
     },
   };
 }
 
-async function startLink(scope: Scope, path: string, redisPath: string): Promise<(bytesWritten: number) => Promise<void>> {
+async function startLink(
+  scope: Scope,
+  path: string,
+  redisPath: string,
+): Promise<(bytesWritten: number) => Promise<void>> {
   const redis = connect(redisPath);
   const server = createServer().listen(path);
   scope.defer(() => {
@@ -51,7 +69,9 @@ async function startLink(scope: Scope, path: string, redisPath: string): Promise
     const bytes = await commands(({ length }) => forwarded + length >= bytesWritten);
     forwarded += bytes.length;
     redis.write(Buffer.concat([bytes, Buffer.from(MARKER.request)]));
-    const replied = await replies((received) => received.subarray(-MARKER.reply.length).equals(MARKER.reply));
+    const replied = await replies((received) =>
+      received.subarray(-MARKER.reply.length).equals(MARKER.reply),
+    );
     client.write(replied.subarray(0, -MARKER.reply.length));
   };
 }

@@ -3,7 +3,10 @@ import { availableParallelism, cpus, loadavg, totalmem } from "node:os";
 import { median } from "./rounds.ts";
 
 export function formatNumber(value: number, digits = 0): string {
-  return value.toLocaleString("en-US", { minimumFractionDigits: digits, maximumFractionDigits: digits });
+  return value.toLocaleString("en-US", {
+    minimumFractionDigits: digits,
+    maximumFractionDigits: digits,
+  });
 }
 
 export function formatDatacenters(count: number): string {
@@ -12,7 +15,9 @@ export function formatDatacenters(count: number): string {
 
 /** "median (lowest to highest)" */
 export function formatSpread(values: readonly number[], digits = 0): string {
-  const [middle, lowest, highest] = [median(values), Math.min(...values), Math.max(...values)].map((each) => formatNumber(each, digits));
+  const [middle, lowest, highest] = [median(values), Math.min(...values), Math.max(...values)].map(
+    (each) => formatNumber(each, digits),
+  );
   return `${middle} (${lowest} to ${highest})`;
 }
 

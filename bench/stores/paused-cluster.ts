@@ -1,4 +1,7 @@
-/** A local cluster that is paused unless it is measured, because even an idle cluster takes CPU time from the others. */
+/**
+ * A local cluster that is paused unless it is measured, because even an idle cluster takes CPU time
+ * from the others.
+ */
 import { randomBytes } from "node:crypto";
 import { type LocalCluster, startCluster } from "../../cli/dev/cluster.ts";
 import { apiUrl, type DatacenterPlace, storeUrl } from "../../cli/dev/layout.ts";
@@ -21,11 +24,23 @@ type Size = { readonly datacenters: number; readonly port: number };
 
 const dropTimeoutMs = 120_000;
 
-export async function startPausedCluster(scope: Scope, store: StoreChoice, { datacenters, port }: Size): Promise<PausedCluster> {
-  const external = typeof store === "string" ? null : await schemasIn(scope, store.url, datacenters);
+export async function startPausedCluster(
+  scope: Scope,
+  store: StoreChoice,
+  { datacenters, port }: Size,
+): Promise<PausedCluster> {
+  const external =
+    typeof store === "string" ? null : await schemasIn(scope, store.url, datacenters);
   const stores = typeof store === "string" ? { stores: [store] } : {};
   const cluster = await scope.acquire(
-    startCluster({ datacenters, port, restart: false, signal: scope.signal, ...stores, ...(external && { externalStore: external }) }),
+    startCluster({
+      datacenters,
+      port,
+      restart: false,
+      signal: scope.signal,
+      ...stores,
+      ...(external && { externalStore: external }),
+    }),
     (started) => {
       signalAll(started, "SIGCONT");
       return started.stop();
@@ -54,18 +69,30 @@ export async function startPausedCluster(scope: Scope, store: StoreChoice, { dat
   };
 }
 
-/** Includes the local databases, so that a checkpoint or a log rewrite does not run during another cluster's turn. */
+/**
+ * Includes the local databases, so that a checkpoint or a log rewrite does not run during another
+ * cluster's turn.
+ */
 export function signalAll(cluster: LocalCluster, signal: "SIGSTOP" | "SIGCONT"): void {
   for (const { store, servers, workers } of cluster.datacenters().map((each) => each.parts()))
     for (const each of [...servers, ...workers, store]) each.signal(signal);
   cluster.temporal.signal(signal);
 }
 
-/** @returns the URL of each datacenter, with a new schema that is dropped at the end. @throws Error if the database is unreachable */
-async function schemasIn(scope: Scope, url: string, datacenters: number): Promise<(place: DatacenterPlace) => string> {
+/**
+ * @returns the URL of each datacenter, with a new schema that is dropped at the end.
+ * @throws Error if the database is unreachable
+ */
+async function schemasIn(
+  scope: Scope,
+  url: string,
+  datacenters: number,
+): Promise<(place: DatacenterPlace) => string> {
   const database = inspectPostgres(url, dropTimeoutMs);
   await database.query("SELECT 1").catch((error: Error) => {
-    throw new Error(`the database at ${new URL(url).host} cannot be used (${error.message}): check its URL`);
+    throw new Error(
+      `the database at ${new URL(url).host} cannot be used (${error.message}): check its URL`,
+    );
   });
   const prefix = `epoxy_bench_${randomBytes(6).toString("hex")}`;
   for (let number = 1; number <= datacenters; number++)
@@ -80,7 +107,9 @@ async function schemasIn(scope: Scope, url: string, datacenters: number): Promis
 export async function describeRedis(url: string): Promise<string> {
   const info = `${await inspectRedis(url).call("INFO", "server")}`;
   const valkey = /^valkey_version:(\S+)/m.exec(info)?.[1];
-  return valkey === undefined ? `Redis ${/^redis_version:(\S+)/m.exec(info)?.[1]}` : `Valkey ${valkey}`;
+  return valkey === undefined
+    ? `Redis ${/^redis_version:(\S+)/m.exec(info)?.[1]}`
+    : `Valkey ${valkey}`;
 }
 
 async function describePostgres(url: string): Promise<string> {
@@ -89,6 +118,8 @@ async function describePostgres(url: string): Promise<string> {
   const version = `PostgreSQL ${await first("SHOW server_version")}`;
   const citus = await first("SELECT extversion FROM pg_extension WHERE extname = 'citus'");
   if (citus === undefined) return version;
-  const dataNodes = await first("SELECT count(*) FROM pg_dist_node WHERE shouldhaveshards AND noderole = 'primary'");
+  const dataNodes = await first(
+    "SELECT count(*) FROM pg_dist_node WHERE shouldhaveshards AND noderole = 'primary'",
+  );
   return `${version} with Citus ${citus} and ${dataNodes} data nodes, shared by all datacenters`;
 }

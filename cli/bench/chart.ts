@@ -7,7 +7,11 @@ export type ChartedRun = { readonly name: string; readonly result: LoadResult };
 const frame = { left: 60, width: 560, height: 180 };
 
 /** @param places names of the datacenters, in the order of `result.each` */
-export function drawChart(title: string, places: readonly string[], runs: readonly ChartedRun[]): string {
+export function drawChart(
+  title: string,
+  places: readonly string[],
+  runs: readonly ChartedRun[],
+): string {
   const legendHeight = 16 * places.length;
   const firstTop = 70 + legendHeight;
   const secondTop = 70 + legendHeight + frame.height + 90;
@@ -52,7 +56,10 @@ function throughput(top: number, runs: readonly ChartedRun[]): string[] {
   const y = (ms: number) => round(top + frame.height * (1 - ms / mostMs));
   const line = (pick: (run: ChartedRun) => number, color: string) => [
     `<path d="M${runs.map((run) => `${x(run.result.all.perSecond)} ${y(pick(run))}`).join("L")}" fill="none" stroke="${color}"/>`,
-    ...runs.map((run) => `<circle cx="${x(run.result.all.perSecond)}" cy="${y(pick(run))}" r="3" fill="${color}"/>`),
+    ...runs.map(
+      (run) =>
+        `<circle cx="${x(run.result.all.perSecond)}" cy="${y(pick(run))}" r="3" fill="${color}"/>`,
+    ),
   ];
   return [
     `<text x="${frame.left}" y="${top - 8}">all datacenters: p50 (blue) and p99 (red) in ms, against requests per second</text>`,

@@ -22,8 +22,13 @@ export function zipfKeys(exponent: number, count: number, random: () => number):
 }
 
 /** One request that sets all of these keys. */
-export function setCommands(keys: readonly string[], value: string): { readonly path: string; readonly body: string } {
-  const commands = keys.map((key) => `{"kind":"set","key":${JSON.stringify(key)},"value":"${value}"}`);
+export function setCommands(
+  keys: readonly string[],
+  value: string,
+): { readonly path: string; readonly body: string } {
+  const commands = keys.map(
+    (key) => `{"kind":"set","key":${JSON.stringify(key)},"value":"${value}"}`,
+  );
   return { path: "/v1/proposals", body: `{"commands":[${commands.join(",")}]}` };
 }
 

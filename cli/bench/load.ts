@@ -1,15 +1,24 @@
-/** The load generator of every benchmark: clients at every datacenter, in a closed or an open loop, with their latencies. */
+/**
+ * The load generator of every benchmark: clients at every datacenter, in a closed or an open loop,
+ * with their latencies.
+ */
 import { build, type Histogram } from "hdr-histogram-js";
 import { openRawClient, type RawClient } from "./raw-client.ts";
 
 /** Builds one request. `fresh` is a sequence number across all clients of a run. */
-export type MakeRequest = (fresh: number, datacenter: number) => { readonly path: string; readonly body?: string };
+export type MakeRequest = (
+  fresh: number,
+  datacenter: number,
+) => { readonly path: string; readonly body?: string };
 export type Load = {
   readonly apis: readonly string[];
   readonly token?: string | null;
   /** Connections of all datacenters together, spread evenly. */
   readonly clients: number;
-  /** Requests per second at each datacenter, as Poisson arrivals. null: a closed loop, in which each response triggers the next request. */
+  /**
+   * Requests per second at each datacenter, as Poisson arrivals. null: a closed loop, in which each
+   * response triggers the next request.
+   */
   readonly ratePerSecond: number | null;
   readonly warmUpSeconds: number;
   readonly seconds: number;
@@ -19,7 +28,10 @@ export type Load = {
   /** Called for each response in the measured period. */
   readonly onLatency?: (ms: number, datacenter: number) => void;
 };
-/** Latencies in milliseconds. In an open loop they start when the request was due, which avoids coordinated omission. */
+/**
+ * Latencies in milliseconds. In an open loop they start when the request was due, which avoids
+ * coordinated omission.
+ */
 export type Measured = {
   readonly count: number;
   /** Requests that an overloaded server refused with 429. */
@@ -40,7 +52,13 @@ export type LoadResult = {
   readonly errorTexts: readonly string[];
 };
 
-type Tally = { readonly latencyUs: Histogram; refused: number; errors: number; fast: number; withPath: number };
+type Tally = {
+  readonly latencyUs: Histogram;
+  refused: number;
+  errors: number;
+  fast: number;
+  withPath: number;
+};
 const errorsMax = 10_000;
 
 /** @throws Error after too many error responses */
@@ -67,7 +85,8 @@ export async function runLoad(load: Load): Promise<LoadResult> {
     // A 404 for an absent key is a success.
     if (response.status !== 200 && response.status !== 404) {
       if (errorTexts.size < 3) errorTexts.add(`${response.status} ${response.body.slice(0, 200)}`);
-      if (++tally.errors > errorsMax) throw new Error(`too many errors, such as ${[...errorTexts].join(" ")}`);
+      if (++tally.errors > errorsMax)
+        throw new Error(`too many errors, such as ${[...errorTexts].join(" ")}`);
       return;
     }
     const ms = performance.now() - dueMs;
@@ -108,9 +127,14 @@ export async function runLoad(load: Load): Promise<LoadResult> {
 
   const { ratePerSecond } = load;
   const loops = Promise.all(
-    clients.flatMap((own, at) => (ratePerSecond === null ? own.map((client) => closed(client, at)) : [open([...own], at, ratePerSecond)])),
+    clients.flatMap((own, at) =>
+      ratePerSecond === null
+        ? own.map((client) => closed(client, at))
+        : [open([...own], at, ratePerSecond)],
+    ),
   );
-  const pause = (seconds: number) => Promise.race([loops, new Promise((resolve) => setTimeout(resolve, seconds * 1_000))]);
+  const pause = (seconds: number) =>
+    Promise.race([loops, new Promise((resolve) => setTimeout(resolve, seconds * 1_000))]);
   await pause(load.warmUpSeconds);
   const startMs = performance.now();
   load.onMeasuring?.(true);
@@ -129,10 +153,21 @@ export async function runLoad(load: Load): Promise<LoadResult> {
   };
 }
 
-/** A Poisson process: requests fall due at this rate, whether or not earlier ones have completed. */
-export async function poissonArrivals(perSecond: number, isRunning: () => boolean, due: (dueMs: number) => void): Promise<void> {
+/**
+ * A Poisson process: requests fall due at this rate, whether or not earlier ones have completed.
+ */
+export async function poissonArrivals(
+  perSecond: number,
+  isRunning: () => boolean,
+  due: (dueMs: number) => void,
+): Promise<void> {
   for (let dueMs = performance.now(); isRunning(); ) {
-    for (const nowMs = performance.now(); dueMs <= nowMs; dueMs += (-Math.log(1 - Math.random()) * 1_000) / perSecond) due(dueMs);
+    for (
+      const nowMs = performance.now();
+      dueMs <= nowMs;
+      dueMs += (-Math.log(1 - Math.random()) * 1_000) / perSecond
+    )
+      due(dueMs);
     // Yield even if the next request is overdue, so that responses are processed.
     await new Promise((resolve) => setTimeout(resolve, Math.max(0, dueMs - performance.now())));
   }
@@ -140,7 +175,11 @@ export async function poissonArrivals(perSecond: number, isRunning: () => boolea
 
 function newTally(): Tally {
   return {
-    latencyUs: build({ lowestDiscernibleValue: 1, highestTrackableValue: 120_000_000, numberOfSignificantValueDigits: 3 }),
+    latencyUs: build({
+      lowestDiscernibleValue: 1,
+      highestTrackableValue: 120_000_000,
+      numberOfSignificantValueDigits: 3,
+    }),
     refused: 0,
     errors: 0,
     fast: 0,
@@ -160,9 +199,13 @@ function sum(tallies: readonly Tally[]): Tally {
   return all;
 }
 
-function measured({ latencyUs, refused, errors, fast, withPath }: Tally, seconds: number): Measured {
+function measured(
+  { latencyUs, refused, errors, fast, withPath }: Tally,
+  seconds: number,
+): Measured {
   // A percentile is the upper bound of its bucket, which can exceed the maximum.
-  const at = (percent: number) => Math.round(Math.min(latencyUs.getValueAtPercentile(percent), latencyUs.maxValue) / 10) / 100;
+  const at = (percent: number) =>
+    Math.round(Math.min(latencyUs.getValueAtPercentile(percent), latencyUs.maxValue) / 10) / 100;
   return {
     count: latencyUs.totalCount,
     refused,

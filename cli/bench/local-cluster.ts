@@ -1,4 +1,7 @@
-/** Runs `epoxy dev` as a child process for benchmarks, with fresh data and its own ports, and removes it afterwards. */
+/**
+ * Runs `epoxy dev` as a child process for benchmarks, with fresh data and its own ports, and
+ * removes it afterwards.
+ */
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -10,7 +13,11 @@ import { CommandError, exit } from "../exit.ts";
 import { launcher } from "../package-root.ts";
 import { cpuSecondsOf, rssMiBOf } from "./process-usage.ts";
 
-type Pids = { readonly server: readonly number[]; readonly worker: readonly number[]; readonly store: number };
+type Pids = {
+  readonly server: readonly number[];
+  readonly worker: readonly number[];
+  readonly store: number;
+};
 export type BenchCluster = {
   /** The process id of `epoxy dev`, the ancestor of all others. */
   readonly pid: number;
@@ -22,7 +29,10 @@ export type BenchCluster = {
   readonly servers: readonly number[];
   readonly workers: readonly number[];
   readonly databases: readonly number[];
-  /** The CPU seconds that all servers and databases have used so far; null if the system does not report them. */
+  /**
+   * The CPU seconds that all servers and databases have used so far; null if the system does not
+   * report them.
+   */
   cpuSeconds(): number | null;
   /** The bytes that the servers have exchanged so far, in messages and replies. */
   peerBytes(): Promise<number>;
@@ -46,9 +56,22 @@ export async function startBenchCluster(
   program: string = launcher,
 ): Promise<BenchCluster> {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-bench-"));
-  const args = ["dev", "--json", "--datacenters", String(datacenters), "--port", String(port), "--data", folder, "--store", store];
+  const args = [
+    "dev",
+    "--json",
+    "--datacenters",
+    String(datacenters),
+    "--port",
+    String(port),
+    "--data",
+    folder,
+    "--store",
+    store,
+  ];
   if (wan !== null) args.push("--wan", wan);
-  const child = spawn(process.execPath, [program, ...args], { stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn(process.execPath, [program, ...args], {
+    stdio: ["ignore", "pipe", "inherit"],
+  });
   const ended = new Promise<void>((resolve) => child.once("exit", () => resolve()));
   const watchdog = createWatchdog();
   if (child.pid !== undefined) watchdog.add(child.pid);
@@ -58,10 +81,12 @@ export async function startBenchCluster(
     watchdog.end();
     if (!keepData) rmSync(folder, { recursive: true, force: true });
   }
-  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => void stop().then(() => process.exit(1)));
+  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
+    process.on(signal, () => void stop().then(() => process.exit(1)));
 
   const first = await firstLine(child).catch(async (error) => {
-    // If the cluster got far enough to write its state, its error points to the logs, so they are kept.
+    // If the cluster got far enough to write its state, its error points to the logs, so they are
+    // kept.
     await stop({ keepData: existsSync(join(folder, "dev.json")) });
     throw error;
   });
@@ -78,9 +103,14 @@ export async function startBenchCluster(
     servers,
     workers: all.flatMap((each) => each.pids.worker),
     databases,
-    cpuSeconds: () => (store === "redis" ? cpuSecondsOf([...servers, ...databases], []) : cpuSecondsOf(servers, databases)),
+    cpuSeconds: () =>
+      store === "redis"
+        ? cpuSecondsOf([...servers, ...databases], [])
+        : cpuSecondsOf(servers, databases),
     async peerBytes() {
-      const each = await Promise.all(all.map(async ({ api }) => peerBytesIn(await (await fetch(`${api}/metrics`)).text())));
+      const each = await Promise.all(
+        all.map(async ({ api }) => peerBytesIn(await (await fetch(`${api}/metrics`)).text())),
+      );
       return each.reduce((sum, bytes) => sum + bytes, 0);
     },
     rssMiB: () => servers.map(rssMiBOf),
@@ -94,12 +124,23 @@ function firstLine(child: ChildProcess): Promise<string> {
     createInterface({ input: child.stdout }).once("line", resolve);
     // The child has printed the reason.
     child.once("exit", (code) =>
-      reject(new CommandError("the cluster to measure did not start", code === exit.usage ? exit.usage : exit.error)),
+      reject(
+        new CommandError(
+          "the cluster to measure did not start",
+          code === exit.usage ? exit.usage : exit.error,
+        ),
+      ),
     );
   });
 }
 
-/** Sums the peer traffic in the text of /metrics. A message and its reply are both counted by the message's sender. */
+/**
+ * Sums the peer traffic in the text of /metrics. A message and its reply are both counted by the
+ * message's sender.
+ */
 function peerBytesIn(metrics: string): number {
-  return [...metrics.matchAll(/^epoxy_peer_bytes_total\{.*\} (\S+)$/gm)].reduce((sum, [, value]) => sum + Number(value), 0);
+  return [...metrics.matchAll(/^epoxy_peer_bytes_total\{.*\} (\S+)$/gm)].reduce(
+    (sum, [, value]) => sum + Number(value),
+    0,
+  );
 }

@@ -11,7 +11,10 @@ export type PlannedRun = {
   readonly clientsEach: number;
   readonly ratePerSecond: number | null;
   readonly makeRequest: MakeRequest;
-  /** Requests that are sent before the run, one for each number below `count`, to write the keys that it reads. */
+  /**
+   * Requests that are sent before the run, one for each number below `count`, to write the keys
+   * that it reads.
+   */
   readonly prepare: { readonly count: number; readonly makeRequest: MakeRequest } | null;
 };
 
@@ -33,7 +36,12 @@ export type PlanOptions = {
 export function plan(kind: Kind, options: PlanOptions): PlannedRun[] {
   const { clientsEach, ratePerSecond, prefix, keys, commands } = options;
   const value = "v".repeat(options.valueBytes);
-  const run = (name: string, each: number, makeRequest: MakeRequest, prepare: PlannedRun["prepare"] = null): PlannedRun => ({
+  const run = (
+    name: string,
+    each: number,
+    makeRequest: MakeRequest,
+    prepare: PlannedRun["prepare"] = null,
+  ): PlannedRun => ({
     name,
     clientsEach: each,
     ratePerSecond,
@@ -46,17 +54,23 @@ export function plan(kind: Kind, options: PlanOptions): PlannedRun[] {
       value,
     );
   const one = (key: string) => setCommands([key], value);
-  const fresh: MakeRequest = (number, at) => several((n) => `${prefix}/${at}/${number * commands + n}`);
+  const fresh: MakeRequest = (number, at) =>
+    several((n) => `${prefix}/${at}/${number * commands + n}`);
   const hot =
     (percent: number): MakeRequest =>
     (number, at) =>
       one(Math.random() * 100 < percent ? `${prefix}/hot` : `${prefix}/${at}/${number}`);
   const mixed = (exponent: number): MakeRequest => {
     const key = zipfKeys(exponent, keys, Math.random);
-    return () => (Math.random() < options.readShare ? read(`${prefix}/${key()}`, "linearizable") : one(`${prefix}/${key()}`));
+    return () =>
+      Math.random() < options.readShare
+        ? read(`${prefix}/${key()}`, "linearizable")
+        : one(`${prefix}/${key()}`);
   };
   const size = commands === 1 ? "" : `, ${commands} commands a request`;
-  const label = (each: number) => (ratePerSecond === null ? `${quantity(each, "client")} each` : `${ratePerSecond}/s each`) + size;
+  const label = (each: number) =>
+    (ratePerSecond === null ? `${quantity(each, "client")} each` : `${ratePerSecond}/s each`) +
+    size;
   switch (kind) {
     case "throughput":
       return clientsEach.map((each) => run(label(each), each, fresh));
@@ -64,11 +78,20 @@ export function plan(kind: Kind, options: PlanOptions): PlannedRun[] {
     case "wan":
       if (options.zipf !== null) {
         const makeRequest = mixed(options.zipf);
-        return clientsEach.map((each) => run(`Zipf ${options.zipf}, ${label(each)}`, each, makeRequest));
+        return clientsEach.map((each) =>
+          run(`Zipf ${options.zipf}, ${label(each)}`, each, makeRequest),
+        );
       }
-      return clientsEach.flatMap((each) => options.conflicts.map((percent) => run(`${percent} % hot, ${label(each)}`, each, hot(percent))));
+      return clientsEach.flatMap((each) =>
+        options.conflicts.map((percent) =>
+          run(`${percent} % hot, ${label(each)}`, each, hot(percent)),
+        ),
+      );
     case "read": {
-      const prepare = { count: keys, makeRequest: ((number: number) => one(`${prefix}/r${number}`)) satisfies MakeRequest };
+      const prepare = {
+        count: keys,
+        makeRequest: ((number: number) => one(`${prefix}/r${number}`)) satisfies MakeRequest,
+      };
       const some = () => `${prefix}/r${Math.floor(Math.random() * keys)}`;
       return clientsEach.flatMap((each) =>
         ["linearizable", "optimistic", "local"].map((mode, i) =>
@@ -77,9 +100,12 @@ export function plan(kind: Kind, options: PlanOptions): PlannedRun[] {
       );
     }
     case "growth": {
-      const makeRequest: MakeRequest = () => several(() => `${prefix}/g${Math.floor(Math.random() * keys)}`);
+      const makeRequest: MakeRequest = () =>
+        several(() => `${prefix}/g${Math.floor(Math.random() * keys)}`);
       return clientsEach.flatMap((each) =>
-        Array.from({ length: 10 }, (_, i) => run(`part ${i + 1} of 10, ${label(each)}`, each, makeRequest)),
+        Array.from({ length: 10 }, (_, i) =>
+          run(`part ${i + 1} of 10, ${label(each)}`, each, makeRequest),
+        ),
       );
     }
   }

@@ -1,4 +1,7 @@
-/** A minimal HTTP client with one connection and one request in flight, so that the load generator takes little CPU from the cluster. */
+/**
+ * A minimal HTTP client with one connection and one request in flight, so that the load generator
+ * takes little CPU from the cluster.
+ */
 import { connect, type Socket } from "node:net";
 
 export type RawClient = {
@@ -14,14 +17,22 @@ export function openRawClient(apiUrl: string, token: string | null = null): Prom
     socket.once("error", reject);
     socket.once("connect", () => {
       socket.off("error", reject);
-      resolve(clientOn(socket, token === null ? `host: ${host}` : `host: ${host}\r\nauthorization: Bearer ${token}`));
+      resolve(
+        clientOn(
+          socket,
+          token === null ? `host: ${host}` : `host: ${host}\r\nauthorization: Bearer ${token}`,
+        ),
+      );
     });
   });
 }
 
 function clientOn(socket: Socket, headers: string): RawClient {
   let received = "";
-  let settle: { resolve: (response: { status: number; body: string }) => void; reject: (error: Error) => void } | null = null;
+  let settle: {
+    resolve: (response: { status: number; body: string }) => void;
+    reject: (error: Error) => void;
+  } | null = null;
   const fail = (error: Error) => {
     settle?.reject(error);
     settle = null;
@@ -35,10 +46,14 @@ function clientOn(socket: Socket, headers: string): RawClient {
     const headEnd = received.indexOf("\r\n\r\n");
     if (headEnd < 0) return;
     const length = /content-length: *(\d+)/i.exec(received.slice(0, headEnd))?.[1];
-    if (length === undefined) return fail(new Error(`a response without content-length: ${received.slice(0, 200)}`));
+    if (length === undefined)
+      return fail(new Error(`a response without content-length: ${received.slice(0, 200)}`));
     const end = headEnd + 4 + Number(length);
     if (received.length < end) return;
-    const response = { status: Number(received.slice(9, 12)), body: received.slice(headEnd + 4, end) };
+    const response = {
+      status: Number(received.slice(9, 12)),
+      body: received.slice(headEnd + 4, end),
+    };
     received = received.slice(end);
     const waiting = settle;
     settle = null;

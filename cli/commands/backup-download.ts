@@ -11,10 +11,18 @@ import { createProgressLine } from "../wait-line.ts";
 type Chunks = AsyncIterable<Uint8Array>;
 /** `end` must be called, even if writing failed: it closes the connection. */
 export type Download = { readonly chunks: Chunks; end(): void };
-type DownloadOptions = { readonly allowsStale: boolean; readonly incomplete: boolean; readonly showsProgress: boolean; isClean(): boolean };
+type DownloadOptions = {
+  readonly allowsStale: boolean;
+  readonly incomplete: boolean;
+  readonly showsProgress: boolean;
+  isClean(): boolean;
+};
 
 /** @throws NothingHappened. `chunks` throw it too, if the connection breaks */
-export async function download(server: Server, { allowsStale, incomplete, showsProgress, isClean }: DownloadOptions): Promise<Download> {
+export async function download(
+  server: Server,
+  { allowsStale, incomplete, showsProgress, isClean }: DownloadOptions,
+): Promise<Download> {
   const { url } = server;
   const path = incomplete ? "/v1/backup?incomplete=true" : "/v1/backup";
   const body = await (allowsStale || incomplete ? request(server, path) : getFresh(server));
@@ -40,14 +48,19 @@ export async function download(server: Server, { allowsStale, incomplete, showsP
   return { chunks: allowsStale ? staleByDefault(received(), `what ${url} sent`) : received(), end };
 }
 
-/** Reports a saved backup for the server's metrics. Never rejects, because the backup is good either way. */
+/**
+ * Reports a saved backup for the server's metrics. Never rejects, because the backup is good either
+ * way.
+ */
 export async function confirm(server: Server, head: Head): Promise<void> {
   // Servers up to 0.3.0 have neither this field nor the route.
   if (head.stale !== false) return;
   try {
     await (await request(server, "/v1/backup/confirm", head)).dump();
   } catch (error) {
-    note(`Warning: the backup is complete, but the server has not recorded it, so an alert on its age may fire: ${messageOf(error)}`);
+    note(
+      `Warning: the backup is complete, but the server has not recorded it, so an alert on its age may fire: ${messageOf(error)}`,
+    );
   }
 }
 
@@ -58,10 +71,15 @@ async function getFresh(server: Server): Promise<Body> {
     if (!isUnknownParameter(error)) throw error;
   }
   // Servers up to 0.3.0 run the read barrier only for a linearizable list.
-  const page = await request(server, "/v1/kv?read=linearizable&limit=1&keysOnly=true").catch((error: unknown) => {
-    if (!isUnknownParameter(error)) throw error;
-    throw refused(server.url, { ...error, message: `${server.url} is too old to confirm that it is up to date: upgrade it` });
-  });
+  const page = await request(server, "/v1/kv?read=linearizable&limit=1&keysOnly=true").catch(
+    (error: unknown) => {
+      if (!isUnknownParameter(error)) throw error;
+      throw refused(server.url, {
+        ...error,
+        message: `${server.url} is too old to confirm that it is up to date: upgrade it`,
+      });
+    },
+  );
   await page.dump();
   return request(server, "/v1/backup");
 }

@@ -15,7 +15,10 @@ import type { Place } from "../output-file.ts";
 
 /** A partial file that has not changed for this long belongs to a run that was killed. */
 const ABANDONED_MS = 12 * 3_600_000;
-/** Of a new file: only its owner may read all keys and values. A file that is replaced keeps its mode. */
+/**
+ * Of a new file: only its owner may read all keys and values. A file that is replaced keeps its
+ * mode.
+ */
 const MODE_OF_NEW = 0o600;
 const STOP_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
@@ -29,8 +32,14 @@ export type Target = {
   readonly proviso: string;
 };
 
-/** Writes to a file beside the target, reads it back, and renames it. So only a complete backup replaces an older one. */
-export function fileTarget({ path, mode }: Extract<Place, { kind: "file" }>, isStrict: boolean): Target {
+/**
+ * Writes to a file beside the target, reads it back, and renames it. So only a complete backup
+ * replaces an older one.
+ */
+export function fileTarget(
+  { path, mode }: Extract<Place, { kind: "file" }>,
+  isStrict: boolean,
+): Target {
   // Runs may overlap, so each has its own partial file.
   const part = `${path}.${randomBytes(4).toString("hex")}.part`;
   const onSignal = (signal: NodeJS.Signals) => {
@@ -47,8 +56,12 @@ export function fileTarget({ path, mode }: Extract<Place, { kind: "file" }>, isS
         await removeAbandoned(path).catch(() => {});
         const before = await readHead(path);
         await pipeline(chunks, createWriteStream(part, { flush: true, mode: mode ?? MODE_OF_NEW }));
-        const found = await checkBackup({ name: `what ${from} sent`, read: () => createReadStream(part) });
-        if (await mayReplace(path, { head: found.head, before, isStrict })) await rename(part, path);
+        const found = await checkBackup({
+          name: `what ${from} sent`,
+          read: () => createReadStream(part),
+        });
+        if (await mayReplace(path, { head: found.head, before, isStrict }))
+          await rename(part, path);
         return found;
       } finally {
         await rm(part, { force: true });
@@ -62,14 +75,19 @@ async function removeAbandoned(path: string): Promise<void> {
   const folder = dirname(path);
   const file = basename(path);
   for (const name of await readdir(folder)) {
-    if (!name.startsWith(file) || !/^(\.[0-9a-f]{8})?\.part$/.test(name.slice(file.length))) continue;
+    if (!name.startsWith(file) || !/^(\.[0-9a-f]{8})?\.part$/.test(name.slice(file.length)))
+      continue;
     const part = join(folder, name);
     if (Date.now() - (await stat(part)).mtimeMs > ABANDONED_MS) await rm(part, { force: true });
   }
 }
 
 /** `before` is the header that the file had when the download began. */
-type Replacement = { readonly head: Head; readonly before: Head | null; readonly isStrict: boolean };
+type Replacement = {
+  readonly head: Head;
+  readonly before: Head | null;
+  readonly isStrict: boolean;
+};
 
 /** @throws CommandError if `isStrict` and the file is a backup of another cluster */
 async function mayReplace(path: string, { head, before, isStrict }: Replacement): Promise<boolean> {
@@ -83,12 +101,18 @@ async function mayReplace(path: string, { head, before, isStrict }: Replacement)
     );
   if (current.clusterId !== head.clusterId) {
     const other = `a backup of another cluster (${current.clusterId}, not ${head.clusterId})`;
-    if (isStrict) throw new CommandError(`${path} is ${other}, so it was kept: move it, or choose another file`, exit.conditionNotMet);
+    if (isStrict)
+      throw new CommandError(
+        `${path} is ${other}, so it was kept: move it, or choose another file`,
+        exit.conditionNotMet,
+      );
     note(`Warning: ${path} was ${other}, and is replaced. With --strict, such a file is kept.`);
     return true;
   }
-  const isOvertaken = current.takenAt !== before?.takenAt && current.takenAt > head.takenAt && current.stale !== true;
-  if (isOvertaken) note(`Another run has written a newer backup to ${path} meanwhile, which is kept.`);
+  const isOvertaken =
+    current.takenAt !== before?.takenAt && current.takenAt > head.takenAt && current.stale !== true;
+  if (isOvertaken)
+    note(`Another run has written a newer backup to ${path} meanwhile, which is kept.`);
   return !isOvertaken;
 }
 
@@ -117,5 +141,7 @@ export function streamTarget(place: Exclude<Place, { kind: "file" }>): Target {
 }
 
 function opened(place: Exclude<Place, { kind: "file" }>): Writable {
-  return place.kind === "stream" ? createWriteStream(place.path) : createWriteStream("", { fd: place.fd });
+  return place.kind === "stream"
+    ? createWriteStream(place.path)
+    : createWriteStream("", { fd: place.fd });
 }

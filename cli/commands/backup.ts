@@ -1,4 +1,7 @@
-/** `epoxy backup FILE`: writes a replica's snapshot to FILE. It succeeds only if every byte was checked. */
+/**
+ * `epoxy backup FILE`: writes a replica's snapshot to FILE. It succeeds only if every byte was
+ * checked.
+ */
 
 import type { Command } from "commander";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
@@ -12,21 +15,29 @@ import { placeOf } from "../output-file.ts";
 import { confirm, type Download, download } from "./backup-download.ts";
 import { fileTarget, streamTarget } from "./backup-target.ts";
 
-/** `refusal`: why this address gave no fresh backup. An attempt that has one accepts a stale backup. */
+/**
+ * `refusal`: why this address gave no fresh backup. An attempt that has one accepts a stale backup.
+ */
 type Attempt = { readonly url: string; readonly refusal?: RequestError };
 
 type Options = { readonly strict?: boolean; readonly incomplete?: boolean };
 
-export async function backup(file: string, { strict = false, incomplete = false }: Options, command: Command): Promise<void> {
+export async function backup(
+  file: string,
+  { strict = false, incomplete = false }: Options,
+  command: Command,
+): Promise<void> {
   const options = globalOptions(command);
   const { endpoints, token, timeoutMs: _, ...tls } = clientOptions(options);
   const place = await placeOf(file, 1);
   const name = file === "-" ? "standard output" : file;
   const target = place.kind === "file" ? fileTarget(place, strict) : streamTarget(place);
-  // If the reader of a pipe ends early, this process ends, and the backup is not complete. So the exit code is an error until the end.
+  // If the reader of a pipe ends early, this process ends, and the backup is not complete. So the
+  // exit code is an error until the end.
   io().exitCode = exit.error;
   let last: unknown = null;
-  // An address that refuses a fresh backup is appended, so a stale backup is accepted only after all addresses were tried.
+  // An address that refuses a fresh backup is appended, so a stale backup is accepted only after
+  // all addresses were tried.
   const attempts: Attempt[] = endpoints.map((url) => ({ url }));
   for (const { url, refusal } of attempts) {
     const allowsStale = refusal !== undefined;
@@ -41,11 +52,17 @@ export async function backup(file: string, { strict = false, incomplete = false 
       if (options.json === true) json({ file, ...head, keys });
       else line(`${name}: ${of}${target.proviso}`);
       if (head.incomplete === true)
-        note("Warning: this backup is marked as incomplete. It lacks every record that the datacenter has lost.");
+        note(
+          "Warning: this backup is marked as incomplete. It lacks every record that the datacenter has lost.",
+        );
       else if (head.stale === true) {
-        note("Warning: this backup is marked as stale, and may lack acknowledged writes of any age.");
+        note(
+          "Warning: this backup is marked as stale, and may lack acknowledged writes of any age.",
+        );
         if (allowsStale) note(messageOf(refusal));
-        note("Give --api the address of a datacenter that has a quorum. With --strict, a stale backup is an error and replaces no file.");
+        note(
+          "Give --api the address of a datacenter that has a quorum. With --strict, a stale backup is an error and replaces no file.",
+        );
       }
       io().exitCode = exit.done;
       await confirm({ url, token, tls }, head);
@@ -54,14 +71,21 @@ export async function backup(file: string, { strict = false, incomplete = false 
       // The exit code is that of the last address, whether or not earlier ones were tried again.
       if (!allowsStale || coming !== null || url === endpoints.at(-1)) last = error;
       if (!target.isClean() || error instanceof CommandError) break;
-      if (!strict && !incomplete && !allowsStale && error instanceof RequestError && error.status !== null)
+      if (
+        !strict &&
+        !incomplete &&
+        !allowsStale &&
+        error instanceof RequestError &&
+        error.status !== null
+      )
         attempts.push({ url, refusal: error });
     } finally {
       coming?.end();
     }
   }
   const { syscall } = last as NodeJS.ErrnoException;
-  if (syscall !== undefined) throw new CommandError(`${name} cannot be written: ${whyUnreadable(last)}`);
+  if (syscall !== undefined)
+    throw new CommandError(`${name} cannot be written: ${whyUnreadable(last)}`);
   if (!target.isClean()) note(`The data written to ${name} is not a complete backup: delete it.`);
   throw last;
 }

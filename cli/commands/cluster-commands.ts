@@ -5,30 +5,44 @@ import { withClientOptions } from "../client-options.ts";
 import { refuseUnknownCommand } from "../unknown-command.ts";
 
 const redisOption = "like --store, for Redis only (or EPOXY_REDIS, or REDIS_URL)";
-const failoverOption = "PostgreSQL: the failover setting of the servers, synchronous or storage (or EPOXY_FAILOVER)";
+const failoverOption =
+  "PostgreSQL: the failover setting of the servers, synchronous or storage (or EPOXY_FAILOVER)";
 
 export function registerClusterCommands(program: Command): void {
   registerInit(program);
   registerMembers(program);
   withClientOptions(program.command("status"))
     .description("show the health of every datacenter, and whether writes work")
-    .option("--check", "for scripts: print only the summary; exit with 0 if healthy, 3 if degraded, 4 if writes have stopped")
+    .option(
+      "--check",
+      "for scripts: print only the summary; exit with 0 if healthy, 3 if degraded, 4 if writes have stopped",
+    )
     .addHelpText(
       "after",
       "\nExamples:\n  epoxy status\n  epoxy status --check && echo healthy\n  epoxy --api http://10.4.0.1:7110 status --json",
     )
     .action(async (...all) => (await import("./status.ts")).status(...all));
   withClientOptions(program.command("instance <id>"))
-    .description("show one log entry (an EPaxos instance) at each datacenter. It is written R.SLOT, where R is a datacenter's id or name")
+    .description(
+      "show one log entry (an EPaxos instance) at each datacenter. It is written R.SLOT, where R is a datacenter's id or name",
+    )
     .option("--recover", "run a recovery of the entry first")
     .addHelpText("after", "\nExamples:\n  epoxy instance 1.7\n  epoxy instance 1.7 --recover")
     .action(async (...all) => (await import("./instance.ts")).instance(...all));
   withClientOptions(program.command("doctor"))
-    .description("look for problems with stores, clocks, peers, Temporal and versions, and say how to solve them")
-    .option("--store <url>", "this datacenter's Redis or PostgreSQL, to check its settings (or EPOXY_STORE)")
+    .description(
+      "look for problems with stores, clocks, peers, Temporal and versions, and say how to solve them",
+    )
+    .option(
+      "--store <url>",
+      "this datacenter's Redis or PostgreSQL, to check its settings (or EPOXY_STORE)",
+    )
     .option("--redis <url>", redisOption)
     .option("--failover <mode>", failoverOption)
-    .option("--temporal <address>", "this datacenter's Temporal (or EPOXY_TEMPORAL, or TEMPORAL_ADDRESS)")
+    .option(
+      "--temporal <address>",
+      "this datacenter's Temporal (or EPOXY_TEMPORAL, or TEMPORAL_ADDRESS)",
+    )
     .option("--temporal-namespace <name>", "its namespace (or EPOXY_TEMPORAL_NAMESPACE)")
     .option("--strict", "count warnings as problems, so that they also give exit code 1")
     .addHelpText(
@@ -44,26 +58,54 @@ export function registerClusterCommands(program: Command): void {
     )
     .action(async (...all) => (await import("./verify.ts")).verify(...all));
   withClientOptions(program.command("accept-loss"))
-    .description("let the datacenter at --api serve without its lost records, if every voter has lost some")
+    .description(
+      "let the datacenter at --api serve without its lost records, if every voter has lost some",
+    )
     .option("--yes", "give up the records; this cannot be undone")
     .addHelpText("after", "\nExample:\n  epoxy --api http://10.1.0.1:7110 accept-loss --yes")
-    .action(async (...all) => (await import("./accept-loss.ts")).acceptLoss(...(all as unknown as [object, Command])));
+    .action(async (...all) =>
+      (await import("./accept-loss.ts")).acceptLoss(...(all as unknown as [object, Command])),
+    );
   withClientOptions(program.command("backup <file>"))
-    .description("write a consistent snapshot of one datacenter's keys while it serves (- for standard output)")
-    .option("--strict", "fail and keep the file if the backup would be stale, or if the file is another cluster's backup")
-    .addOption(
-      new Option("--incomplete", "save what is left in a datacenter that has lost records, and mark the file so").conflicts("strict"),
+    .description(
+      "write a consistent snapshot of one datacenter's keys while it serves (- for standard output)",
     )
-    .addHelpText("after", "\nExamples:\n  epoxy --api http://127.0.0.1:7120 backup epoxy.backup\n  epoxy backup - | gzip > epoxy.backup.gz")
-    .action(async (...all) => (await import("./backup.ts")).backup(...(all as unknown as [string, object, Command])));
+    .option(
+      "--strict",
+      "fail and keep the file if the backup would be stale, or if the file is another cluster's backup",
+    )
+    .addOption(
+      new Option(
+        "--incomplete",
+        "save what is left in a datacenter that has lost records, and mark the file so",
+      ).conflicts("strict"),
+    )
+    .addHelpText(
+      "after",
+      "\nExamples:\n  epoxy --api http://127.0.0.1:7120 backup epoxy.backup\n  epoxy backup - | gzip > epoxy.backup.gz",
+    )
+    .action(async (...all) =>
+      (await import("./backup.ts")).backup(...(all as unknown as [string, object, Command])),
+    );
   program
     .command("restore <file>")
-    .description("write a backup (- for standard input) into an empty store, to start a new cluster with it")
-    .option("--store <url>", "the empty Redis or PostgreSQL schema, with the settings that a server needs (or EPOXY_STORE)")
+    .description(
+      "write a backup (- for standard input) into an empty store, to start a new cluster with it",
+    )
+    .option(
+      "--store <url>",
+      "the empty Redis or PostgreSQL schema, with the settings that a server needs (or EPOXY_STORE)",
+    )
     .option("--redis <url>", redisOption)
     .option("--failover <mode>", failoverOption)
-    .option("--bump-versions <n>", "add this to the version of every key, so that versions read after the backup do not match again")
-    .option("--tokens-above <token>", "issue only fencing tokens above this one; rarely needed (see below)")
+    .option(
+      "--bump-versions <n>",
+      "add this to the version of every key, so that versions read after the backup do not match again",
+    )
+    .option(
+      "--tokens-above <token>",
+      "issue only fencing tokens above this one; rarely needed (see below)",
+    )
     .option("--json", "print JSON")
     .addHelpText(
       "after",
@@ -74,15 +116,26 @@ export function registerClusterCommands(program: Command): void {
   registerAcceptTimeline(program);
   program
     .command("completion <shell>")
-    .description("print the script with which bash, zsh or fish completes epoxy's commands and options")
-    .addHelpText("after", "\nExamples:\n  source <(epoxy completion bash)\n  epoxy completion fish > ~/.config/fish/completions/epoxy.fish")
-    .action(async (...all) => (await import("./completion.ts")).completion(...(all as unknown as [string, object, Command])));
+    .description(
+      "print the script with which bash, zsh or fish completes epoxy's commands and options",
+    )
+    .addHelpText(
+      "after",
+      "\nExamples:\n  source <(epoxy completion bash)\n  epoxy completion fish > ~/.config/fish/completions/epoxy.fish",
+    )
+    .action(async (...all) =>
+      (await import("./completion.ts")).completion(
+        ...(all as unknown as [string, object, Command]),
+      ),
+    );
 }
 
 function registerAcceptTimeline(program: Command): void {
   program
     .command("accept-timeline")
-    .description("let a replica continue on a PostgreSQL that has a new timeline, but has lost no commit")
+    .description(
+      "let a replica continue on a PostgreSQL that has a new timeline, but has lost no commit",
+    )
     .option("--store <url>", "this datacenter's PostgreSQL (or EPOXY_STORE)")
     .option("--json", "print JSON")
     .addHelpText(
@@ -97,7 +150,10 @@ function registerInit(program: Command): void {
   withClientOptions(program.command("init <name=peer-url...>"))
     .description("form a cluster from datacenters that run with empty stores; it is safe to repeat")
     .option("--wait", "wait for datacenters that are not up yet, and then until the cluster serves")
-    .option("--if-new", "exit with 0 if the cluster exists, even if a listed datacenter is not in it")
+    .option(
+      "--if-new",
+      "exit with 0 if the cluster exists, even if a listed datacenter is not in it",
+    )
     .option("--single", "allow a cluster of one datacenter")
     .addHelpText(
       "after",
@@ -107,7 +163,8 @@ function registerInit(program: Command): void {
     .action(async (...all) => (await import("./init.ts")).init(...all));
 }
 
-const untilDone = "show the progress until this change is done, even if others are still in progress";
+const untilDone =
+  "show the progress until this change is done, even if others are still in progress";
 const untilSettled = "show the progress until all changes are done";
 
 function registerMembers(program: Command): void {
@@ -121,8 +178,14 @@ function registerMembers(program: Command): void {
     );
   const newMember = (command: Command) =>
     withClientOptions(command)
-      .option("--peer-url <url>", "the new datacenter's address for the other datacenters (required)")
-      .option("--api-url <url>", "its address for clients (required; without this option, --api gives that address)")
+      .option(
+        "--peer-url <url>",
+        "the new datacenter's address for the other datacenters (required)",
+      )
+      .option(
+        "--api-url <url>",
+        "its address for clients (required; without this option, --api gives that address)",
+      )
       .addOption(new Option("--peer <url>", "the older name of --peer-url").hideHelp())
       .option("--wait", untilDone);
   withClientOptions(members.command("list", { isDefault: true }))
@@ -138,7 +201,10 @@ function registerMembers(program: Command): void {
   newMember(members.command("add <name>"))
     .description("add a datacenter: it receives a snapshot, then votes")
     .option("--learner", "it receives a snapshot and all commits, but never votes")
-    .addHelpText("after", "\nExample:\n  epoxy members add tokyo --peer-url http://10.4.0.1:7111 --api-url http://10.4.0.1:7110 --wait")
+    .addHelpText(
+      "after",
+      "\nExample:\n  epoxy members add tokyo --peer-url http://10.4.0.1:7111 --api-url http://10.4.0.1:7110 --wait",
+    )
     .action(async (...all) => (await import("./members.ts")).add(...all));
   withClientOptions(members.command("remove <datacenter>"))
     .description("remove a datacenter by its name or id, even if it is down")
@@ -153,9 +219,14 @@ function registerMembers(program: Command): void {
     )
     .action(async (...all) => (await import("./members.ts")).replace(...all));
   withClientOptions(members.command("rejoin <name>"))
-    .description("bring back a datacenter that has lost its data and runs with an empty store, even if it had the coordinator")
+    .description(
+      "bring back a datacenter that has lost its data and runs with an empty store, even if it had the coordinator",
+    )
     .option("--wait", "wait until the datacenter is up, and then until the change is done")
-    .addHelpText("after", "\nExample:\n  epoxy --api http://10.1.0.1:7110 members rejoin tokyo --wait")
+    .addHelpText(
+      "after",
+      "\nExample:\n  epoxy --api http://10.1.0.1:7110 members rejoin tokyo --wait",
+    )
     .action(async (...all) => (await import("./members.ts")).rejoin(...all));
   withClientOptions(members.command("set <file>"))
     .description(
@@ -173,17 +244,26 @@ function registerMembers(program: Command): void {
     .addHelpText("after", "\nExample:\n  epoxy members cancel")
     .action(async (...all) => (await import("./members.ts")).cancel(...all));
   withClientOptions(members.command("takeover"))
-    .description("move the coordinator to the datacenter at --api, if the coordinator's datacenter is lost")
+    .description(
+      "move the coordinator to the datacenter at --api, if the coordinator's datacenter is lost",
+    )
     .option("--wait", untilSettled)
     .addHelpText("after", "\nExample:\n  epoxy --api http://10.4.0.1:7110 members takeover")
     .action(async (...all) => (await import("./members.ts")).takeover(...all));
   withClientOptions(members.command("upgrade"))
-    .description("let the cluster use what a newer build has brought, once all datacenters run it. There is no way back to older builds")
+    .description(
+      "let the cluster use what a newer build has brought, once all datacenters run it. There is no way back to older builds",
+    )
     .addHelpText("after", "\nExample:\n  epoxy members upgrade")
     .action(async (...all) => (await import("./members.ts")).upgrade(...all));
   withClientOptions(members.command("purge-tombstones").alias("forget-deleted"))
-    .description("explain the effects of purging tombstones after a day or two; with --yes, turn purging on permanently")
+    .description(
+      "explain the effects of purging tombstones after a day or two; with --yes, turn purging on permanently",
+    )
     .option("--yes", "turn purging on; this cannot be undone")
-    .addHelpText("after", "\nExamples:\n  epoxy members purge-tombstones        changes nothing\n  epoxy members purge-tombstones --yes")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  epoxy members purge-tombstones        changes nothing\n  epoxy members purge-tombstones --yes",
+    )
     .action(async (...all) => (await import("./members.ts")).forgetDeleted(...all));
 }

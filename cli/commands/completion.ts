@@ -1,4 +1,7 @@
-/** `epoxy completion bash|zsh|fish`: prints a script that completes commands and options, made from the commands themselves. */
+/**
+ * `epoxy completion bash|zsh|fish`: prints a script that completes commands and options, made from
+ * the commands themselves.
+ */
 import type { Command } from "commander";
 import { UsageError } from "../exit.ts";
 import { line } from "../output.ts";
@@ -21,7 +24,8 @@ export function completion(shell: string, _options: object, command: Command): v
     fish: () => fish(root),
   };
   const script = scripts[shell];
-  if (script === undefined) throw new UsageError(`the shell must be bash, zsh or fish, not ${JSON.stringify(shell)}`);
+  if (script === undefined)
+    throw new UsageError(`the shell must be bash, zsh or fish, not ${JSON.stringify(shell)}`);
   line(script());
 }
 
@@ -34,7 +38,10 @@ function entryOf(command: Command, path: readonly string[]): Entry {
   return { path, text: command.description(), options, commands, takesDatacenter };
 }
 
-/** A shell command that prints the names of the datacenters at EPOXY_API, or nothing if they do not respond. */
+/**
+ * A shell command that prints the names of the datacenters at EPOXY_API, or nothing if they do not
+ * respond.
+ */
 const datacenters = "epoxy members list --timeout 1 2> /dev/null | cut -f 2";
 
 function all(entry: Entry): readonly Entry[] {
@@ -45,7 +52,9 @@ function bash(root: Entry): string {
   const wordsOf = ({ commands, options }: Entry) =>
     [...commands.map(({ path }) => path.at(-1)), ...options.map(({ name }) => name)].join(" ");
   const entries = all(root);
-  const deeper = entries.filter(({ path }) => path.length > 0).map(({ path }) => `"${path.slice(0, -1).join(" ")}|${path.at(-1)}"`);
+  const deeper = entries
+    .filter(({ path }) => path.length > 0)
+    .map(({ path }) => `"${path.slice(0, -1).join(" ")}|${path.at(-1)}"`);
   return [
     "_epoxy() {",
     '  local word path="" words=""',
@@ -76,7 +85,9 @@ function zsh(root: Entry): string {
   /** `_describe` takes NAME:TEXT. */
   const described = (name: string, text: string) => quote(`${name.replaceAll(":", "\\:")}:${text}`);
   const entries = all(root);
-  const deeper = entries.filter(({ path }) => path.length > 0).map(({ path }) => quote(`${path.slice(0, -1).join(" ")}|${path.at(-1)}`));
+  const deeper = entries
+    .filter(({ path }) => path.length > 0)
+    .map(({ path }) => quote(`${path.slice(0, -1).join(" ")}|${path.at(-1)}`));
   return [
     "#compdef epoxy",
     "_epoxy() {",
@@ -113,11 +124,22 @@ function fish(root: Entry): string {
   const quote = (text: string) => `'${text.replaceAll("'", "\\'")}'`;
   return all(root)
     .flatMap(({ path, commands, options, takesDatacenter }) => {
-      const seen = path.length === 0 ? "__fish_use_subcommand" : path.map((name) => `__fish_seen_subcommand_from ${name}`).join("; and ");
+      const seen =
+        path.length === 0
+          ? "__fish_use_subcommand"
+          : path.map((name) => `__fish_seen_subcommand_from ${name}`).join("; and ");
       return [
-        ...commands.map(({ path: to, text }) => `complete -c epoxy -f -n ${quote(seen)} -a ${to.at(-1)} -d ${quote(text)}`),
-        ...(takesDatacenter ? [`complete -c epoxy -f -n ${quote(seen)} -a '(${datacenters})'`] : []),
-        ...options.map(({ name, text }) => `complete -c epoxy -n ${quote(seen)} -l ${name.slice(2)} -d ${quote(text)}`),
+        ...commands.map(
+          ({ path: to, text }) =>
+            `complete -c epoxy -f -n ${quote(seen)} -a ${to.at(-1)} -d ${quote(text)}`,
+        ),
+        ...(takesDatacenter
+          ? [`complete -c epoxy -f -n ${quote(seen)} -a '(${datacenters})'`]
+          : []),
+        ...options.map(
+          ({ name, text }) =>
+            `complete -c epoxy -n ${quote(seen)} -l ${name.slice(2)} -d ${quote(text)}`,
+        ),
       ];
     })
     .join("\n");

@@ -22,7 +22,15 @@ export function settingsOf(flags: Flags, role: "server" | "worker" = "server"): 
 
 export async function check(options: Flags & { readonly json?: boolean }): Promise<void> {
   const { json: asJson, ...flags } = options;
-  const { storeUrl, wanOneWayMs, peerSecrets, tokens, warnings, files: _, ...plain } = settingsOf(flags);
+  const {
+    storeUrl,
+    wanOneWayMs,
+    peerSecrets,
+    tokens,
+    warnings,
+    files: _,
+    ...plain
+  } = settingsOf(flags);
   const { connection, namespace } = connectionSettings(plain.temporal);
   const shown = {
     ...plain,
@@ -37,20 +45,30 @@ export async function check(options: Flags & { readonly json?: boolean }): Promi
     store: databaseOf(storeUrl),
     storeUrl: printableStoreUrl(storeUrl),
     redisUrl: databaseOf(storeUrl) === "Redis" ? printableStoreUrl(storeUrl) : null,
-    replicas: plain.replicas?.map((each) => ({ ...each, peerUrl: withoutUser(each.peerUrl), apiUrl: withoutUser(each.apiUrl) })) ?? null,
+    replicas:
+      plain.replicas?.map((each) => ({
+        ...each,
+        peerUrl: withoutUser(each.peerUrl),
+        apiUrl: withoutUser(each.apiUrl),
+      })) ?? null,
     peerSecrets: peerSecrets.length,
     tokens: tokens.length,
     wanOneWayMs: Object.fromEntries(wanOneWayMs),
   };
-  // A process starts despite these, so the exit code stays 0: unit files run this command before the start.
-  for (const warning of new Set([...warnings, ...(await tlsFaults(plain))])) note(`epoxy: ${warning}`);
+  // A process starts despite these, so the exit code stays 0: unit files run this command before
+  // the start.
+  for (const warning of new Set([...warnings, ...(await tlsFaults(plain))]))
+    note(`epoxy: ${warning}`);
   for (const fault of auditLogFaults(plain.auditLog)) note(`epoxy: ${fault}`);
   if (asJson === true) json(shown);
   else
     line(
       table(
         ["setting", "value"],
-        Object.entries(shown).map(([name, value]) => [name, typeof value === "string" ? value : JSON.stringify(value)]),
+        Object.entries(shown).map(([name, value]) => [
+          name,
+          typeof value === "string" ? value : JSON.stringify(value),
+        ]),
       ),
     );
   io().exitCode = exit.done;

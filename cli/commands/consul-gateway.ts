@@ -32,15 +32,21 @@ type Flags = TlsFlags &
 export async function consulGateway(flags: Flags, command: Command): Promise<void> {
   const shared = globalOptions(command);
   if (shared.timeout !== undefined)
-    throw new UsageError("the gateway's timeouts are fixed, because locks rely on them: leave --timeout out");
+    throw new UsageError(
+      "the gateway's timeouts are fixed, because locks rely on them: leave --timeout out",
+    );
   const client = { ...endpointOptions(shared), ...followCredentials(shared) };
   const problems: string[] = [];
   const at = parseListen("--listen", flags.listen, problems);
-  if (problems.length > 0) throw new UsageError("--listen must be HOST:PORT, like 127.0.0.1:8500 or [::1]:8500");
+  if (problems.length > 0)
+    throw new UsageError("--listen must be HOST:PORT, like 127.0.0.1:8500 or [::1]:8500");
   const auditTo = parseAuditLog(flags.auditLog ?? variable(io().env, "EPOXY_AUDIT_LOG"), problems);
   if (problems.length > 0) throw new UsageError(problems.join());
   const capacity = {
-    blockedQueries: integer("--max-blocked-queries", flags.maxBlockedQueries, { min: 1, max: 1_000_000 }),
+    blockedQueries: integer("--max-blocked-queries", flags.maxBlockedQueries, {
+      min: 1,
+      max: 1_000_000,
+    }),
     sessions: integer("--max-sessions", flags.maxSessions, { min: 1, max: 100_000 }),
   };
   const first = readTls(flags);
@@ -51,19 +57,33 @@ export async function consulGateway(flags: Flags, command: Command): Promise<voi
     );
   const log = createLogger({ level: "info", fields: { role: "consul-gateway" } });
   const tls = followTls(flags, first, log);
-  const options = { client, log, tls, anonymous, capacity, datacenter: flags.datacenter, node: hostname() } as const;
+  const options = {
+    client,
+    log,
+    tls,
+    anonymous,
+    capacity,
+    datacenter: flags.datacenter,
+    node: hostname(),
+  } as const;
   await endOnFailure(() => runGateway({ ...options, auditLog: openAuditLog(auditTo, log) }, at));
 }
 
 /** @throws UsageError */
 function readTls({ tlsCert, tlsKey, tlsCa }: TlsFlags): Tls | null {
   if ((tlsCert ?? tlsKey ?? tlsCa) === undefined) return null;
-  if (tlsCert === undefined || tlsKey === undefined) throw new UsageError("TLS needs both --tls-cert and --tls-key");
+  if (tlsCert === undefined || tlsKey === undefined)
+    throw new UsageError("TLS needs both --tls-cert and --tls-key");
   const names = { cert: `--tls-cert ${tlsCert}`, ca: `--tls-ca ${tlsCa}` };
   const chain = readPem({ name: names.cert, path: tlsCert }, "certificates", certificatesIn);
   const passphrase = { variable: PASSPHRASE_VARIABLE, value: secretOf(PASSPHRASE_VARIABLE) };
-  const key = readPem({ name: `--tls-key ${tlsKey}`, path: tlsKey }, "key", (text) => keyFor(chain.parsed, text, names.cert, passphrase));
-  const ca = tlsCa === undefined ? null : readPem({ name: names.ca, path: tlsCa }, "certificates", certificatesIn).text;
+  const key = readPem({ name: `--tls-key ${tlsKey}`, path: tlsKey }, "key", (text) =>
+    keyFor(chain.parsed, text, names.cert, passphrase),
+  );
+  const ca =
+    tlsCa === undefined
+      ? null
+      : readPem({ name: names.ca, path: tlsCa }, "certificates", certificatesIn).text;
   const tls: LoadedTls = { cert: chain.text, key: key.parsed, ca, names, isClientCa: true };
   const fault = loadFault(tls);
   if (fault !== null) throw new UsageError(fault);
@@ -77,11 +97,21 @@ function followTls(flags: TlsFlags, first: Tls | null, log: Logger): Live<Tls | 
     try {
       tls.set(readTls(flags));
     } catch (error) {
-      log.warn({ error: (error as Error).message }, "the certificates cannot be reloaded, so the previous ones stay in use");
+      log.warn(
+        { error: (error as Error).message },
+        "the certificates cannot be reloaded, so the previous ones stay in use",
+      );
     }
   };
   const files = [flags.tlsCert, flags.tlsKey, flags.tlsCa].filter((file) => file !== undefined);
-  if (first !== null) pollFiles({ files: () => files, hasFailed: () => false, reload, pollMs: POLL_MS, signal: undefined });
+  if (first !== null)
+    pollFiles({
+      files: () => files,
+      hasFailed: () => false,
+      reload,
+      pollMs: POLL_MS,
+      signal: undefined,
+    });
   process.on("SIGHUP", reload);
   return tls;
 }

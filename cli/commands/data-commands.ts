@@ -1,26 +1,39 @@
-/** The commands about keys: their names, arguments and help. The code of each is in its own file, which is loaded when it runs. */
+/**
+ * The commands about keys: their names, arguments and help. The code of each is in its own file,
+ * which is loaded when it runs.
+ */
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { entryFormats } from "../../input/entry-formats.ts";
 import { collect, withClientOptions } from "../client-options.ts";
 import { WatchCommand } from "./watch-arguments.ts";
 
-/** Adds `--base64` to a command with a key, because keys that are not text or have line ends cannot be typed. */
+/**
+ * Adds `--base64` to a command with a key, because keys that are not text or have line ends cannot
+ * be typed.
+ */
 function withKey(command: Command): Command {
-  return withClientOptions(command).option("--base64", "the key is given in base64, as `epoxy list --base64` shows it");
+  return withClientOptions(command).option(
+    "--base64",
+    "the key is given in base64, as `epoxy list --base64` shows it",
+  );
 }
 
 function onePrefix(prefix: string, earlier: string | undefined): string {
-  if (earlier !== undefined) throw new InvalidArgumentError("The option is given twice: run one import for each prefix.");
+  if (earlier !== undefined)
+    throw new InvalidArgumentError("The option is given twice: run one import for each prefix.");
   return prefix;
 }
 
 /** The help of `--base64` for commands that take a prefix and show keys. */
-const keysInBase64 = "show keys in base64, as every command takes them with --base64; the prefix is given in base64 too";
+const keysInBase64 =
+  "show keys in base64, as every command takes them with --base64; the prefix is given in base64 too";
 
-const sinceHelp = "only keys deleted since then: a duration such as 15m, 2h or 7d, or a time such as 2026-03-01T14:05:00Z";
+const sinceHelp =
+  "only keys deleted since then: a duration such as 15m, 2h or 7d, or a time such as 2026-03-01T14:05:00Z";
 
 function maxAgeOption(): Option {
-  const help = "accept a result that is at most this stale, which usually saves the round trip to other datacenters";
+  const help =
+    "accept a result that is at most this stale, which usually saves the round trip to other datacenters";
   return new Option("--max-age <duration>", help).conflicts("read");
 }
 
@@ -29,8 +42,10 @@ function checkGet(get: Command): void {
   const { prefix, keysOnly, countOnly, limit, read } = get.opts();
   if (prefix === true) {
     if (read === "optimistic") get.error("error: with --prefix, --read is linearizable or local");
-  } else if (get.args.length === 0) get.error("error: missing required argument 'key'", { code: "commander.missingArgument" });
-  else if ((keysOnly ?? countOnly ?? limit) !== undefined) get.error("error: --keys-only, --count-only and --limit need --prefix");
+  } else if (get.args.length === 0)
+    get.error("error: missing required argument 'key'", { code: "commander.missingArgument" });
+  else if ((keysOnly ?? countOnly ?? limit) !== undefined)
+    get.error("error: --keys-only, --count-only and --limit need --prefix");
 }
 
 export function registerDataCommands(program: Command): void {
@@ -47,11 +62,20 @@ function registerSingleKeyCommands(program: Command): void {
     .option("--if-absent", "write only if the key is absent")
     .option("--if-exists", "write only if the key exists")
     .option("--if-version <version>", "write only if the key has this version")
-    .option("--lease <id>", "delete the key when this lease expires or is revoked; exit code 3 if it already has")
-    .addOption(
-      new Option("--ttl <duration>", "delete the key after this time, from 2s to 7d, by granting a lease for it").conflicts("lease"),
+    .option(
+      "--lease <id>",
+      "delete the key when this lease expires or is revoked; exit code 3 if it already has",
     )
-    .option("--idempotency-key <key>", "a retry with the same idempotency key returns the first result")
+    .addOption(
+      new Option(
+        "--ttl <duration>",
+        "delete the key after this time, from 2s to 7d, by granting a lease for it",
+      ).conflicts("lease"),
+    )
+    .option(
+      "--idempotency-key <key>",
+      "a retry with the same idempotency key returns the first result",
+    )
     .addHelpText(
       "after",
       "\nExamples:\n  epoxy put greeting hello\n  epoxy put session/42 alice --ttl 30m\n  epoxy put photo - < photo.jpg",
@@ -61,10 +85,17 @@ function registerSingleKeyCommands(program: Command): void {
     .usage("[options] <key>")
     .description("print a key's value; exit code 3 if it is absent")
     .addOption(
-      new Option("--read <mode>", "how fresh the value must be (default: linearizable)").choices(["linearizable", "local", "optimistic"]),
+      new Option("--read <mode>", "how fresh the value must be (default: linearizable)").choices([
+        "linearizable",
+        "local",
+        "optimistic",
+      ]),
     )
     .addOption(maxAgeOption())
-    .option("--prefix", "list every key that begins with <key>, as `epoxy list --read linearizable` does")
+    .option(
+      "--prefix",
+      "list every key that begins with <key>, as `epoxy list --read linearizable` does",
+    )
     .option("--keys-only", "with --prefix: list only the keys")
     .option("--count-only", "with --prefix: print only the number of keys")
     .option("--limit <n>", "with --prefix: list at most this many keys")
@@ -75,28 +106,49 @@ function registerSingleKeyCommands(program: Command): void {
     .hook("preAction", checkGet)
     .action(async (...all) => {
       const { prefix } = (all.at(-1) as Command).opts();
-      await (prefix === true ? (await import("./list.ts")).getPrefix : (await import("./get.ts")).get)(...all);
+      await (prefix === true
+        ? (await import("./list.ts")).getPrefix
+        : (await import("./get.ts")).get)(...all);
     });
   withKey(program.command("del <key>"))
     .description("delete a key, or all keys with a prefix")
-    .option("--prefix", "delete every key that begins with <key>, page by page; not atomic, and takes no condition or idempotency key")
+    .option(
+      "--prefix",
+      "delete every key that begins with <key>, page by page; not atomic, and takes no condition or idempotency key",
+    )
     .option("--dry-run", "with --prefix, print the keys that would be deleted, and change nothing")
     .option("--if-exists", "exit with 3 if the key is absent")
     .option("--if-version <version>", "write only if the key has this version")
-    .option("--idempotency-key <key>", "a retry with the same idempotency key returns the first result")
-    .addHelpText("after", "\nExamples:\n  epoxy del greeting\n  epoxy del greeting --if-version 4\n  epoxy del old/ --prefix")
+    .option(
+      "--idempotency-key <key>",
+      "a retry with the same idempotency key returns the first result",
+    )
+    .addHelpText(
+      "after",
+      "\nExamples:\n  epoxy del greeting\n  epoxy del greeting --if-version 4\n  epoxy del old/ --prefix",
+    )
     .action(async (...all) => (await import("./del.ts")).del(...all));
   withKey(program.command("cas <key>"))
     .description("check and set: write only if the key is as expected; exit code 3 if it is not")
-    .option("--expect <value>", "the value that the key must have; may be repeated to allow any of several", collect)
+    .option(
+      "--expect <value>",
+      "the value that the key must have; may be repeated to allow any of several",
+      collect,
+    )
     .option("--absent", "the key must be absent (with --expect: or have that value)")
     .option("--version <version>", "the version that the key must have")
     .option("--value <value>", "the new value (- reads standard input)")
     .option("--delete", "delete the key instead of writing a value")
     .addOption(
-      new Option("--keep-ttl", "keep the key's lease; without this, the key becomes permanent").conflicts(["delete", "idempotencyKey"]),
+      new Option(
+        "--keep-ttl",
+        "keep the key's lease; without this, the key becomes permanent",
+      ).conflicts(["delete", "idempotencyKey"]),
     )
-    .option("--idempotency-key <key>", "a retry with the same idempotency key returns the first result")
+    .option(
+      "--idempotency-key <key>",
+      "a retry with the same idempotency key returns the first result",
+    )
     .addHelpText(
       "after",
       "\nExamples:\n  epoxy cas lock --absent --value me\n  epoxy cas greeting --expect hello --value bye\n  epoxy cas greeting --version 4 --value bye",
@@ -106,15 +158,23 @@ function registerSingleKeyCommands(program: Command): void {
     .description("add to a counter; without limits, adds never conflict with each other")
     .option("--min <n>", "do not go below this; exit code 3 if it would, and the sum if not")
     .option("--max <n>", "do not go above this")
-    .option("--idempotency-key <key>", "a retry with the same idempotency key returns the first result")
+    .option(
+      "--idempotency-key <key>",
+      "a retry with the same idempotency key returns the first result",
+    )
     .addHelpText("after", "\nExamples:\n  epoxy add visits 1\n  epoxy add stock -3 --min 0")
     .action(async (...all) => (await import("./add.ts")).add(...all));
 }
 
 function registerManyKeyCommands(program: Command): void {
   withClientOptions(program.command("txn <file>"))
-    .description("execute checks and commands on several keys atomically, from a JSON file (- for standard input)")
-    .option("--idempotency-key <key>", "a retry with the same idempotency key returns the first result")
+    .description(
+      "execute checks and commands on several keys atomically, from a JSON file (- for standard input)",
+    )
+    .option(
+      "--idempotency-key <key>",
+      "a retry with the same idempotency key returns the first result",
+    )
     .addHelpText(
       "after",
       '\nExample:\n  echo \'{"checks":[{"key":"a","expectOneOf":["1"]}],"commands":[{"kind":"set","key":"b","value":"2"}]}\' | epoxy txn -',
@@ -124,26 +184,26 @@ function registerManyKeyCommands(program: Command): void {
     .description("list the keys with this prefix in byte order, as this datacenter has them")
     .option("--limit <n>", "list at most this many keys")
     .addOption(
-      new Option("--read <mode>", "linearizable: include every write that was acknowledged before, anywhere").choices([
-        "local",
-        "linearizable",
-      ]),
+      new Option(
+        "--read <mode>",
+        "linearizable: include every write that was acknowledged before, anywhere",
+      ).choices(["local", "linearizable"]),
     )
     .addOption(maxAgeOption())
     .option("--delimiter <text>", "list one level, with the folders that end with this text")
     .option("--keys-only", "list only the keys, without values (--json keeps the values)")
     .option("--count-only", "print only the number of keys, at most --limit")
     .addOption(
-      new Option("--contains <text>", "list only the keys whose value contains this text, or with --base64 these bytes").conflicts(
-        "delimiter",
-      ),
+      new Option(
+        "--contains <text>",
+        "list only the keys whose value contains this text, or with --base64 these bytes",
+      ).conflicts("delimiter"),
     )
     .addOption(
-      new Option("--deleted", "list the deleted keys and their last values, the newest first").conflicts([
-        "contains",
-        "delimiter",
-        "maxAge",
-      ]),
+      new Option(
+        "--deleted",
+        "list the deleted keys and their last values, the newest first",
+      ).conflicts(["contains", "delimiter", "maxAge"]),
     )
     .option("--since <time>", `with --deleted: ${sinceHelp}`)
     .option("--base64", keysInBase64)
@@ -155,10 +215,14 @@ function registerManyKeyCommands(program: Command): void {
       const list = all.at(-1) as Command;
       const { deleted, since } = list.opts();
       if (since !== undefined && deleted !== true) list.error("error: --since needs --deleted");
-      await (deleted === true ? (await import("./undelete.ts")).listDeleted : (await import("./list.ts")).list)(...all);
+      await (deleted === true
+        ? (await import("./undelete.ts")).listDeleted
+        : (await import("./list.ts")).list)(...all);
     });
   withKey(program.command("undelete <key>"))
-    .description("restore the last value of a deleted key, or of all with a prefix; exit code 3 if a key is not restored")
+    .description(
+      "restore the last value of a deleted key, or of all with a prefix; exit code 3 if a key is not restored",
+    )
     .option("--prefix", "restore every deleted key that begins with <key>, page by page")
     .option("--since <time>", sinceHelp)
     .addHelpText(
@@ -170,20 +234,44 @@ function registerManyKeyCommands(program: Command): void {
 
 function registerHistoryCommands(program: Command): void {
   withKey(program.command("history <key>"))
-    .description("list the kept versions of a key with their times, the newest first; exit code 3 if there is none")
-    .option("--limit <n>", "list at most this many versions (default: 20)")
-    .addOption(new Option("--version <version>", "print the whole value of this version, as `epoxy get` does").conflicts("limit"))
-    .addOption(
-      new Option("--read <mode>", "local needs no quorum, but may be stale (default: linearizable)").choices(["linearizable", "local"]),
+    .description(
+      "list the kept versions of a key with their times, the newest first; exit code 3 if there is none",
     )
-    .addHelpText("after", "\nExamples:\n  epoxy history greeting\n  epoxy history greeting --version 3 > old.txt")
+    .option("--limit <n>", "list at most this many versions (default: 20)")
+    .addOption(
+      new Option(
+        "--version <version>",
+        "print the whole value of this version, as `epoxy get` does",
+      ).conflicts("limit"),
+    )
+    .addOption(
+      new Option(
+        "--read <mode>",
+        "local needs no quorum, but may be stale (default: linearizable)",
+      ).choices(["linearizable", "local"]),
+    )
+    .addHelpText(
+      "after",
+      "\nExamples:\n  epoxy history greeting\n  epoxy history greeting --version 3 > old.txt",
+    )
     .action(async (...all) => (await import("./history.ts")).history(...all));
   withKey(program.command("rollback <key>"))
-    .description("write an earlier version of a key again; exit code 3 if that is refused or the key changes meanwhile")
-    .requiredOption("--to <version>", "a version that `epoxy history` lists; a deletion deletes the key")
+    .description(
+      "write an earlier version of a key again; exit code 3 if that is refused or the key changes meanwhile",
+    )
+    .requiredOption(
+      "--to <version>",
+      "a version that `epoxy history` lists; a deletion deletes the key",
+    )
     .option("--if-version <version>", "write only if the key has this version")
-    .option("--permanent", "write the key without a lease, even if it has one or that version had one")
-    .option("--leased", "also replace a key with a lease other than that of put --ttl; be sure that it is not a lock")
+    .option(
+      "--permanent",
+      "write the key without a lease, even if it has one or that version had one",
+    )
+    .option(
+      "--leased",
+      "also replace a key with a lease other than that of put --ttl; be sure that it is not a lock",
+    )
     .addHelpText(
       "after",
       "\nThe key keeps its current lease. Locks are refused.\n\nExamples:\n  epoxy rollback greeting --to 3\n  epoxy rollback greeting --to 3 --if-version 5",
@@ -197,11 +285,21 @@ function registerMoveCommands(program: Command): void {
     ["mv", "move"],
   ] as const)
     withClientOptions(program.command(`${name} <source> <destination>`))
-      .description(`${verb} a key, or all keys with a prefix; exit code 3 if a destination exists or a key is skipped`)
-      .option("--prefix", `${verb} every key that begins with <source>: atomically up to 256 keys, and otherwise page by page`)
+      .description(
+        `${verb} a key, or all keys with a prefix; exit code 3 if a destination exists or a key is skipped`,
+      )
+      .option(
+        "--prefix",
+        `${verb} every key that begins with <source>: atomically up to 256 keys, and otherwise page by page`,
+      )
       .option("--overwrite", "replace destinations that exist")
-      .addOption(new Option("--if-absent", "skip the keys whose destination exists").conflicts("overwrite"))
-      .option("--leased", `also ${verb} and overwrite keys with a lease other than that of put --ttl; be sure that none is a lock`)
+      .addOption(
+        new Option("--if-absent", "skip the keys whose destination exists").conflicts("overwrite"),
+      )
+      .option(
+        "--leased",
+        `also ${verb} and overwrite keys with a lease other than that of put --ttl; be sure that none is a lock`,
+      )
       .option("--dry-run", "print what would happen to each key, and change nothing")
       .option("--base64", "the source, the destination and the keys in the output are in base64")
       .addHelpText(
@@ -216,13 +314,22 @@ function registerStreamCommands(program: Command): void {
   program.addCommand(watch);
   withClientOptions(watch.argument("[prefix]"))
     .usage("[options] [prefix] [-- command...]")
-    .description("print each new change when this datacenter executes it, or run a command for it, until Ctrl-C")
+    .description(
+      "print each new change when this datacenter executes it, or run a command for it, until Ctrl-C",
+    )
     .option("--key <key>", "watch exactly this key, instead of a prefix")
-    .addOption(new Option("--prefix", "as in etcdctl; the argument is always a prefix").conflicts("key").hideHelp())
+    .addOption(
+      new Option("--prefix", "as in etcdctl; the argument is always a prefix")
+        .conflicts("key")
+        .hideHelp(),
+    )
     .option("--previous", "show also what the key had before each change")
     .option("--progress", "say about once a second how old the stream is")
     .option("--base64", keysInBase64)
-    .option("--after <position>", "continue after this position (the id of an event, as --json shows it)")
+    .option(
+      "--after <position>",
+      "continue after this position (the id of an event, as --json shows it)",
+    )
     .addOption(
       new Option(
         "--initial",
@@ -230,7 +337,10 @@ function registerStreamCommands(program: Command): void {
       ).conflicts("after"),
     )
     .addOption(
-      new Option("--batch", "run the command once for all events of a transaction, which it reads as lines of JSON").conflicts("key"),
+      new Option(
+        "--batch",
+        "run the command once for all events of a transaction, which it reads as lines of JSON",
+      ).conflicts("key"),
     )
     .addHelpText(
       "after",
@@ -239,10 +349,19 @@ function registerStreamCommands(program: Command): void {
     .action(async (...all) => (await import("./watch.ts")).watch(...all));
   withClientOptions(program.command("export [prefix]"))
     .description("write the keys with this prefix as lines of JSON")
-    .option("--verifiable", "add a header and a trailer, by which an import detects a truncated or stale file")
-    .option("--snapshot", "read all keys at one position, for watch --after; up to 512 MiB, and linearizable unless --read is local")
+    .option(
+      "--verifiable",
+      "add a header and a trailer, by which an import detects a truncated or stale file",
+    )
+    .option(
+      "--snapshot",
+      "read all keys at one position, for watch --after; up to 512 MiB, and linearizable unless --read is local",
+    )
     .addOption(
-      new Option("--read <mode>", "use only this mode (default: linearizable, or local with a warning)").choices(["linearizable", "local"]),
+      new Option(
+        "--read <mode>",
+        "use only this mode (default: linearizable, or local with a warning)",
+      ).choices(["linearizable", "local"]),
     )
     .option("--base64", "the prefix is given in base64")
     .addHelpText(
@@ -255,21 +374,36 @@ function registerStreamCommands(program: Command): void {
       "write the keys of an export of Epoxy, Consul or etcd (- for standard input), of a folder of files, or of a part of a backup",
     )
     .option("--if-absent", "skip keys that already exist; the default with --prefix or --only")
-    .addOption(new Option("--overwrite", "replace keys that already exist; the default without --prefix and --only").conflicts("ifAbsent"))
-    .option("--strict", "exit with 3 if a key that was kept has another value than in the file, or if the file has no keys")
-    .option("--prefix <prefix>", "put this text before every key of the source; for a folder, end it with /")
+    .addOption(
+      new Option(
+        "--overwrite",
+        "replace keys that already exist; the default without --prefix and --only",
+      ).conflicts("ifAbsent"),
+    )
+    .option(
+      "--strict",
+      "exit with 3 if a key that was kept has another value than in the file, or if the file has no keys",
+    )
+    .option(
+      "--prefix <prefix>",
+      "put this text before every key of the source; for a folder, end it with /",
+    )
     .option("--dry-run", "print the difference, and change nothing")
     .addOption(
-      new Option("--prune", "delete the keys under --prefix that the source lacks; needs --overwrite").conflicts([
-        "only",
-        "allowIncomplete",
-      ]),
+      new Option(
+        "--prune",
+        "delete the keys under --prefix that the source lacks; needs --overwrite",
+      ).conflicts(["only", "allowIncomplete"]),
     )
-    .option("--max-deletes <n>", "change nothing, and exit with 3, if --prune would delete more keys than this")
+    .option(
+      "--max-deletes <n>",
+      "change nothing, and exit with 3, if --prune would delete more keys than this",
+    )
     .addOption(
-      new Option("--strict-source", "change nothing, and exit with 3, if the source may be incomplete, stale or the wrong one").conflicts(
-        "allowIncomplete",
-      ),
+      new Option(
+        "--strict-source",
+        "change nothing, and exit with 3, if the source may be incomplete, stale or the wrong one",
+      ).conflicts("allowIncomplete"),
     )
     .option("--tracked-only", "import only the files of a folder that git tracks")
     .option("--split", "use several transactions if one would replace too much to be undone")
@@ -279,8 +413,16 @@ function registerStreamCommands(program: Command): void {
         .conflicts(["format", "allowIncomplete"]),
     )
     .option("--base64", "the prefixes are given in base64")
-    .addOption(new Option("--format <format>", "the file's format (default: recognized by its fields)").choices(entryFormats))
-    .option("--allow-incomplete", "accept an export that is truncated, or etcd output without values")
+    .addOption(
+      new Option(
+        "--format <format>",
+        "the file's format (default: recognized by its fields)",
+      ).choices(entryFormats),
+    )
+    .option(
+      "--allow-incomplete",
+      "accept an export that is truncated, or etcd output without values",
+    )
     .addHelpText(
       "after",
       "\nAfter a failure, run the command again.\n\nExamples:\n  epoxy import config/ --prefix app/ --overwrite --prune --dry-run\n  epoxy import config/ --prefix app/ --overwrite --prune --max-deletes 10 --strict-source\n  epoxy import epoxy.backup --only app/\n  epoxy import all.jsonl\n  epoxy import users.jsonl.gz --if-absent\n  epoxy import all.jsonl --prefix staging/\n  consul kv export app/ | epoxy import -\n  etcdctl get /app/ --prefix -w json | epoxy import -",

@@ -21,39 +21,67 @@ type Options = {
 export const del = withClient<Options>(async ({ client, options, json: asJson }, [text = ""]) => {
   const key = keyOf(text, options);
   if (options.prefix === true) return deletePrefix(client, key, options, asJson);
-  if (options.dryRun === true) throw new UsageError("--dry-run needs --prefix. To see one key, use epoxy get");
+  if (options.dryRun === true)
+    throw new UsageError("--dry-run needs --prefix. To see one key, use epoxy get");
   const given = conditions(options);
-  // With an idempotency key, the response may be that of an earlier call, when the key still existed.
-  const absentAt = asJson || options.idempotencyKey !== undefined ? null : await absentVersion(client, key);
+  // With an idempotency key, the response may be that of an earlier call, when the key still
+  // existed.
+  const absentAt =
+    asJson || options.idempotencyKey !== undefined ? null : await absentVersion(client, key);
   const response = await client.delete(key, given);
   if (asJson) json(response);
   else line(`ok, version ${response.version}, instance ${response.instance}`);
   // Deleting an absent key does not change its version, and no version is used twice.
-  if (response.version === absentAt || (!asJson && response.version === 0)) note(`nothing was deleted: ${absence(key)}`);
+  if (response.version === absentAt || (!asJson && response.version === 0))
+    note(`nothing was deleted: ${absence(key)}`);
   return exit.done;
 });
 
-async function deletePrefix(client: Client, prefix: string | Uint8Array, options: Options, asJson: boolean): Promise<ExitCode> {
-  if (options.ifExists === true || options.ifVersion !== undefined || options.idempotencyKey !== undefined)
+async function deletePrefix(
+  client: Client,
+  prefix: string | Uint8Array,
+  options: Options,
+  asJson: boolean,
+): Promise<ExitCode> {
+  if (
+    options.ifExists === true ||
+    options.ifVersion !== undefined ||
+    options.idempotencyKey !== undefined
+  )
     throw new UsageError("--prefix takes no condition and no idempotency key");
-  if (prefix.length === 0) throw new UsageError("give the first characters of the keys to delete, at least one");
+  if (prefix.length === 0)
+    throw new UsageError("give the first characters of the keys to delete, at least one");
   if (options.dryRun === true) return previewPrefix(client, prefix, options, asJson);
   const progress = (deleted: number) => {
     if (io().stderr.isTTY) note(`${quantity(deleted, "key")} deleted`);
   };
   let skipped = 0;
-  const deleted = await client.deletePrefix(prefix, { progress, onSkipped: (count) => (skipped += count) }).catch((error: unknown) => {
-    // A later page was rejected, so a rerun would fail too. This is a plain error, without the exit code that suggests a retry.
-    const isRejected = error instanceof RequestError && exitCodeOf(error.cause) === exit.error && error.outcome === "unknown";
-    throw isRejected ? new CommandError(error.message, exit.error, { cause: error }) : error;
-  });
-  if (skipped > 0) note(`Not deleted: ${skipped} of the keys, which other clients wrote meanwhile. Run the command again to delete them.`);
+  const deleted = await client
+    .deletePrefix(prefix, { progress, onSkipped: (count) => (skipped += count) })
+    .catch((error: unknown) => {
+      // A later page was rejected, so a rerun would fail too. This is a plain error, without the
+      // exit code that suggests a retry.
+      const isRejected =
+        error instanceof RequestError &&
+        exitCodeOf(error.cause) === exit.error &&
+        error.outcome === "unknown";
+      throw isRejected ? new CommandError(error.message, exit.error, { cause: error }) : error;
+    });
+  if (skipped > 0)
+    note(
+      `Not deleted: ${skipped} of the keys, which other clients wrote meanwhile. Run the command again to delete them.`,
+    );
   if (asJson) json(skipped > 0 ? { deleted, skipped } : { deleted });
   else line(`ok, ${quantity(deleted, "key")} deleted`);
   return exit.done;
 }
 
-async function previewPrefix(client: Client, prefix: string | Uint8Array, options: Options, asJson: boolean): Promise<ExitCode> {
+async function previewPrefix(
+  client: Client,
+  prefix: string | Uint8Array,
+  options: Options,
+  asJson: boolean,
+): Promise<ExitCode> {
   const list = createJsonList("changes");
   let deleted = 0;
   for await (const entry of client.listAll({ prefix, read: "linearizable", keysOnly: true })) {

@@ -8,11 +8,19 @@ export function registerDevCommands(program: Command): void {
   const dev = program
     .command("dev")
     .enablePositionalOptions()
-    .description("run a whole cluster on this machine: each datacenter with its own database, servers and worker, and one Temporal")
+    .description(
+      "run a whole cluster on this machine: each datacenter with its own database, servers and worker, and one Temporal",
+    )
     .option("--datacenters <n>", "voting datacenters (default 3)")
-    .option("--store <store>", "the database of each datacenter: redis or postgres, or a list as in redis,redis,postgres (default redis)")
+    .option(
+      "--store <store>",
+      "the database of each datacenter: redis or postgres, or a list as in redis,redis,postgres (default redis)",
+    )
     .option("--servers <k>", "server processes in each datacenter, at most 3 (default 1)")
-    .option("--learners <l>", "additional datacenters that have all data but do not vote (default 0)")
+    .option(
+      "--learners <l>",
+      "additional datacenters that have all data but do not vote (default 0)",
+    )
     .option(
       "--port <p>",
       "datacenter i serves clients on P+10i, peers on P+10i+1, its database on P+10i+2, its worker's metrics on P+10i+9; Temporal on P+1, its UI on P+2 (default 7100)",
@@ -21,12 +29,21 @@ export function registerDevCommands(program: Command): void {
       "--wan <regions>",
       "a region for each datacenter, as in CA,VA,EU: delays messages like the distances between them (list shows the regions)",
     )
-    .option("--tls", "use TLS for clients and between datacenters, with certificates made for this machine")
-    .option("--consul", "run a gateway with Consul's API for each datacenter, on P+10i+5 (P+10i+3 with several servers)")
+    .option(
+      "--tls",
+      "use TLS for clients and between datacenters, with certificates made for this machine",
+    )
+    .option(
+      "--consul",
+      "run a gateway with Consul's API for each datacenter, on P+10i+5 (P+10i+3 with several servers)",
+    )
     .option("--no-restart", "do not restart a process that dies")
     .option("--json", "print one line of JSON when the cluster is up, and then one for each event")
     .option("--verbose", "show each step of the start")
-    .option("--data <dir>", "keep the state in this folder, and continue from it (default: a temporary folder, deleted on exit)")
+    .option(
+      "--data <dir>",
+      "keep the state in this folder, and continue from it (default: a temporary folder, deleted on exit)",
+    )
     .addHelpText(
       "after",
       "\nEach Redis runs with the files of deploy/redis, but also accepts redis-cli without a password.\n" +
@@ -54,30 +71,66 @@ export function registerDevCommands(program: Command): void {
 
 function registerOperations(dev: Command): void {
   const withShared = (command: Command) =>
-    command.option("--port <p>", "the --port of the running cluster (default 7100)").option("--json", "print the result as JSON");
+    command
+      .option("--port <p>", "the --port of the running cluster (default 7100)")
+      .option("--json", "print the result as JSON");
   withShared(dev.command("add"))
     .description("add a datacenter to the running cluster, and wait until it votes")
-    .option("--region <region>", "its region, if the cluster runs with --wan (default: the next unused one)")
-    .option("--store <store>", "its database: redis or postgres (default: that of the last datacenter)")
-    .addHelpText("after", "\nExamples:\n  epoxy dev add\n  epoxy dev add --store postgres\n  epoxy dev add --port 8100 --region JP")
-    .action(({ region, store = dev.opts()["store"] }: { region?: string; store?: string }, command: Command) =>
-      control({ kind: "add", region: region ?? null, ...(store === undefined ? {} : { store: parseStore(store) }) }, dev, command),
+    .option(
+      "--region <region>",
+      "its region, if the cluster runs with --wan (default: the next unused one)",
+    )
+    .option(
+      "--store <store>",
+      "its database: redis or postgres (default: that of the last datacenter)",
+    )
+    .addHelpText(
+      "after",
+      "\nExamples:\n  epoxy dev add\n  epoxy dev add --store postgres\n  epoxy dev add --port 8100 --region JP",
+    )
+    .action(
+      (
+        { region, store = dev.opts()["store"] }: { region?: string; store?: string },
+        command: Command,
+      ) =>
+        control(
+          {
+            kind: "add",
+            region: region ?? null,
+            ...(store === undefined ? {} : { store: parseStore(store) }),
+          },
+          dev,
+          command,
+        ),
     );
   withShared(dev.command("stop <datacenter>"))
     .description("stop the processes of a datacenter, and keep its data")
     .addHelpText("after", "\nExample:\n  epoxy dev stop dc-3")
-    .action((name: string, _options, command: Command) => control({ kind: "stop", name }, dev, command));
+    .action((name: string, _options, command: Command) =>
+      control({ kind: "stop", name }, dev, command),
+    );
   withShared(dev.command("start <datacenter>"))
     .description("start a stopped datacenter again, and wait until it is ready")
     .addHelpText("after", "\nExample:\n  epoxy dev start dc-3")
-    .action((name: string, _options, command: Command) => control({ kind: "start", name }, dev, command));
+    .action((name: string, _options, command: Command) =>
+      control({ kind: "start", name }, dev, command),
+    );
 }
 
 async function control(operation: Operation, dev: Command, command: Command): Promise<void> {
-  // If `epoxy dev --data DIR stop dc-3` ignored the option, it could stop a datacenter of another cluster.
+  // If `epoxy dev --data DIR stop dc-3` ignored the option, it could stop a datacenter of another
+  // cluster.
   const misplaced = dev.options.find(
-    (option) => dev.getOptionValueSource(option.attributeName()) === "cli" && !command.options.some(({ long }) => long === option.long),
+    (option) =>
+      dev.getOptionValueSource(option.attributeName()) === "cli" &&
+      !command.options.some(({ long }) => long === option.long),
   );
-  if (misplaced !== undefined) command.error(`error: ${misplaced.long} only applies when a cluster starts; --port selects a running one`);
-  await (await import("./dev-control.ts")).control(operation, { ...command.optsWithGlobals(), ...command.opts() });
+  if (misplaced !== undefined)
+    command.error(
+      `error: ${misplaced.long} only applies when a cluster starts; --port selects a running one`,
+    );
+  await (await import("./dev-control.ts")).control(operation, {
+    ...command.optsWithGlobals(),
+    ...command.opts(),
+  });
 }

@@ -4,7 +4,12 @@ import { sendOperation } from "../dev/control-client.ts";
 import { invocationOf } from "../dev/invocation.ts";
 import { defaultPort } from "../dev/layout.ts";
 import { controlCommand, outcomeText } from "../dev/messages.ts";
-import { type Operation, type OperationCode, OperationError, type Outcome } from "../dev/operation-types.ts";
+import {
+  type Operation,
+  type OperationCode,
+  OperationError,
+  type Outcome,
+} from "../dev/operation-types.ts";
 import { portIsTaken } from "../dev/processes.ts";
 import { createProgressLine, type Progress } from "../dev/progress.ts";
 import { CommandError, type ExitCode, exit } from "../exit.ts";
@@ -19,8 +24,14 @@ const exitCodes: Partial<Record<OperationCode, ExitCode>> = {
   coordinatorDown: exit.unreachable,
 };
 
-export async function control(operation: Operation, options: { readonly port?: string; readonly json?: boolean }): Promise<void> {
-  const port = options.port === undefined ? defaultPort : integer("--port", options.port, { min: 1_024, max: 65_500 });
+export async function control(
+  operation: Operation,
+  options: { readonly port?: string; readonly json?: boolean },
+): Promise<void> {
+  const port =
+    options.port === undefined
+      ? defaultPort
+      : integer("--port", options.port, { min: 1_024, max: 65_500 });
   const asJson = options.json === true;
   try {
     const outcome = await perform(operation, port, !asJson);
@@ -30,17 +41,29 @@ export async function control(operation: Operation, options: { readonly port?: s
     if (!(error instanceof OperationError)) throw error;
     if (asJson) json({ error: { code: error.code, message: error.message } });
     const { epoxy } = invocationOf("dev");
-    const commands = error.startFirst.map((name) => `\n  ${controlCommand(epoxy, `start ${name}`, port)}`).join("");
-    throw new CommandError(`${error.message}${commands === "" ? "" : `. First run:${commands}`}`, exitCodes[error.code] ?? exit.error);
+    const commands = error.startFirst
+      .map((name) => `\n  ${controlCommand(epoxy, `start ${name}`, port)}`)
+      .join("");
+    throw new CommandError(
+      `${error.message}${commands === "" ? "" : `. First run:${commands}`}`,
+      exitCodes[error.code] ?? exit.error,
+    );
   }
 }
 
-async function perform(operation: Operation, port: number, showsProgress: boolean): Promise<Outcome> {
+async function perform(
+  operation: Operation,
+  port: number,
+  showsProgress: boolean,
+): Promise<Outcome> {
   // Created at the first step, so that a rejected operation prints only its error.
   let progress = null as Progress | null;
   const say = (number: number, text: string) => {
     if (!showsProgress) return;
-    progress ??= createProgressLine(io().stderr, `${operation.kind === "add" ? "Adding" : "Starting"} dc-${number}`);
+    progress ??= createProgressLine(
+      io().stderr,
+      `${operation.kind === "add" ? "Adding" : "Starting"} dc-${number}`,
+    );
     progress.say(number, text);
   };
   const outcome = await sendOperation(port, operation, say).finally(() => progress?.done());

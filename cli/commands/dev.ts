@@ -39,7 +39,10 @@ export async function dev(options: Options): Promise<void> {
   const wanted = wantedOf(options);
   const size = sizeOfFolder(wanted);
   const addedRegions = size.added.map(({ region }) => region);
-  const wan = options.wan === undefined ? null : parseRegions(options.wan, size.datacenters + size.learners, addedRegions);
+  const wan =
+    options.wan === undefined
+      ? null
+      : parseRegions(options.wan, size.datacenters + size.learners, addedRegions);
   const { signal } = stopOnSignals();
   const invocation = invocationOf("dev");
   const asJson = options.json === true;
@@ -50,14 +53,22 @@ export async function dev(options: Options): Promise<void> {
   let cluster: LocalCluster;
   try {
     cluster = await startCluster(
-      { ...wanted, regions: wan, restart: options.restart, consul: options.consul === true, signal, invocation },
+      {
+        ...wanted,
+        regions: wan,
+        restart: options.restart,
+        consul: options.consul === true,
+        signal,
+        invocation,
+      },
       {
         onProgress: progress.say,
         // On a terminal, the cursor is at the end of the progress line.
         onWarning: (text) => note(`${process.stderr.isTTY ? "\n" : ""}epoxy: warning: ${text}`),
         // A start that fails reports the last cause itself.
         onDied: (died) => (isUp || options.verbose === true ? reportDeath(died, isUp) : undefined),
-        // With --json, the first line must describe the cluster. Restarts before it are not printed.
+        // With --json, the first line must describe the cluster. Restarts before it are not
+        // printed.
         onRestarted: (event) => (isUp ? reportRestart(event, asJson) : undefined),
       },
     );
@@ -76,7 +87,13 @@ export async function dev(options: Options): Promise<void> {
     isUp = true;
     const { port, folder } = cluster;
     if (asJson) json(view);
-    else line(banner({ view, port, folder, isTemporary: wanted.data === undefined, regions: wan }, invocation));
+    else
+      line(
+        banner(
+          { view, port, folder, isTemporary: wanted.data === undefined, regions: wan },
+          invocation,
+        ),
+      );
   };
   try {
     await stayUp(cluster, { signal, announce, printsOperations: !asJson });
@@ -89,7 +106,10 @@ export async function dev(options: Options): Promise<void> {
 
 function progressOf(options: Options, title: string): Progress {
   if (options.verbose === true) return createProgress(process.stderr);
-  return createProgressLine(options.json === true ? { write: () => undefined } : process.stderr, title);
+  return createProgressLine(
+    options.json === true ? { write: () => undefined } : process.stderr,
+    title,
+  );
 }
 
 function wantedOf(options: Options): Wanted {
@@ -104,15 +124,22 @@ function wantedOf(options: Options): Wanted {
     tls: options.tls,
     data: options.data,
   };
-  return Object.fromEntries(Object.entries(found).filter(([, value]) => value !== undefined)) as Wanted;
+  return Object.fromEntries(
+    Object.entries(found).filter(([, value]) => value !== undefined),
+  ) as Wanted;
 }
 
 function reportDeath(died: Died, isUp: boolean): void {
   const cause = isUp ? "" : lastCause(died.tail);
-  note(`${died.name} ended unexpectedly (${died.how})${isUp ? "" : " while starting"}: see its log, ${died.logFile}${cause}`);
+  note(
+    `${died.name} ended unexpectedly (${died.how})${isUp ? "" : " while starting"}: see its log, ${died.logFile}${cause}`,
+  );
 }
 
-function reportRestart(event: { datacenter: number; process: ProcessKind; pid: number }, asJson: boolean): void {
+function reportRestart(
+  event: { datacenter: number; process: ProcessKind; pid: number },
+  asJson: boolean,
+): void {
   if (asJson) json({ event: "restarted", ...event });
   else
     line(

@@ -8,10 +8,15 @@ import { inspectStore } from "../../server/store/open.ts";
 import { secretOf } from "../client-credentials.ts";
 
 /** @param settingsProblems what is wrong with the flags or variables that name the store */
-export async function checkStore({ storeUrl }: StoreSettings, settingsProblems: readonly string[]): Promise<Finding[]> {
+export async function checkStore(
+  { storeUrl }: StoreSettings,
+  settingsProblems: readonly string[],
+): Promise<Finding[]> {
   const database = databaseOf(storeUrl);
   if (settingsProblems.length > 0)
-    return settingsProblems.map((problem) => finding(database, false, problem, "correct the flag or variable, and run this again"));
+    return settingsProblems.map((problem) =>
+      finding(database, false, problem, "correct the flag or variable, and run this again"),
+    );
   const diagnosis = await (await inspectStore(storeUrl)).diagnose();
   if (!diagnosis.isUsable) return [finding(database, false, diagnosis.what, diagnosis.fix)];
   const { problems, advisories = [] } = diagnosis;
@@ -19,15 +24,22 @@ export async function checkStore({ storeUrl }: StoreSettings, settingsProblems: 
     ...problems.map((problem) => failure(database, problem)),
     ...advisories.map(({ message }) => warning(database, message)),
   ];
-  return findings.length === 0 ? [finding(database, true, "keeps what it acknowledges", "")] : findings;
+  return findings.length === 0
+    ? [finding(database, true, "keeps what it acknowledges", "")]
+    : findings;
 }
 
 const temporalTimeoutMs = 5_000;
 
-export async function checkTemporal(address: string, givenNamespace: string | null): Promise<Finding[]> {
+export async function checkTemporal(
+  address: string,
+  givenNamespace: string | null,
+): Promise<Finding[]> {
   const { Connection } = await import("@temporalio/client");
   // The same connection as in the server, with TLS or a key if Temporal's own settings have them.
-  const { connectionSettings, describeTemporalError } = await import("../../server/temporal/connection.ts");
+  const { connectionSettings, describeTemporalError } = await import(
+    "../../server/temporal/connection.ts"
+  );
   const apiKey = secretOf("TEMPORAL_API_KEY");
   let namespace = givenNamespace ?? "default";
   try {
@@ -71,7 +83,9 @@ function checkVersion(version: string): Finding {
   return finding("Temporal", !isTooOld, `server ${version}`, remedy);
 }
 
-/** A denial is only a warning, because this command may run with other credentials than the workers. */
+/**
+ * A denial is only a warning, because this command may run with other credentials than the workers.
+ */
 async function checkAccess(connection: Connection, namespace: string): Promise<Finding[]> {
   const { probeNamespace } = await import("../../server/temporal/connection.ts");
   const error = await probeNamespace(connection, namespace, temporalTimeoutMs);
@@ -81,7 +95,9 @@ async function checkAccess(connection: Connection, namespace: string): Promise<F
 }
 
 async function checkSearchAttributes(connection: Connection, namespace: string): Promise<Finding> {
-  const { missingSearchAttributes, searchAttributesWanted } = await import("../../server/temporal/search-attributes.ts");
+  const { missingSearchAttributes, searchAttributesWanted } = await import(
+    "../../server/temporal/search-attributes.ts"
+  );
   const missing = await missingSearchAttributes(connection, namespace);
   const check = "Temporal search attributes";
   const needed = `members cannot be changed without these in namespace ${namespace}: ${searchAttributesWanted}`;

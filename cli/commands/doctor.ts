@@ -19,7 +19,11 @@ import { json, line, table } from "../output.ts";
 import { type StoreOptions, storeOption } from "../store-option.ts";
 import { checkStore, checkTemporal } from "./doctor-services.ts";
 
-type Options = StoreOptions & { readonly temporal?: string; readonly temporalNamespace?: string; readonly strict?: boolean };
+type Options = StoreOptions & {
+  readonly temporal?: string;
+  readonly temporalNamespace?: string;
+  readonly strict?: boolean;
+};
 
 const certificateTimeoutMs = 3_000;
 /** In place of the name of a database, if no server responds. */
@@ -30,7 +34,10 @@ export const doctor = withClient<Options>(async (context) => {
   const { store, problems } = storeOption(context.options);
   const temporal = context.options.temporal ?? env("EPOXY_TEMPORAL") ?? env("TEMPORAL_ADDRESS");
   const namespace = context.options.temporalNamespace ?? env("EPOXY_TEMPORAL_NAMESPACE") ?? null;
-  const cluster = await checkCluster(context, { store: store === null, temporal: temporal === undefined });
+  const cluster = await checkCluster(context, {
+    store: store === null,
+    temporal: temporal === undefined,
+  });
   const results = [
     checkNode(),
     ...cluster.findings,
@@ -40,67 +47,99 @@ export const doctor = withClient<Options>(async (context) => {
   const findings = context.options.strict === true ? warningsAsProblems(results) : results;
   const wrong = findings.filter((each) => !each.ok);
   const count = `${wrong.length === 0 ? "no" : wrong.length} ${wrong.length === 1 ? "problem" : "problems"} found`;
-  const where = wrong.length === 0 ? "" : ` (${[...new Set(wrong.map(({ check }) => check))].join(", ")})`;
+  const where =
+    wrong.length === 0 ? "" : ` (${[...new Set(wrong.map(({ check }) => check))].join(", ")})`;
   const warnings = findings.filter((each) => each.ok && each.warning === true).length;
   const warned = warnings === 0 ? "" : `, ${warnings} ${warnings === 1 ? "warning" : "warnings"}`;
   // A healthy cluster does not explain the other findings, so the line names them.
-  const summary = cluster.state === "healthy" ? `${count}${where}${warned}; ${cluster.text}` : cluster.text;
+  const summary =
+    cluster.state === "healthy" ? `${count}${where}${warned}; ${cluster.text}` : cluster.text;
   // `mend` is the deprecated name of `fix`.
-  if (context.json) json({ ok: wrong.length === 0, findings: findings.map((each) => ({ ...each, mend: each.fix })), summary });
+  if (context.json)
+    json({
+      ok: wrong.length === 0,
+      findings: findings.map((each) => ({ ...each, mend: each.fix })),
+      summary,
+    });
   else {
     line(
       table(
         ["", "check", "found"],
-        findings.map((each) => [each.ok ? (each.warning === true ? "warn" : "ok") : "BAD", each.check, each.found]),
+        findings.map((each) => [
+          each.ok ? (each.warning === true ? "warn" : "ok") : "BAD",
+          each.check,
+          each.found,
+        ]),
       ),
     );
     for (const each of findings) if (each.fix !== null) line(`${each.check}: ${each.fix}`);
     const isUnchecked = (name: string) => !findings.some(({ check }) => check.endsWith(name));
-    if (store === null) for (const database of cluster.databases.filter(isUnchecked)) line(notChecked(database));
-    if (isUnchecked("Temporal")) line("Temporal was not checked: give --temporal HOST:PORT (or EPOXY_TEMPORAL).");
+    if (store === null)
+      for (const database of cluster.databases.filter(isUnchecked)) line(notChecked(database));
+    if (isUnchecked("Temporal"))
+      line("Temporal was not checked: give --temporal HOST:PORT (or EPOXY_TEMPORAL).");
     line(summary);
   }
   return wrong.length === 0 ? exit.done : exit.error;
 });
 
 function notChecked(database: string): string {
-  const [name, flag] = database === "Redis" ? ["EPOXY_REDIS", "--redis"] : ["EPOXY_STORE", "--store"];
+  const [name, flag] =
+    database === "Redis" ? ["EPOXY_REDIS", "--redis"] : ["EPOXY_STORE", "--store"];
   const subject = database === UNKNOWN_STORE ? "The store" : database;
   return `${subject} was not checked: run this in its datacenter with ${name} set (or with ${flag} URL, but then \`ps\` shows its password).`;
 }
 
 function checkNode(): Finding {
-  return finding("Node.js", !isNodeTooOld(), process.versions.node, `install Node.js ${nodeWanted}`);
+  return finding(
+    "Node.js",
+    !isNodeTooOld(),
+    process.versions.node,
+    `install Node.js ${nodeWanted}`,
+  );
 }
 
 async function checkCluster(
   context: Context<Options>,
   fromServers: FromServers,
-): Promise<Summary & { readonly findings: readonly Finding[]; readonly databases: readonly string[] }> {
+): Promise<
+  Summary & { readonly findings: readonly Finding[]; readonly databases: readonly string[] }
+> {
   try {
     const { cluster, members } = await healthOfAll(context);
     const certificates = (await Promise.all(cluster.replicas.map(checkCertificate))).flat();
     const findings = clusterFindings(cluster, members, { certificates, fromServers });
     if (members.length === 0 && (await lacksWorker(context.client)))
       findings.push(finding("worker", false, "this datacenter has no worker", WORKER_REMEDY));
-    const databases = new Set([cluster.store ?? "Redis", ...members.flatMap(({ store }) => store ?? [])]);
+    const databases = new Set([
+      cluster.store ?? "Redis",
+      ...members.flatMap(({ store }) => store ?? []),
+    ]);
     return { ...summarize(members), findings, databases: [...databases] };
   } catch (error) {
     if (!(error instanceof RequestError)) throw error;
     const start = `start a server, or give the address of one with --api (tried: ${context.endpoints.join(", ")})`;
     const remedy = tlsHintOf(error) ?? (error.status === 401 ? (hintOf(error) ?? start) : start);
     const text = "the state of the cluster is not known: no datacenter reported it";
-    return { state: "unavailable", text, findings: [finding("client API", false, error.message, remedy)], databases: [UNKNOWN_STORE] };
+    return {
+      state: "unavailable",
+      text,
+      findings: [finding("client API", false, error.message, remedy)],
+      databases: [UNKNOWN_STORE],
+    };
   }
 }
 
 /** Checks the certificate of a datacenter's peer port. The health check covers that of its API. */
 async function checkCertificate({ id, name, peerUrl }: Member): Promise<Finding[]> {
-  const certificate = peerUrl.startsWith("https:") ? await certificateAt(new URL(peerUrl)) : undefined;
+  const certificate = peerUrl.startsWith("https:")
+    ? await certificateAt(new URL(peerUrl))
+    : undefined;
   if (certificate === undefined) return [];
   const check = `datacenter ${id} (${name}) certificate`;
   const problems = certificateProblems(certificate, peerUrl);
-  if (problems.length === 0) return [finding(check, true, `valid until ${dayOf(certificate.validTo)}`, "")];
+  if (problems.length === 0)
+    return [finding(check, true, `valid until ${dayOf(certificate.validTo)}`, "")];
   return problems.map((problem) => failure(check, problem));
 }
 

@@ -1,8 +1,8 @@
 import { exit, stackOf } from "../exit.ts";
 
 /**
- * Runs a server or worker, and then ends the process. Without that, open connections would keep a failed server alive, and a server that
- * only half works is worse than none.
+ * Runs a server or worker, and then ends the process. Without that, open connections would keep a
+ * failed server alive, and a server that only half works is worse than none.
  */
 export async function endOnFailure(run: () => Promise<void>): Promise<void> {
   try {

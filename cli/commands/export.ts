@@ -8,13 +8,18 @@ import { io } from "../io.ts";
 import { drained, note, write } from "../output.ts";
 import { createProgressLine } from "../wait-line.ts";
 
-type Options = Pick<ListOptions, "read"> & { readonly base64?: boolean; readonly snapshot?: boolean; readonly verifiable?: boolean };
+type Options = Pick<ListOptions, "read"> & {
+  readonly base64?: boolean;
+  readonly snapshot?: boolean;
+  readonly verifiable?: boolean;
+};
 
 export const exportKeys = withClient<Options>(async ({ client, options, json: asJson }, [text]) => {
   const progress = createProgressLine(!io().stdout.isTTY);
   const prefix = text === undefined ? undefined : keyOf(text, options);
   let written = 0;
-  // The newline of a page is held back, so that `import --prune` can tell an export that failed or was killed from a complete one.
+  // The newline of a page is held back, so that `import --prune` can tell an export that failed or
+  // was killed from a complete one.
   let held = "";
   const onPage = async (lines: string, keys: number): Promise<void> => {
     const text = held + lines;
@@ -36,7 +41,12 @@ export const exportKeys = withClient<Options>(async ({ client, options, json: as
   if (options.verifiable) write(exportTrailer(written, stale !== null || options.read === "local"));
   // A plain export has only keys, so that every release can import it.
   if (position === undefined) note(quantity(written, "key"));
-  else note(asJson ? JSON.stringify({ keys: written, position }) : `${quantity(written, "key")} at position ${position}`);
+  else
+    note(
+      asJson
+        ? JSON.stringify({ keys: written, position })
+        : `${quantity(written, "key")} at position ${position}`,
+    );
   for (const warning of warnings) note(warning);
   if (stale !== null) note(`${stale} With --read linearizable, a stale export is an error.`);
   return exit.done;

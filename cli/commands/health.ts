@@ -1,4 +1,7 @@
-/** `epoxy health`: a probe for container health checks. It exits only with 0 or 1, because Docker reserves 2. */
+/**
+ * `epoxy health`: a probe for container health checks. It exits only with 0 or 1, because Docker
+ * reserves 2.
+ */
 import type { IncomingMessage } from "node:http";
 import type { ConnectionOptions } from "node:tls";
 import type { Command } from "commander";
@@ -10,10 +13,20 @@ import { CommandError, exit, messageOf } from "../exit.ts";
 import { io } from "../io.ts";
 import { json, line } from "../output.ts";
 
-type Options = { readonly live?: boolean; readonly allowJoining?: boolean; readonly config?: string; readonly apiListen?: string };
+type Options = {
+  readonly live?: boolean;
+  readonly allowJoining?: boolean;
+  readonly config?: string;
+  readonly apiListen?: string;
+};
 type Response = { readonly status: number; readonly body: string };
 type Probe = { readonly url: string; readonly ok: boolean; readonly text: string };
-type Body = { readonly status?: unknown; readonly ready?: unknown; readonly excluded?: unknown; readonly error?: { message?: unknown } };
+type Body = {
+  readonly status?: unknown;
+  readonly ready?: unknown;
+  readonly excluded?: unknown;
+  readonly error?: { message?: unknown };
+};
 
 const BODY_CHARACTERS_MAX = 64 * 1024;
 
@@ -33,16 +46,27 @@ export async function health(options: Options, command: Command): Promise<void> 
 function probeAll(options: Options, command: Command): Promise<Probe[]> {
   const shared = globalOptions(command);
   const hasLocalFlag = options.config !== undefined || options.apiListen !== undefined;
-  const isLocal = shared.api === undefined && (hasLocalFlag || variable(io().env, "EPOXY_API") === null);
+  const isLocal =
+    shared.api === undefined && (hasLocalFlag || variable(io().env, "EPOXY_API") === null);
   const { endpoints, timeoutMs } = endpointOptions(shared);
-  // The local server's certificate need not name the loopback address. The probe sends no secret, so it skips verification there.
+  // The local server's certificate need not name the loopback address. The probe sends no secret,
+  // so it skips verification there.
   const tls = isLocal ? { rejectUnauthorized: false } : tlsOf(shared);
-  const path = options.live === true ? "/healthz" : options.allowJoining === true ? "/readyz?exclude=joining" : "/readyz";
+  const path =
+    options.live === true
+      ? "/healthz"
+      : options.allowJoining === true
+        ? "/readyz?exclude=joining"
+        : "/readyz";
   const probes = (isLocal ? [localApiUrl(options, io().env)] : endpoints).map(async (url) => {
     try {
       return { url, ...verdictOf(await get(`${url}${path}`, timeoutMs, tls), options) };
     } catch (error) {
-      return { url, ok: false, text: `no response: ${messageOf(error) || (error as NodeJS.ErrnoException).code}` };
+      return {
+        url,
+        ok: false,
+        text: `no response: ${messageOf(error) || (error as NodeJS.ErrnoException).code}`,
+      };
     }
   });
   return Promise.all(probes);
@@ -51,10 +75,15 @@ function probeAll(options: Options, command: Command): Promise<Probe[]> {
 function verdictOf({ status, body }: Response, { live }: Options): Omit<Probe, "url"> {
   const parsed = parse(body);
   if (status === 200 && live === true && parsed?.status === "ok") return { ok: true, text: "live" };
-  if (status === 200 && parsed?.ready === true) return { ok: true, text: parsed.excluded === undefined ? "ready" : "joining" };
+  if (status === 200 && parsed?.ready === true)
+    return { ok: true, text: parsed.excluded === undefined ? "ready" : "joining" };
   const reason = parsed?.error?.message;
-  if (typeof reason !== "string") return { ok: false, text: `the response (${status}) is not from an Epoxy server` };
-  return { ok: false, text: parsed?.ready === false ? `not ready: ${reason}` : `refused with ${status}: ${reason}` };
+  if (typeof reason !== "string")
+    return { ok: false, text: `the response (${status}) is not from an Epoxy server` };
+  return {
+    ok: false,
+    text: parsed?.ready === false ? `not ready: ${reason}` : `refused with ${status}: ${reason}`,
+  };
 }
 
 function parse(body: string): Body | null {
@@ -67,7 +96,9 @@ function parse(body: string): Body | null {
 
 /** One request without retries, since the prober counts failures itself. */
 async function get(url: string, timeoutMs: number, tls: ConnectionOptions): Promise<Response> {
-  const transport = url.startsWith("https:") ? await import("node:https") : await import("node:http");
+  const transport = url.startsWith("https:")
+    ? await import("node:https")
+    : await import("node:http");
   const signal = AbortSignal.timeout(timeoutMs);
   try {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {

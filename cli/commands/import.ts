@@ -1,4 +1,7 @@
-/** `epoxy import SOURCE`: writes the keys of an export, a folder or a backup. Nothing is written before the whole source was checked. */
+/**
+ * `epoxy import SOURCE`: writes the keys of an export, a folder or a backup. Nothing is written
+ * before the whole source was checked.
+ */
 
 import { stat } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -22,7 +25,13 @@ import { type Action, planImport, type Step } from "../import/plan.ts";
 import { keepOverwritten } from "../import/previous.ts";
 import { noteProblems, strictRefusal } from "../import/problems.ts";
 import { noteDifferent, printPlan } from "../import/report.ts";
-import { deletesOf, deletesRefusal, noteUndelete, warnOfLostValues, warnOfMassDelete } from "../import/undo.ts";
+import {
+  deletesOf,
+  deletesRefusal,
+  noteUndelete,
+  warnOfLostValues,
+  warnOfMassDelete,
+} from "../import/undo.ts";
 import { optionAsPrefix, wrongNames } from "../import/wrong-names.ts";
 import { openSource, type Source } from "../input-file.ts";
 import { json, line, note } from "../output.ts";
@@ -39,7 +48,10 @@ type Options = ExportOptions & {
   readonly trackedOnly?: boolean;
 };
 
-/** The maximum number of batches in flight. More would only queue in the datacenter, and delay its other clients. */
+/**
+ * The maximum number of batches in flight. More would only queue in the datacenter, and delay its
+ * other clients.
+ */
 const REQUESTS_MAX = 4;
 /** How long an import that has begun keeps retrying until a datacenter accepts its requests. */
 const RETRY_TIMEOUT_MS = 60_000;
@@ -51,29 +63,46 @@ const encoding = { toShortWire: (bytes: WireBytes): WireBytes => toShortWire(fro
 
 export const importKeys = withClient<Options>(async (context, [file = "-"]) => {
   const { client, options } = context;
-  // An unset shell variable must not send the keys to their names in the file, where they would overwrite others.
-  if (options.prefix === "") throw new UsageError("--prefix is empty: give at least one character, or leave the option out");
-  if (options.prefix === "--strict-source") throw new UsageError("--prefix lacks its value: give it before --strict-source");
-  if (options.only === "") throw new UsageError("--only is empty: give at least one character. For a whole backup, use epoxy restore");
+  // An unset shell variable must not send the keys to their names in the file, where they would
+  // overwrite others.
+  if (options.prefix === "")
+    throw new UsageError("--prefix is empty: give at least one character, or leave the option out");
+  if (options.prefix === "--strict-source")
+    throw new UsageError("--prefix lacks its value: give it before --strict-source");
+  if (options.only === "")
+    throw new UsageError(
+      "--only is empty: give at least one character. For a whole backup, use epoxy restore",
+    );
   refuseGarbled([options.prefix ?? "", options.only ?? ""]);
   const prefix = binaryName(keyOf(options.prefix ?? "", options));
   const only = binaryName(keyOf(options.only ?? "", options));
   if (options.prune && !(options.overwrite && prefix.endsWith("/")))
-    throw new UsageError("--prune deletes keys, so it needs --overwrite and a --prefix that ends with /");
+    throw new UsageError(
+      "--prune deletes keys, so it needs --overwrite and a --prefix that ends with /",
+    );
   if (Number.isFinite(deletesMaxOf(options)) && !options.prune)
     throw new UsageError("--max-deletes needs --prune, without which no key is deleted");
   if (file !== "-" && (await stat(file).catch(() => null))?.isDirectory()) {
     if (only !== "" || options.format !== undefined || options.allowIncomplete)
-      throw new UsageError(`${file} is a folder, but --only, --format and --allow-incomplete are for a file`);
+      throw new UsageError(
+        `${file} is a folder, but --only, --format and --allow-incomplete are for a file`,
+      );
     return importDifference(context, readFolder(file, prefix, options.trackedOnly), prefix);
   }
   if (file.endsWith("/")) throw new CommandError(`${file} cannot be read: no such folder`);
-  if (options.trackedOnly) throw new UsageError(`${file} is not a folder, but --tracked-only is for a folder`);
+  if (options.trackedOnly)
+    throw new UsageError(`${file} is not a folder, but --tracked-only is for a folder`);
   const source = await openSource(file);
   try {
-    if (only !== "") return await importDifference(context, await readBackup(client, source, only, prefix), prefix + only);
+    if (only !== "")
+      return await importDifference(
+        context,
+        await readBackup(client, source, only, prefix),
+        prefix + only,
+      );
     const isStreamed = !options.prune && !options.split;
-    if (!isStreamed || options.dryRun) return await importDifference(context, await readExport(source, options), prefix, isStreamed);
+    if (!isStreamed || options.dryRun)
+      return await importDifference(context, await readExport(source, options), prefix, isStreamed);
     return await importStream(context, source);
   } finally {
     await source.close();
@@ -90,8 +119,16 @@ function keepsExisting({ ifAbsent, overwrite, prefix, only }: Options): boolean 
   return ifAbsent ?? ((prefix !== undefined || only !== undefined) && overwrite !== true);
 }
 
-/** Writes only what differs. @param isStreamed this is the dry run of `importStream`, and follows its rules */
-async function importDifference(context: Context<Options>, source: KeySet, prefix: Name, isStreamed = false): Promise<ExitCode> {
+/**
+ * Writes only what differs.
+ * @param isStreamed this is the dry run of `importStream`, and follows its rules
+ */
+async function importDifference(
+  context: Context<Options>,
+  source: KeySet,
+  prefix: Name,
+  isStreamed = false,
+): Promise<ExitCode> {
   const { client, options } = context;
   const { prune = false, dryRun = false, strict = false } = options;
   const overwrite = !keepsExisting(options);
@@ -99,7 +136,13 @@ async function importDifference(context: Context<Options>, source: KeySet, prefi
   for (const warning of source.warnings) note(warning);
   const found = [...optionAsPrefix(options.prefix), ...source.problems];
   noteProblems(found);
-  const plan = await planImport(client, source, { prefix, overwrite, prune, dryRun, ignoresLocks: isStreamed });
+  const plan = await planImport(client, source, {
+    prefix,
+    overwrite,
+    prune,
+    dryRun,
+    ignoresLocks: isStreamed,
+  });
   const misnamed = isStreamed ? [] : await wrongNames(client, plan, source, { prefix, prune });
   noteProblems(misnamed);
   const problems = [...found, ...misnamed];
@@ -107,8 +150,10 @@ async function importDifference(context: Context<Options>, source: KeySet, prefi
   if (!dryRun) refuse(refusal);
   const has = (action: Action): boolean => plan.some((step) => step.action === action);
   const batches = batchesOf(plan, options.split);
-  if (batches.length > 1 && !isStreamed) note(`The changes need ${batches.length} transactions, so readers can see a part of them.`);
-  if (isStreamed && overwrite && has("same")) note("An import of a file without --prune also rewrites the keys that do not differ.");
+  if (batches.length > 1 && !isStreamed)
+    note(`The changes need ${batches.length} transactions, so readers can see a part of them.`);
+  if (isStreamed && overwrite && has("same"))
+    note("An import of a file without --prune also rewrites the keys that do not differ.");
   if (!isStreamed) warnOfLostValues(batches);
   const isMassDelete = warnOfMassDelete(plan, prefix);
   const startMs = Date.now();
@@ -116,13 +161,21 @@ async function importDifference(context: Context<Options>, source: KeySet, prefi
     await keepOverwritten(context, plan);
     await writePlan(client, plan, batches, options.json === true);
   }
-  await printPlan(plan, { leased: source.leased.size, atomic: batches.length <= 1 && !isStreamed, problems }, options);
+  await printPlan(
+    plan,
+    { leased: source.leased.size, atomic: batches.length <= 1 && !isStreamed, problems },
+    options,
+  );
   // A dry run fails as the import would, but shows the difference first.
   refuse(refusal);
   if (isMassDelete && !dryRun) await noteUndelete(context, plan, prefix, startMs);
   const isEmpty = source.values.size + source.leased.size === 0;
-  if (isEmpty) note(`The source has no keys${options.only === undefined ? "" : " with the prefix of --only"}.`);
-  const isUnmet = has("skip") || (strict && has("keep")) || (isEmpty && (strict || options.only !== undefined));
+  if (isEmpty)
+    note(
+      `The source has no keys${options.only === undefined ? "" : " with the prefix of --only"}.`,
+    );
+  const isUnmet =
+    has("skip") || (strict && has("keep")) || (isEmpty && (strict || options.only !== undefined));
   return isUnmet ? exit.conditionNotMet : exit.done;
 }
 
@@ -130,25 +183,44 @@ function refuse(reason: string | null): void {
   if (reason !== null) throw new CommandError(reason, exit.conditionNotMet);
 }
 
-async function writePlan(client: Client, plan: readonly Step[], batches: readonly Batch[], isJson: boolean): Promise<void> {
+async function writePlan(
+  client: Client,
+  plan: readonly Step[],
+  batches: readonly Batch[],
+  isJson: boolean,
+): Promise<void> {
   const progress = createProgressLine(!isJson);
   const total = batches.reduce((sum, { steps }) => sum + steps.length, 0);
   let applied = 0;
   try {
-    await applyPlan({ txn: (txn) => retrying(() => client.txn(txn), applied > 0) }, plan, batches, (count) => {
-      applied = count;
-      progress.say(`${applied} of ${quantity(total, "change")}`);
-    }).finally(progress.done);
+    await applyPlan(
+      { txn: (txn) => retrying(() => client.txn(txn), applied > 0) },
+      plan,
+      batches,
+      (count) => {
+        applied = count;
+        progress.say(`${applied} of ${quantity(total, "change")}`);
+      },
+    ).finally(progress.done);
   } catch (error) {
-    if (applied > 0) note(`${applied} of ${quantity(total, "change is", "changes are")} confirmed. ${adviceAfter(error)}`);
+    if (applied > 0)
+      note(
+        `${applied} of ${quantity(total, "change is", "changes are")} confirmed. ${adviceAfter(error)}`,
+      );
     const deleted = applied - (total - deletesOf(plan).length);
-    if (deleted > 0) note(`They include ${quantity(deleted, "delete")}, which epoxy list --deleted shows and epoxy undelete undoes.`);
+    if (deleted > 0)
+      note(
+        `They include ${quantity(deleted, "delete")}, which epoxy list --deleted shows and epoxy undelete undoes.`,
+      );
     throw error;
   }
 }
 
 /** Reads an export twice, to check it and to write it, so that its size is unlimited. */
-async function importStream({ client, options, json: isJson }: Context<Options>, source: Source): Promise<ExitCode> {
+async function importStream(
+  { client, options, json: isJson }: Context<Options>,
+  source: Source,
+): Promise<ExitCode> {
   const progress = createProgressLine(!isJson);
   const ifAbsent = keepsExisting(options);
   const warnings: string[] = [];
@@ -168,32 +240,43 @@ async function importStream({ client, options, json: isJson }: Context<Options>,
       // The last value counts. Without a condition, it simply overwrites the others.
       return !isLeased && !(isSuperseded && ifAbsent);
     };
-    for await (const entries of entriesOf(source, options, { warnings: [], problems: [] })) yield entries.filter(isWritten);
+    for await (const entries of entriesOf(source, options, { warnings: [], problems: [] }))
+      yield entries.filter(isWritten);
   }
   try {
     for await (const entries of entriesOf(source, options, { warnings, problems })) {
-      for (const [at, { key, isLeased }] of entries.entries()) if (!isLeased) repeats.add(nameOf(key, encoding), total + at);
+      for (const [at, { key, isLeased }] of entries.entries())
+        if (!isLeased) repeats.add(nameOf(key, encoding), total + at);
       total += entries.length;
       progress.say(`${quantity(total, "key")} checked`);
     }
     progress.clear();
     noteProblems(problems);
     refuse(strictRefusal(problems, options));
-    const read = createImportReader(client, { prefix: keyOf(options.prefix ?? "", options), keyCount: total });
+    const read = createImportReader(client, {
+      prefix: keyOf(options.prefix ?? "", options),
+      keyCount: total,
+    });
     await writeEntries(toWrite(), {
       ...encoding,
       ifAbsent,
       commandsMax: fixedLimits.commandsMax,
       requestsMax: REQUESTS_MAX,
       read: (keys) => retrying(() => read(keys), counts.written > 0),
-      propose: async (commands) => (await retrying(() => client.propose(commands), counts.written > 0)).results,
+      propose: async (commands) =>
+        (await retrying(() => client.propose(commands), counts.written > 0)).results,
       onProgress(latest) {
         counts = latest;
-        progress.say(`${counts.written + counts.kept + leased + (ifAbsent ? repeated : 0)} of ${quantity(total, "key")}`);
+        progress.say(
+          `${counts.written + counts.kept + leased + (ifAbsent ? repeated : 0)} of ${quantity(total, "key")}`,
+        );
       },
     });
   } catch (error) {
-    if (counts.written > 0) note(`${counts.written} of ${quantity(total, "key was", "keys were")} written. ${adviceAfter(error)}`);
+    if (counts.written > 0)
+      note(
+        `${counts.written} of ${quantity(total, "key was", "keys were")} written. ${adviceAfter(error)}`,
+      );
     throw error;
   } finally {
     progress.done();
@@ -205,20 +288,34 @@ async function importStream({ client, options, json: isJson }: Context<Options>,
     line(
       `${quantity(counts.written, "key")} written${counts.kept > 0 ? `, ${quantity(counts.kept, "was there already", "were there already")}` : ""}`,
     );
-  // An export that fails in a pipeline leaves an empty input, which would otherwise look like success.
-  if (total === 0) note("The input has no keys. Check that the export succeeded, and that its prefix and credentials are right.");
+  // An export that fails in a pipeline leaves an empty input, which would otherwise look like
+  // success.
+  if (total === 0)
+    note(
+      "The input has no keys. Check that the export succeeded, and that its prefix and credentials are right.",
+    );
   for (const warning of warnings) note(warning);
   noteDifferent(counts.different, options);
-  return options.strict === true && (counts.different.count > 0 || total === 0) ? exit.conditionNotMet : exit.done;
+  return options.strict === true && (counts.different.count > 0 || total === 0)
+    ? exit.conditionNotMet
+    : exit.done;
 }
 
-/** @param hasBegun once keys have been written, an import also waits out a datacenter that is unavailable for a while */
-async function retrying<Response>(request: () => Promise<Response>, hasBegun: boolean): Promise<Response> {
+/**
+ * @param hasBegun once keys have been written, an import also waits out a datacenter that is
+ *   unavailable for a while
+ */
+async function retrying<Response>(
+  request: () => Promise<Response>,
+  hasBegun: boolean,
+): Promise<Response> {
   for (const startMs = performance.now(); ; ) {
     try {
       return await request();
     } catch (error) {
-      const isTransient = error instanceof NothingHappened && (error.status === 429 || (hasBegun && (error.status ?? 503) === 503));
+      const isTransient =
+        error instanceof NothingHappened &&
+        (error.status === 429 || (hasBegun && (error.status ?? 503) === 503));
       if (!isTransient || performance.now() - startMs > RETRY_TIMEOUT_MS) throw error;
       await sleep(BACKOFF_MS);
     }

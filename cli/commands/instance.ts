@@ -9,26 +9,39 @@ import { json, line, note, quote, table } from "../output.ts";
 
 const TEXT_MAX = 60;
 
-type Found = { readonly instance: InstanceResponse | null; readonly error: { readonly code: string; readonly message: string } | null };
-type Seen = { readonly id: number; readonly name: string; readonly instance: InstanceResponse | null; readonly error: string | null };
+type Found = {
+  readonly instance: InstanceResponse | null;
+  readonly error: { readonly code: string; readonly message: string } | null;
+};
+type Seen = {
+  readonly id: number;
+  readonly name: string;
+  readonly instance: InstanceResponse | null;
+  readonly error: string | null;
+};
 
 export const instance = withClient<{ readonly recover?: boolean }>(async (context, [text = ""]) => {
   const { client, json: asJson } = context;
   const [, owner = "", slot = ""] = /^(.+)\.([1-9]\d{0,12})$/.exec(text) ?? [];
-  if (slot === "") throw new UsageError(`a log entry is written R.SLOT, as in 1.7, not ${JSON.stringify(text)}`);
+  if (slot === "")
+    throw new UsageError(`a log entry is written R.SLOT, as in 1.7, not ${JSON.stringify(text)}`);
   const id = `${await datacenterId(client, owner)}.${slot}`;
   const decided = context.options.recover === true ? await client.recover(id) : null;
   const { replicas } = await client.cluster();
   const reports = await fetchReports(client, id);
   const found = await Promise.all(
-    replicas.map(async (member) => ({ member, ...(reports.get(member.id) ?? (await foundAt(context, member.apiUrl, id))) })),
+    replicas.map(async (member) => ({
+      member,
+      ...(reports.get(member.id) ?? (await foundAt(context, member.apiUrl, id))),
+    })),
   );
   const seen = found.map(({ member, instance, error }): Seen => {
     return { id: member.id, name: member.name, instance, error: error?.message ?? null };
   });
   if (asJson) json({ id, ...(decided === null ? {} : { recovered: decided }), replicas: seen });
   else {
-    if (decided !== null) note(`decided: ${commandsText(decided)}, after ${depsText(decided.deps)}`);
+    if (decided !== null)
+      note(`decided: ${commandsText(decided)}, after ${depsText(decided.deps)}`);
     line(table(["id", "name", "status", "epoch", "ballot", "after", "commands"], seen.map(row)));
   }
   if (seen.some((each) => each.instance !== null)) return exit.done;
@@ -36,15 +49,23 @@ export const instance = withClient<{ readonly recover?: boolean }>(async (contex
   const hasNoLog = ({ member, error }: (typeof found)[number]) =>
     error?.code === "notReady" && member.status !== "active" && member.status !== "leaving";
   if (found.some((each) => each.error !== null && !hasNoLog(each))) return exit.unreachable;
-  if (!asJson) note("No datacenter has this entry in its log: either it was executed everywhere and dropped, or it never existed.");
+  if (!asJson)
+    note(
+      "No datacenter has this entry in its log: either it was executed everywhere and dropped, or it never existed.",
+    );
   return exit.conditionNotMet;
 });
 
-/** The instance at each datacenter, as gathered by the server that the user named. Empty for an older build, which queries no others. */
+/**
+ * The instance at each datacenter, as gathered by the server that the user named. Empty for an
+ * older build, which queries no others.
+ */
 async function fetchReports(client: Client, id: string): Promise<ReadonlyMap<number, Found>> {
   type InstancesResponse = { readonly datacenters: readonly (Found & { readonly id: number })[] };
   try {
-    const response = jsonWith<InstancesResponse>("datacenters")(await client.raw(`/console/instances/${id}`));
+    const response = jsonWith<InstancesResponse>("datacenters")(
+      await client.raw(`/console/instances/${id}`),
+    );
     return new Map(response?.datacenters.map((each) => [each.id, each]));
   } catch (error) {
     if (!(error instanceof RequestError) || error.status === 400) throw error;
@@ -52,7 +73,11 @@ async function fetchReports(client: Client, id: string): Promise<ReadonlyMap<num
   }
 }
 
-async function foundAt({ at, isGiven }: Pick<Context, "at" | "isGiven">, apiUrl: string, id: string): Promise<Found> {
+async function foundAt(
+  { at, isGiven }: Pick<Context, "at" | "isGiven">,
+  apiUrl: string,
+  id: string,
+): Promise<Found> {
   try {
     return { instance: await at(apiUrl).instance(id), error: null };
   } catch (error) {
@@ -66,12 +91,27 @@ async function foundAt({ at, isGiven }: Pick<Context, "at" | "isGiven">, apiUrl:
 /** One line for each replica. --json prints all fields of the instance. */
 function row({ id, name, instance: found, error }: Seen): (string | number)[] {
   if (found === null) return [id, name, error ?? "unknown here", "-", "-", "-", "-"];
-  const moved = found.resubmittedAs === undefined || found.resubmittedAs === null ? "" : ` (again as ${found.resubmittedAs})`;
-  return [id, name, `${found.status}${moved}`, found.epoch ?? "-", ballotText(found.ballot), depsText(found.deps), commandsText(found)];
+  const moved =
+    found.resubmittedAs === undefined || found.resubmittedAs === null
+      ? ""
+      : ` (again as ${found.resubmittedAs})`;
+  return [
+    id,
+    name,
+    `${found.status}${moved}`,
+    found.epoch ?? "-",
+    ballotText(found.ballot),
+    depsText(found.deps),
+    commandsText(found),
+  ];
 }
 
 function ballotText(ballot: InstanceResponse["ballot"]): string {
-  return ballot === undefined ? "-" : ballot.counter === 0 ? "the owner's" : `${ballot.counter} of ${ballot.replica}`;
+  return ballot === undefined
+    ? "-"
+    : ballot.counter === 0
+      ? "the owner's"
+      : `${ballot.counter} of ${ballot.replica}`;
 }
 
 function depsText(deps: InstanceResponse["deps"]): string {
@@ -83,7 +123,11 @@ function depsText(deps: InstanceResponse["deps"]): string {
 function commandsText({ commands, nop }: InstanceResponse): string {
   if (nop === true) return "Nop";
   if (commands === undefined || commands === null) return "not known here";
-  return commands.map((command) => ("key" in command ? `${command.kind} ${shortened(quote(command.key))}` : command.kind)).join(", ");
+  return commands
+    .map((command) =>
+      "key" in command ? `${command.kind} ${shortened(quote(command.key))}` : command.kind,
+    )
+    .join(", ");
 }
 
 function shortened(text: string): string {

@@ -2,7 +2,13 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { decodeText } from "../../input/decode.ts";
 import { whyUnreadable } from "../../input/unreadable.ts";
 import { drawChart } from "../../lab/chart.ts";
-import { builtIn, LabInputError, type Matrix, parseMatrix, parseRegions } from "../../lab/matrix.ts";
+import {
+  builtIn,
+  LabInputError,
+  type Matrix,
+  parseMatrix,
+  parseRegions,
+} from "../../lab/matrix.ts";
 import type { LabReport, Percentiles } from "../../lab/report.ts";
 import { runRevisited } from "../../lab/revisited.ts";
 import { runSetting } from "../../lab/run.ts";
@@ -45,13 +51,17 @@ export async function lab(options: Options): Promise<void> {
   await withUsage(async () => {
     const setting = settingOf(options);
     const reports: LabReport[] = [];
-    for (const protocol of protocolsOf(options.protocols)) reports.push(await runSetting({ ...setting, protocol }));
-    if (options.svg !== undefined) writeFileSync(options.svg, drawChart("epoxy lab", [{ title: titleOf(options), reports }]));
+    for (const protocol of protocolsOf(options.protocols))
+      reports.push(await runSetting({ ...setting, protocol }));
+    if (options.svg !== undefined)
+      writeFileSync(options.svg, drawChart("epoxy lab", [{ title: titleOf(options), reports }]));
     print(reports, options.json === true);
   });
 }
 
-export async function revisited(options: Pick<Options, "seconds" | "clients" | "seed" | "svg" | "json">): Promise<void> {
+export async function revisited(
+  options: Pick<Options, "seconds" | "clients" | "seed" | "svg" | "json">,
+): Promise<void> {
   await withUsage(async () => {
     const found = await runRevisited(
       {
@@ -61,7 +71,8 @@ export async function revisited(options: Pick<Options, "seconds" | "clients" | "
       },
       (what) => note(what),
     );
-    if (options.svg !== undefined) writeFileSync(options.svg, drawChart("EPaxos Revisited, on this code", found));
+    if (options.svg !== undefined)
+      writeFileSync(options.svg, drawChart("EPaxos Revisited, on this code", found));
     if (options.json === true) return json(found);
     for (const { title, reports } of found) {
       line(`# ${title}`);
@@ -94,7 +105,9 @@ export function matrixOf(file: string | undefined): Matrix {
   try {
     return parseMatrix(decodeText(readFileSync(file)));
   } catch (error) {
-    throw new UsageError(`--matrix ${file}: ${error instanceof LabInputError ? error.message : whyUnreadable(error)}`);
+    throw new UsageError(
+      `--matrix ${file}: ${error instanceof LabInputError ? error.message : whyUnreadable(error)}`,
+    );
   }
 }
 
@@ -111,10 +124,14 @@ export async function withUsage(act: () => Promise<void>): Promise<void> {
 
 function settingOf(options: Options): Omit<Setting, "protocol"> {
   const matrix = matrixOf(options.matrix);
-  const placement = parseRegions(matrix, options.regions ?? (options.matrix === undefined ? "CA,VA,EU" : matrix.regions.join()));
+  const placement = parseRegions(
+    matrix,
+    options.regions ?? (options.matrix === undefined ? "CA,VA,EU" : matrix.regions.join()),
+  );
   const indexOf = (name: string, region: string | undefined) => {
     if (region === undefined) return null;
-    if (!placement.includes(region)) throw new UsageError(`${name} must be one of ${placement.join(", ")}, not ${region}`);
+    if (!placement.includes(region))
+      throw new UsageError(`${name} must be one of ${placement.join(", ")}, not ${region}`);
     return placement.indexOf(region);
   };
   const share = (name: string, text: string) => numberOf(name, text, 0, 1);
@@ -137,14 +154,21 @@ function settingOf(options: Options): Omit<Setting, "protocol"> {
       readShare: share("--reads", options.reads ?? "0"),
       keys:
         options.zipf === undefined
-          ? { kind: "conflicts", share: share("--conflicts", options.conflicts ?? `${workload.keys.share}`) }
+          ? {
+              kind: "conflicts",
+              share: share("--conflicts", options.conflicts ?? `${workload.keys.share}`),
+            }
           : {
               kind: "zipf",
               exponent: numberOf("--zipf", options.zipf, 0, 5),
               count: integer("--keys", options.keys ?? "1000000", { min: 1, max: 10_000_000 }),
             },
-      clientsPerRegion: integer("--clients", options.clients ?? `${workload.clientsPerRegion}`, { min: 1, max: 1_000 }),
-      openPerSecond: options.rate === undefined ? null : numberOf("--rate", options.rate, 0.01, 100_000),
+      clientsPerRegion: integer("--clients", options.clients ?? `${workload.clientsPerRegion}`, {
+        min: 1,
+        max: 1_000,
+      }),
+      openPerSecond:
+        options.rate === undefined ? null : numberOf("--rate", options.rate, 0.01, 100_000),
     },
   };
 }
@@ -153,7 +177,8 @@ function protocolsOf(text = "epaxos-star"): ProtocolName[] {
   if (text === "all") return [...protocolNames];
   const names = text.split(/[\s,]+/).filter((name) => name !== "");
   const strange = names.find((name) => !(protocolNames as readonly string[]).includes(name));
-  if (strange !== undefined) throw new UsageError(`there is no protocol ${strange}; there are ${protocolNames.join(", ")}`);
+  if (strange !== undefined)
+    throw new UsageError(`there is no protocol ${strange}; there are ${protocolNames.join(", ")}`);
   return names as ProtocolName[];
 }
 
@@ -164,20 +189,39 @@ function titleOf({ reads = "0", zipf, conflicts = "0.02" }: Options): string {
 function print(reports: readonly LabReport[], asJson: boolean): void {
   if (asJson) return json(reports);
   const cells = (values: Percentiles | null) =>
-    values === null ? ["", "", "", ""] : [values.p50, values.p90, values.p99, values.p999].map((ms) => ms.toFixed(1));
-  const heads = ["commit", "write", "read"].flatMap((what) => ["p50", "p90", "p99", "p99.9"].map((name) => `${what} ${name}`));
+    values === null
+      ? ["", "", "", ""]
+      : [values.p50, values.p90, values.p99, values.p999].map((ms) => ms.toFixed(1));
+  const heads = ["commit", "write", "read"].flatMap((what) =>
+    ["p50", "p90", "p99", "p99.9"].map((name) => `${what} ${name}`),
+  );
   line(
     table(
       ["protocol", "region", "operations", ...heads],
       reports.flatMap(({ protocol, regions }) =>
-        regions.map((each) => [protocol, each.region, each.operations, ...cells(each.commit), ...cells(each.write), ...cells(each.read)]),
+        regions.map((each) => [
+          protocol,
+          each.region,
+          each.operations,
+          ...cells(each.commit),
+          ...cells(each.write),
+          ...cells(each.read),
+        ]),
       ),
     ),
   );
   line("");
   line(
     table(
-      ["protocol", "fast path", "chain mean", "chain p99", "messages a command", "bytes a command", "unanswered"],
+      [
+        "protocol",
+        "fast path",
+        "chain mean",
+        "chain p99",
+        "messages a command",
+        "bytes a command",
+        "unanswered",
+      ],
       reports.map((each) => [
         each.protocol,
         each.fastShare === null ? "" : each.fastShare.toFixed(3),

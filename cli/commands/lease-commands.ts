@@ -18,7 +18,10 @@ expires after --ttl. Without a terminal, a guard process kills the command's pro
 Example:
   epoxy lock --wait 1m nightly-report -- ./report.sh --all`;
 
-/** Commander's passThroughOptions stops at the first operand, but our options may also follow the key. */
+/**
+ * Commander's passThroughOptions stops at the first operand, but our options may also follow the
+ * key.
+ */
 class LockCommand extends Command {
   override parseOptions(args: string[]): ParseOptionsResult {
     return super.parseOptions(withSeparator(this, args));
@@ -26,16 +29,29 @@ class LockCommand extends Command {
 }
 
 export function registerLeaseCommands(program: Command): void {
-  const lock = new LockCommand("lock").copyInheritedSettings(program).arguments("<key> <command...>");
+  const lock = new LockCommand("lock")
+    .copyInheritedSettings(program)
+    .arguments("<key> <command...>");
   program.addCommand(lock);
   withClientOptions(lock)
     .usage("[options] <key> [--] <command...>")
-    .description("run a command while holding a lock; exits with the command's code, or with 3 if the lock is not free")
-    .option("--wait <duration>", "how long to wait for the lock, also during an outage (default: until it is free)")
-    .option("--ttl <duration>", "how long the lock outlives this process if it is killed (default: 15s)")
+    .description(
+      "run a command while holding a lock; exits with the command's code, or with 3 if the lock is not free",
+    )
+    .option(
+      "--wait <duration>",
+      "how long to wait for the lock, also during an outage (default: until it is free)",
+    )
+    .option(
+      "--ttl <duration>",
+      "how long the lock outlives this process if it is killed (default: 15s)",
+    )
     .option("--limit <holders>", "make it a semaphore for this many holders (default: 1)")
     .option("--ordered", "wait in a queue, and be served in the order of arrival")
-    .option("--owner <text>", "what epoxy lock-status shows (default: HOST:PID with --limit or --ordered, otherwise locked)")
+    .option(
+      "--owner <text>",
+      "what epoxy lock-status shows (default: HOST:PID with --limit or --ordered, otherwise locked)",
+    )
     .addHelpText("after", lockHelp)
     .action(async (...all) => (await import("./lock.ts")).lock(...all));
   withClientOptions(program.command("lock-status <key>"))
@@ -43,10 +59,15 @@ export function registerLeaseCommands(program: Command): void {
     .option("--base64", "the key is given in base64")
     .addHelpText("after", "\nExample:\n  epoxy lock-status nightly-report")
     .action(async (...all) => (await import("./lock-status.ts")).lockStatus(...all));
-  const lease = program.command("lease").description("grant, renew, revoke and list leases, with which keys expire");
+  const lease = program
+    .command("lease")
+    .description("grant, renew, revoke and list leases, with which keys expire");
   withClientOptions(lease.command("grant [ttl]"))
     .description("grant a lease and print its id")
-    .option("--ttl <duration>", "how long it lasts without a renewal, in place of the argument (default: 15s)")
+    .option(
+      "--ttl <duration>",
+      "how long it lasts without a renewal, in place of the argument (default: 15s)",
+    )
     .addHelpText("after", "\nExample:\n  epoxy lease grant 60s")
     .action(async (...all) => (await import("./lease.ts")).grant(...all));
   withClientOptions(lease.command("renew <lease>"))
@@ -58,18 +79,24 @@ export function registerLeaseCommands(program: Command): void {
     .addHelpText("after", "\nExample:\n  epoxy lease revoke 4f2a9c01b7d83e5566aa0192c3d4e5f6")
     .action(async (...all) => (await import("./lease.ts")).revoke(...all));
   withClientOptions(lease.command("list"))
-    .description("list the leases as this datacenter knows them: id, TTL, and the approximate seconds left")
+    .description(
+      "list the leases as this datacenter knows them: id, TTL, and the approximate seconds left",
+    )
     .addHelpText("after", "\nExample:\n  epoxy lease list")
     .action(async (...all) => (await import("./lease.ts")).list(...all));
 }
 
-/** Inserts `--` before the second operand, which is the name of the command to run, unless one comes earlier. */
+/**
+ * Inserts `--` before the second operand, which is the name of the command to run, unless one comes
+ * earlier.
+ */
 function withSeparator({ options }: Command, args: readonly string[]): string[] {
   let operands = 0;
   for (let at = 0; at < args.length && args[at] !== "--"; at++) {
     const arg = args[at] as string;
     if (options.some(({ long, required }) => required && long === arg)) at++;
-    else if (!/^-[^\d.]/.test(arg) && ++operands === 2) return [...args.slice(0, at), "--", ...args.slice(at)];
+    else if (!/^-[^\d.]/.test(arg) && ++operands === 2)
+      return [...args.slice(0, at), "--", ...args.slice(at)];
   }
   return [...args];
 }

@@ -10,17 +10,24 @@ type Page = { readonly leases: readonly Listed[]; readonly cursor: string | null
 
 /** The option `--ttl`, in the client's form. @throws UsageError */
 export function ttlOf(ttl: string | undefined, name = "--ttl"): { readonly ttlMs?: number } {
-  return ttl === undefined ? {} : { ttlMs: millisecondsOf(name, ttl, 2, fixedLimits.leaseTtlMsMax / 1_000) };
+  return ttl === undefined
+    ? {}
+    : { ttlMs: millisecondsOf(name, ttl, 2, fixedLimits.leaseTtlMsMax / 1_000) };
 }
 
-export const grant = withClient<{ readonly ttl?: string }>(async ({ client, options, json }, [ttl]) => {
-  if (ttl !== undefined && options.ttl !== undefined) throw new UsageError("give the TTL once: as an argument, or with --ttl");
-  // It is not renewed after the client is closed.
-  const { id, ttlMs, tokenBase } = await client.lease(ttl === undefined ? ttlOf(options.ttl) : ttlOf(ttl, "the TTL"));
-  if (json) printJson({ id, ttlMs, tokenBase });
-  else line(id);
-  return exit.done;
-});
+export const grant = withClient<{ readonly ttl?: string }>(
+  async ({ client, options, json }, [ttl]) => {
+    if (ttl !== undefined && options.ttl !== undefined)
+      throw new UsageError("give the TTL once: as an argument, or with --ttl");
+    // It is not renewed after the client is closed.
+    const { id, ttlMs, tokenBase } = await client.lease(
+      ttl === undefined ? ttlOf(options.ttl) : ttlOf(ttl, "the TTL"),
+    );
+    if (json) printJson({ id, ttlMs, tokenBase });
+    else line(id);
+    return exit.done;
+  },
+);
 
 export const renew = withClient(async ({ client, json }, [id = ""]) => {
   const renewed = await client.renewLease(id);

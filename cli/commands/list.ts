@@ -6,7 +6,16 @@ import { quantity } from "../../input/quantity.ts";
 import { type Context, integer, keyOf, maxAgeOf, withClient } from "../context.ts";
 import { type ExitCode, exit, UsageError } from "../exit.ts";
 import { createJsonList } from "../json-list.ts";
-import { drained, inBase64, json, line, note, pagedTable, showShort, showStored } from "../output.ts";
+import {
+  drained,
+  inBase64,
+  json,
+  line,
+  note,
+  pagedTable,
+  showShort,
+  showStored,
+} from "../output.ts";
 import { createProgressLine } from "../wait-line.ts";
 
 const pageEntries = 1_000;
@@ -27,21 +36,35 @@ export const list = withClient<Options>((context, [text]) => listKeys(context, t
 
 /** `epoxy get --prefix`. Like every `get`, it is linearizable by default. */
 export const getPrefix = withClient<Options>((context, [text]) =>
-  listKeys(context.options.maxAge === undefined ? { ...context, options: { read: "linearizable", ...context.options } } : context, text),
+  listKeys(
+    context.options.maxAge === undefined
+      ? { ...context, options: { read: "linearizable", ...context.options } }
+      : context,
+    text,
+  ),
 );
 
-async function listKeys({ client, options, json: isJson }: Context<Options>, text: string | undefined): Promise<ExitCode> {
+async function listKeys(
+  { client, options, json: isJson }: Context<Options>,
+  text: string | undefined,
+): Promise<ExitCode> {
   const limit = limitOf(options);
   const { read, delimiter } = options;
-  const [prefix, contains] = [text, options.contains].map((given) => (given === undefined ? undefined : keyOf(given, options)));
-  if (contains?.length === 0) throw new UsageError("--contains is empty: give the text to search for");
+  const [prefix, contains] = [text, options.contains].map((given) =>
+    given === undefined ? undefined : keyOf(given, options),
+  );
+  if (contains?.length === 0)
+    throw new UsageError("--contains is empty: give the text to search for");
   const query = { prefix, contains, read, maxAgeMs: maxAgeOf(options), delimiter };
   const pagesWith = (keysOnly: boolean) => {
     const pages = pagesOf(client, { ...query, keysOnly }, limit);
     return contains === undefined ? pages : withProgress(pages);
   };
   if (options.countOnly === true) {
-    const count = (options.limit ?? contains) === undefined ? await client.count(query) : await countOf(pagesWith(true));
+    const count =
+      (options.limit ?? contains) === undefined
+        ? await client.count(query)
+        : await countOf(pagesWith(true));
     if (isJson) json({ count });
     else line(`${count}`);
     return exit.done;
@@ -53,7 +76,9 @@ async function listKeys({ client, options, json: isJson }: Context<Options>, tex
 
 /** @throws UsageError */
 export function limitOf({ limit }: Pick<Options, "limit">): number {
-  return limit === undefined ? Number.POSITIVE_INFINITY : integer("--limit", limit, { min: 1, max: 1_000_000_000 });
+  return limit === undefined
+    ? Number.POSITIVE_INFINITY
+    : integer("--limit", limit, { min: 1, max: 1_000_000_000 });
 }
 
 async function countOf(pages: AsyncIterable<Page>): Promise<number> {
@@ -79,15 +104,26 @@ async function* withProgress(pages: AsyncIterable<Page>): AsyncGenerator<Page> {
   }
 }
 
-export async function* pagesOf(client: Client, query: ListOptions, limit = Number.POSITIVE_INFINITY): AsyncGenerator<Page> {
+export async function* pagesOf(
+  client: Client,
+  query: ListOptions,
+  limit = Number.POSITIVE_INFINITY,
+): AsyncGenerator<Page> {
   let cursor: string | null = null;
   let left = limit;
   let { keysOnly } = query;
-  const next = (): Promise<Page> => client.list({ ...query, keysOnly, limit: Math.min(left, pageEntries), cursor });
+  const next = (): Promise<Page> =>
+    client.list({ ...query, keysOnly, limit: Math.min(left, pageEntries), cursor });
   do {
     const page: Page = await next().catch((error: unknown) => {
       // An older server always sends the values.
-      if (keysOnly !== true || query.contains !== undefined || !(error instanceof RequestError) || error.status !== 400) throw error;
+      if (
+        keysOnly !== true ||
+        query.contains !== undefined ||
+        !(error instanceof RequestError) ||
+        error.status !== 400
+      )
+        throw error;
       keysOnly = false;
       return next();
     });
@@ -97,7 +133,10 @@ export async function* pagesOf(client: Client, query: ListOptions, limit = Numbe
   } while (cursor !== null && left > 0);
 }
 
-/** Prints all pages in the form of one page of the API. With `--max-age`, `read` is "local" only if every page was. */
+/**
+ * Prints all pages in the form of one page of the API. With `--max-age`, `read` is "local" only if
+ * every page was.
+ */
 async function printJson(pages: AsyncIterable<Page>): Promise<void> {
   const output = createJsonList("entries");
   let cursor: string | null = null;
@@ -112,24 +151,34 @@ async function printJson(pages: AsyncIterable<Page>): Promise<void> {
   output.end({ folders, cursor, read });
 }
 
-async function printLines(pages: AsyncIterable<Page>, { keysOnly, base64 }: Options): Promise<void> {
+async function printLines(
+  pages: AsyncIterable<Page>,
+  { keysOnly, base64 }: Options,
+): Promise<void> {
   const shown = (key: WireBytes) => (base64 === true ? inBase64(key) : showShort(key));
   const table = pagedTable(["key", "version", "value"]);
   let isPlain = true;
   for await (const { entries, folders = [] } of pages) {
     // Each page has all keys and folders of its part of the order.
     const found: Found[] = [...folders.map((key) => ({ key })), ...entries];
-    if (folders.length > 0) found.sort((one, other) => Buffer.compare(fromWire(one.key), fromWire(other.key)));
+    if (folders.length > 0)
+      found.sort((one, other) => Buffer.compare(fromWire(one.key), fromWire(other.key)));
     const names = found.map(({ key }) => key);
     if (names.length === 0) continue;
     if (keysOnly === true) line(names.map(shown).join("\n"));
     else {
-      const rows = found.map(({ key, version = "", value }) => [shown(key), version, value === undefined ? "" : showStored(value)]);
+      const rows = found.map(({ key, version = "", value }) => [
+        shown(key),
+        version,
+        value === undefined ? "" : showStored(value),
+      ]);
       line(table(rows));
     }
     isPlain &&= base64 === true || names.every((name) => showShort(name) === name);
     await drained();
   }
   if (!isPlain)
-    note("Some of these keys cannot be typed as shown here: epoxy list --base64 shows them in the form that every command takes.");
+    note(
+      "Some of these keys cannot be typed as shown here: epoxy list --base64 shows them in the form that every command takes.",
+    );
 }

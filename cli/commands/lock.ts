@@ -1,8 +1,20 @@
 /** `epoxy lock`: a command that runs only while its lock is held. */
 import type { StdioOptions } from "node:child_process";
 import { constants, hostname } from "node:os";
-import { type Client, type LockHandle, type LossReason, NothingHappened, type RequestError } from "../../epoxy-client/src/client.ts";
-import { limitIn, limitMax, markerOf, nameBytesMax, numberedKey } from "../../epoxy-client/src/locks/lock-keys.ts";
+import {
+  type Client,
+  type LockHandle,
+  type LossReason,
+  NothingHappened,
+  type RequestError,
+} from "../../epoxy-client/src/client.ts";
+import {
+  limitIn,
+  limitMax,
+  markerOf,
+  nameBytesMax,
+  numberedKey,
+} from "../../epoxy-client/src/locks/lock-keys.ts";
 import { integer, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, messageOf, UsageError } from "../exit.ts";
 import { captureInheritedFiles } from "../inherited-files.ts";
@@ -30,7 +42,10 @@ type Run = {
 const pollMs = 50;
 const reportEveryMs = 60_000;
 const confirmTimeoutMs = 2_000;
-/** The signals that end a process by default, except SIGKILL, those that Node ignores, and hardware faults, which it cannot handle. */
+/**
+ * The signals that end a process by default, except SIGKILL, those that Node ignores, and hardware
+ * faults, which it cannot handle.
+ */
 const forwarded = "HUP INT QUIT TERM USR1 USR2 ALRM VTALRM PROF XCPU ABRT TRAP SYS IO PWR STKFLT"
   .split(" ")
   .map((name) => `SIG${name}` as NodeJS.Signals)
@@ -38,7 +53,10 @@ const forwarded = "HUP INT QUIT TERM USR1 USR2 ALRM VTALRM PROF XCPU ABRT TRAP S
 
 export const lock = withClient<Options>(async ({ client, options }, [key = "", ...command]) => {
   const stdioOf = captureInheritedFiles();
-  const waitMs = options.wait === undefined ? {} : { waitMs: millisecondsOf("--wait", options.wait, 0, 1_000_000) };
+  const waitMs =
+    options.wait === undefined
+      ? {}
+      : { waitMs: millisecondsOf("--wait", options.wait, 0, 1_000_000) };
   // Without a listener, SIGUSR1 opens Node's debugger, also while we wait.
   process.on("SIGUSR1", () => undefined);
   // A closed standard error must not end this process while the command runs.
@@ -46,10 +64,17 @@ export const lock = withClient<Options>(async ({ client, options }, [key = "", .
   const mode = modeOf(key, options);
   const waiting = abortOnSignals(mode.ordered ? ["SIGHUP", "SIGINT", "SIGTERM"] : []);
   try {
-    const lockOptions = { ...waitMs, ...ttlOf(options.ttl), ...mode, signal: waiting.signal, onRetry: createWaitReporter(key) };
+    const lockOptions = {
+      ...waitMs,
+      ...ttlOf(options.ttl),
+      ...mode,
+      signal: waiting.signal,
+      onRetry: createWaitReporter(key),
+    };
     const code = await client.lock(key, lockOptions, (held) => {
       waiting.signal.throwIfAborted();
-      // `run` installs its own listeners first, so that no signal meets the default action in between.
+      // `run` installs its own listeners first, so that no signal meets the default action in
+      // between.
       const running = run({ client, key, limit: mode.limit, command, stdio: stdioOf() }, held);
       waiting.stop();
       return running;
@@ -57,9 +82,12 @@ export const lock = withClient<Options>(async ({ client, options }, [key = "", .
     // A command may end with any code.
     return code as ExitCode;
   } catch (error) {
-    if (waiting.signal.aborted) return (128 + constants.signals[waiting.signal.reason as NodeJS.Signals]) as ExitCode;
-    if (error instanceof NothingHappened && error.code === "held") throw new CommandError(error.message, exit.conditionNotMet);
-    if (error instanceof NothingHappened && error.code === "limitMismatch") throw new CommandError(error.message);
+    if (waiting.signal.aborted)
+      return (128 + constants.signals[waiting.signal.reason as NodeJS.Signals]) as ExitCode;
+    if (error instanceof NothingHappened && error.code === "held")
+      throw new CommandError(error.message, exit.conditionNotMet);
+    if (error instanceof NothingHappened && error.code === "limitMismatch")
+      throw new CommandError(error.message);
     throw error;
   } finally {
     waiting.stop();
@@ -69,17 +97,26 @@ export const lock = withClient<Options>(async ({ client, options }, [key = "", .
 /** @throws UsageError */
 function modeOf(key: string, { limit: given = "1", ordered = false, owner }: Options) {
   const limit = integer("--limit", given, { min: 1, max: limitMax });
-  if (limitIn(owner ?? null) !== null) throw new UsageError(`--owner ${owner} is reserved for semaphores: choose another name`);
+  if (limitIn(owner ?? null) !== null)
+    throw new UsageError(`--owner ${owner} is reserved for semaphores: choose another name`);
   // Scripts may rely on the value of a plain lock's key, so it changes only with --owner.
   if (limit === 1 && !ordered) return { limit, ordered, owner };
   const bytes = Buffer.byteLength(key);
   if (bytes < 1 || bytes > nameBytesMax)
-    throw new UsageError(`with --limit or --ordered, the key must have 1 to ${nameBytesMax} bytes, not ${bytes}`);
+    throw new UsageError(
+      `with --limit or --ordered, the key must have 1 to ${nameBytesMax} bytes, not ${bytes}`,
+    );
   return { limit, ordered, owner: owner ?? `${hostname()}:${process.pid}` };
 }
 
-/** A waiter that is stopped leaves the queue first. Otherwise its entry would block the others until its lease expires. */
-function abortOnSignals(names: readonly NodeJS.Signals[]): { readonly signal: AbortSignal; stop(): void } {
+/**
+ * A waiter that is stopped leaves the queue first. Otherwise its entry would block the others until
+ * its lease expires.
+ */
+function abortOnSignals(names: readonly NodeJS.Signals[]): {
+  readonly signal: AbortSignal;
+  stop(): void;
+} {
   const controller = new AbortController();
   const abort = (name: NodeJS.Signals) => controller.abort(name);
   for (const name of names) process.on(name, abort);
@@ -93,13 +130,20 @@ function abortOnSignals(names: readonly NodeJS.Signals[]): { readonly signal: Ab
 function createWaitReporter(key: string): (error: RequestError) => void {
   const reportedMs = new Map<string, number>();
   return (error) => {
-    if (performance.now() - (reportedMs.get(error.code) ?? Number.NEGATIVE_INFINITY) < reportEveryMs) return;
+    if (
+      performance.now() - (reportedMs.get(error.code) ?? Number.NEGATIVE_INFINITY) <
+      reportEveryMs
+    )
+      return;
     reportedMs.set(error.code, performance.now());
     note(`epoxy: still waiting for the lock ${quote(key)}: ${messageOf(error)}`);
   };
 }
 
-async function run({ client, key, limit, command, stdio }: Run, { signal, isValid, token, lease, slot }: LockHandle): Promise<number> {
+async function run(
+  { client, key, limit, command, stdio }: Run,
+  { signal, isValid, token, lease, slot }: LockHandle,
+): Promise<number> {
   const loss = () => `lost the lock ${quote(key)}: ${(signal.reason as LossReason).message}`;
   if (signal.aborted) throw new CommandError(`${loss()}. The command was not started`);
   let job: Job | undefined;
@@ -111,19 +155,29 @@ async function run({ client, key, limit, command, stdio }: Run, { signal, isVali
   };
   const forward = (name: NodeJS.Signals) => job?.signal(name);
   const onLeftovers = (pids: readonly number[]) =>
-    note(`epoxy: the command has exited; holding the lock until its other processes do: ${pids.join(" ")}`);
+    note(
+      `epoxy: the command has exited; holding the lock until its other processes do: ${pids.join(" ")}`,
+    );
   signal.addEventListener("abort", stop, { once: true });
   for (const name of forwarded) process.on(name, forward);
   try {
-    const env = { ...process.env, EPOXY_LOCK_TOKEN: String(token), EPOXY_LOCK_LEASE: lease.id, EPOXY_LOCK_SLOT: String(slot) };
+    const env = {
+      ...process.env,
+      EPOXY_LOCK_TOKEN: String(token),
+      EPOXY_LOCK_LEASE: lease.id,
+      EPOXY_LOCK_SLOT: String(slot),
+    };
     job = startJob(command, { stdio, env, onLeftovers });
     const code = await job.done;
     signal.removeEventListener("abort", stop);
     // Many programs exit with 0 on SIGTERM, and half a job must not look like a whole one.
     if (signal.aborted) return code || exit.error;
-    // The client checks the key only once a second, so it may have missed a loss just before the end.
+    // The client checks the key only once a second, so it may have missed a loss just before the
+    // end.
     if (!(await isLost(client, key, { limit, slot, lease: lease.id }))) return code;
-    note(`epoxy: lost the lock ${quote(key)} while the command ran: the key was deleted or overwritten, or its lease was revoked`);
+    note(
+      `epoxy: lost the lock ${quote(key)} while the command ran: the key was deleted or overwritten, or its lease was revoked`,
+    );
     return code || exit.error;
   } finally {
     signal.removeEventListener("abort", stop);
@@ -140,7 +194,8 @@ async function isLost(
 ): Promise<boolean> {
   const keys = limit === 1 ? [key] : [numberedKey(key, "slot", slot), key];
   return Promise.all(keys.map((each) => client.get(each, { timeoutMs: confirmTimeoutMs }))).then(
-    ([leased, marker]) => leased?.lease !== lease || (limit > 1 && marker?.value !== markerOf(limit)),
+    ([leased, marker]) =>
+      leased?.lease !== lease || (limit > 1 && marker?.value !== markerOf(limit)),
     () => false,
   );
 }

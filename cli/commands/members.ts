@@ -1,6 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
-import type { ChangeResponse, ClusterResponse, NewMember } from "../../epoxy-client/src/core/types.ts";
+import type {
+  ChangeResponse,
+  ClusterResponse,
+  NewMember,
+} from "../../epoxy-client/src/core/types.ts";
 import { describeChange } from "../../health/describe-change.ts";
 import { type Context, checkUrl, defaultApi, withClient } from "../context.ts";
 import { datacenterId } from "../datacenter-id.ts";
@@ -32,42 +36,68 @@ export const list = withClient(async (context) => {
 
 export const add = withClient<MemberOptions>(async (context, [name = ""], own) => {
   const learner = context.options.learner === true;
-  const change = await context.client.addReplica(newMember(name, own, learner), context.timeoutOption);
+  const change = await context.client.addReplica(
+    newMember(name, own, learner),
+    context.timeoutOption,
+  );
   return finish(context, change, { kind: "added", name, status: learner ? "learning" : "active" });
 });
 
 export const remove = withClient<Wait>(async (context, [datacenter = ""]) => {
   const member = await datacenterId(viaMember(context), datacenter);
-  const ended = await finish(context, await context.client.removeReplica(member, context.timeoutOption), { kind: "removed", id: member });
+  const ended = await finish(
+    context,
+    await context.client.removeReplica(member, context.timeoutOption),
+    { kind: "removed", id: member },
+  );
   if (!context.json) note(keepsSecrets);
   return ended;
 });
 
-export const replace = withClient<MemberOptions>(async (context, [datacenter = "", name = ""], own) => {
-  const successor = newMember(name, own, false);
-  const member = await datacenterId(viaMember(context), datacenter);
-  const change = await context.client.replaceReplica(member, successor, context.timeoutOption);
-  const ended = await finish(context, change, { kind: "replaced", id: member, name });
-  if (!context.json) note(keepsSecrets);
-  return ended;
-});
+export const replace = withClient<MemberOptions>(
+  async (context, [datacenter = "", name = ""], own) => {
+    const successor = newMember(name, own, false);
+    const member = await datacenterId(viaMember(context), datacenter);
+    const change = await context.client.replaceReplica(member, successor, context.timeoutOption);
+    const ended = await finish(context, change, { kind: "replaced", id: member, name });
+    if (!context.json) note(keepsSecrets);
+    return ended;
+  },
+);
 
 export const rejoin = withClient<Wait>(async (context, [name = ""]) => {
   const request = () => context.client.rejoin(name, context.timeoutOption);
-  const change = await (context.options.wait === true ? retryWhileNotReady(context, request) : request());
+  const change = await (context.options.wait === true
+    ? retryWhileNotReady(context, request)
+    : request());
   const { status, replaces, tookOver } = change;
   if (status === "notNeeded") {
     if (context.json) json(change);
     else line(`${name} has its data; nothing was changed`);
     return exit.done;
   }
-  if (tookOver && !context.json) note(`${name} had the coordinator, so another datacenter has taken over`);
-  const goal: Goal = replaces === undefined ? { kind: "added", name, status: "active" } : { kind: "replaced", id: replaces, name };
-  return finish(context, change, goal, status === "started" ? accepted(change) : `${name} is rejoining already`);
+  if (tookOver && !context.json)
+    note(`${name} had the coordinator, so another datacenter has taken over`);
+  const goal: Goal =
+    replaces === undefined
+      ? { kind: "added", name, status: "active" }
+      : { kind: "replaced", id: replaces, name };
+  return finish(
+    context,
+    change,
+    goal,
+    status === "started" ? accepted(change) : `${name} is rejoining already`,
+  );
 });
 
-/** A datacenter that was just started on an empty store needs some seconds until its server and its worker are up. */
-async function retryWhileNotReady<T>(context: Context<Wait>, request: () => Promise<T>): Promise<T> {
+/**
+ * A datacenter that was just started on an empty store needs some seconds until its server and its
+ * worker are up.
+ */
+async function retryWhileNotReady<T>(
+  context: Context<Wait>,
+  request: () => Promise<T>,
+): Promise<T> {
   const progress = createWaitLine(io().stderr);
   try {
     for (; ; await sleep(RETRY_MS)) {
@@ -91,13 +121,21 @@ export const set = withClient<Wait>(async (context, [file = "-"]) => {
 
 export const cancel = withClient<Wait>(async (context) => {
   const change = await context.client.cancelReconfiguration(undefined, context.timeoutOption);
-  return finish(context, change, { kind: "settled" }, `the change in progress is being cancelled, as generation ${change.generation}`);
+  return finish(
+    context,
+    change,
+    { kind: "settled" },
+    `the change in progress is being cancelled, as generation ${change.generation}`,
+  );
 });
 
 export const upgrade = withClient(async ({ client, timeoutOption, json: asJson }) => {
   const upgraded = await client.upgrade(timeoutOption);
   if (asJson) json(upgraded);
-  else line(`the cluster has format ${upgraded.format}, the newest that the queried datacenter's build supports`);
+  else
+    line(
+      `the cluster has format ${upgraded.format}, the newest that the queried datacenter's build supports`,
+    );
   return exit.done;
 });
 
@@ -114,42 +152,68 @@ All datacenters must be up, and run this build. This cannot be undone, and all w
 
 const ALREADY = "This cluster already purges tombstones.";
 
-export const forgetDeleted = withClient<{ readonly yes?: boolean }>(async ({ client, timeoutOption, options, json: asJson }) => {
-  const { forgetsDeletedKeys = false } = await client.cluster(timeoutOption);
-  if (options.yes !== true) {
-    if (asJson) json({ forgetsDeletedKeys });
+export const forgetDeleted = withClient<{ readonly yes?: boolean }>(
+  async ({ client, timeoutOption, options, json: asJson }) => {
+    const { forgetsDeletedKeys = false } = await client.cluster(timeoutOption);
+    if (options.yes !== true) {
+      if (asJson) json({ forgetsDeletedKeys });
+      else
+        line(
+          `${purgeEffects}\n\n${forgetsDeletedKeys ? ALREADY : "Nothing was changed. To turn purging on: epoxy members purge-tombstones --yes"}`,
+        );
+      return exit.done;
+    }
+    const begun = await client.purgeTombstones(timeoutOption);
+    if (asJson) json(begun);
     else
       line(
-        `${purgeEffects}\n\n${forgetsDeletedKeys ? ALREADY : "Nothing was changed. To turn purging on: epoxy members purge-tombstones --yes"}`,
+        forgetsDeletedKeys
+          ? ALREADY
+          : "The cluster purges tombstones from now on, the first ones in about two days.",
       );
     return exit.done;
-  }
-  const begun = await client.purgeTombstones(timeoutOption);
-  if (asJson) json(begun);
-  else line(forgetsDeletedKeys ? ALREADY : "The cluster purges tombstones from now on, the first ones in about two days.");
-  return exit.done;
-});
+  },
+);
 
 /**
- * Accepts a list, a request, or the edited output of `epoxy members --json`. The last one is refused if another change was made since it
- * was printed.
+ * Accepts a list, a request, or the edited output of `epoxy members --json`. The last one is
+ * refused if another change was made since it was printed.
  */
 export function desiredOf(parsed: Readonly<Record<string, unknown>>): object {
   if (Array.isArray(parsed)) return { replicas: parsed };
   if (parsed["clusterId"] === undefined) return parsed;
   const { replicas, reconfiguration } = parsed as unknown as ClusterResponse;
-  return { replicas, ...(reconfiguration ? { expectedGeneration: reconfiguration.generation } : {}) };
+  return {
+    replicas,
+    ...(reconfiguration ? { expectedGeneration: reconfiguration.generation } : {}),
+  };
 }
 
-/** The datacenter that receives the request becomes the coordinator's, so only the first address is used, without failover. */
+/**
+ * The datacenter that receives the request becomes the coordinator's, so only the first address is
+ * used, without failover.
+ */
 export const takeover = withClient<Wait>(async (context) => {
   const [url = defaultApi] = context.endpoints;
   const change = await context.at(url).takeover(context.timeoutOption);
-  return finish(context, change, { kind: "settled" }, `the coordinator moves to the datacenter at ${url}`);
+  return finish(
+    context,
+    change,
+    { kind: "settled" },
+    `the coordinator moves to the datacenter at ${url}`,
+  );
 });
 
-/** Prints the accepted change, and waits for it if `--wait` was given. @param said replaces the usual text */
-async function finish(context: Context<Wait>, change: ChangeResponse, goal: Goal, said = accepted(change)): Promise<ExitCode> {
+/**
+ * Prints the accepted change, and waits for it if `--wait` was given.
+ * @param said replaces the usual text
+ */
+async function finish(
+  context: Context<Wait>,
+  change: ChangeResponse,
+  goal: Goal,
+  said = accepted(change),
+): Promise<ExitCode> {
   if (context.json) json(change);
   else line(said);
   if (context.options.wait !== true) {
@@ -157,9 +221,12 @@ async function finish(context: Context<Wait>, change: ChangeResponse, goal: Goal
     return exit.done;
   }
   const progress = createWaitLine(io().stderr);
-  const cluster = await waitFor(viaMember(context), change.generation, goal, context.json ? () => undefined : progress.say).finally(
-    progress.done,
-  );
+  const cluster = await waitFor(
+    viaMember(context),
+    change.generation,
+    goal,
+    context.json ? () => undefined : progress.say,
+  ).finally(progress.done);
   if (context.json) json(cluster);
   else printMembers(cluster, "this change is done; ");
   return exit.done;
@@ -169,9 +236,18 @@ function accepted({ generation, id = 0 }: ChangeResponse): string {
   return `accepted as generation ${generation}${id === 0 ? "" : `, replica ${id}`}`;
 }
 
-/** @param done the text for a change that is done, printed before any other change that is still in progress */
+/**
+ * @param done the text for a change that is done, printed before any other change that is still in
+ *   progress
+ */
 function printMembers(cluster: ClusterResponse, done = ""): void {
-  const rows = cluster.replicas.map((each) => [each.id, each.name, each.status, each.apiUrl, each.peerUrl]);
+  const rows = cluster.replicas.map((each) => [
+    each.id,
+    each.name,
+    each.status,
+    each.apiUrl,
+    each.peerUrl,
+  ]);
   line(table(["id", "name", "status", "api", "peer"], rows));
   const { reconfiguration } = cluster;
   note(`${done}${rows.length === 0 ? IN_NO_CLUSTER : describeChange(cluster)}`);
@@ -179,11 +255,27 @@ function printMembers(cluster: ClusterResponse, done = ""): void {
 }
 
 /** `--peer` and `--api` are the older names of `--peer-url` and `--api-url`. @throws UsageError */
-function newMember(name: string, own: Readonly<Record<string, unknown>>, learner: boolean): NewMember {
-  const given = own as { readonly peerUrl?: string; readonly peer?: string; readonly apiUrl?: string; readonly api?: readonly string[] };
+function newMember(
+  name: string,
+  own: Readonly<Record<string, unknown>>,
+  learner: boolean,
+): NewMember {
+  const given = own as {
+    readonly peerUrl?: string;
+    readonly peer?: string;
+    readonly apiUrl?: string;
+    readonly api?: readonly string[];
+  };
   const peerUrl = given.peerUrl ?? given.peer;
   const apiUrl = given.apiUrl ?? given.api?.at(-1);
   if (peerUrl === undefined || apiUrl === undefined)
-    throw new UsageError(`give both addresses of ${name}: --peer-url URL for the other datacenters, and --api-url URL for clients`);
-  return { name, peerUrl: checkUrl(peerUrl), apiUrl: checkUrl(apiUrl), ...(learner ? { voter: false } : {}) };
+    throw new UsageError(
+      `give both addresses of ${name}: --peer-url URL for the other datacenters, and --api-url URL for clients`,
+    );
+  return {
+    name,
+    peerUrl: checkUrl(peerUrl),
+    apiUrl: checkUrl(apiUrl),
+    ...(learner ? { voter: false } : {}),
+  };
 }

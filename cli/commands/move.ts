@@ -1,8 +1,26 @@
 /** `epoxy cp` and `epoxy mv`. */
 
-import { applyMove, isRefused, MoveConflict, type MoveReport, previewMove, skippedCount } from "../../epoxy-client/src/bulk/move.ts";
-import { isSkipped, type Move, type SkipReason, type Step, skipReasons } from "../../epoxy-client/src/bulk/move-plan.ts";
-import { type KeyWarning, keyWarnings, leavesContents, slashWarning } from "../../epoxy-client/src/bulk/move-warnings.ts";
+import {
+  applyMove,
+  isRefused,
+  MoveConflict,
+  type MoveReport,
+  previewMove,
+  skippedCount,
+} from "../../epoxy-client/src/bulk/move.ts";
+import {
+  isSkipped,
+  type Move,
+  type SkipReason,
+  type Step,
+  skipReasons,
+} from "../../epoxy-client/src/bulk/move-plan.ts";
+import {
+  type KeyWarning,
+  keyWarnings,
+  leavesContents,
+  slashWarning,
+} from "../../epoxy-client/src/bulk/move-warnings.ts";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { InputError } from "../../input/input-error.ts";
 import { quantity } from "../../input/quantity.ts";
@@ -11,7 +29,9 @@ import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
 import { absence, drained, json, line, note, showKey } from "../output.ts";
 import { createProgressLine } from "../wait-line.ts";
 
-type Options = { readonly [Name in "prefix" | "overwrite" | "ifAbsent" | "leased" | "dryRun" | "base64"]?: boolean };
+type Options = {
+  readonly [Name in "prefix" | "overwrite" | "ifAbsent" | "leased" | "dryRun" | "base64"]?: boolean;
+};
 
 const ADVICE: Partial<Record<SkipReason, string>> = {
   leased: " If none of them is a lock or a leader's key, give --leased.",
@@ -23,7 +43,11 @@ const ADVICE: Partial<Record<SkipReason, string>> = {
 export const cp = withClient<Options>((context, args) => run(context, args, true));
 export const mv = withClient<Options>((context, args) => run(context, args, false));
 
-async function run(context: Context<Options>, [source = "", destination = ""]: readonly string[], isCopy: boolean): Promise<ExitCode> {
+async function run(
+  context: Context<Options>,
+  [source = "", destination = ""]: readonly string[],
+  isCopy: boolean,
+): Promise<ExitCode> {
   const { client, options } = context;
   const move: Move = {
     from: toWire(keyOf(source, options)),
@@ -40,28 +64,42 @@ async function run(context: Context<Options>, [source = "", destination = ""]: r
       else if (!report.isAtomic) say(`${quantity(totalOf(report), "key")} checked`);
     }),
   ).catch((error: unknown) => {
-    throw error instanceof InputError ? new UsageError(`${error.message}. Nothing was changed.`) : error;
+    throw error instanceof InputError
+      ? new UsageError(`${error.message}. Nothing was changed.`)
+      : error;
   });
   if (isRefused(move, preview)) {
     if (context.json) json({ ...preview, done: 0, overwritten: 0, same: 0, warnings: undefined });
     noteSkipped(preview, move, options);
-    throw new CommandError(`no key ${options.dryRun ? "would be" : "was"} ${verb}, because a destination exists`, exit.conditionNotMet);
+    throw new CommandError(
+      `no key ${options.dryRun ? "would be" : "was"} ${verb}, because a destination exists`,
+      exit.conditionNotMet,
+    );
   }
   if (preview.done > 0) await noteNames(context, move, verb);
   noteWarnings(preview, options);
   if (!preview.isAtomic)
-    note(`${totalOf(preview)} keys do not fit into one transaction. They are ${verb} page by page, which is not atomic.`);
+    note(
+      `${totalOf(preview)} keys do not fit into one transaction. They are ${verb} page by page, which is not atomic.`,
+    );
   const report = options.dryRun ? preview : await apply(context, move, preview, verb);
   const { done, overwritten, same, added } = report;
   // Concurrent writes may have changed the keys since the preview.
-  if (JSON.stringify(report.warnings) !== JSON.stringify(preview.warnings)) noteWarnings(report, options);
+  if (JSON.stringify(report.warnings) !== JSON.stringify(preview.warnings))
+    noteWarnings(report, options);
   if (context.json) json(report);
   if (totalOf(report) === 0 && !move.isPrefix)
-    throw new CommandError(`${absence(keyOf(source, options))}. For a folder, give --prefix`, exit.conditionNotMet);
+    throw new CommandError(
+      `${absence(keyOf(source, options))}. For a folder, give --prefix`,
+      exit.conditionNotMet,
+    );
   const details = `${overwritten > 0 ? `, ${overwritten} overwritten` : ""}${same > 0 ? `, ${quantity(same, "was there already", "were there already")}` : ""}`;
-  if (!context.json) line(`${quantity(done, "key")} ${options.dryRun ? "would be " : ""}${verb}${details}`);
+  if (!context.json)
+    line(`${quantity(done, "key")} ${options.dryRun ? "would be " : ""}${verb}${details}`);
   if (totalOf(report) === 0)
-    note(`No key has this prefix. ${/[*?]/.test(source) ? "A prefix has no wildcards: leave out * and ?." : "Check it with epoxy list."}`);
+    note(
+      `No key has this prefix. ${/[*?]/.test(source) ? "A prefix has no wildcards: leave out * and ?." : "Check it with epoxy list."}`,
+    );
   noteSkipped(report, move, options);
   if (added > 0)
     note(
@@ -70,10 +108,17 @@ async function run(context: Context<Options>, [source = "", destination = ""]: r
   const skippedOnRequest = move.ifExists === "skip" ? (report.skipped.exists?.count ?? 0) : 0;
   // Scripts rely on a dry run not failing for the state of a lease.
   const onlyWarned = options.dryRun ? (report.skipped.leaseEnded?.count ?? 0) : 0;
-  return skippedCount(report) + added > skippedOnRequest + onlyWarned ? exit.conditionNotMet : exit.done;
+  return skippedCount(report) + added > skippedOnRequest + onlyWarned
+    ? exit.conditionNotMet
+    : exit.done;
 }
 
-async function apply(context: Context<Options>, move: Move, preview: MoveReport, verb: string): Promise<MoveReport> {
+async function apply(
+  context: Context<Options>,
+  move: Move,
+  preview: MoveReport,
+  verb: string,
+): Promise<MoveReport> {
   let done = 0;
   try {
     return await withProgress(context, (say) =>
@@ -85,17 +130,25 @@ async function apply(context: Context<Options>, move: Move, preview: MoveReport,
   } catch (error) {
     if (error instanceof MoveConflict) throw new CommandError(error.message, exit.conditionNotMet);
     if (done > 0 || !preview.isAtomic)
-      note(`At least ${done} of ${quantity(preview.done, "key was", "keys were")} ${verb}. Run the command again to continue.`);
+      note(
+        `At least ${done} of ${quantity(preview.done, "key was", "keys were")} ${verb}. Run the command again to continue.`,
+      );
     throw error instanceof InputError ? new CommandError(error.message) : error;
   }
 }
 
-async function withProgress<T>({ json: isJson }: Context<Options>, work: (say: (text: string) => void) => Promise<T>): Promise<T> {
+async function withProgress<T>(
+  { json: isJson }: Context<Options>,
+  work: (say: (text: string) => void) => Promise<T>,
+): Promise<T> {
   const progress = createProgressLine(!isJson);
   return work(progress.say).finally(progress.done);
 }
 
-async function printSteps({ options, json: isJson }: Context<Options>, steps: readonly Step[]): Promise<void> {
+async function printSteps(
+  { options, json: isJson }: Context<Options>,
+  steps: readonly Step[],
+): Promise<void> {
   for (const { source, to, outcome } of steps) {
     const action = isSkipped(outcome) ? `skip:${outcome}` : outcome;
     if (isJson) json({ action, from: source.key, to });
@@ -108,13 +161,17 @@ async function noteNames({ client }: Context<Options>, move: Move, verb: string)
   const warning = slashWarning(move);
   if (warning !== null) note(warning);
   if (await leavesContents({ client, move }))
-    note(`Only the key with the folder's name is ${verb}. For the keys in the folder, give --prefix.`);
+    note(
+      `Only the key with the folder's name is ${verb}. For the keys in the folder, give --prefix.`,
+    );
 }
 
 function noteWarnings({ warnings = {} }: MoveReport, options: Options): void {
   for (const [warning, { count, from, to }] of Object.entries(warnings)) {
     note(`${quantity(count, "key")} with a warning: ${keyWarnings[warning as KeyWarning]}.`);
-    note(`  ${showKey(from, options)} to ${showKey(to, options)}${count > 1 ? `, and ${count - 1} more` : ""}`);
+    note(
+      `  ${showKey(from, options)} to ${showKey(to, options)}${count > 1 ? `, and ${count - 1} more` : ""}`,
+    );
   }
 }
 

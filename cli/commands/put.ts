@@ -14,19 +14,34 @@ type Options = {
 
 type PutOptions = Options & { readonly lease?: string; readonly ttl?: string };
 
-export const put = withClient<PutOptions>(async ({ client, options, json: asJson }, [text = "", value = ""]) => {
-  const key = keyOf(text, options);
-  const given = conditions(options);
-  const ttl = ttlOf(options.ttl);
-  const bytes = value === "-" ? await readInput("-") : value;
-  const response = await client.put(key, bytes, { ...given, ...ttl, lease: options.lease });
-  if (asJson) json(response);
-  else line(`ok, version ${response.version}, instance ${response.instance}`);
-  return exit.done;
-});
+export const put = withClient<PutOptions>(
+  async ({ client, options, json: asJson }, [text = "", value = ""]) => {
+    const key = keyOf(text, options);
+    const given = conditions(options);
+    const ttl = ttlOf(options.ttl);
+    const bytes = value === "-" ? await readInput("-") : value;
+    const response = await client.put(key, bytes, { ...given, ...ttl, lease: options.lease });
+    if (asJson) json(response);
+    else line(`ok, version ${response.version}, instance ${response.instance}`);
+    return exit.done;
+  },
+);
 
 /** The options in the form that the client takes. */
-export function conditions({ ifAbsent, ifExists, ifVersion, idempotencyKey }: Options): WriteOptions & Condition {
-  const version = ifVersion === undefined ? undefined : integer("--if-version", ifVersion, { min: 0, max: Number.MAX_SAFE_INTEGER });
-  return { ifAbsent, ifExists, ...(version === undefined ? {} : { ifVersion: version }), idempotencyKey };
+export function conditions({
+  ifAbsent,
+  ifExists,
+  ifVersion,
+  idempotencyKey,
+}: Options): WriteOptions & Condition {
+  const version =
+    ifVersion === undefined
+      ? undefined
+      : integer("--if-version", ifVersion, { min: 0, max: Number.MAX_SAFE_INTEGER });
+  return {
+    ifAbsent,
+    ifExists,
+    ...(version === undefined ? {} : { ifVersion: version }),
+    idempotencyKey,
+  };
 }

@@ -1,4 +1,7 @@
-/** `epoxy secrets generate`, `client` and `renew`. Each checks all of its input before it writes a file, and none prints a secret. */
+/**
+ * `epoxy secrets generate`, `client` and `renew`. Each checks all of its input before it writes a
+ * file, and none prints a secret.
+ */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { dayOf } from "../../server/access/certificates.ts";
@@ -33,27 +36,54 @@ export function generate(args: readonly string[], options: Options): void {
   const { out, days } = parseOptions(options);
   const datacenters = args.map(parseSubject).map(({ name, hosts }) => {
     if (hosts === null)
-      throw new UsageError(`${JSON.stringify(name)} has no hosts: give NAME=HOST[,HOST…], as in paris=epoxy.paris.example`);
+      throw new UsageError(
+        `${JSON.stringify(name)} has no hosts: give NAME=HOST[,HOST…], as in paris=epoxy.paris.example`,
+      );
     return { name, hosts };
   });
   checkNames(datacenters.map(({ name }) => name));
   const kept = datacenters.filter(({ name }) => existsSync(join(out, name)));
   for (const { name, hosts } of kept) refuseOtherHosts(out, name, hosts);
   const added = datacenters.filter((each) => !kept.includes(each));
-  if (added.length === 0) return line(`${out} already has ${kept.map(({ name }) => name).join(", ")}. Nothing was changed.`);
-  const { ca, shared, files: caFiles } = isNew(out) ? newCluster() : { ca: readCa(out), shared: readShared(out), files: {} };
+  if (added.length === 0)
+    return line(
+      `${out} already has ${kept.map(({ name }) => name).join(", ")}. Nothing was changed.`,
+    );
+  const {
+    ca,
+    shared,
+    files: caFiles,
+  } = isNew(out) ? newCluster() : { ca: readCa(out), shared: readShared(out), files: {} };
   const files: Record<string, string> = { ...caFiles };
   for (const { name, hosts } of added) {
     const { cert, key } = issue(ca, hosts, profileOf(ca, name, days));
-    Object.assign(files, under(name, { ...shared, "store-password": newSecret(), [CA_CERT]: ca.cert, [CERT]: cert, [KEY]: key }));
+    Object.assign(
+      files,
+      under(name, {
+        ...shared,
+        "store-password": newSecret(),
+        [CA_CERT]: ca.cert,
+        [CERT]: cert,
+        [KEY]: key,
+      }),
+    );
   }
   createFiles(out, files);
-  if (CA_KEY in files) line(`Created a CA in ${out}. Keep ${join(out, CA_KEY)} off the servers: it is needed only to issue certificates.`);
+  if (CA_KEY in files)
+    line(
+      `Created a CA in ${out}. Keep ${join(out, CA_KEY)} off the servers: it is needed only to issue certificates.`,
+    );
   for (const { name } of kept) line(`Kept ${join(out, name)} as it is.`);
-  for (const { name } of added) line(`Created ${join(out, name)}, with a certificate ${describe(files[join(name, CERT)] as string)}.`);
+  for (const { name } of added)
+    line(
+      `Created ${join(out, name)}, with a certificate ${describe(files[join(name, CERT)] as string)}.`,
+    );
   line("\nGive each datacenter its own folder. On Kubernetes, run its command in its cluster:");
-  for (const { name } of added) line(`  kubectl create secret generic epoxy --from-file ${shellWord(join(out, name))}`);
-  line("Elsewhere, copy the folder for Epoxy's user, and name its files in the settings as SECURITY.md shows.");
+  for (const { name } of added)
+    line(`  kubectl create secret generic epoxy --from-file ${shellWord(join(out, name))}`);
+  line(
+    "Elsewhere, copy the folder for Epoxy's user, and name its files in the settings as SECURITY.md shows.",
+  );
 }
 
 export function client(names: readonly string[], options: Options): void {
@@ -72,34 +102,52 @@ export function client(names: readonly string[], options: Options): void {
   }
   createFiles(out, files);
   for (const name of names)
-    line(`Created ${join(out, CLIENTS, name)}, with a certificate ${describe(files[join(CLIENTS, name, CERT)] as string)}.`);
+    line(
+      `Created ${join(out, CLIENTS, name)}, with a certificate ${describe(files[join(CLIENTS, name, CERT)] as string)}.`,
+    );
   const pathOf = (file: string) => shellWord(join(out, CLIENTS, names[0] as string, file));
   line("\nA client presents it together with its token:");
-  line(`  epoxy status --ca-file ${pathOf(CA_CERT)} --cert-file ${pathOf(CERT)} --key-file ${pathOf(KEY)}`);
+  line(
+    `  epoxy status --ca-file ${pathOf(CA_CERT)} --cert-file ${pathOf(CERT)} --key-file ${pathOf(KEY)}`,
+  );
 }
 
-/** The key stays, so that only one file changes, and a key that was encrypted since needs no passphrase. */
+/**
+ * The key stays, so that only one file changes, and a key that was encrypted since needs no
+ * passphrase.
+ */
 export function renew(args: readonly string[], options: Options): void {
   const { out, days } = parseOptions(options);
   const subjects = args.map(parseSubject).map(({ name: folder, hosts }) => {
     const isClient = folder.startsWith(`${CLIENTS}/`);
-    if (isClient && hosts !== null) throw new UsageError(`a client's certificate has no hosts: give only ${folder}`);
+    if (isClient && hosts !== null)
+      throw new UsageError(`a client's certificate has no hosts: give only ${folder}`);
     return { folder, name: isClient ? folder.slice(CLIENTS.length + 1) : folder, hosts, isClient };
   });
-  for (const kind of [true, false]) checkNames(subjects.filter(({ isClient }) => isClient === kind).map(({ name }) => name));
+  for (const kind of [true, false])
+    checkNames(subjects.filter(({ isClient }) => isClient === kind).map(({ name }) => name));
   const ca = readCa(out);
   const files: Record<string, string> = {};
   for (const { folder, name, hosts, isClient } of subjects) {
     const path = join(out, folder, CERT);
     if (!existsSync(path))
-      throw new CommandError(`${path} does not exist: give the name of a datacenter in ${out}, or ${CLIENTS}/NAME for a client`);
+      throw new CommandError(
+        `${path} does not exist: give the name of a datacenter in ${out}, or ${CLIENTS}/NAME for a client`,
+      );
     const [old] = readCertificates(path).parsed;
-    if (!old.verify(ca.publicKey)) throw new CommandError(`${path} is from another CA than ${join(out, CA_CERT)}: renew it with that CA`);
-    const profile = { ...profileOf(ca, name, days), ...(isClient && { usedBy: ["client"] as const }) };
+    if (!old.verify(ca.publicKey))
+      throw new CommandError(
+        `${path} is from another CA than ${join(out, CA_CERT)}: renew it with that CA`,
+      );
+    const profile = {
+      ...profileOf(ca, name, days),
+      ...(isClient && { usedBy: ["client"] as const }),
+    };
     files[join(folder, CERT)] = certify(ca, hosts ?? hostsIn(old), profile, old.publicKey);
   }
   replaceCertificates(out, files);
-  for (const [name, cert] of Object.entries(files)) line(`Renewed ${join(out, name)} ${describe(cert)}.`);
+  for (const [name, cert] of Object.entries(files))
+    line(`Renewed ${join(out, name)} ${describe(cert)}.`);
   line(`\nReplace ${CERT} where it is deployed. Servers and workers reload it without a restart.`);
 }
 
@@ -111,13 +159,23 @@ function parseOptions({ out, days }: Options): { readonly out: string; readonly 
 /** A certificate ends with its CA at the latest, since it is not accepted after that. */
 function profileOf({ certificate }: FolderCa, subject: string, days: number): Partial<Profile> {
   const fromMs = Date.now();
-  return { subject, fromMs, days: Math.min(days, (Date.parse(certificate.validTo) - fromMs) / DAY_MS) };
+  return {
+    subject,
+    fromMs,
+    days: Math.min(days, (Date.parse(certificate.validTo) - fromMs) / DAY_MS),
+  };
 }
 
-/** The same command may be repeated with more datacenters, but it never replaces a certificate. @throws CommandError */
+/**
+ * The same command may be repeated with more datacenters, but it never replaces a certificate.
+ * @throws CommandError
+ */
 function refuseOtherHosts(out: string, name: string, hosts: readonly string[]): void {
   const path = join(out, name, CERT);
-  if (!existsSync(path)) throw new CommandError(`${join(out, name)} exists, but has no ${CERT}: move it away, or choose another folder`);
+  if (!existsSync(path))
+    throw new CommandError(
+      `${join(out, name)} exists, but has no ${CERT}: move it away, or choose another folder`,
+    );
   const present = hostsIn(readCertificates(path).parsed[0]);
   const missing = hosts.filter((host) => !present.includes(host));
   if (missing.length > 0)
@@ -131,7 +189,9 @@ function renewCommand(out: string, argument: string): string {
 }
 
 function under(folder: string, files: Files): Files {
-  return Object.fromEntries(Object.entries(files).map(([name, content]) => [join(folder, name), content]));
+  return Object.fromEntries(
+    Object.entries(files).map(([name, content]) => [join(folder, name), content]),
+  );
 }
 
 function describe(cert: string): string {

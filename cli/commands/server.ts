@@ -4,5 +4,7 @@ import { endOnFailure } from "./end-on-failure.ts";
 
 export async function server(flags: Flags): Promise<void> {
   const settings = settingsOf(flags);
-  await endOnFailure(async () => (await import("../../server/run-server.ts")).runServer(settings, () => settingsOf(flags)));
+  await endOnFailure(async () =>
+    (await import("../../server/run-server.ts")).runServer(settings, () => settingsOf(flags)),
+  );
 }

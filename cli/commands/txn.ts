@@ -11,18 +11,31 @@ import { printProposal } from "./print-proposal.ts";
 /** `kind` is allowed because requests to the API have it. */
 const FIELDS = ["checks", "commands", "kind"];
 
-export const txn = withClient<{ readonly idempotencyKey?: string }>(async ({ client, options, json }, [file = "-"]) => {
-  const { checks, commands } = txnOf(await readJson(file));
-  const response = await client.txn({ checks, commands }, { idempotencyKey: options.idempotencyKey });
-  return printProposal(response, json, checks);
-});
+export const txn = withClient<{ readonly idempotencyKey?: string }>(
+  async ({ client, options, json }, [file = "-"]) => {
+    const { checks, commands } = txnOf(await readJson(file));
+    const response = await client.txn(
+      { checks, commands },
+      { idempotencyKey: options.idempotencyKey },
+    );
+    return printProposal(response, json, checks);
+  },
+);
 
 /** @throws UsageError */
-export function txnOf(parsed: Readonly<Record<string, unknown>>): Required<Pick<TxnJson, "checks" | "commands">> {
+export function txnOf(
+  parsed: Readonly<Record<string, unknown>>,
+): Required<Pick<TxnJson, "checks" | "commands">> {
   // If a misspelt "checks" were ignored, the commands would be executed without any check.
-  const unknown = Object.keys(parsed).find((name) => !Array.isArray(parsed) && !FIELDS.includes(name));
-  if (unknown !== undefined) throw new UsageError(`the transaction has a field that is not known: ${unknownName(unknown, FIELDS)}`);
-  if (!Array.isArray(parsed["commands"])) throw new UsageError('a transaction is {"checks":[…],"commands":[…]}');
+  const unknown = Object.keys(parsed).find(
+    (name) => !Array.isArray(parsed) && !FIELDS.includes(name),
+  );
+  if (unknown !== undefined)
+    throw new UsageError(
+      `the transaction has a field that is not known: ${unknownName(unknown, FIELDS)}`,
+    );
+  if (!Array.isArray(parsed["commands"]))
+    throw new UsageError('a transaction is {"checks":[…],"commands":[…]}');
   const { checks = [], commands } = parsed as unknown as TxnJson;
   return { checks, commands };
 }

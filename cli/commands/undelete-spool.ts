@@ -1,4 +1,7 @@
-/** The spool of `epoxy undelete`: one file for each batch. Values may be secrets, so only the user can access their folder. */
+/**
+ * The spool of `epoxy undelete`: one file for each batch. Values may be secrets, so only the user
+ * can access their folder.
+ */
 import { createHash, randomUUID } from "node:crypto";
 import {
   closeSync,
@@ -29,11 +32,14 @@ export function openFileSpool(name: string, note: (text: string) => void): Spool
   let announced: string | null = null;
   return {
     async ids() {
-      const paths = folders.filter(isPrivate).flatMap((folder) => readdirSync(folder).map((file) => join(folder, file)));
+      const paths = folders
+        .filter(isPrivate)
+        .flatMap((folder) => readdirSync(folder).map((file) => join(folder, file)));
       // A run that left a partial file had not begun to restore.
       for (const path of paths) if (path.endsWith(".part")) remove(path);
       const ids = paths.filter((path) => path.endsWith(".json"));
-      for (const folder of new Set(ids.map(dirname))) note(`Resuming an interrupted undelete from ${folder}.`);
+      for (const folder of new Set(ids.map(dirname)))
+        note(`Resuming an interrupted undelete from ${folder}.`);
       return ids;
     },
     async add(batch) {
@@ -41,7 +47,9 @@ export function openFileSpool(name: string, note: (text: string) => void): Spool
         try {
           const path = writeDurably(folder, JSON.stringify(batch));
           if (announced !== folder)
-            note(`The values are kept in ${folder}, unencrypted, until they are restored. After an interruption, run the command again.`);
+            note(
+              `The values are kept in ${folder}, unencrypted, until they are restored. After an interruption, run the command again.`,
+            );
           announced = folder;
           return path;
         } catch (error) {
@@ -61,22 +69,36 @@ export function openFileSpool(name: string, note: (text: string) => void): Spool
         if ((error as NodeJS.ErrnoException).code === "ENOENT") return [];
         // The message of a SyntaxError quotes the file.
         const why = error instanceof SyntaxError ? "it is corrupt" : whyUnreadable(error);
-        throw new CommandError(`cannot read the values in ${path}: ${why}. Move the file away, and run the command again`);
+        throw new CommandError(
+          `cannot read the values in ${path}: ${why}. Move the file away, and run the command again`,
+        );
       }
     },
     remove: async (path) => remove(path),
   };
 }
 
-/** The state folder survives a reboot. The temporary folder is for containers with a read-only root file system. */
+/**
+ * The state folder survives a reboot. The temporary folder is for containers with a read-only root
+ * file system.
+ */
 function foldersOf(name: string): string[] {
   const { XDG_STATE_HOME, HOME = "", TMPDIR } = io().env;
-  const hash = createHash("sha256").update(`${process.getuid?.()}/${name}`).digest("hex").slice(0, 32);
+  const hash = createHash("sha256")
+    .update(`${process.getuid?.()}/${name}`)
+    .digest("hex")
+    .slice(0, 32);
   const state = XDG_STATE_HOME || join(HOME, ".local", "state");
-  return [...(isAbsolute(state) ? [join(state, "epoxy", `undelete-${hash}`)] : []), join(TMPDIR || tmpdir(), `epoxy-undelete-${hash}`)];
+  return [
+    ...(isAbsolute(state) ? [join(state, "epoxy", `undelete-${hash}`)] : []),
+    join(TMPDIR || tmpdir(), `epoxy-undelete-${hash}`),
+  ];
 }
 
-/** The name is predictable, so another user may have created the folder, to read the values or to supply others. */
+/**
+ * The name is predictable, so another user may have created the folder, to read the values or to
+ * supply others.
+ */
 function isPrivate(folder: string): boolean {
   try {
     const stats = lstatSync(folder);

@@ -1,6 +1,12 @@
 /** `epoxy undelete` and `epoxy list --deleted`. */
 
-import { type DeletedKey, type DeletedPage, findDeleted, obstacles, type Selection } from "../../epoxy-client/src/bulk/undelete.ts";
+import {
+  type DeletedKey,
+  type DeletedPage,
+  findDeleted,
+  obstacles,
+  type Selection,
+} from "../../epoxy-client/src/bulk/undelete.ts";
 import { type UndeleteReport, undeleteAll } from "../../epoxy-client/src/bulk/undelete-all.ts";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { quantity } from "../../input/quantity.ts";
@@ -21,10 +27,18 @@ type Options = { readonly [Name in "prefix" | "base64" | "keysOnly" | "countOnly
 
 export const undelete = withClient<Options>(async (context, [text = ""]) => {
   const { client, options, json: isJson } = context;
-  if (text === "") throw new UsageError("give the first characters of the keys to restore, at least one");
-  const selection = selectionOf(options, text, { isPrefix: options.prefix === true, read: "linearizable" });
+  if (text === "")
+    throw new UsageError("give the first characters of the keys to restore, at least one");
+  const selection = selectionOf(options, text, {
+    isPrefix: options.prefix === true,
+    read: "linearizable",
+  });
   const output = isJson ? createJsonList("skipped") : null;
-  const { restored, skipped, reachMs, unnamed, unselected } = await restoreAll(context, selection, output);
+  const { restored, skipped, reachMs, unnamed, unselected } = await restoreAll(
+    context,
+    selection,
+    output,
+  );
   const end = { reachMs, unnamed };
   if (output !== null) output.end({ restored, ...end });
   else if (selection.isPrefix || restored > 0) line(`${quantity(restored, "key")} restored`);
@@ -34,7 +48,10 @@ export const undelete = withClient<Options>(async (context, [text = ""]) => {
         ? "it was never written, or its tombstone was purged. For a folder, give --prefix"
         : "it was not deleted since then";
     const why = (await client.get(selection.name)) === null ? missing : "it exists";
-    throw new CommandError(`${quote(selection.name)} is not restored: ${why}`, exit.conditionNotMet);
+    throw new CommandError(
+      `${quote(selection.name)} is not restored: ${why}`,
+      exit.conditionNotMet,
+    );
   }
   if (unselected !== null)
     note(
@@ -44,25 +61,44 @@ export const undelete = withClient<Options>(async (context, [text = ""]) => {
   return skipped + end.unnamed > 0 ? exit.conditionNotMet : exit.done;
 });
 
-async function restoreAll({ client, options }: Context<Options>, selection: Selection, output: JsonList | null): Promise<UndeleteReport> {
+async function restoreAll(
+  { client, options }: Context<Options>,
+  selection: Selection,
+  output: JsonList | null,
+): Promise<UndeleteReport> {
   const progress = createProgressLine();
   const say = (text: string): void => {
     progress.clear();
     note(text);
   };
   let restored = 0;
-  const onProgress = async ({ found, searchedToMs, ...report }: UndeleteReport, skipped: readonly DeletedKey[]): Promise<void> => {
+  const onProgress = async (
+    { found, searchedToMs, ...report }: UndeleteReport,
+    skipped: readonly DeletedKey[],
+  ): Promise<void> => {
     restored = report.restored;
     progress.clear();
-    if (output !== null) await output.add(skipped.map(({ key, obstacle }) => ({ key, reason: obstacle })));
-    else for (const { key, obstacle } of skipped) note(`not restored: ${showKey(key, options)} ${obstacles[obstacle ?? "unknown"]}`);
+    if (output !== null)
+      await output.add(skipped.map(({ key, obstacle }) => ({ key, reason: obstacle })));
+    else
+      for (const { key, obstacle } of skipped)
+        note(`not restored: ${showKey(key, options)} ${obstacles[obstacle ?? "unknown"]}`);
     if (restored > 0) progress.say(`${quantity(restored, "key")} restored`);
-    else if (searchedToMs !== null) progress.say(`${quantity(found, "key")} found in the changes since ${isoOf(searchedToMs)}`);
+    else if (searchedToMs !== null)
+      progress.say(`${quantity(found, "key")} found in the changes since ${isoOf(searchedToMs)}`);
   };
   try {
-    return await undeleteAll({ client, selection, openSpool: (name) => openFileSpool(name, say), onProgress });
+    return await undeleteAll({
+      client,
+      selection,
+      openSpool: (name) => openFileSpool(name, say),
+      onProgress,
+    });
   } catch (error) {
-    if (restored > 0) say(`At least ${quantity(restored, "key was", "keys were")} restored. Run the command again to continue.`);
+    if (restored > 0)
+      say(
+        `At least ${quantity(restored, "key was", "keys were")} restored. Run the command again to continue.`,
+      );
     throw error;
   } finally {
     progress.clear();
@@ -80,7 +116,8 @@ export const listDeleted = withClient<Options>(async (context, [text = ""]) => {
   const end = await search(context, selection, async (all) => {
     const keys = all.slice(0, limit - count);
     count += keys.length;
-    if (output !== null) await output.add(keys.map(({ obstacle, ...key }) => ({ ...key, reason: obstacle })));
+    if (output !== null)
+      await output.add(keys.map(({ obstacle, ...key }) => ({ ...key, reason: obstacle })));
     else if (keys.length > 0 && !options.countOnly) await printKeys(keys);
     return count === limit ? "stop" : undefined;
   });
@@ -92,8 +129,13 @@ export const listDeleted = withClient<Options>(async (context, [text = ""]) => {
   return exit.done;
 });
 
-function selectionOf(options: Options, text: string, rest: Pick<Selection, "isPrefix" | "read">): Selection {
-  const sinceMs = options.since === undefined ? undefined : timeOf("--since", options.since, Date.now());
+function selectionOf(
+  options: Options,
+  text: string,
+  rest: Pick<Selection, "isPrefix" | "read">,
+): Selection {
+  const sinceMs =
+    options.since === undefined ? undefined : timeOf("--since", options.since, Date.now());
   if (sinceMs !== undefined && sinceMs > Date.now())
     note(
       `--since is ${isoOf(sinceMs)}, which is in the future. A time without a zone is local: add Z for UTC, or give a duration such as 15m.`,
@@ -117,7 +159,8 @@ async function search(
       count += keys.length;
       progress.clear();
       if ((await take(keys)) === "stop") break;
-      if (searchedToMs !== null) progress.say(`${quantity(count, "key")} found in the changes since ${isoOf(searchedToMs)}`);
+      if (searchedToMs !== null)
+        progress.say(`${quantity(count, "key")} found in the changes since ${isoOf(searchedToMs)}`);
     }
   } finally {
     progress.clear();
@@ -145,7 +188,9 @@ function noteReach({ reachMs, unnamed }: End): void {
     note(
       `${quantity(unnamed, "more deleted key has", "more deleted keys have")} no recorded value. Give a longer prefix to see the names.`,
     );
-  note(`This datacenter's change stream ${reachMs === null ? "has no changes yet" : `reaches back to ${isoOf(reachMs)}`}.`);
+  note(
+    `This datacenter's change stream ${reachMs === null ? "has no changes yet" : `reaches back to ${isoOf(reachMs)}`}.`,
+  );
 }
 
 function isoOf(wallMs: number): string {

@@ -1,4 +1,6 @@
-/** `epoxy verify`: lets one server compare all records with the other datacenters, a page at a time. */
+/**
+ * `epoxy verify`: lets one server compare all records with the other datacenters, a page at a time.
+ */
 
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { jsonWith } from "../../epoxy-client/src/transport/outcome.ts";
@@ -15,7 +17,10 @@ import { createWaitLine } from "../wait-line.ts";
 type Datacenter = VerifyResponse["datacenters"][number] & { differences: number };
 type Tally = { records: number; changing: number; readonly datacenters: Map<number, Datacenter> };
 
-/** An epoch change or a restart spoils one attempt. After these, a datacenter is left out, since each page would wait for it. */
+/**
+ * An epoch change or a restart spoils one attempt. After these, a datacenter is left out, since
+ * each page would wait for it.
+ */
 const ATTEMPTS = 3;
 /** The JSON output is held in memory. */
 const JSON_DIFFERENCES_MAX = 10_000;
@@ -36,7 +41,8 @@ export const verify = withClient(async (context) => {
         const { replica, problem, record, name } = difference;
         const datacenter = tally.datacenters.get(replica)?.name;
         if (!context.json) line(`${datacenter}: ${problem} ${record} ${quote(name)}`);
-        else if (differences.length < JSON_DIFFERENCES_MAX) differences.push({ datacenter, ...difference });
+        else if (differences.length < JSON_DIFFERENCES_MAX)
+          differences.push({ datacenter, ...difference });
       }
       await drained();
       if (cursor !== null) progress.say(progressText(tally.records, total));
@@ -52,21 +58,37 @@ export const verify = withClient(async (context) => {
   return code;
 });
 
-async function fetchPage({ client, timeoutOption }: Context, cursor: string, { datacenters }: Tally): Promise<VerifyResponse> {
-  const skip = [...datacenters.values()].filter(({ unverified }) => unverified !== null).map(({ id }) => id);
+async function fetchPage(
+  { client, timeoutOption }: Context,
+  cursor: string,
+  { datacenters }: Tally,
+): Promise<VerifyResponse> {
+  const skip = [...datacenters.values()]
+    .filter(({ unverified }) => unverified !== null)
+    .map(({ id }) => id);
   const options = { timeoutMs: fixedLimits.timeoutMaxMs, ...timeoutOption };
   for (let attempt = 1; ; attempt++) {
-    const response = await client.raw(`/v1/verify?cursor=${cursor}&skip=${skip.join(",")}`, options).catch(explainOlderServer);
+    const response = await client
+      .raw(`/v1/verify?cursor=${cursor}&skip=${skip.join(",")}`, options)
+      .catch(explainOlderServer);
     const page = jsonWith<VerifyResponse>("differences")(response);
     if (page === undefined)
-      throw new CommandError(`the response of ${response.endpoint} is not Epoxy's: check the address, and any proxy before it`);
-    if (attempt === ATTEMPTS || page.datacenters.every(({ id, unverified }) => unverified === null || skip.includes(id))) return page;
+      throw new CommandError(
+        `the response of ${response.endpoint} is not Epoxy's: check the address, and any proxy before it`,
+      );
+    if (
+      attempt === ATTEMPTS ||
+      page.datacenters.every(({ id, unverified }) => unverified === null || skip.includes(id))
+    )
+      return page;
   }
 }
 
 export function explainOlderServer(error: unknown): never {
   if (!(error instanceof RequestError) || !isUnknownPath(error)) throw error;
-  throw new CommandError(`${error.endpoint} does not serve /v1/verify: check the address, or upgrade a server of 0.4.0 or earlier`);
+  throw new CommandError(
+    `${error.endpoint} does not serve /v1/verify: check the address, or upgrade a server of 0.4.0 or earlier`,
+  );
 }
 
 function addPage(tally: Tally, page: VerifyResponse): void {
@@ -78,7 +100,9 @@ function addPage(tally: Tally, page: VerifyResponse): void {
       ...now,
       hasLostRecords: now.hasLostRecords || before?.hasLostRecords === true,
       unverified: before?.unverified ?? now.unverified,
-      differences: (before?.differences ?? 0) + page.differences.filter(({ replica }) => replica === now.id).length,
+      differences:
+        (before?.differences ?? 0) +
+        page.differences.filter(({ replica }) => replica === now.id).length,
     });
   }
 }
@@ -92,20 +116,33 @@ function progressText(records: number, total: number | null): string {
 }
 
 function exitCodeFor(datacenters: readonly Datacenter[]): ExitCode {
-  if (datacenters.some(({ differences, hasLostRecords }) => differences > 0 || hasLostRecords)) return exit.conditionNotMet;
+  if (datacenters.some(({ differences, hasLostRecords }) => differences > 0 || hasLostRecords))
+    return exit.conditionNotMet;
   return datacenters.some(({ unverified }) => unverified !== null) ? exit.unreachable : exit.done;
 }
 
-function printVerdict({ records, changing }: Tally, datacenters: readonly Datacenter[], code: ExitCode): void {
-  const verified = datacenters.filter(({ unverified }) => unverified === null).map(({ name }) => name);
+function printVerdict(
+  { records, changing }: Tally,
+  datacenters: readonly Datacenter[],
+  code: ExitCode,
+): void {
+  const verified = datacenters
+    .filter(({ unverified }) => unverified === null)
+    .map(({ name }) => name);
   const count = datacenters.reduce((sum, { differences }) => sum + differences, 0);
-  const clean = verified.length < 2 && datacenters.length > 1 ? "nothing to compare them with" : "no differences";
+  const clean =
+    verified.length < 2 && datacenters.length > 1
+      ? "nothing to compare them with"
+      : "no differences";
   const found = count === 0 ? clean : quantity(count, "difference");
-  line(`${quantity(records, "record")} checked in ${verified.join(", ") || "no datacenter"}: ${found}`);
+  line(
+    `${quantity(records, "record")} checked in ${verified.join(", ") || "no datacenter"}: ${found}`,
+  );
   for (const { name, hasLostRecords, unverified } of datacenters) {
     if (hasLostRecords) line(`${name} has lost records, and serves no clients`);
     if (unverified !== null) line(`${name} was not verified: ${unverified}`);
   }
   if (changing > 0) note(`${quantity(changing, "record")} changed too often to be compared.`);
-  if (code === exit.conditionNotMet) note("docs/operating/lost-records.md says what to do. Empty no store before you have read it.");
+  if (code === exit.conditionNotMet)
+    note("docs/operating/lost-records.md says what to do. Empty no store before you have read it.");
 }

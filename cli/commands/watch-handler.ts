@@ -1,4 +1,7 @@
-/** `epoxy watch … -- COMMAND`: runs a handler for each event. Keys and values reach it only in variables and on standard input. */
+/**
+ * `epoxy watch … -- COMMAND`: runs a handler for each event. Keys and values reach it only in
+ * variables and on standard input.
+ */
 import { accessSync, constants, statSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { fromWire, textOf, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
@@ -9,19 +12,30 @@ import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
 import { type Job, startJob } from "../job.ts";
 import { inBase64, note, quote } from "../output.ts";
 
-export type HandlerEvent = ((WatchEvent | BatchEvent) & { readonly initial?: undefined }) | StateEvent;
-/** An event of `--initial`. It reports a state and not a change, so it names no instance. Only the first one has `initial`. */
+export type HandlerEvent =
+  ((WatchEvent | BatchEvent) & { readonly initial?: undefined }) | StateEvent;
+/**
+ * An event of `--initial`. It reports a state and not a change, so it names no instance. Only the
+ * first one has `initial`.
+ */
 type StateEvent = {
   readonly event: WatchEvent["event"];
   readonly id: string;
-  readonly data: { readonly key: WireBytes; readonly value: WireBytes | null; readonly version: number } | null;
+  readonly data: {
+    readonly key: WireBytes;
+    readonly value: WireBytes | null;
+    readonly version: number;
+  } | null;
   readonly initial?: true;
 };
 
 type Handler = {
   readonly command: readonly string[];
   readonly asJson: boolean;
-  /** The position before the event that is being handled. Servers of the first release send none before their first event. */
+  /**
+   * The position before the event that is being handled. Servers of the first release send none
+   * before their first event.
+   */
   handled(): string | undefined;
 };
 
@@ -33,16 +47,30 @@ const PREFIX = "EPOXY_WATCH_";
 const VARIABLE_BYTES_MAX = 32 * 1024;
 const FORWARDED: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"];
 
-/** Checks the program at the start, because the first change may come days later. @throws UsageError, CommandError */
+/**
+ * Checks the program at the start, because the first change may come days later.
+ * @throws UsageError, CommandError
+ */
 export function checkHandler(command: readonly string[]): void {
   refuseGarbled(command);
   const [program = ""] = command;
   if (program === "" || program.startsWith("-"))
-    throw new UsageError(`${quote(program)} is not a command. Put options before --, as in: epoxy watch --json PREFIX -- COMMAND`);
+    throw new UsageError(
+      `${quote(program)} is not a command. Put options before --, as in: epoxy watch --json PREFIX -- COMMAND`,
+    );
   const folders = (process.env["PATH"] ?? "/usr/bin:/bin").split(delimiter);
-  if ((program.includes("/") ? [program] : folders.map((folder) => join(folder, program))).some(isExecutable)) return;
-  const hint = /\s/.test(program) ? ". No shell splits the command: for a command line, use sh -c 'LINE'" : "";
-  throw new CommandError(`cannot run ${program}: command not found, or not executable. Check its name, its mode and PATH${hint}`);
+  if (
+    (program.includes("/") ? [program] : folders.map((folder) => join(folder, program))).some(
+      isExecutable,
+    )
+  )
+    return;
+  const hint = /\s/.test(program)
+    ? ". No shell splits the command: for a command line, use sh -c 'LINE'"
+    : "";
+  throw new CommandError(
+    `cannot run ${program}: command not found, or not executable. Check its name, its mode and PATH${hint}`,
+  );
 }
 
 function isExecutable(path: string): boolean {
@@ -55,7 +83,8 @@ function isExecutable(path: string): boolean {
 }
 
 /**
- * The next event is read only after the handler has exited. This backpressure leaves the backlog in the datacenter.
+ * The next event is read only after the handler has exited. This backpressure leaves the backlog in
+ * the datacenter.
  *
  * @param stop ends the stream of events
  * @throws HandlerFailed
@@ -65,7 +94,9 @@ export async function runHandler(
   stop: AbortController,
   { command, asJson, handled }: Handler,
 ): Promise<void> {
-  const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith(PREFIX)));
+  const inherited = Object.fromEntries(
+    Object.entries(process.env).filter(([name]) => !name.startsWith(PREFIX)),
+  );
   let job: Job | undefined;
   const forward = (name: NodeJS.Signals) => {
     stop.abort();
@@ -75,16 +106,27 @@ export async function runHandler(
   try {
     for await (const event of events) {
       if (event.event === "progress") continue;
-      if (event.event === "gap" && !event.initial) note("changes before this point may be missing: list the keys again");
+      if (event.event === "gap" && !event.initial)
+        note("changes before this point may be missing: list the keys again");
       const input = inputOf(event, asJson);
       const env = { ...inherited, ...variablesOf(event) };
-      job = startJob(command, { env, input, stdio: ["pipe", "inherit", "inherit"], onLeftovers: null });
+      job = startJob(command, {
+        env,
+        input,
+        stdio: ["pipe", "inherit", "inherit"],
+        onLeftovers: null,
+      });
       const code = await job.done;
       job = undefined;
       if (code !== exit.done) {
-        const what = event.event === "batch" || event.data === null ? `a ${event.event}` : `the ${event.event} of ${quote(event.data.key)}`;
+        const what =
+          event.event === "batch" || event.data === null
+            ? `a ${event.event}`
+            : `the ${event.event} of ${quote(event.data.key)}`;
         const retry = handled() === undefined ? "" : `, or with --after ${handled()} to retry it`;
-        const when = event.initial ? "at the start of the watch" : `on ${what}. Resume with --after ${event.id} to skip this event${retry}`;
+        const when = event.initial
+          ? "at the start of the watch"
+          : `on ${what}. Resume with --after ${event.id} to skip this event${retry}`;
         const message = `${command[0]} exited with ${code} ${when}`;
         // A command may exit with any code.
         if (!stop.signal.aborted) throw new HandlerFailed(message, code as ExitCode);
@@ -103,7 +145,11 @@ function inputOf(event: HandlerEvent, asJson: boolean): string | Uint8Array {
 
 /** Node omits a variable that is undefined. */
 function variablesOf({ event, id, data, initial }: HandlerEvent): NodeJS.ProcessEnv {
-  const common = { EPOXY_WATCH_EVENT: event, EPOXY_WATCH_POSITION: id, EPOXY_WATCH_INITIAL: initial && "true" };
+  const common = {
+    EPOXY_WATCH_EVENT: event,
+    EPOXY_WATCH_POSITION: id,
+    EPOXY_WATCH_INITIAL: initial && "true",
+  };
   if (event === "batch" || data === null) return common;
   return {
     ...common,
@@ -117,5 +163,7 @@ function variablesOf({ event, id, data, initial }: HandlerEvent): NodeJS.Process
 /** undefined: a variable cannot hold these bytes unchanged. */
 function variableOf(given: WireBytes): string | undefined {
   const bytes = fromWire(given);
-  return bytes.length > VARIABLE_BYTES_MAX || bytes.includes(0) ? undefined : (textOf(bytes) ?? undefined);
+  return bytes.length > VARIABLE_BYTES_MAX || bytes.includes(0)
+    ? undefined
+    : (textOf(bytes) ?? undefined);
 }

@@ -1,4 +1,7 @@
-/** `epoxy watch --initial`: events for the state at the start and after a gap, in a form that every handler knows already. */
+/**
+ * `epoxy watch --initial`: events for the state at the start and after a gap, in a form that every
+ * handler knows already.
+ */
 import {
   type BatchEvent,
   type Bytes,
@@ -15,15 +18,20 @@ import { messageOf } from "../exit.ts";
 import { note } from "../output.ts";
 import type { HandlerEvent } from "./watch-handler.ts";
 
-type Options = { readonly key: Bytes | undefined; readonly signal: AbortSignal; readonly runtime?: Runtime };
+type Options = {
+  readonly key: Bytes | undefined;
+  readonly signal: AbortSignal;
+  readonly runtime?: Runtime;
+};
 type State = Pick<KeyResponse, "version"> & { readonly value: KeyResponse["value"] | null };
 
 /** As for the stream itself, the watch ends once no datacenter has responded for this long. */
 const UNREACHABLE_MS = 60_000;
 
 /**
- * A prefix gets a gap, after which a handler reads the keys. One key gets a put or a delete in place of every gap, since its handler may
- * take the value from standard input. The stream is open by then, so no change is missed.
+ * A prefix gets a gap, after which a handler reads the keys. One key gets a put or a delete in
+ * place of every gap, since its handler may take the value from standard input. The stream is open
+ * by then, so no change is missed.
  *
  * @param events a watch with `gapFirst`
  */
@@ -33,29 +41,50 @@ export async function* withInitial(
   { key, signal, runtime = systemRuntime }: Options,
 ): AsyncGenerator<HandlerEvent | ProgressEvent> {
   let isFirst = true;
-  /** The stream may still deliver changes up to the version that was read, which would take the handler back to older values. */
+  /**
+   * The stream may still deliver changes up to the version that was read, which would take the
+   * handler back to older values.
+   */
   let readVersion = 0;
   for await (const event of events) {
     const initial = isFirst ? ({ initial: true } as const) : {};
     if (event.event !== "gap") {
-      if (event.event === "progress" || event.event === "batch" || event.data.version > readVersion) yield event;
+      if (event.event === "progress" || event.event === "batch" || event.data.version > readVersion)
+        yield event;
     } else if (key === undefined) yield { ...event, ...initial };
     else {
-      const read = (): Promise<State> => client.get(key, { mustExist: true, signal }).then((found) => found as KeyResponse, asAbsent);
-      const state = await (isFirst ? read() : retryOutages(read, signal, runtime)).catch((error: unknown) => {
-        if (!signal.aborted) throw error;
-      });
+      const read = (): Promise<State> =>
+        client
+          .get(key, { mustExist: true, signal })
+          .then((found) => found as KeyResponse, asAbsent);
+      const state = await (isFirst ? read() : retryOutages(read, signal, runtime)).catch(
+        (error: unknown) => {
+          if (!signal.aborted) throw error;
+        },
+      );
       if (state === undefined || signal.aborted) return;
       const { value, version } = state;
       readVersion = version;
-      yield { event: value === null ? "delete" : "put", id: event.id, data: { key: toWire(key), value, version }, ...initial };
+      yield {
+        event: value === null ? "delete" : "put",
+        id: event.id,
+        data: { key: toWire(key), value, version },
+        ...initial,
+      };
     }
     isFirst = false;
   }
 }
 
-/** A running watch survives the loss of the quorum. A local read would need none, but could return an older value than the handler has. */
-async function retryOutages(read: () => Promise<State>, signal: AbortSignal, runtime: Runtime): Promise<State> {
+/**
+ * A running watch survives the loss of the quorum. A local read would need none, but could return
+ * an older value than the handler has.
+ */
+async function retryOutages(
+  read: () => Promise<State>,
+  signal: AbortSignal,
+  runtime: Runtime,
+): Promise<State> {
   let respondedMs = runtime.nowMs();
   for (let failures = 0; ; failures++) {
     try {
@@ -72,6 +101,7 @@ async function retryOutages(read: () => Promise<State>, signal: AbortSignal, run
 
 /** Only the error has the version of an absent key. @throws any other error */
 function asAbsent(error: unknown): State {
-  if (error instanceof NothingHappened && error.code === "notFound") return { value: null, version: Number(error.details["version"]) };
+  if (error instanceof NothingHappened && error.code === "notFound")
+    return { value: null, version: Number(error.details["version"]) };
   throw error;
 }

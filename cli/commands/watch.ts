@@ -20,19 +20,29 @@ type Options = {
 };
 
 export const watch = withClient<Options>(async ({ client, options, json: asJson }, [prefix]) => {
-  if (prefix !== undefined && options.key !== undefined) throw new UsageError("give either a prefix or --key KEY");
+  if (prefix !== undefined && options.key !== undefined)
+    throw new UsageError("give either a prefix or --key KEY");
   const { command } = options;
   if (command !== undefined) {
-    if (options.progress) throw new UsageError("--progress cannot be used with a command, which runs only for changes and gaps");
+    if (options.progress)
+      throw new UsageError(
+        "--progress cannot be used with a command, which runs only for changes and gaps",
+      );
     if (options.previous && !asJson && !options.batch)
       throw new UsageError("with a command, --previous needs --json, which passes the whole event");
     checkHandler(command);
   } else if (options.batch)
-    throw new UsageError('--batch needs a prefix and a command. For all keys, use: epoxy watch --batch "" -- COMMAND');
+    throw new UsageError(
+      '--batch needs a prefix and a command. For all keys, use: epoxy watch --batch "" -- COMMAND',
+    );
   else if (options.initial)
-    throw new UsageError('--initial needs a prefix and a command. For all keys, use: epoxy watch --initial "" -- COMMAND');
+    throw new UsageError(
+      '--initial needs a prefix and a command. For all keys, use: epoxy watch --initial "" -- COMMAND',
+    );
   else if (options.isPrefixAfterDashes && !prefix?.startsWith("-"))
-    note(`a single word after -- is the prefix. To run a command for all keys, use: epoxy watch "" -- COMMAND`);
+    note(
+      `a single word after -- is the prefix. To run a command for all keys, use: epoxy watch "" -- COMMAND`,
+    );
   const stop = new AbortController();
   const abort = () => stop.abort();
   const which = options.key ?? (prefix === undefined ? undefined : `${prefix}…`);
@@ -56,29 +66,46 @@ export const watch = withClient<Options>(async ({ client, options, json: asJson 
   try {
     if (command !== undefined) {
       const events = options.batch ? client.watchBatches(watching) : client.watch(watching);
-      const handlerEvents = options.initial ? withInitial(events, client, { key: filter.key, signal: stop.signal }) : events;
-      await runHandler(handlerEvents, stop, { command, asJson: asJson || options.batch === true, handled: () => handled });
+      const handlerEvents = options.initial
+        ? withInitial(events, client, { key: filter.key, signal: stop.signal })
+        : events;
+      await runHandler(handlerEvents, stop, {
+        command,
+        asJson: asJson || options.batch === true,
+        handled: () => handled,
+      });
     } else {
       process.once("SIGINT", abort).once("SIGTERM", abort);
-      await print(client.watch(watching), options, asJson).finally(() => process.off("SIGINT", abort).off("SIGTERM", abort));
+      await print(client.watch(watching), options, asJson).finally(() =>
+        process.off("SIGINT", abort).off("SIGTERM", abort),
+      );
     }
   } catch (error) {
     // The failure of a handler names its positions itself. A 400 may be about the given position.
     const isExplained =
-      error instanceof HandlerFailed || (error instanceof RequestError && error.status === 400 && handled === options.after);
-    if (handled !== undefined && !isExplained) note(`epoxy: the watch has ended. Resume with --after ${handled} to miss no change`);
+      error instanceof HandlerFailed ||
+      (error instanceof RequestError && error.status === 400 && handled === options.after);
+    if (handled !== undefined && !isExplained)
+      note(`epoxy: the watch has ended. Resume with --after ${handled} to miss no change`);
     if (handled !== undefined && options.initial && options.key !== undefined)
-      note("epoxy: with --after, a gap gives the command an empty input. To continue from the key's current state, use --initial again");
+      note(
+        "epoxy: with --after, a gap gives the command an empty input. To continue from the key's current state, use --initial again",
+      );
     throw error;
   }
   return exit.done;
 });
 
-async function print(events: AsyncIterable<WatchEvent | ProgressEvent>, options: Options, asJson: boolean): Promise<void> {
+async function print(
+  events: AsyncIterable<WatchEvent | ProgressEvent>,
+  options: Options,
+  asJson: boolean,
+): Promise<void> {
   for await (const event of events) {
     if (asJson) json(event);
     else if (event.event === "progress") line(`progress\t${event.data.ageMs} ms old`);
-    else if (event.event === "gap") note("changes before this point may be missing: list the keys again");
+    else if (event.event === "gap")
+      note("changes before this point may be missing: list the keys again");
     else if (event.data !== null) {
       const { key, value, version, instance, previous } = event.data;
       line(
@@ -88,7 +115,9 @@ async function print(events: AsyncIterable<WatchEvent | ProgressEvent>, options:
           ...(event.event === "put" ? [showStored(value)] : []),
           `version ${version}`,
           `instance ${instance}`,
-          ...(previous === undefined ? [] : [`before: ${previous.value === null ? "absent" : showStored(previous.value)}`]),
+          ...(previous === undefined
+            ? []
+            : [`before: ${previous.value === null ? "absent" : showStored(previous.value)}`]),
         ].join("\t"),
       );
     }

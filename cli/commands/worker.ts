@@ -4,5 +4,9 @@ import { endOnFailure } from "./end-on-failure.ts";
 
 export async function worker(flags: Flags): Promise<void> {
   const settings = settingsOf(flags, "worker");
-  await endOnFailure(async () => (await import("../../server/run-worker.ts")).runWorker(settings, () => settingsOf(flags, "worker")));
+  await endOnFailure(async () =>
+    (await import("../../server/run-worker.ts")).runWorker(settings, () =>
+      settingsOf(flags, "worker"),
+    ),
+  );
 }

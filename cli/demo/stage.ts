@@ -16,7 +16,9 @@ export type Stage = {
   readonly places: DatacenterPlace[];
   /** One client per datacenter, with only that endpoint. */
   readonly clients: Map<number, Client>;
-  /** Every acknowledged write, as key and value. At the end, each datacenter must have all of them. */
+  /**
+   * Every acknowledged write, as key and value. At the end, each datacenter must have all of them.
+   */
   readonly acknowledged: Map<string, string>;
 };
 

@@ -9,7 +9,17 @@ import { quantity } from "../../input/quantity.ts";
 import { apiUrl, host, peerUrl } from "../dev/layout.ts";
 import { clusterName, namespace } from "../dev/processes.ts";
 import { launcher } from "../package-root.ts";
-import { addClient, check, clientOf, DemoFailure, ms, percentile, type Stage, say, title } from "./stage.ts";
+import {
+  addClient,
+  check,
+  clientOf,
+  DemoFailure,
+  ms,
+  percentile,
+  type Stage,
+  say,
+  title,
+} from "./stage.ts";
 import { startWriters } from "./writers.ts";
 
 const writesEach = 10;
@@ -38,21 +48,27 @@ export async function writeEverywhere(stage: Stage): Promise<void> {
       paths[response.path]++;
       stage.acknowledged.set(key, value);
     }
-    const slow = paths.slow + paths.recovered === 0 ? "" : `, ${paths.slow + paths.recovered} in two`;
+    const slow =
+      paths.slow + paths.recovered === 0 ? "" : `, ${paths.slow + paths.recovered} in two`;
     say(
       `   ${name}: ${writesEach} writes, half of them within ${ms(percentile(tookMs, 0.5))}, the slowest ${ms(Math.max(...tookMs))}; ${paths.fast} took one round trip${slow}`,
     );
   }
   const key = "hello/dc-1/0";
   for (const { number, name } of stage.places) {
-    check((await clientOf(stage, number).get(key))?.value === "from dc-1", `${name} does not read what dc-1 wrote`);
+    check(
+      (await clientOf(stage, number).get(key))?.value === "from dc-1",
+      `${name} does not read what dc-1 wrote`,
+    );
   }
   say(`   And a linearizable read of ${key} gives dc-1's value in all ${stage.places.length}.`);
 }
 
 /** All datacenters write the same keys by check-and-set. */
 export async function raceForKeys(stage: Stage): Promise<void> {
-  title(`2. ${contendedKeys} keys, and every datacenter wants each of them: write if absent, all at once`);
+  title(
+    `2. ${contendedKeys} keys, and every datacenter wants each of them: write if absent, all at once`,
+  );
   const wins = new Map(stage.places.map(({ number }) => [number, 0]));
   const paths: Record<ProposalResponse["path"], number> = { fast: 0, slow: 0, recovered: 0 };
   let next = 0;
@@ -76,21 +92,31 @@ export async function raceForKeys(stage: Stage): Promise<void> {
       for (const { name, response } of claims) {
         const [result] = response.results;
         if (result?.ok !== false || result.error === "notACounter") continue;
-        check(result.current === winners[0]?.name, `${name} was told that ${key} belongs to ${JSON.stringify(result.current)}`);
+        check(
+          result.current === winners[0]?.name,
+          `${name} was told that ${key} belongs to ${JSON.stringify(result.current)}`,
+        );
       }
     }
   };
   await Promise.all(Array.from({ length: raceLanes }, lane));
   const shares = stage.places.map(({ number, name }) => `${name} ${wins.get(number)}`).join(", ");
-  say(`   Each key has exactly one winner (${shares}), and the other datacenters got the winner's name.`);
-  say(`   ${quantity(paths.fast, "claim")} took one round trip, ${paths.slow + paths.recovered} had to be put in order with a second.`);
+  say(
+    `   Each key has exactly one winner (${shares}), and the other datacenters got the winner's name.`,
+  );
+  say(
+    `   ${quantity(paths.fast, "claim")} took one round trip, ${paths.slow + paths.recovered} had to be put in order with a second.`,
+  );
 }
 
 /** Looks up owners by linearizable reads, and by reads with a bounded age. */
 export async function readNearby(stage: Stage): Promise<void> {
   title(`3. Who owns a key? With maxAgeMs: ${maxAgeMs}, each region reads its own store`);
-  // A datacenter starts to track its freshness with its first such read. After the pause, the bound covers every write of the race.
-  await Promise.all(stage.places.map(({ number }) => clientOf(stage, number).get("seat/0", { maxAgeMs })));
+  // A datacenter starts to track its freshness with its first such read. After the pause, the bound
+  // covers every write of the race.
+  await Promise.all(
+    stage.places.map(({ number }) => clientOf(stage, number).get("seat/0", { maxAgeMs })),
+  );
   await sleep(1.1 * maxAgeMs);
   for (const { number, name } of stage.places) {
     const measure = async (options: ReadOptions) => {
@@ -100,7 +126,10 @@ export async function readNearby(stage: Stage): Promise<void> {
         const startedMs = performance.now();
         const found = await clientOf(stage, number).get(`seat/${index}`, options);
         tookMs.push(performance.now() - startedMs);
-        check(found?.value === stage.acknowledged.get(`seat/${index}`), `${name} reads the wrong owner of seat/${index}`);
+        check(
+          found?.value === stage.acknowledged.get(`seat/${index}`),
+          `${name} reads the wrong owner of seat/${index}`,
+        );
         if (found?.read === "local") local++;
       }
       return { median: ms(percentile(tookMs, 0.5)), local };
@@ -111,7 +140,9 @@ export async function readNearby(stage: Stage): Promise<void> {
       `   ${name}: ${bounded.median} (${bounded.local} of ${readsEach} reads were local), against ${linearizable.median} for a linearizable read`,
     );
   }
-  say("   Each result includes every write that was acknowledged, anywhere, more than a second before.");
+  say(
+    "   Each result includes every write that was acknowledged, anywhere, more than a second before.",
+  );
 }
 
 /** Adds a datacenter, only by a signal to the coordinator workflow. */
@@ -127,8 +158,14 @@ export async function addDatacenter(stage: Stage): Promise<void> {
   try {
     const place = await stage.cluster.startAnother();
     say(`   ${place.name} runs, empty: ${apiUrl(place)} reports that it is \`joining\`.`);
-    await signalCoordinator(stage, "addReplica", { name: place.name, peerUrl: peerUrl(place), apiUrl: apiUrl(place) });
-    say(`   Signal addReplica sent to workflow epoxy/${clusterName}/coordinator, as a person could in Temporal's UI.`);
+    await signalCoordinator(stage, "addReplica", {
+      name: place.name,
+      peerUrl: peerUrl(place),
+      apiUrl: apiUrl(place),
+    });
+    say(
+      `   Signal addReplica sent to workflow epoxy/${clusterName}/coordinator, as a person could in Temporal's UI.`,
+    );
     addClient(stage, place);
     await untilActive(stage, place.name, startedMs + joinMs);
     stage.places.push(place);
@@ -150,10 +187,14 @@ export async function addDatacenter(stage: Stage): Promise<void> {
   const startMs = performance.now();
   await client.put("hello/newcomer", "also from here");
   stage.acknowledged.set("hello/newcomer", "also from here");
-  say(`   It holds all that was written before it came, and takes writes itself (${ms(performance.now() - startMs)}).`);
+  say(
+    `   It holds all that was written before it came, and takes writes itself (${ms(performance.now() - startMs)}).`,
+  );
 }
 
-/** Sends the request to the coordinator as a signal instead of over HTTP. A signal has no response. */
+/**
+ * Sends the request to the coordinator as a signal instead of over HTTP. A signal has no response.
+ */
 async function signalCoordinator(stage: Stage, name: string, argument: object): Promise<void> {
   const { Client, Connection } = await import("@temporalio/client");
   const connection = await Connection.connect({
@@ -161,7 +202,9 @@ async function signalCoordinator(stage: Stage, name: string, argument: object): 
     channelArgs: { "grpc.enable_http_proxy": 0 },
   });
   try {
-    await new Client({ connection, namespace }).workflow.getHandle(`epoxy/${clusterName}/coordinator`).signal(name, argument);
+    await new Client({ connection, namespace }).workflow
+      .getHandle(`epoxy/${clusterName}/coordinator`)
+      .signal(name, argument);
   } finally {
     await connection.close();
   }
@@ -178,7 +221,9 @@ async function untilActive(stage: Stage, name: string, deadlineMs: number): Prom
     if (status === "active") return;
     if (performance.now() > deadlineMs) {
       const detail = cluster?.reconfiguration?.detail;
-      throw new DemoFailure(`${name} does not vote after ${joinMs / 1_000} s${detail ? `: ${detail}` : ""}`);
+      throw new DemoFailure(
+        `${name} does not vote after ${joinMs / 1_000} s${detail ? `: ${detail}` : ""}`,
+      );
     }
     stage.signal.throwIfAborted();
     await sleep(pollMs);
@@ -199,7 +244,9 @@ export async function loseAndHeal(stage: Stage): Promise<void> {
   title("5. A datacenter is lost: kill -9 of its servers, its worker and its Redis");
   const victim = stage.places[1];
   if (victim === undefined) throw new DemoFailure("there is no second datacenter");
-  const others = stage.places.map(({ number }) => number).filter((number) => number !== victim.number);
+  const others = stage.places
+    .map(({ number }) => number)
+    .filter((number) => number !== victim.number);
   const writers = startWriters(stage, others, "while-lost");
   try {
     await sleep(1_000);
@@ -237,7 +284,8 @@ async function untilReady(stage: Stage, number: number): Promise<void> {
       return;
     } catch (error) {
       if (!(error instanceof RequestError)) throw error;
-      if (performance.now() > deadlineMs) throw new DemoFailure(`datacenter ${number} is not ready after 60 s: ${error.message}`);
+      if (performance.now() > deadlineMs)
+        throw new DemoFailure(`datacenter ${number} is not ready after 60 s: ${error.message}`);
       await sleep(pollMs);
     }
   }
@@ -247,11 +295,23 @@ async function untilReady(stage: Stage, number: number): Promise<void> {
 export async function passLock(stage: Stage): Promise<void> {
   title("6. A lock passes to another datacenter when its holder is killed");
   const [here, there] = stage.places;
-  if (here === undefined || there === undefined) throw new DemoFailure("there is no second datacenter");
+  if (here === undefined || there === undefined)
+    throw new DemoFailure("there is no second datacenter");
   const client = clientOf(stage, there.number);
   const signal = AbortSignal.any([stage.signal, AbortSignal.timeout(lockMs)]);
-  const command = ["lock", "report", "--ttl", `${lockTtlSeconds}`, "--api", apiUrl(here), "--", "cat"];
-  const holder = spawn(process.execPath, [launcher, ...command], { stdio: ["pipe", "ignore", "ignore"] });
+  const command = [
+    "lock",
+    "report",
+    "--ttl",
+    `${lockTtlSeconds}`,
+    "--api",
+    apiUrl(here),
+    "--",
+    "cat",
+  ];
+  const holder = spawn(process.execPath, [launcher, ...command], {
+    stdio: ["pipe", "ignore", "ignore"],
+  });
   try {
     let isHeld = false;
     for await (const value of client.leader("report", { signal })) {
@@ -259,12 +319,16 @@ export async function passLock(stage: Stage): Promise<void> {
       if (isHeld) break;
     }
     check(isHeld, `\`epoxy lock\` did not get the lock in ${lockMs / 1_000} s`);
-    say(`   \`epoxy lock report\` holds it in ${here.name}, with a lease of ${lockTtlSeconds} s that it renews.`);
+    say(
+      `   \`epoxy lock report\` holds it in ${here.name}, with a lease of ${lockTtlSeconds} s that it renews.`,
+    );
     holder.kill("SIGKILL");
     const startedMs = performance.now();
     const token = await client.lock("report", { signal }, (held) => held.token);
     const seconds = ((performance.now() - startedMs) / 1_000).toFixed(1);
-    say(`   kill -9. ${there.name} waits for the lock, and has it after ${seconds} s, with a newer fencing token: ${token}.`);
+    say(
+      `   kill -9. ${there.name} waits for the lock, and has it after ${seconds} s, with a newer fencing token: ${token}.`,
+    );
   } finally {
     holder.kill("SIGKILL");
     // The command under the lock reads until here.
@@ -283,10 +347,15 @@ export async function verifyAll(stage: Stage): Promise<void> {
     for (let from = 0; from < expected.length; from += 200) {
       const keys = expected.slice(from, from + 200).map(([key]) => key);
       const response = await client.propose(keys.map((key) => ({ kind: "get" as const, key })));
-      response.results.forEach((result, index) => void (result.ok && found.set(keys[index] as string, result.value)));
+      response.results.forEach(
+        (result, index) => void (result.ok && found.set(keys[index] as string, result.value)),
+      );
     }
     const lost = expected.filter(([key, value]) => found.get(key) !== value);
-    check(lost.length === 0, `${name} lacks ${quantity(lost.length, "acknowledged write")}, ${lost[0]?.[0]} among them`);
+    check(
+      lost.length === 0,
+      `${name} lacks ${quantity(lost.length, "acknowledged write")}, ${lost[0]?.[0]} among them`,
+    );
     say(`   ${name}: all ${expected.length} acknowledged writes are there.`);
   }
 }

@@ -1,4 +1,7 @@
-/** `npm run demo`: starts a cluster of 3 datacenters, and shows what it can do and which failures it survives. */
+/**
+ * `npm run demo`: starts a cluster of 3 datacenters, and shows what it can do and which failures it
+ * survives.
+ */
 import { type LocalCluster, startCluster } from "../dev/cluster.ts";
 import { type Invocation, invocationOf } from "../dev/invocation.ts";
 import { lastCause } from "../dev/logs.ts";
@@ -10,9 +13,25 @@ import type { Died } from "../dev/supervised.ts";
 import { type ExitCode, exit, stackOf } from "../exit.ts";
 import { note } from "../output.ts";
 import { createStage, DemoFailure, type Stage, say, title } from "./stage.ts";
-import { addDatacenter, loseAndHeal, passLock, raceForKeys, readNearby, verifyAll, writeEverywhere } from "./steps.ts";
+import {
+  addDatacenter,
+  loseAndHeal,
+  passLock,
+  raceForKeys,
+  readNearby,
+  verifyAll,
+  writeEverywhere,
+} from "./steps.ts";
 
-const steps = [writeEverywhere, raceForKeys, readNearby, addDatacenter, loseAndHeal, passLock, verifyAll];
+const steps = [
+  writeEverywhere,
+  raceForKeys,
+  readNearby,
+  addDatacenter,
+  loseAndHeal,
+  passLock,
+  verifyAll,
+];
 const regions = ["CA", "VA", "EU"] as const;
 
 type DemoOptions = { readonly port?: number; readonly stay: boolean; readonly verbose: boolean };
@@ -21,8 +40,12 @@ export async function runDemo(options: DemoOptions): Promise<ExitCode> {
   const { signal } = stopOnSignals(new DemoFailure("stopped"));
   const invocation = invocationOf("demo");
   title("Epoxy: one key-value store in several datacenters, and no leader");
-  say("   Each datacenter runs on this machine, with a Redis, a server and a worker. They share one Temporal.");
-  say("   Messages between them are delayed as between California (dc-1), Virginia (dc-2) and Ireland (dc-3).");
+  say(
+    "   Each datacenter runs on this machine, with a Redis, a server and a worker. They share one Temporal.",
+  );
+  say(
+    "   Messages between them are delayed as between California (dc-1), Virginia (dc-2) and Ireland (dc-3).",
+  );
   const cluster = await start(options, signal, invocation);
   const stage = createStage(cluster, signal);
   let hasFailed = true;
@@ -33,7 +56,18 @@ export async function runDemo(options: DemoOptions): Promise<ExitCode> {
     const announce = async () => {
       const { port, folder } = cluster;
       title("The cluster stays up for you");
-      say(banner({ view: await cluster.describe(), port, folder, isTemporary: !hasFailed, regions: cluster.regions() }, invocation));
+      say(
+        banner(
+          {
+            view: await cluster.describe(),
+            port,
+            folder,
+            isTemporary: !hasFailed,
+            regions: cluster.regions(),
+          },
+          invocation,
+        ),
+      );
     };
     await stayUp(cluster, { signal, announce, printsOperations: true });
     return code;
@@ -45,15 +79,28 @@ export async function runDemo(options: DemoOptions): Promise<ExitCode> {
   }
 }
 
-async function start({ port, verbose }: DemoOptions, signal: AbortSignal, invocation: Invocation): Promise<LocalCluster> {
-  const progress = verbose ? createProgress(process.stdout) : createProgressLine(process.stdout, "   Starting 3 datacenters");
+async function start(
+  { port, verbose }: DemoOptions,
+  signal: AbortSignal,
+  invocation: Invocation,
+): Promise<LocalCluster> {
+  const progress = verbose
+    ? createProgress(process.stdout)
+    : createProgressLine(process.stdout, "   Starting 3 datacenters");
   let isUp = false;
   // A start that fails reports the last cause itself.
   const onDied = ({ name, how, tail }: Died) =>
     isUp || verbose ? note(`   ${name} ended unexpectedly (${how})${lastCause(tail)}`) : undefined;
   try {
-    const wanted = { ...(port === undefined ? {} : { port }), datacenters: regions.length, regions };
-    const cluster = await startCluster({ ...wanted, restart: true, signal, invocation }, { onProgress: progress.say, onDied });
+    const wanted = {
+      ...(port === undefined ? {} : { port }),
+      datacenters: regions.length,
+      regions,
+    };
+    const cluster = await startCluster(
+      { ...wanted, restart: true, signal, invocation },
+      { onProgress: progress.say, onDied },
+    );
     isUp = true;
     return cluster;
   } finally {

@@ -3,7 +3,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { clientOf, type Stage } from "./stage.ts";
 
-export type Written = { readonly acknowledged: number; readonly refused: number; readonly unknown: number; readonly longestGapMs: number };
+export type Written = {
+  readonly acknowledged: number;
+  readonly refused: number;
+  readonly unknown: number;
+  readonly longestGapMs: number;
+};
 export type Writers = {
   /** The number of writes that were acknowledged so far. */
   count(): number;
@@ -39,7 +44,8 @@ export function startWriters(stage: Stage, numbers: readonly number[], prefix: s
   }
 
   const all = Promise.all(numbers.map(write));
-  // `stop` throws the error of a writer. Until then, it must not end the process as an unhandled rejection.
+  // `stop` throws the error of a writer. Until then, it must not end the process as an unhandled
+  // rejection.
   all.catch(() => undefined);
   return {
     count: () => tally.acknowledged,

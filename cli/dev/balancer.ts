@@ -1,4 +1,7 @@
-/** A small load balancer: one address for all server processes of a datacenter. Each connection goes to a server that accepts it. */
+/**
+ * A small load balancer: one address for all server processes of a datacenter. Each connection goes
+ * to a server that accepts it.
+ */
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
 import { CommandError } from "../exit.ts";
@@ -34,7 +37,11 @@ export async function startBalancer(port: number, targets: readonly number[]): P
 }
 
 /** Forwards the connection to the first server that accepts it. If none does, it is closed. */
-function passOn(client: Socket, [port, ...others]: readonly number[], keep: (socket: Socket) => void): void {
+function passOn(
+  client: Socket,
+  [port, ...others]: readonly number[],
+  keep: (socket: Socket) => void,
+): void {
   if (port === undefined || client.destroyed) return void client.destroy();
   const there = connect({ host, port, noDelay: true });
   const next = () => passOn(client, others, keep);

@@ -1,22 +1,35 @@
-/** The startup sequence of a local cluster: start the processes, then form the cluster or wait until it has recovered. */
+/**
+ * The startup sequence of a local cluster: start the processes, then form the cluster or wait until
+ * it has recovered.
+ */
 import { CommandError } from "../exit.ts";
 import type { Datacenter } from "./datacenter.ts";
 import { addAll, clientOf, until, untilResponds, untilSettled, type Waiting } from "./join.ts";
 import type { DatacenterPlace, Layout } from "./layout.ts";
 import { temporalIsUp } from "./processes.ts";
 
-/** Resolves when all voters are ready. @param isFormed whether the folder holds a cluster from an earlier run */
-export async function bringUp(all: readonly Datacenter[], layout: Layout, isFormed: boolean, waiting: Waiting): Promise<void> {
+/**
+ * Resolves when all voters are ready.
+ * @param isFormed whether the folder holds a cluster from an earlier run
+ */
+export async function bringUp(
+  all: readonly Datacenter[],
+  layout: Layout,
+  isFormed: boolean,
+  waiting: Waiting,
+): Promise<void> {
   const temporal = untilTemporalIsUp(layout, waiting);
   const started = all.map(async (each) => {
-    // Members use Temporal at once, and would back off if it were not up. A datacenter that has yet to join starts in parallel with it.
+    // Members use Temporal at once, and would back off if it were not up. A datacenter that has yet
+    // to join starts in parallel with it.
     if (isFormed || each.place.number === 1) await temporal;
     await each.startNodes(waiting);
     await untilResponds(each.place, waiting);
     waiting.say(each.place.number, "up");
   });
   await Promise.all([temporal, ...started]);
-  if (isFormed) await Promise.all(layout.datacenters.map((place) => untilRecovered(place, waiting)));
+  if (isFormed)
+    await Promise.all(layout.datacenters.map((place) => untilRecovered(place, waiting)));
   else await form(layout, waiting);
 }
 
@@ -35,11 +48,16 @@ async function form(layout: Layout, waiting: Waiting): Promise<void> {
   await addAll(first, others, waiting);
   const voters = layout.datacenters.filter((place) => place.voter).map((place) => place.name);
   await Promise.all(
-    layout.datacenters.map((place) => untilSettled(place, place.voter ? "active" : "learning", place.voter ? voters : [], waiting)),
+    layout.datacenters.map((place) =>
+      untilSettled(place, place.voter ? "active" : "learning", place.voter ? voters : [], waiting),
+    ),
   );
 }
 
-/** Waits for a datacenter that has run before. It may have any status, because it may have been removed from the cluster since. */
+/**
+ * Waits for a datacenter that has run before. It may have any status, because it may have been
+ * removed from the cluster since.
+ */
 export async function untilRecovered(place: DatacenterPlace, waiting: Waiting): Promise<void> {
   const client = clientOf(place, [0], { timeoutMs: 2_000, maxAttempts: 1 });
   try {

@@ -22,11 +22,24 @@ export function writeCertificates(folder: string, hosts: readonly string[]): voi
 export function tlsSettings(folder: string) {
   const cert = certFile(folder);
   const key = keyFile(folder);
-  return { "api-tls-cert": cert, "api-tls-key": key, "peer-tls-cert": cert, "peer-tls-key": key, "peer-tls-ca": caFile(folder) };
+  return {
+    "api-tls-cert": cert,
+    "api-tls-key": key,
+    "peer-tls-cert": cert,
+    "peer-tls-key": key,
+    "peer-tls-ca": caFile(folder),
+  };
 }
 
 export function gatewayTlsArguments(folder: string): string[] {
-  return ["--ca-file", caFile(folder), "--tls-cert", certFile(folder), "--tls-key", keyFile(folder)];
+  return [
+    "--ca-file",
+    caFile(folder),
+    "--tls-cert",
+    certFile(folder),
+    "--tls-key",
+    keyFile(folder),
+  ];
 }
 
 function certFile(folder: string): string {

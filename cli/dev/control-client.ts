@@ -18,9 +18,14 @@ export async function sendOperation(
   return null;
 }
 
-function exchange(socket: Socket, operation: Operation, say: (number: number, text: string) => void): Promise<Outcome> {
+function exchange(
+  socket: Socket,
+  operation: Operation,
+  say: (number: number, text: string) => void,
+): Promise<Outcome> {
   return new Promise((resolve, reject) => {
-    const lost = () => reject(new OperationError("failed", "the cluster ended before the operation had finished"));
+    const lost = () =>
+      reject(new OperationError("failed", "the cluster ended before the operation had finished"));
     socket.once("close", lost).write(`${JSON.stringify(operation)}\n`);
     createInterface({ input: socket })
       .on("error", lost)
@@ -34,7 +39,14 @@ function exchange(socket: Socket, operation: Operation, say: (number: number, te
         }
         if ("progress" in response) say(response.progress.number, response.progress.text);
         else if ("outcome" in response) resolve(response.outcome);
-        else reject(new OperationError(response.error.code, response.error.message, response.error.startFirst));
+        else
+          reject(
+            new OperationError(
+              response.error.code,
+              response.error.message,
+              response.error.startFirst,
+            ),
+          );
       });
   });
 }

@@ -19,7 +19,10 @@ import { isStoreKind } from "./stores.ts";
 import type { Watchdog } from "./watchdog.ts";
 
 export type ControlServer = {
-  /** Stops accepting requests and deletes the socket. An operation in flight still gets its response. */
+  /**
+   * Stops accepting requests and deletes the socket. An operation in flight still gets its
+   * response.
+   */
   close(): void;
 };
 type ControlOptions = {
@@ -32,14 +35,20 @@ type ControlOptions = {
 const requestLengthMax = 4_096;
 
 /** @throws CommandError if the socket cannot be created in any of the roots */
-export async function serveControl({ port, operations, watchdog, roots = controlRoots() }: ControlOptions): Promise<ControlServer> {
+export async function serveControl({
+  port,
+  operations,
+  watchdog,
+  roots = controlRoots(),
+}: ControlOptions): Promise<ControlServer> {
   await deleteStale(port, roots);
   const folder = createFolder(port, roots);
   watchdog.add(folder);
   const idle = new Set<Socket>();
   const server = createServer((socket) => {
     idle.add(socket);
-    // A client that disconnects does not cancel its operation, which would leave a datacenter half added.
+    // A client that disconnects does not cancel its operation, which would leave a datacenter half
+    // added.
     socket.on("error", () => undefined).once("close", () => idle.delete(socket));
     onFirstLine(socket, (line) => {
       idle.delete(socket);
@@ -76,13 +85,16 @@ function createFolder(port: number, roots: readonly string[]): string {
     const prefix = join(root, folderPrefix(port));
     try {
       // mkdtemp appends six characters, and creates the folder with mode 0700.
-      if (Buffer.byteLength(socketIn(`${prefix}123456`)) <= socketPathBytesMax) return mkdtempSync(prefix);
+      if (Buffer.byteLength(socketIn(`${prefix}123456`)) <= socketPathBytesMax)
+        return mkdtempSync(prefix);
       reasons.push(`the path of ${root} is too long for a socket`);
     } catch (error) {
       reasons.push(messageOf(error));
     }
   }
-  throw new CommandError(`cannot create the control socket (${reasons.join("; ")}): set TMPDIR to a writable folder with a short path`);
+  throw new CommandError(
+    `cannot create the control socket (${reasons.join("; ")}): set TMPDIR to a writable folder with a short path`,
+  );
 }
 
 function onFirstLine(socket: Socket, handle: (line: string) => void): void {
@@ -97,7 +109,8 @@ function onFirstLine(socket: Socket, handle: (line: string) => void): void {
 }
 
 async function respond(socket: Socket, line: string, operations: Operations): Promise<void> {
-  const send = (response: ControlResponse) => void (socket.writable && socket.write(`${JSON.stringify(response)}\n`));
+  const send = (response: ControlResponse) =>
+    void (socket.writable && socket.write(`${JSON.stringify(response)}\n`));
   let lastText = "";
   const say = (number: number, text: string) => {
     if (text !== lastText) send({ progress: { number, text } });
@@ -106,7 +119,8 @@ async function respond(socket: Socket, line: string, operations: Operations): Pr
   try {
     send({ outcome: await operations.run(parseOperation(line), say) });
   } catch (error) {
-    const { code, message, startFirst } = error instanceof OperationError ? error : new OperationError("failed", messageOf(error));
+    const { code, message, startFirst } =
+      error instanceof OperationError ? error : new OperationError("failed", messageOf(error));
     send({ error: { code, message, startFirst } });
   }
   socket.destroySoon();
@@ -123,5 +137,8 @@ function parseOperation(line: string): Operation {
   } catch {
     // Rejected below, like JSON of another shape.
   }
-  throw new OperationError("badRequest", "the running cluster does not understand this request: is it another version of Epoxy?");
+  throw new OperationError(
+    "badRequest",
+    "the running cluster does not understand this request: is it another version of Epoxy?",
+  );
 }

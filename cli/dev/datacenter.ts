@@ -1,11 +1,22 @@
-/** Runs the processes of one datacenter: its database, its servers, its worker and its Consul gateway. */
+/**
+ * Runs the processes of one datacenter: its database, its servers, its worker and its Consul
+ * gateway.
+ */
 import { type Balancer, startBalancer } from "./balancer.ts";
 import { until, type Waiting } from "./join.ts";
 import type { DatacenterPlace, Layout } from "./layout.ts";
 import type { PostgresSettings } from "./postgres-files.ts";
 import { postmasterStatus } from "./postgres-processes.mjs";
 import type { ProcessKind } from "./processes.ts";
-import { gatewaySpec, type Programs, portIsTaken, redisIsUp, serverSpec, storeSpec, workerSpec } from "./processes.ts";
+import {
+  gatewaySpec,
+  type Programs,
+  portIsTaken,
+  redisIsUp,
+  serverSpec,
+  storeSpec,
+  workerSpec,
+} from "./processes.ts";
 import { storeTitles } from "./stores.ts";
 import { type Supervised, supervise, type Watching } from "./supervised.ts";
 
@@ -18,7 +29,10 @@ export type Datacenter = {
   readonly place: DatacenterPlace;
   /** Starts the servers and the worker once the database responds. */
   startNodes(waiting: Waiting): Promise<void>;
-  /** Starts its Consul gateway, if it has one, and waits until that listens. Before the servers are ready, it would fail over at once. */
+  /**
+   * Starts its Consul gateway, if it has one, and waits until that listens. Before the servers are
+   * ready, it would fail over at once.
+   */
   startGateway(waiting: Waiting): Promise<void>;
   stopGateway(): Promise<void>;
   parts(): DatacenterParts;
@@ -48,7 +62,12 @@ type DatacenterInput = {
 };
 
 /** Starts only the database. */
-export function createDatacenter({ watch, places, isFormed, ...rest }: DatacenterInput): Datacenter {
+export function createDatacenter({
+  watch,
+  places,
+  isFormed,
+  ...rest
+}: DatacenterInput): Datacenter {
   const node = { ...rest, isFormed: isFormed() };
   const { layout, place } = node;
   const spec = storeSpec(layout, place, node.postgresSettings);
@@ -58,13 +77,16 @@ export function createDatacenter({ watch, places, isFormed, ...rest }: Datacente
   let workers: Supervised[] = [];
   let gateway: Supervised | null = null;
   const nodes = () => [...workers, ...servers];
-  const running = (list: readonly Supervised[]) => list.map((each) => each.pid()).filter((pid) => pid !== null);
+  const running = (list: readonly Supervised[]) =>
+    list.map((each) => each.pid()).filter((pid) => pid !== null);
   let isStopped = false;
 
   async function storeIsUp(): Promise<boolean> {
     const pid = store.pid();
     const data = spec.postgresData;
-    return data === undefined ? redisIsUp(place) : pid !== null && postmasterStatus({ pid, data }) === "ready";
+    return data === undefined
+      ? redisIsUp(place)
+      : pid !== null && postmasterStatus({ pid, data }) === "ready";
   }
   async function untilNodesMayStart(waiting: Waiting): Promise<void> {
     await until(waiting, storeIsUp);
@@ -72,7 +94,8 @@ export function createDatacenter({ watch, places, isFormed, ...rest }: Datacente
       const peerPorts = place.servers.map(({ peerPort }) => peerPort);
       balancer = await startBalancer(place.balancerPort, peerPorts);
     }
-    // The cluster may have been stopped meanwhile, and nothing would stop what is started after that.
+    // The cluster may have been stopped meanwhile, and nothing would stop what is started after
+    // that.
     if (waiting.signal.aborted) closeBalancer();
     waiting.signal.throwIfAborted();
   }
@@ -92,7 +115,8 @@ export function createDatacenter({ watch, places, isFormed, ...rest }: Datacente
       await untilNodesMayStart(waiting);
       waiting.say(place.number, "starts its servers");
       servers = place.servers.map((_, index) => {
-        // Once the cluster is formed, a restart drops --bootstrap, so that an emptied first datacenter can rejoin.
+        // Once the cluster is formed, a restart drops --bootstrap, so that an emptied first
+        // datacenter can rejoin.
         const current = () => serverSpec({ ...node, isFormed: isFormed() }, index);
         return supervise({ ...current(), beforeRestart: current }, watch("server"));
       });
@@ -104,7 +128,8 @@ export function createDatacenter({ watch, places, isFormed, ...rest }: Datacente
       waiting.signal.throwIfAborted();
       waiting.say(place.number, "starts its Consul gateway");
       const current = () => gatewaySpec(node, places());
-      if (gateway === null) gateway = supervise({ ...current(), beforeRestart: current }, watch("consul"));
+      if (gateway === null)
+        gateway = supervise({ ...current(), beforeRestart: current }, watch("consul"));
       else gateway.start();
       await until(waiting, () => portIsTaken(consulPort));
       waiting.say(place.number, "serves Consul's API");
@@ -119,7 +144,8 @@ export function createDatacenter({ watch, places, isFormed, ...rest }: Datacente
     }),
     stopNodes,
     stopStore: () => store.stop(),
-    kill: async () => void (await Promise.all([...nodes(), store, gateway].map((each) => each?.kill()))),
+    kill: async () =>
+      void (await Promise.all([...nodes(), store, gateway].map((each) => each?.kill()))),
     async revive(waiting) {
       waiting.signal.throwIfAborted();
       isStopped = false;

@@ -9,9 +9,16 @@ export type Invocation = {
   /** The command that the user typed, with these options: `npm start -- --port N`. */
   withOptions(options: string): string;
 };
-export type Launch = { readonly env: NodeJS.ProcessEnv; readonly script: string; readonly cwd: string };
+export type Launch = {
+  readonly env: NodeJS.ProcessEnv;
+  readonly script: string;
+  readonly cwd: string;
+};
 
-const npmScripts = { dev: { start: "npm start", dev: "npm run dev" }, demo: { demo: "npm run demo" } } as const;
+const npmScripts = {
+  dev: { start: "npm start", dev: "npm run dev" },
+  demo: { demo: "npm run demo" },
+} as const;
 
 export function invocationOf(
   command: Invocation["command"],
@@ -20,13 +27,23 @@ export function invocationOf(
   const { npm_lifecycle_event: event, npm_package_name: name } = launch.env;
   const epoxy = cliCommand(launch);
   // Another project's `start` script may run `epoxy dev` without passing options on.
-  const script = name === "epoxy" ? Object.entries(npmScripts[command]).find(([each]) => each === event)?.[1] : undefined;
+  const script =
+    name === "epoxy"
+      ? Object.entries(npmScripts[command]).find(([each]) => each === event)?.[1]
+      : undefined;
   const typed = script ?? `${epoxy} ${command}`;
   const separator = script === undefined ? " " : " -- ";
-  return { command, epoxy, withOptions: (options) => (options === "" ? typed : `${typed}${separator}${options}`) };
+  return {
+    command,
+    epoxy,
+    withOptions: (options) => (options === "" ? typed : `${typed}${separator}${options}`),
+  };
 }
 
-/** Outside a project that has Epoxy, `npx epoxy` would download an unrelated package, so it is not suggested there. */
+/**
+ * Outside a project that has Epoxy, `npx epoxy` would download an unrelated package, so it is not
+ * suggested there.
+ */
 function cliCommand({ env, script, cwd }: Launch): string {
   if (basename(script) === "epoxy") return env["npm_command"] === undefined ? "epoxy" : "npx epoxy";
   return `${cwd}${sep}`.startsWith(`${packageRoot}${sep}`) ? "npx epoxy" : directCommand;

@@ -5,7 +5,10 @@ import { type StoreKind, storeOf, storeTitles } from "./stores.ts";
 export type ServerPlace = {
   readonly apiPort: number;
   readonly peerPort: number;
-  /** The port to which peers send, if the caller forwards their messages. null: peers send to the peer port itself. */
+  /**
+   * The port to which peers send, if the caller forwards their messages. null: peers send to the
+   * peer port itself.
+   */
   readonly relayPort: number | null;
 };
 export type DatacenterPlace = {
@@ -14,11 +17,16 @@ export type DatacenterPlace = {
   readonly name: string;
   readonly voter: boolean;
   readonly folder: string;
-  /** The folder of the certificates that all datacenters have. null: they speak HTTP without TLS. */
+  /**
+   * The folder of the certificates that all datacenters have. null: they speak HTTP without TLS.
+   */
   readonly tlsFolder: string | null;
   readonly store: StoreKind;
   readonly storePort: number;
-  /** The port of the load balancer for the peer ports of several servers. null: there is only one server. */
+  /**
+   * The port of the load balancer for the peer ports of several servers. null: there is only one
+   * server.
+   */
   readonly balancerPort: number | null;
   /** Members list the address of the first one for clients. */
   readonly servers: readonly ServerPlace[];
@@ -39,7 +47,10 @@ export type Size = {
   readonly servers: number;
   readonly port: number;
   readonly tls?: boolean;
-  /** The store of each datacenter, in order. The last one also applies to all later datacenters. Default: Redis. */
+  /**
+   * The store of each datacenter, in order. The last one also applies to all later datacenters.
+   * Default: Redis.
+   */
   readonly stores?: readonly StoreKind[];
 };
 /** Gateways keep no state, so the folder does not remember `consul`. */
@@ -54,11 +65,19 @@ const portsPerDatacenter = 10;
 export function layoutOf(size: Plan, folder: string, relayed = false, added = 0): Layout {
   const initial = size.datacenters + size.learners;
   const numbers = Array.from({ length: initial + added }, (_, index) => index + 1);
-  const datacenters = numbers.map((number) => placeOf(number, number <= size.datacenters || number > initial, size, folder, relayed));
+  const datacenters = numbers.map((number) =>
+    placeOf(number, number <= size.datacenters || number > initial, size, folder, relayed),
+  );
   return { folder, datacenters, temporalPort: size.port + 1, uiPort: size.port + 2 };
 }
 
-export function placeOf(number: number, voter: boolean, size: Plan, folder: string, relayed = false): DatacenterPlace {
+export function placeOf(
+  number: number,
+  voter: boolean,
+  size: Plan,
+  folder: string,
+  relayed = false,
+): DatacenterPlace {
   const base = size.port + portsPerDatacenter * number;
   const balancerPort = size.servers > 1 && !relayed ? base + 1 : null;
   const servers = Array.from({ length: size.servers }, (_, index): ServerPlace => {
@@ -108,7 +127,9 @@ export function redisUrl(place: DatacenterPlace): string {
 }
 /** The URL of its database, without a password. `redis-cli` and `psql` connect with it. */
 export function storeUrl(place: DatacenterPlace): string {
-  return place.store === "redis" ? redisUrl(place) : `postgres://epoxy@${host}:${place.storePort}/epoxy`;
+  return place.store === "redis"
+    ? redisUrl(place)
+    : `postgres://epoxy@${host}:${place.storePort}/epoxy`;
 }
 /** Without this folder, its database starts empty. */
 export function storeFolder(place: DatacenterPlace): string {
@@ -121,7 +142,8 @@ export function portsOf(layout: Layout): Map<number, string> {
     [layout.temporalPort, "Temporal"],
     [layout.uiPort, "Temporal's UI"],
   ]);
-  for (const place of layout.datacenters) for (const [port, what] of portsOfDatacenter(place)) ports.set(port, what);
+  for (const place of layout.datacenters)
+    for (const [port, what] of portsOfDatacenter(place)) ports.set(port, what);
   return ports;
 }
 

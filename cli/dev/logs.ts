@@ -6,10 +6,20 @@ const tailBytes = 3_000;
 const linesMax = 5;
 const longLine = { head: 150, tail: 250 };
 /** Pino logs levels as numbers. */
-const levels: Readonly<Record<string, string>> = { 10: "trace", 20: "debug", 30: "info", 40: "warn", 50: "error", 60: "fatal" };
+const levels: Readonly<Record<string, string>> = {
+  10: "trace",
+  20: "debug",
+  30: "info",
+  40: "warn",
+  50: "error",
+  60: "fatal",
+};
 /** Stack frames of Node and Go, and the last line of a Node crash. */
 const noise = /^\s+at |^\t|^goroutine \d|^[\w/-]+\.[\w./-]*\(.*\)$|^Node\.js v\d|^\s*$/;
-/** The first line of an error of Epoxy, Node, Temporal or a database. Redis marks warnings and errors with `#`. */
+/**
+ * The first line of an error of Epoxy, Node, Temporal or a database. Redis marks warnings and
+ * errors with `#`.
+ */
 const errorStart =
   /^(epoxy|warn|error|fatal|panic): |^\w*Error\b|\blevel=ERROR\b|\b(FATAL|PANIC)\b|^initdb: error|^\d+:[A-Z] .* # (?!WARNING)/;
 
@@ -22,14 +32,19 @@ export function tailOf(file: number, from: number): string {
   return bytes.toString("utf8").trim();
 }
 
-/** The last error in the output of a process that died, or its last line if none is recognized. Indented for a message. */
+/**
+ * The last error in the output of a process that died, or its last line if none is recognized.
+ * Indented for a message.
+ */
 export function lastCause(tail: string): string {
   const lines = readableLines(tail);
   const start = lines.findLastIndex((line) => errorStart.test(line));
   return quoted(start === -1 ? lines.slice(-1) : lines.slice(start, start + linesMax));
 }
 
-/** The last warning or error of each log in the folder, for a failure that no process exit explains. */
+/**
+ * The last warning or error of each log in the folder, for a failure that no process exit explains.
+ */
 export function lastProblems(logsFolder: string): string {
   const problems = readdirSync(logsFolder)
     .sort()
@@ -56,7 +71,11 @@ function readableLines(text: string): string[] {
 function readable(line: string): string {
   if (!line.startsWith('{"')) return line;
   try {
-    const { level, msg, error } = JSON.parse(line) as { level?: unknown; msg?: unknown; error?: string | { message?: string } | null };
+    const { level, msg, error } = JSON.parse(line) as {
+      level?: unknown;
+      msg?: unknown;
+      error?: string | { message?: string } | null;
+    };
     if (typeof msg !== "string") return line;
     const reason = typeof error === "string" ? error : error?.message;
     return `${levels[String(level)] ?? String(level).toLowerCase()}: ${msg}${reason === undefined ? "" : ` (${reason})`}`;
@@ -65,7 +84,9 @@ function readable(line: string): string {
   }
 }
 
-/** Each line follows a line break, so the result can be appended to a message even if it is empty. */
+/**
+ * Each line follows a line break, so the result can be appended to a message even if it is empty.
+ */
 function quoted(lines: readonly string[]): string {
   return lines.map((line) => `\n  | ${shortened(line)}`).join("");
 }

@@ -15,7 +15,10 @@ export type Running = {
 };
 
 /** The console's URL, two commands to try, and the datacenters. */
-export function banner({ view, port, folder, isTemporary, regions }: Running, { epoxy }: Invocation): string {
+export function banner(
+  { view, port, folder, isTemporary, regions }: Running,
+  { epoxy }: Invocation,
+): string {
   const members = view.datacenters.filter(({ status }) => status === "active");
   const [first = view.datacenters[0], last = first] = [members[0], members.at(-1)];
   const trust = view.ca === undefined ? "" : `NODE_EXTRA_CA_CERTS=${shellWord(view.ca)} `;
@@ -28,7 +31,9 @@ export function banner({ view, port, folder, isTemporary, regions }: Running, { 
     ...(consul === undefined ? [] : [consul]),
     store,
   ]);
-  const storeHeading = view.datacenters.every(({ redis }) => redis !== undefined) ? "redis" : "store";
+  const storeHeading = view.datacenters.every(({ redis }) => redis !== undefined)
+    ? "redis"
+    : "store";
   const gateway = first?.consul;
   const consulHeading = gateway === undefined ? [] : ["consul"];
   const consulTrust = view.ca === undefined ? "" : ` CONSUL_CACERT=${shellWord(view.ca)}`;
@@ -39,12 +44,28 @@ export function banner({ view, port, folder, isTemporary, regions }: Running, { 
     `Try in another terminal${isSlow ? ", in this directory" : ""}:`,
     `  ${trust}${epoxy} --api ${first?.api} put greeting hello`,
     `  ${trust}${epoxy} --api ${last?.api} get greeting`,
-    ...(isSlow ? [`npx is slow to start. An alias is faster: alias epoxy=${shellWord(directCommand)}`] : []),
+    ...(isSlow
+      ? [`npx is slow to start. An alias is faster: alias epoxy=${shellWord(directCommand)}`]
+      : []),
     "",
     // Aligned and with headings in a pipe too. Programs use --json.
-    table(["id", "name", ...(regions === null ? [] : ["region"]), "status", "api", ...consulHeading, storeHeading], rows, true),
+    table(
+      [
+        "id",
+        "name",
+        ...(regions === null ? [] : ["region"]),
+        "status",
+        "api",
+        ...consulHeading,
+        storeHeading,
+      ],
+      rows,
+      true,
+    ),
     "",
-    ...(gateway === undefined ? [] : [`Consul clients: export CONSUL_HTTP_ADDR=${gateway}${consulTrust}`]),
+    ...(gateway === undefined
+      ? []
+      : [`Consul clients: export CONSUL_HTTP_ADDR=${gateway}${consulTrust}`]),
     `Temporal UI:    ${view.temporal.ui}`,
     `Data and logs:  ${folder}${isTemporary ? " (deleted on exit)" : ""}`,
     `Test a failure: ${controlCommand(epoxy, `stop ${last?.name}`, port)}`,
@@ -70,6 +91,7 @@ export function outcomeText(kind: Operation["kind"], { datacenter, voters }: Out
 }
 
 function consequence({ running, quorum }: Voters): string {
-  if (running < quorum) return `: there is no quorum, so writes fail until ${quantity(quorum, "is", "are")} running`;
+  if (running < quorum)
+    return `: there is no quorum, so writes fail until ${quantity(quorum, "is", "are")} running`;
   return running === quorum ? ": one more failure stops writes" : "";
 }

@@ -16,7 +16,10 @@ export type Voters = {
 };
 
 /** `--json` prints this object. The region is absent without `--wan`. */
-export type Outcome = { readonly datacenter: DatacenterView & { readonly region?: string }; readonly voters: Voters };
+export type Outcome = {
+  readonly datacenter: DatacenterView & { readonly region?: string };
+  readonly voters: Voters;
+};
 
 export type OperationCode =
   | "noCluster"

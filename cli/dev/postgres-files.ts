@@ -1,7 +1,15 @@
-/** Installs the files of deploy/postgres for a local PostgreSQL, so that development and tests run the configuration that is shipped. */
+/**
+ * Installs the files of deploy/postgres for a local PostgreSQL, so that development and tests run
+ * the configuration that is shipped.
+ */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { findPostgres, isReachable, postgresCandidates, postgresMajorMin } from "../../scripts/tools.mjs";
+import {
+  findPostgres,
+  isReachable,
+  postgresCandidates,
+  postgresMajorMin,
+} from "../../scripts/tools.mjs";
 import { CommandError } from "../exit.ts";
 import { packageRoot } from "../package-root.ts";
 import type { Command } from "./spawn.ts";
@@ -12,14 +20,23 @@ export const postgresPassword = "epoxy-dev-password";
 
 export type PostgresSettings = Readonly<Record<string, string | number>>;
 export type PostgresFiles = {
-  /** Holds the configuration, and the data directory `data`. As root, it is given to PostgreSQL's user. */
+  /**
+   * Holds the configuration, and the data directory `data`. As root, it is given to PostgreSQL's
+   * user.
+   */
   readonly folder: string;
   readonly port: number;
   /** These override the shipped settings. */
   readonly settings?: PostgresSettings;
-  /** The password of the superuser `postgres`. Without one it cannot log in, so other users of the machine cannot run programs through it. */
+  /**
+   * The password of the superuser `postgres`. Without one it cannot log in, so other users of the
+   * machine cannot run programs through it.
+   */
   readonly adminPassword?: string;
-  /** Whether the role `epoxy` logs in without a password, and no other role at all. It applies when the data directory is created. */
+  /**
+   * Whether the role `epoxy` logs in without a password, and no other role at all. It applies when
+   * the data directory is created.
+   */
   readonly trustsEpoxy?: boolean;
   /** Whether initdb skips its fsync, for data that need not survive a crash of the machine. */
   readonly isTemporary?: boolean;
@@ -37,11 +54,12 @@ const localSettings: PostgresSettings = {
 };
 
 /**
- * Creates the data directory at the first start, then becomes the postmaster. So the server has one process id from the beginning, and an
- * initialization that is interrupted starts over.
+ * Creates the data directory at the first start, then becomes the postmaster. So the server has one
+ * process id from the beginning, and an initialization that is interrupted starts over.
  *
- * The lock file of a killed postmaster would block the start if another process has its id by now. Without the file, the shared memory
- * segment still keeps a second server out of the data directory.
+ * The lock file of a killed postmaster would block the start if another process has its id by now.
+ * Without the file, the shared memory segment still keeps a second server out of the data
+ * directory.
  */
 const startScript = `set -e
 bin=$1 folder=$2 access=$3 named=$4
@@ -68,7 +86,8 @@ export function epoxyRoleUrl(port: number): string {
 }
 
 /**
- * The folder of the programs that can open the data in `folder`, or of the preferred version if there is no data yet.
+ * The folder of the programs that can open the data in `folder`, or of the preferred version if
+ * there is no data yet.
  *
  * @throws CommandError with the missing version and how to get it
  */
@@ -78,7 +97,10 @@ export function postgresProgramsFor(folder: string): string {
   const bin = findPostgres(major);
   if (bin !== null) return bin;
   const hidden = postgresCandidates().find((each) => !isReachable(each));
-  const unusable = hidden === undefined ? "" : `\nRoot runs PostgreSQL as the user nobody, who cannot reach the one in ${hidden}.`;
+  const unusable =
+    hidden === undefined
+      ? ""
+      : `\nRoot runs PostgreSQL as the user nobody, who cannot reach the one in ${hidden}.`;
   const how = "install it, or set EPOXY_POSTGRES_BIN to the folder of its programs";
   const missing =
     major === undefined
@@ -93,10 +115,19 @@ export function postgresProgramsFor(folder: string): string {
  * @returns the command that runs the server, for `spawnCommand`
  * @throws CommandError if PostgreSQL is missing or cannot use the folder
  */
-export function writePostgresFiles({ folder, port, settings, adminPassword, trustsEpoxy, isTemporary }: PostgresFiles): Command {
+export function writePostgresFiles({
+  folder,
+  port,
+  settings,
+  adminPassword,
+  trustsEpoxy,
+  isTemporary,
+}: PostgresFiles): Command {
   const bin = postgresProgramsFor(folder);
   mkdirSync(folder, { recursive: true, mode: 0o700 });
-  const lines = Object.entries({ ...localSettings, port, ...settings }).map(([name, value]) => `${name} = ${quoted(`${value}`)}\n`);
+  const lines = Object.entries({ ...localSettings, port, ...settings }).map(
+    ([name, value]) => `${name} = ${quoted(`${value}`)}\n`,
+  );
   const admin = `ALTER ROLE postgres PASSWORD ${adminPassword === undefined ? "NULL" : `E${quoted(adminPassword)}`};\n`;
   const files = {
     "epoxy.conf": shipped("epoxy.conf"),
@@ -113,7 +144,9 @@ export function writePostgresFiles({ folder, port, settings, adminPassword, trus
   giveToPostgresUser(folder);
   const byDescriptor = !isReachable(folder);
   if (byDescriptor && process.platform !== "linux") {
-    throw new CommandError(`PostgreSQL does not run as root, and the user nobody cannot reach ${folder}: run this as another user`);
+    throw new CommandError(
+      `PostgreSQL does not run as root, and the user nobody cannot reach ${folder}: run this as another user`,
+    );
   }
   // The user's variables, such as PGDATA and PGPORT, are meant for another server.
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("PG"));
@@ -123,8 +156,21 @@ export function writePostgresFiles({ folder, port, settings, adminPassword, trus
   const access = trustsEpoxy ? "host epoxy epoxy 127.0.0.1/32 trust" : "";
   return {
     command: "/bin/sh",
-    args: ["-c", startScript, "postgres", bin, path, access, named, ...(isTemporary ? ["--no-sync"] : [])],
-    env: { ...Object.fromEntries(inherited), LC_ALL: "C", PATH: `/usr/bin:/bin:${process.env["PATH"] ?? ""}` },
+    args: [
+      "-c",
+      startScript,
+      "postgres",
+      bin,
+      path,
+      access,
+      named,
+      ...(isTemporary ? ["--no-sync"] : []),
+    ],
+    env: {
+      ...Object.fromEntries(inherited),
+      LC_ALL: "C",
+      PATH: `/usr/bin:/bin:${process.env["PATH"] ?? ""}`,
+    },
     options: { ...postgresUser(), cwd: "/" },
     ...(byDescriptor ? { inheritedFolder: folder } : {}),
   };

@@ -1,4 +1,6 @@
-/** Shows progress while datacenters start: a single line by default, every step with `--verbose`. */
+/**
+ * Shows progress while datacenters start: a single line by default, every step with `--verbose`.
+ */
 import { createWaitLine } from "../wait-line.ts";
 
 const frameMs = 100;
@@ -14,8 +16,15 @@ type Stream = { write(text: string): unknown; readonly isTTY?: boolean; readonly
 
 const name = (number: number): string => (number === 0 ? "temporal" : `dc-${number}`);
 
-/** On a terminal, the line is rewritten in place with the latest step. Otherwise only the title is printed. */
-export function createProgressLine(stream: Stream, title: string, nowMs: () => number = () => performance.now()): Progress {
+/**
+ * On a terminal, the line is rewritten in place with the latest step. Otherwise only the title is
+ * printed.
+ */
+export function createProgressLine(
+  stream: Stream,
+  title: string,
+  nowMs: () => number = () => performance.now(),
+): Progress {
   if (stream.isTTY !== true) {
     stream.write(`${title}...\n`);
     return { say: () => undefined, done: () => undefined };
@@ -37,8 +46,13 @@ export function createProgressLine(stream: Stream, title: string, nowMs: () => n
   };
 }
 
-/** One line for each datacenter, rewritten in place on a terminal. Otherwise each step gets a line. */
-export function createProgress(stream: Stream, nowMs: () => number = () => performance.now()): Progress {
+/**
+ * One line for each datacenter, rewritten in place on a terminal. Otherwise each step gets a line.
+ */
+export function createProgress(
+  stream: Stream,
+  nowMs: () => number = () => performance.now(),
+): Progress {
   const texts = new Map<number, string>();
   const startedMs = nowMs();
   let drawn = 0;
@@ -50,7 +64,8 @@ export function createProgress(stream: Stream, nowMs: () => number = () => perfo
     dirty = false;
     if (drawn > 0) stream.write(`\x1b[${drawn}A`);
     const numbers = [...texts.keys()].sort((a, b) => a - b);
-    for (const number of numbers) stream.write(`\x1b[2K  ${name(number).padEnd(9)} ${texts.get(number)}\n`);
+    for (const number of numbers)
+      stream.write(`\x1b[2K  ${name(number).padEnd(9)} ${texts.get(number)}\n`);
     drawn = numbers.length;
   }
 
@@ -61,7 +76,8 @@ export function createProgress(stream: Stream, nowMs: () => number = () => perfo
       if (texts.get(number) === text) return;
       texts.set(number, text);
       dirty = true;
-      if (stream.isTTY !== true) stream.write(`${seconds().padStart(7)}  ${name(number)}: ${text}\n`);
+      if (stream.isTTY !== true)
+        stream.write(`${seconds().padStart(7)}  ${name(number)}: ${text}\n`);
     },
     done() {
       if (timer === null) return;

@@ -1,10 +1,19 @@
-/** Installs the files of deploy/redis for a local Redis, so that development and tests run the configuration that is shipped. */
+/**
+ * Installs the files of deploy/redis for a local Redis, so that development and tests run the
+ * configuration that is shipped.
+ */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { packageRoot } from "../package-root.ts";
 
-/** These protect nothing: a local Redis listens on loopback only, and its default user needs no password. */
-export const redisPasswords = { epoxy: "epoxy-dev-password", operator: "operator-dev-password" } as const;
+/**
+ * These protect nothing: a local Redis listens on loopback only, and its default user needs no
+ * password.
+ */
+export const redisPasswords = {
+  epoxy: "epoxy-dev-password",
+  operator: "operator-dev-password",
+} as const;
 
 export type RedisFiles = {
   /** Where redis.conf and users.acl are written. */
@@ -35,11 +44,18 @@ export function asEpoxyUser(url: string): string {
   return url.replace("://", `://epoxy:${redisPasswords.epoxy}@`);
 }
 
-function install(name: string, folder: string, replacements: Readonly<Record<string, string>>): string {
+function install(
+  name: string,
+  folder: string,
+  replacements: Readonly<Record<string, string>>,
+): string {
   const source = join(packageRoot, "deploy", "redis", name);
   let text = readFileSync(source, "utf8");
   for (const [from, to] of Object.entries(replacements)) {
-    if (!text.includes(from)) throw new Error(`${source} was changed and no longer contains "${from}": restore the file of the package`);
+    if (!text.includes(from))
+      throw new Error(
+        `${source} was changed and no longer contains "${from}": restore the file of the package`,
+      );
     // A function, because a replacement string would expand "$&" in a path.
     text = text.replace(from, () => to);
   }

@@ -1,4 +1,7 @@
-/** Chooses a Redis or Valkey that can read a data directory. Each refuses a newer RDB format, and their formats diverge after Redis 7.2. */
+/**
+ * Chooses a Redis or Valkey that can read a data directory. Each refuses a newer RDB format, and
+ * their formats diverge after Redis 7.2.
+ */
 import { join } from "node:path";
 import { findRedis, outputOf, redisCandidates } from "../../scripts/tools.mjs";
 import { CommandError } from "../exit.ts";
@@ -17,7 +20,8 @@ const readersOfFormat: Readonly<Record<string, Readers>> = {
 };
 
 /**
- * The preferred program among those that can read `data`. null: there is neither data nor a program.
+ * The preferred program among those that can read `data`. null: there is neither data nor a
+ * program.
  *
  * @throws CommandError with the version that the data needs
  */
@@ -32,22 +36,34 @@ export function redisProgramFor(data: string): string | null {
     const version = /\bv=([\d.]+)/.exec(output)?.[1];
     if (version === undefined) continue;
     const oldest = readers[product];
-    if (oldest !== undefined && version.localeCompare(oldest, "en", { numeric: true }) >= 0) return path;
-    unfit.push(`\n${path} is ${product} ${version}, which cannot read that format. Do not repair the files with it.`);
+    if (oldest !== undefined && version.localeCompare(oldest, "en", { numeric: true }) >= 0)
+      return path;
+    unfit.push(
+      `\n${path} is ${product} ${version}, which cannot read that format. Do not repair the files with it.`,
+    );
   }
-  const needed = Object.entries(readers).map(([product, version]) => `${product} ${version} or newer`);
+  const needed = Object.entries(readers).map(
+    ([product, version]) => `${product} ${version} or newer`,
+  );
   throw new CommandError(
     `the data in ${data} needs ${needed.join(", or ")}: install it on PATH, or choose another --data folder${unfit.join("")}`,
   );
 }
 
-/** Only the base of the append-only file is in RDB format. null: there is none, or its header is corrupt, which Redis reports itself. */
+/**
+ * Only the base of the append-only file is in RDB format. null: there is none, or its header is
+ * corrupt, which Redis reports itself.
+ */
 function readersOf(data: string): Readers | null {
   const folder = join(data, "appendonlydir");
-  const base = /^file (\S+) seq \d+ type b\b/m.exec(headOf(join(folder, "appendonly.aof.manifest")))?.[1];
+  const base = /^file (\S+) seq \d+ type b\b/m.exec(
+    headOf(join(folder, "appendonly.aof.manifest")),
+  )?.[1];
   const head = base === undefined ? "" : headOf(join(folder, base));
-  // The format is followed by the version that wrote the file, which also reads a format that is newer than the table.
-  const [, format, writer, version] = /^(REDIS\d{4}|VALKEY\d{3})..(redis|valkey)-ver.(\d+\.\d+)/s.exec(head) ?? [];
+  // The format is followed by the version that wrote the file, which also reads a format that is
+  // newer than the table.
+  const [, format, writer, version] =
+    /^(REDIS\d{4}|VALKEY\d{3})..(redis|valkey)-ver.(\d+\.\d+)/s.exec(head) ?? [];
   if (format === undefined || version === undefined) return null;
   return readersOfFormat[format] ?? (writer === "redis" ? { Redis: version } : { Valkey: version });
 }

@@ -12,14 +12,23 @@ export type Command = {
 };
 
 /**
- * The process gets its own process group, so that Ctrl-C reaches only its parent, which stops the processes in order.
+ * The process gets its own process group, so that Ctrl-C reaches only its parent, which stops the
+ * processes in order.
  *
  * @param output the file descriptor for all its output
  */
-export function spawnCommand({ command, args, env, options, inheritedFolder }: Command, output: number): ChildProcess {
+export function spawnCommand(
+  { command, args, env, options, inheritedFolder }: Command,
+  output: number,
+): ChildProcess {
   const inherited = inheritedFolder === undefined ? [] : [openSync(inheritedFolder, "r")];
   try {
-    return spawn(command, args, { ...options, env, stdio: ["ignore", output, output, ...inherited], detached: true });
+    return spawn(command, args, {
+      ...options,
+      env,
+      stdio: ["ignore", output, output, ...inherited],
+      detached: true,
+    });
   } finally {
     for (const descriptor of inherited) closeSync(descriptor);
   }

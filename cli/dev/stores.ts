@@ -1,4 +1,6 @@
-/** The kinds of database that a datacenter of a local cluster can have, and the option `--store`. */
+/**
+ * The kinds of database that a datacenter of a local cluster can have, and the option `--store`.
+ */
 import { UsageError } from "../exit.ts";
 
 export const storeTitles = { redis: "Redis", postgres: "PostgreSQL" } as const;
@@ -15,7 +17,10 @@ export function parseStore(text: string): StoreKind {
   throw new UsageError(`--store must be redis or postgres${hint}`);
 }
 
-/** @param stores by datacenter, in order. The last one also applies to all later datacenters, and the default is Redis */
+/**
+ * @param stores by datacenter, in order. The last one also applies to all later datacenters, and
+ *   the default is Redis
+ */
 export function storeOf(stores: readonly StoreKind[] | undefined, number: number): StoreKind {
   return stores?.[number - 1] ?? stores?.at(-1) ?? "redis";
 }

@@ -5,7 +5,12 @@ import { dirname } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { messageOf } from "../exit.ts";
 import { tailOf } from "./logs.ts";
-import { killPostgres, type Postmaster, postmasterStatus, signalPostgres } from "./postgres-processes.mjs";
+import {
+  killPostgres,
+  type Postmaster,
+  postmasterStatus,
+  signalPostgres,
+} from "./postgres-processes.mjs";
 import { type Command, spawnCommand } from "./spawn.ts";
 import type { Watchdog } from "./watchdog.ts";
 
@@ -16,9 +21,15 @@ export type ProcessSpec = Command & {
   readonly logFile: string;
   /** The time for a graceful shutdown, before SIGKILL. */
   readonly graceMs: number;
-  /** Writes the files of the process again, which may have been deleted since it last ran. @returns the command to run */
+  /**
+   * Writes the files of the process again, which may have been deleted since it last ran.
+   * @returns the command to run
+   */
   readonly beforeRestart?: () => Command;
-  /** The data directory, if the process is a PostgreSQL server. Signals then go to all processes of that server. */
+  /**
+   * The data directory, if the process is a PostgreSQL server. Signals then go to all processes of
+   * that server.
+   */
   readonly postgresData?: string;
 };
 
@@ -29,13 +40,21 @@ export type Watching = {
   readonly onDied?: (died: Died) => void;
   readonly onRestarted?: (pid: number) => void;
 };
-export type Died = { readonly name: string; readonly how: string; readonly tail: string; readonly logFile: string };
+export type Died = {
+  readonly name: string;
+  readonly how: string;
+  readonly tail: string;
+  readonly logFile: string;
+};
 
 export type Supervised = {
   readonly name: string;
   /** null while it is down. */
   pid(): number | null;
-  /** Shuts the process down gracefully, and by SIGKILL if that takes too long. Resolves when it has ended. It is not restarted. */
+  /**
+   * Shuts the process down gracefully, and by SIGKILL if that takes too long. Resolves when it has
+   * ended. It is not restarted.
+   */
   stop(): Promise<void>;
   /** Ends the process by SIGKILL. It stays down until `start`. */
   kill(): Promise<void>;
@@ -95,7 +114,11 @@ export function supervise(spec: ProcessSpec, watching: Watching): Supervised {
   };
 }
 
-type Running = { readonly child: ChildProcess; readonly postmaster: Postmaster | null; readonly gone: Promise<void> };
+type Running = {
+  readonly child: ChildProcess;
+  readonly postmaster: Postmaster | null;
+  readonly gone: Promise<void>;
+};
 
 function launch(spec: ProcessSpec, watchdog: Watchdog, onEnd: (died: Died) => void): Running {
   mkdirSync(dirname(spec.logFile), { recursive: true });
@@ -109,7 +132,8 @@ function launch(spec: ProcessSpec, watchdog: Watchdog, onEnd: (died: Died) => vo
     throw error;
   }
   const { pid } = child;
-  const postmaster = pid === undefined || spec.postgresData === undefined ? null : { pid, data: spec.postgresData };
+  const postmaster =
+    pid === undefined || spec.postgresData === undefined ? null : { pid, data: spec.postgresData };
   if (pid !== undefined) watchdog.add(postmaster ?? pid);
   const gone = new Promise<void>((resolve) => {
     let ended = false;
@@ -132,7 +156,8 @@ async function shutDown(running: Running, { graceMs }: ProcessSpec): Promise<voi
   const { child, postmaster, gone } = running;
   // The script that runs initdb would end without its child.
   if (postmaster !== null && postmasterStatus(postmaster) === null) return kill(running);
-  // SIGINT is PostgreSQL's fast shutdown. After SIGTERM it would wait for every client, such as an open psql.
+  // SIGINT is PostgreSQL's fast shutdown. After SIGTERM it would wait for every client, such as an
+  // open psql.
   child.kill(postmaster === null ? "SIGTERM" : "SIGINT");
   const late = new AbortController();
   const timeout = sleep(graceMs, "late", { signal: late.signal }).catch(() => "ended");

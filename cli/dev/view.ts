@@ -1,9 +1,19 @@
-/** Describes a running local cluster, as `epoxy dev --json` prints it. Scripts rely on these fields. */
+/**
+ * Describes a running local cluster, as `epoxy dev --json` prints it. Scripts rely on these fields.
+ */
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { caFile } from "./certificates.ts";
 import type { Datacenter } from "./datacenter.ts";
 import { clientOf } from "./join.ts";
-import { apiUrl, consulUrl, type DatacenterPlace, host, type Layout, peerUrl, storeUrl } from "./layout.ts";
+import {
+  apiUrl,
+  consulUrl,
+  type DatacenterPlace,
+  host,
+  type Layout,
+  peerUrl,
+  storeUrl,
+} from "./layout.ts";
 import { namespace } from "./processes.ts";
 
 export type DatacenterView = {
@@ -29,24 +39,60 @@ export type DatacenterView = {
 };
 export type ClusterView = {
   readonly datacenters: readonly DatacenterView[];
-  readonly temporal: { readonly address: string; readonly ui: string; readonly namespace: string; readonly pid: number | null };
+  readonly temporal: {
+    readonly address: string;
+    readonly ui: string;
+    readonly namespace: string;
+    readonly pid: number | null;
+  };
   readonly console: string;
   /** With --tls: the file with the CA certificate that clients must trust. */
   readonly ca?: string;
 };
 
-export async function describe(layout: Layout, all: readonly Datacenter[], temporalPid: number | null): Promise<ClusterView> {
+export async function describe(
+  layout: Layout,
+  all: readonly Datacenter[],
+  temporalPid: number | null,
+): Promise<ClusterView> {
   const datacenters = await Promise.all(all.map(describeDatacenter));
-  const temporal = { address: `${host}:${layout.temporalPort}`, ui: `http://${host}:${layout.uiPort}`, namespace, pid: temporalPid };
+  const temporal = {
+    address: `${host}:${layout.temporalPort}`,
+    ui: `http://${host}:${layout.uiPort}`,
+    namespace,
+    pid: temporalPid,
+  };
   const tlsFolder = all[0]?.place.tlsFolder ?? null;
-  return { datacenters, temporal, console: `${datacenters[0]?.api}/`, ...(tlsFolder === null ? {} : { ca: caFile(tlsFolder) }) };
+  return {
+    datacenters,
+    temporal,
+    console: `${datacenters[0]?.api}/`,
+    ...(tlsFolder === null ? {} : { ca: caFile(tlsFolder) }),
+  };
 }
 
-export async function describeDatacenter({ place, pids, isStopped }: Datacenter): Promise<DatacenterView> {
-  const { id, status } = isStopped() ? { id: place.number, status: "stopped" } : await identityOf(place);
+export async function describeDatacenter({
+  place,
+  pids,
+  isStopped,
+}: Datacenter): Promise<DatacenterView> {
+  const { id, status } = isStopped()
+    ? { id: place.number, status: "stopped" }
+    : await identityOf(place);
   const gateway = place.consulPort === null ? {} : { consul: consulUrl(place) };
-  const view = { id, name: place.name, status, api: apiUrl(place), peer: peerUrl(place), store: storeUrl(place), ...gateway, pids: pids() };
-  return place.store === "redis" ? { ...view, redis: view.store, pids: { ...view.pids, redis: view.pids.store } } : view;
+  const view = {
+    id,
+    name: place.name,
+    status,
+    api: apiUrl(place),
+    peer: peerUrl(place),
+    store: storeUrl(place),
+    ...gateway,
+    pids: pids(),
+  };
+  return place.store === "redis"
+    ? { ...view, redis: view.store, pids: { ...view.pids, redis: view.pids.store } }
+    : view;
 }
 
 async function identityOf(place: DatacenterPlace): Promise<{ id: number; status: string }> {

@@ -1,6 +1,8 @@
-// Cleans up after a local cluster when `epoxy dev` has ended in any way, which closes this process's standard input.
-// Lines on standard input: `+PID` adds a process to kill and `-PID` removes it. `+"PATH"` adds a folder to delete and `-"PATH"` removes it.
-// `+{"pid":PID,"data":"PATH"}` adds a PostgreSQL server, and `-` with the same text removes it. `.` removes all.
+// Cleans up after a local cluster when `epoxy dev` has ended in any way, which closes this
+// process's standard input. Lines on standard input: `+PID` adds a process to kill and `-PID`
+// removes it. `+"PATH"` adds a folder to delete and `-"PATH"` removes it.
+// `+{"pid":PID,"data":"PATH"}` adds a PostgreSQL server, and `-` with the same text removes it. `.`
+// removes all.
 import { rmSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -22,7 +24,9 @@ for (const pid of targets) if (typeof pid === "number") kill(pid);
 await Promise.allSettled(targets.filter((target) => typeof target === "object").map(killPostgres));
 for (const folder of targets) if (typeof folder === "string") await deleteFolder(folder);
 
-/** Kills the process group too, if the process leads one: Redis forks a child to rewrite its log. */
+/**
+ * Kills the process group too, if the process leads one: Redis forks a child to rewrite its log.
+ */
 function kill(pid) {
   for (const target of [-pid, pid]) {
     try {

@@ -2,7 +2,10 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import type { Postmaster } from "./postgres-processes.mjs";
 
-/** The id of a process to kill, a PostgreSQL server to kill, or the absolute path of a folder to delete. */
+/**
+ * The id of a process to kill, a PostgreSQL server to kill, or the absolute path of a folder to
+ * delete.
+ */
 export type Target = number | Postmaster | string;
 
 export type Watchdog = {
@@ -12,17 +15,24 @@ export type Watchdog = {
   end(): void;
 };
 
-/** Starts a separate process that kills the cluster's processes and deletes its temporary folders when this process ends, even by `kill -9`. */
+/**
+ * Starts a separate process that kills the cluster's processes and deletes its temporary folders
+ * when this process ends, even by `kill -9`.
+ */
 export function createWatchdog(): Watchdog {
   const watched = new Set<string>();
   let ended = false;
   let watcher = start();
 
   function start(): ChildProcess {
-    const child = spawn(process.execPath, [fileURLToPath(new URL("watchdog.mjs", import.meta.url))], {
-      detached: true,
-      stdio: ["pipe", "ignore", "ignore"],
-    });
+    const child = spawn(
+      process.execPath,
+      [fileURLToPath(new URL("watchdog.mjs", import.meta.url))],
+      {
+        detached: true,
+        stdio: ["pipe", "ignore", "ignore"],
+      },
+    );
     // A write fails if the watchdog process was just killed. The next one gets the whole list.
     child.stdin?.on("error", () => undefined);
     child.once("exit", () => {

@@ -1,6 +1,6 @@
 /**
- * Writes the plan of an import. Each command is conditional on the version that was read, so it destroys no write, lock or lease that the
- * plan has not seen, however late it is executed.
+ * Writes the plan of an import. Each command is conditional on the version that was read, so it
+ * destroys no write, lock or lease that the plan has not seen, however late it is executed.
  */
 
 import type { Client } from "../../epoxy-client/src/client.ts";
@@ -14,21 +14,28 @@ import { keyNamed } from "./key-set.ts";
 import type { Step } from "./plan.ts";
 
 type Check = TxnJson["checks"][number];
-/** `bytes`: the size of its commands in JSON. `storedBytes`: the size of the values that they replace or delete. */
+/**
+ * `bytes`: the size of its commands in JSON. `storedBytes`: the size of the values that they
+ * replace or delete.
+ */
 export type Batch = { readonly steps: Step[]; bytes: number; storedBytes: number };
 
 /** The body of a request has at most 4 MiB, including the JSON around the commands. */
 const BATCH_BYTES_MAX = 4 * 2 ** 20 - 1_024;
 /**
- * A replica records the old values of a change only within `codecBytesMax`. The margin is for the framing, and for other writes that are
- * executed together with it.
+ * A replica records the old values of a change only within `codecBytesMax`. The margin is for the
+ * framing, and for other writes that are executed together with it.
  */
 const UNDOABLE_BYTES_MAX = fixedLimits.codecBytesMax - 4 * 2 ** 20;
-/** Replicas load the stored values of a transaction at once, which delays other writes. Only atomicity justifies loading more. */
+/**
+ * Replicas load the stored values of a transaction at once, which delays other writes. Only
+ * atomicity justifies loading more.
+ */
 const SPLIT_STORED_BYTES_MAX = 16 * 2 ** 20;
 
 /**
- * The changes in one transaction if they fit, and otherwise in several, with the deletes after all writes.
+ * The changes in one transaction if they fit, and otherwise in several, with the deletes after all
+ * writes.
  *
  * @param split gives up atomicity if one transaction could not be undone
  */
@@ -69,10 +76,12 @@ function pack(changes: readonly Step[], storedBytesMax: number): Batch[] {
 }
 
 /**
- * Sends each transaction after the previous one has succeeded, so nothing is deleted unless all writes are known to be applied.
+ * Sends each transaction after the previous one has succeeded, so nothing is deleted unless all
+ * writes are known to be applied.
  *
- * Replicas agree only on the order of conflicting commands. So each transaction also checks the first key that the next one writes, and no
- * replica executes a delete before the writes, even after a failover or in a second run.
+ * Replicas agree only on the order of conflicting commands. So each transaction also checks the
+ * first key that the next one writes, and no replica executes a delete before the writes, even
+ * after a failover or in a second run.
  *
  * @param onProgress called with the number of changes that are applied so far
  * @throws CommandError if a key has changed since it was read, RequestError
@@ -83,11 +92,15 @@ export async function applyPlan(
   batches: readonly Batch[] = batchesOf(plan),
   onProgress?: (applied: number) => void,
 ): Promise<void> {
-  const same = equalKeysWithin(plan, batches.length === 1 ? UNDOABLE_BYTES_MAX : SPLIT_STORED_BYTES_MAX);
+  const same = equalKeysWithin(
+    plan,
+    batches.length === 1 ? UNDOABLE_BYTES_MAX : SPLIT_STORED_BYTES_MAX,
+  );
   let applied = 0;
   for (const [at, { steps, bytes }] of batches.entries()) {
     const next = batches[at + 1]?.steps.slice(0, 1) ?? [];
-    // Checks of the equal keys prevent write skew between two imports. Those of its own keys only make a failure name its key.
+    // Checks of the equal keys prevent write skew between two imports. Those of its own keys only
+    // make a failure name its key.
     const checks = checksWithin([...next, ...same, ...steps], BATCH_BYTES_MAX - bytes);
     const [result] = (await client.txn({ checks, commands: steps.map(commandOf) })).results;
     if (result?.ok !== true) {
@@ -124,11 +137,18 @@ function checksWithin(steps: readonly Step[], bytesMax: number): Check[] {
 }
 
 function checkOf({ name, version }: Step): Check {
-  return { key: keyNamed(name), ...(version === null ? { expectOneOf: [null] } : { expectVersion: version }) };
+  return {
+    key: keyNamed(name),
+    ...(version === null ? { expectOneOf: [null] } : { expectVersion: version }),
+  };
 }
 
 function commandOf(step: Step): SimpleCommandJson {
-  return { kind: "checkAndSet", ...checkOf(step), newValue: step.value === undefined ? null : toShortWire(fromWire(step.value)) };
+  return {
+    kind: "checkAndSet",
+    ...checkOf(step),
+    newValue: step.value === undefined ? null : toShortWire(fromWire(step.value)),
+  };
 }
 
 function sizeOf(element: object): number {

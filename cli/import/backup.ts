@@ -1,4 +1,7 @@
-/** Takes one prefix from a backup. The whole file is streamed and verified, and only that prefix is kept in memory. */
+/**
+ * Takes one prefix from a backup. The whole file is streamed and verified, and only that prefix is
+ * kept in memory.
+ */
 
 import { splitsName } from "../../epoxy-client/src/bulk/move-warnings.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
@@ -20,23 +23,38 @@ import { printable } from "./diff.ts";
 import { createKeySet, type KeySet, keyNamed, type Name, warnOfJoinedNames } from "./key-set.ts";
 
 /** @param prefix is put before each key. @throws UsageError, CommandError, RequestError */
-export async function readBackup(client: Client, { name, read }: Source, only: Name, prefix: Name): Promise<KeySet> {
+export async function readBackup(
+  client: Client,
+  { name, read }: Source,
+  only: Name,
+  prefix: Name,
+): Promise<KeySet> {
   const keys = createKeySet();
   const reader = createReader(name);
   let head: Head;
   try {
     for await (const chunk of uncompressed(read()))
       for (const [key, { value, lease }] of reader.take(chunk))
-        if (key.startsWith(only)) keys.set(prefix + key, value && toWire(value), lease !== undefined || isConsulRecord(key));
+        if (key.startsWith(only))
+          keys.set(
+            prefix + key,
+            value && toWire(value),
+            lease !== undefined || isConsulRecord(key),
+          );
     head = reader.end().head;
   } catch (error) {
-    if (error instanceof EpoxyError || error instanceof UsageError) throw new UsageError(error.message);
+    if (error instanceof EpoxyError || error instanceof UsageError)
+      throw new UsageError(error.message);
     if (error instanceof InputError) throw new UsageError(`${name}: ${error.message}`);
-    throw new CommandError(`${name} cannot be read: ${whyUnreadable(error)}`, exit.error, { cause: error });
+    throw new CommandError(`${name} cannot be read: ${whyUnreadable(error)}`, exit.error, {
+      cause: error,
+    });
   }
   for (const { length } of keys.values.keys())
     if (length > fixedLimits.keyBytesMax)
-      throw new UsageError(`a key would have ${length} bytes, and a key has at most ${fixedLimits.keyBytesMax}: give a shorter --prefix`);
+      throw new UsageError(
+        `a key would have ${length} bytes, and a key has at most ${fixedLimits.keyBytesMax}: give a shorter --prefix`,
+      );
   if (keys.leased.size > 0)
     keys.warnings.push(
       `${quantity(keys.leased.size, "key")} with a lease or of the Consul gateway left out: such keys are written by their owners.`,
@@ -44,7 +62,8 @@ export async function readBackup(client: Client, { name, read }: Source, only: N
   if (prefix !== "" && only.startsWith(prefix))
     keys.problems.push({
       code: "doubledPrefix",
-      message: "The keys begin with --prefix already, so it is doubled. To restore them under their own names, leave it out.",
+      message:
+        "The keys begin with --prefix already, so it is doubled. To restore them under their own names, leave it out.",
     });
   warnOfJoinedNames(keys, prefix);
   checkBoundary(keys, only, prefix);
@@ -54,24 +73,43 @@ export async function readBackup(client: Client, { name, read }: Source, only: N
 
 function checkBoundary({ values, problems }: KeySet, only: Name, prefix: Name): void {
   const selected = Buffer.from(prefix + only, "latin1");
-  const neighbour = [...values.keys()].find((name) => splitsName(selected, Buffer.from(name, "latin1")));
+  const neighbour = [...values.keys()].find((name) =>
+    splitsName(selected, Buffer.from(name, "latin1")),
+  );
   if (neighbour === undefined) return;
   const example = printable(quote(keyNamed(neighbour.slice(prefix.length))));
   const message = `The prefix of --only ends within a name, so it also selects keys such as ${example}. To select one folder, end it with /.`;
   problems.push({ code: "splitsName", message });
 }
 
-async function checkOrigin(client: Client, { values, warnings, problems }: KeySet, head: Head): Promise<void> {
+async function checkOrigin(
+  client: Client,
+  { values, warnings, problems }: KeySet,
+  head: Head,
+): Promise<void> {
   const { cluster, clusterId, takenAt, stale } = head;
-  warnings.unshift(printable(`The backup is of the cluster "${cluster}" (${clusterId}), and was taken at ${takenAt}.`));
+  warnings.unshift(
+    printable(
+      `The backup is of the cluster "${cluster}" (${clusterId}), and was taken at ${takenAt}.`,
+    ),
+  );
   if (head.incomplete === true)
-    problems.push({ code: "stale", message: "This backup is marked as incomplete, and lacks the records that its datacenter had lost." });
+    problems.push({
+      code: "stale",
+      message:
+        "This backup is marked as incomplete, and lacks the records that its datacenter had lost.",
+    });
   else if (stale === true)
-    problems.push({ code: "stale", message: `This backup is marked as stale, and may lack writes from long before ${takenAt}.` });
+    problems.push({
+      code: "stale",
+      message: `This backup is marked as stale, and may lack writes from long before ${takenAt}.`,
+    });
   const [first] = values.keys();
   if (first === undefined) return;
   // Every response names its cluster, and every token that may import a key may list it.
-  const destination = clusterIdOf(await client.raw(`/v1/kv?${queryOf({ prefix: keyNamed(first), limit: "1" })}`));
+  const destination = clusterIdOf(
+    await client.raw(`/v1/kv?${queryOf({ prefix: keyNamed(first), limit: "1" })}`),
+  );
   if (destination === undefined || destination === clusterId) return;
   const message = `The backup is of another cluster than the destination (${destination}), or from before its restore. Check the file and --api.`;
   problems.push({ code: "otherCluster", message });

@@ -23,7 +23,8 @@ export type ExportOptions = {
   readonly base64?: boolean;
 };
 
-const HOW_TO_EXPORT = ". Import the output of `epoxy export`, `consul kv export` or `etcdctl get -w json`";
+const HOW_TO_EXPORT =
+  ". Import the output of `epoxy export`, `consul kv export` or `etcdctl get -w json`";
 const UNVERIFIABLE =
   "The file cannot prove that it is complete and not stale, because it has no trailer. Write it with epoxy export --verifiable, or as one JSON array.";
 const MAY_BE_TRUNCATED =
@@ -55,7 +56,12 @@ export async function* entriesOf(
   { warnings, problems }: Pick<KeySet, "warnings" | "problems">,
 ): AsyncGenerator<readonly Entry[]> {
   const prefix = toWire(keyOf(options.prefix ?? "", options));
-  const decoder = new EntryDecoder({ limits: fixedLimits, format: options.format, allowIncomplete: options.allowIncomplete, prefix });
+  const decoder = new EntryDecoder({
+    limits: fixedLimits,
+    format: options.format,
+    allowIncomplete: options.allowIncomplete,
+    prefix,
+  });
   let count = 0;
   let isDelimited = true;
   let lastByte: number | undefined;
@@ -69,20 +75,30 @@ export async function* entriesOf(
     for await (const values of jsonValuesOf(chunks())) {
       yield values.flatMap((value) => decoder.decode(value));
       count += values.length;
-      isDelimited &&= count <= 1 && values.every(({ json }) => Array.isArray(json) || "header" in (json as Fields));
+      isDelimited &&=
+        count <= 1 &&
+        values.every(({ json }) => Array.isArray(json) || "header" in (json as Fields));
     }
     warnings.push(...decoder.finish().filter((warning) => warning !== STALE_EXPORT));
     const { isComplete, isStale } = decoder.frames;
-    if (isStale && options.prune) throw new InputError(`--prune could delete newer keys. ${STALE_EXPORT}`);
+    if (isStale && options.prune)
+      throw new InputError(`--prune could delete newer keys. ${STALE_EXPORT}`);
     if (isStale) problems.push({ code: "stale", message: STALE_EXPORT });
     if (isComplete) return;
-    // Plain JSON lines have no trailer, so a writer that fails between two lines leaves a valid input.
+    // Plain JSON lines have no trailer, so a writer that fails between two lines leaves a valid
+    // input.
     if (options.prune && isPipe && !isDelimited) throw new InputError(MAY_BE_TRUNCATED);
-    if (options.prune && !isDelimited && lastByte === CLOSING_BRACE) throw new InputError(UNTERMINATED);
+    if (options.prune && !isDelimited && lastByte === CLOSING_BRACE)
+      throw new InputError(UNTERMINATED);
     if ((options.prune || options.strictSource) && (!isDelimited || count === 0))
       problems.push({ code: "unverifiable", message: UNVERIFIABLE });
   } catch (error) {
-    if (error instanceof InputError) throw new UsageError(`${name}: ${error.message}${error instanceof NotJsonAtAll ? HOW_TO_EXPORT : ""}`);
-    throw new CommandError(`${name} cannot be read: ${whyUnreadable(error)}`, exit.error, { cause: error });
+    if (error instanceof InputError)
+      throw new UsageError(
+        `${name}: ${error.message}${error instanceof NotJsonAtAll ? HOW_TO_EXPORT : ""}`,
+      );
+    throw new CommandError(`${name} cannot be read: ${whyUnreadable(error)}`, exit.error, {
+      cause: error,
+    });
   }
 }

@@ -1,4 +1,7 @@
-/** Asks git what it tracks and ignores in a folder. Paths are absolute and real, with one character for each byte. */
+/**
+ * Asks git what it tracks and ignores in a folder. Paths are absolute and real, with one character
+ * for each byte.
+ */
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
@@ -6,7 +9,10 @@ import { io } from "../io.ts";
 import { normalized } from "./key-set.ts";
 
 export type Checkout = {
-  /** The names in a folder that a sparse checkout leaves out, or that are submodules and not checked out. */
+  /**
+   * The names in a folder that a sparse checkout leaves out, or that are submodules and not checked
+   * out.
+   */
   missingIn(folder: string): Iterable<string>;
   /** A folder is tracked if a file in it is. */
   isTracked(path: string): boolean;
@@ -18,8 +24,15 @@ export class GitError extends Error {}
 const OUTPUT_BYTES_MAX = 256 * 2 ** 20;
 const SKIP_WORKTREE_TAG = "S";
 const SUBMODULE_MODE = "160000";
-/** A hook inherits these variables, which would make git take any folder for the top of the hook's repository. */
-const WITHOUT_REPOSITORY = { GIT_DIR: undefined, GIT_WORK_TREE: undefined, GIT_INDEX_FILE: undefined };
+/**
+ * A hook inherits these variables, which would make git take any folder for the top of the hook's
+ * repository.
+ */
+const WITHOUT_REPOSITORY = {
+  GIT_DIR: undefined,
+  GIT_WORK_TREE: undefined,
+  GIT_INDEX_FILE: undefined,
+};
 
 const exists = (path: string): boolean => existsSync(Buffer.from(path, "latin1"));
 
@@ -27,12 +40,21 @@ export function isTopOfCheckout(folder: string): boolean {
   return exists(join(folder, ".git"));
 }
 
-/** @returns null if the folder is in no checkout, or is ignored as a whole, as the output of a build is. @throws GitError */
+/**
+ * @returns null if the folder is in no checkout, or is ignored as a whole, as the output of a build
+ *   is.
+ * @throws GitError
+ */
 export function readCheckout(folder: string): Checkout | null {
   if (!withParents(folder).some(isTopOfCheckout)) return null;
   const index = git(folder, "ls-files", "-z", "-t", "--stage");
-  if (index === null || (index.length === 0 && !isTopOfCheckout(folder) && git(folder, "check-ignore", ".")?.length)) return null;
-  // Names are compared in one form, because git on macOS composes those that the file system has decomposed.
+  if (
+    index === null ||
+    (index.length === 0 && !isTopOfCheckout(folder) && git(folder, "check-ignore", ".")?.length)
+  )
+    return null;
+  // Names are compared in one form, because git on macOS composes those that the file system has
+  // decomposed.
   const tracked = new Set<string>();
   const missing = new Map<string, Set<string>>();
   for (const entry of index) {
@@ -67,9 +89,13 @@ function git(folder: string, ...args: readonly string[]): string[] | null {
     env: { ...io().env, ...WITHOUT_REPOSITORY, LC_ALL: "C" },
     maxBuffer: OUTPUT_BYTES_MAX,
   });
-  if (error !== undefined) throw new GitError((error as NodeJS.ErrnoException).code === "ENOENT" ? "git was not found" : error.message);
+  if (error !== undefined)
+    throw new GitError(
+      (error as NodeJS.ErrnoException).code === "ENOENT" ? "git was not found" : error.message,
+    );
   // A search without a match exits with 1, and prints no error.
-  if (status === 0 || (status === 1 && stderr.length === 0)) return stdout.toString("latin1").split("\0").filter(Boolean);
+  if (status === 0 || (status === 1 && stderr.length === 0))
+    return stdout.toString("latin1").split("\0").filter(Boolean);
   if (stderr.includes("not a git repository (or any")) return null;
   throw new GitError(stderr.toString().split("\n")[0]);
 }

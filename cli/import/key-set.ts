@@ -1,23 +1,40 @@
 /** The keys of an import's source, held in memory to be compared with the cluster. */
 
-import { type Bytes, lengthOf, toPooledBytes, toWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
+import {
+  type Bytes,
+  lengthOf,
+  toPooledBytes,
+  toWire,
+  type WireBytes,
+} from "../../epoxy-client/src/core/bytes.ts";
 import { isLock } from "../../epoxy-client/src/history/is-lock.ts";
 import { joinsName } from "../../input/entry-formats.ts";
 import { quantity } from "../../input/quantity.ts";
 import { UsageError } from "../exit.ts";
 import type { Problem } from "./problems.ts";
 
-/** A key with one character for each byte, so that equal keys are equal strings, and sort as in a list. */
+/**
+ * A key with one character for each byte, so that equal keys are equal strings, and sort as in a
+ * list.
+ */
 export type Name = string;
 export type KeySet = {
   readonly values: ReadonlyMap<Name, WireBytes>;
-  /** The leased keys, locks and gateway records of the source. They are neither written nor pruned. */
+  /**
+   * The leased keys, locks and gateway records of the source. They are neither written nor pruned.
+   */
   readonly leased: ReadonlySet<Name>;
-  /** The keys of skipped files. A file may stand for a folder, so the keys below it are not pruned either. */
+  /**
+   * The keys of skipped files. A file may stand for a folder, so the keys below it are not pruned
+   * either.
+   */
   readonly skipped: Set<Name>;
   readonly warnings: string[];
   readonly problems: Problem[];
-  /** Replaces an earlier entry of the key. A null value is a tombstone. @throws UsageError beyond the limits */
+  /**
+   * Replaces an earlier entry of the key. A null value is a tombstone.
+   * @throws UsageError beyond the limits
+   */
   set(name: Name, value: WireBytes | null, isLeased?: boolean): void;
 };
 
@@ -43,7 +60,9 @@ export function createKeySet(): KeySet {
 export function warnOfJoinedNames(keys: KeySet, prefix: Name): void {
   const [first] = keys.values.keys();
   if (first !== undefined && joinsName(keyNamed(prefix), first.slice(prefix.length)))
-    keys.warnings.push("The prefix does not end with a slash, so it runs into the first name of each key. For a folder, end it with /.");
+    keys.warnings.push(
+      "The prefix does not end with a slash, so it runs into the first name of each key. For a folder, end it with /.",
+    );
 }
 
 /** A copy of a lock would have no holder to release it. */
@@ -60,7 +79,9 @@ export function leaveOutLocks(keys: KeySet): void {
 export function checkLimits(what: "source" | "difference", keys: number, chars: number): void {
   if (keys <= KEYS_MAX && chars <= CHARS_MAX) return;
   const limit = keys > KEYS_MAX ? `${KEYS_MAX} keys` : `${CHARS_MAX / 2 ** 20} MiB`;
-  throw new UsageError(`the ${what} has more than ${limit}, the most that an import compares: import one subfolder at a time`);
+  throw new UsageError(
+    `the ${what} has more than ${limit}, the most that an import compares: import one subfolder at a time`,
+  );
 }
 
 export function binaryName(key: Bytes | WireBytes): Name {
@@ -71,7 +92,10 @@ export function keyNamed(name: Name): WireBytes {
   return toWire(Buffer.from(name, "latin1"));
 }
 
-/** The name in a Unicode normalization form. A name that is not UTF-8 has none, and is returned as it is. */
+/**
+ * The name in a Unicode normalization form. A name that is not UTF-8 has none, and is returned as
+ * it is.
+ */
 export function normalized(name: Name, form: "NFC" | "NFD" = "NFC"): Name {
   const text = /[\x80-\xff]/.test(name) ? keyNamed(name) : null;
   return typeof text === "string" ? binaryName(text.normalize(form)) : name;

@@ -14,7 +14,10 @@ import { quote } from "../output.ts";
 import { printable } from "./diff.ts";
 import { binaryName, checkLimits, type KeySet, keyNamed, type Name } from "./key-set.ts";
 
-/** `keep`: it differs, but is not to be overwritten. `skip`: it differs, but may be a lock. `spare`: the source lacks it, but it stays. */
+/**
+ * `keep`: it differs, but is not to be overwritten. `skip`: it differs, but may be a lock. `spare`:
+ * the source lacks it, but it stays.
+ */
 export type Action = "create" | "update" | "delete" | "same" | "keep" | "skip" | "spare";
 export type Step = {
   readonly action: Action;
@@ -42,22 +45,43 @@ type Reader = Pick<Client, "get" | "list" | "listAll" | "raw">;
 
 /** The reads in flight. Each may return 1 MiB. */
 const READS_MAX = 128;
-const IF_LOCKED: Partial<Record<Action, Action>> = { create: "skip", update: "skip", delete: "spare" };
+const IF_LOCKED: Partial<Record<Action, Action>> = {
+  create: "skip",
+  update: "skip",
+  delete: "spare",
+};
 
 /** @returns a step for each key, in key order. @throws UsageError, CommandError, RequestError */
-export async function planImport(client: Reader, source: KeySet, options: PlanOptions): Promise<readonly Step[]> {
+export async function planImport(
+  client: Reader,
+  source: KeySet,
+  options: PlanOptions,
+): Promise<readonly Step[]> {
   if (options.prune && source.values.size === 0)
-    throw new UsageError("the source has no key to write, so --prune would delete the whole prefix. To do that, use epoxy del --prefix");
+    throw new UsageError(
+      "the source has no key to write, so --prune would delete the whole prefix. To do that, use epoxy del --prefix",
+    );
   const steps: Step[] = [];
   let extra = 0;
   let chars = 0;
-  const found = options.prune ? listed(client, source, options) : readByName(client, [...source.values.keys()], options.prefix);
+  const found = options.prune
+    ? listed(client, source, options)
+    : readByName(client, [...source.values.keys()], options.prefix);
   for await (const [name, stored] of found) {
     const value = source.values.get(name);
     const action = stored === null ? "create" : actionOf(name, stored, source, options);
-    const previous = options.dryRun && (action === "update" || action === "keep") ? stored?.value : undefined;
+    const previous =
+      options.dryRun && (action === "update" || action === "keep") ? stored?.value : undefined;
     const storedBytes = sizeOf(stored?.value ?? "");
-    steps.push({ action, name, value, version: stored?.version ?? null, lease: stored?.lease, storedBytes, previous });
+    steps.push({
+      action,
+      name,
+      value,
+      version: stored?.version ?? null,
+      lease: stored?.lease,
+      storedBytes,
+      previous,
+    });
     extra += Number(value === undefined);
     chars += name.length + lengthOf(previous);
     checkLimits("difference", extra, chars);
@@ -65,9 +89,16 @@ export async function planImport(client: Reader, source: KeySet, options: PlanOp
   refuseDoubledPrefix(steps, source, options.prefix);
   steps.sort((a, b) => (a.name < b.name ? -1 : 1));
   if (options.ignoresLocks) return steps;
-  // Read after the keys: a lock that is acquired later changes its key's version, and so fails the transaction.
-  const isLocked = await consulLocksOf({ client, move: { isPrefix: true } }, [keyNamed(options.prefix)]);
-  const plan = steps.map((step) => (isLocked(keyNamed(step.name)) ? { ...step, action: IF_LOCKED[step.action] ?? step.action } : step));
+  // Read after the keys: a lock that is acquired later changes its key's version, and so fails the
+  // transaction.
+  const isLocked = await consulLocksOf({ client, move: { isPrefix: true } }, [
+    keyNamed(options.prefix),
+  ]);
+  const plan = steps.map((step) =>
+    isLocked(keyNamed(step.name))
+      ? { ...step, action: IF_LOCKED[step.action] ?? step.action }
+      : step,
+  );
   // The delete of a renamed key must not be applied without its write.
   const blocked = options.prune ? plan.find(({ action }) => action === "skip") : undefined;
   if (blocked === undefined) return plan;
@@ -77,21 +108,35 @@ export async function planImport(client: Reader, source: KeySet, options: PlanOp
   );
 }
 
-function actionOf(name: Name, stored: KeyResponse, source: KeySet, { overwrite, ignoresLocks }: PlanOptions): Action {
+function actionOf(
+  name: Name,
+  stored: KeyResponse,
+  source: KeySet,
+  { overwrite, ignoresLocks }: PlanOptions,
+): Action {
   const value = source.values.get(name);
-  if (value === undefined) return stored.lease !== undefined || isLock(stored) || isLeftOut(name, source) ? "spare" : "delete";
-  if (ignoresLocks && !overwrite) return areSame(value, createCopyFilter().copyOf(stored)?.value ?? null) ? "same" : "keep";
+  if (value === undefined)
+    return stored.lease !== undefined || isLock(stored) || isLeftOut(name, source)
+      ? "spare"
+      : "delete";
+  if (ignoresLocks && !overwrite)
+    return areSame(value, createCopyFilter().copyOf(stored)?.value ?? null) ? "same" : "keep";
   if (stored.lease === undefined && areSame(value, stored.value)) return "same";
   if (!overwrite) return "keep";
   return !ignoresLocks && (isLock(stored) || mayBeHeld(stored.lease)) ? "skip" : "update";
 }
 
 function isLeftOut(name: Name, { leased, skipped }: KeySet): boolean {
-  for (let end = name.length; end > 0; end = name.lastIndexOf("/", end - 1)) if (skipped.has(name.slice(0, end))) return true;
+  for (let end = name.length; end > 0; end = name.lastIndexOf("/", end - 1))
+    if (skipped.has(name.slice(0, end))) return true;
   return leased.has(name);
 }
 
-async function* listed(client: Reader, source: KeySet, { prefix }: PlanOptions): AsyncGenerator<[Name, KeyResponse | null]> {
+async function* listed(
+  client: Reader,
+  source: KeySet,
+  { prefix }: PlanOptions,
+): AsyncGenerator<[Name, KeyResponse | null]> {
   const absent = new Set(source.values.keys());
   for await (const stored of client.listAll({ prefix: keyNamed(prefix), read: "linearizable" })) {
     const name = binaryName(stored.key);
@@ -102,8 +147,15 @@ async function* listed(client: Reader, source: KeySet, { prefix }: PlanOptions):
 }
 
 /** Its cost does not depend on what else the prefix has, and the token need not cover all of it. */
-export async function* readByName(client: Reader, names: readonly Name[], prefix: Name): AsyncGenerator<[Name, KeyResponse | null]> {
-  const read = createImportReader(client, { prefix: Buffer.from(prefix, "latin1"), keyCount: names.length });
+export async function* readByName(
+  client: Reader,
+  names: readonly Name[],
+  prefix: Name,
+): AsyncGenerator<[Name, KeyResponse | null]> {
+  const read = createImportReader(client, {
+    prefix: Buffer.from(prefix, "latin1"),
+    keyCount: names.length,
+  });
   for (let at = 0; at < names.length; at += READS_MAX) {
     const part = names.slice(at, at + READS_MAX);
     const found = await read(part.map(keyNamed));
@@ -116,9 +168,15 @@ export function doublesPrefix(steps: readonly Step[], { values }: KeySet, prefix
   return steps.some(({ action, name }) => action === "delete" && values.has(prefix + name));
 }
 
-/** An export of `shop/` or of all keys, imported with `--prefix shop/ --prune`, would replace every key by one in `shop/shop/`. */
+/**
+ * An export of `shop/` or of all keys, imported with `--prefix shop/ --prune`, would replace every
+ * key by one in `shop/shop/`.
+ */
 function refuseDoubledPrefix(steps: readonly Step[], source: KeySet, prefix: Name): void {
-  const keepsKey = steps.some(({ name, value, version }) => value !== undefined && version !== null && !name.startsWith(prefix + prefix));
+  const keepsKey = steps.some(
+    ({ name, value, version }) =>
+      value !== undefined && version !== null && !name.startsWith(prefix + prefix),
+  );
   if (doublesPrefix(steps, source, prefix) && !keepsKey)
     throw new UsageError(
       "keys of the source begin with the prefix already, so --prefix would double it, and --prune would delete the originals. Remove the prefix from the source's keys, as docs/cli.md shows under Pruning",

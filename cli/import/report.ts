@@ -9,8 +9,17 @@ import { keyNamed } from "./key-set.ts";
 import type { Action, Step } from "./plan.ts";
 import type { Problem } from "./problems.ts";
 
-type Format = { readonly json?: boolean; readonly base64?: boolean; readonly dryRun?: boolean; readonly prune?: boolean };
-type Outcome = { readonly leased: number; readonly atomic: boolean; readonly problems: readonly Problem[] };
+type Format = {
+  readonly json?: boolean;
+  readonly base64?: boolean;
+  readonly dryRun?: boolean;
+  readonly prune?: boolean;
+};
+type Outcome = {
+  readonly leased: number;
+  readonly atomic: boolean;
+  readonly problems: readonly Problem[];
+};
 /** A number of keys, and the first of them. */
 type Named = { readonly count: number; readonly keys: readonly WireBytes[] };
 
@@ -41,17 +50,28 @@ export function noteDifferent(different: Named, format: Format): void {
   noteKeys(different, NOTES.unchanged, format);
 }
 
-function noteKeys({ count, keys }: Named, [singular, plural]: readonly [string, string], format: Format): void {
+function noteKeys(
+  { count, keys }: Named,
+  [singular, plural]: readonly [string, string],
+  format: Format,
+): void {
   if (count === 0) return;
   note(`${quantity(count, `key ${singular}`, `keys ${plural}`)}:`);
   for (const key of keys) note(`  ${printable(showKey(toWire(fromWire(key)), format))}`);
   if (count > keys.length) note(`  and ${count - keys.length} more`);
 }
 
-export async function printPlan(plan: readonly Step[], { leased, atomic, problems }: Outcome, format: Format): Promise<void> {
+export async function printPlan(
+  plan: readonly Step[],
+  { leased, atomic, problems }: Outcome,
+  format: Format,
+): Promise<void> {
   const named = (action: Action, among = plan): Named => {
     const steps = among.filter((step) => step.action === action);
-    return { count: steps.length, keys: steps.slice(0, NAMED_KEYS_MAX).map(({ name }) => keyNamed(name)) };
+    return {
+      count: steps.length,
+      keys: steps.slice(0, NAMED_KEYS_MAX).map(({ name }) => keyNamed(name)),
+    };
   };
   const different = named("keep");
   const skipped = named("skip");
@@ -63,11 +83,23 @@ export async function printPlan(plan: readonly Step[], { leased, atomic, problem
   const deleted = pruned.count;
   const kept = named("same").count + different.count;
   const details = { ...(deleted > 0 && { pruned }), ...(problems.length > 0 && { problems }) };
-  const summary = { written, deleted, kept, leased, different, skipped, spared, madePermanent, atomic, ...details };
+  const summary = {
+    written,
+    deleted,
+    kept,
+    leased,
+    different,
+    skipped,
+    spared,
+    madePermanent,
+    atomic,
+    ...details,
+  };
   const changes = format.dryRun ? plan.filter(({ action }) => action !== "same") : [];
   if (format.json && format.dryRun) {
     const list = createJsonList("changes");
-    for (const { name, storedBytes: _, ...step } of changes) await list.add([{ key: keyNamed(name), ...step }]);
+    for (const { name, storedBytes: _, ...step } of changes)
+      await list.add([{ key: keyNamed(name), ...step }]);
     list.end({ ...summary, dryRun: true });
   } else if (format.json) json(summary);
   else {

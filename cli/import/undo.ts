@@ -31,13 +31,20 @@ export function warnOfLostValues(batches: readonly Batch[]): void {
       `${size} in one transaction, which may be too large to record them, so it cannot be undone reliably with epoxy rollback or undelete. --split records them in several transactions.`,
     );
   else if (!isUndoable({ bytes: 0, storedBytes }))
-    note(`${size}. The change stream keeps them only up to its size limit, so keep a backup as well.`);
+    note(
+      `${size}. The change stream keeps them only up to its size limit, so keep a backup as well.`,
+    );
 }
 
-/** A wrong prefix or source has few keys in common with the cluster. @returns whether it has warned */
+/**
+ * A wrong prefix or source has few keys in common with the cluster.
+ * @returns whether it has warned
+ */
 export function warnOfMassDelete(plan: readonly Step[], prefix: Name): boolean {
   const { length } = deletesOf(plan);
-  const existing = plan.filter(({ action, version }) => version !== null && action !== "spare").length;
+  const existing = plan.filter(
+    ({ action, version }) => version !== null && action !== "spare",
+  ).length;
   if (length <= existing / 2) return false;
   note(
     `--prune deletes most of ${printable(quote(keyNamed(prefix)))}: ${length} of ${quantity(existing, "key")}. Check the source and the prefix. --max-deletes would refuse such an import.`,
@@ -45,7 +52,10 @@ export function warnOfMassDelete(plan: readonly Step[], prefix: Name): boolean {
   return true;
 }
 
-/** Prints the command that restores the pruned keys. @param startMs when the import began to write, by the local clock */
+/**
+ * Prints the command that restores the pruned keys.
+ * @param startMs when the import began to write, by the local clock
+ */
 export async function noteUndelete(
   { client, endpoints, options }: Context<object>,
   plan: readonly Step[],
@@ -54,17 +64,26 @@ export async function noteUndelete(
 ): Promise<void> {
   const since = new Date(((await firstDeleteMs(client, plan)) ?? startMs) - SKEW_MS).toISOString();
   // In base64, any other prefix is safe to paste into a shell.
-  const name = /^[\w./][\w./:@-]*$/.test(prefix) ? prefix : `${inBase64(keyNamed(prefix))} --base64`;
+  const name = /^[\w./][\w./:@-]*$/.test(prefix)
+    ? prefix
+    : `${inBase64(keyNamed(prefix))} --base64`;
   const api = options.api === undefined ? "" : ` --api ${endpoints.join(",")}`;
   note(`To restore the deleted keys: epoxy undelete ${name} --prefix --since ${since}${api}`);
 }
 
-/** `--since` is compared with the cluster's clock, from which the local one may differ. null: the time is not known. */
+/**
+ * `--since` is compared with the cluster's clock, from which the local one may differ. null: the
+ * time is not known.
+ */
 async function firstDeleteMs(client: FullClient, plan: readonly Step[]): Promise<number | null> {
   const [first] = deletesOf(plan);
   if (first?.version == null) return null;
   try {
-    const { versions } = await client.history(keyNamed(first.name), { version: first.version + 1, limit: 1, preview: true });
+    const { versions } = await client.history(keyNamed(first.name), {
+      version: first.version + 1,
+      limit: 1,
+      preview: true,
+    });
     return versions[0]?.atMs ?? null;
   } catch (error) {
     if (error instanceof RequestError) return null;

@@ -11,7 +11,10 @@ import type { Problem } from "./problems.ts";
 const DOUBLED =
   "Keys of the source begin with the prefix already, so --prefix doubles it, and --prune deletes the originals. Import the subfolder of that name, or remove the prefix from the source's keys.";
 
-/** In `--prefix $UNSET --dry-run`, the shell drops the variable, and the next option becomes the prefix. */
+/**
+ * In `--prefix $UNSET --dry-run`, the shell drops the variable, and the next option becomes the
+ * prefix.
+ */
 export function optionAsPrefix(prefix = ""): Problem[] {
   if (!/^--[a-z][a-z\d-]*(=|$)/.test(prefix)) return [];
   const message = `The prefix is ${printable(quote(prefix))}, which is not taken as an option. If a variable after --prefix is unset, set it, and put it in quotes.`;
@@ -32,15 +35,26 @@ export async function wrongNames(
     : await storedInOtherForms(client, created, source, prefix);
   const stored = new Set(others.map((name) => normalized(name)));
   const problems = created.filter((name) => stored.has(normalized(name))).map(normalizationProblem);
-  return doublesPrefix(plan, source, prefix) ? [{ code: "doubledPrefix", message: DOUBLED }, ...problems] : problems;
+  return doublesPrefix(plan, source, prefix)
+    ? [{ code: "doubledPrefix", message: DOUBLED }, ...problems]
+    : problems;
 }
 
-async function storedInOtherForms(client: Client, names: readonly Name[], source: KeySet, prefix: Name): Promise<Name[]> {
-  const formsOf = (name: Name): Name[] => (["NFC", "NFD"] as const).map((form) => prefix + normalized(name.slice(prefix.length), form));
-  const forms = names.flatMap(formsOf).filter((name) => !source.values.has(name) && name.length <= fixedLimits.keyBytesMax);
+async function storedInOtherForms(
+  client: Client,
+  names: readonly Name[],
+  source: KeySet,
+  prefix: Name,
+): Promise<Name[]> {
+  const formsOf = (name: Name): Name[] =>
+    (["NFC", "NFD"] as const).map((form) => prefix + normalized(name.slice(prefix.length), form));
+  const forms = names
+    .flatMap(formsOf)
+    .filter((name) => !source.values.has(name) && name.length <= fixedLimits.keyBytesMax);
   const found: Name[] = [];
   try {
-    for await (const [name, stored] of readByName(client, forms, prefix)) if (stored !== null) found.push(name);
+    for await (const [name, stored] of readByName(client, forms, prefix))
+      if (stored !== null) found.push(name);
   } catch (error) {
     // The token need only cover the names of the source.
     if (!(error instanceof RequestError && error.status === 403)) throw error;

@@ -7,7 +7,8 @@ import { CA_CERT, CA_KEY, CLIENTS } from "./folder.ts";
 
 /** A datacenter's own commands and probes connect to these. */
 const LOOPBACK = ["localhost", "127.0.0.1"];
-const HOST_NAME = /^(?=.{1,253}$)(\*\.(?=.+\.))?([a-z0-9_][a-z0-9_-]{0,62}\.)*(?!\d+$)[a-z0-9_][a-z0-9_-]{0,62}$/;
+const HOST_NAME =
+  /^(?=.{1,253}$)(\*\.(?=.+\.))?([a-z0-9_][a-z0-9_-]{0,62}\.)*(?!\d+$)[a-z0-9_][a-z0-9_-]{0,62}$/;
 
 /** `hosts` is null if the argument is only a name. */
 export type Subject = { readonly name: string; readonly hosts: readonly string[] | null };
@@ -35,15 +36,20 @@ export function checkNames(names: readonly string[]): void {
       );
     if ([CA_CERT, CA_KEY, CLIENTS].includes(name.toLowerCase()))
       throw new UsageError(`the name ${name} is reserved in the folder: choose another`);
-    if (folded.indexOf(name.toLowerCase()) < index) throw new UsageError(`${name} is given twice: give each name once`);
+    if (folded.indexOf(name.toLowerCase()) < index)
+      throw new UsageError(`${name} is given twice: give each name once`);
   }
 }
 
 function parseHost(name: string, text: string): string {
   const address = text.replace(/^\[(.*)\]$/, "$1");
   if (isIP(address) === 4) return address;
-  // The canonical form, in which the library reads it back. It does not write a zone or an embedded IPv4 address.
-  const canonical = isIP(address) === 6 && !address.includes("%") ? new SocketAddress({ address, family: "ipv6" }).address : null;
+  // The canonical form, in which the library reads it back. It does not write a zone or an embedded
+  // IPv4 address.
+  const canonical =
+    isIP(address) === 6 && !address.includes("%")
+      ? new SocketAddress({ address, family: "ipv6" }).address
+      : null;
   if (canonical !== null && !canonical.includes(".")) return canonical;
   const host = /[:/?#@\\%]/.test(text) ? "" : domainToASCII(text).replace(/\.$/, "");
   if (HOST_NAME.test(host)) return host;

@@ -1,6 +1,17 @@
-/** The folder that `epoxy secrets` keeps: the CA, a folder for each datacenter, and one for each API client in `clients`. */
+/**
+ * The folder that `epoxy secrets` keeps: the CA, a folder for each datacenter, and one for each API
+ * client in `clients`.
+ */
 import { createPublicKey, randomBytes, type X509Certificate } from "node:crypto";
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { dirname, join } from "node:path";
 import { whyUnreadable } from "../../input/unreadable.ts";
 import { validityProblems } from "../../server/access/certificates.ts";
@@ -30,12 +41,20 @@ export function newSecret(): string {
 }
 
 /** A new CA with its files, and the secrets that the datacenters share. */
-export function newCluster(): { readonly ca: FolderCa; readonly files: Files; readonly shared: Files } {
+export function newCluster(): {
+  readonly ca: FolderCa;
+  readonly files: Files;
+  readonly shared: Files;
+} {
   // The random part tells the old CA from the new one during a rotation.
   const ca: Ca = createCa(`Epoxy CA ${randomBytes(4).toString("hex")}`);
   const passphrase = secretOf(CA_PASSPHRASE);
   const key =
-    passphrase === null ? ca.key : ca.privateKey.export({ type: "pkcs8", format: "pem", cipher: "aes-256-cbc", passphrase }).toString();
+    passphrase === null
+      ? ca.key
+      : ca.privateKey
+          .export({ type: "pkcs8", format: "pem", cipher: "aes-256-cbc", passphrase })
+          .toString();
   return {
     ca: { ...ca, certificate: certificatesIn(ca.cert)[0] },
     files: { [CA_CERT]: ca.cert, [CA_KEY]: key },
@@ -44,7 +63,10 @@ export function newCluster(): { readonly ca: FolderCa; readonly files: Files; re
 }
 
 export function isNew(folder: string): boolean {
-  return ![CA_CERT, CA_KEY].some((name) => existsSync(join(folder, name))) && datacentersIn(folder).length === 0;
+  return (
+    ![CA_CERT, CA_KEY].some((name) => existsSync(join(folder, name))) &&
+    datacentersIn(folder).length === 0
+  );
 }
 
 export function readCertificates(path: string) {
@@ -55,24 +77,38 @@ export function readCertificates(path: string) {
 export function readCa(folder: string): FolderCa {
   const certPath = join(folder, CA_CERT);
   const keyPath = join(folder, CA_KEY);
-  if (isNew(folder)) throw new CommandError(`${folder} has no CA: give the folder that \`epoxy secrets generate\` wrote`);
+  if (isNew(folder))
+    throw new CommandError(
+      `${folder} has no CA: give the folder that \`epoxy secrets generate\` wrote`,
+    );
   const missing = [certPath, keyPath].find((path) => !existsSync(path));
-  if (missing !== undefined) throw new CommandError(`${missing} is missing, so no certificate can be issued: copy it back`);
+  if (missing !== undefined)
+    throw new CommandError(`${missing} is missing, so no certificate can be issued: copy it back`);
   const { text, parsed } = readCertificates(certPath);
   const passphrase = { variable: CA_PASSPHRASE, value: secretOf(CA_PASSPHRASE) };
-  const privateKey = readPem({ name: keyPath, path: keyPath }, "key", (pem) => privateKeyIn(pem, passphrase)).parsed;
+  const privateKey = readPem({ name: keyPath, path: keyPath }, "key", (pem) =>
+    privateKeyIn(pem, passphrase),
+  ).parsed;
   const certificate = parsed.find((each) => each.checkPrivateKey(privateKey));
-  if (certificate === undefined) throw new CommandError(`${keyPath} is not the key of ${certPath}: copy both from the same CA`);
+  if (certificate === undefined)
+    throw new CommandError(`${keyPath} is not the key of ${certPath}: copy both from the same CA`);
   const name = /^CN=(Epoxy CA \w+)$/.exec(certificate.subject)?.[1];
   if (name === undefined)
-    throw new CommandError(`${certPath} was not written by \`epoxy secrets generate\`: issue certificates with that CA's own tools`);
-  const [problem] = validityProblems(certificate, Date.now(), "rotate the CA, as SECURITY.md describes");
+    throw new CommandError(
+      `${certPath} was not written by \`epoxy secrets generate\`: issue certificates with that CA's own tools`,
+    );
+  const [problem] = validityProblems(
+    certificate,
+    Date.now(),
+    "rotate the CA, as SECURITY.md describes",
+  );
   if (problem !== undefined) throw new CommandError(`${certPath} ${problem}`);
   return { name, cert: text, certificate, privateKey, publicKey: createPublicKey(privateKey) };
 }
 
 function datacentersIn(folder: string): string[] {
-  const isDatacenter = (name: string) => SHARED.some((file) => existsSync(join(folder, name, file)));
+  const isDatacenter = (name: string) =>
+    SHARED.some((file) => existsSync(join(folder, name, file)));
   try {
     return readdirSync(folder).filter(isDatacenter).sort();
   } catch (error) {
@@ -81,7 +117,10 @@ function datacentersIn(folder: string): string[] {
   }
 }
 
-/** The secrets that a new datacenter must share with the existing ones. @throws CommandError unless all of those have the same */
+/**
+ * The secrets that a new datacenter must share with the existing ones.
+ * @throws CommandError unless all of those have the same
+ */
 export function readShared(folder: string): Files {
   const [first, ...others] = datacentersIn(folder);
   if (first === undefined)
@@ -91,8 +130,13 @@ export function readShared(folder: string): Files {
   const entries = SHARED.map((file) => {
     const path = join(folder, first, file);
     const text = readSecretFile(path);
-    const differing = others.map((name) => join(folder, name, file)).find((other) => readSecretFile(other) !== text);
-    if (differing !== undefined) throw new CommandError(`${path} and ${differing} differ: give both the content that the cluster uses`);
+    const differing = others
+      .map((name) => join(folder, name, file))
+      .find((other) => readSecretFile(other) !== text);
+    if (differing !== undefined)
+      throw new CommandError(
+        `${path} and ${differing} differ: give both the content that the cluster uses`,
+      );
     return [file, text];
   });
   return Object.fromEntries(entries);
@@ -105,11 +149,15 @@ function readSecretFile(path: string): string {
   } catch (error) {
     throw new CommandError(`${path} cannot be read: ${whyUnreadable(error)}`);
   }
-  if (lines.length === 0) throw new CommandError(`${path} is empty: copy it back from a running datacenter`);
+  if (lines.length === 0)
+    throw new CommandError(`${path} is empty: copy it back from a running datacenter`);
   return lines.join("\n");
 }
 
-/** Creates all files or none, and never overwrites one. Only certificates are readable by others. @throws CommandError */
+/**
+ * Creates all files or none, and never overwrites one. Only certificates are readable by others.
+ * @throws CommandError
+ */
 export function createFiles(folder: string, files: Files): void {
   const created: string[] = [];
   for (const [name, content] of Object.entries(files)) {
@@ -118,17 +166,31 @@ export function createFiles(folder: string, files: Files): void {
       const parent = mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
       if (parent !== undefined) created.push(parent);
       if (!existsSync(path)) created.push(path);
-      writeFileSync(path, content, { flag: "wx", mode: name.endsWith(".crt") ? 0o644 : 0o600, flush: true });
+      writeFileSync(path, content, {
+        flag: "wx",
+        mode: name.endsWith(".crt") ? 0o644 : 0o600,
+        flush: true,
+      });
     } catch (error) {
       for (const each of created.reverse()) if (existsSync(each)) rmSync(each, { recursive: true });
-      throw new CommandError(`${path} cannot be written: ${whyUnreadable(error)}. Nothing was changed`);
+      throw new CommandError(
+        `${path} cannot be written: ${whyUnreadable(error)}. Nothing was changed`,
+      );
     }
   }
 }
 
-/** Writes all certificates before it renames any, so that a process that reloads one never reads a part of it. @throws CommandError */
+/**
+ * Writes all certificates before it renames any, so that a process that reloads one never reads a
+ * part of it.
+ * @throws CommandError
+ */
 export function replaceCertificates(folder: string, files: Files): void {
   const suffix = `.${randomBytes(4).toString("hex")}.crt`;
-  createFiles(folder, Object.fromEntries(Object.entries(files).map(([name, content]) => [name + suffix, content])));
-  for (const name of Object.keys(files)) renameSync(join(folder, name + suffix), join(folder, name));
+  createFiles(
+    folder,
+    Object.fromEntries(Object.entries(files).map(([name, content]) => [name + suffix, content])),
+  );
+  for (const name of Object.keys(files))
+    renameSync(join(folder, name + suffix), join(folder, name));
 }

@@ -1,5 +1,15 @@
-/** Creates a CA and issues certificates (RFC 5280) without openssl, which the container image lacks. Node signs, and a library writes the DER. */
-import { createHash, generateKeyPairSync, type KeyObject, randomBytes, sign, X509Certificate } from "node:crypto";
+/**
+ * Creates a CA and issues certificates (RFC 5280) without openssl, which the container image lacks.
+ * Node signs, and a library writes the DER.
+ */
+import {
+  createHash,
+  generateKeyPairSync,
+  type KeyObject,
+  randomBytes,
+  sign,
+  X509Certificate,
+} from "node:crypto";
 import { isIP } from "node:net";
 import { AsnConvert, OctetString } from "@peculiar/asn1-schema";
 import * as x509 from "@peculiar/asn1-x509";
@@ -35,12 +45,28 @@ export function createCa(name: string): Ca {
 }
 
 /** By default for a new key, for a year, and for both servers and clients. */
-export function issue(ca: Issuer, hosts: readonly string[], given: Partial<Profile> = {}, keys: KeyPair = newKeyPair()): Issued {
-  return { cert: certify(ca, hosts, given, keys.publicKey), key: keys.privateKey.export({ type: "pkcs8", format: "pem" }).toString() };
+export function issue(
+  ca: Issuer,
+  hosts: readonly string[],
+  given: Partial<Profile> = {},
+  keys: KeyPair = newKeyPair(),
+): Issued {
+  return {
+    cert: certify(ca, hosts, given, keys.publicKey),
+    key: keys.privateKey.export({ type: "pkcs8", format: "pem" }).toString(),
+  };
 }
 
-/** Like `issue`, for a key of which only the public part is known. @returns the certificate in PEM form */
-export function certify(ca: Issuer, hosts: readonly string[], given: Partial<Profile>, publicKey: KeyObject): string {
+/**
+ * Like `issue`, for a key of which only the public part is known.
+ * @returns the certificate in PEM form
+ */
+export function certify(
+  ca: Issuer,
+  hosts: readonly string[],
+  given: Partial<Profile>,
+  publicKey: KeyObject,
+): string {
   const profile: Profile = {
     subject: hosts[0] ?? "",
     hosts,
@@ -51,7 +77,8 @@ export function certify(ca: Issuer, hosts: readonly string[], given: Partial<Pro
     ...given,
   };
   // X.509 has no fractions of a second.
-  const timeAfter = (days: number) => new Date(Math.floor((profile.fromMs + days * DAY_MS) / 1_000) * 1_000);
+  const timeAfter = (days: number) =>
+    new Date(Math.floor((profile.fromMs + days * DAY_MS) / 1_000) * 1_000);
   const signature = new x509.AlgorithmIdentifier({ algorithm: ECDSA_WITH_SHA256 });
   const tbsCertificate = new x509.TBSCertificate({
     version: x509.Version.v3,
@@ -66,13 +93,19 @@ export function certify(ca: Issuer, hosts: readonly string[], given: Partial<Pro
       extension(x509.id_ce_subjectKeyIdentifier, new x509.SubjectKeyIdentifier(keyIdOf(publicKey))),
       extension(
         x509.id_ce_authorityKeyIdentifier,
-        new x509.AuthorityKeyIdentifier({ keyIdentifier: new x509.KeyIdentifier(keyIdOf(ca.publicKey)) }),
+        new x509.AuthorityKeyIdentifier({
+          keyIdentifier: new x509.KeyIdentifier(keyIdOf(ca.publicKey)),
+        }),
       ),
       ...(profile.isCa ? caExtensions() : leafExtensions(profile)),
     ]),
   });
-  const signatureValue = Uint8Array.from(sign("sha256", Buffer.from(AsnConvert.serialize(tbsCertificate)), ca.privateKey)).buffer;
-  const der = AsnConvert.serialize(new x509.Certificate({ tbsCertificate, signatureAlgorithm: signature, signatureValue }));
+  const signatureValue = Uint8Array.from(
+    sign("sha256", Buffer.from(AsnConvert.serialize(tbsCertificate)), ca.privateKey),
+  ).buffer;
+  const der = AsnConvert.serialize(
+    new x509.Certificate({ tbsCertificate, signatureAlgorithm: signature, signatureValue }),
+  );
   return new X509Certificate(Buffer.from(der)).toString();
 }
 
@@ -89,24 +122,39 @@ export function hostsIn({ raw }: X509Certificate): string[] {
 function caExtensions(): x509.Extension[] {
   return [
     extension(x509.id_ce_basicConstraints, new x509.BasicConstraints({ cA: true }), true),
-    extension(x509.id_ce_keyUsage, new x509.KeyUsage(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign), true),
+    extension(
+      x509.id_ce_keyUsage,
+      new x509.KeyUsage(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign),
+      true,
+    ),
   ];
 }
 
 function leafExtensions({ hosts, usedBy }: Profile): x509.Extension[] {
-  const names = hosts.map((host) => new x509.GeneralName(isIP(host) === 0 ? { dNSName: host } : { iPAddress: host }));
+  const names = hosts.map(
+    (host) => new x509.GeneralName(isIP(host) === 0 ? { dNSName: host } : { iPAddress: host }),
+  );
   return [
-    ...(names.length === 0 ? [] : [extension(x509.id_ce_subjectAltName, new x509.SubjectAlternativeName(names))]),
+    ...(names.length === 0
+      ? []
+      : [extension(x509.id_ce_subjectAltName, new x509.SubjectAlternativeName(names))]),
     extension(x509.id_ce_extKeyUsage, new x509.ExtendedKeyUsage(usedBy.map((side) => USAGE[side]))),
   ];
 }
 
 function extension(extnID: string, value: object, critical = false): x509.Extension {
-  return new x509.Extension({ extnID, critical, extnValue: new OctetString(AsnConvert.serialize(value)) });
+  return new x509.Extension({
+    extnID,
+    critical,
+    extnValue: new OctetString(AsnConvert.serialize(value)),
+  });
 }
 
 function nameOf(commonName: string): x509.Name {
-  const attribute = new x509.AttributeTypeAndValue({ type: COMMON_NAME, value: new x509.AttributeValue({ utf8String: commonName }) });
+  const attribute = new x509.AttributeTypeAndValue({
+    type: COMMON_NAME,
+    value: new x509.AttributeValue({ utf8String: commonName }),
+  });
   return new x509.Name([new x509.RelativeDistinguishedName([attribute])]);
 }
 

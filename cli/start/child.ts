@@ -9,7 +9,8 @@ import { exit, stackOf, UsageError } from "../exit.ts";
 import type { FromChild, PassedFiles, Role, ToChild } from "./messages.ts";
 
 export async function runChild(role: Role, flags: Flags, awaitsFiles: boolean): Promise<void> {
-  if (process.send === undefined) throw new UsageError(`--child is internal to epoxy start: run \`epoxy ${role}\` instead`);
+  if (process.send === undefined)
+    throw new UsageError(`--child is internal to epoxy start: run \`epoxy ${role}\` instead`);
   const lifecycle = followSupervisor();
   if (awaitsFiles) {
     const { files } = await new Promise<PassedFiles>((resolve) => process.once("message", resolve));
@@ -19,7 +20,8 @@ export async function runChild(role: Role, flags: Flags, awaitsFiles: boolean): 
     const { settingsOf } = await import("../commands/config.ts");
     const load = () => settingsOf(flags, role);
     const settings = load();
-    if (role === "server") await (await import("../../server/run-server.ts")).runServer(settings, load, lifecycle);
+    if (role === "server")
+      await (await import("../../server/run-server.ts")).runServer(settings, load, lifecycle);
     else await (await import("../../server/run-worker.ts")).runWorker(settings, load, lifecycle);
     process.exit(exit.done);
   } catch (error) {
@@ -44,7 +46,8 @@ function followSupervisor(): () => Lifecycle {
   });
   process.on("SIGTERM", stop).on("SIGINT", stop);
   process.on("SIGHUP", () => undefined);
-  // The channel closes when the supervisor is killed. The child dies at once too, so that its ports are free for the next start.
+  // The channel closes when the supervisor is killed. The child dies at once too, so that its ports
+  // are free for the next start.
   const die = () => void process.kill(process.pid, "SIGKILL");
   process.on("disconnect", die);
   if (!process.connected) die();
@@ -64,8 +67,10 @@ function send(message: FromChild, then: () => void = () => {}): void {
 }
 
 function failureOf(error: unknown): FromChild {
-  if (error instanceof UsageError || error instanceof ListenError) return { kind: "failed", cause: error.message, isPermanent: true };
+  if (error instanceof UsageError || error instanceof ListenError)
+    return { kind: "failed", cause: error.message, isPermanent: true };
   // A wrong identity and a refused bootstrap are badRequest. An unavailable store has other codes.
-  if (error instanceof EpoxyError) return { kind: "failed", cause: error.message, isPermanent: error.code === "badRequest" };
+  if (error instanceof EpoxyError)
+    return { kind: "failed", cause: error.message, isPermanent: error.code === "badRequest" };
   return { kind: "failed", cause: stackOf(error), isPermanent: false };
 }

@@ -4,8 +4,8 @@ export const ROLES = ["server", "worker"] as const;
 export type Role = (typeof ROLES)[number];
 
 /**
- * Signals are not forwarded as signals: SIGHUP would kill a child that is still loading, and a service manager that signals every process
- * would make the forwarded SIGTERM a second one.
+ * Signals are not forwarded as signals: SIGHUP would kill a child that is still loading, and a
+ * service manager that signals every process would make the forwarded SIGTERM a second one.
  *
  * - `reload` stands for SIGHUP.
  * - `drain` starts the server's shutdown delay.
@@ -14,8 +14,9 @@ export type Role = (typeof ROLES)[number];
 export type ToChild = "reload" | "drain" | "stop";
 
 /**
- * The first message to a child with `--awaits-files`: the content, in base64 and by path, of the files that only the supervisor can read,
- * such as pipes. It is optional, because after an upgrade or rollback in place a supervisor restarts children of another release.
+ * The first message to a child with `--awaits-files`: the content, in base64 and by path, of the
+ * files that only the supervisor can read, such as pipes. It is optional, because after an upgrade
+ * or rollback in place a supervisor restarts children of another release.
  */
 export type PassedFiles = { readonly files: Readonly<Record<string, string>> };
 

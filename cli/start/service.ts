@@ -10,10 +10,16 @@ import type { PassedFiles, Role } from "./messages.ts";
 import { spawnChild } from "./spawn-child.ts";
 import { supervise } from "./supervisor.ts";
 
-/** These paths name a file descriptor of this process. In a child, the same number is another file or none. */
+/**
+ * These paths name a file descriptor of this process. In a child, the same number is another file
+ * or none.
+ */
 const DESCRIPTOR = /^\/(dev\/stdin$|dev\/fd\/|proc\/self\/fd\/)/;
 
-export type Service = { onSignal(signal: NodeJS.Signals): void; readonly exitCode: Promise<number> };
+export type Service = {
+  onSignal(signal: NodeJS.Signals): void;
+  readonly exitCode: Promise<number>;
+};
 
 /** @throws UsageError with every wrong setting, before any process is started */
 export function startService(flags: Flags): Service {
@@ -27,7 +33,8 @@ export function startService(flags: Flags): Service {
     else if (line.trim() !== "") log.error({ child, output: line }, `output of the ${child}`);
   };
   // The relay drops lines when its buffer is full, so the audit log bypasses it.
-  const stdoutOf = (child: Role) => (child === "server" && settings.auditLog === STDOUT ? "inherit" : "pipe");
+  const stdoutOf = (child: Role) =>
+    child === "server" && settings.auditLog === STDOUT ? "inherit" : "pipe";
   const spawn: Parameters<typeof supervise>[0]["spawn"] = (role, events) =>
     spawnChild(role, flags, passed, events, { onLine: relay(role), stdout: stdoutOf(role) });
   const supervisor = supervise({ spawn, clock: systemClock, log, shutdownDelayMs });
@@ -48,7 +55,10 @@ export function startService(flags: Flags): Service {
 }
 
 /** The checks of a server include those of a worker. */
-function checkSettings(flags: Flags): { readonly settings: Settings; readonly passed: PassedFiles } {
+function checkSettings(flags: Flags): {
+  readonly settings: Settings;
+  readonly passed: PassedFiles;
+} {
   const files: Record<string, string> = {};
   const readFile = (path: string) => {
     const bytes = readSettingsFile(path);
@@ -56,7 +66,10 @@ function checkSettings(flags: Flags): { readonly settings: Settings; readonly pa
     return bytes;
   };
   try {
-    return { settings: loadSettings({ flags, environment: process.env, readFile }), passed: { files } };
+    return {
+      settings: loadSettings({ flags, environment: process.env, readFile }),
+      passed: { files },
+    };
   } catch (error) {
     throw error instanceof ConfigError ? new UsageError(error.message) : error;
   }

@@ -1,4 +1,7 @@
-/** The policy of `epoxy start`: when the server and the worker are restarted, and in which order they stop. It does no I/O itself. */
+/**
+ * The policy of `epoxy start`: when the server and the worker are restarted, and in which order
+ * they stop. It does no I/O itself.
+ */
 import type { Clock, Logger } from "../../proposals/ports.ts";
 import { type FromChild, ROLES, type Role, type ToChild } from "./messages.ts";
 
@@ -6,10 +9,17 @@ const BACKOFF_MIN_MS = 500;
 const BACKOFF_MAX_MS = 10_000;
 /** A child that has run this long after its start is restarted with the shortest backoff again. */
 const STABLE_MS = 30_000;
-/** The time for a graceful shutdown, before SIGKILL. A server or worker bounds its own shutdown to less than this. */
+/**
+ * The time for a graceful shutdown, before SIGKILL. A server or worker bounds its own shutdown to
+ * less than this.
+ */
 const STOP_MS = 18_000;
 
-export type Child = { readonly pid: number | undefined; send(message: ToChild): void; kill(): void };
+export type Child = {
+  readonly pid: number | undefined;
+  send(message: ToChild): void;
+  kill(): void;
+};
 export type ChildEvents = { onMessage(message: FromChild): void; onExit(how: string): void };
 
 export type SupervisorDeps = {
@@ -21,9 +31,14 @@ export type SupervisorDeps = {
 
 export type Supervisor = {
   reload(): void;
-  /** The first call starts the shutdown delay, the second ends it, and the third kills the children. */
+  /**
+   * The first call starts the shutdown delay, the second ends it, and the third kills the children.
+   */
   stop(): void;
-  /** Resolves when all children have exited: with the cause of a failure, or with null after a graceful shutdown. */
+  /**
+   * Resolves when all children have exited: with the cause of a failure, or with null after a
+   * graceful shutdown.
+   */
   readonly ended: Promise<string | null>;
 };
 
@@ -52,8 +67,10 @@ export function supervise(deps: SupervisorDeps): Supervisor {
   });
 
   function onExit(slot: Slot, how: string, failure: Failure | null): void {
-    if (phase !== "running") return slot === server && phase === "draining" ? stopChildren() : endIfStopped();
-    // A worker that cannot be restarted, such as after a wrong edit of the config file, must not take a working server down.
+    if (phase !== "running")
+      return slot === server && phase === "draining" ? stopChildren() : endIfStopped();
+    // A worker that cannot be restarted, such as after a wrong edit of the config file, must not
+    // take a working server down.
     if (failure?.isPermanent && (slot === server || !slot.hasEverStarted)) {
       cause = `the ${slot.role} cannot start: ${failure.cause}`;
       stopChildren();
@@ -95,7 +112,13 @@ export function supervise(deps: SupervisorDeps): Supervisor {
     },
     stop() {
       if (phase === "stopping") return killChildren();
-      if (phase === "draining" || shutdownDelayMs === 0 || server.child === null || server.startedMs === null) return stopChildren();
+      if (
+        phase === "draining" ||
+        shutdownDelayMs === 0 ||
+        server.child === null ||
+        server.startedMs === null
+      )
+        return stopChildren();
       // The worker runs during the delay, because the server still accepts membership changes.
       enter("draining", shutdownDelayMs, stopChildren);
       server.child.send("drain");
@@ -104,7 +127,14 @@ export function supervise(deps: SupervisorDeps): Supervisor {
 }
 
 function newSlot(role: Role): Slot {
-  return { role, child: null, startedMs: null, hasEverStarted: false, backoffMs: BACKOFF_MIN_MS, cancelRestart: () => {} };
+  return {
+    role,
+    child: null,
+    startedMs: null,
+    hasEverStarted: false,
+    backoffMs: BACKOFF_MIN_MS,
+    cancelRestart: () => {},
+  };
 }
 
 function launch(
@@ -130,10 +160,22 @@ function launch(
   log.info({ child: slot.role, childPid: slot.child.pid }, `the ${slot.role} is starting`);
 }
 
-/** Exponential backoff. There is no limit on restarts, because the store may be down for a long time. */
-function restartLater({ clock, log }: SupervisorDeps, slot: Slot, cause: string, restart: () => void): void {
-  if (slot.startedMs !== null && clock.monotonicMs() - slot.startedMs >= STABLE_MS) slot.backoffMs = BACKOFF_MIN_MS;
-  log.error({ child: slot.role, error: cause, restartInMs: slot.backoffMs }, `the ${slot.role} has exited, and will be restarted`);
+/**
+ * Exponential backoff. There is no limit on restarts, because the store may be down for a long
+ * time.
+ */
+function restartLater(
+  { clock, log }: SupervisorDeps,
+  slot: Slot,
+  cause: string,
+  restart: () => void,
+): void {
+  if (slot.startedMs !== null && clock.monotonicMs() - slot.startedMs >= STABLE_MS)
+    slot.backoffMs = BACKOFF_MIN_MS;
+  log.error(
+    { child: slot.role, error: cause, restartInMs: slot.backoffMs },
+    `the ${slot.role} has exited, and will be restarted`,
+  );
   slot.cancelRestart = clock.after(slot.backoffMs, restart);
   slot.backoffMs = Math.min(2 * slot.backoffMs, BACKOFF_MAX_MS);
 }

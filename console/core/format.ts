@@ -11,7 +11,9 @@ export function formatDuration(ms: number): string {
   const minutes = Math.floor(seconds / 60);
   if (minutes < 60) return `${minutes} min ${seconds % 60} s`;
   const hours = Math.floor(minutes / 60);
-  return hours < 24 ? `${hours} h ${minutes % 60} min` : `${Math.floor(hours / 24)} d ${hours % 24} h`;
+  return hours < 24
+    ? `${hours} h ${minutes % 60} min`
+    : `${Math.floor(hours / 24)} d ${hours % 24} h`;
 }
 
 /** "14:05:09", in the browser's time zone. */
@@ -34,7 +36,9 @@ export function formatHour(wallMs: number): string {
 export function formatZone(wallMs: number): string {
   const behindMinutes = new Date(wallMs).getTimezoneOffset();
   const minutes = Math.abs(behindMinutes);
-  return minutes === 0 ? "UTC" : `${behindMinutes > 0 ? "-" : "+"}${twoDigits(Math.floor(minutes / 60))}:${twoDigits(minutes % 60)}`;
+  return minutes === 0
+    ? "UTC"
+    : `${behindMinutes > 0 ? "-" : "+"}${twoDigits(Math.floor(minutes / 60))}:${twoDigits(minutes % 60)}`;
 }
 
 function formatDate(wallMs: number): string {

@@ -1,4 +1,7 @@
-/** The client of this tab and the permissions of its token. The console calls only the server that it came from. */
+/**
+ * The client of this tab and the permissions of its token. The console calls only the server that
+ * it came from.
+ */
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";
 import { type Client, createClient, type WireBytes } from "../../epoxy-client/src/client.ts";
@@ -11,12 +14,19 @@ type Scope = SessionView["permissions"][number]["scope"];
 
 export type Session = SessionView & {
   readonly client: Client;
-  /** Whether the token has this scope for the key, or for all keys with the prefix. Routes without a key need it for all keys. */
+  /**
+   * Whether the token has this scope for the key, or for all keys with the prefix. Routes without a
+   * key need it for all keys.
+   */
   may(scope: Scope, keyOrPrefix?: WireBytes): boolean;
   /** Whether the token may write any keys, such as the destination of a copy. */
   readonly mayWriteSome: boolean;
   /** Calls a route for which the client has no method. @throws RequestError */
-  get<T>(path: string, query?: Readonly<Record<string, WireBytes | undefined>>, signal?: AbortSignal): Promise<T>;
+  get<T>(
+    path: string,
+    query?: Readonly<Record<string, WireBytes | undefined>>,
+    signal?: AbortSignal,
+  ): Promise<T>;
 };
 
 /** The API, including the path prefix of a proxy. */
@@ -24,7 +34,9 @@ export const API_URL: string = new URL(".", location.href).href.replace(/\/$/, "
 const SCOPES: readonly Scope[] = ["read", "write", "admin"];
 /** Several clusters may be served below different prefixes of one origin. */
 const TOKEN_ITEM = `epoxy-token ${API_URL}`;
-/** With a single endpoint, further attempts would only delay the message that the user should see. */
+/**
+ * With a single endpoint, further attempts would only delay the message that the user should see.
+ */
 const ATTEMPTS_MAX = 3;
 
 export const SessionContext = createContext<Session | null>(null);
@@ -48,15 +60,29 @@ export async function openSession(token: string | null): Promise<Session> {
   const client = createClient({ endpoints: [API_URL], token, maxAttempts: ATTEMPTS_MAX });
   const get: Session["get"] = async <T>(path: string, query = {}, signal?: AbortSignal) => {
     const parameters = queryOf(query);
-    const json = jsonOf(await client.raw(parameters === "" ? path : `${path}?${parameters}`, { signal }));
-    if (json === undefined) throw new Error(`the response to ${path} is not JSON: check the proxy in front of this server`);
+    const json = jsonOf(
+      await client.raw(parameters === "" ? path : `${path}?${parameters}`, { signal }),
+    );
+    if (json === undefined)
+      throw new Error(
+        `the response to ${path} is not JSON: check the proxy in front of this server`,
+      );
     return json as T;
   };
   try {
     const view = await get<SessionView>("/console/session");
     const may: Session["may"] = (wanted, keyOrPrefix = "") =>
-      view.permissions.some(({ scope, prefix }) => SCOPES.indexOf(scope) >= SCOPES.indexOf(wanted) && startsWith(keyOrPrefix, prefix));
-    return { ...view, client, may, mayWriteSome: view.permissions.some(({ scope }) => scope !== "read"), get };
+      view.permissions.some(
+        ({ scope, prefix }) =>
+          SCOPES.indexOf(scope) >= SCOPES.indexOf(wanted) && startsWith(keyOrPrefix, prefix),
+      );
+    return {
+      ...view,
+      client,
+      may,
+      mayWriteSome: view.permissions.some(({ scope }) => scope !== "read"),
+      get,
+    };
   } catch (error) {
     void client.close();
     throw error;

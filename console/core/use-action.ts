@@ -10,7 +10,10 @@ export type Action = {
 };
 
 export function useAction(): Action {
-  const [state, setState] = useState<Pick<Action, "isBusy" | "error">>({ isBusy: false, error: null });
+  const [state, setState] = useState<Pick<Action, "isBusy" | "error">>({
+    isBusy: false,
+    error: null,
+  });
   const isInFlight = useRef(false);
   const finish = (error: unknown): void => {
     isInFlight.current = false;

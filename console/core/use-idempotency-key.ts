@@ -12,14 +12,22 @@ export function useIdempotencyKey(): WithKey {
     const identity = JSON.stringify(request);
     const earlier = unresolved.current?.identity === identity ? unresolved.current : null;
     // Not `randomUUID`, which a page that is served over plain HTTP lacks.
-    unresolved.current = earlier ?? { identity, key: hexOf(crypto.getRandomValues(new Uint8Array(16))) };
+    unresolved.current = earlier ?? {
+      identity,
+      key: hexOf(crypto.getRandomValues(new Uint8Array(16))),
+    };
     try {
       const result = await send(unresolved.current.key);
       unresolved.current = null;
       return result;
     } catch (error) {
-      // A retry that was refused says nothing about the earlier attempt, unless it is that attempt's recorded result.
-      if (error instanceof NothingHappened && (earlier === null || error.code === "preconditionFailed")) unresolved.current = null;
+      // A retry that was refused says nothing about the earlier attempt, unless it is that
+      // attempt's recorded result.
+      if (
+        error instanceof NothingHappened &&
+        (earlier === null || error.code === "preconditionFailed")
+      )
+        unresolved.current = null;
       throw error;
     }
   };

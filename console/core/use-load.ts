@@ -2,19 +2,31 @@
 import { useEffect, useState } from "preact/hooks";
 
 export type Loaded<T> = {
-  /** The last result. It stays while a reload is in flight or has failed. Undefined until there is one. */
+  /**
+   * The last result. It stays while a reload is in flight or has failed. Undefined until there is
+   * one.
+   */
   readonly data: T | undefined;
   /** Why the last attempt failed; null if it succeeded. */
   readonly error: unknown;
   reload(): void;
 };
-type State<T> = { readonly identity: string; readonly data: T | undefined; readonly error: unknown };
+type State<T> = {
+  readonly identity: string;
+  readonly data: T | undefined;
+  readonly error: unknown;
+};
 
 /**
  * @param inputs JSON values. When they change, the request is aborted and the result is dropped
- * @param everyMs the pause between the end of a request and the next one. A hidden tab does not poll
+ * @param everyMs the pause between the end of a request and the next one. A hidden tab does not
+ *   poll
  */
-export function useLoad<T>(load: (signal: AbortSignal) => Promise<T>, inputs: readonly unknown[], everyMs?: number): Loaded<T> {
+export function useLoad<T>(
+  load: (signal: AbortSignal) => Promise<T>,
+  inputs: readonly unknown[],
+  everyMs?: number,
+): Loaded<T> {
   const identity = JSON.stringify(inputs);
   const [state, setState] = useState<State<T>>({ identity, data: undefined, error: null });
   const [reloads, setReloads] = useState(0);
@@ -27,12 +39,18 @@ export function useLoad<T>(load: (signal: AbortSignal) => Promise<T>, inputs: re
         const data = await load(signal);
         if (!signal.aborted) setState({ identity, data, error: null });
       } catch (error) {
-        if (!signal.aborted) setState((last) => ({ identity, data: last.identity === identity ? last.data : undefined, error }));
+        if (!signal.aborted)
+          setState((last) => ({
+            identity,
+            data: last.identity === identity ? last.data : undefined,
+            error,
+          }));
       }
       if (everyMs !== undefined && !signal.aborted) timer = setTimeout(runWhenVisible, everyMs);
     };
     const runWhenVisible = (): void => {
-      if (document.hidden) document.addEventListener("visibilitychange", runWhenVisible, { once: true, signal });
+      if (document.hidden)
+        document.addEventListener("visibilitychange", runWhenVisible, { once: true, signal });
       else void run();
     };
     void run();

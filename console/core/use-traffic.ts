@@ -1,4 +1,7 @@
-/** The traffic history of this tab. It is recorded on every screen, and kept in `sessionStorage` so that it survives a reload. */
+/**
+ * The traffic history of this tab. It is recorded on every screen, and kept in `sessionStorage` so
+ * that it survives a reload.
+ */
 import { useMemo } from "preact/hooks";
 import type { ClusterState } from "./cluster.ts";
 import { API_URL } from "./session.ts";

@@ -1,6 +1,6 @@
 /**
- * The event stream of this tab. Browsers allow six connections to a host for all tabs together. So a screen uses this hook at most once, and
- * the stream is closed while the tab is hidden.
+ * The event stream of this tab. Browsers allow six connections to a host for all tabs together. So
+ * a screen uses this hook at most once, and the stream is closed while the tab is hidden.
  */
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { WatchEvent, WatchOptions } from "../../epoxy-client/src/client.ts";
@@ -11,7 +11,8 @@ export type WatchState = { readonly isLive: boolean; readonly error: unknown };
 const REOPEN_MS = 2_000;
 
 /**
- * The first event is a `gap`, and so is the first after the stream was reopened: load the current state then.
+ * The first event is a `gap`, and so is the first after the stream was reopened: load the current
+ * state then.
  *
  * @param options null closes the stream
  * @param whileHidden keeps it open in a hidden tab, for a screen that shows the events themselves
@@ -47,7 +48,8 @@ export function useWatch(
       }
     };
     void follow();
-    // A page in the back/forward cache keeps its connections, and is frozen before it could render again.
+    // A page in the back/forward cache keeps its connections, and is frozen before it could render
+    // again.
     addEventListener("pagehide", () => controller.abort(), { signal });
     return () => controller.abort();
   }, [client, JSON.stringify(options), isActive, restores]);
@@ -63,7 +65,11 @@ function usePageState(): { readonly isHidden: boolean; readonly restores: number
     const { signal } = controller;
     setHidden(document.hidden);
     document.addEventListener("visibilitychange", () => setHidden(document.hidden), { signal });
-    addEventListener("pageshow", ({ persisted }) => persisted && setRestores((count) => count + 1), { signal });
+    addEventListener(
+      "pageshow",
+      ({ persisted }) => persisted && setRestores((count) => count + 1),
+      { signal },
+    );
     return () => controller.abort();
   }, []);
   return { isHidden, restores };

@@ -17,8 +17,8 @@ export function ErrorBoundary({ part, retryOn, children }: Props): JSX.Element {
   if (error === undefined) return <>{children}</>;
   return (
     <Notice tone="bad">
-      <strong>The console cannot show {part}.</strong> Reload the page, since the server may have been upgraded. If that does not help,
-      report this error: <code>{messageOf(error)}</code>
+      <strong>The console cannot show {part}.</strong> Reload the page, since the server may have
+      been upgraded. If that does not help, report this error: <code>{messageOf(error)}</code>
     </Notice>
   );
 }

@@ -1,4 +1,7 @@
-/** What surrounds every screen: the navigation, the serving datacenter, the token's scope and the health banner. */
+/**
+ * What surrounds every screen: the navigation, the serving datacenter, the token's scope and the
+ * health banner.
+ */
 import "./frame.css";
 import type { JSX } from "preact";
 import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
@@ -19,8 +22,11 @@ export function Frame({ onSignOut }: { readonly onSignOut: (() => void) | null }
   const route = useRoute();
   const main = useRef<HTMLElement>(null);
   const seesCluster = session.may("read");
-  const load = async (signal: AbortSignal) => (seesCluster ? session.get<ClusterState>("/console/overview", {}, signal) : undefined);
-  const cluster = useLoad(load, [seesCluster], seesCluster ? POLL_MS : undefined) as ReturnType<typeof useLoad<ClusterState>>;
+  const load = async (signal: AbortSignal) =>
+    seesCluster ? session.get<ClusterState>("/console/overview", {}, signal) : undefined;
+  const cluster = useLoad(load, [seesCluster], seesCluster ? POLL_MS : undefined) as ReturnType<
+    typeof useLoad<ClusterState>
+  >;
   const allowed = screens.filter(({ needsAllKeys }) => seesCluster || !needsAllKeys);
   const screen = allowed.find(({ name }) => name === route.screen);
   const shown = useRef(route.screen);
@@ -28,7 +34,8 @@ export function Frame({ onSignOut }: { readonly onSignOut: (() => void) | null }
     if (!seesCluster && route.screen === "overview") navigate(hrefOf("keys"), { replace: true });
   }, [route.screen, seesCluster]);
   useLayoutEffect(() => {
-    // As after loading a page, keyboard users and screen readers continue at the new content. A later effect could steal the focus.
+    // As after loading a page, keyboard users and screen readers continue at the new content. A
+    // later effect could steal the focus.
     if (shown.current !== route.screen) main.current?.focus();
     shown.current = route.screen;
   }, [route.screen]);
@@ -52,7 +59,9 @@ export function Frame({ onSignOut }: { readonly onSignOut: (() => void) | null }
             <LearnerBanner />
           </ErrorBoundary>
           {screen === undefined ? (
-            <PageHeader title="No such view">This URL names no view, or one that needs a token for all keys.</PageHeader>
+            <PageHeader title="No such view">
+              This URL names no view, or one that needs a token for all keys.
+            </PageHeader>
           ) : (
             <ErrorBoundary part="this view" retryOn={route}>
               <screen.Component route={route} />
@@ -64,7 +73,13 @@ export function Frame({ onSignOut }: { readonly onSignOut: (() => void) | null }
   );
 }
 
-function Navigation({ allowed, current }: { readonly allowed: readonly Screen[]; readonly current: string }): JSX.Element {
+function Navigation({
+  allowed,
+  current,
+}: {
+  readonly allowed: readonly Screen[];
+  readonly current: string;
+}): JSX.Element {
   return (
     <nav aria-label="Screens">
       {allowed
@@ -88,13 +103,28 @@ function JumpToKey(): JSX.Element {
   };
   return (
     <form class="jump" onSubmit={jump}>
-      <input ref={input} aria-label="Go to a key or folder" placeholder="Go to key" autocomplete="off" autocapitalize="off" required />
+      <input
+        ref={input}
+        aria-label="Go to a key or folder"
+        placeholder="Go to key"
+        autocomplete="off"
+        autocapitalize="off"
+        required
+      />
     </form>
   );
 }
 
-function SessionInfo({ session, onSignOut }: { readonly session: Session; readonly onSignOut: (() => void) | null }): JSX.Element {
-  const scopes = session.permissions.map(({ scope, prefix }) => (prefix === "" ? scope : `${scope} on ${labelOf(prefix, 40)}`));
+function SessionInfo({
+  session,
+  onSignOut,
+}: {
+  readonly session: Session;
+  readonly onSignOut: (() => void) | null;
+}): JSX.Element {
+  const scopes = session.permissions.map(({ scope, prefix }) =>
+    prefix === "" ? scope : `${scope} on ${labelOf(prefix, 40)}`,
+  );
   return (
     <div class="session">
       {session.datacenter !== null && (

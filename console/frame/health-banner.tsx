@@ -1,4 +1,6 @@
-/** The banners above every screen. They appear only when something is wrong, or cannot be done here. */
+/**
+ * The banners above every screen. They appear only when something is wrong, or cannot be done here.
+ */
 import type { JSX } from "preact";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import type { Assessment } from "../../health/assess.ts";
@@ -13,15 +15,22 @@ import { messageOf, Notice, sentenceOf } from "../ui/notice.tsx";
 export function HealthBanner({ isOverview }: { readonly isOverview: boolean }): JSX.Element | null {
   const { data, error } = useCluster();
   const health = useHealth();
-  // The banner is on every screen, so the charts of the overview have no gap after a visit to another one.
+  // The banner is on every screen, so the charts of the overview have no gap after a visit to
+  // another one.
   useTraffic(data);
   if (error !== null) {
     const responds = error instanceof RequestError && error.status !== null && error.status < 500;
     return (
       <Notice tone="bad">
-        <strong>{responds ? "This server refuses to report the cluster's health." : "This server cannot be reached."}</strong>{" "}
-        {responds ? sentenceOf(messageOf(error)) : "Check that it runs, or open the console of another datacenter."} What you see may be out
-        of date.
+        <strong>
+          {responds
+            ? "This server refuses to report the cluster's health."
+            : "This server cannot be reached."}
+        </strong>{" "}
+        {responds
+          ? sentenceOf(messageOf(error))
+          : "Check that it runs, or open the console of another datacenter."}{" "}
+        What you see may be out of date.
       </Notice>
     );
   }
@@ -30,7 +39,8 @@ export function HealthBanner({ isOverview }: { readonly isOverview: boolean }): 
   if (tone === "good" || tone === "neutral") return null;
   return (
     <Notice tone={tone}>
-      <strong>{label}.</strong> <Sentence text={whatIsWrong(health)} /> <a href={hrefOf("overview")}>See what to do</a>
+      <strong>{label}.</strong> <Sentence text={whatIsWrong(health)} />{" "}
+      <a href={hrefOf("overview")}>See what to do</a>
     </Notice>
   );
 }
@@ -38,12 +48,19 @@ export function HealthBanner({ isOverview }: { readonly isOverview: boolean }): 
 /** A learner is healthy, but refuses writes and watches. */
 export function LearnerBanner(): JSX.Element | null {
   if (useCluster().data?.cluster.replica.status !== "learning") return null;
-  return <Notice tone="neutral">This datacenter is a learner. To write keys or follow their changes, open the console of a voter.</Notice>;
+  return (
+    <Notice tone="neutral">
+      This datacenter is a learner. To write keys or follow their changes, open the console of a
+      voter.
+    </Notice>
+  );
 }
 
 /** The summary covers only what affects reads and writes. */
 function whatIsWrong({ summary, problems: [first], cluster, members }: Assessment): string {
   if (summary.state !== "healthy" || first === undefined) return summary.text;
   if (first.check === "reconfiguration") return describeChange(cluster);
-  return members.some(({ name }) => first.found.startsWith(`${name} `)) ? first.found : `${first.check}: ${first.found}`;
+  return members.some(({ name }) => first.found.startsWith(`${name} `))
+    ? first.found
+    : `${first.check}: ${first.found}`;
 }

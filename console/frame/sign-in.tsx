@@ -23,7 +23,13 @@ export function SignIn({ error, hasToken, onToken }: Props): JSX.Element {
         )}
         <label class="field">
           Token
-          <input type="password" autocomplete="off" required value={text} onInput={(event) => setText(event.currentTarget.value)} />
+          <input
+            type="password"
+            autocomplete="off"
+            required
+            value={text}
+            onInput={(event) => setText(event.currentTarget.value)}
+          />
         </label>
         <p class="muted">The browser keeps the token until you close this tab.</p>
         <button type="submit" class="primary">

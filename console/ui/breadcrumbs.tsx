@@ -6,8 +6,17 @@ import { useSession } from "../core/session.ts";
 
 const LABEL_CHARACTERS_MAX = 60;
 
-/** The folders that lead to a prefix. Those that the token may read are links. @param isCurrent whether the prefix itself is on screen */
-export function Breadcrumbs({ prefix, isCurrent }: { readonly prefix: WireBytes; readonly isCurrent: boolean }): JSX.Element {
+/**
+ * The folders that lead to a prefix. Those that the token may read are links.
+ * @param isCurrent whether the prefix itself is on screen
+ */
+export function Breadcrumbs({
+  prefix,
+  isCurrent,
+}: {
+  readonly prefix: WireBytes;
+  readonly isCurrent: boolean;
+}): JSX.Element {
   const { may } = useSession();
   const parts = binaryOf(prefix).match(/[^/]*\/|[^/]+/g) ?? [];
   const currentAt = (depth: number) => (isCurrent && depth === parts.length ? "page" : undefined);
@@ -22,7 +31,11 @@ export function Breadcrumbs({ prefix, isCurrent }: { readonly prefix: WireBytes;
         return (
           <span key={binaryOf(path)}>
             {may("read", path) ? (
-              <a class="bytes" href={hrefOf("keys", { prefix: path })} aria-current={currentAt(i + 1)}>
+              <a
+                class="bytes"
+                href={hrefOf("keys", { prefix: path })}
+                aria-current={currentAt(i + 1)}
+              >
                 {label}
               </a>
             ) : (

@@ -1,7 +1,12 @@
 import type { ComponentChildren, JSX } from "preact";
 import { useId, useLayoutEffect, useRef } from "preact/hooks";
 
-type Submit = { readonly label: string; readonly isDanger?: boolean; readonly isDisabled?: boolean; readonly isBusy?: boolean };
+type Submit = {
+  readonly label: string;
+  readonly isDanger?: boolean;
+  readonly isDisabled?: boolean;
+  readonly isBusy?: boolean;
+};
 type Props = {
   readonly title: string;
   onClose(): void;
@@ -18,7 +23,10 @@ type Props = {
   readonly children: ComponentChildren;
 };
 
-/** A modal dialog that is open while it is rendered. The browser keeps the focus inside, and gives it back afterwards. */
+/**
+ * A modal dialog that is open while it is rendered. The browser keeps the focus inside, and gives
+ * it back afterwards.
+ */
 export function Dialog({
   title,
   onClose,
@@ -37,18 +45,21 @@ export function Dialog({
     dialog?.showModal();
     return () => dialog?.close();
   }, []);
-  // A field loses the focus while it is disabled. It gets it back afterwards, so that Enter submits the next step.
+  // A field loses the focus while it is disabled. It gets it back afterwards, so that Enter submits
+  // the next step.
   const submitter = useRef<Element | null>(null);
   const wasDisabled = useRef(false);
   useLayoutEffect(() => {
     if (!(submitter.current instanceof HTMLInputElement)) return;
-    const hasLostFocus = document.activeElement === document.body || document.activeElement === element.current;
+    const hasLostFocus =
+      document.activeElement === document.body || document.activeElement === element.current;
     if (wasDisabled.current && hasLostFocus) submitter.current.focus();
     wasDisabled.current = submitter.current.matches(":disabled");
   });
   // Holding Enter must not confirm a step that the user has not seen.
   const ignoreRepeat = (event: KeyboardEvent): void => {
-    if (event.repeat && event.key === "Enter" && event.target === submitter.current) event.preventDefault();
+    if (event.repeat && event.key === "Enter" && event.target === submitter.current)
+      event.preventDefault();
   };
   const close = onStop || onClose;
   const handleSubmit = (event: Event): void => {
@@ -57,7 +68,12 @@ export function Dialog({
     onSubmit?.();
   };
   return (
-    <dialog ref={element} class={isWide ? "wide" : undefined} aria-labelledby={titleId} onCancel={close}>
+    <dialog
+      ref={element}
+      class={isWide ? "wide" : undefined}
+      aria-labelledby={titleId}
+      onCancel={close}
+    >
       <form onSubmit={handleSubmit} onKeyDown={ignoreRepeat}>
         <h2 id={titleId}>{title}</h2>
         {children}
@@ -67,7 +83,12 @@ export function Dialog({
           </button>
           {actions}
           {submit && (
-            <button type="submit" class={submit.isDanger ? "danger" : "primary"} aria-busy={submit.isBusy} disabled={submit.isDisabled}>
+            <button
+              type="submit"
+              class={submit.isDanger ? "danger" : "primary"}
+              aria-busy={submit.isBusy}
+              disabled={submit.isDisabled}
+            >
               {submit.label}
             </button>
           )}

@@ -16,13 +16,22 @@ export function Editor(options: EditorOptions): JSX.Element {
   const handle = useRef<EditorHandle | null>(null);
   useLayoutEffect(() => handle.current?.setText(options.text), [options.text]);
   const create = ({ createEditor }: Views, root: ShadowRoot): EditorHandle => {
-    handle.current = createEditor(root, { ...latest.current, onChange: (text) => latest.current.onChange(text) });
+    handle.current = createEditor(root, {
+      ...latest.current,
+      onChange: (text) => latest.current.onChange(text),
+    });
     return handle.current;
   };
   return <Host create={create} inputs={[]} />;
 }
 
-export function Diff({ before, after }: { readonly before: Labelled; readonly after: Labelled }): JSX.Element {
+export function Diff({
+  before,
+  after,
+}: {
+  readonly before: Labelled;
+  readonly after: Labelled;
+}): JSX.Element {
   return (
     <div>
       <div class="diff-labels">
@@ -37,7 +46,10 @@ export function Diff({ before, after }: { readonly before: Labelled; readonly af
   );
 }
 
-type HostProps = { create(views: Views, root: ShadowRoot): { destroy(): void }; readonly inputs: readonly unknown[] };
+type HostProps = {
+  create(views: Views, root: ShadowRoot): { destroy(): void };
+  readonly inputs: readonly unknown[];
+};
 
 function Host({ create, inputs }: HostProps): JSX.Element {
   const element = useRef<HTMLDivElement>(null);
@@ -48,6 +60,11 @@ function Host({ create, inputs }: HostProps): JSX.Element {
     const view = create(views, host.shadowRoot ?? host.attachShadow({ mode: "open" }));
     return () => view.destroy();
   }, [views, ...inputs]);
-  if (error !== null) return <Notice tone="bad">The editor could not be loaded. Check the connection, and reload the page.</Notice>;
+  if (error !== null)
+    return (
+      <Notice tone="bad">
+        The editor could not be loaded. Check the connection, and reload the page.
+      </Notice>
+    );
   return views === undefined ? <Empty>Loading…</Empty> : <div ref={element} class="editor" />;
 }

@@ -12,7 +12,9 @@ export function verdictOf({ summary, problems, cluster, members }: Assessment): 
   if (summary.state === "unavailable") return { tone: "bad", label: "Unavailable" };
   if (summary.state === "degraded") return { tone: "warning", label: "Degraded" };
   if (problems.length > 0) return { tone: "warning", label: "Needs attention" };
-  return cluster.reconfiguration?.phase === "settled" ? { tone: "good", label: "Healthy" } : { tone: "neutral", label: "Changing members" };
+  return cluster.reconfiguration?.phase === "settled"
+    ? { tone: "good", label: "Healthy" }
+    : { tone: "neutral", label: "Changing members" };
 }
 
 const TONES: Readonly<Record<Condition, Tone>> = {
@@ -26,11 +28,18 @@ const TONES: Readonly<Record<Condition, Tone>> = {
   down: "bad",
 };
 
-export function verdictOfMember({ condition, hasWorker, stalls, status }: Assessment["members"][number]): Verdict {
+export function verdictOfMember({
+  condition,
+  hasWorker,
+  stalls,
+  status,
+}: Assessment["members"][number]): Verdict {
   if (condition !== "ready") return { tone: TONES[condition], label: condition };
   if (stalls.length > 0) return { tone: "bad", label: "stalled" };
   if (hasWorker === false) return { tone: "warning", label: "no worker" };
-  return status === "active" ? { tone: "good", label: "ready" } : { tone: "neutral", label: status };
+  return status === "active"
+    ? { tone: "good", label: "ready" }
+    : { tone: "neutral", label: status };
 }
 
 /** A clause of the command line's output as a sentence, with its `commands` as code. */
@@ -43,5 +52,9 @@ export function Sentence({ text }: { readonly text: string }): JSX.Element {
 }
 
 export function Clause({ text }: { readonly text: string }): JSX.Element {
-  return <>{text.split(/`([^`]+)`/).map((part, i) => (i % 2 === 0 ? part : <code key={i}>{part}</code>))}</>;
+  return (
+    <>
+      {text.split(/`([^`]+)`/).map((part, i) => (i % 2 === 0 ? part : <code key={i}>{part}</code>))}
+    </>
+  );
 }

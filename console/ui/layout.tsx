@@ -5,7 +5,11 @@ import type { WireBytes } from "../../epoxy-client/src/client.ts";
 import { labelOf } from "../core/bytes.ts";
 import { hrefOf } from "../core/router.ts";
 
-type Titled = { readonly title: string; readonly actions?: ComponentChildren; readonly children?: ComponentChildren };
+type Titled = {
+  readonly title: string;
+  readonly actions?: ComponentChildren;
+  readonly children?: ComponentChildren;
+};
 
 /** The heading of a screen, which is also the title of the tab. `children` explain the screen. */
 export function PageHeader({ title, actions, children }: Titled): JSX.Element {
@@ -39,7 +43,13 @@ export function Card({ title, actions, children }: Titled): JSX.Element {
 type Tab = { readonly label: string; readonly href: string; readonly isCurrent: boolean };
 
 /** Tabs are links, so that each has a URL. */
-export function Tabs({ label, tabs }: { readonly label: string; readonly tabs: readonly Tab[] }): JSX.Element {
+export function Tabs({
+  label,
+  tabs,
+}: {
+  readonly label: string;
+  readonly tabs: readonly Tab[];
+}): JSX.Element {
   return (
     <nav class="tabs" aria-label={label}>
       {tabs.map((tab) => (

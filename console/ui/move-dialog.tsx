@@ -1,9 +1,23 @@
-/** Copies or moves a key or a prefix, as `epoxy cp` and `epoxy mv` do. It shows a preview before it changes anything. */
+/**
+ * Copies or moves a key or a prefix, as `epoxy cp` and `epoxy mv` do. It shows a preview before it
+ * changes anything.
+ */
 import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";
-import { applyMove, isRefused, type MoveReport, previewMove, skippedCount } from "../../epoxy-client/src/bulk/move.ts";
+import {
+  applyMove,
+  isRefused,
+  type MoveReport,
+  previewMove,
+  skippedCount,
+} from "../../epoxy-client/src/bulk/move.ts";
 import { type Move, type SkipReason, skipReasons } from "../../epoxy-client/src/bulk/move-plan.ts";
-import { type KeyWarning, keyWarnings, leavesContents, slashWarning } from "../../epoxy-client/src/bulk/move-warnings.ts";
+import {
+  type KeyWarning,
+  keyWarnings,
+  leavesContents,
+  slashWarning,
+} from "../../epoxy-client/src/bulk/move-warnings.ts";
 import type { WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import { binaryOf, hasHiddenCharacters, labelOf, lineOf } from "../core/bytes.ts";
 import { formatCount, plural } from "../core/format.ts";
@@ -14,7 +28,12 @@ import { useCloseSignal } from "../core/use-close-signal.ts";
 import { Dialog } from "./dialog.tsx";
 import { ErrorNotice, Notice } from "./notice.tsx";
 
-type Props = { readonly from: WireBytes; readonly isPrefix: boolean; onClose(): void; onDone(message: ComponentChildren): void };
+type Props = {
+  readonly from: WireBytes;
+  readonly isPrefix: boolean;
+  onClose(): void;
+  onDone(message: ComponentChildren): void;
+};
 type Fields = Pick<Move, "isCopy" | "ifExists" | "includesLeased"> & { readonly to: string };
 
 type Previewed = MoveReport & { readonly leavesContents: boolean };
@@ -37,12 +56,17 @@ export function MoveDialog({ from, isPrefix, onClose, onDone }: Props): JSX.Elem
   const [keysSeen, setKeysSeen] = useState(0);
   const { isBusy, error, run } = useAction();
   const move = { ...fields, from, isPrefix };
-  const [verb, doing, did] = fields.isCopy ? ["Copy", "Copying", "Copied"] : ["Move", "Moving", "Moved"];
+  const [verb, doing, did] = fields.isCopy
+    ? ["Copy", "Copying", "Copied"]
+    : ["Move", "Moving", "Moved"];
   const onPage = (report: MoveReport): void => setKeysSeen(report.done + skippedCount(report));
   const summaryOf = ({ done }: MoveReport) => (
     <>
       {did} {plural(done, "key")} to{" "}
-      <a class="bytes" href={isPrefix ? hrefOf("keys", { prefix: move.to }) : hrefOf("key", { key: move.to })}>
+      <a
+        class="bytes"
+        href={isPrefix ? hrefOf("keys", { prefix: move.to }) : hrefOf("key", { key: move.to })}
+      >
         {labelOf(move.to, 100)}
       </a>
       .
@@ -52,7 +76,11 @@ export function MoveDialog({ from, isPrefix, onClose, onDone }: Props): JSX.Elem
     setKeysSeen(0);
     if (!may("write", move.to)) throw new Error("this token may not write the destination");
     const mover = { client, move, signal };
-    if (preview === null) return setPreview({ ...(await previewMove(mover, onPage)), leavesContents: await leavesContents(mover) });
+    if (preview === null)
+      return setPreview({
+        ...(await previewMove(mover, onPage)),
+        leavesContents: await leavesContents(mover),
+      });
     const report = await applyMove(mover, preview, onPage);
     if (skippedCount(report) + report.added === 0) onDone(summaryOf(report));
     else setResult(report);
@@ -76,16 +104,29 @@ export function MoveDialog({ from, isPrefix, onClose, onDone }: Props): JSX.Elem
     isDisabled: isWriting || !canProceed,
     isBusy,
   };
-  const stop = (): void => onDone(`Stopped after at least ${plural(keysSeen, "key")}. A request in flight may still be applied.`);
+  const stop = (): void =>
+    onDone(
+      `Stopped after at least ${plural(keysSeen, "key")}. A request in flight may still be applied.`,
+    );
   return (
-    <Dialog title={title} onClose={onClose} onStop={isWriting && stop} onSubmit={() => canProceed && run(proceed)} submit={submit}>
+    <Dialog
+      title={title}
+      onClose={onClose}
+      onStop={isWriting && stop}
+      onSubmit={() => canProceed && run(proceed)}
+      submit={submit}
+    >
       <p>
         From <span class="bytes">{labelOf(from, 300)}</span>
       </p>
       <MoveFields fields={fields} mayMove={mayMove} isDisabled={isBusy} onChange={change} />
-      {preview !== null && slashWarning(move) !== null && <Notice tone="warning">{slashWarning(move)}</Notice>}
+      {preview !== null && slashWarning(move) !== null && (
+        <Notice tone="warning">{slashWarning(move)}</Notice>
+      )}
       {preview !== null && <Preview move={move} report={preview} />}
-      {isBusy && <p role="status">{`${isWriting ? doing : "Checking"}… ${plural(keysSeen, "key")} so far`}</p>}
+      {isBusy && (
+        <p role="status">{`${isWriting ? doing : "Checking"}… ${plural(keysSeen, "key")} so far`}</p>
+      )}
       <ErrorNotice error={error} />
       {error !== null && !isBusy && preview?.isAtomic === false && (
         <p>It is safe to start again, which continues with the keys that are left.</p>
@@ -117,7 +158,8 @@ function MoveFields({ fields: { to }, mayMove, isDisabled, onChange }: FieldsPro
       </label>
       {hasHiddenCharacters(to) && (
         <Notice tone="warning">
-          The destination has spaces or characters that are easy to overlook: <span class="bytes">{labelOf(to)}</span>
+          The destination has spaces or characters that are easy to overlook:{" "}
+          <span class="bytes">{labelOf(to)}</span>
         </Notice>
       )}
       <label class="field">
@@ -138,14 +180,23 @@ function MoveFields({ fields: { to }, mayMove, isDisabled, onChange }: FieldsPro
         </select>
       </label>
       <label>
-        <input type="checkbox" onChange={(e) => onChange({ includesLeased: e.currentTarget.checked })} /> Include keys with a lease other
-        than a TTL. None of them is a lock.
+        <input
+          type="checkbox"
+          onChange={(e) => onChange({ includesLeased: e.currentTarget.checked })}
+        />{" "}
+        Include keys with a lease other than a TTL. None of them is a lock.
       </label>
     </fieldset>
   );
 }
 
-function Preview({ move, report }: { readonly move: Move; readonly report: Previewed }): JSX.Element {
+function Preview({
+  move,
+  report,
+}: {
+  readonly move: Move;
+  readonly report: Previewed;
+}): JSX.Element {
   const { done, overwritten, isAtomic } = report;
   const verb = move.isCopy ? "copied" : "moved";
   const how = isAtomic ? "in one transaction." : "page by page. This is not atomic.";
@@ -154,21 +205,29 @@ function Preview({ move, report }: { readonly move: Move; readonly report: Previ
     <>
       <Notice tone={isPossible && isAtomic && overwritten === 0 ? "neutral" : "warning"}>
         {isPossible ? `${plural(done, "key")} will be ${verb} ${how}` : `No key can be ${verb}.`}
-        {overwritten > 0 && <strong> {plural(overwritten, "existing key")} will be overwritten.</strong>}
+        {overwritten > 0 && (
+          <strong> {plural(overwritten, "existing key")} will be overwritten.</strong>
+        )}
       </Notice>
       {done + skippedCount(report) === 0 && (
-        <Notice tone="warning">{move.isPrefix ? "No key has this prefix. A prefix has no wildcards." : "The key is absent."}</Notice>
+        <Notice tone="warning">
+          {move.isPrefix
+            ? "No key has this prefix. A prefix has no wildcards."
+            : "The key is absent."}
+        </Notice>
       )}
       {report.leavesContents && (
         <Notice tone="warning">
-          Only the key with the folder's name is {verb}. For the keys in the folder, open the folder and start there.
+          Only the key with the folder's name is {verb}. For the keys in the folder, open the folder
+          and start there.
         </Notice>
       )}
       {Object.entries(report.warnings ?? {}).map(([warning, { count, from, to }]) => (
         <Notice key={warning} tone="warning">
           {plural(count, "key")} with a warning: {keyWarnings[warning as KeyWarning]}.
           <p>
-            <span class="bytes">{labelOf(from, 100)}</span> to <span class="bytes">{labelOf(to, 100)}</span>
+            <span class="bytes">{labelOf(from, 100)}</span> to{" "}
+            <span class="bytes">{labelOf(to, 100)}</span>
             {count > 1 && `, and ${formatCount(count - 1)} more`}
           </p>
         </Notice>
@@ -192,7 +251,11 @@ function Skipped({ report: { skipped, added } }: { readonly report: MoveReport }
           {count > keys.length && <p>and {formatCount(count - keys.length)} more</p>}
         </Notice>
       ))}
-      {added > 0 && <Notice tone="warning">The source has {plural(added, "key")} more, written meanwhile. Move it again.</Notice>}
+      {added > 0 && (
+        <Notice tone="warning">
+          The source has {plural(added, "key")} more, written meanwhile. Move it again.
+        </Notice>
+      )}
     </>
   );
 }

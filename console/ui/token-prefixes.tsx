@@ -8,8 +8,12 @@ import { Card } from "./layout.tsx";
 
 /** The prefixes that the token can read, without those that another one covers. */
 function rootsOf({ permissions }: Session): WireBytes[] {
-  const prefixes = [...new Map(permissions.map(({ prefix }) => [binaryOf(prefix), prefix])).values()];
-  return prefixes.filter((prefix) => !prefixes.some((other) => other !== prefix && startsWith(prefix, other)));
+  const prefixes = [
+    ...new Map(permissions.map(({ prefix }) => [binaryOf(prefix), prefix])).values(),
+  ];
+  return prefixes.filter(
+    (prefix) => !prefixes.some((other) => other !== prefix && startsWith(prefix, other)),
+  );
 }
 
 /** The prefix of the URL, or else the token's only prefix. */

@@ -1,8 +1,14 @@
-/** Bounds the memory of lists, transactions and unsent responses together, since a small request can load much data. */
+/**
+ * Bounds the memory of lists, transactions and unsent responses together, since a small request can
+ * load much data.
+ */
 import { BUFFERED_BYTES_MAX } from "../rules/limits.ts";
 import { Refusal } from "../rules/refusal.ts";
 
-/** Smaller amounts are bounded by the number of requests, so that large lists cannot fail the reads of a lock's holder. */
+/**
+ * Smaller amounts are bounded by the number of requests, so that large lists cannot fail the reads
+ * of a lock's holder.
+ */
 const COUNTED_BYTES_MIN = 16 * 1024;
 
 /** One request's share of the budget. */

@@ -5,15 +5,27 @@ import { type Epoxy, TIMEOUT_MS } from "./epoxy.ts";
 import { createSubscriptions, type Range } from "./subscriptions.ts";
 
 const TICK_MS = 1_000;
-/** At this age, the endpoints are probed, so that the client has failed over before the watch is stale. */
+/**
+ * At this age, the endpoints are probed, so that the client has failed over before the watch is
+ * stale.
+ */
 const PROBE_MS = 3_000;
 const STALE_MS = 5_000;
-/** A lock's holder retries a failed read several times before it gives up, and must do so before its session ends. */
+/**
+ * A lock's holder retries a failed read several times before it gives up, and must do so before its
+ * session ends.
+ */
 const STALE_TIMEOUT_MS = 2_000;
-/** A stale watch is opened again after this time, because it stays with a partitioned datacenter while that responds. */
+/**
+ * A stale watch is opened again after this time, because it stays with a partitioned datacenter
+ * while that responds.
+ */
 const REOPEN_MS = 10_000;
 
-/** `gap`: changes may be missing before this point. `stale`: sent each second while the watch is stale. */
+/**
+ * `gap`: changes may be missing before this point. `stale`: sent each second while the watch is
+ * stale.
+ */
 export type Change = Stored | "gap" | "stale";
 
 export type Changes = {
@@ -35,21 +47,33 @@ export function createChanges(epoxy: Epoxy, log: Pick<Logger, "warn">): Changes 
   const subscriptions = createSubscriptions<(change: Change) => void>();
   let progress = { ageMs: 0, sinceMs: runtime.stopwatch(), isReceived: false };
   const ageMs = () => Math.ceil(progress.ageMs + progress.sinceMs());
-  const newStream = () => ({ endpoint: epoxy.preferred(), openMs: runtime.stopwatch(), ending: new AbortController() });
+  const newStream = () => ({
+    endpoint: epoxy.preferred(),
+    openMs: runtime.stopwatch(),
+    ending: new AbortController(),
+  });
   let stream = newStream();
   let lastId: string | null = null;
 
   function publish(change: Change): void {
-    for (const listener of typeof change === "string" ? subscriptions.all() : subscriptions.matching(change.key)) listener(change);
+    for (const listener of typeof change === "string"
+      ? subscriptions.all()
+      : subscriptions.matching(change.key))
+      listener(change);
   }
 
   async function follow(): Promise<void> {
     while (!closed.aborted) {
       stream = newStream();
       try {
-        for await (const { id, event, data } of client.watch({ gapFirst: true, progress: true, signal: stream.ending.signal })) {
+        for await (const { id, event, data } of client.watch({
+          gapFirst: true,
+          progress: true,
+          signal: stream.ending.signal,
+        })) {
           lastId = id;
-          if (event === "progress") progress = { ageMs: data.ageMs, sinceMs: runtime.stopwatch(), isReceived: true };
+          if (event === "progress")
+            progress = { ageMs: data.ageMs, sinceMs: runtime.stopwatch(), isReceived: true };
           else if (event === "gap") publish("gap");
           else if (typeof data.key === "string") publish(data as Stored);
           if (event === "progress" && data.ageMs <= PROBE_MS) quorum.confirm();
@@ -65,7 +89,11 @@ export function createChanges(epoxy: Epoxy, log: Pick<Logger, "warn">): Changes 
     while (!closed.aborted) {
       if (ageMs() > PROBE_MS) quorum.probe(STALE_TIMEOUT_MS);
       if (ageMs() > STALE_MS) publish("stale");
-      if (stream.endpoint !== epoxy.preferred() || (ageMs() > STALE_MS && stream.openMs() > REOPEN_MS)) stream.ending.abort();
+      if (
+        stream.endpoint !== epoxy.preferred() ||
+        (ageMs() > STALE_MS && stream.openMs() > REOPEN_MS)
+      )
+        stream.ending.abort();
       await runtime.sleep(TICK_MS, [closed]);
     }
   }

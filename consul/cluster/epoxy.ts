@@ -1,6 +1,13 @@
-/** The gateway's connection to Epoxy: the client, and the few calls that its public interface lacks. All of them retry and fail over. */
+/**
+ * The gateway's connection to Epoxy: the client, and the few calls that its public interface lacks.
+ * All of them retry and fail over.
+ */
 
-import { assembleWithTransport, type ClientOptions, type Credential } from "../../epoxy-client/src/assemble.ts";
+import {
+  assembleWithTransport,
+  type ClientOptions,
+  type Credential,
+} from "../../epoxy-client/src/assemble.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
 import type { Runtime } from "../../epoxy-client/src/core/runtime.ts";
 import { jsonBody } from "../../epoxy-client/src/kv/commands.ts";
@@ -37,19 +44,38 @@ export type Epoxy = {
   reserve(): Reservation;
   /** The endpoint that the next call goes to. */
   preferred(): string | undefined;
-  /** Each key is read on its own. `servedBy` gets the id of each replica that responds, or null for an older server. */
-  read(keys: readonly string[], read: ReadMode, timeoutMs?: number, servedBy?: Set<string | null>): Promise<Stored[]>;
-  readPage<Page extends { readonly entries: unknown }>(paths: Paths, read: ReadMode, timeoutMs: number): Promise<Page>;
+  /**
+   * Each key is read on its own. `servedBy` gets the id of each replica that responds, or null for
+   * an older server.
+   */
+  read(
+    keys: readonly string[],
+    read: ReadMode,
+    timeoutMs?: number,
+    servedBy?: Set<string | null>,
+  ): Promise<Stored[]>;
+  readPage<Page extends { readonly entries: unknown }>(
+    paths: Paths,
+    read: ReadMode,
+    timeoutMs: number,
+  ): Promise<Page>;
   /** Grants a lease that the client does not renew. */
   grant(ttlMs: number): Promise<string>;
   tokenBase(timeoutMs?: number): Promise<number>;
   supportsExpectPermanent(timeoutMs: number): Promise<boolean>;
-  permissionsOf(token: string | null, timeoutMs: number): Promise<Pick<SessionView, "permissions" | "tokenName">>;
+  permissionsOf(
+    token: string | null,
+    timeoutMs: number,
+  ): Promise<Pick<SessionView, "permissions" | "tokenName">>;
 };
 
 export function connect(options: ClientOptions<Credential>, ports: Ports, log: FailureLog): Epoxy {
   const { client, transport } = assembleWithTransport({ ...options, timeoutMs: TIMEOUT_MS }, ports);
-  const get = <T extends object>(path: string, field: keyof T & string, timeoutMs?: number): Call<T> => {
+  const get = <T extends object>(
+    path: string,
+    field: keyof T & string,
+    timeoutMs?: number,
+  ): Call<T> => {
     return { method: "GET", path, effect: "read", timeoutMs, take: jsonWith<T>(field) };
   };
   const quorum = createQuorum(transport, log);
@@ -75,14 +101,26 @@ export function connect(options: ClientOptions<Credential>, ports: Ports, log: F
       };
       // A multiplexed response has no headers of its own.
       const canMultiplex = servedBy === undefined;
-      const routing = { needs: needsOf(read), hedge: read === "local" ? undefined : "read", canMultiplex } as const;
+      const routing = {
+        needs: needsOf(read),
+        hedge: read === "local" ? undefined : "read",
+        canMultiplex,
+      } as const;
       const reservation = reserve();
-      const size = keys.every((key) => key.startsWith(SESSIONS)) ? SESSIONS_PER_READ : KEYS_PER_READ;
+      const size = keys.every((key) => key.startsWith(SESSIONS))
+        ? SESSIONS_PER_READ
+        : KEYS_PER_READ;
       const parts: Promise<Stored[]>[] = [];
       const readPart = async (i: number) => {
         if (!canMultiplex) await parts[i - CONNECTIONS_PER_READ];
         const body = jsonBody({ keys: keys.slice(i * size, (i + 1) * size), read });
-        const { entries } = await call(transports[read], { ...common, ...body, ...routing, take, method: "POST" });
+        const { entries } = await call(transports[read], {
+          ...common,
+          ...body,
+          ...routing,
+          take,
+          method: "POST",
+        });
         reservation.add(entries, sizeOf(entries));
         return entries;
       };
@@ -91,18 +129,32 @@ export function connect(options: ClientOptions<Credential>, ports: Ports, log: F
       void Promise.allSettled(parts).then(reservation.release);
       return (await Promise.all(parts)).flat();
     },
-    readPage<Page extends { readonly entries: unknown }>({ path, olderPath }: Paths, read: ReadMode, timeoutMs: number) {
-      const callOf = (path: string): Call<Page> => ({ ...get<Page>(path, "entries", timeoutMs), needs: needsOf(read) });
+    readPage<Page extends { readonly entries: unknown }>(
+      { path, olderPath }: Paths,
+      read: ReadMode,
+      timeoutMs: number,
+    ) {
+      const callOf = (path: string): Call<Page> => ({
+        ...get<Page>(path, "entries", timeoutMs),
+        needs: needsOf(read),
+      });
       return call(transports[read], { ...callOf(path), older: () => callOf(olderPath) });
     },
     grant: async (ttlMs) => (await call(transport, grantCall({ ttlMs }, {}))).id,
     async tokenBase(timeoutMs) {
-      tokenBase ??= (await call(transports.local, get<{ tokenBase: number }>("/console/token-base", "tokenBase", timeoutMs))).tokenBase;
+      tokenBase ??= (
+        await call(
+          transports.local,
+          get<{ tokenBase: number }>("/console/token-base", "tokenBase", timeoutMs),
+        )
+      ).tokenBase;
       return tokenBase;
     },
     async supportsExpectPermanent(timeoutMs) {
       if (format < FIRST_FORMAT.permanent)
-        format = (await call(transport, get<SessionView>("/console/session", "permissions", timeoutMs))).format ?? 0;
+        format =
+          (await call(transport, get<SessionView>("/console/session", "permissions", timeoutMs)))
+            .format ?? 0;
       return format >= FIRST_FORMAT.permanent;
     },
     async permissionsOf(token, timeoutMs) {
@@ -113,14 +165,17 @@ export function connect(options: ClientOptions<Credential>, ports: Ports, log: F
 }
 
 /**
- * For calls that need no quorum (spec/CONSUL.md step 10b). They go where writes go, since reads from a partitioned datacenter would fail
- * every check of a transaction. But the gateway may be partitioned too, so the nearest datacenter that responds is next.
+ * For calls that need no quorum (spec/CONSUL.md step 10b). They go where writes go, since reads
+ * from a partitioned datacenter would fail every check of a transaction. But the gateway may be
+ * partitioned too, so the nearest datacenter that responds is next.
  */
 function localTransport(transport: Transport, quorum: Quorum): Transport {
   const { endpoints } = transport;
   const order = (): readonly string[] => {
     const nearest = endpoints.order("localOnly");
-    return quorum.isSuspected() ? nearest : [...new Set([...endpoints.order().slice(0, 1), ...nearest])];
+    return quorum.isSuspected()
+      ? nearest
+      : [...new Set([...endpoints.order().slice(0, 1), ...nearest])];
   };
   return { ...transport, endpoints: { ...endpoints, order } };
 }

@@ -20,7 +20,12 @@ export type Listing = {
   readonly timeoutMs: number;
 };
 
-type Listed = { readonly key: WireBytes; readonly value?: WireBytes; readonly version: number; readonly deleted?: true };
+type Listed = {
+  readonly key: WireBytes;
+  readonly value?: WireBytes;
+  readonly version: number;
+  readonly deleted?: true;
+};
 /** An older server sends no summary and no stream, but tombstones among its entries. */
 type Response = {
   readonly entries: readonly Listed[];
@@ -29,19 +34,36 @@ type Response = {
   readonly stream?: string;
 };
 
-/** `entries` has live keys in byte order. `stream` names the change stream of the datacenter that served them, if it is known. */
-type Page = { readonly entries: readonly Stored[]; readonly summary: Summary; readonly stream: string | undefined };
+/**
+ * `entries` has live keys in byte order. `stream` names the change stream of the datacenter that
+ * served them, if it is known.
+ */
+type Page = {
+  readonly entries: readonly Stored[];
+  readonly summary: Summary;
+  readonly stream: string | undefined;
+};
 export type Collect = Omit<Page, "stream"> & {
   readonly streams: ReadonlySet<Page["stream"]>;
   /** The folders that may have more keys than `entries` has. */
   readonly truncated: readonly string[];
 };
 
-export async function* listPages(epoxy: Epoxy, prefix: string, listing: Listing): AsyncGenerator<Page> {
+export async function* listPages(
+  epoxy: Epoxy,
+  prefix: string,
+  listing: Listing,
+): AsyncGenerator<Page> {
   const { read, entries, withSummary, folders, timeoutMs } = listing;
   const flag = (isSet?: boolean) => (isSet ? "true" : undefined);
-  const sampling = folders?.separator ? { separator: folders.separator, keysPerFolder: `${folders.keysPerFolder}` } : {};
-  const olderFlags = { limit: "1000", keysOnly: flag(entries !== "values"), tombstones: flag(withSummary) };
+  const sampling = folders?.separator
+    ? { separator: folders.separator, keysPerFolder: `${folders.keysPerFolder}` }
+    : {};
+  const olderFlags = {
+    limit: "1000",
+    keysOnly: flag(entries !== "values"),
+    tombstones: flag(withSummary),
+  };
   let barrierAt: string | undefined;
   for (let cursor: string | null | undefined; cursor !== null; ) {
     const path = `/gateway/collect?${queryOf({ prefix, read, cursor, entries, summary: flag(withSummary), ...sampling, barrierAt })}`;
@@ -75,7 +97,10 @@ export async function listWhole(epoxy: Epoxy, prefix: string, listing: Listing):
       const keptBytes = sizeOf(kept);
       bytes += keptBytes;
       if (bytes > LIST_BYTES_MAX)
-        throw new Refusal(413, `The list of ${quote(prefix)} is too large: read longer prefixes, or list its keys with a separator`);
+        throw new Refusal(
+          413,
+          `The list of ${quote(prefix)} is too large: read longer prefixes, or list its keys with a separator`,
+        );
       reservation.add(kept, keptBytes);
       entries.push(...kept);
       summary = addSummaries(summary, page.summary);

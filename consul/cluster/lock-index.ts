@@ -1,4 +1,7 @@
-/** The sessions and their locks, as the watch reports them. It only finds work: every release checks the records themselves. */
+/**
+ * The sessions and their locks, as the watch reports them. It only finds work: every release checks
+ * the records themselves.
+ */
 import { CONSUL_PREFIX } from "../../input/consul-value.ts";
 import { LOCKS, lockOf, SESSIONS, type Stored } from "../rules/records.ts";
 import type { Changes } from "./changes.ts";
@@ -15,7 +18,10 @@ export type LockIndex = {
   readonly delayed: ReadonlySet<string>;
   /** Lists the records, unless that was done since the last gap of the watch. */
   load(): Promise<void>;
-  /** Null until the first list is complete. During a later one, it is at least the number before that list. */
+  /**
+   * Null until the first list is complete. During a later one, it is at least the number before
+   * that list.
+   */
   sessionCount(): number | null;
 };
 
@@ -28,11 +34,13 @@ export function createLockIndex(epoxy: Epoxy, changes: Changes): LockIndex {
   /** The records that changed during the current list, which must not overwrite them. */
   let changed: Set<string> | null = null;
   let countBeforeList: number | null = null;
-  const sessionCount = (): number | null => (countBeforeList === null ? null : Math.max(countBeforeList, sessions.size));
+  const sessionCount = (): number | null =>
+    countBeforeList === null ? null : Math.max(countBeforeList, sessions.size);
 
   function apply(record: Stored): void {
     if (record.key.startsWith(LOCKS)) applyLock(record.key.slice(LOCKS.length), record);
-    else if (record.key.startsWith(SESSIONS)) sessions[record.value === null ? "delete" : "add"](record.key.slice(SESSIONS.length));
+    else if (record.key.startsWith(SESSIONS))
+      sessions[record.value === null ? "delete" : "add"](record.key.slice(SESSIONS.length));
   }
 
   function applyLock(key: string, record: Stored): void {
@@ -51,7 +59,11 @@ export function createLockIndex(epoxy: Epoxy, changes: Changes): LockIndex {
     countBeforeList = sessionCount();
     for (const collection of [sessions, held, holders, delayed]) collection.clear();
     try {
-      for await (const page of listPages(epoxy, CONSUL_PREFIX, { read: "linearizable", entries: "values", timeoutMs: TIMEOUT_MS })) {
+      for await (const page of listPages(epoxy, CONSUL_PREFIX, {
+        read: "linearizable",
+        entries: "values",
+        timeoutMs: TIMEOUT_MS,
+      })) {
         // A gap has outdated this list.
         if (changed !== own) return await load();
         for (const record of page.entries) if (!own.has(record.key)) apply(record);

@@ -32,36 +32,59 @@ export type Queries = {
   drain(): void;
 };
 
-/** A query's check of its index. `woken` is aborted by a change in its range, and `refuted` if the read does not confirm the index. */
+/**
+ * A query's check of its index. `woken` is aborted by a change in its range, and `refuted` if the
+ * read does not confirm the index.
+ */
 type Check = { readonly woken: AbortSignal; readonly refuted: AbortController };
 
-export function createQueries({ runtime, quorum }: Epoxy, changes: Changes, blockedMax: number, log: FailureLog): Queries {
+export function createQueries(
+  { runtime, quorum }: Epoxy,
+  changes: Changes,
+  blockedMax: number,
+  log: FailureLog,
+): Queries {
   const draining = new AbortController();
   const batches = new Map<string, Promise<Result>>();
   /** The latest check among equal queries with the same index, while its query is subscribed. */
   const checks = new Map<string, Check>();
   let blocked = 0;
 
-  /** Equal reads of one turn, such as those that one change wakes, share a result. None joins a read that has begun. */
+  /**
+   * Equal reads of one turn, such as those that one change wakes, share a result. None joins a read
+   * that has begun.
+   */
   function readShared({ ranges, variant, read }: Query, mode: ReadMode): Promise<Result> {
     const name = JSON.stringify([ranges, variant, mode]);
     const begin = () => {
       batches.delete(name);
       return mode === "local" ? read(mode) : quorum.failFast(() => read(mode));
     };
-    const batch = batches.get(name) ?? new Promise<void>((resolve) => runtime.atEndOfTurn(resolve)).then(begin);
+    const batch =
+      batches.get(name) ?? new Promise<void>((resolve) => runtime.atEndOfTurn(resolve)).then(begin);
     batches.set(name, batch);
     return batch;
   }
 
-  /** A lower index is a change too, after a purge or a restore. Only a linearizable read can tell that from a lagging datacenter. */
-  async function readIfChanged(query: Query, { isStale, index }: Blocking): Promise<Result | "unchanged" | "unconfirmed"> {
-    const confirm = () => readShared(query, "linearizable").then((result) => (result.index === index ? "unchanged" : result));
+  /**
+   * A lower index is a change too, after a purge or a restore. Only a linearizable read can tell
+   * that from a lagging datacenter.
+   */
+  async function readIfChanged(
+    query: Query,
+    { isStale, index }: Blocking,
+  ): Promise<Result | "unchanged" | "unconfirmed"> {
+    const confirm = () =>
+      readShared(query, "linearizable").then((result) =>
+        result.index === index ? "unchanged" : result,
+      );
     if (!isStale) return confirm();
     const local = await readShared(query, "local");
     if (local.index > index) return local;
     return changes.isFresh()
-      ? confirm().catch(logAndReturn(log, "a stale result could not be confirmed", "unconfirmed" as const))
+      ? confirm().catch(
+          logAndReturn(log, "a stale result could not be confirmed", "unconfirmed" as const),
+        )
       : "unconfirmed";
   }
 
@@ -70,12 +93,19 @@ export function createQueries({ runtime, quorum }: Epoxy, changes: Changes, bloc
     const passedMs = runtime.stopwatch();
     let woken = new AbortController();
     // The subscription precedes the read, so a change is in the result or wakes the query.
-    const subscriptions = query.ranges.map((range) => changes.subscribe(range, () => woken.abort("changed")));
+    const subscriptions = query.ranges.map((range) =>
+      changes.subscribe(range, () => woken.abort("changed")),
+    );
     const name = JSON.stringify([query.ranges, query.variant, blocking.isStale, blocking.index]);
     let check: Check | undefined;
     const sleep = (mostMs: number, ...signals: AbortSignal[]) => {
       const sleepMs = Math.min(Math.ceil(blocking.waitMs - passedMs()) + 1, mostMs);
-      return runtime.sleep(Math.max(0, sleepMs), [woken.signal, blocking.signal, draining.signal, ...signals]);
+      return runtime.sleep(Math.max(0, sleepMs), [
+        woken.signal,
+        blocking.signal,
+        draining.signal,
+        ...signals,
+      ]);
     };
     blocked++;
     try {
@@ -110,7 +140,10 @@ export function createQueries({ runtime, quorum }: Epoxy, changes: Changes, bloc
   return {
     async run(query, blocking) {
       if (blocking.index !== 0 && blocked >= blockedMax)
-        throw new Refusal(429, `This gateway holds ${blockedMax} blocked queries: use another one, or raise --max-blocked-queries`);
+        throw new Refusal(
+          429,
+          `This gateway holds ${blockedMax} blocked queries: use another one, or raise --max-blocked-queries`,
+        );
       const changed = blocking.index === 0 ? null : await awaitChange(query, blocking);
       if (blocking.signal.aborted) throw new Refusal(499, "The client closed its connection");
       return changed ?? readShared(query, blocking.isStale ? "local" : "linearizable");

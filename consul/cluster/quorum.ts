@@ -9,7 +9,10 @@ import { CONSUL_PREFIX } from "../../input/consul-value.ts";
 import { type FailureLog, logAndReturn } from "../../server/telemetry/dropped-errors.ts";
 import { Refusal } from "../rules/refusal.ts";
 
-/** Rounds are counted instead of time, so that a pause of the gateway costs only one. The first two have timed out by then. */
+/**
+ * Rounds are counted instead of time, so that a pause of the gateway costs only one. The first two
+ * have timed out by then.
+ */
 const FAILED_ROUNDS_MAX = 4;
 /** Nothing writes this key, so its read waits for no instance. */
 const PROBE = {
@@ -22,7 +25,9 @@ const PROBE = {
 } as const;
 
 export type Quorum = {
-  /** Starts a round of probes, one for each endpoint. Their results also make the client fail over. */
+  /**
+   * Starts a round of probes, one for each endpoint. Their results also make the client fail over.
+   */
   probe(timeoutMs: number): void;
   /** Records other evidence of a quorum. */
   confirm(): void;
@@ -44,7 +49,8 @@ export function createQuorum(transport: Transport, log: FailureLog): Quorum {
   const isLost = (): boolean => rounds > FAILED_ROUNDS_MAX;
   const isSuspected = (): boolean => rounds > 1;
   const reason = (): Error =>
-    mostInformative([...failures.values()]) ?? new Refusal(500, "The gateway reaches no datacenter that has a quorum: see epoxy status");
+    mostInformative([...failures.values()]) ??
+    new Refusal(500, "The gateway reaches no datacenter that has a quorum: see epoxy status");
 
   function confirm(): void {
     rounds = 0;
@@ -55,10 +61,12 @@ export function createQuorum(transport: Transport, log: FailureLog): Quorum {
     try {
       await call({ ...transport, endpoints: pinnedTo(endpoints, url) }, { ...PROBE, timeoutMs });
       confirm();
-      // After a long partition, the client's own backoff would keep this endpoint demoted for many seconds.
+      // After a long partition, the client's own backoff would keep this endpoint demoted for many
+      // seconds.
       await endpoints.recheck(url);
     } catch (error) {
-      if (!(error instanceof RequestError)) return logAndReturn(log, "the probe of an endpoint failed", undefined)(error);
+      if (!(error instanceof RequestError))
+        return logAndReturn(log, "the probe of an endpoint failed", undefined)(error);
       // A server that sheds the probe may serve other reads.
       if (error.status === 429) confirm();
       else failures.set(url, error);

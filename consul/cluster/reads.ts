@@ -1,6 +1,16 @@
-/** Linearizable reads that show no lock of a session that ended before they began (spec/CONSUL.md step 12b). */
+/**
+ * Linearizable reads that show no lock of a session that ended before they began (spec/CONSUL.md
+ * step 12b).
+ */
 import { pagesOf } from "../rules/limits.ts";
-import { type Holding, holdingsOf, itemOf, LOCKS, SESSIONS, type Stored } from "../rules/records.ts";
+import {
+  type Holding,
+  holdingsOf,
+  itemOf,
+  LOCKS,
+  SESSIONS,
+  type Stored,
+} from "../rules/records.ts";
 import type { Changes } from "./changes.ts";
 import type { Epoxy, ReadMode } from "./epoxy.ts";
 import { listWhole } from "./lists.ts";
@@ -13,11 +23,18 @@ export type Reads = {
   readPrefix(selection: Selection, mode: ReadMode): Promise<Snapshot>;
 };
 
-export function createReads(epoxy: Epoxy, changes: Changes, index: LockIndex, readSnapshot: ReadSnapshot): Reads {
-  const expectedHolders = (keys: readonly string[]): string[] => keys.flatMap((key) => index.holders.get(key) ?? []);
+export function createReads(
+  epoxy: Epoxy,
+  changes: Changes,
+  index: LockIndex,
+  readSnapshot: ReadSnapshot,
+): Reads {
+  const expectedHolders = (keys: readonly string[]): string[] =>
+    keys.flatMap((key) => index.holders.get(key) ?? []);
   return {
     async readKey(key, mode) {
-      const read = async () => (await epoxy.read([key], mode, changes.readTimeoutMs()))[0] as Stored;
+      const read = async () =>
+        (await epoxy.read([key], mode, changes.readTimeoutMs()))[0] as Stored;
       if (mode === "local") return read();
       const check = createHolderCheck(epoxy, changes);
       check.prefetch(expectedHolders([key]));
@@ -30,9 +47,16 @@ export function createReads(epoxy: Epoxy, changes: Changes, index: LockIndex, re
       const check = createHolderCheck(epoxy, changes);
       let recorded: Holding[] = [];
       const snapshot = await readSnapshot(selection, mode, async () => {
-        if (!keysOnly) return check.prefetch(expectedHolders([...index.holders.keys()].filter((key) => key.startsWith(prefix))));
+        if (!keysOnly)
+          return check.prefetch(
+            expectedHolders([...index.holders.keys()].filter((key) => key.startsWith(prefix))),
+          );
         // Without values there are no headers, so the lock records name the holders.
-        const locks = await listWhole(epoxy, LOCKS + prefix, { read: "local", entries: "values", timeoutMs: changes.readTimeoutMs() });
+        const locks = await listWhole(epoxy, LOCKS + prefix, {
+          read: "local",
+          entries: "values",
+          timeoutMs: changes.readTimeoutMs(),
+        });
         recorded = holdingsOf(locks.entries);
         check.prefetch(recorded.map(({ session }) => session));
       });
@@ -45,7 +69,10 @@ export function createReads(epoxy: Epoxy, changes: Changes, index: LockIndex, re
 function holdingsInHeaders(entries: readonly Stored[]): Holding[] {
   return entries.flatMap((stored) => {
     // A header is not UTF-8, so a value that arrived as text has none.
-    const session = stored.lease === undefined && typeof stored.value !== "string" ? itemOf(stored)?.session : null;
+    const session =
+      stored.lease === undefined && typeof stored.value !== "string"
+        ? itemOf(stored)?.session
+        : null;
     return session == null ? [] : { key: stored.key, session };
   });
 }
@@ -62,7 +89,9 @@ function createHolderCheck(epoxy: Epoxy, changes: Changes): HolderCheck {
   const requested = new Set<string>();
   const reads: Promise<Stored[]>[] = [];
   function prefetch(sessions: readonly string[]): void {
-    const keys = [...new Set(sessions)].flatMap((session) => (requested.has(session) ? [] : SESSIONS + session));
+    const keys = [...new Set(sessions)].flatMap((session) =>
+      requested.has(session) ? [] : SESSIONS + session,
+    );
     if (keys.length === 0) return;
     for (const session of sessions) requested.add(session);
     const read = epoxy.read(keys, "linearizable", changes.readTimeoutMs());
@@ -75,9 +104,12 @@ function createHolderCheck(epoxy: Epoxy, changes: Changes): HolderCheck {
     async releaseEnded(holdings) {
       if (holdings.length === 0) return false;
       prefetch(holdings.map(({ session }) => session));
-      const absent = new Set((await Promise.all(reads)).flat().flatMap(({ key, value }) => (value === null ? key : [])));
+      const absent = new Set(
+        (await Promise.all(reads)).flat().flatMap(({ key, value }) => (value === null ? key : [])),
+      );
       const ended = holdings.filter(({ session }) => absent.has(SESSIONS + session));
-      for (const page of pagesOf(ended)) await Promise.all(page.map((holding) => releaseLock(epoxy, holding)));
+      for (const page of pagesOf(ended))
+        await Promise.all(page.map((holding) => releaseLock(epoxy, holding)));
       return ended.length > 0;
     },
   };

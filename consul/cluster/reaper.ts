@@ -1,4 +1,7 @@
-/** Releases the locks of ended sessions, and times their lock-delays (spec/CONSUL.md steps 12 and 13). Every gateway does both. */
+/**
+ * Releases the locks of ended sessions, and times their lock-delays (spec/CONSUL.md steps 12 and
+ * 13). Every gateway does both.
+ */
 
 import type { Logger } from "../../proposals/ports.ts";
 import { pagesOf } from "../rules/limits.ts";
@@ -19,28 +22,45 @@ export type Reaper = {
   run(): Promise<unknown>;
 };
 
-export function createReaper(epoxy: Epoxy, changes: Changes, index: LockIndex, log: Pick<Logger, "warn">): Reaper {
+export function createReaper(
+  epoxy: Epoxy,
+  changes: Changes,
+  index: LockIndex,
+  log: Pick<Logger, "warn">,
+): Reaper {
   const { client, runtime, closed } = epoxy;
   // Each lock fails on its own, so that one busy key does not hold up the others.
-  const report = (error: unknown) => log.warn({ error: String(error) }, "releasing a lock failed, and is retried");
+  const report = (error: unknown) =>
+    log.warn({ error: String(error) }, "releasing a lock failed, and is retried");
 
   async function release(sessions: readonly string[]): Promise<void> {
-    const locks = sessions.flatMap((session) => Array.from(index.held.get(session) ?? [], (key) => ({ key, session })));
-    for (const page of pagesOf(locks)) await Promise.all(page.map((lock) => releaseLock(epoxy, lock).catch(report)));
+    const locks = sessions.flatMap((session) =>
+      Array.from(index.held.get(session) ?? [], (key) => ({ key, session })),
+    );
+    for (const page of pagesOf(locks))
+      await Promise.all(page.map((lock) => releaseLock(epoxy, lock).catch(report)));
   }
 
-  /** The lease is granted after the release was read, so the delay is never too short, however long this process pauses. */
+  /**
+   * The lease is granted after the release was read, so the delay is never too short, however long
+   * this process pauses.
+   */
   async function timeDelays(keys: readonly string[]): Promise<void> {
     const leases = new Map<number, Promise<string>>();
     const attach = async (record: Stored) => {
       const lock = lockOf(record);
       if (lock?.session !== null || record.lease !== undefined) return;
-      const lease = leases.get(lock.delayMs) ?? epoxy.grant(Math.max(LEASE_MS_MIN, Math.ceil(lock.delayMs)));
+      const lease =
+        leases.get(lock.delayMs) ?? epoxy.grant(Math.max(LEASE_MS_MIN, Math.ceil(lock.delayMs)));
       leases.set(lock.delayMs, lease);
-      await client.checkAndSet(record.key, { expectVersion: record.version }, record.value, { lease: await lease });
+      await client.checkAndSet(record.key, { expectVersion: record.version }, record.value, {
+        lease: await lease,
+      });
     };
     const names = keys.map((key) => LOCKS + key);
-    await Promise.all((await epoxy.read(names, "local")).map((record) => attach(record).catch(report)));
+    await Promise.all(
+      (await epoxy.read(names, "local")).map((record) => attach(record).catch(report)),
+    );
   }
 
   async function repeat(round: () => Promise<void>): Promise<void> {
@@ -50,7 +70,8 @@ export function createReaper(epoxy: Epoxy, changes: Changes, index: LockIndex, l
     }
   }
 
-  const releaseEnded = () => release([...index.held.keys()].filter((session) => !index.sessions.has(session)));
+  const releaseEnded = () =>
+    release([...index.held.keys()].filter((session) => !index.sessions.has(session)));
   const timeAllDelays = async () => {
     for (const page of pagesOf([...index.delayed])) await timeDelays(page);
   };

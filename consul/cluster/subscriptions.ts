@@ -1,4 +1,7 @@
-/** Listeners by key and by prefix. Finding those of a key takes one lookup for each distinct prefix length, however many there are. */
+/**
+ * Listeners by key and by prefix. Finding those of a key takes one lookup for each distinct prefix
+ * length, however many there are.
+ */
 import { isListed } from "../rules/records.ts";
 
 export type Range = { readonly name: string; readonly isPrefix: boolean };
@@ -11,7 +14,10 @@ export type Subscriptions<Listener> = {
 };
 
 export function createSubscriptions<Listener>(): Subscriptions<Listener> {
-  /** By the length of the prefix, and then by name. Single keys have the length Infinity, so they match only the whole key. */
+  /**
+   * By the length of the prefix, and then by name. Single keys have the length Infinity, so they
+   * match only the whole key.
+   */
   const byLength = new Map<number, Map<string, Set<Listener>>>();
   return {
     add({ name, isPrefix }, listener) {
@@ -32,7 +38,8 @@ export function createSubscriptions<Listener>(): Subscriptions<Listener> {
       }
     },
     *all() {
-      for (const byName of byLength.values()) for (const listeners of byName.values()) yield* listeners;
+      for (const byName of byLength.values())
+        for (const listeners of byName.values()) yield* listeners;
     },
   };
 }

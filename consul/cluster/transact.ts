@@ -1,10 +1,24 @@
 /** Commits a plan as an optimistic transaction (spec/CONSUL.md steps 3 and 12a). */
 import { toShortWire } from "../../epoxy-client/src/core/bytes.ts";
-import type { Expect, ResultJson, SimpleCommandJson, TxnJson } from "../../epoxy-client/src/core/types.ts";
+import type {
+  Expect,
+  ResultJson,
+  SimpleCommandJson,
+  TxnJson,
+} from "../../epoxy-client/src/core/types.ts";
 import { CONSUL_PREFIX } from "../../input/consul-value.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { keysOf, type Plan, planRelease, type View, type Write } from "../rules/plans.ts";
-import { fenceOf, type Holding, holdingsOf, LOCKS, ROOT_FENCE, SESSIONS, type Stored, sizeOf } from "../rules/records.ts";
+import {
+  fenceOf,
+  type Holding,
+  holdingsOf,
+  LOCKS,
+  ROOT_FENCE,
+  SESSIONS,
+  type Stored,
+  sizeOf,
+} from "../rules/records.ts";
 import { Refusal } from "../rules/refusal.ts";
 import { type Epoxy, type ReadMode, TIMEOUT_MS } from "./epoxy.ts";
 
@@ -14,10 +28,16 @@ const REREAD_BYTES_MAX = 2 ** 20;
 const COMMIT_MS_MIN = 2_000;
 const BACKOFF_MS = 20;
 const STALE_ATTEMPTS = 3;
-/** The client's type lacks it, because a new member of that union would break programs that narrow it. */
+/**
+ * The client's type lacks it, because a new member of that union would break programs that narrow
+ * it.
+ */
 const PERMANENT = { expectPermanent: true } as unknown as Expect;
 
-/** `view` has the keys as the transaction found them, apart from blind writes. `versions` has the new version of each written key. */
+/**
+ * `view` has the keys as the transaction found them, apart from blind writes. `versions` has the
+ * new version of each written key.
+ */
 export type Committed<P> = {
   readonly plan: P;
   readonly view: View;
@@ -34,18 +54,30 @@ type Transaction<P> = {
 };
 
 /** Commits a client's request. `decide` sees only locks whose sessions live. */
-export function transact<P extends Plan>(epoxy: Epoxy, keys: readonly string[], decide: Transaction<P>["decide"]): Promise<Committed<P>> {
+export function transact<P extends Plan>(
+  epoxy: Epoxy,
+  keys: readonly string[],
+  decide: Transaction<P>["decide"],
+): Promise<Committed<P>> {
   const passedMs = epoxy.runtime.stopwatch();
-  return commit(epoxy, { keys, decide, complete: (states, mode) => withLiveHolders(epoxy, states, mode, passedMs) }, passedMs);
+  return commit(
+    epoxy,
+    { keys, decide, complete: (states, mode) => withLiveHolders(epoxy, states, mode, passedMs) },
+    passedMs,
+  );
 }
 
-/** As `transact` for a read-only request, but without a quorum it reads a snapshot of one datacenter (step 3d). */
+/**
+ * As `transact` for a read-only request, but without a quorum it reads a snapshot of one datacenter
+ * (step 3d).
+ */
 export async function transactStale<P extends Plan>(
   epoxy: Epoxy,
   keys: readonly string[],
   decide: Transaction<P>["decide"],
 ): Promise<Committed<P>> {
-  // Local reads come second, so that a client sees its own writes through any gateway while there is a quorum.
+  // Local reads come second, so that a client sees its own writes through any gateway while there
+  // is a quorum.
   try {
     return await epoxy.quorum.unlessSuspected(() => transact(epoxy, keys, decide));
   } catch (error) {
@@ -56,7 +88,8 @@ export async function transactStale<P extends Plan>(
     const collect = () => epoxy.read(keys, "local", TIMEOUT_MS, servedBy);
     const versions = (await collect()).map(({ version }) => version);
     const states = await collect();
-    // An endpoint may be a load balancer for several datacenters, so only a replica's id identifies one.
+    // An endpoint may be a load balancer for several datacenters, so only a replica's id identifies
+    // one.
     if (servedBy.has(null)) break;
     if (servedBy.size > 1 || states.some(({ version }, i) => version !== versions[i])) continue;
     const view = viewOf(states);
@@ -66,16 +99,29 @@ export async function transactStale<P extends Plan>(
 }
 
 /** Releases or deletes the key if this session holds it and has ended (step 12). */
-export async function releaseLock(epoxy: Epoxy, holding: Holding, passedMs: () => number = epoxy.runtime.stopwatch()): Promise<void> {
+export async function releaseLock(
+  epoxy: Epoxy,
+  holding: Holding,
+  passedMs: () => number = epoxy.runtime.stopwatch(),
+): Promise<void> {
   const decide = (view: View) => planRelease(view, holding.key, holding.session);
-  await commit(epoxy, { keys: keysOf([holding]), decide, complete: async (states) => states }, passedMs);
+  await commit(
+    epoxy,
+    { keys: keysOf([holding]), decide, complete: async (states) => states },
+    passedMs,
+  );
 }
 
 /**
  * Adds the sessions of the keys' holders, so that the transaction checks them (step 12a).
  * @returns null if a holder had ended, once its lock is released
  */
-async function withLiveHolders(epoxy: Epoxy, states: Stored[], mode: ReadMode, passedMs: () => number): Promise<Stored[] | null> {
+async function withLiveHolders(
+  epoxy: Epoxy,
+  states: Stored[],
+  mode: ReadMode,
+  passedMs: () => number,
+): Promise<Stored[] | null> {
   const holdings = holdingsOf(states);
   if (holdings.length === 0) return states;
   const missing = new Set(holdings.map(({ session }) => SESSIONS + session));
@@ -88,7 +134,10 @@ async function withLiveHolders(epoxy: Epoxy, states: Stored[], mode: ReadMode, p
   return ended.length === 0 ? all : null;
 }
 
-/** Plans on local reads of the keys, and plans again until those reads were current at one point of the agreed order. */
+/**
+ * Plans on local reads of the keys, and plans again until those reads were current at one point of
+ * the agreed order.
+ */
 async function commit<P extends Plan>(
   epoxy: Epoxy,
   { keys, complete, decide }: Transaction<P>,
@@ -100,9 +149,17 @@ async function commit<P extends Plan>(
     let states = await complete(await epoxy.read(keys, "local", limit().timeoutMs), "local");
     if (states === null) continue;
     let plan = decide(viewOf(states));
-    // A refusal may rest on a stale read. An atomic read confirms it, and unlike a check cannot lose to concurrent writes.
-    if (plan.writes.length === 0 && sizeOf(states) <= REREAD_BYTES_MAX && states.length < fixedLimits.commandsMax) {
-      const { results } = await client.propose([...states.map(({ key }) => key), ROOT_FENCE].map(get), limit());
+    // A refusal may rest on a stale read. An atomic read confirms it, and unlike a check cannot
+    // lose to concurrent writes.
+    if (
+      plan.writes.length === 0 &&
+      sizeOf(states) <= REREAD_BYTES_MAX &&
+      states.length < fixedLimits.commandsMax
+    ) {
+      const { results } = await client.propose(
+        [...states.map(({ key }) => key), ROOT_FENCE].map(get),
+        limit(),
+      );
       const current = states.map(({ key }, i) => ({ ...results[i], key }) as Stored);
       // A new holder's session is read afterwards. If it lives then, it lived at the atomic read.
       states = await complete(current, "linearizable");
@@ -111,25 +168,37 @@ async function commit<P extends Plan>(
       if (plan.writes.length === 0) return { plan, view: viewOf(states), versions: new Map() };
     }
     const busyKeys = plan.busy?.size ?? 0;
-    // A busy key takes a second check and a read, for which the very largest transactions have no room.
-    const isContended = (busyKeys > 0 || plan.writes.some(isBlindSet)) && states.length + 2 * busyKeys <= fixedLimits.commandsMax;
-    const canExcludeLeases = isContended && (await epoxy.supportsExpectPermanent(limit().timeoutMs));
+    // A busy key takes a second check and a read, for which the very largest transactions have no
+    // room.
+    const isContended =
+      (busyKeys > 0 || plan.writes.some(isBlindSet)) &&
+      states.length + 2 * busyKeys <= fixedLimits.commandsMax;
+    const canExcludeLeases =
+      isContended && (await epoxy.supportsExpectPermanent(limit().timeoutMs));
     const [result] = (await client.txn(txnOf(states, plan, canExcludeLeases), limit())).results;
     if (result?.ok) return committedOf(plan, states, result.results ?? []);
     if (attempt > 0) await runtime.sleep(attempt * BACKOFF_MS * runtime.random());
   }
-  throw new Refusal(500, "Other clients kept changing these keys, so nothing was written: retry the request");
+  throw new Refusal(
+    500,
+    "Other clients kept changing these keys, so nothing was written: retry the request",
+  );
 }
 
 /** @param results those of the commands of `txnOf` */
-function committedOf<P extends Plan>(plan: P, states: readonly Stored[], results: readonly ResultJson[]): Committed<P> {
+function committedOf<P extends Plan>(
+  plan: P,
+  states: readonly Stored[],
+  results: readonly ResultJson[],
+): Committed<P> {
   const found = Array.from(plan.busy ?? [], (key, i) => ({ ...results[i], key }) as Stored);
   const written = results.slice(found.length) as readonly { readonly version?: number }[];
   const versions = new Map(plan.writes.map(({ key }, i) => [key, written[i]?.version ?? 0]));
   return { plan, view: viewOf([...states, ...found]), versions };
 }
 
-const timeoutAfter = (passedMs: number): number => Math.max(COMMIT_MS_MIN, Math.ceil(TIMEOUT_MS - passedMs));
+const timeoutAfter = (passedMs: number): number =>
+  Math.max(COMMIT_MS_MIN, Math.ceil(TIMEOUT_MS - passedMs));
 const isBlindSet = ({ isBlind, value }: Write): boolean => isBlind === true && value !== null;
 const get = (key: string): SimpleCommandJson => ({ kind: "get", key });
 
@@ -138,15 +207,25 @@ function viewOf(states: readonly Stored[]): View {
   return (key) => byKey.get(key) as Stored;
 }
 
-function txnOf(states: readonly Stored[], { writes, busy = new Set() }: Plan, canExcludeLeases: boolean): Omit<TxnJson, "kind"> {
+function txnOf(
+  states: readonly Stored[],
+  { writes, busy = new Set() }: Plan,
+  canExcludeLeases: boolean,
+): Omit<TxnJson, "kind"> {
   const blindSets = writes.filter(isBlindSet).map(({ key }) => key);
   const permanent = new Set(canExcludeLeases ? [...busy, ...blindSets] : []);
   const view = viewOf(states);
-  // An absent key is always checked before a write, since a native client may be taking it as a lock.
-  const isUnchecked = ({ key, value, isBlind }: Write) => isBlind && !permanent.has(key) && (value === null || view(key).value !== null);
+  // An absent key is always checked before a write, since a native client may be taking it as a
+  // lock.
+  const isUnchecked = ({ key, value, isBlind }: Write) =>
+    isBlind && !permanent.has(key) && (value === null || view(key).value !== null);
   const blind = new Set(writes.filter(isUnchecked).map(({ key }) => key));
-  // Reads commute, so the fences order this write against prefix reads, but not against other writes (step 8).
-  const fences = new Set([ROOT_FENCE, ...writes.flatMap(({ key }) => (key.startsWith(CONSUL_PREFIX) ? [] : fenceOf(key)))]);
+  // Reads commute, so the fences order this write against prefix reads, but not against other
+  // writes (step 8).
+  const fences = new Set([
+    ROOT_FENCE,
+    ...writes.flatMap(({ key }) => (key.startsWith(CONSUL_PREFIX) ? [] : fenceOf(key))),
+  ]);
   const expectationOf = ({ key, value, version }: Stored): Expect => {
     if (permanent.has(key)) return PERMANENT;
     // The version of a tombstone reveals a holder that came and went.
@@ -155,8 +234,12 @@ function txnOf(states: readonly Stored[], { writes, busy = new Set() }: Plan, ca
   };
   return {
     checks: [
-      ...states.filter(({ key }) => !blind.has(key)).map((state) => ({ key: state.key, ...expectationOf(state) })),
-      ...[...busy].filter((key) => canExcludeLeases && !blindSets.includes(key)).map((key) => ({ key, expectNoneOf: [null] })),
+      ...states
+        .filter(({ key }) => !blind.has(key))
+        .map((state) => ({ key: state.key, ...expectationOf(state) })),
+      ...[...busy]
+        .filter((key) => canExcludeLeases && !blindSets.includes(key))
+        .map((key) => ({ key, expectNoneOf: [null] })),
     ],
     commands: [...Array.from(busy, get), ...writes.map(commandOf), ...Array.from(fences, get)],
   };
@@ -164,5 +247,10 @@ function txnOf(states: readonly Stored[], { writes, busy = new Set() }: Plan, ca
 
 function commandOf({ key, value, lease }: Write): SimpleCommandJson {
   if (value === null) return { kind: "delete", key };
-  return { kind: "set", key, value: typeof value === "string" ? value : toShortWire(value), ...(lease === undefined ? {} : { lease }) };
+  return {
+    kind: "set",
+    key,
+    value: typeof value === "string" ? value : toShortWire(value),
+    ...(lease === undefined ? {} : { lease }),
+  };
 }

@@ -7,7 +7,10 @@ import { parametersOf, type RouteDeps } from "./request.ts";
 
 type Sources = Pick<RouteDeps, "changes" | "queries"> & { readonly index: LockIndex };
 
-export function addMetrics(app: FastifyInstance, { changes, queries, index }: Sources): { registry: Registry; onFence: () => void } {
+export function addMetrics(
+  app: FastifyInstance,
+  { changes, queries, index }: Sources,
+): { registry: Registry; onFence: () => void } {
   const registry = new Registry();
   const registers = [registry];
   const requests = new Counter({
@@ -28,9 +31,21 @@ export function addMetrics(app: FastifyInstance, { changes, queries, index }: So
     registers,
   });
   addGauges(registry, [
-    { name: "epoxy_consul_blocked_queries", help: "Queries that wait for a change at this gateway", read: queries.blocked },
-    { name: "epoxy_consul_sessions", help: "Sessions in the cluster", read: () => index.sessions.size },
-    { name: "epoxy_consul_watch_age_seconds", help: "How stale the gateway's watch may be", read: () => changes.ageMs() / 1_000 },
+    {
+      name: "epoxy_consul_blocked_queries",
+      help: "Queries that wait for a change at this gateway",
+      read: queries.blocked,
+    },
+    {
+      name: "epoxy_consul_sessions",
+      help: "Sessions in the cluster",
+      read: () => index.sessions.size,
+    },
+    {
+      name: "epoxy_consul_watch_age_seconds",
+      help: "How stale the gateway's watch may be",
+      read: () => changes.ageMs() / 1_000,
+    },
   ]);
   app.addHook("onResponse", (request, { statusCode: status, elapsedTime }, done) => {
     const labels = { method: request.method, route: request.routeOptions.url ?? "other" };

@@ -34,7 +34,10 @@ export function restOf({ params }: Pick<FastifyRequest, "params">): string {
   return (params as { readonly "*"?: string })["*"] ?? "";
 }
 
-/** Consul's datacenters have separate keys, so ignoring the name would merge key spaces. @throws Refusal */
+/**
+ * Consul's datacenters have separate keys, so ignoring the name would merge key spaces.
+ * @throws Refusal
+ */
 export function checkDatacenter(parameters: URLSearchParams, datacenter: string): void {
   if ((parameters.get("dc") || datacenter) !== datacenter)
     throw new Refusal(
@@ -47,7 +50,10 @@ export function bodyOf({ body }: FastifyRequest): Uint8Array {
   return body instanceof Uint8Array ? body : new Uint8Array();
 }
 
-/** Calls `then` once, when the response is sent or the client has left. A pipelined response does not report the latter itself. */
+/**
+ * Calls `then` once, when the response is sent or the client has left. A pipelined response does
+ * not report the latter itself.
+ */
 export function onEnd({ raw, request: { socket } }: FastifyReply, then: () => void): void {
   let isEnded = false;
   const end = () => {
@@ -60,7 +66,12 @@ export function onEnd({ raw, request: { socket } }: FastifyReply, then: () => vo
 }
 
 /** A client that reads slowly keeps its response in memory. @throws Refusal */
-export function reserveUntilSent({ epoxy }: RouteDeps, reply: FastifyReply, data: object, bytes: number): void {
+export function reserveUntilSent(
+  { epoxy }: RouteDeps,
+  reply: FastifyReply,
+  data: object,
+  bytes: number,
+): void {
   const reservation = epoxy.reserve();
   onEnd(reply, reservation.release);
   reservation.add(data, bytes);
@@ -75,28 +86,55 @@ export function sendJson(reply: FastifyReply, value: unknown): FastifyReply {
 }
 
 /** Consul's clients require these headers on every read, including a 404. */
-export function withQueryHeaders({ changes, epoxy }: RouteDeps, reply: FastifyReply, isStale: boolean): FastifyReply {
-  // The watch alone does not show a lost quorum: it is also not fresh just after the gateway starts.
-  const [hasQuorum, lastContactMs] = isStale ? [changes.isFresh() || !epoxy.quorum.isSuspected(), changes.ageMs()] : [true, 0];
-  // Fastify would write the names in lower case, and shell scripts match them as Consul spells them.
-  reply.raw.setHeader("X-Consul-KnownLeader", `${hasQuorum}`).setHeader("X-Consul-LastContact", lastContactMs);
+export function withQueryHeaders(
+  { changes, epoxy }: RouteDeps,
+  reply: FastifyReply,
+  isStale: boolean,
+): FastifyReply {
+  // The watch alone does not show a lost quorum: it is also not fresh just after the gateway
+  // starts.
+  const [hasQuorum, lastContactMs] = isStale
+    ? [changes.isFresh() || !epoxy.quorum.isSuspected(), changes.ageMs()]
+    : [true, 0];
+  // Fastify would write the names in lower case, and shell scripts match them as Consul spells
+  // them.
+  reply.raw
+    .setHeader("X-Consul-KnownLeader", `${hasQuorum}`)
+    .setHeader("X-Consul-LastContact", lastContactMs);
   return reply;
 }
 
 /** Responds with the result of a query, after waiting for a change if the request has an index. */
-export async function serveQuery(deps: RouteDeps, reply: FastifyReply, query: Query, type = "application/json"): Promise<FastifyReply> {
+export async function serveQuery(
+  deps: RouteDeps,
+  reply: FastifyReply,
+  query: Query,
+  type = "application/json",
+): Promise<FastifyReply> {
   const { request } = reply;
   const parameters = parametersOf(request);
   const isStale = parameters.has("stale");
-  if (isStale && parameters.has("consistent")) throw new Refusal(400, "Cannot specify ?stale with ?consistent: give one of them");
+  if (isStale && parameters.has("consistent"))
+    throw new Refusal(400, "Cannot specify ?stale with ?consistent: give one of them");
   const given = Number(uint64Of(parameters.get("index") || null, "index"));
-  const waitMs = Math.min(durationMsOf(parameters.get("wait") ?? "", "wait time") || WAIT_MS.usual, WAIT_MS.max);
+  const waitMs = Math.min(
+    durationMsOf(parameters.get("wait") ?? "", "wait time") || WAIT_MS.usual,
+    WAIT_MS.max,
+  );
   const left = new AbortController();
   onEnd(reply, () => left.abort("closed"));
-  const { index, body } = await deps.queries.run(query, { isStale, index: given, waitMs, signal: left.signal });
+  const { index, body } = await deps.queries.run(query, {
+    isStale,
+    index: given,
+    waitMs,
+    signal: left.signal,
+  });
   // The token may have been revoked or narrowed during the wait.
   if (given !== 0 && !isWithin(request.permissions, await deps.authenticate(request, reply)))
-    throw new Refusal(500, "The token lost permissions while the query was blocked: retry the request");
+    throw new Refusal(
+      500,
+      "The token lost permissions while the query was blocked: retry the request",
+    );
   if (body !== null) reserveUntilSent(deps, reply, body, body.length);
   withQueryHeaders(deps, reply, isStale).raw.setHeader("X-Consul-Index", index);
   return body === null ? reply.code(404).send() : reply.type(type).send(body);

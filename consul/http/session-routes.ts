@@ -24,14 +24,18 @@ export function addSessionRoutes(app: FastifyInstance, deps: RouteDeps): void {
     return record;
   };
   app.put("/v1/session/create", write, async (request, reply) => {
-    const wanted = parseSession(bodyOf(request), { node, prefixes: prefixesOf(request.permissions, "write") });
+    const wanted = parseSession(bodyOf(request), {
+      node,
+      prefixes: prefixesOf(request.permissions, "write"),
+    });
     const id = await sessions.create(wanted);
     request.audit?.note({ target: id });
     return sendJson(reply, { ID: id });
   });
   app.put("/v1/session/renew/*", write, async (request, reply) => {
     const record = await findOwn(request);
-    if (record === null || !(await sessions.renew(record))) throw new Refusal(404, `Session id '${idOf(request)}' not found`);
+    if (record === null || !(await sessions.renew(record)))
+      throw new Refusal(404, `Session id '${idOf(request)}' not found`);
     return sendJson(reply, [entryOf(await epoxy.tokenBase(), record)]);
   });
   app.put("/v1/session/destroy/*", write, async (request, reply) => {
@@ -39,7 +43,9 @@ export function addSessionRoutes(app: FastifyInstance, deps: RouteDeps): void {
     if (record !== null) await sessions.destroy(record);
     return sendJson(reply, true);
   });
-  app.get("/v1/session/info/*", read, (request, reply) => list(deps, reply, { name: SESSIONS + idOf(request), isPrefix: false }, null));
+  app.get("/v1/session/info/*", read, (request, reply) =>
+    list(deps, reply, { name: SESSIONS + idOf(request), isPrefix: false }, null),
+  );
   app.get("/v1/session/list", read, (_request, reply) => list(deps, reply, ALL, null));
   app.get("/v1/session/node/*", read, (request, reply) => list(deps, reply, ALL, restOf(request)));
 }
@@ -51,12 +57,21 @@ function idOf(request: FastifyRequest): string {
 }
 
 /** Responds with the sessions in the range that the caller may see. */
-function list(deps: RouteDeps, reply: FastifyReply, range: Range, node: string | null): Promise<FastifyReply> {
+function list(
+  deps: RouteDeps,
+  reply: FastifyReply,
+  range: Range,
+  node: string | null,
+): Promise<FastifyReply> {
   const { epoxy, changes } = deps;
   const { permissions } = reply.request;
   const isShown = (record: Stored) => {
     const session = sessionOf(record);
-    return session !== null && covers(permissions, "read", session) && (node === null || node === session.node);
+    return (
+      session !== null &&
+      covers(permissions, "read", session) &&
+      (node === null || node === session.node)
+    );
   };
   const read = async (mode: ReadMode) => {
     const timeoutMs = changes.readTimeoutMs();
@@ -65,10 +80,16 @@ function list(deps: RouteDeps, reply: FastifyReply, range: Range, node: string |
       ? (await listWhole(epoxy, SESSIONS, { read: mode, entries: "values", timeoutMs })).entries
       : await epoxy.read([range.name], mode, timeoutMs);
     const shown = records.filter(isShown);
-    const index = range.isPrefix ? sessionsIndex(shown) : keyIndex(tokenBase, records[0]?.version ?? 0);
+    const index = range.isPrefix
+      ? sessionsIndex(shown)
+      : keyIndex(tokenBase, records[0]?.version ?? 0);
     return { index, body: jsonOf(shown.map((record) => entryOf(tokenBase, record))) };
   };
-  return serveQuery(deps, reply, { ranges: [range], variant: JSON.stringify([node, permissions]), read });
+  return serveQuery(deps, reply, {
+    ranges: [range],
+    variant: JSON.stringify([node, permissions]),
+    read,
+  });
 }
 
 function entryOf(tokenBase: number, record: Stored): object {

@@ -1,5 +1,18 @@
-/** Parses the bodies of `/v1/txn` and `/v1/session/create`. Each function throws a `Refusal` for invalid input. */
-import { checkKey, durationMsOf, fieldsOf, holderIdOf, malformed, parseBody, sessionIdOf, textOf, uint64Of } from "./fields.ts";
+/**
+ * Parses the bodies of `/v1/txn` and `/v1/session/create`. Each function throws a `Refusal` for
+ * invalid input.
+ */
+import {
+  checkKey,
+  durationMsOf,
+  fieldsOf,
+  holderIdOf,
+  malformed,
+  parseBody,
+  sessionIdOf,
+  textOf,
+  uint64Of,
+} from "./fields.ts";
 import { OPERATIONS_MAX, VALUE_BYTES_MAX } from "./limits.ts";
 import type { Session } from "./records.ts";
 import { quote, Refusal } from "./refusal.ts";
@@ -21,9 +34,14 @@ export function tooLarge(bytesMax: number): Refusal {
 export function parseTransaction(body: Uint8Array): Operation[] {
   const list = parseBody(body) ?? [];
   if (!Array.isArray(list)) throw malformed("the body", "a list of operations");
-  if (list.length > OPERATIONS_MAX) throw new Refusal(413, `Transaction contains too many operations (${list.length} > ${OPERATIONS_MAX})`);
+  if (list.length > OPERATIONS_MAX)
+    throw new Refusal(
+      413,
+      `Transaction contains too many operations (${list.length} > ${OPERATIONS_MAX})`,
+    );
   const operations = list.map(parseOperation);
-  if (operations.reduce((sum, { value }) => sum + value.length, 0) > VALUE_BYTES_MAX) throw tooLarge(VALUE_BYTES_MAX);
+  if (operations.reduce((sum, { value }) => sum + value.length, 0) > VALUE_BYTES_MAX)
+    throw tooLarge(VALUE_BYTES_MAX);
   return operations;
 }
 
@@ -32,7 +50,10 @@ function parseOperation(json: unknown): Operation {
   const fields = fieldsOf(kinds.get("kv") ?? null, "KV");
   const verb = VERBS.find((known) => known === fields.get("verb"));
   if (verb === undefined || kinds.size > 1)
-    throw new Refusal(400, `Epoxy serves only KV operations in a transaction, with these verbs: ${VERBS.join(", ")}`);
+    throw new Refusal(
+      400,
+      `Epoxy serves only KV operations in a transaction, with these verbs: ${VERBS.join(", ")}`,
+    );
   for (const name of ["namespace", "partition"]) checkTenancy(name, fields.get(name));
   const base64 = textOf(fields.get("value"), "Value").replaceAll(/[\r\n]/g, "");
   const value = Buffer.from(base64, "base64");
@@ -44,19 +65,25 @@ function parseOperation(json: unknown): Operation {
     key: checkKey(textOf(fields.get("key"), "Key")),
     flags: uint64Of(fields.get("flags"), "Flags"),
     index: uint64Of(fields.get("index"), "Index"),
-    session: ["lock", "unlock", "check-session"].includes(verb) ? idOf(textOf(fields.get("session"), "Session")) : null,
+    session: ["lock", "unlock", "check-session"].includes(verb)
+      ? idOf(textOf(fields.get("session"), "Session"))
+      : null,
   };
 }
 
 /** Ignoring a namespace or partition would merge key spaces. */
 export function checkTenancy(name: string, given: unknown): void {
-  if (given && given !== "default") throw new Refusal(400, `Epoxy has no ${name}s: leave the ${name} out, and use a key prefix`);
+  if (given && given !== "default")
+    throw new Refusal(400, `Epoxy has no ${name}s: leave the ${name} out, and use a key prefix`);
 }
 
 /** `leaseMs` is null for a session without a TTL, which lives until it is destroyed. */
 export type NewSession = { readonly session: Session; readonly leaseMs: number | null };
 
-export function parseSession(body: Uint8Array, { node, prefixes }: Pick<Session, "node" | "prefixes">): NewSession {
+export function parseSession(
+  body: Uint8Array,
+  { node, prefixes }: Pick<Session, "node" | "prefixes">,
+): NewSession {
   const fields = fieldsOf(body.length === 0 ? null : parseBody(body), "the body");
   for (const name of ["namespace", "partition"]) checkTenancy(name, fields.get(name));
   const text = (name: string) => textOf(fields.get(name.toLowerCase()), name);
@@ -75,12 +102,23 @@ export function parseSession(body: Uint8Array, { node, prefixes }: Pick<Session,
     throw new Refusal(500, `Invalid Behavior setting ${quote(behavior)}: give release or delete`);
   const delayMs = Math.min(delayMsOf(fields.get("lockdelay") ?? "15s"), DELAY_MS_MAX);
   return {
-    session: { name: text("Name"), node: text("Node") || node, ttl, behavior, delayMs, checks, prefixes },
+    session: {
+      name: text("Name"),
+      node: text("Node") || node,
+      ttl,
+      behavior,
+      delayMs,
+      checks,
+      prefixes,
+    },
     leaseMs: ttlMs === 0 ? null : leaseMsOf(ttlMs),
   };
 }
 
-/** A session of up to an hour never takes a long lease, so that it works in a cluster of any format (spec/CONSUL.md step 11). */
+/**
+ * A session of up to an hour never takes a long lease, so that it works in a cluster of any format
+ * (spec/CONSUL.md step 11).
+ */
 function leaseMsOf(ttlMs: number): number {
   const leaseMs = Math.ceil(TTL_FACTOR * ttlMs);
   return ttlMs > HOUR_MS ? leaseMs : Math.min(leaseMs, HOUR_MS);
@@ -88,8 +126,11 @@ function leaseMsOf(ttlMs: number): number {
 
 function checksOf(fields: ReadonlyMap<string, unknown>): string[] {
   const given = ["checks", "nodechecks", "servicechecks"].flatMap((name) => fields.get(name) ?? []);
-  if (given.some((check) => check !== NODE_CHECK)) throw new Refusal(400, "Epoxy has no health checks: give the session only a TTL");
-  return given.length === 0 && (fields.has("checks") || fields.has("nodechecks")) ? [] : [NODE_CHECK];
+  if (given.some((check) => check !== NODE_CHECK))
+    throw new Refusal(400, "Epoxy has no health checks: give the session only a TTL");
+  return given.length === 0 && (fields.has("checks") || fields.has("nodechecks"))
+    ? []
+    : [NODE_CHECK];
 }
 
 /** Consul takes a number below 1,000 as seconds, and any other as nanoseconds. */

@@ -1,9 +1,15 @@
-/** Which keys a retried transaction need not check by version, so that their writers cannot starve it (spec/CONSUL.md step 3c). */
+/**
+ * Which keys a retried transaction need not check by version, so that their writers cannot starve
+ * it (spec/CONSUL.md step 3c).
+ */
 import type { Contention, View } from "./plans.ts";
 import { itemOf, LOCKS, sizeOf } from "./records.ts";
 import type { Operation } from "./verbs.ts";
 
-/** The transaction returns the values of these keys. This leaves them room to grow within the limit on the results of a proposal. */
+/**
+ * The transaction returns the values of these keys. This leaves them room to grow within the limit
+ * on the results of a proposal.
+ */
 const BYTES_MAX = 2 ** 20;
 /** Each adds a command, and the largest transaction must still fit into a proposal. */
 const KEYS_MAX = 120;
@@ -20,7 +26,9 @@ export function trackContention(operations: readonly Operation[]): (view: View) 
     const busy = new Set<string>();
     let bytes = 0;
     for (const key of changed) {
-      const isPlain = [before(key), view(key)].every(({ value, lease }) => value !== null && lease === undefined);
+      const isPlain = [before(key), view(key)].every(
+        ({ value, lease }) => value !== null && lease === undefined,
+      );
       if (!isPlain || view(LOCKS + key).version !== before(LOCKS + key).version) continue;
       const own = operations.filter((operation) => operation.key === key);
       if (needsVersion(own, itemOf(view(key))?.lockIndex ?? 0)) continue;
@@ -32,7 +40,8 @@ export function trackContention(operations: readonly Operation[]): (view: View) 
 }
 
 function needsVersion(operations: readonly Operation[], lockIndex: number): boolean {
-  const count = (...verbs: Operation["verb"][]) => operations.filter(({ verb }) => verbs.includes(verb)).length;
+  const count = (...verbs: Operation["verb"][]) =>
+    operations.filter(({ verb }) => verbs.includes(verb)).length;
   if (count("cas", "delete-cas", "check-index") > 0) return true;
   // A plain write resets the lock index, so only 0 is certain to stay.
   if (count("lock", "unlock") > 0 && lockIndex !== 0) return true;

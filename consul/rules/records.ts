@@ -1,6 +1,16 @@
-/** The gateway's records below `.consul/`, and how a stored key appears to a Consul client (spec/CONSUL.md steps 1 and 2). */
+/**
+ * The gateway's records below `.consul/`, and how a stored key appears to a Consul client
+ * (spec/CONSUL.md steps 1 and 2).
+ */
 import { fromWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
-import { CONSUL_PREFIX, type ConsulValue, decodeConsulValue, LOCKS, ROOT_FENCE, SESSIONS } from "../../input/consul-value.ts";
+import {
+  CONSUL_PREFIX,
+  type ConsulValue,
+  decodeConsulValue,
+  LOCKS,
+  ROOT_FENCE,
+  SESSIONS,
+} from "../../input/consul-value.ts";
 
 export { LOCKS, ROOT_FENCE, SESSIONS };
 
@@ -9,7 +19,12 @@ const FENCE_BYTES = 4;
 const ENTRY_BYTES = 128;
 
 /** A key as Epoxy has it. An absent key has the value null, and the version of its tombstone. */
-export type Stored = { readonly key: string; readonly value: WireBytes | null; readonly version: number; readonly lease?: string };
+export type Stored = {
+  readonly key: string;
+  readonly value: WireBytes | null;
+  readonly version: number;
+  readonly lease?: string;
+};
 
 export type Session = {
   readonly name: string;
@@ -23,7 +38,10 @@ export type Session = {
   readonly prefixes: readonly string[];
 };
 
-/** It outlives the session's record, and says what happens to the key then. `session` is null during the lock-delay. */
+/**
+ * It outlives the session's record, and says what happens to the key then. `session` is null during
+ * the lock-delay.
+ */
 export type Lock = Pick<Session, "behavior" | "delayMs"> & { readonly session: string | null };
 
 /** A key and the session that has locked it. */
@@ -32,17 +50,28 @@ export type Holding = { readonly key: string; readonly session: string };
 /** The fence that all keys with this prefix share (step 8). */
 export function fenceOf(keyOrPrefix: string): string {
   const bytes = Buffer.from(keyOrPrefix);
-  return bytes.length < FENCE_BYTES ? ROOT_FENCE : `${ROOT_FENCE}/${bytes.toString("hex", 0, FENCE_BYTES)}`;
+  return bytes.length < FENCE_BYTES
+    ? ROOT_FENCE
+    : `${ROOT_FENCE}/${bytes.toString("hex", 0, FENCE_BYTES)}`;
 }
 
-/** Whether a list of the prefix has this key. It hides the gateway's records, and keys that JSON cannot name. */
+/**
+ * Whether a list of the prefix has this key. It hides the gateway's records, and keys that JSON
+ * cannot name.
+ */
 export function isListed(prefix: string, key: WireBytes): key is string {
-  return typeof key === "string" && key.startsWith(CONSUL_PREFIX) === prefix.startsWith(CONSUL_PREFIX);
+  return (
+    typeof key === "string" && key.startsWith(CONSUL_PREFIX) === prefix.startsWith(CONSUL_PREFIX)
+  );
 }
 
 export function sizeOf(entries: readonly Stored[]): number {
-  const lengthOf = (value: Stored["value"]) => (typeof value === "string" ? value : (value?.base64 ?? "")).length;
-  return entries.reduce((sum, { key, value }) => sum + ENTRY_BYTES + key.length + lengthOf(value), 0);
+  const lengthOf = (value: Stored["value"]) =>
+    (typeof value === "string" ? value : (value?.base64 ?? "")).length;
+  return entries.reduce(
+    (sum, { key, value }) => sum + ENTRY_BYTES + key.length + lengthOf(value),
+    0,
+  );
 }
 
 export function asUuid(hex: string): string {
@@ -70,7 +99,8 @@ export function lockOf(stored: Stored): Lock | null {
 /** The holders that the lock records among these entries name. */
 export function holdingsOf(entries: readonly Stored[]): Holding[] {
   return entries.flatMap((stored) => {
-    const session = stored.key.startsWith(LOCKS) && stored.key !== LOCKS ? lockOf(stored)?.session : null;
+    const session =
+      stored.key.startsWith(LOCKS) && stored.key !== LOCKS ? lockOf(stored)?.session : null;
     return session == null ? [] : { key: stored.key.slice(LOCKS.length), session };
   });
 }

@@ -1,4 +1,7 @@
-/** An error response, which is sent as plain text. Consul's clients match statuses and phrases, so both are part of the API. */
+/**
+ * An error response, which is sent as plain text. Consul's clients match statuses and phrases, so
+ * both are part of the API.
+ */
 export class Refusal extends Error {
   override readonly name = "Refusal";
   readonly status: number;

@@ -27,27 +27,37 @@ groups:
         expr: (up{job="epoxy"} == 0) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         for: 1m
         labels: { severity: page }
-        annotations: { summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has not responded for a minute" }
+        annotations:
+          {
+            summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has not responded for a minute",
+          }
       - alert: EpoxyNotReady
         # Without a quorum, EpoxyNoQuorum fires instead.
         expr: (epoxy_ready == 0 unless on (instance) epoxy_temporal_reachable unless on (instance) (epoxy_quorum == 0 and epoxy_epoch > 0 and epoxy_store_writable == 1)) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         for: 1m
         labels: { severity: page }
         annotations:
-          { summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has served no proposals for a minute" }
+          {
+            summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has served no proposals for a minute",
+          }
       - alert: EpoxyNoQuorum
         # A server without its store sends no heartbeats, so it has no quorum either. EpoxyNotReady covers that case.
         expr: (epoxy_quorum == 0 and epoxy_epoch > 0 and epoxy_store_writable == 1 unless on (instance) epoxy_temporal_reachable) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         for: 30s
         labels: { severity: page }
         annotations:
-          { summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} reaches too few voters for a quorum" }
+          {
+            summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} reaches too few voters for a quorum",
+          }
       - alert: EpoxyDatacenterAway
         # A server without a quorum is probably the partitioned one, so its view of its peers is ignored.
         expr: min by (job, cluster, datacenter, peer) ((epoxy_peer_reachable unless on (instance) (epoxy_quorum == 0 or epoxy_temporal_reachable)) * on (job, instance, peer) group_left (cluster, datacenter) instance_peer:epoxy_names) == 0
         for: 5m
         labels: { severity: page }
-        annotations: { summary: "datacenter {{ or $labels.datacenter $labels.peer }} has been unreachable for 5 minutes" }
+        annotations:
+          {
+            summary: "datacenter {{ or $labels.datacenter $labels.peer }} has been unreachable for 5 minutes",
+          }
       - alert: EpoxyLogGrows
         # Fires for the members that lag most, at half of the bound. Below format 9 it uses the bound that an upgrade would set. An older
         # release reports no bytes, so its instances are counted.
@@ -67,7 +77,10 @@ groups:
       - alert: EpoxyInstancesStuck
         expr: max by (job, cluster) (epoxy_oldest_undecided_seconds * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 300
         labels: { severity: ticket }
-        annotations: { summary: "an instance has been undecided for {{ $value }} seconds, and later instances wait for it" }
+        annotations:
+          {
+            summary: "an instance has been undecided for {{ $value }} seconds, and later instances wait for it",
+          }
       - alert: EpoxyExecutionStalled
         # Without a quorum or a store, EpoxyNoQuorum or EpoxyNotReady fires instead.
         expr: (epoxy_oldest_unexecuted_seconds > 60 and epoxy_quorum == 1 and epoxy_store_writable == 1 unless on (instance) epoxy_temporal_reachable) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
@@ -186,7 +199,10 @@ groups:
         expr: max by (job, cluster, datacenter) (epoxy_store_used_bytes / epoxy_store_capacity_bytes * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 0.8
         for: 10m
         labels: { severity: ticket }
-        annotations: { summary: "the store of {{ $labels.datacenter }} is at {{ $value | humanizePercentage }} of its capacity" }
+        annotations:
+          {
+            summary: "the store of {{ $labels.datacenter }} is at {{ $value | humanizePercentage }} of its capacity",
+          }
       - alert: EpoxyStoreFullSoon
         # A bounded log stops growing by itself, so its growth is not extrapolated.
         expr: >-
@@ -213,18 +229,27 @@ groups:
         expr: max by (job, cluster, datacenter) (epoxy_redis_aof_rewrite_failures * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 0
         for: 10m
         labels: { severity: ticket }
-        annotations: { summary: "the Redis of {{ $labels.datacenter }} fails to rewrite its append-only file, which keeps growing" }
+        annotations:
+          {
+            summary: "the Redis of {{ $labels.datacenter }} fails to rewrite its append-only file, which keeps growing",
+          }
       - alert: EpoxyClockSkew
         # Workers count too, because they may run on other machines.
         expr: max by (job, cluster, datacenter) (epoxy_clock_skew_seconds * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 10
         for: 5m
         labels: { severity: ticket }
-        annotations: { summary: "a clock in {{ $labels.datacenter }} is {{ $value | humanizeDuration }} off from its peers" }
+        annotations:
+          {
+            summary: "a clock in {{ $labels.datacenter }} is {{ $value | humanizeDuration }} off from its peers",
+          }
       - alert: EpoxyClockSkewCritical
         expr: max by (job, cluster, datacenter) (epoxy_clock_skew_seconds * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 60
         for: 1m
         labels: { severity: page }
-        annotations: { summary: "a clock in {{ $labels.datacenter }} is {{ $value | humanizeDuration }} off, so requests can fail" }
+        annotations:
+          {
+            summary: "a clock in {{ $labels.datacenter }} is {{ $value | humanizeDuration }} off, so requests can fail",
+          }
       - alert: EpoxyCertificateExpiring
         # The share of the lifetime keeps short-lived certificates that are renewed automatically from firing this all the time.
         expr: min by (job, cluster, datacenter, certificate) ((epoxy_certificate_not_after_timestamp_seconds - time() < clamp_max((epoxy_certificate_not_after_timestamp_seconds - epoxy_certificate_not_before_timestamp_seconds) / 4, 21 * 86400)) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names)
@@ -249,22 +274,32 @@ groups:
         expr: time() - (max_over_time(cluster:epoxy_last_backup_timestamp_seconds[3d]) > 0) > 36 * 3600 and on (job, cluster) (epoxy_last_backup_timestamp_seconds * on (job, instance) group_left (cluster) instance:epoxy_names)
         for: 10m
         labels: { severity: ticket }
-        annotations: { summary: "the last good backup of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} old" }
+        annotations:
+          {
+            summary: "the last good backup of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} old",
+          }
       - alert: EpoxyBackupMissing
         # The offset gives a new cluster time for its first backup. Unlike `for`, it does not start again after a gap in the scrapes.
         expr: max_over_time(cluster:epoxy_last_backup_timestamp_seconds[3d]) == 0 and max_over_time(cluster:epoxy_last_backup_timestamp_seconds[1d] offset 36h) and on (job, cluster) (epoxy_last_backup_timestamp_seconds * on (job, instance) group_left (cluster) instance:epoxy_names)
         labels: { severity: ticket }
-        annotations: { summary: "no datacenter of cluster {{ $labels.cluster }} reports a good backup" }
+        annotations:
+          { summary: "no datacenter of cluster {{ $labels.cluster }} reports a good backup" }
       - alert: EpoxyManyLeases
         expr: max by (job, cluster) (epoxy_leases / epoxy_leases_limit * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 0.8
         for: 10m
         labels: { severity: ticket }
-        annotations: { summary: "cluster {{ $labels.cluster }} is at {{ $value | humanizePercentage }} of its limit of leases" }
+        annotations:
+          {
+            summary: "cluster {{ $labels.cluster }} is at {{ $value | humanizePercentage }} of its limit of leases",
+          }
       - alert: EpoxyManyLongLeases
         expr: max by (job, cluster) (epoxy_long_leases / epoxy_long_leases_limit * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 0.8
         for: 10m
         labels: { severity: ticket }
-        annotations: { summary: "cluster {{ $labels.cluster }} is at {{ $value | humanizePercentage }} of its limit of long leases" }
+        annotations:
+          {
+            summary: "cluster {{ $labels.cluster }} is at {{ $value | humanizePercentage }} of its limit of long leases",
+          }
       - alert: EpoxyManyWatchers
         expr: (epoxy_watchers / epoxy_watchers_limit > 0.8) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         for: 10m

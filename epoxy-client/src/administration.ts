@@ -11,28 +11,69 @@ import type {
   RejoinResponse,
   UpgradeResponse,
 } from "./core/types.ts";
-import { type CallOptions, callNames, callOptionsOf, type Invoke, jsonBody } from "./kv/commands.ts";
+import {
+  type CallOptions,
+  callNames,
+  callOptionsOf,
+  type Invoke,
+  jsonBody,
+} from "./kv/commands.ts";
 import { type Call, type EndpointResponse, jsonWith } from "./transport/outcome.ts";
 
-/** Long, because the receiving datacenter contacts the others, and then a Temporal that may be down. */
+/**
+ * Long, because the receiving datacenter contacts the others, and then a Temporal that may be down.
+ */
 const changeMs = 30_000;
 
 export function createAdministration(invoke: Invoke, endpoints: readonly string[]) {
-  const change = async (method: Call<ChangeResponse>["method"], path: string, body: object | null, options: CallOptions = {}) => {
+  const change = async (
+    method: Call<ChangeResponse>["method"],
+    path: string,
+    body: object | null,
+    options: CallOptions = {},
+  ) => {
     checkOptions("a change of members", options, callNames);
     const { timeoutMs = changeMs, signal } = callOptionsOf(options);
     const content = body === null ? {} : jsonBody(body);
     const take = jsonWith<ChangeResponse>("generation");
-    return invoke({ method, path: `/v1/cluster${path}`, ...content, effect: "once", timeoutMs, signal, take });
+    return invoke({
+      method,
+      path: `/v1/cluster${path}`,
+      ...content,
+      effect: "once",
+      timeoutMs,
+      signal,
+      take,
+    });
   };
   const begin = (what: string, options: CallOptions): Promise<UpgradeResponse> => {
     const { timeoutMs = changeMs, signal } = callOptionsOf(options);
     const take = jsonWith<UpgradeResponse>("format");
-    return invoke({ method: "POST", path: `/v1/cluster/${what}`, effect: "once", timeoutMs, signal, take });
+    return invoke({
+      method: "POST",
+      path: `/v1/cluster/${what}`,
+      effect: "once",
+      timeoutMs,
+      signal,
+      take,
+    });
   };
-  const idempotent = <T>(what: string, body: object, options: CallOptions, take: Call<T>["take"]): Promise<T> => {
+  const idempotent = <T>(
+    what: string,
+    body: object,
+    options: CallOptions,
+    take: Call<T>["take"],
+  ): Promise<T> => {
     const { timeoutMs = changeMs, signal } = callOptionsOf(options);
-    return invoke({ method: "POST", path: `/v1/cluster/${what}`, ...jsonBody(body), effect: "idempotent", timeoutMs, signal, take });
+    return invoke({
+      method: "POST",
+      path: `/v1/cluster/${what}`,
+      ...jsonBody(body),
+      effect: "idempotent",
+      timeoutMs,
+      signal,
+      take,
+    });
   };
   const enablePurging = async (call: string, options: CallOptions): Promise<UpgradeResponse> => {
     checkOptions(call, options, callNames);
@@ -54,10 +95,17 @@ export function createAdministration(invoke: Invoke, endpoints: readonly string[
     },
     async instance(id: string, options: CallOptions = {}): Promise<InstanceResponse | null> {
       checkOptions("instance", options, callNames);
-      const take = (response: EndpointResponse) => (response.status === 404 ? null : jsonWith<InstanceResponse>("status")(response));
-      return invoke({ ...get<InstanceResponse | null>(instancePath(id), options, take), mayBeAbsent: true });
+      const take = (response: EndpointResponse) =>
+        response.status === 404 ? null : jsonWith<InstanceResponse>("status")(response);
+      return invoke({
+        ...get<InstanceResponse | null>(instancePath(id), options, take),
+        mayBeAbsent: true,
+      });
     },
-    /** Recovers an instance now. Recovering a decided instance changes nothing, so the call is safe to retry. */
+    /**
+     * Recovers an instance now. Recovering a decided instance changes nothing, so the call is safe
+     * to retry.
+     */
     async recover(id: string, options: CallOptions = {}): Promise<InstanceResponse> {
       checkOptions("recover", options, callNames);
       return invoke({
@@ -66,45 +114,69 @@ export function createAdministration(invoke: Invoke, endpoints: readonly string[
         effect: "idempotent",
       });
     },
-    /** Sends a GET to any path, for requests that have no method here. Throws if the response is an error. */
+    /**
+     * Sends a GET to any path, for requests that have no method here. Throws if the response is an
+     * error.
+     */
     async raw(path: string, options: CallOptions = {}): Promise<EndpointResponse> {
       checkOptions("raw", options, callNames);
-      const isTooOld = ({ code }: { readonly code: string }): boolean => code === "notFound" && path.startsWith("/v1/history?");
+      const isTooOld = ({ code }: { readonly code: string }): boolean =>
+        code === "notFound" && path.startsWith("/v1/history?");
       return invoke({ ...get(path, options, (response) => response), isTooOld });
     },
-    /** Forms a cluster from datacenters with empty stores. It changes nothing if one of them is in a cluster, so it is safe to retry. */
-    async init(datacenters: readonly FoundingMember[], options: CallOptions & { readonly single?: boolean } = {}): Promise<InitResponse> {
+    /**
+     * Forms a cluster from datacenters with empty stores. It changes nothing if one of them is in a
+     * cluster, so it is safe to retry.
+     */
+    async init(
+      datacenters: readonly FoundingMember[],
+      options: CallOptions & { readonly single?: boolean } = {},
+    ): Promise<InitResponse> {
       checkOptions("init", options, { ...callNames, single: true });
-      return idempotent("init", { datacenters, single: options.single ?? false }, options, jsonWith<InitResponse>("created"));
+      return idempotent(
+        "init",
+        { datacenters, single: options.single ?? false },
+        options,
+        jsonWith<InitResponse>("created"),
+      );
     },
-    /** Brings back a datacenter that has lost its data and runs with an empty store. The call is idempotent. */
+    /**
+     * Brings back a datacenter that has lost its data and runs with an empty store. The call is
+     * idempotent.
+     */
     async rejoin(name: string, options: CallOptions = {}): Promise<RejoinResponse> {
       checkOptions("rejoin", options, callNames);
       return idempotent("rejoin", { name }, options, jsonWith<RejoinResponse>("generation"));
     },
-    addReplica: (member: NewMember, options?: CallOptions) => change("POST", "/replicas", member, options),
-    removeReplica: (id: number, options?: CallOptions) => change("DELETE", `/replicas/${id}`, null, options),
-    replaceReplica: (id: number, by: NewMember, options?: CallOptions) => change("POST", `/replicas/${id}/replace`, by, options),
-    setReplicas: (desired: object, options?: CallOptions) => change("PUT", "/replicas", desired, options),
-    cancelReconfiguration: (generation?: number, options?: CallOptions) => change("POST", "/cancel", { generation }, options),
+    addReplica: (member: NewMember, options?: CallOptions) =>
+      change("POST", "/replicas", member, options),
+    removeReplica: (id: number, options?: CallOptions) =>
+      change("DELETE", `/replicas/${id}`, null, options),
+    replaceReplica: (id: number, by: NewMember, options?: CallOptions) =>
+      change("POST", `/replicas/${id}/replace`, by, options),
+    setReplicas: (desired: object, options?: CallOptions) =>
+      change("PUT", "/replicas", desired, options),
+    cancelReconfiguration: (generation?: number, options?: CallOptions) =>
+      change("POST", "/cancel", { generation }, options),
     /**
-     * Moves the cluster to the newest format that the server's build supports. After that, no datacenter can be rolled back to a build
-     * without that format. The call is idempotent.
+     * Moves the cluster to the newest format that the server's build supports. After that, no
+     * datacenter can be rolled back to a build without that format. The call is idempotent.
      */
     async upgrade(options: CallOptions = {}): Promise<UpgradeResponse> {
       checkOptions("upgrade", options, callNames);
       return begin("upgrade", options);
     },
     /**
-     * Makes the cluster purge tombstones a day or two after each deletion. This cannot be undone: `epoxy members purge-tombstones`
-     * describes what programs can notice. The call is idempotent.
+     * Makes the cluster purge tombstones a day or two after each deletion. This cannot be undone:
+     * `epoxy members purge-tombstones` describes what programs can notice. The call is idempotent.
      */
     purgeTombstones: (options: CallOptions = {}) => enablePurging("purgeTombstones", options),
     /** @deprecated Use `purgeTombstones`. */
     forgetDeletedKeys: (options: CallOptions = {}) => enablePurging("forgetDeletedKeys", options),
     /**
      * Moves the coordinator to the datacenter of this client's endpoint.
-     * @throws TypeError if the client has more than one endpoint, since the request could go to any of them
+     * @throws TypeError if the client has more than one endpoint, since the request could go to any
+     *   of them
      */
     async takeover(options?: CallOptions): Promise<ChangeResponse> {
       if (endpoints.length > 1)

@@ -26,19 +26,38 @@ import { createToken } from "./transport/token.ts";
 import { call, defaultTimeoutMs, type Transport } from "./transport/transport.ts";
 import { createCaches } from "./watch/cache.ts";
 import { createSnapshot } from "./watch/snapshot.ts";
-import { type BatchOf, type EventOf, type WatchOptions, watch, watchBatches, watchNames } from "./watch/watch.ts";
+import {
+  type BatchOf,
+  type EventOf,
+  type WatchOptions,
+  watch,
+  watchBatches,
+  watchNames,
+} from "./watch/watch.ts";
 
-/** A credential, or a function that returns the current one, so that it can be rotated while the client runs. */
+/**
+ * A credential, or a function that returns the current one, so that it can be rotated while the
+ * client runs.
+ */
 export type Credential = string | (() => string);
 
 export type ClientOptions<Given extends Credential = string> = {
-  /** The base URLs of the datacenters, the preferred one first. While that one fails, the client fails over to the nearest healthy one. */
+  /**
+   * The base URLs of the datacenters, the preferred one first. While that one fails, the client
+   * fails over to the nearest healthy one.
+   */
   readonly endpoints: readonly string[];
   /** The bearer token. A function is called for each request. */
   readonly token?: Given | null | undefined;
-  /** The CA certificates (PEM) to trust instead of Node's defaults. A function is called for each connection. Browsers use their own. */
+  /**
+   * The CA certificates (PEM) to trust instead of Node's defaults. A function is called for each
+   * connection. Browsers use their own.
+   */
   readonly ca?: Given | undefined;
-  /** The client certificate (PEM), for an API that requires one, followed by its intermediate CAs. Browsers use their own. */
+  /**
+   * The client certificate (PEM), for an API that requires one, followed by its intermediate CAs.
+   * Browsers use their own.
+   */
   readonly cert?: Given | undefined;
   /** The private key (PEM) of `cert`. */
   readonly key?: Given | undefined;
@@ -47,11 +66,14 @@ export type ClientOptions<Given extends Credential = string> = {
   /** The timeout of a call, including all its retries. Default: 10,000. */
   readonly timeoutMs?: number | undefined;
   /**
-   * Which late requests are also sent to a second endpoint. `reads`, the default: linearizable reads and lease renewals. `all`: also writes
-   * and reads with `maxAgeMs`.
+   * Which late requests are also sent to a second endpoint. `reads`, the default: linearizable
+   * reads and lease renewals. `all`: also writes and reads with `maxAgeMs`.
    */
   readonly hedge?: HedgeMode | undefined;
-  /** Ends a call after this many attempts, even if there is time left. A client with this limit does not hedge. */
+  /**
+   * Ends a call after this many attempts, even if there is time left. A client with this limit does
+   * not hedge.
+   */
   readonly maxAttempts?: number | undefined;
   /** @deprecated Use `maxAttempts`. */
   readonly triesMax?: number | undefined;
@@ -81,7 +103,10 @@ export function assembleClient(options: ClientOptions<Credential>, ports: Ports)
   return assembleWithTransport(options, ports).client;
 }
 
-/** Also returns the transport, over which the Consul gateway makes calls that the client has no method for. */
+/**
+ * Also returns the transport, over which the Consul gateway makes calls that the client has no
+ * method for.
+ */
 export function assembleWithTransport(options: ClientOptions<Credential>, ports: Ports) {
   const { agent, runtime } = ports;
   // No user or password is ever sent, and errors name the endpoint.
@@ -111,7 +136,8 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
   const invoke: Invoke = (what) => callMonotonic(transport, what);
   const commands = createCommands(invoke);
   const releasing = releasingTransport(transport, ports);
-  const invokeRelease: Invoke = (what) => call(closing.signal.aborted ? releasing : transport, what);
+  const invokeRelease: Invoke = (what) =>
+    call(closing.signal.aborted ? releasing : transport, what);
   const { keepLease, ...leases } = createLeases({
     invoke,
     invokeRelease,
@@ -122,61 +148,99 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
   const { readKey, ...keys } = createKeys(invoke, createPutWithTtl(transport, leases));
   const holdings = createHoldings(transport, readKey);
   const lists = createLists(invoke);
-  const writes = { checkAndSet: commands.checkAndSet, txn: commands.txn, txnOnRelease: createCommands(invokeRelease).txn };
+  const writes = {
+    checkAndSet: commands.checkAndSet,
+    txn: commands.txn,
+    txnOnRelease: createCommands(invokeRelease).txn,
+  };
   const administration = createAdministration(invoke, endpoints);
   const client = {
     ...commands,
     ...keys,
     update: createUpdate({ readKey, ...keys }, transport.timeoutMs, runtime),
     /** The versions of a key that one datacenter still keeps, the newest first. */
-    history: (key: Bytes | WireBytes, given?: HistoryOptions) => readHistory(administration, key, given),
+    history: (key: Bytes | WireBytes, given?: HistoryOptions) =>
+      readHistory(administration, key, given),
     /**
-     * Writes the value of an earlier version again, unless the key changes during the call. The key keeps its lease.
+     * Writes the value of an earlier version again, unless the key changes during the call. The key
+     * keeps its lease.
      * @throws NothingHappened `rollbackRefused`, or `preconditionFailed` for a conflict
      */
     rollback: (key: Bytes | WireBytes, version: number, given?: RollbackOptions) =>
       rollBack({ ...administration, ...commands, ...keys }, key, version, given),
-    ...createReservations({ readKey, ...commands }, { timeoutDefaultMs: transport.timeoutMs, endpoints: endpoints.length }, runtime),
+    ...createReservations(
+      { readKey, ...commands },
+      { timeoutDefaultMs: transport.timeoutMs, endpoints: endpoints.length },
+      runtime,
+    ),
     ...leases,
-    ...createElections({ transport, holdings, keepLease, readKey, listAll: lists.listAll, ...writes }),
+    ...createElections({
+      transport,
+      holdings,
+      keepLease,
+      readKey,
+      listAll: lists.listAll,
+      ...writes,
+    }),
     ...administration,
     ...lists,
     snapshot: createSnapshot(transport),
     /**
-     * Streams the changes in the order in which one datacenter executes them. The watch ends only when `signal` is aborted or the client is
-     * closed. A broken stream resumes after its last event.
+     * Streams the changes in the order in which one datacenter executes them. The watch ends only
+     * when `signal` is aborted or the client is closed. A broken stream resumes after its last
+     * event.
      *
-     * The event `gap` means that changes may be missing before this point: list the keys again. It comes when the watch fails over to
-     * another datacenter, whose stream has other positions, and when the stream was broken for too long. With `gapFirst` it also comes
-     * first, so that a list after it and this watch together miss no change.
-     * @throws NothingHappened if the request is refused, if no endpoint responds at first, or if none has responded for a minute
+     * The event `gap` means that changes may be missing before this point: list the keys again. It
+     * comes when the watch fails over to another datacenter, whose stream has other positions, and
+     * when the stream was broken for too long. With `gapFirst` it also comes first, so that a list
+     * after it and this watch together miss no change.
+     * @throws NothingHappened if the request is refused, if no endpoint responds at first, or if
+     *   none has responded for a minute
      */
-    watch<const Options extends WatchOptions = WatchOptions>(given = {} as Options): AsyncGenerator<EventOf<Options>> {
+    watch<const Options extends WatchOptions = WatchOptions>(
+      given = {} as Options,
+    ): AsyncGenerator<EventOf<Options>> {
       checkOptions<WatchOptions>("watch", given, watchNames, 'watch({ prefix: "doc/" })');
       return watch(transport, given);
     },
-    /** As `watch`, but the puts and deletes come in events `batch`, which never split a transaction. */
-    watchBatches<const Options extends WatchOptions = WatchOptions>(given = {} as Options): AsyncGenerator<BatchOf<Options>> {
-      checkOptions<WatchOptions>("watchBatches", given, watchNames, 'watchBatches({ prefix: "doc/" })');
+    /**
+     * As `watch`, but the puts and deletes come in events `batch`, which never split a transaction.
+     */
+    watchBatches<const Options extends WatchOptions = WatchOptions>(
+      given = {} as Options,
+    ): AsyncGenerator<BatchOf<Options>> {
+      checkOptions<WatchOptions>(
+        "watchBatches",
+        given,
+        watchNames,
+        'watchBatches({ prefix: "doc/" })',
+      );
       return watchBatches(transport, given);
     },
     cache: createCaches(transport),
     /**
-     * Ends every watch, releases locks and leaderships, and waits until the requests in flight complete or time out. A lock is released
-     * only if its work returns within 5 s. Leases from `lease()` are left to expire. The client cannot be used afterwards.
+     * Ends every watch, releases locks and leaderships, and waits until the requests in flight
+     * complete or time out. A lock is released only if its work returns within 5 s. Leases from
+     * `lease()` are left to expire. The client cannot be used afterwards.
      */
     async close(): Promise<void> {
       if (closing.signal.aborted) return;
       closing.abort();
       transport.endpoints.close();
-      await Promise.all([closeMultiplexers(transport), holdings.close().then(() => closeMultiplexers(releasing))]);
+      await Promise.all([
+        closeMultiplexers(transport),
+        holdings.close().then(() => closeMultiplexers(releasing)),
+      ]);
       await agent.close();
     },
   };
   return { client, transport };
 }
 
-/** Carries the releases of locks while the client closes and refuses all other calls. It tries each endpoint once, to keep `close` short. */
+/**
+ * Carries the releases of locks while the client closes and refuses all other calls. It tries each
+ * endpoint once, to keep `close` short.
+ */
 function releasingTransport(transport: Transport, ports: Ports): Transport {
   const urls = [...transport.multiplexers.keys()];
   const multiplexers = new Map(urls.map((url) => [url, createMultiplexer(ports, url)]));

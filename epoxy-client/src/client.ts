@@ -1,5 +1,10 @@
 /** A small typed client for the HTTP API of an Epoxy cluster. */
-import { assembleClient, type ClientOptions, type Credential, checkClientOptions } from "./assemble.ts";
+import {
+  assembleClient,
+  type ClientOptions,
+  type Credential,
+  checkClientOptions,
+} from "./assemble.ts";
 import { systemRuntime } from "./core/runtime.ts";
 import { createAgent } from "./transport/undici-agent.ts";
 
@@ -10,10 +15,22 @@ export type * from "./core/types.ts";
 export type * from "./deprecated-types.ts";
 export type { HistoryEntry, HistoryOptions, KeyHistory } from "./history/history.ts";
 export type { RollbackOptions, RollbackResponse } from "./history/rollback.ts";
-export type { CallOptions, CommandOptions, LeaseOption, Limits, WriteOptions } from "./kv/commands.ts";
+export type {
+  CallOptions,
+  CommandOptions,
+  LeaseOption,
+  Limits,
+  WriteOptions,
+} from "./kv/commands.ts";
 export type { Condition, PutOptions, ReadOptions } from "./kv/keys.ts";
 export type { Lease, LeaseHandle, LeaseOptions, LossReason, RevokeOptions } from "./kv/leases.ts";
-export type { CountOptions, DeletePrefixOptions, ListAllOptions, ListOptions, ListPage } from "./kv/lists.ts";
+export type {
+  CountOptions,
+  DeletePrefixOptions,
+  ListAllOptions,
+  ListOptions,
+  ListPage,
+} from "./kv/lists.ts";
 export type { MaxAgeOption } from "./kv/max-age.ts";
 export type { Change, UpdateOptions, UpdateResponse } from "./kv/update.ts";
 export type { ElectOptions } from "./locks/acquire.ts";
@@ -26,15 +43,19 @@ export type { Cache, CacheOptions } from "./watch/cache.ts";
 export type { Snapshot, SnapshotOptions } from "./watch/snapshot.ts";
 export type { WatchOptions } from "./watch/watch.ts";
 
-/** What `createClient` returns. Later releases add methods, so a test double should pick those that it needs. */
+/**
+ * What `createClient` returns. Later releases add methods, so a test double should pick those that
+ * it needs.
+ */
 export type FullClient = ReturnType<typeof assembleClient>;
 /** Programs implement this type in their test doubles, so it gains no methods. */
 export type Client = Omit<FullClient, "history" | "rollback" | "snapshot" | "watchBatches">;
 
 /**
- * The parameters of methods are bivariant, so a wrapper that takes only strings as credentials is a `typeof createClient` too. The last
- * overload is the one that `Parameters<typeof createClient>` takes, and programs read strings from that type. As in `HandleMethod`, the
- * type parameter lets a wrapper return only a `Client`.
+ * The parameters of methods are bivariant, so a wrapper that takes only strings as credentials is a
+ * `typeof createClient` too. The last overload is the one that `Parameters<typeof createClient>`
+ * takes, and programs read strings from that type. As in `HandleMethod`, the type parameter lets a
+ * wrapper return only a `Client`.
  */
 type CreateClient = {
   create<Result extends Client = FullClient>(options: ClientOptions<Credential>): Result;

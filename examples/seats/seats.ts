@@ -3,7 +3,8 @@ import type { Client } from "../../epoxy-client/src/client.ts";
 
 export type Seats = {
   /**
-   * Whether the order has a seat. The same order gets the same result for a day, so it is safe to retry after an error.
+   * Whether the order has a seat. The same order gets the same result for a day, so it is safe to
+   * retry after an error.
    * @throws NothingHappened, OutcomeUnknown
    */
   sell(order: string): Promise<boolean>;

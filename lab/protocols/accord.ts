@@ -1,17 +1,37 @@
 /**
- * Accord without failures. A command keeps its timestamp if a quorum has seen no later conflict, and commands run in timestamp order. The
- * reorder buffer is left out: it relies on clocks, which are exact in the lab (epaxos-toq shows that gain).
+ * Accord without failures. A command keeps its timestamp if a quorum has seen no later conflict,
+ * and commands run in timestamp order. The reorder buffer is left out: it relies on clocks, which
+ * are exact in the lab (epaxos-toq shows that gain).
  */
-import { type Actor, type Command, createKnown, type Io, type Model, others, union } from "../model.ts";
+import {
+  type Actor,
+  type Command,
+  createKnown,
+  type Io,
+  type Model,
+  others,
+  union,
+} from "../model.ts";
 
 /** Ordered by time, then by command; one for each command. */
 type Timestamp = { readonly ms: number; readonly id: number };
 type Message =
   | { readonly kind: "preAccept"; readonly command: Command; readonly t0: Timestamp }
-  | { readonly kind: "preAccepted"; readonly id: number; readonly t: Timestamp; readonly deps: readonly number[] }
+  | {
+      readonly kind: "preAccepted";
+      readonly id: number;
+      readonly t: Timestamp;
+      readonly deps: readonly number[];
+    }
   | { readonly kind: "accept"; readonly command: Command; readonly t: Timestamp }
   | { readonly kind: "accepted"; readonly id: number; readonly deps: readonly number[] }
-  | { readonly kind: "commit"; readonly command: Command; readonly t: Timestamp; readonly deps: readonly number[]; readonly path: Path };
+  | {
+      readonly kind: "commit";
+      readonly command: Command;
+      readonly t: Timestamp;
+      readonly deps: readonly number[];
+      readonly path: Path;
+    };
 type Path = "fast" | "slow";
 type Vote = { readonly t: Timestamp; readonly deps: readonly number[] };
 type Own = {
@@ -21,7 +41,11 @@ type Own = {
   t: Timestamp | null;
   accepts: (readonly number[])[];
 };
-type Committed = { readonly command: Command; readonly t: Timestamp; readonly deps: readonly number[] };
+type Committed = {
+  readonly command: Command;
+  readonly t: Timestamp;
+  readonly deps: readonly number[];
+};
 
 /** The increment by which a timestamp is raised above the latest one. */
 const TICK_MS = 0.001;
@@ -50,7 +74,10 @@ function createAccord(io: Io<Message>): Actor<Message> {
     return (isRead ? found?.writes : found?.all) ?? { ms: 0, id: -1 };
   }
   function raise({ key, isRead }: Command, t: Timestamp): void {
-    const { writes, all } = latest.get(key) ?? { writes: { ms: 0, id: -1 }, all: { ms: 0, id: -1 } };
+    const { writes, all } = latest.get(key) ?? {
+      writes: { ms: 0, id: -1 },
+      all: { ms: 0, id: -1 },
+    };
     latest.set(key, { writes: isRead ? writes : later(writes, t), all: later(all, t) });
   }
   function register(command: Command, t0: Timestamp, t: Timestamp): void {
@@ -59,7 +86,8 @@ function createAccord(io: Io<Message>): Actor<Message> {
     raise(command, t);
   }
   /** The conflicting commands whose proposed timestamp is before `t`. */
-  const before = (command: Command, t: Timestamp) => known.conflictsOf(command).filter((id) => precedes(firsts.get(id) as Timestamp, t));
+  const before = (command: Command, t: Timestamp) =>
+    known.conflictsOf(command).filter((id) => precedes(firsts.get(id) as Timestamp, t));
   function vote(command: Command, t0: Timestamp): Vote {
     const above = latestOf(command);
     const t = precedes(above, t0) ? t0 : { ms: above.ms + TICK_MS, id: command.id };
@@ -85,7 +113,8 @@ function createAccord(io: Io<Message>): Actor<Message> {
   }
   function decide(own: Own, t: Timestamp, deps: readonly number[], path: Path): void {
     owned.delete(own.command.id);
-    for (const to of others(io)) io.send(to, { kind: "commit", command: own.command, t, deps, path });
+    for (const to of others(io))
+      io.send(to, { kind: "commit", command: own.command, t, deps, path });
     commit({ command: own.command, t, deps }, path);
   }
   function commit(entry: Committed, path: Path): void {
@@ -97,7 +126,10 @@ function createAccord(io: Io<Message>): Actor<Message> {
     wake(command.id);
     execute(command.id);
   }
-  /** Executes a command once all its dependencies are committed, and those with earlier timestamps are executed. */
+  /**
+   * Executes a command once all its dependencies are committed, and those with earlier timestamps
+   * are executed.
+   */
   function execute(id: number): void {
     const entry = committed.get(id);
     if (entry === undefined || done.has(id)) return;
@@ -128,7 +160,11 @@ function createAccord(io: Io<Message>): Actor<Message> {
     receive(from, message) {
       switch (message.kind) {
         case "preAccept":
-          return io.send(from, { kind: "preAccepted", id: message.command.id, ...vote(message.command, message.t0) });
+          return io.send(from, {
+            kind: "preAccepted",
+            id: message.command.id,
+            ...vote(message.command, message.t0),
+          });
         case "preAccepted": {
           const own = owned.get(message.id);
           if (own === undefined || own.t !== null) return;
@@ -137,7 +173,11 @@ function createAccord(io: Io<Message>): Actor<Message> {
         }
         case "accept":
           if (!firsts.has(message.command.id)) register(message.command, message.t, message.t);
-          return io.send(from, { kind: "accepted", id: message.command.id, deps: acceptHere(message.command, message.t) });
+          return io.send(from, {
+            kind: "accepted",
+            id: message.command.id,
+            deps: acceptHere(message.command, message.t),
+          });
         case "accepted": {
           const own = owned.get(message.id);
           if (own === undefined || own.t === null) return;
@@ -147,7 +187,10 @@ function createAccord(io: Io<Message>): Actor<Message> {
           return;
         }
         case "commit":
-          return commit({ command: message.command, t: message.t, deps: message.deps }, message.path);
+          return commit(
+            { command: message.command, t: message.t, deps: message.deps },
+            message.path,
+          );
       }
     },
   };

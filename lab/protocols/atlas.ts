@@ -1,5 +1,16 @@
-/** Atlas without failures: a dependency counts for the fast path once f of the quorum have reported it, so always with f = 1. */
-import { type Actor, type Command, createKnown, type Io, type Model, others, union } from "../model.ts";
+/**
+ * Atlas without failures: a dependency counts for the fast path once f of the quorum have reported
+ * it, so always with f = 1.
+ */
+import {
+  type Actor,
+  type Command,
+  createKnown,
+  type Io,
+  type Model,
+  others,
+  union,
+} from "../model.ts";
 import { createGraphOrder } from "./graph-order.ts";
 
 type Message =
@@ -7,12 +18,26 @@ type Message =
   | { readonly kind: "collected"; readonly id: number; readonly deps: readonly number[] }
   | { readonly kind: "accept"; readonly command: Command; readonly deps: readonly number[] }
   | { readonly kind: "accepted"; readonly id: number }
-  | { readonly kind: "commit"; readonly command: Command; readonly deps: readonly number[]; readonly path: "fast" | "slow" };
+  | {
+      readonly kind: "commit";
+      readonly command: Command;
+      readonly deps: readonly number[];
+      readonly path: "fast" | "slow";
+    };
 
-type Own = { readonly command: Command; readonly replies: (readonly number[])[]; deps: readonly number[] | null; accepts: number };
+type Own = {
+  readonly command: Command;
+  readonly replies: (readonly number[])[];
+  deps: readonly number[] | null;
+  accepts: number;
+};
 
 export function atlas(f: number): Model<Message> {
-  return { name: `atlas-f${f}`, source: "Atlas (EuroSys'20), algorithm 1", create: (io) => createAtlas(io, f) };
+  return {
+    name: `atlas-f${f}`,
+    source: "Atlas (EuroSys'20), algorithm 1",
+    create: (io) => createAtlas(io, f),
+  };
 }
 
 function createAtlas(io: Io<Message>, f: number): Actor<Message> {
@@ -37,7 +62,8 @@ function createAtlas(io: Io<Message>, f: number): Actor<Message> {
     own.deps = union(own.replies);
     const reported = (id: number) => own.replies.filter((deps) => deps.includes(id)).length;
     if (own.deps.every((id) => reported(id) >= f || io.isSettled(id))) return decide(own, "fast");
-    for (const to of io.nearest.slice(0, f)) io.send(to, { kind: "accept", command: own.command, deps: own.deps });
+    for (const to of io.nearest.slice(0, f))
+      io.send(to, { kind: "accept", command: own.command, deps: own.deps });
   }
   return {
     submit(command) {

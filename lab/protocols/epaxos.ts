@@ -1,13 +1,34 @@
-/** The original EPaxos without failures: basic and optimized fast quorums, and timestamp-ordered queuing over the basic one. */
-import { type Actor, type Command, createKnown, type Io, type Model, others, union } from "../model.ts";
+/**
+ * The original EPaxos without failures: basic and optimized fast quorums, and timestamp-ordered
+ * queuing over the basic one.
+ */
+import {
+  type Actor,
+  type Command,
+  createKnown,
+  type Io,
+  type Model,
+  others,
+  union,
+} from "../model.ts";
 import { createGraphOrder } from "./graph-order.ts";
 
 type Message =
-  | { readonly kind: "preAccept"; readonly command: Command; readonly deps: readonly number[]; readonly holdMs: number }
+  | {
+      readonly kind: "preAccept";
+      readonly command: Command;
+      readonly deps: readonly number[];
+      readonly holdMs: number;
+    }
   | { readonly kind: "preAccepted"; readonly id: number; readonly deps: readonly number[] }
   | { readonly kind: "accept"; readonly command: Command; readonly deps: readonly number[] }
   | { readonly kind: "accepted"; readonly id: number }
-  | { readonly kind: "commit"; readonly command: Command; readonly deps: readonly number[]; readonly path: "fast" | "slow" };
+  | {
+      readonly kind: "commit";
+      readonly command: Command;
+      readonly deps: readonly number[];
+      readonly path: "fast" | "slow";
+    };
 
 type Own = {
   readonly command: Command;
@@ -20,39 +41,65 @@ type Own = {
 export type EpaxosRules = {
   /** Replicas of a fast quorum, the owner among them. */
   readonly fastQuorum: (n: number) => number;
-  /** Whether replies must match the owner's initial dependencies, or only each other (example 3 of EPaxos Revisited). */
+  /**
+   * Whether replies must match the owner's initial dependencies, or only each other (example 3 of
+   * EPaxos Revisited).
+   */
   readonly match: "owner" | "followers";
-  /** Everyone handles the command at the same instant: when the farthest of the fast quorum has it. */
+  /**
+   * Everyone handles the command at the same instant: when the farthest of the fast quorum has it.
+   */
   readonly queues: boolean;
 };
 
 const faults = (n: number) => Math.floor((n - 1) / 2);
-export const basicRules: EpaxosRules = { fastQuorum: (n) => Math.max(2 * faults(n), faults(n) + 1), match: "followers", queues: false };
+export const basicRules: EpaxosRules = {
+  fastQuorum: (n) => Math.max(2 * faults(n), faults(n) + 1),
+  match: "followers",
+  queues: false,
+};
 export const optimizedRules: EpaxosRules = {
   fastQuorum: (n) => Math.max(faults(n) + Math.floor((faults(n) + 1) / 2), faults(n) + 1),
   match: "owner",
   queues: false,
 };
 
-export const epaxosBasic = model("epaxos-basic", "EPaxos (SOSP'13) 4.3: fast quorum 2F, replies equal to each other", basicRules);
+export const epaxosBasic = model(
+  "epaxos-basic",
+  "EPaxos (SOSP'13) 4.3: fast quorum 2F, replies equal to each other",
+  basicRules,
+);
 export const epaxosOptimized = model(
   "epaxos-optimized",
   "EPaxos (SOSP'13) 4.4: fast quorum F+floor((F+1)/2), replies equal to the owner's, sent to all",
   optimizedRules,
 );
-export const epaxosToq = model("epaxos-toq", "EPaxos Revisited (NSDI'21) 5: TOQ, over the fast quorum 2F that makes it safe", {
-  ...basicRules,
-  queues: true,
-});
+export const epaxosToq = model(
+  "epaxos-toq",
+  "EPaxos Revisited (NSDI'21) 5: TOQ, over the fast quorum 2F that makes it safe",
+  {
+    ...basicRules,
+    queues: true,
+  },
+);
 
 function model(name: string, source: string, rules: EpaxosRules): Model<Message> {
   return { name, source, create: (io) => createEpaxos(io, rules) };
 }
 
-/** Whether these replies allow a fast-path commit. `deps` are sorted, and settled commands are ignored. */
-export function agrees(match: EpaxosRules["match"], initial: readonly number[], replies: readonly (readonly number[])[]): boolean {
+/**
+ * Whether these replies allow a fast-path commit. `deps` are sorted, and settled commands are
+ * ignored.
+ */
+export function agrees(
+  match: EpaxosRules["match"],
+  initial: readonly number[],
+  replies: readonly (readonly number[])[],
+): boolean {
   const wanted = match === "owner" ? initial : (replies[0] ?? initial);
-  return replies.every((deps) => deps.length === wanted.length && deps.every((id, i) => id === wanted[i]));
+  return replies.every(
+    (deps) => deps.length === wanted.length && deps.every((id, i) => id === wanted[i]),
+  );
 }
 
 function createEpaxos(io: Io<Message>, { fastQuorum, match, queues }: EpaxosRules): Actor<Message> {
@@ -92,7 +139,12 @@ function createEpaxos(io: Io<Message>, { fastQuorum, match, queues }: EpaxosRule
     if (queues) io.after(farthest, begin);
     else begin();
     for (const to of others(io)) {
-      io.send(to, { kind: "preAccept", command, deps: own.initial, holdMs: Math.max(0, farthest - io.oneWayMs(to)) });
+      io.send(to, {
+        kind: "preAccept",
+        command,
+        deps: own.initial,
+        holdMs: Math.max(0, farthest - io.oneWayMs(to)),
+      });
     }
   }
   function preAccept(from: number, command: Command, deps: readonly number[]): void {
@@ -103,7 +155,8 @@ function createEpaxos(io: Io<Message>, { fastQuorum, match, queues }: EpaxosRule
   function receive(from: number, message: Message): void {
     switch (message.kind) {
       case "preAccept":
-        if (message.holdMs > 0) return io.after(message.holdMs, () => preAccept(from, message.command, message.deps));
+        if (message.holdMs > 0)
+          return io.after(message.holdMs, () => preAccept(from, message.command, message.deps));
         return preAccept(from, message.command, message.deps);
       case "preAccepted": {
         const own = owned.get(message.id);

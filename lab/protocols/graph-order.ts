@@ -1,17 +1,26 @@
-/** Execution by dependency graph: strongly connected components, what they depend on first. EPaxos (SOSP'13) 4.3.2. */
+/**
+ * Execution by dependency graph: strongly connected components, what they depend on first. EPaxos
+ * (SOSP'13) 4.3.2.
+ */
 import type { Command } from "../model.ts";
 
 type Node = { readonly command: Command; readonly deps: readonly number[] };
 
 export type GraphOrder = { commit(command: Command, deps: readonly number[]): void };
 
-export function createGraphOrder(isSettled: (id: number) => boolean, execute: (command: Command) => void): GraphOrder {
+export function createGraphOrder(
+  isSettled: (id: number) => boolean,
+  execute: (command: Command) => void,
+): GraphOrder {
   const nodes = new Map<number, Node>();
   const done = new Set<number>();
   const waiting = new Map<number, Set<number>>();
   const isDone = (id: number) => done.has(id) || isSettled(id);
 
-  /** Executes the root and its dependencies, or returns the first uncommitted command that blocks it. */
+  /**
+   * Executes the root and its dependencies, or returns the first uncommitted command that blocks
+   * it.
+   */
   function run(root: number): number | null {
     const index = new Map<number, number>();
     const low = new Map<number, number>();
@@ -31,13 +40,16 @@ export function createGraphOrder(isSettled: (id: number) => boolean, execute: (c
       if (dep !== undefined) {
         if (isDone(dep)) continue;
         if (!index.has(dep)) path.push({ id: dep, next: 0 });
-        else if (stack.includes(dep)) low.set(top.id, Math.min(low.get(top.id) as number, index.get(dep) as number));
+        else if (stack.includes(dep))
+          low.set(top.id, Math.min(low.get(top.id) as number, index.get(dep) as number));
         continue;
       }
       path.pop();
       const above = path.at(-1);
-      if (above !== undefined) low.set(above.id, Math.min(low.get(above.id) as number, low.get(top.id) as number));
-      if (low.get(top.id) === index.get(top.id)) components.push(stack.splice(stack.indexOf(top.id)));
+      if (above !== undefined)
+        low.set(above.id, Math.min(low.get(above.id) as number, low.get(top.id) as number));
+      if (low.get(top.id) === index.get(top.id))
+        components.push(stack.splice(stack.indexOf(top.id)));
     }
     for (const component of components) {
       const commands = component.map((id) => (nodes.get(id) as Node).command);

@@ -1,4 +1,6 @@
-/** One leader that puts everything into one order. Reads go through the log, as in EPaxos Revisited. */
+/**
+ * One leader that puts everything into one order. Reads go through the log, as in EPaxos Revisited.
+ */
 import { type Actor, type Command, type Io, type Model, others } from "../model.ts";
 
 type Message =
@@ -49,7 +51,8 @@ function createMultiPaxos(io: Io<Message>, leader: number): Actor<Message> {
           const entry = accepted.get(message.slot);
           if (entry === undefined || ++entry.count < Math.floor(io.n / 2)) return;
           accepted.delete(message.slot);
-          for (const to of others(io)) io.send(to, { kind: "commit", slot: message.slot, command: entry.command });
+          for (const to of others(io))
+            io.send(to, { kind: "commit", slot: message.slot, command: entry.command });
           return learn(message.slot, entry.command);
         }
         case "commit":

@@ -1,11 +1,27 @@
-/** Tempo without failures: a timestamp for each command, executed once a majority can propose no lower one. */
+/**
+ * Tempo without failures: a timestamp for each command, executed once a majority can propose no
+ * lower one.
+ */
 import { type Actor, type Command, type Io, type Model, others } from "../model.ts";
 
-/** Process `by` will propose none of [from, to] on the key again; counts once `id` is committed here, at once when that is null. */
-type Promise_ = { readonly by: number; readonly from: number; readonly to: number; readonly id: number | null };
+/**
+ * Process `by` will propose none of [from, to] on the key again; counts once `id` is committed
+ * here, at once when that is null.
+ */
+type Promise_ = {
+  readonly by: number;
+  readonly from: number;
+  readonly to: number;
+  readonly id: number | null;
+};
 type Message =
   | { readonly kind: "propose"; readonly command: Command; readonly timestamp: number }
-  | { readonly kind: "proposed"; readonly id: number; readonly timestamp: number; readonly promises: readonly Promise_[] }
+  | {
+      readonly kind: "proposed";
+      readonly id: number;
+      readonly timestamp: number;
+      readonly promises: readonly Promise_[];
+    }
   | { readonly kind: "accept"; readonly id: number }
   | { readonly kind: "accepted"; readonly id: number }
   | {
@@ -17,17 +33,29 @@ type Message =
     }
   | { readonly kind: "promises"; readonly key: string; readonly promises: readonly Promise_[] };
 
-type Own = { readonly command: Command; readonly timestamps: number[]; readonly promises: Promise_[]; accepts: number };
+type Own = {
+  readonly command: Command;
+  readonly timestamps: number[];
+  readonly promises: Promise_[];
+  accepts: number;
+};
 type KeyState = {
   clock: number;
-  /** By process: up to where all its promises are here, and those that wait for their turn, by their start. */
+  /**
+   * By process: up to where all its promises are here, and those that wait for their turn, by their
+   * start.
+   */
   readonly frontiers: number[];
   readonly pending: Map<number, Promise_>[];
   readonly queue: { readonly timestamp: number; readonly command: Command }[];
 };
 
 export function tempo(f: number): Model<Message> {
-  return { name: `tempo-f${f}`, source: "Tempo (EuroSys'21), algorithms 1 to 3", create: (io) => createTempo(io, f) };
+  return {
+    name: `tempo-f${f}`,
+    source: "Tempo (EuroSys'21), algorithms 1 to 3",
+    create: (io) => createTempo(io, f),
+  };
 }
 
 function createTempo(io: Io<Message>, f: number): Actor<Message> {
@@ -41,17 +69,26 @@ function createTempo(io: Io<Message>, f: number): Actor<Message> {
     let state = keys.get(key);
     if (state === undefined) {
       const all = Array.from({ length: io.n });
-      state = { clock: 0, frontiers: all.map(() => 0), pending: all.map(() => new Map()), queue: [] };
+      state = {
+        clock: 0,
+        frontiers: all.map(() => 0),
+        pending: all.map(() => new Map()),
+        queue: [],
+      };
       keys.set(key, state);
     }
     return state;
   }
   /** Takes a timestamp at or above `least` and says what is promised by it. */
-  function propose(command: Command, least: number): { readonly timestamp: number; readonly promises: Promise_[] } {
+  function propose(
+    command: Command,
+    least: number,
+  ): { readonly timestamp: number; readonly promises: Promise_[] } {
     const state = stateOf(command.key);
     const timestamp = Math.max(least, state.clock + 1);
     const promises: Promise_[] = [];
-    if (timestamp > state.clock + 1) promises.push({ by: io.self, from: state.clock + 1, to: timestamp - 1, id: null });
+    if (timestamp > state.clock + 1)
+      promises.push({ by: io.self, from: state.clock + 1, to: timestamp - 1, id: null });
     promises.push({ by: io.self, from: timestamp, to: timestamp, id: command.id });
     state.clock = timestamp;
     return { timestamp, promises };
@@ -74,7 +111,12 @@ function createTempo(io: Io<Message>, f: number): Actor<Message> {
       if (first !== undefined) io.executed(first.command);
     }
   }
-  function commit(command: Command, timestamp: number, path: "fast" | "slow", promises: readonly Promise_[]): void {
+  function commit(
+    command: Command,
+    timestamp: number,
+    path: "fast" | "slow",
+    promises: readonly Promise_[],
+  ): void {
     const state = stateOf(command.key);
     committed.add(command.id);
     io.committed(command, { value: `${timestamp}`, deps: [], path });
@@ -85,7 +127,8 @@ function createTempo(io: Io<Message>, f: number): Actor<Message> {
       const raised: Promise_[] = [{ by: io.self, from: state.clock + 1, to: timestamp, id: null }];
       state.clock = timestamp;
       take(state, raised);
-      for (const to of others(io)) io.send(to, { kind: "promises", key: command.key, promises: raised });
+      for (const to of others(io))
+        io.send(to, { kind: "promises", key: command.key, promises: raised });
     }
     advance(state);
   }
@@ -93,7 +136,8 @@ function createTempo(io: Io<Message>, f: number): Actor<Message> {
     const { command, promises } = own;
     const timestamp = Math.max(...own.timestamps);
     owned.delete(command.id);
-    for (const to of others(io)) io.send(to, { kind: "commit", command, timestamp, path, promises });
+    for (const to of others(io))
+      io.send(to, { kind: "commit", command, timestamp, path, promises });
     commit(command, timestamp, path, promises);
   }
   function conclude(own: Own): void {
@@ -111,7 +155,11 @@ function createTempo(io: Io<Message>, f: number): Actor<Message> {
     receive(from, message) {
       switch (message.kind) {
         case "propose":
-          return io.send(from, { kind: "proposed", id: message.command.id, ...propose(message.command, message.timestamp) });
+          return io.send(from, {
+            kind: "proposed",
+            id: message.command.id,
+            ...propose(message.command, message.timestamp),
+          });
         case "proposed": {
           const own = owned.get(message.id);
           if (own === undefined) return;

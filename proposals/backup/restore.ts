@@ -1,4 +1,6 @@
-/** Writes the keys of a backup into an empty store. A bootstrap then begins a new cluster with them. */
+/**
+ * Writes the keys of a backup into an empty store. A bootstrap then begins a new cluster with them.
+ */
 import { EpoxyError } from "../../protocol/errors.ts";
 import { VERSIONS_OF_A_RESTORE } from "../../protocol/members.ts";
 import { restoredVersion } from "../../protocol/tokens.ts";
@@ -9,19 +11,31 @@ import { DIGEST_MODULUS } from "../store/backend.ts";
 import { addHash, type DigestSum, digestOfSum, hashOfLease, hashOfState } from "../store/digest.ts";
 import type { BackupEntry } from "./take.ts";
 
-/** A restore transaction ends at this many entries or this many bytes of values, whichever comes first. */
+/**
+ * A restore transaction ends at this many entries or this many bytes of values, whichever comes
+ * first.
+ */
 const TOGETHER = { entries: 200, bytes: 4 * 1024 * 1024 };
 
 export type Origin = {
-  /** The old cluster's token base in units of 2^32, rounded down. Backups of earlier releases have only this. */
+  /**
+   * The old cluster's token base in units of 2^32, rounded down. Backups of earlier releases have
+   * only this.
+   */
   readonly restores: number;
   readonly tokenBase?: number;
-  /** The version floor of purged tombstones (TOMBSTONES step 10). Null if the cluster does not purge. */
+  /**
+   * The version floor of purged tombstones (TOMBSTONES step 10). Null if the cluster does not
+   * purge.
+   */
   readonly floor: number | null;
 };
 
 export type RestoreOptions = {
-  /** Every fencing token of the new cluster is higher than this, whatever the clock says (LEASES step 16). */
+  /**
+   * Every fencing token of the new cluster is higher than this, whatever the clock says
+   * (LEASES step 16).
+   */
   readonly tokensAbove?: number;
   /** Added to the version of every key and to the floor (LEASES step 17). */
   readonly bumpVersions?: number;
@@ -37,7 +51,8 @@ export type Target = RestoreOptions & {
 };
 
 /**
- * Writes the entries and compares the digest at the end. A server refuses to start on a store whose restore did not finish.
+ * Writes the entries and compares the digest at the end. A server refuses to start on a store whose
+ * restore did not finish.
  *
  * @returns the number of keys
  * @throws EpoxyError badRequest when the store is not empty
@@ -52,26 +67,44 @@ export async function restoreKeys(
   const groups = together(all);
   let next = await groups.next();
   for (; next.done !== true; next = await groups.next()) {
-    const entries = next.value.map(([key, state, ttlMs]): BackupEntry => [key, { ...state, version: state.version + bumpVersions }, ttlMs]);
+    const entries = next.value.map(
+      ([key, state, ttlMs]): BackupEntry => [
+        key,
+        { ...state, version: state.version + bumpVersions },
+        ttlMs,
+      ],
+    );
     const put = await putAll(store, entries, place);
     keys += put.isNew;
     digest = (digest + put.digest) % DIGEST_MODULUS;
     onProgress(keys);
   }
   if ((await store.digest()) !== digest)
-    throw new EpoxyError("internal", `the digest of what was written to ${place} does not fit: empty it and restore again`);
+    throw new EpoxyError(
+      "internal",
+      `the digest of what was written to ${place} does not fit: empty it and restore again`,
+    );
   const { restores, tokenBase = 0, floor } = next.value;
-  const version = restoredVersion(Math.max(restores * VERSIONS_OF_A_RESTORE, tokenBase, tokensAbove));
-  // The incarnation record is written last. If it is missing, a server knows that the restore did not finish.
+  const version = restoredVersion(
+    Math.max(restores * VERSIONS_OF_A_RESTORE, tokenBase, tokensAbove),
+  );
+  // The incarnation record is written last. If it is missing, a server knows that the restore did
+  // not finish.
   await store.transact((tx) => {
     refuseNamed(tx, place);
-    tx.put({ kind: "value", id: MEMBERS_KEY, record: { value: null, version, ...(floor !== null && { note: floor + bumpVersions }) } });
+    tx.put({
+      kind: "value",
+      id: MEMBERS_KEY,
+      record: { value: null, version, ...(floor !== null && { note: floor + bumpVersions }) },
+    });
     tx.put({ kind: "disk", id: "", record: { incarnation } });
   });
   return keys;
 }
 
-async function* together(all: AsyncGenerator<BackupEntry, Origin>): AsyncGenerator<readonly BackupEntry[], Origin> {
+async function* together(
+  all: AsyncGenerator<BackupEntry, Origin>,
+): AsyncGenerator<readonly BackupEntry[], Origin> {
   let entries: BackupEntry[] = [];
   let bytes = 0;
   let next = await all.next();
@@ -110,8 +143,10 @@ function putAll(
       addHash(sum, hashOfState(id, before), -1);
       addHash(sum, hashOfState(id, record), 1);
       tx.put({ kind: "value", id, record });
-      if (record.lease === undefined || ttlMs === 0 || tx.get("lease", record.lease) !== null) continue;
-      // No holder can renew it in the new cluster, so it expires after its TTL and its keys are deleted.
+      if (record.lease === undefined || ttlMs === 0 || tx.get("lease", record.lease) !== null)
+        continue;
+      // No holder can renew it in the new cluster, so it expires after its TTL and its keys are
+      // deleted.
       const lease: LeaseState = { ttlMs, renewals: 0 };
       addHash(sum, hashOfLease(record.lease, lease), 1);
       tx.put({ kind: "lease", id: record.lease, record: lease });
@@ -126,7 +161,10 @@ async function refuseUsed(store: Store, place: string): Promise<void> {
   if (entries.length > 0) throw used(place);
 }
 
-/** Called again in each transaction, since a server may have been started on this store in the meantime. */
+/**
+ * Called again in each transaction, since a server may have been started on this store in the
+ * meantime.
+ */
 function refuseNamed(tx: Transaction, place: string): void {
   if (tx.get("replica", "") !== null || tx.get("disk", "") !== null) throw used(place);
 }

@@ -1,4 +1,7 @@
-/** Reads all keys of a replica while it serves, as they are at one point of its execution order. server/backup/ has the file. */
+/**
+ * Reads all keys of a replica while it serves, as they are at one point of its execution order.
+ * server/backup/ has the file.
+ */
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import { decodeMembers } from "../../protocol/members.ts";
@@ -8,20 +11,31 @@ import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { changeBytes, FIRST_PAGE_SIZE, nextPageSize, READ_TOGETHER } from "../core/page-size.ts";
 import { CorruptRecord, type Store } from "../ports.ts";
 
-/** The key, its state, and its lease's TTL. The TTL is 0 if it has no lease, or the lease is gone. */
+/**
+ * The key, its state, and its lease's TTL. The TTL is 0 if it has no lease, or the lease is gone.
+ */
 export type BackupEntry = readonly [Key, KeyState, number];
-/** `keys` excludes keys created during the backup. `floor` is that of TOMBSTONES step 10, or 0 if no tombstone was purged. */
+/**
+ * `keys` excludes keys created during the backup. `floor` is that of TOMBSTONES step 10, or 0 if no
+ * tombstone was purged.
+ */
 export type Taken = { readonly keys: number; readonly floor: number };
 export type BackupSource = Pick<Store, "recordIds" | "read" | "changes" | "lastChange">;
 
 /**
- * Yields an entry for each key as it was scanned, interleaved with one for each change executed meanwhile. A key's last entry wins.
+ * Yields an entry for each key as it was scanned, interleaved with one for each change executed
+ * meanwhile. A key's last entry wins.
  *
  * @param isPurging whether the cluster purges tombstones when the backup starts
- * @throws EpoxyError overloaded if changes are trimmed before they are read; notReady if this replica discards its data during the backup
- * (RECONFIGURE step 10b), or if the cluster starts purging during it
+ * @throws EpoxyError overloaded if changes are trimmed before they are read; notReady if this
+ *   replica discards its data during the backup (RECONFIGURE step 10b), or if the cluster starts
+ *   purging during it
  */
-export async function* takeBackup(store: BackupSource, isPurging: boolean, limits: Limits): AsyncGenerator<readonly BackupEntry[], Taken> {
+export async function* takeBackup(
+  store: BackupSource,
+  isPurging: boolean,
+  limits: Limits,
+): AsyncGenerator<readonly BackupEntry[], Taken> {
   let found = 0;
   let keysPageSize = FIRST_PAGE_SIZE;
   let changesPageSize = FIRST_PAGE_SIZE;
@@ -47,13 +61,22 @@ export async function* takeBackup(store: BackupSource, isPurging: boolean, limit
     );
     after = ids.at(-1) ?? null;
     isLast = ids.length < limit;
-    // The store retains a limited number of changes, so read them after each page. The backup is consistent as of its last change.
+    // The store retains a limited number of changes, so read them after each page. The backup is
+    // consistent as of its last change.
     for (const newest = await store.lastChange(); position !== newest; ) {
-      const changes = await changesAfter(store, { position, newest, copiedIn, limit: changesPageSize }, limits);
+      const changes = await changesAfter(
+        store,
+        { position, newest, copiedIn, limit: changesPageSize },
+        limits,
+      );
       const writes = changes.flatMap(({ change }) => change.writes);
       yield await entriesOf(
         store,
-        writes.flatMap((write) => (write.kind === "value" && write.id !== "" ? [[write.id as Key, write.record] as const] : [])),
+        writes.flatMap((write) =>
+          write.kind === "value" && write.id !== ""
+            ? [[write.id as Key, write.record] as const]
+            : [],
+        ),
       );
       changesPageSize = nextPageSize(
         changes.map(({ change }) => changeBytes(change)),
@@ -63,18 +86,25 @@ export async function* takeBackup(store: BackupSource, isPurging: boolean, limit
     }
   }
   const [members] = await store.read("value", [MEMBERS_KEY]).catch((error: unknown) => {
-    // A backup may be the only way to save a replica whose members key is corrupt. The key is needed only for the purge floor.
+    // A backup may be the only way to save a replica whose members key is corrupt. The key is
+    // needed only for the purge floor.
     if (error instanceof CorruptRecord && !isPurging) return [];
     throw error;
   });
   const floor = members?.value == null ? 0 : (decodeMembers(members.value).forgetting?.floor ?? 0);
   if ((await snapshotEpoch(store)) !== copiedIn) throw resyncing();
   if (floor > 0 && !isPurging)
-    throw new EpoxyError("notReady", "the cluster began to purge tombstones during this backup: take another one");
+    throw new EpoxyError(
+      "notReady",
+      "the cluster began to purge tombstones during this backup: take another one",
+    );
   return { keys: found, floor };
 }
 
-/** The epoch of the snapshot that this replica's data came from. A resync changes it. Null during a snapshot transfer. */
+/**
+ * The epoch of the snapshot that this replica's data came from. A resync changes it. Null during a
+ * snapshot transfer.
+ */
 async function snapshotEpoch(store: Pick<Store, "read">): Promise<number | null> {
   const [ends] = await store.read("ends", [""]);
   const [replica] = await store.read("replica", [""]);
@@ -82,13 +112,25 @@ async function snapshotEpoch(store: Pick<Store, "read">): Promise<number | null>
 }
 
 function resyncing(): EpoxyError {
-  return new EpoxyError("notReady", "this datacenter is resyncing its data: use another datacenter");
+  return new EpoxyError(
+    "notReady",
+    "this datacenter is resyncing its data: use another datacenter",
+  );
 }
 
-type Following = { readonly position: string; readonly newest: string; readonly copiedIn: number; readonly limit: number };
+type Following = {
+  readonly position: string;
+  readonly newest: string;
+  readonly copiedIn: number;
+  readonly limit: number;
+};
 
 /** The changes after `position`, at most one page, and none after `newest`. */
-async function changesAfter(store: Pick<Store, "changes" | "read">, { position, newest, copiedIn, limit }: Following, limits: Limits) {
+async function changesAfter(
+  store: Pick<Store, "changes" | "read">,
+  { position, newest, copiedIn, limit }: Following,
+  limits: Limits,
+) {
   const page = await store.changes(position, limit, limits.pageBytesMax);
   if (page === null && (await snapshotEpoch(store)) !== copiedIn) throw resyncing();
   if (page === null)
@@ -100,7 +142,10 @@ async function changesAfter(store: Pick<Store, "changes" | "read">, { position, 
   return end === -1 ? page.changes : page.changes.slice(0, end + 1);
 }
 
-async function entriesOf(store: Pick<Store, "read">, states: readonly (readonly [Key, KeyState | null])[]): Promise<BackupEntry[]> {
+async function entriesOf(
+  store: Pick<Store, "read">,
+  states: readonly (readonly [Key, KeyState | null])[],
+): Promise<BackupEntry[]> {
   const leases = [...new Set(states.flatMap(([, state]) => state?.lease ?? []))];
   const found = leases.length === 0 ? [] : await store.read("lease", leases);
   return states.flatMap(([key, state]): BackupEntry[] => {

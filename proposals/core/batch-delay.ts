@@ -1,6 +1,6 @@
 /**
- * Adaptive batching delay. Under CPU load, wait briefly so that more requests share one instance. An idle process never waits (PROPOSAL
- * 66).
+ * Adaptive batching delay. Under CPU load, wait briefly so that more requests share one instance.
+ * An idle process never waits (PROPOSAL 66).
  */
 
 import type { Limits } from "../../protocol/limits.ts";
@@ -30,7 +30,15 @@ const BATCH_SIZE_DECAY = 0.9;
 const FULL_DELAY_EVERY = 16;
 
 export function noLoad(): RequestLoad {
-  return { inFlight: 0, arrived: 0, sinceMs: Number.NEGATIVE_INFINITY, perMs: 0, typicalBatch: 0, batchesSent: 0, endDelay: null };
+  return {
+    inFlight: 0,
+    arrived: 0,
+    sinceMs: Number.NEGATIVE_INFINITY,
+    perMs: 0,
+    typicalBatch: 0,
+    batchesSent: 0,
+    endDelay: null,
+  };
 }
 
 /** Counts a request as in flight until `requestFinished`. */
@@ -48,12 +56,20 @@ export function requestFinished(load: RequestLoad): void {
   load.inFlight--;
 }
 
-/** Scales a delay by CPU load: 0 while the process has idle time to spare, `maxMs` when it is saturated. */
+/**
+ * Scales a delay by CPU load: 0 while the process has idle time to spare, `maxMs` when it is
+ * saturated.
+ */
 export function busyMs(clock: Clock, maxMs: number, limits: Limits): number {
-  return (maxMs * Math.max(0, clock.busyShare() - limits.pauseFromShare)) / (1 - limits.pauseFromShare);
+  return (
+    (maxMs * Math.max(0, clock.busyShare() - limits.pauseFromShare)) / (1 - limits.pauseFromShare)
+  );
 }
 
-/** `busyMs`, or 0 if too few requests are expected in that time. Waiting would then add latency without filling the batch. */
+/**
+ * `busyMs`, or 0 if too few requests are expected in that time. Waiting would then add latency
+ * without filling the batch.
+ */
 export function delayMs(clock: Clock, load: RequestLoad, maxMs: number, limits: Limits): number {
   const ms = busyMs(clock, maxMs, limits);
   return Math.min(load.inFlight, load.perMs * ms) < limits.batchDelayRequestsMin ? 0 : ms;
@@ -65,10 +81,15 @@ export function endDelayIfComplete(load: RequestLoad, waiting: number, limits: L
 }
 
 /**
- * Closed-loop clients send again as soon as they get a response, so a typical batch usually means that all of them are queued. But if most
- * requests are in flight elsewhere, a typical batch is only a fraction of them, and it pays to wait for more, up to one instance.
+ * Closed-loop clients send again as soon as they get a response, so a typical batch usually means
+ * that all of them are queued. But if most requests are in flight elsewhere, a typical batch is
+ * only a fraction of them, and it pays to wait for more, up to one instance.
  */
-function isComplete({ typicalBatch, inFlight }: RequestLoad, waiting: number, limits: Limits): boolean {
+function isComplete(
+  { typicalBatch, inFlight }: RequestLoad,
+  waiting: number,
+  limits: Limits,
+): boolean {
   return waiting >= typicalBatch && waiting >= Math.min(inFlight / 2, limits.batchEntriesMax);
 }
 

@@ -1,9 +1,11 @@
 /**
- * The wait-for graph of committed instances that cannot execute yet. It decides when each one is retried (PROPOSAL 52).
+ * The wait-for graph of committed instances that cannot execute yet. It decides when each one is
+ * retried (PROPOSAL 52).
  *
- * An instance enters when execution finds a dependency missing, and is released once that one is committed. It waits for one blocker at a
- * time, and `on` is always the inverse of `by`. The graph only saves repeated searches, so it is safe to clear, as a new epoch does. The
- * sweep finds the blockers that another process has committed.
+ * An instance enters when execution finds a dependency missing, and is released once that one is
+ * committed. It waits for one blocker at a time, and `on` is always the inverse of `by`. The graph
+ * only saves repeated searches, so it is safe to clear, as a new epoch does. The sweep finds the
+ * blockers that another process has committed.
  */
 import { frontierSlot } from "../../protocol/frontier.ts";
 import type { Epoch, Frontier, InstanceId } from "../../protocol/types.ts";
@@ -15,11 +17,20 @@ export type Blocked = {
   readonly on: ReadonlyMap<InstanceId, ReadonlySet<InstanceId>>;
   /** For each waiting instance, the missing one that it waits for. It may need others too. */
   readonly by: ReadonlyMap<InstanceId, InstanceId>;
-  /** The floors of committed, unexecuted instances that this process has read. An instance depends on everything up to its floor. */
+  /**
+   * The floors of committed, unexecuted instances that this process has read. An instance depends
+   * on everything up to its floor.
+   */
   readonly floors: ReadonlyMap<InstanceId, Frontier>;
-  /** Committed instances of an epoch that is not active here yet, with that epoch. They are skipped until it is. */
+  /**
+   * Committed instances of an epoch that is not active here yet, with that epoch. They are skipped
+   * until it is.
+   */
   readonly later: ReadonlyMap<InstanceId, Epoch>;
-  /** Undecided instances that hold up execution or a read, each with the time since when. They are recovered sooner than others. */
+  /**
+   * Undecided instances that hold up execution or a read, each with the time since when. They are
+   * recovered sooner than others.
+   */
   readonly urgent: ReadonlyMap<InstanceId, number>;
   /** Defers the next attempt to execute `root` until `blocker` is committed. */
   block(root: InstanceId, blocker: InstanceId): void;
@@ -29,8 +40,8 @@ export type Blocked = {
   /** Clears the wait-for graph, so that every instance is retried. */
   releaseAll(): void;
   /**
-   * Keeps only the columns of the floor that are not executed yet. After an outage thousands of instances wait, and each floor has a
-   * column for every replica that ever existed.
+   * Keeps only the columns of the floor that are not executed yet. After an outage thousands of
+   * instances wait, and each floor has a column for every replica that ever existed.
    */
   setFloor(id: InstanceId, floor: Frontier, executed: Frontier): void;
   deferToEpoch(id: InstanceId, epoch: Epoch): void;
@@ -39,7 +50,10 @@ export type Blocked = {
   onUrgent(listener: () => void): void;
   clearUrgent(id: InstanceId): void;
   onExecuted(id: InstanceId): void;
-  /** Drops the floors and epochs of executed instances, including those that another process of this replica has executed. */
+  /**
+   * Drops the floors and epochs of executed instances, including those that another process of this
+   * replica has executed.
+   */
   dropExecuted(executed: Pick<ExecutedSet, "has">): void;
 };
 
@@ -106,7 +120,8 @@ export function createBlocked(clock: Pick<Clock, "monotonicMs">): Blocked {
       floors.delete(id);
     },
     dropExecuted(executed) {
-      for (const waiting of [floors, later]) for (const id of waiting.keys()) if (executed.has(id)) waiting.delete(id);
+      for (const waiting of [floors, later])
+        for (const id of waiting.keys()) if (executed.has(id)) waiting.delete(id);
     },
   };
 }

@@ -35,35 +35,57 @@ import type { Waiters } from "./waiters.ts";
 /** The reserved key whose value is the list of members. No user can name it. */
 export const MEMBERS_KEY = "" as Key;
 
-/** Calls from the lower folders into the higher ones, which they may not import. parts.ts connects them. */
+/**
+ * Calls from the lower folders into the higher ones, which they may not import. parts.ts connects
+ * them.
+ */
 export type Upcalls = {
   /** Called with each change that this process has executed, once it is durable. */
   readonly onExecuted: (change: Change) => void;
   /** Handles a request from this replica to itself, through the same code as a peer's request. */
   readonly handleLocally: (request: PeerRequest) => Promise<PeerReply>;
-  /** Advances this replica to the newest epoch of its chain (membership/epoch-change.ts). Never rejects. */
+  /**
+   * Advances this replica to the newest epoch of its chain (membership/epoch-change.ts). Never
+   * rejects.
+   */
   readonly enterNewestEpoch: () => Promise<void>;
-  /** Whether the peer has executed the instance, and has replied that it has no record of it (sync/fetch.ts). */
+  /**
+   * Whether the peer has executed the instance, and has replied that it has no record of it
+   * (sync/fetch.ts).
+   */
   readonly peerLacks: (peer: ReplicaId, id: InstanceId) => boolean;
   /** Whether this server leaves the replica to the other servers for now (sync/backoff.ts). */
   readonly isBackingOff: () => boolean;
 };
 
-/** Whether this process has caught up after an absence. readiness.ts implements it with the queries below. */
+/**
+ * Whether this process has caught up after an absence. readiness.ts implements it with the queries
+ * below.
+ */
 export type Readiness = {
-  /** Must be called about once a second after the identity is loaded, because a longer gap counts as a pause. */
+  /**
+   * Must be called about once a second after the identity is loaded, because a longer gap counts as
+   * a pause.
+   */
   tick(): void;
   /** Records that a peer has replied to the sync that was sent at `sentMs`. */
   recordSync(peer: ReplicaId, sentMs: number): void;
-  /** How many of the missed instances are not executed yet. 0 once caught up, and null until a quorum has reported its progress. */
+  /**
+   * How many of the missed instances are not executed yet. 0 once caught up, and null until a
+   * quorum has reported its progress.
+   */
   backlog(): number | null;
-  /** The same for an absence that is already detected, and otherwise 0. It is cheap enough for every request. */
+  /**
+   * The same for an absence that is already detected, and otherwise 0. It is cheap enough for every
+   * request.
+   */
   knownBacklog(): number;
 };
 
 /**
- * The ports, and the state that several folders need. Each group is written only by the module that defines it: the others read its
- * fields and call its methods. State that one part alone needs belongs to that part (parts.ts).
+ * The ports, and the state that several folders need. Each group is written only by the module that
+ * defines it: the others read its fields and call its methods. State that one part alone needs
+ * belongs to that part (parts.ts).
  */
 export type Context = Ports &
   Upcalls &
@@ -88,9 +110,15 @@ export type Context = Ports &
     readonly progress: ProgressCache;
     readonly blocked: Blocked;
     readonly unexecuted: Unexecuted;
-    /** `allOpen` for requests, which share its scans. Each scan of a backlog is long, and lists retry often while an epoch is frozen. */
+    /**
+     * `allOpen` for requests, which share its scans. Each scan of a backlog is long, and lists
+     * retry often while an epoch is frozen.
+     */
     readonly scanOpen: () => Promise<readonly InstanceId[]>;
-    /** Executes these instances together with all others that are queued meanwhile (execution/queue.ts). */
+    /**
+     * Executes these instances together with all others that are queued meanwhile
+     * (execution/queue.ts).
+     */
     readonly queueExecution: (ids: readonly InstanceId[]) => Promise<void>;
   };
 
@@ -104,7 +132,10 @@ export function applyStep<Reply>(tx: Transaction, { reply, writes }: Step<Reply>
   return reply;
 }
 
-/** Every instance above the executed prefix that has a record here. Reads all pages, because callers rely on the list being complete. */
+/**
+ * Every instance above the executed prefix that has a record here. Reads all pages, because callers
+ * rely on the list being complete.
+ */
 export async function allOpen(ctx: Context): Promise<InstanceId[]> {
   const open: InstanceId[] = [];
   for (let after: InstanceId | null = null; ; ) {
@@ -118,16 +149,29 @@ export async function allOpen(ctx: Context): Promise<InstanceId[]> {
 /** @throws EpoxyError notReady while this replica has no identity */
 export function requireIdentity(ctx: Context): ReplicaState {
   const { replica } = ctx.identity;
-  if (replica === null) throw new EpoxyError("notReady", "this replica is joining: it serves once the coordinator has added it");
+  if (replica === null)
+    throw new EpoxyError(
+      "notReady",
+      "this replica is joining: it serves once the coordinator has added it",
+    );
   return replica;
 }
 
-/** Obeys a mark that was read together with data. Another process may have stored it since the last heartbeat (INTEGRITY step 4). */
-export function obeyMark({ votingGuard }: Pick<Context, "votingGuard">, mark: LossRecord | null = null): void {
+/**
+ * Obeys a mark that was read together with data. Another process may have stored it since the last
+ * heartbeat (INTEGRITY step 4).
+ */
+export function obeyMark(
+  { votingGuard }: Pick<Context, "votingGuard">,
+  mark: LossRecord | null = null,
+): void {
   if (mark !== null && votingGuard.loss === null) votingGuard.setLoss(mark);
 }
 
-/** @throws EpoxyError notReady if the store has lost records, so that anything read from it may be wrong */
+/**
+ * @throws EpoxyError notReady if the store has lost records, so that anything read from it may be
+ *   wrong
+ */
 export function assertNoLoss({ votingGuard }: Pick<Context, "votingGuard">): void {
   const problem = votingGuard.lossProblem();
   if (problem !== null) throw new EpoxyError("notReady", problem);
@@ -139,18 +183,28 @@ export function currentLink(ctx: Context): ChainLink | null {
   return replica === null ? null : linkOf(chain, replica.epoch);
 }
 
-/** The cluster format in this replica's active epoch. The store may already be in a later epoch, but never in an earlier one. */
+/**
+ * The cluster format in this replica's active epoch. The store may already be in a later epoch, but
+ * never in an earlier one.
+ */
 export function clusterFormat(ctx: Context): number {
   return formatOf(currentLink(ctx));
 }
 
-/** @param what the feature, in the plural. @throws EpoxyError notReady in a cluster of an older format */
+/**
+ * @param what the feature, in the plural.
+ * @throws EpoxyError notReady in a cluster of an older format
+ */
 export function assertFormat(ctx: Context, format: number, what: string): void {
   const own = clusterFormat(ctx);
   if (own >= format) return;
-  // A replica that is joining or receiving a snapshot has no active epoch, so it does not know the format.
+  // A replica that is joining or receiving a snapshot has no active epoch, so it does not know the
+  // format.
   if (isReceivingSnapshot(requireIdentity(ctx)))
-    throw new EpoxyError("notReady", "this replica is learning: its snapshot transfer is not complete");
+    throw new EpoxyError(
+      "notReady",
+      "this replica is learning: its snapshot transfer is not complete",
+    );
   throw new EpoxyError(
     "notReady",
     `${what} need format ${format} of the cluster, which has format ${own}: run epoxy members upgrade; nothing was proposed`,
@@ -158,18 +212,27 @@ export function assertFormat(ctx: Context, format: number, what: string): void {
   );
 }
 
-export function votersOf(ctx: Context, epoch: Epoch): { readonly voters: readonly ReplicaId[]; readonly need: Thresholds } {
+export function votersOf(
+  ctx: Context,
+  epoch: Epoch,
+): { readonly voters: readonly ReplicaId[]; readonly need: Thresholds } {
   const link = linkOf(ctx.identity.chain, epoch);
-  if (link === null) throw new EpoxyError("notReady", `this replica does not know epoch ${epoch} yet`);
+  if (link === null)
+    throw new EpoxyError("notReady", `this replica does not know epoch ${epoch} yet`);
   return { voters: link.voters, need: thresholds(link.voters.length) };
 }
 
-/** The members as executed here. While this replica has not executed any, those of the newest link. */
+/**
+ * The members as executed here. While this replica has not executed any, those of the newest link.
+ */
 export function membersOf({ identity }: Context): Members | null {
   return identity.members ?? identity.chain.at(-1)?.members ?? null;
 }
 
-/** All replicas that must learn of commits: the voters of the two newest links and all members, without this replica and removed ones. */
+/**
+ * All replicas that must learn of commits: the voters of the two newest links and all members,
+ * without this replica and removed ones.
+ */
 export function replicationPeers(ctx: Context): ReplicaId[] {
   const ids = new Set<ReplicaId>();
   for (const link of ctx.identity.chain.slice(-2)) for (const id of link.voters) ids.add(id);

@@ -1,9 +1,10 @@
 /**
- * The failure detector: each peer's reachability, round-trip time and last reported state, as this process has observed them. A peer's
- * entry is created on first use, and dropped with its address. A peer is suspected until its first reply.
+ * The failure detector: each peer's reachability, round-trip time and last reported state, as this
+ * process has observed them. A peer's entry is created on first use, and dropped with its address.
+ * A peer is suspected until its first reply.
  *
- * Within one incarnation, a peer's counter never decreases here, so that a rollback of its storage shows. Only the counters and the
- * reports survive a restart (peer-counters.ts, sync/reports.ts).
+ * Within one incarnation, a peer's counter never decreases here, so that a rollback of its storage
+ * shows. Only the counters and the reports survive a restart (peer-counters.ts, sync/reports.ts).
  */
 import { linkOf } from "../../protocol/chain.ts";
 import { maxFrontier } from "../../protocol/frontier.ts";
@@ -14,11 +15,14 @@ import { type Identity, isReceivingSnapshot } from "./identity-cache.ts";
 import { about } from "./log-subject.ts";
 import type { Writable } from "./writable.ts";
 
-/** The code with which members refuse a removed replica: it may have missed its own removal (RECONFIGURE 16). */
+/**
+ * The code with which members refuse a removed replica: it may have missed its own removal
+ * (RECONFIGURE 16).
+ */
 export const REMOVED = "removed";
 /**
- * The code with which a member refuses an unknown sender: one that is new, or was added while the member was offline. The member still
- * accepts new links of the chain from it.
+ * The code with which a member refuses an unknown sender: one that is new, or was added while the
+ * member was offline. The member still accepts new links of the chain from it.
  */
 export const UNKNOWN = "unknownMember";
 
@@ -41,18 +45,27 @@ export type Peer = {
   readonly incarnation: string;
   readonly counter: number;
   /**
-   * Its latest sync state, and the one before (initially the same). Commits that it had executed by the previous sync can no longer be in
-   * flight, so this replica must fetch those that it lacks.
+   * Its latest sync state, and the one before (initially the same). Commits that it had executed by
+   * the previous sync can no longer be in flight, so this replica must fetch those that it lacks.
    */
   readonly sync: SyncState | null;
   readonly previousSync: SyncState | null;
-  /** When `previousSync` was last replaced. Null if the peer has sent no sync since `invalidateSyncs`. */
+  /**
+   * When `previousSync` was last replaced. Null if the peer has sent no sync since
+   * `invalidateSyncs`.
+   */
   readonly syncMs: number | null;
-  /** Whether it refused the last heartbeat. It does so while it does not vote, although it still acknowledges commits. */
+  /**
+   * Whether it refused the last heartbeat. It does so while it does not vote, although it still
+   * acknowledges commits.
+   */
   readonly isSuspended: boolean;
   /** When a reply to a heartbeat last showed that it was not left behind. */
   readonly withinLogMs: number | null;
-  /** The highest epoch and advertised floor that it is known to have reached, also through other members (TRUNCATION step 10). */
+  /**
+   * The highest epoch and advertised floor that it is known to have reached, also through other
+   * members (TRUNCATION step 10).
+   */
   readonly reported: Pick<MemberReport, "epoch" | "floor">;
   /** The capacity of its store, as it last reported it. 0 if it is unknown. */
   readonly capacityBytes: number;
@@ -68,20 +81,30 @@ export type HealthTracker = {
   getOrAdd(id: ReplicaId): Peer;
   remove(id: ReplicaId): void;
   /**
-   * Updates the failure detector with a peer's reply. Incoming requests do not count, because only a reply proves that the link works both
-   * ways. Nor does a refusal, since that peer cannot help a quorum: its store is down, its voting is suspended, or it does not know us.
+   * Updates the failure detector with a peer's reply. Incoming requests do not count, because only
+   * a reply proves that the link works both ways. Nor does a refusal, since that peer cannot help a
+   * quorum: its store is down, its voting is suspended, or it does not know us.
    *
    * @param roundTripMs null if the request's duration is not a measure of network latency
-   * @returns false if the reply comes from another replica or incarnation than expected, and must be ignored
+   * @returns false if the reply comes from another replica or incarnation than expected, and must
+   *   be ignored
    */
   recordReply(id: ReplicaId, response: PeerResponse, roundTripMs: number | null): boolean;
   recordRequest(id: ReplicaId): void;
   recordHeartbeatSent(id: ReplicaId): void;
-  /** Records a failed sync. Once the peer is suspected, the reason is logged, once for each outage. */
+  /**
+   * Records a failed sync. Once the peer is suspected, the reason is logged, once for each outage.
+   */
   recordFailure(id: ReplicaId, why: string): void;
-  /** Logs that a peer is up but refuses this replica. Nothing else here would reveal a wrong secret, clock or cluster. */
+  /**
+   * Logs that a peer is up but refuses this replica. Nothing else here would reveal a wrong secret,
+   * clock or cluster.
+   */
   recordRefusal(id: ReplicaId, why: string): void;
-  /** Records a peer's incarnation and transaction counter, to detect a rollback of its storage (spec/decisions/0019). */
+  /**
+   * Records a peer's incarnation and transaction counter, to detect a rollback of its storage
+   * (spec/decisions/0019).
+   */
   recordStorage(id: ReplicaId, incarnation: string, counter: number): void;
   /** Records the sync state from a peer's request or reply. */
   recordSync(id: ReplicaId, sync: SyncState): void;
@@ -89,9 +112,15 @@ export type HealthTracker = {
   recordWithinLog(id: ReplicaId): void;
   recordReported(id: ReplicaId, reported: Peer["reported"]): void;
   recordCapacity(id: ReplicaId, capacityBytes: number): void;
-  /** Every voter of a new epoch has a complete snapshot, even if it has not reported that yet. Its next reply has its real epoch. */
+  /**
+   * Every voter of a new epoch has a complete snapshot, even if it has not reported that yet. Its
+   * next reply has its real epoch.
+   */
   markVoters(voters: readonly ReplicaId[]): void;
-  /** Called when this replica's storage may have been replaced. Earlier syncs no longer count towards verifying it. */
+  /**
+   * Called when this replica's storage may have been replaced. Earlier syncs no longer count
+   * towards verifying it.
+   */
   invalidateSyncs(): void;
 };
 
@@ -112,7 +141,8 @@ export function createHealthTracker({ clock, log, limits, identity }: Dependenci
       const peer = getOrAdd(table, id);
       const endMs = clock.monotonicMs();
       const excessMs = endMs - (peer.lastRequestMs ?? startMs) - limits.syncEveryMs;
-      if (excessMs > 0) peer.requestGaps = [...peer.requestGaps, { excessMs, endMs }].slice(-HEARTBEATS_KEPT);
+      if (excessMs > 0)
+        peer.requestGaps = [...peer.requestGaps, { excessMs, endMs }].slice(-HEARTBEATS_KEPT);
       peer.lastRequestMs = endMs;
     },
     recordHeartbeatSent(id) {
@@ -121,7 +151,8 @@ export function createHealthTracker({ clock, log, limits, identity }: Dependenci
     },
     recordFailure: (id, why) => recordFailure(table, id, why),
     recordRefusal: (id, why) => recordRefusal(table, id, why),
-    recordStorage: (id, incarnation, counter) => recordStorage(getOrAdd(table, id), incarnation, counter),
+    recordStorage: (id, incarnation, counter) =>
+      recordStorage(getOrAdd(table, id), incarnation, counter),
     recordSync: (id, sync) => recordSync(table, id, sync),
     recordSuspension(id, isSuspended) {
       getOrAdd(table, id).isSuspended = isSuspended;
@@ -174,32 +205,44 @@ function getOrAdd({ all }: Table, id: ReplicaId): Writable<Peer> {
   return peer;
 }
 
-function recordReply(table: Table, id: ReplicaId, { header, reply }: PeerResponse, roundTripMs: number | null): boolean {
+function recordReply(
+  table: Table,
+  id: ReplicaId,
+  { header, reply }: PeerResponse,
+  roundTripMs: number | null,
+): boolean {
   const { clock, log, limits, identity } = table;
   const member = identity.members?.members.find((one) => one.id === id);
   const registered = member?.incarnation ?? null;
-  // The peer's store has no identity: it is joining, or its database was emptied. The reply says nothing about its earlier storage.
+  // The peer's store has no identity: it is joining, or its database was emptied. The reply says
+  // nothing about its earlier storage.
   if (header.from === 0) {
-    // Some processes of a joining replica may not have read their identity yet. They still report the registered incarnation.
+    // Some processes of a joining replica may not have read their identity yet. They still report
+    // the registered incarnation.
     if (registered !== null && registered !== header.incarnation) reportLostStorage(table, id);
     return true;
   }
-  if (header.from !== id || (registered !== null && registered !== header.incarnation)) return false;
+  if (header.from !== id || (registered !== null && registered !== header.incarnation))
+    return false;
   const peer = getOrAdd(table, id);
   if (reply.kind !== "refused") {
     peer.lastSeenMs = clock.monotonicMs();
     peer.awaitedSinceMs = null;
-    if (peer.outage?.isLogged === true) about(log, { peer: id }).info({}, `replica ${id} is heard again`);
+    if (peer.outage?.isLogged === true)
+      about(log, { peer: id }).info({}, `replica ${id} is heard again`);
     peer.outage = null;
   } else if (reply.code === REMOVED && !identity.removed) {
     identity.markRemoved();
     log.error({}, "the other members say that this replica was removed from the cluster");
   }
-  // A paused process may measure minutes. Without this cap the moving average would take as long to recover.
+  // A paused process may measure minutes. Without this cap the moving average would take as long to
+  // recover.
   if (roundTripMs !== null) {
     const sampleMs = Math.min(roundTripMs, limits.peerTimeoutMs);
-    peer.roundTripMs = peer.roundTripMs === null ? sampleMs : peer.roundTripMs * 0.8 + sampleMs * 0.2;
-    if (reply.kind === "syncOk") peer.heartbeatsMs = [...peer.heartbeatsMs, sampleMs].slice(-HEARTBEATS_KEPT);
+    peer.roundTripMs =
+      peer.roundTripMs === null ? sampleMs : peer.roundTripMs * 0.8 + sampleMs * 0.2;
+    if (reply.kind === "syncOk")
+      peer.heartbeatsMs = [...peer.heartbeatsMs, sampleMs].slice(-HEARTBEATS_KEPT);
   }
   peer.epoch = header.epoch;
   peer.status = header.status;
@@ -207,11 +250,19 @@ function recordReply(table: Table, id: ReplicaId, { header, reply }: PeerRespons
   return true;
 }
 
-/** A voter whose database was emptied cannot know that it once had an identity, so its peers log the loss. */
+/**
+ * A voter whose database was emptied cannot know that it once had an identity, so its peers log the
+ * loss.
+ */
 function reportLostStorage(table: Table, id: ReplicaId): void {
   const peer = getOrAdd(table, id);
   const { replica, chain } = table.identity;
-  if (peer.status === "joining" || replica === null || linkOf(chain, replica.epoch)?.voters.includes(id) !== true) return;
+  if (
+    peer.status === "joining" ||
+    replica === null ||
+    linkOf(chain, replica.epoch)?.voters.includes(id) !== true
+  )
+    return;
   peer.status = "joining";
   about(table.log, { peer: id }).error(
     {},
@@ -233,9 +284,13 @@ function recordFailure(table: Table, id: ReplicaId, why: string): void {
 function recordRefusal(table: Table, id: ReplicaId, why: string): void {
   const peer = getOrAdd(table, id);
   const nowMs = table.clock.monotonicMs();
-  // If only one of several servers behind the address refuses, refusals and replies alternate. So the same reason is rate-limited.
+  // If only one of several servers behind the address refuses, refusals and replies alternate. So
+  // the same reason is rate-limited.
   if (peer.refusal?.why === why && nowMs - peer.refusal.atMs < REFUSAL_LOG_EVERY_MS) return;
-  about(table.log, { peer: id }).warn({}, `replica ${id} refuses the requests of this replica: ${why}`);
+  about(table.log, { peer: id }).warn(
+    {},
+    `replica ${id} refuses the requests of this replica: ${why}`,
+  );
   peer.refusal = { why, atMs: nowMs };
   // Suppress the line about an unreachable peer, which would have the same cause.
   peer.outage = { sinceMs: nowMs, isLogged: true };
@@ -249,9 +304,11 @@ function recordStorage(peer: Writable<Peer>, incarnation: string, counter: numbe
 function recordSync(table: Table, id: ReplicaId, sync: SyncState): void {
   const peer = getOrAdd(table, id);
   const now = table.clock.monotonicMs();
-  // Both sides send syncs, perhaps from several processes. `previousSync` must still be about one interval old.
+  // Both sides send syncs, perhaps from several processes. `previousSync` must still be about one
+  // interval old.
   if (peer.syncMs === null || now - peer.syncMs >= table.limits.syncEveryMs / 2) {
-    // The first sync is its own predecessor: commits of what the peer had executed by then are not in flight to this process.
+    // The first sync is its own predecessor: commits of what the peer had executed by then are not
+    // in flight to this process.
     peer.previousSync = peer.sync ?? sync;
     peer.syncMs = now;
   }
@@ -260,5 +317,8 @@ function recordSync(table: Table, id: ReplicaId, sync: SyncState): void {
 }
 
 function recordReported(peer: Writable<Peer>, { epoch, floor }: Peer["reported"]): void {
-  peer.reported = { epoch: Math.max(peer.reported.epoch, epoch), floor: maxFrontier([peer.reported.floor, floor]) };
+  peer.reported = {
+    epoch: Math.max(peer.reported.epoch, epoch),
+    floor: maxFrontier([peer.reported.floor, floor]),
+  };
 }

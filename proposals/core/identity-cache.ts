@@ -7,9 +7,9 @@ import type { Ports } from "../ports.ts";
 import type { Writable } from "./writable.ts";
 
 /**
- * This replica's identity, config chain and members, as this process last read them. The cache serves to choose peers and to refuse
- * requests early. Another process of this replica may have written newer state, so every decision that safety depends on is made again
- * inside a transaction.
+ * This replica's identity, config chain and members, as this process last read them. The cache
+ * serves to choose peers and to refuse requests early. Another process of this replica may have
+ * written newer state, so every decision that safety depends on is made again inside a transaction.
  */
 export type Identity = {
   /** Null while this replica is joining. */
@@ -21,11 +21,20 @@ export type Identity = {
   readonly membersVersion: number;
   /** The id of this replica's storage. It is a random placeholder until the store has one. */
   readonly incarnation: string;
-  /** Whether members have refused this replica as removed. It may never execute its removal, because members send it nothing more. */
+  /**
+   * Whether members have refused this replica as removed. It may never execute its removal, because
+   * members send it nothing more.
+   */
   readonly removed: boolean;
-  /** When this process last read the identity from the store. A successful sync reply implies that the store is reachable. */
+  /**
+   * When this process last read the identity from the store. A successful sync reply implies that
+   * the store is reachable.
+   */
   readonly loadedMs: number;
-  /** The requests for a member that arrived while the store had no identity. Null if there were none, or it has one now. */
+  /**
+   * The requests for a member that arrived while the store had no identity. Null if there were
+   * none, or it has one now.
+   */
   readonly addressed: (Omit<Addressed, "agoMs"> & { readonly atMs: number }) | null;
   /** Caches the records that were just read from the store. */
   update(replica: ReplicaState | null, chain: readonly ChainLink[]): void;
@@ -39,7 +48,10 @@ export type Identity = {
 };
 
 type Dependencies = Pick<Ports, "clock" | "random"> & {
-  /** Called when the members or the chain have changed, and with them perhaps the addresses of peers. */
+  /**
+   * Called when the members or the chain have changed, and with them perhaps the addresses of
+   * peers.
+   */
   readonly onMembersChanged: () => void;
 };
 
@@ -71,9 +83,16 @@ export function createIdentity({ clock, random, onMembersChanged }: Dependencies
     },
     onExecuted({ writes }) {
       for (const write of writes) {
-        if (write.kind !== "value" || write.id !== "" || write.record === null || write.record.value === null) continue;
+        if (
+          write.kind !== "value" ||
+          write.id !== "" ||
+          write.record === null ||
+          write.record.value === null
+        )
+          continue;
         // Executions may be reported out of order.
-        if (write.record.version > identity.membersVersion) identity.setMembers(decodeMembers(write.record.value), write.record.version);
+        if (write.record.version > identity.membersVersion)
+          identity.setMembers(decodeMembers(write.record.value), write.record.version);
       }
     },
     setIncarnation(incarnation) {
@@ -85,17 +104,27 @@ export function createIdentity({ clock, random, onMembersChanged }: Dependencies
     recordAddressed({ clusterId, from, to }) {
       // A health check names no receiver, and says nothing about membership.
       if (clusterId === "" || to === 0) return;
-      const others = identity.addressed?.clusterId === clusterId ? identity.addressed.senders.filter((id) => id !== from) : [];
-      identity.addressed = { clusterId, id: to, senders: [...others, from].slice(-fixedLimits.membersMax), atMs: clock.monotonicMs() };
+      const others =
+        identity.addressed?.clusterId === clusterId
+          ? identity.addressed.senders.filter((id) => id !== from)
+          : [];
+      identity.addressed = {
+        clusterId,
+        id: to,
+        senders: [...others, from].slice(-fixedLimits.membersMax),
+        atMs: clock.monotonicMs(),
+      };
     },
   };
   return identity;
 }
 
 /**
- * Whether a replica is in epoch 0: it has an id, but its snapshot transfer is incomplete. It does not execute, vote or serve reads. For a
- * peer, this is as of its last reply.
+ * Whether a replica is in epoch 0: it has an id, but its snapshot transfer is incomplete. It does
+ * not execute, vote or serve reads. For a peer, this is as of its last reply.
  */
-export function isReceivingSnapshot(replica: { readonly epoch: number } | null | undefined): boolean {
+export function isReceivingSnapshot(
+  replica: { readonly epoch: number } | null | undefined,
+): boolean {
   return replica?.epoch === 0;
 }

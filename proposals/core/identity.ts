@@ -1,4 +1,7 @@
-/** Loads and reports this replica's identity, epoch and config chain. The store is authoritative, since several processes share it. */
+/**
+ * Loads and reports this replica's identity, epoch and config chain. The store is authoritative,
+ * since several processes share it.
+ */
 import { statusOf } from "../../protocol/chain.ts";
 import type { ReplicaStatus, RequestHeader } from "../../protocol/messages.ts";
 import type { Epoch, ReplicaId, ReplicaState } from "../../protocol/types.ts";
@@ -32,8 +35,12 @@ export async function loadIdentity(ctx: Context): Promise<void> {
     const [replica = null] = await ctx.store.read("replica", [""]);
     if (hasCachedChain(ctx, replica)) return ctx.identity.update(replica, ctx.identity.chain);
   }
-  // Both reads begin together, so that a call that began earlier does not overwrite one of the two with an older value.
-  const [[replica], [chain]] = await Promise.all([ctx.store.read("replica", [""]), ctx.store.read("chain", [""])]);
+  // Both reads begin together, so that a call that began earlier does not overwrite one of the two
+  // with an older value.
+  const [[replica], [chain]] = await Promise.all([
+    ctx.store.read("replica", [""]),
+    ctx.store.read("chain", [""]),
+  ]);
   const before = { links: ctx.identity.chain.length, epoch: ctx.identity.replica?.epoch };
   ctx.identity.update(replica ?? null, chain?.links ?? []);
   const isNewChain = before.links !== ctx.identity.chain.length;
@@ -42,7 +49,10 @@ export async function loadIdentity(ctx: Context): Promise<void> {
   if (isNewChain || before.epoch !== ctx.identity.replica?.epoch) ctx.blocked.releaseAll();
 }
 
-/** A replica is frozen while its chain has a later epoch (RECONFIGURE step 8), so its record can show that the chain has not grown. */
+/**
+ * A replica is frozen while its chain has a later epoch (RECONFIGURE step 8), so its record can
+ * show that the chain has not grown.
+ */
 function hasCachedChain({ identity }: Context, replica: ReplicaState | null): boolean {
   const cached = identity.replica;
   return (

@@ -1,9 +1,10 @@
 /**
- * Carries the outcome of an instance from its execution to the requests that wait for it. `awaitOutcome` adds a proposal once its
- * pre-accept is durable, and removes it at the outcome or the deadline. Removing it does not cancel the instance.
+ * Carries the outcome of an instance from its execution to the requests that wait for it.
+ * `awaitOutcome` adds a proposal once its pre-accept is durable, and removes it at the outcome or
+ * the deadline. Removing it does not cancel the instance.
  *
- * Execution calls `complete` only after its transaction is durable, so an outcome here is final. A missing outcome proves nothing, since
- * another process may have executed the instance.
+ * Execution calls `complete` only after its transaction is durable, so an outcome here is final. A
+ * missing outcome proves nothing, since another process may have executed the instance.
  */
 import type { InstanceId } from "../../protocol/types.ts";
 import type { Ports } from "../ports.ts";
@@ -24,15 +25,25 @@ export type InFlightProposal = {
 
 export type InFlight = {
   readonly proposals: ReadonlyMap<InstanceId, InFlightProposal>;
-  /** The instances that this process is committing as their owner. That continues after their clients have timed out. */
+  /**
+   * The instances that this process is committing as their owner. That continues after their
+   * clients have timed out.
+   */
   readonly leading: ReadonlySet<InstanceId>;
-  add(id: InstanceId, traces: ReadonlySet<string>, predecessors: readonly InstanceId[]): InFlightProposal;
+  add(
+    id: InstanceId,
+    traces: ReadonlySet<string>,
+    predecessors: readonly InstanceId[],
+  ): InFlightProposal;
   /** Does nothing if no client waits for the instance any more. */
   complete(id: InstanceId, outcome: ProposalOutcome): void;
   remove(id: InstanceId): void;
   startLeading(id: InstanceId): void;
   stopLeading(id: InstanceId): void;
-  /** Records the time since the instance was submitted in a histogram, if the instance is in flight here. */
+  /**
+   * Records the time since the instance was submitted in a histogram, if the instance is in flight
+   * here.
+   */
   observeLatency(id: InstanceId, metric: string, labels?: Readonly<Record<string, string>>): void;
 };
 
@@ -43,7 +54,12 @@ export function createInFlight({ clock, meter }: Pick<Ports, "clock" | "meter">)
     proposals,
     leading,
     add(id, traces, predecessors) {
-      const proposal = { submittedMs: clock.monotonicMs(), traces: traces.size > 0 ? traces : undefined, predecessors, outcome: null };
+      const proposal = {
+        submittedMs: clock.monotonicMs(),
+        traces: traces.size > 0 ? traces : undefined,
+        predecessors,
+        outcome: null,
+      };
       proposals.set(id, proposal);
       return proposal;
     },
@@ -56,7 +72,8 @@ export function createInFlight({ clock, meter }: Pick<Ports, "clock" | "meter">)
     stopLeading: (id) => void leading.delete(id),
     observeLatency(id, metric, labels = {}) {
       const proposal = proposals.get(id);
-      if (proposal !== undefined) meter.observe(metric, (clock.monotonicMs() - proposal.submittedMs) / 1000, labels);
+      if (proposal !== undefined)
+        meter.observe(metric, (clock.monotonicMs() - proposal.submittedMs) / 1000, labels);
     },
   };
 }

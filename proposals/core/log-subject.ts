@@ -1,4 +1,7 @@
-/** The subject of a log line, under the same names everywhere: one search finds all lines about an instance or a peer. */
+/**
+ * The subject of a log line, under the same names everywhere: one search finds all lines about an
+ * instance or a peer.
+ */
 import { instanceName } from "../../protocol/ids.ts";
 import type { PeerRequest } from "../../protocol/messages.ts";
 import type { Epoch, InstanceId, ReplicaId } from "../../protocol/types.ts";
@@ -10,7 +13,9 @@ export type Subject = {
   readonly peer?: ReplicaId;
 };
 
-/** A logger whose lines all have `instance` (R.SLOT), `epoch` and `peer`, as far as they are given. */
+/**
+ * A logger whose lines all have `instance` (R.SLOT), `epoch` and `peer`, as far as they are given.
+ */
 export function about(log: Logger, { instance, epoch, peer }: Subject): Logger {
   const names = {
     ...(instance == null ? {} : { instance: instanceName(instance) }),

@@ -1,4 +1,7 @@
-/** Adaptive page sizes for records of unknown size. One large read takes memory and delays other commands on the connection. */
+/**
+ * Adaptive page sizes for records of unknown size. One large read takes memory and delays other
+ * commands on the connection.
+ */
 
 import type { Limits } from "../../protocol/limits.ts";
 import { outcomeBytes } from "../../protocol/results.ts";
@@ -9,8 +12,15 @@ import { previousWeight } from "../../protocol/wire/weight.ts";
 export const FIRST_PAGE_SIZE = 8;
 const PAGE_SIZE_MAX = 50;
 
-/** The number of records to read next so that they take about `bytes`, if they are as large as the last ones. */
-export function nextPageSize(sizes: readonly number[], bytes: number, most = PAGE_SIZE_MAX): number {
+/**
+ * The number of records to read next so that they take about `bytes`, if they are as large as the
+ * last ones.
+ */
+export function nextPageSize(
+  sizes: readonly number[],
+  bytes: number,
+  most = PAGE_SIZE_MAX,
+): number {
   const average = (1 + sumOf(sizes)) / Math.max(1, sizes.length);
   return Math.max(1, Math.min(most, Math.floor(bytes / average)));
 }
@@ -19,7 +29,9 @@ export function sumOf(sizes: readonly number[]): number {
   return sizes.reduce((sum, size) => sum + size, 0);
 }
 
-/** Includes the previous values: every reader of a change loads them, whether it needs them or not. */
+/**
+ * Includes the previous values: every reader of a change loads them, whether it needs them or not.
+ */
 export function changeBytes(change: Change): number {
   return sumOf(change.writes.map(writeBytes)) + previousWeight(change);
 }
@@ -28,14 +40,20 @@ export function changeBytes(change: Change): number {
 export function writeBytes(write: Write): number {
   const bytes = 64 + write.id.length;
   if (write.kind === "value") return bytes + (write.record?.value?.byteLength ?? 0);
-  if (write.kind === "row" && write.record !== null) return bytes + outcomeBytes(write.record.outcome);
+  if (write.kind === "row" && write.record !== null)
+    return bytes + outcomeBytes(write.record.outcome);
   return bytes;
 }
 
-/** How many records are read at once. `least` of the largest values still fit into memory; `most` are read while the records are small. */
+/**
+ * How many records are read at once. `least` of the largest values still fit into memory; `most`
+ * are read while the records are small.
+ */
 export const READ_TOGETHER = { least: 32, most: 128 };
 
-/** How many records (or changes) of a page to read next, when the first `read` of them had `bytes`. */
+/**
+ * How many records (or changes) of a page to read next, when the first `read` of them had `bytes`.
+ */
 export function countTogether(read: number, bytes: number, limits: Limits): number {
   const areSmall = read > 0 && (bytes / read) * READ_TOGETHER.most < limits.pageBytesMax;
   return areSmall ? READ_TOGETHER.most : READ_TOGETHER.least;

@@ -4,12 +4,18 @@ import type { Writable } from "./writable.ts";
 /** A longer gap between two ticks means that this process or its machine was paused. */
 const PAUSE_THRESHOLD_MS = 1_000;
 
-/** Detects process pauses. No reply can arrive during one, so it must not make peers look unreachable. */
+/**
+ * Detects process pauses. No reply can arrive during one, so it must not make peers look
+ * unreachable.
+ */
 export type PauseDetector = {
   /** The start and end of the last pause, by the monotonic clock. */
   readonly fromMs: number;
   readonly toMs: number;
-  /** Must be called several times a second, because a pause is detected as a gap between calls. @returns the monotonic time */
+  /**
+   * Must be called several times a second, because a pause is detected as a gap between calls.
+   * @returns the monotonic time
+   */
   tick(): number;
 };
 

@@ -1,28 +1,54 @@
 import type { ProcessesRecord, ProcessHeartbeat } from "../../protocol/types.ts";
 import type { Context } from "./context.ts";
 
-/** Process heartbeats: which processes use this replica's store, and which cluster formats they support. RECONFIGURE step 21. */
+/**
+ * Process heartbeats: which processes use this replica's store, and which cluster formats they
+ * support. RECONFIGURE step 21.
+ */
 export type ProcessHeartbeats = {
   /** The live processes of this replica, this one included, as of the last heartbeat. */
   processes(): readonly ProcessHeartbeat[];
-  /** Whether this process has seen that one's heartbeat advance. After a crash, the list has the previous processes for a while. */
+  /**
+   * Whether this process has seen that one's heartbeat advance. After a crash, the list has the
+   * previous processes for a while.
+   */
   isConfirmed(name: string): boolean;
-  /** Writes this process's heartbeat if it is due, and removes processes whose heartbeats have stopped. */
+  /**
+   * Writes this process's heartbeat if it is due, and removes processes whose heartbeats have
+   * stopped.
+   */
   beat(): Promise<void>;
   /** Drops the processes that have shut down since the last heartbeat. It writes nothing. */
   refresh(): Promise<void>;
-  /** Removes this process at shutdown, so that the others need not wait for its heartbeat to time out. */
+  /**
+   * Removes this process at shutdown, so that the others need not wait for its heartbeat to time
+   * out.
+   */
   deregister(): Promise<void>;
 };
 
-type Dependencies = Pick<Context, "store" | "clock" | "limits" | "formats" | "votingGuard" | "processName" | "build">;
+type Dependencies = Pick<
+  Context,
+  "store" | "clock" | "limits" | "formats" | "votingGuard" | "processName" | "build"
+>;
 
 export function createProcessHeartbeats(ctx: Dependencies): ProcessHeartbeats {
   const { store, clock, processName } = ctx;
-  const heartbeat = (beat: number): ProcessHeartbeat => ({ name: processName, build: ctx.build, format: ctx.formats.newest, beat });
+  const heartbeat = (beat: number): ProcessHeartbeat => ({
+    name: processName,
+    build: ctx.build,
+    format: ctx.formats.newest,
+    beat,
+  });
   let processes: readonly ProcessHeartbeat[] | null = null;
-  /** Each process's last heartbeat, and when this process first saw it. Clocks of different machines are never compared. */
-  let beats = new Map<string, { readonly beat: number; readonly sinceMs: number; readonly isConfirmed: boolean }>();
+  /**
+   * Each process's last heartbeat, and when this process first saw it. Clocks of different machines
+   * are never compared.
+   */
+  let beats = new Map<
+    string,
+    { readonly beat: number; readonly sinceMs: number; readonly isConfirmed: boolean }
+  >();
   let writtenMs: number | null = null;
 
   const write = (change: (stored: readonly ProcessHeartbeat[]) => ProcessesRecord["processes"]) =>
@@ -44,7 +70,10 @@ export function createProcessHeartbeats(ctx: Dependencies): ProcessHeartbeats {
       beats = new Map(
         (record?.processes ?? []).map(({ name, beat }) => {
           const seen = beats.get(name);
-          return [name, seen?.beat === beat ? seen : { beat, sinceMs: nowMs, isConfirmed: writtenMs !== null }] as const;
+          return [
+            name,
+            seen?.beat === beat ? seen : { beat, sinceMs: nowMs, isConfirmed: writtenMs !== null },
+          ] as const;
         }),
       );
       const isGone = ({ name, beat }: ProcessHeartbeat) => {
@@ -53,17 +82,22 @@ export function createProcessHeartbeats(ctx: Dependencies): ProcessHeartbeats {
       };
       processes = await write((stored) => {
         const before = stored.find(({ name }) => name === processName)?.beat ?? 0;
-        return [...stored.filter((other) => other.name !== processName && !isGone(other)), heartbeat(before + 1)];
+        return [
+          ...stored.filter((other) => other.name !== processName && !isGone(other)),
+          heartbeat(before + 1),
+        ];
       });
       writtenMs = nowMs;
     },
     async refresh() {
       const [record] = await store.read("processes", [""]);
-      const isListed = ({ name }: ProcessHeartbeat) => name === processName || record?.processes.some((other) => other.name === name);
+      const isListed = ({ name }: ProcessHeartbeat) =>
+        name === processName || record?.processes.some((other) => other.name === name);
       if (processes?.every(isListed) === false) processes = processes.filter(isListed);
     },
     async deregister() {
-      if (writtenMs !== null) await write((stored) => stored.filter(({ name }) => name !== processName));
+      if (writtenMs !== null)
+        await write((stored) => stored.filter(({ name }) => name !== processName));
     },
   };
 }

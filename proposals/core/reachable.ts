@@ -1,4 +1,7 @@
-/** Whether a quorum is reachable. This only decides which requests fail fast: safety never depends on it. */
+/**
+ * Whether a quorum is reachable. This only decides which requests fail fast: safety never depends
+ * on it.
+ */
 import { EpoxyError } from "../../protocol/errors.ts";
 import { frontierWithin } from "../../protocol/frontier.ts";
 import { thresholds } from "../../protocol/quorum.ts";
@@ -13,63 +16,97 @@ import { isReceivingSnapshot } from "./identity-cache.ts";
 export const STORE_PROBE_MS = 200;
 
 /**
- * Whether a quorum of the current epoch can be expected to respond. A paused process receives nothing, so its own pause does not count
- * against the peers.
+ * Whether a quorum of the current epoch can be expected to respond. A paused process receives
+ * nothing, so its own pause does not count against the peers.
  */
 export function quorumReachable(ctx: Context): boolean {
   const nowMs = ctx.pauses.tick();
   const { fromMs, toMs } = ctx.pauses;
-  return quorumResponded(ctx, nowMs) || (nowMs - toMs < ctx.limits.quorumLostMs && quorumResponded(ctx, fromMs));
+  return (
+    quorumResponded(ctx, nowMs) ||
+    (nowMs - toMs < ctx.limits.quorumLostMs && quorumResponded(ctx, fromMs))
+  );
 }
 
-/** Whether a slow quorum of the current epoch has responded since limits.quorumLostMs before `atMs`. */
+/**
+ * Whether a slow quorum of the current epoch has responded since limits.quorumLostMs before `atMs`.
+ */
 export function quorumResponded(ctx: Context, atMs: number): boolean {
   const link = currentLink(ctx);
   if (link === null) return false;
   const hasResponded = (id: ReplicaId) => {
     if (id === ctx.identity.replica?.self) return true;
     const peer = ctx.health.get(id);
-    return peer !== undefined && canVote(ctx, peer, atMs) && atMs - (peer.lastSeenMs ?? Number.NEGATIVE_INFINITY) < ctx.limits.quorumLostMs;
+    return (
+      peer !== undefined &&
+      canVote(ctx, peer, atMs) &&
+      atMs - (peer.lastSeenMs ?? Number.NEGATIVE_INFINITY) < ctx.limits.quorumLostMs
+    );
   };
   return link.voters.filter(hasResponded).length >= thresholds(link.voters.length).slow;
 }
 
 /** Whether the log here was truncated past the peer, as of its last sync. */
 export function isLeftBehind({ identity, progress }: Context, { epoch, sync }: Peer): boolean {
-  // Within one epoch, the floor can only seem to have passed it, if another process has had a later sync.
-  return sync !== null && epoch < (identity.replica?.epoch ?? 0) && !frontierWithin(progress.globalFloor, sync.executed);
+  // Within one epoch, the floor can only seem to have passed it, if another process has had a later
+  // sync.
+  return (
+    sync !== null &&
+    epoch < (identity.replica?.epoch ?? 0) &&
+    !frontierWithin(progress.globalFloor, sync.executed)
+  );
 }
 
 /**
- * A peer that receives a snapshot, or was left behind, responds but does not vote (TRUNCATION step 6). Just after an epoch has ended, a
- * healthy peer can seem left behind until its next heartbeat, so that takes effect only after `quorumLostMs`.
+ * A peer that receives a snapshot, or was left behind, responds but does not vote
+ * (TRUNCATION step 6). Just after an epoch has ended, a healthy peer can seem left behind until its
+ * next heartbeat, so that takes effect only after `quorumLostMs`.
  */
 export function canVote(ctx: Context, peer: Peer, atMs: number): boolean {
   if (isReceivingSnapshot(peer)) return false;
-  return !isLeftBehind(ctx, peer) || atMs - (peer.withinLogMs ?? Number.NEGATIVE_INFINITY) < ctx.limits.quorumLostMs;
+  return (
+    !isLeftBehind(ctx, peer) ||
+    atMs - (peer.withinLogMs ?? Number.NEGATIVE_INFINITY) < ctx.limits.quorumLostMs
+  );
 }
 
 /** Why no quorum is reachable, for the readiness report. */
 export function quorumProblem(ctx: Context): string {
   const voters = currentLink(ctx)?.voters ?? [];
   const reached = voters.filter((id) => !suspected(ctx, id));
-  const peers = reached.flatMap((id) => (id === ctx.identity.replica?.self ? [] : (ctx.health.get(id) ?? [])));
+  const peers = reached.flatMap((id) =>
+    id === ctx.identity.replica?.self ? [] : (ctx.health.get(id) ?? []),
+  );
   const behind = peers.filter((peer) => !canVote(ctx, peer, ctx.clock.monotonicMs())).length;
   const problem = `only ${reached.length} of ${voters.length} voters can be reached`;
-  return behind === 0 ? problem : `${problem}, and ${behind} of them must catch up or resync before voting`;
-}
-
-/** The error for a request that is refused before anything is proposed, because no quorum is reachable. */
-export function noQuorum(): EpoxyError {
-  return new EpoxyError("noQuorum", "too few datacenters can be reached to decide anything; nothing was proposed");
+  return behind === 0
+    ? problem
+    : `${problem}, and ${behind} of them must catch up or resync before voting`;
 }
 
 /**
- * A replica whose store fails sends no heartbeats, and so seems to have lost its quorum. Call this before reporting noQuorum.
+ * The error for a request that is refused before anything is proposed, because no quorum is
+ * reachable.
+ */
+export function noQuorum(): EpoxyError {
+  return new EpoxyError(
+    "noQuorum",
+    "too few datacenters can be reached to decide anything; nothing was proposed",
+  );
+}
+
+/**
+ * A replica whose store fails sends no heartbeats, and so seems to have lost its quorum. Call this
+ * before reporting noQuorum.
  *
  * @throws EpoxyError the store's own error, which has the cause and the remedy
  */
-export async function throwIfStoreFails({ clock, identity, limits, store }: Context): Promise<void> {
+export async function throwIfStoreFails({
+  clock,
+  identity,
+  limits,
+  store,
+}: Context): Promise<void> {
   if (clock.monotonicMs() - identity.loadedMs <= limits.suspectMs) return;
   await within(clock, STORE_PROBE_MS, store.read("replica", [""])).catch((error: unknown) => {
     // The request itself has sent nothing, so its outcome is not in doubt.

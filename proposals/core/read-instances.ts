@@ -2,7 +2,10 @@ import { instanceName } from "../../protocol/ids.ts";
 import type { InstanceId, InstanceRecord } from "../../protocol/types.ts";
 import type { Context } from "./context.ts";
 
-/** Reads instances from the store in small pages. Each may take megabytes, and the size of one does not predict the next. */
+/**
+ * Reads instances from the store in small pages. Each may take megabytes, and the size of one does
+ * not predict the next.
+ */
 export async function* readInstances(
   { store, limits }: Pick<Context, "store" | "limits">,
   ids: readonly InstanceId[],
@@ -17,6 +20,7 @@ export async function* readInstances(
 /** Returns those of `ids` that are not committed here. */
 export async function undecided(ctx: Context, ids: readonly InstanceId[]): Promise<InstanceId[]> {
   const found: InstanceId[] = [];
-  for await (const [id, record] of readInstances(ctx, ids)) if (record?.phase !== "committed") found.push(id);
+  for await (const [id, record] of readInstances(ctx, ids))
+    if (record?.phase !== "committed") found.push(id);
   return found;
 }

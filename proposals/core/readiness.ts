@@ -1,6 +1,7 @@
 /**
- * Whether this process has caught up since its start, its last loss of a quorum or its last pause (PROPOSAL 71). Only its own absence makes
- * it unready, never the return of a peer. Safety does not depend on it.
+ * Whether this process has caught up since its start, its last loss of a quorum or its last pause
+ * (PROPOSAL 71). Only its own absence makes it unready, never the return of a peer. Safety does not
+ * depend on it.
  */
 import { frontierSlot } from "../../protocol/frontier.ts";
 import { instanceId } from "../../protocol/ids.ts";
@@ -62,17 +63,27 @@ export function createReadiness(context: () => Context): Readiness {
   };
 }
 
-/** Checks the previous contact before it takes the newest, since the first replies after an absence would hide it. */
+/**
+ * Checks the previous contact before it takes the newest, since the first replies after an absence
+ * would hide it.
+ */
 function detectAbsence(ctx: Context, state: State): void {
   const nowMs = ctx.clock.monotonicMs();
   const isResumed = wasSuspended(ctx, state);
   if (isResumed || nowMs - state.contactMs > ctx.limits.quorumLostMs)
-    state.catchUp = { freshFromMs: isResumed ? nowMs : nowMs - ctx.limits.peerTimeoutMs, targets: new Map(), size: 0 };
+    state.catchUp = {
+      freshFromMs: isResumed ? nowMs : nowMs - ctx.limits.peerTimeoutMs,
+      targets: new Map(),
+      size: 0,
+    };
   const seenMs = quorumTimeMs(ctx, (id) => ctx.health.get(id)?.lastSeenMs);
   state.contactMs = Math.max(state.contactMs, seenMs);
 }
 
-/** On Linux the monotonic clock stops during a suspend. Reading the uptime is slow, so it only tells a suspend from a step of the wall clock. */
+/**
+ * On Linux the monotonic clock stops during a suspend. Reading the uptime is slow, so it only tells
+ * a suspend from a step of the wall clock.
+ */
 function wasSuspended({ clock, limits }: Context, state: State): boolean {
   const { wallMs, suspendedMs } = state;
   state.wallMs = clock.wallMs();
@@ -82,13 +93,18 @@ function wasSuspended({ clock, limits }: Context, state: State): boolean {
 }
 
 /** The latest time that `timeOf` reaches for a slow quorum, this replica included. */
-export function quorumTimeMs(ctx: Context, timeOf: (id: ReplicaId) => number | null | undefined): number {
+export function quorumTimeMs(
+  ctx: Context,
+  timeOf: (id: ReplicaId) => number | null | undefined,
+): number {
   const link = currentLink(ctx);
   if (link === null) return -Infinity;
   const times = link.voters.flatMap((id) => {
     if (id === ctx.identity.replica?.self) return ctx.clock.monotonicMs();
     const peer = ctx.health.get(id);
-    return peer === undefined || !canVote(ctx, peer, ctx.clock.monotonicMs()) ? [] : (timeOf(id) ?? []);
+    return peer === undefined || !canVote(ctx, peer, ctx.clock.monotonicMs())
+      ? []
+      : (timeOf(id) ?? []);
   });
   return times.sort((a, b) => b - a)[thresholds(link.voters.length).slow - 1] ?? -Infinity;
 }
@@ -102,19 +118,27 @@ function advance(ctx: Context, state: State): number | null {
   catchUp.size = Math.max(catchUp.size, backlog);
   const nowMs = ctx.clock.monotonicMs();
   const { loggedMs } = state;
-  // The state changes first, because the server's logger reads the replica's report, which calls this again.
+  // The state changes first, because the server's logger reads the replica's report, which calls
+  // this again.
   if (backlog === 0) {
     state.catchUp = null;
     state.loggedMs = null;
-    if (loggedMs !== null) ctx.log.info({ tookMs: Math.round(nowMs - loggedMs) }, "this datacenter has caught up");
+    if (loggedMs !== null)
+      ctx.log.info({ tookMs: Math.round(nowMs - loggedMs) }, "this datacenter has caught up");
   } else if (loggedMs === null) {
     state.loggedMs = nowMs;
-    ctx.log.info({ instances: backlog }, "this datacenter is catching up on the instances that it missed");
+    ctx.log.info(
+      { instances: backlog },
+      "this datacenter is catching up on the instances that it missed",
+    );
   }
   return backlog;
 }
 
-/** Step 71b: the peers have executed more meanwhile. Each round must halve the backlog, so the rounds end under any load. */
+/**
+ * Step 71b: the peers have executed more meanwhile. Each round must halve the backlog, so the
+ * rounds end under any load.
+ */
 function nextRound(ctx: Context, state: State, catchUp: CatchUp): number {
   const { size } = catchUp;
   catchUp.targets.clear();
@@ -127,7 +151,12 @@ function backlogOf(ctx: Context, { syncSentMs }: State, { freshFromMs, targets }
   const sinceMs = ctx.clock.monotonicMs() - ctx.limits.quorumLostMs;
   let backlog = 0;
   for (const [peer, { sync }] of ctx.health.all) {
-    if (sync === null || (syncSentMs.get(peer) ?? -Infinity) < freshFromMs || !respondedSince(ctx, peer, sinceMs)) continue;
+    if (
+      sync === null ||
+      (syncSentMs.get(peer) ?? -Infinity) < freshFromMs ||
+      !respondedSince(ctx, peer, sinceMs)
+    )
+      continue;
     const target = targets.get(peer) ?? sync.executed;
     targets.set(peer, target);
     backlog = Math.max(backlog, missedAt(ctx, peer, target));
@@ -135,14 +164,21 @@ function backlogOf(ctx: Context, { syncSentMs }: State, { freshFromMs, targets }
   return backlog;
 }
 
-/** Leaves out the columns that the peer cannot serve, unless this replica must drain its epoch or resync anyway. */
+/**
+ * Leaves out the columns that the peer cannot serve, unless this replica must drain its epoch or
+ * resync anyway.
+ */
 function missedAt(ctx: Context, peer: ReplicaId, target: Frontier): number {
   const executed = ctx.executed.frontier();
   const isInLaterEpoch = (ctx.health.get(peer)?.epoch ?? 0) > (ctx.identity.replica?.epoch ?? 0);
   let missed = 0;
   for (const [column, top] of target) {
     const slot = frontierSlot(executed, column);
-    if (slot < top && (isInLaterEpoch || !ctx.peerLacks(peer, instanceId(column, (slot + 1) as Slot)))) missed += top - slot;
+    if (
+      slot < top &&
+      (isInLaterEpoch || !ctx.peerLacks(peer, instanceId(column, (slot + 1) as Slot)))
+    )
+      missed += top - slot;
   }
   return missed;
 }

@@ -10,13 +10,27 @@ export function roundTripMs(ctx: Context, id: ReplicaId): number {
   return ctx.health.get(id)?.roundTripMs ?? UNKNOWN_MS;
 }
 
-/** PROPOSAL 72. The replies that a fault has delayed inflate the average, which must not give the peer more time at its next fault. */
+/**
+ * PROPOSAL 72. The replies that a fault has delayed inflate the average, which must not give the
+ * peer more time at its next fault.
+ */
 export function healthyRoundTripMs(ctx: Context, id: ReplicaId): number {
-  return Math.min(roundTripMs(ctx, id), Math.min(...(ctx.health.get(id)?.heartbeatsMs ?? [])) + slowQuorumMs(ctx));
+  return Math.min(
+    roundTripMs(ctx, id),
+    Math.min(...(ctx.health.get(id)?.heartbeatsMs ?? [])) + slowQuorumMs(ctx),
+  );
 }
 
-/** The round-trip time to the nearest quorum that includes this replica. 0 if too few peers are reachable. */
-export function quorumRoundTripMs(ctx: Context, others: readonly ReplicaId[], quorum: number, tripMs = roundTripMs): number {
+/**
+ * The round-trip time to the nearest quorum that includes this replica. 0 if too few peers are
+ * reachable.
+ */
+export function quorumRoundTripMs(
+  ctx: Context,
+  others: readonly ReplicaId[],
+  quorum: number,
+  tripMs = roundTripMs,
+): number {
   const roundTrips = others.filter((id) => !suspected(ctx, id)).map((id) => tripMs(ctx, id));
   return roundTrips.sort((a, b) => a - b)[quorum - 2] ?? 0;
 }
@@ -28,7 +42,9 @@ export function otherVoters(ctx: Context): ReplicaId[] {
 /** `quorumRoundTripMs` for a slow quorum of the active epoch. */
 export function slowQuorumMs(ctx: Context): number {
   const link = currentLink(ctx);
-  return link === null ? 0 : quorumRoundTripMs(ctx, otherVoters(ctx), thresholds(link.voters.length).slow);
+  return link === null
+    ? 0
+    : quorumRoundTripMs(ctx, otherVoters(ctx), thresholds(link.voters.length).slow);
 }
 
 /** The base of PROPOSAL 63: time enough to commit and execute an instance on the slow path. */
@@ -39,5 +55,8 @@ export function baseTimeoutMs(ctx: Context): number {
 /** The slowest round trip to a voter. Learners do not count, because no instance waits for them. */
 function slowestRoundTripMs(ctx: Context): number {
   const voters = currentLink(ctx)?.voters ?? [];
-  return Math.max(0, ...voters.map((id) => (suspected(ctx, id) ? 0 : (ctx.health.get(id)?.roundTripMs ?? 0))));
+  return Math.max(
+    0,
+    ...voters.map((id) => (suspected(ctx, id) ? 0 : (ctx.health.get(id)?.roundTripMs ?? 0))),
+  );
 }

@@ -1,7 +1,9 @@
 /**
- * Suspends voting while this replica may have lost a vote that it cast, or may lose the next one. Each process has its own guard, and
- * starts suspended until its storage is verified. Unverified storage, an unsafe store and corrupt records are set and cleared
- * independently, and voting resumes only when none is left. Removal from the cluster suspends it for good, and so does a lost instance.
+ * Suspends voting while this replica may have lost a vote that it cast, or may lose the next one.
+ * Each process has its own guard, and starts suspended until its storage is verified. Unverified
+ * storage, an unsafe store and corrupt records are set and cleared independently, and voting
+ * resumes only when none is left. Removal from the cluster suspends it for good, and so does a lost
+ * instance.
  */
 import type { LossRecord } from "../../protocol/types.ts";
 import type { DatabaseName, RecordRef } from "../ports.ts";
@@ -14,17 +16,27 @@ export function notYetVerified(database: DatabaseName): string {
 
 export type VotingGuard = {
   /**
-   * Why the storage is not trusted. After a restart the database may hold older data that has lost our votes, so we wait until a quorum confirms
-   * that it is current (recovery/storage-check.ts). Null once confirmed.
+   * Why the storage is not trusted. After a restart the database may hold older data that has lost
+   * our votes, so we wait until a quorum confirms that it is current (recovery/storage-check.ts).
+   * Null once confirmed.
    */
   readonly unverifiedStorage: string | null;
-  /** Why the store could lose an acknowledged write, for example a setting of the database. Null if it is safe. */
+  /**
+   * Why the store could lose an acknowledged write, for example a setting of the database. Null if
+   * it is safe.
+   */
   readonly unsafeStore: string | null;
   /** Corrupt records that are not repaired yet, by their names in the store. */
   readonly corruptRecords: ReadonlyMap<string, RecordRef | null>;
-  /** Set once the store has provably lost records. The replica then serves no client, but may still vote (INTEGRITY step 5). */
+  /**
+   * Set once the store has provably lost records. The replica then serves no client, but may still
+   * vote (INTEGRITY step 5).
+   */
   readonly loss: LossRecord | null;
-  /** Counts the reasons for a suspension that were ever recorded, so that one that has already ended can be noticed. */
+  /**
+   * Counts the reasons for a suspension that were ever recorded, so that one that has already ended
+   * can be noticed.
+   */
   readonly suspensions: number;
   /** Why this replica must not vote. Null if it may. */
   suspension(): string | null;
@@ -33,7 +45,9 @@ export type VotingGuard = {
   /** Describes the loss and the remedy. Null if there is none. */
   lossProblem(): string | null;
   setLoss(loss: LossRecord | null): void;
-  /** Whether a majority of the voters serves without this replica, so that its store may be emptied. */
+  /**
+   * Whether a majority of the voters serves without this replica, so that its store may be emptied.
+   */
   setIntactMajority(serves: boolean): void;
   setUnverifiedStorage(reason: string | null): void;
   setUnsafeStore(reason: string | null): void;
@@ -41,7 +55,10 @@ export type VotingGuard = {
   markRepaired(name: string): void;
 };
 
-export function createVotingGuard(identity: Pick<Identity, "removed">, database: DatabaseName): VotingGuard {
+export function createVotingGuard(
+  identity: Pick<Identity, "removed">,
+  database: DatabaseName,
+): VotingGuard {
   const corruptRecords = new Map<string, RecordRef | null>();
   let hasIntactMajority = false;
   const remedy = (): string =>
@@ -55,7 +72,8 @@ export function createVotingGuard(identity: Pick<Identity, "removed">, database:
     loss: null,
     suspensions: 0,
     suspension() {
-      if (identity.removed) return "this replica was removed from the cluster; its id is never used again";
+      if (identity.removed)
+        return "this replica was removed from the cluster; its id is never used again";
       const lostVotes = guard.loss?.suspendsVoting === true ? guard.lossProblem() : null;
       return guard.unsafeStore ?? guard.corruption() ?? guard.unverifiedStorage ?? lostVotes;
     },
@@ -65,7 +83,9 @@ export function createVotingGuard(identity: Pick<Identity, "removed">, database:
     },
     lossProblem() {
       if (guard.loss === null) return null;
-      const effect = guard.loss.suspendsVoting ? "neither serves clients nor votes" : "serves no clients";
+      const effect = guard.loss.suspendsVoting
+        ? "neither serves clients nor votes"
+        : "serves no clients";
       return `this replica's ${database} has lost records, so it ${effect}: ${remedy()}`;
     },
     setLoss(loss) {

@@ -4,13 +4,20 @@ import type { Stop } from "../stop.ts";
 import { type Failures, stopOrLog } from "./failures.ts";
 
 /**
- * Requests that wait until an instance is executed. If this process executes it, execution calls `wake`. If another process of this replica
- * does, only the store shows it. One loop polls the store for all waiters, because after an outage reads wait for hundreds of instances.
+ * Requests that wait until an instance is executed. If this process executes it, execution calls
+ * `wake`. If another process of this replica does, only the store shows it. One loop polls the
+ * store for all waiters, because after an outage reads wait for hundreds of instances.
  */
 export type Waiters = {
-  /** Resolves once `id` may have been executed or committed as a Nop, after `ms`, or when the replica stops. */
+  /**
+   * Resolves once `id` may have been executed or committed as a Nop, after `ms`, or when the
+   * replica stops.
+   */
   wait(id: InstanceId, ms: number): Promise<void>;
-  /** Resolves on `wake(id)` or after `ms`. It starts no polling, so it is for callers that read the store themselves. */
+  /**
+   * Resolves on `wake(id)` or after `ms`. It starts no polling, so it is for callers that read the
+   * store themselves.
+   */
   waitWithoutPolling(id: InstanceId, ms: number): Promise<void>;
   wake(id: InstanceId): void;
   has(id: InstanceId): boolean;
@@ -53,10 +60,16 @@ export function createWaiters({ clock, limits, stop, poll, ...failures }: Depend
 
   async function pollWhileWaiting(): Promise<void> {
     isPolling = true;
-    for (let ids = [...waiters.keys()]; ids.length > 0 && !stop.signal.aborted; ids = [...waiters.keys()]) {
+    for (
+      let ids = [...waiters.keys()];
+      ids.length > 0 && !stop.signal.aborted;
+      ids = [...waiters.keys()]
+    ) {
       await clock.sleep(limits.outcomePollMs, stop.signal);
       // If the store is unreachable, the next round retries.
-      await poll(ids.filter((id) => waiters.has(id))).catch(stopOrLog(failures, "the store could not be polled for outcomes"));
+      await poll(ids.filter((id) => waiters.has(id))).catch(
+        stopOrLog(failures, "the store could not be polled for outcomes"),
+      );
     }
     isPolling = false;
     for (const id of [...waiters.keys()]) wake(id);

@@ -1,2 +1,5 @@
-/** A module's mutable view of its own state. Other modules get the readonly type, so each field has one writer. */
+/**
+ * A module's mutable view of its own state. Other modules get the readonly type, so each field has
+ * one writer.
+ */
 export type Writable<T> = { -readonly [Field in keyof T]: T[Field] };

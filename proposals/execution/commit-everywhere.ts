@@ -1,6 +1,7 @@
 /**
- * Broadcasts a commit to every member, with retries for those that are reachable. An unreachable member gets it by catch-up: the instance
- * stays in the log until the advertised floor of every member has passed it, or the log is truncated.
+ * Broadcasts a commit to every member, with retries for those that are reachable. An unreachable
+ * member gets it by catch-up: the instance stays in the log until the advertised floor of every
+ * member has passed it, or the log is truncated.
  */
 import { includesId } from "../../protocol/deps.ts";
 import type { CommittedInstance } from "../../protocol/messages.ts";
@@ -12,20 +13,31 @@ import type { PeerRequestOptions } from "../ports.ts";
 import { type ShortCommit, shortCommitOf, takesShortCommit } from "./short-commit.ts";
 
 export function commitEverywhere(ctx: Context, instance: CommittedInstance): void {
-  // Without a conflict in flight, no client is known to wait for this commit. So it may be delayed as long as the next pre-accept, to
-  // share that message.
+  // Without a conflict in flight, no client is known to wait for this commit. So it may be delayed
+  // as long as the next pre-accept, to share that message.
   const { traces, predecessors = [] } = ctx.inFlight.proposals.get(instance.id) ?? {};
   const isUrgent = instance.deps.explicit.some((id) => !includesId(predecessors, id));
-  const mayWaitMs = isUrgent ? 0 : ctx.limits.commitWaitMs + busyMs(ctx.clock, ctx.limits.batchPauseMaxMs, ctx.limits);
-  const options = { timeoutMs: timeFor(instance.value, ctx.limits), signal: ctx.stop.signal, mayWaitMs, traces };
+  const mayWaitMs = isUrgent
+    ? 0
+    : ctx.limits.commitWaitMs + busyMs(ctx.clock, ctx.limits.batchPauseMaxMs, ctx.limits);
+  const options = {
+    timeoutMs: timeFor(instance.value, ctx.limits),
+    signal: ctx.stop.signal,
+    mayWaitMs,
+    traces,
+  };
   const short = shortCommitOf(ctx, instance);
   for (const to of replicationPeers(ctx)) {
-    if (short !== null && takesShortCommit(ctx, to, instance.epoch)) void commitShortAt(ctx, to, short, instance, options);
+    if (short !== null && takesShortCommit(ctx, to, instance.epoch))
+      void commitShortAt(ctx, to, short, instance, options);
     else void commitAt(ctx, to, instance, options);
   }
 }
 
-/** PROPOSAL 51b: unless the voter acknowledges the short Commit, the whole one follows without delay. */
+/**
+ * PROPOSAL 51b: unless the voter acknowledges the short Commit, the whole one follows without
+ * delay.
+ */
 async function commitShortAt(
   ctx: Context,
   to: ReplicaId,
@@ -37,16 +49,33 @@ async function commitShortAt(
     ctx.logFailure("no reply to a short Commit", error, { peer: to });
     return null;
   });
-  const isAcknowledged = response !== null && ctx.health.recordReply(to, response, null) && response.reply.kind === "ok";
-  ctx.meter.count("epoxy_short_commits_total", { outcome: isAcknowledged ? "acknowledged" : "failed" });
-  if (!isAcknowledged && !suspected(ctx, to)) await commitAt(ctx, to, instance, { ...options, mayWaitMs: 0 });
+  const isAcknowledged =
+    response !== null && ctx.health.recordReply(to, response, null) && response.reply.kind === "ok";
+  ctx.meter.count("epoxy_short_commits_total", {
+    outcome: isAcknowledged ? "acknowledged" : "failed",
+  });
+  if (!isAcknowledged && !suspected(ctx, to))
+    await commitAt(ctx, to, instance, { ...options, mayWaitMs: 0 });
 }
 
-async function commitAt(ctx: Context, to: ReplicaId, instance: CommittedInstance, options: PeerRequestOptions): Promise<void> {
+async function commitAt(
+  ctx: Context,
+  to: ReplicaId,
+  instance: CommittedInstance,
+  options: PeerRequestOptions,
+): Promise<void> {
   const { id, epoch, value, deps } = instance;
-  for (let attempt = 0; attempt < ctx.limits.commitAttempts && !ctx.stop.signal.aborted; attempt++) {
+  for (
+    let attempt = 0;
+    attempt < ctx.limits.commitAttempts && !ctx.stop.signal.aborted;
+    attempt++
+  ) {
     try {
-      const response = await ctx.peers.request(to, { kind: "commit", id, epoch, value, deps }, options);
+      const response = await ctx.peers.request(
+        to,
+        { kind: "commit", id, epoch, value, deps },
+        options,
+      );
       if (ctx.health.recordReply(to, response, null) && response.reply.kind !== "refused") return;
     } catch (error) {
       // Retry below, unless the member is suspected.

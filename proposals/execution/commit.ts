@@ -1,4 +1,6 @@
-/** Records that an instance is decided, and executes it in the same transaction. PROPOSAL 51 to 56. */
+/**
+ * Records that an instance is decided, and executes it in the same transaction. PROPOSAL 51 to 56.
+ */
 import { ownCommit } from "../../protocol/acceptor.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { CommitPath, Deps, Epoch, InstanceId, Step, Value } from "../../protocol/types.ts";
@@ -8,7 +10,10 @@ import type { Transaction } from "../ports.ts";
 import { commitEverywhere } from "./commit-everywhere.ts";
 import { afterCommit, type Executed, executeInFewRuns } from "./execute.ts";
 
-/** Retries the transaction briefly while the store is unreachable. The voters' replies stay valid, and recovery first waits for this owner. */
+/**
+ * Retries the transaction briefly while the store is unreachable. The voters' replies stay valid,
+ * and recovery first waits for this owner.
+ */
 export async function transactWithRetry<T>(ctx: Context, step: (tx: Transaction) => T): Promise<T> {
   const untilMs = ctx.clock.monotonicMs() + ctx.limits.ownerTimeoutMs;
   for (;;) {
@@ -16,7 +21,8 @@ export async function transactWithRetry<T>(ctx: Context, step: (tx: Transaction)
       return await ctx.store.transact(step);
     } catch (error) {
       const isUnreachable = error instanceof EpoxyError && error.code === "notReady";
-      if (!isUnreachable || ctx.clock.monotonicMs() > untilMs || ctx.stop.signal.aborted) throw error;
+      if (!isUnreachable || ctx.clock.monotonicMs() > untilMs || ctx.stop.signal.aborted)
+        throw error;
       await ctx.clock.sleep(50, ctx.stop.signal);
     }
   }
@@ -25,27 +31,63 @@ export async function transactWithRetry<T>(ctx: Context, step: (tx: Transaction)
 type At = { readonly id: InstanceId; readonly epoch: Epoch };
 
 /** Commits this replica's decision and broadcasts it. */
-export async function commitValue(ctx: Context, at: At, value: Value, deps: Deps, path: CommitPath): Promise<void> {
-  await commitOwn(ctx, at, path, (tx) => ownCommit(tx, { id: at.id, epoch: at.epoch, value, deps, path }, ctx.limits));
+export async function commitValue(
+  ctx: Context,
+  at: At,
+  value: Value,
+  deps: Deps,
+  path: CommitPath,
+): Promise<void> {
+  await commitOwn(ctx, at, path, (tx) =>
+    ownCommit(tx, { id: at.id, epoch: at.epoch, value, deps, path }, ctx.limits),
+  );
 }
 
-/** Commits another replica's decision. That replica broadcasts it, and a member that misses it can fetch it from any other (step 51a). */
+/**
+ * Commits another replica's decision. That replica broadcasts it, and a member that misses it can
+ * fetch it from any other (step 51a).
+ */
 export async function commitLearned(ctx: Context, at: At, value: Value, deps: Deps): Promise<void> {
   const path = "recovered";
-  await commitHere(ctx, at, path, (tx) => ownCommit(tx, { id: at.id, epoch: at.epoch, value, deps, path }, ctx.limits));
+  await commitHere(ctx, at, path, (tx) =>
+    ownCommit(tx, { id: at.id, epoch: at.epoch, value, deps, path }, ctx.limits),
+  );
 }
 
-/** Commits a decision that a voter may have reached by step 24a. That voter sends no Commit, so this replica does (step 51c). */
-export async function commitReported(ctx: Context, at: At, value: Value, deps: Deps, path: CommitPath): Promise<void> {
+/**
+ * Commits a decision that a voter may have reached by step 24a. That voter sends no Commit, so this
+ * replica does (step 51c).
+ */
+export async function commitReported(
+  ctx: Context,
+  at: At,
+  value: Value,
+  deps: Deps,
+  path: CommitPath,
+): Promise<void> {
   const mayBeUnsent = value !== "nop" && votersCommitIn(ctx.identity.chain, at.epoch, ctx.limits);
-  await (mayBeUnsent ? commitValue(ctx, at, value, deps, path) : commitLearned(ctx, at, value, deps));
+  await (mayBeUnsent
+    ? commitValue(ctx, at, value, deps, path)
+    : commitLearned(ctx, at, value, deps));
 }
 
-type CommitStep = Step<{ readonly kind: "committed"; readonly value: Value; readonly deps: Deps } | { readonly kind: "lost" }>;
+type CommitStep = Step<
+  | { readonly kind: "committed"; readonly value: Value; readonly deps: Deps }
+  | { readonly kind: "lost" }
+>;
 
-/** Commits and executes in one transaction, broadcasts the commit, and wakes the waiting clients. */
-export async function commitOwn(ctx: Context, at: At, path: CommitPath, step: (tx: Transaction) => CommitStep): Promise<void> {
-  await commitHere(ctx, at, path, step, ({ value, deps }) => commitEverywhere(ctx, { id: at.id, epoch: at.epoch, value, deps }));
+/**
+ * Commits and executes in one transaction, broadcasts the commit, and wakes the waiting clients.
+ */
+export async function commitOwn(
+  ctx: Context,
+  at: At,
+  path: CommitPath,
+  step: (tx: Transaction) => CommitStep,
+): Promise<void> {
+  await commitHere(ctx, at, path, step, ({ value, deps }) =>
+    commitEverywhere(ctx, { id: at.id, epoch: at.epoch, value, deps }),
+  );
 }
 
 async function commitHere(
@@ -56,10 +98,13 @@ async function commitHere(
   broadcast: (committed: { readonly value: Value; readonly deps: Deps }) => void = () => {},
 ): Promise<void> {
   const executeIt = executeInFewRuns(ctx, at.id);
-  const transaction = transactWithRetry(ctx, (tx): { reply: CommitStep["reply"]; executed: Executed | null } => {
-    const reply = applyStep(tx, step(tx));
-    return { reply, executed: reply.kind === "committed" ? executeIt(tx) : null };
-  });
+  const transaction = transactWithRetry(
+    ctx,
+    (tx): { reply: CommitStep["reply"]; executed: Executed | null } => {
+      const reply = applyStep(tx, step(tx));
+      return { reply, executed: reply.kind === "committed" ? executeIt(tx) : null };
+    },
+  );
   transaction.catch((error: unknown) => ctx.unexecuted.recordFailure([at.id], error));
   const { reply, executed } = await transaction;
   if (reply.kind !== "committed") return;

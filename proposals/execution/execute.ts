@@ -1,4 +1,7 @@
-/** Executes committed instances: PROPOSAL 52 to 56. One transaction applies whole components, or nothing. */
+/**
+ * Executes committed instances: PROPOSAL 52 to 56. One transaction applies whole components, or
+ * nothing.
+ */
 
 import { executeComponents, planExecution } from "../../protocol/execution.ts";
 import { FIRST_FORMAT } from "../../protocol/format.ts";
@@ -7,7 +10,15 @@ import { instanceId, instanceName, ownerOf, slotOf } from "../../protocol/ids.ts
 import { getInstance } from "../../protocol/instance.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import { outcomeBytes } from "../../protocol/results.ts";
-import type { Change, Deps, Epoch, Frontier, InstanceId, LossRecord, Slot } from "../../protocol/types.ts";
+import type {
+  Change,
+  Deps,
+  Epoch,
+  Frontier,
+  InstanceId,
+  LossRecord,
+  Slot,
+} from "../../protocol/types.ts";
 import { previousWeight, valueWeight } from "../../protocol/wire/weight.ts";
 import { applyWrites, type Context, clusterFormat, obeyMark, suspected } from "../core/context.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
@@ -19,7 +30,10 @@ import { recordOutcome } from "./outcome.ts";
 import { recordsPrevious, withPrevious } from "./previous.ts";
 import { shareOf, touchedByExecuting } from "./touched.ts";
 
-/** The result of one attempt to execute. In-memory state is updated only once its transaction is durable. */
+/**
+ * The result of one attempt to execute. In-memory state is updated only once its transaction is
+ * durable.
+ */
 export type Executed =
   | {
       readonly kind: "executed";
@@ -29,7 +43,9 @@ export type Executed =
       /** The mark of a loss, if any outcome may rest on one. */
       readonly loss: LossRecord | null;
       readonly more: boolean;
-      /** The fraction of a transaction's limits that it used. At 1 or more, the transaction is full. */
+      /**
+       * The fraction of a transaction's limits that it used. At 1 or more, the transaction is full.
+       */
       readonly share: number;
       /** Number of instances in the largest component. */
       readonly largest: number;
@@ -43,7 +59,10 @@ export type Executed =
     }
   | { readonly kind: "done" };
 
-/** Executes `root` and all that it depends on, if all of it is committed. Called inside a transaction. */
+/**
+ * Executes `root` and all that it depends on, if all of it is committed. Called inside a
+ * transaction.
+ */
 export function tryExecute(
   ctx: Context,
   tx: Transaction,
@@ -61,7 +80,10 @@ export function tryExecute(
     },
     executedFrontier: ctx.executed.frontier(),
     waitsFor,
-    isExecutedByPeer: (id) => [...ctx.health.all].some(([peer, { sync }]) => covers(sync?.executed ?? [], id) && !suspected(ctx, peer)),
+    isExecutedByPeer: (id) =>
+      [...ctx.health.all].some(
+        ([peer, { sync }]) => covers(sync?.executed ?? [], id) && !suspected(ctx, peer),
+      ),
     visitMax: ctx.limits.visitMax,
   });
   if (plan.kind === "blocked") {
@@ -81,26 +103,50 @@ export function tryExecute(
   }
   const largest = components.reduce((most, { length }) => Math.max(most, length), 0);
   const more = !changes.some((change) => change.instance === root);
-  const share = Math.max(changes.length / ctx.limits.executeBatchMax, shareOf(touched, ctx.limits), bytes / ctx.limits.transactionBytesMax);
-  return { kind: "executed", changes, outcomes, loss: outcomes.size > 0 ? tx.get("loss", "") : null, more, largest, share };
+  const share = Math.max(
+    changes.length / ctx.limits.executeBatchMax,
+    shareOf(touched, ctx.limits),
+    bytes / ctx.limits.transactionBytesMax,
+  );
+  return {
+    kind: "executed",
+    changes,
+    outcomes,
+    loss: outcomes.size > 0 ? tx.get("loss", "") : null,
+    more,
+    largest,
+    share,
+  };
 }
 
 /** After this many runs of a transaction, the execution is left to a later one. */
 const RUNS_MAX = 4;
 
 /**
- * Executes `id` in the transaction that commits it, for a limited number of runs. A transaction reruns after each conflict and each cache
- * miss, so during catch-up hundreds of commits would otherwise search the whole backlog over and over.
+ * Executes `id` in the transaction that commits it, for a limited number of runs. A transaction
+ * reruns after each conflict and each cache miss, so during catch-up hundreds of commits would
+ * otherwise search the whole backlog over and over.
  *
- * @returns a function for each run of the transaction to call. Once it returns null, execution is left to `afterCommit`
+ * @returns a function for each run of the transaction to call. Once it returns null, execution is
+ *   left to `afterCommit`
  */
-export function executeInFewRuns(ctx: Context, id: InstanceId): (tx: Transaction) => Executed | null {
+export function executeInFewRuns(
+  ctx: Context,
+  id: InstanceId,
+): (tx: Transaction) => Executed | null {
   let runs = 0;
   return (tx) => (++runs > RUNS_MAX ? null : tryExecute(ctx, tx, id));
 }
 
-/** Runs the components in order, until their values, results and previous values fill one transaction. The last two are known only now. */
-function runComponents(ctx: Context, tx: Transaction, components: readonly (readonly InstanceId[])[]) {
+/**
+ * Runs the components in order, until their values, results and previous values fill one
+ * transaction. The last two are known only now.
+ */
+function runComponents(
+  ctx: Context,
+  tx: Transaction,
+  components: readonly (readonly InstanceId[])[],
+) {
   const { limits } = ctx;
   const wallMs = ctx.clock.wallMs();
   const isDeletedKept = clusterFormat(ctx) >= FIRST_FORMAT.changeDetails;
@@ -127,24 +173,39 @@ function runComponents(ctx: Context, tx: Transaction, components: readonly (read
 }
 
 /**
- * Prefetches the records that a plan reads next. A step reruns after every cache miss, so without this a process with a cold cache would
- * plan once for each unexecuted instance. In a long backlog, the prefetch follows the search to the instance that it missed.
+ * Prefetches the records that a plan reads next. A step reruns after every cache miss, so without
+ * this a process with a cold cache would plan once for each unexecuted instance. In a long backlog,
+ * the prefetch follows the search to the instance that it missed.
  */
-function needAhead(ctx: Context, tx: Transaction, root: InstanceId, search: { readonly at: InstanceId }): void {
+function needAhead(
+  ctx: Context,
+  tx: Transaction,
+  root: InstanceId,
+  search: { readonly at: InstanceId },
+): void {
   const record = getInstance(tx, root);
   if (record?.phase === "committed" && record.value !== "nop")
     tx.need(() => dependencies(ctx, record.deps, search.at === root ? null : search.at));
 }
 
-function dependencies(ctx: Context, { floor, explicit }: Deps, missed: InstanceId | null): RecordRef[] {
+function dependencies(
+  ctx: Context,
+  { floor, explicit }: Deps,
+  missed: InstanceId | null,
+): RecordRef[] {
   const ids = [...explicit];
   const executed = ctx.executed.frontier();
   for (const [replica, top] of floor) {
-    const from = missed !== null && ownerOf(missed) === replica ? slotOf(missed) : frontierSlot(executed, replica) + 1;
+    const from =
+      missed !== null && ownerOf(missed) === replica
+        ? slotOf(missed)
+        : frontierSlot(executed, replica) + 1;
     const to = Math.min(top, from + ctx.limits.planAheadMax - 1);
     for (let slot = from; slot <= to; slot++) ids.push(instanceId(replica, slot as Slot));
   }
-  return ids.filter((id) => !ctx.executed.has(id)).map((id) => ({ kind: "instance", id: instanceName(id) }));
+  return ids
+    .filter((id) => !ctx.executed.has(id))
+    .map((id) => ({ kind: "instance", id: instanceName(id) }));
 }
 
 /** The first components, as many as fit in one transaction. A component is never split. */
@@ -169,19 +230,29 @@ function firstComponents(tx: Transaction, all: readonly (readonly InstanceId[])[
 export type Attempted = readonly [InstanceId, Executed];
 
 /**
- * Called once the transaction that committed these instances is durable. Wakes the waiting clients, then executes the instances that were
- * blocked on these, and those whose execution was deferred. Throws like a transaction.
+ * Called once the transaction that committed these instances is durable. Wakes the waiting clients,
+ * then executes the instances that were blocked on these, and those whose execution was deferred.
+ * Throws like a transaction.
  */
-export async function afterCommit(ctx: Context, results: readonly (readonly [InstanceId, Executed | null])[]): Promise<void> {
+export async function afterCommit(
+  ctx: Context,
+  results: readonly (readonly [InstanceId, Executed | null])[],
+): Promise<void> {
   const attempted = results.filter((result): result is Attempted => result[1] !== null);
   const next = conclude(ctx, attempted);
   for (const [id] of results) for (const waited of ctx.blocked.release(id)) next.push(waited);
   if (attempted.length < results.length)
-    await ctx.queueExecution([...results.flatMap(([id, result]) => (result === null ? id : [])), ...next]);
+    await ctx.queueExecution([
+      ...results.flatMap(([id, result]) => (result === null ? id : [])),
+      ...next,
+    ]);
   else if (next.length > 0) await execute(ctx, next);
 }
 
-/** Applies the results to in-memory state and wakes the waiting clients. @returns the instances that are now unblocked */
+/**
+ * Applies the results to in-memory state and wakes the waiting clients.
+ * @returns the instances that are now unblocked
+ */
 function conclude(ctx: Context, results: readonly Attempted[]): InstanceId[] {
   ctx.failpoint?.("executed, not recorded");
   const next: InstanceId[] = [];
@@ -190,7 +261,8 @@ function conclude(ctx: Context, results: readonly Attempted[]): InstanceId[] {
       markBlocked(ctx, root, result);
       continue;
     }
-    const executed = result.kind === "done" ? [root] : result.changes.map((change) => change.instance);
+    const executed =
+      result.kind === "done" ? [root] : result.changes.map((change) => change.instance);
     if (result.kind === "executed") {
       ctx.meter.observe("epoxy_execution_cycle_instances", result.largest);
       obeyMark(ctx, result.loss);
@@ -203,7 +275,8 @@ function conclude(ctx: Context, results: readonly Attempted[]): InstanceId[] {
     }
     for (const id of executed) {
       markExecuted(ctx, id);
-      // Not `push(...list)`: a call takes about 100,000 arguments, and after an outage of days more instances may wait for one.
+      // Not `push(...list)`: a call takes about 100,000 arguments, and after an outage of days more
+      // instances may wait for one.
       for (const waited of ctx.blocked.release(id)) next.push(waited);
     }
   }
@@ -211,12 +284,18 @@ function conclude(ctx: Context, results: readonly Attempted[]): InstanceId[] {
 }
 
 /**
- * Executes these instances and their dependents where possible, many per transaction. Skips instances that are not committed, and those
- * known to be blocked, which `executeBlockedOn` resumes.
+ * Executes these instances and their dependents where possible, many per transaction. Skips
+ * instances that are not committed, and those known to be blocked, which `executeBlockedOn`
+ * resumes.
  *
- * @param maxAttempts after about this many attempts the rest is skipped, but instances found to be blocked are still marked
+ * @param maxAttempts after about this many attempts the rest is skipped, but instances found to be
+ *   blocked are still marked
  */
-export async function execute(ctx: Context, roots: readonly InstanceId[], maxAttempts = Number.POSITIVE_INFINITY): Promise<void> {
+export async function execute(
+  ctx: Context,
+  roots: readonly InstanceId[],
+  maxAttempts = Number.POSITIVE_INFINITY,
+): Promise<void> {
   let attempted = 0;
   for (let left = roots; left.length > 0 && attempted < maxAttempts; ) {
     left = [...new Set(left)].filter((id) => !ctx.executed.has(id) && !ctx.blocked.by.has(id));
@@ -227,16 +306,22 @@ export async function execute(ctx: Context, roots: readonly InstanceId[], maxAtt
     attempted += results.length;
     left = left.slice(results.length);
     const blocker = ctx.blocked.by.get(results.at(-1)?.[0] as InstanceId);
-    if (blocker !== undefined && results.every(([id]) => ctx.blocked.by.has(id))) blockAll(ctx, left, blocker);
+    if (blocker !== undefined && results.every(([id]) => ctx.blocked.by.has(id)))
+      blockAll(ctx, left, blocker);
     left = [...next, ...left];
   }
 }
 
 /**
- * Marks instances whose floor covers the blocker as blocked, without planning them. After an outage thousands of instances wait for the
- * missing ones, and would otherwise be planned again after every fetched page.
+ * Marks instances whose floor covers the blocker as blocked, without planning them. After an outage
+ * thousands of instances wait for the missing ones, and would otherwise be planned again after
+ * every fetched page.
  */
-function blockAll({ blocked, executed }: Context, ids: readonly InstanceId[], blocker: InstanceId): void {
+function blockAll(
+  { blocked, executed }: Context,
+  ids: readonly InstanceId[],
+  blocker: InstanceId,
+): void {
   for (const id of ids) {
     const isBelow = covers(blocked.floors.get(id) ?? [], blocker);
     if (isBelow && !executed.has(id) && !blocked.by.has(id)) blocked.block(id, blocker);
@@ -251,10 +336,12 @@ export function tryMany(ctx: Context, tx: Transaction, roots: readonly InstanceI
   const first = roots.slice(0, ctx.limits.executeRootsMax);
   for (const [i, root] of first.entries()) {
     // Each miss would otherwise execute all earlier roots again.
-    if (i % ctx.limits.catchUpBatch === 0) needRoots(ctx, tx, first.slice(i, i + ctx.limits.catchUpBatch));
+    if (i % ctx.limits.catchUpBatch === 0)
+      needRoots(ctx, tx, first.slice(i, i + ctx.limits.catchUpBatch));
     const result = tryExecute(ctx, tx, root, seen);
     const blocker = result.kind === "blocked" ? result.on.at(-1) : undefined;
-    if (result.kind === "blocked" && blocker !== undefined) for (const id of [root, ...result.waiting]) seen.set(id, blocker);
+    if (result.kind === "blocked" && blocker !== undefined)
+      for (const id of [root, ...result.waiting]) seen.set(id, blocker);
     results.push([root, result]);
     if (result.kind === "executed") taken += result.share;
     if (taken >= 1) break;
@@ -264,13 +351,18 @@ export function tryMany(ctx: Context, tx: Transaction, roots: readonly InstanceI
 
 function needRoots(ctx: Context, tx: Transaction, ids: readonly InstanceId[]): void {
   tx.need(() =>
-    ids.flatMap((id): RecordRef[] => [{ kind: "instance", id: instanceName(id) }, ...floorTops(ctx, ctx.blocked.floors.get(id) ?? [])]),
+    ids.flatMap((id): RecordRef[] => [
+      { kind: "instance", id: instanceName(id) },
+      ...floorTops(ctx, ctx.blocked.floors.get(id) ?? []),
+    ]),
   );
 }
 
 /** The records that a plan reads first in a backlog (PROPOSAL 52a). */
 export function floorTops({ executed }: Context, floor: Frontier): RecordRef[] {
-  return frontierIds(floor).flatMap((id) => (executed.has(id) ? [] : { kind: "instance", id: instanceName(id) }));
+  return frontierIds(floor).flatMap((id) =>
+    executed.has(id) ? [] : { kind: "instance", id: instanceName(id) },
+  );
 }
 
 /** Executes what waited for these instances, which were committed or executed. */
@@ -279,7 +371,10 @@ export async function executeBlockedOn(ctx: Context, ...ids: readonly InstanceId
   if (waiting.length > 0) await execute(ctx, waiting);
 }
 
-/** Executes instances that clients wait for. Rechecks their blockers, because another process may have committed them unnoticed. */
+/**
+ * Executes instances that clients wait for. Rechecks their blockers, because another process may
+ * have committed them unnoticed.
+ */
 export async function executeAwaited(ctx: Context, ids: readonly InstanceId[]): Promise<void> {
   await execute(ctx, ids);
   const blockers = [...new Set(ids.flatMap((id) => ctx.blocked.by.get(id) ?? []))];
@@ -295,14 +390,21 @@ function markExecuted(ctx: Context, id: InstanceId): void {
   ctx.waiters.wake(id);
 }
 
-function markBlocked(ctx: Context, root: InstanceId, found: Extract<Executed, { readonly kind: "blocked" }>): void {
+function markBlocked(
+  ctx: Context,
+  root: InstanceId,
+  found: Extract<Executed, { readonly kind: "blocked" }>,
+): void {
   const { on, waiting, floor, epoch } = found;
   for (const blocker of on) if (blocker !== root) ctx.blocked.markUrgent(blocker);
-  // All blockers are needed. So it is enough to try again once the last one is committed: by then the others usually are, too.
+  // All blockers are needed. So it is enough to try again once the last one is committed: by then
+  // the others usually are, too.
   const blocker = on.at(-1);
   if (blocker === undefined) {
-    // A learner receives every commit for hours during its snapshot transfer. Afterwards the sweep finds what is left to execute.
-    if (ctx.identity.replica !== null && !isReceivingSnapshot(ctx.identity.replica)) ctx.blocked.deferToEpoch(root, epoch);
+    // A learner receives every commit for hours during its snapshot transfer. Afterwards the sweep
+    // finds what is left to execute.
+    if (ctx.identity.replica !== null && !isReceivingSnapshot(ctx.identity.replica))
+      ctx.blocked.deferToEpoch(root, epoch);
     return;
   }
   ctx.blocked.block(root, blocker);

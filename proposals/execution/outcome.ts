@@ -1,12 +1,19 @@
-/** Waits for the outcome of an own instance, on behalf of the clients whose requests it carries (PROPOSAL 56). */
+/**
+ * Waits for the outcome of an own instance, on behalf of the clients whose requests it carries
+ * (PROPOSAL 56).
+ */
 import { instanceName } from "../../protocol/ids.ts";
 import type { Deps, InstanceId, InstanceRecord } from "../../protocol/types.ts";
 import { type Context, obeyMark } from "../core/context.ts";
 import { about } from "../core/log-subject.ts";
 import { type ProposalOutcome, proposalOutcomeOf } from "../core/proposal-outcome.ts";
 
-/** "unknown": the deadline passed, or the replica stopped, before the instance had an outcome. Or its payload is foreign. */
-export type AwaitedOutcome = Exclude<ProposalOutcome, { kind: "foreign" }> | { readonly kind: "unknown" };
+/**
+ * "unknown": the deadline passed, or the replica stopped, before the instance had an outcome. Or
+ * its payload is foreign.
+ */
+export type AwaitedOutcome =
+  Exclude<ProposalOutcome, { kind: "foreign" }> | { readonly kind: "unknown" };
 
 export const FOREIGN_PAYLOAD =
   "another copy of this replica's store has proposed under its id, so the store was cloned or rolled back and must not vote: stop every copy, start one with an empty store, then run epoxy members rejoin";
@@ -17,7 +24,10 @@ export function recordOutcome(ctx: Context, id: InstanceId, outcome: ProposalOut
   ctx.inFlight.complete(id, outcome);
 }
 
-/** This store lacks the promises that the other copy has made, so its votes could contradict them (PROPOSAL 56a). */
+/**
+ * This store lacks the promises that the other copy has made, so its votes could contradict them
+ * (PROPOSAL 56a).
+ */
 function suspendForForeignPayload(ctx: Context, id: InstanceId): void {
   if (ctx.votingGuard.unverifiedStorage === FOREIGN_PAYLOAD) return;
   ctx.votingGuard.setUnverifiedStorage(FOREIGN_PAYLOAD);
@@ -25,8 +35,9 @@ function suspendForForeignPayload(ctx: Context, id: InstanceId): void {
 }
 
 /**
- * Waits until any process of this replica has executed the instance, or until it is a Nop. Never throws. In this process, `conclude` in
- * execute.ts stores the outcome (`recordOutcome`) and then ends the wait (`waiters.wake`).
+ * Waits until any process of this replica has executed the instance, or until it is a Nop. Never
+ * throws. In this process, `conclude` in execute.ts stores the outcome (`recordOutcome`) and then
+ * ends the wait (`waiters.wake`).
  */
 export async function awaitOutcome(
   ctx: Context,
@@ -55,7 +66,10 @@ export async function awaitOutcome(
 
 async function readInstance(ctx: Context, id: InstanceId): Promise<InstanceRecord | null> {
   try {
-    const [[record], [mark]] = await Promise.all([ctx.store.read("instance", [instanceName(id)]), ctx.store.read("loss", [""])]);
+    const [[record], [mark]] = await Promise.all([
+      ctx.store.read("instance", [instanceName(id)]),
+      ctx.store.read("loss", [""]),
+    ]);
     obeyMark(ctx, mark);
     return record ?? null;
   } catch (error) {

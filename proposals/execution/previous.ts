@@ -1,4 +1,7 @@
-/** Previous values, for rollback and watchers. They are local to one replica, so they must never make an execution fail. */
+/**
+ * Previous values, for rollback and watchers. They are local to one replica, so they must never
+ * make an execution fail.
+ */
 
 import { FIRST_FORMAT } from "../../protocol/format.ts";
 import type { Limits } from "../../protocol/limits.ts";
@@ -7,7 +10,10 @@ import type { Change, KeyState, PreviousState, View } from "../../protocol/types
 import { changeWeight, previousWeight } from "../../protocol/wire/weight.ts";
 import { assertFormat, type Context, clusterFormat } from "../core/context.ts";
 
-/** Whether an execution records previous values. A watcher's request overrides the setting `omitPreviousValues`. */
+/**
+ * Whether an execution records previous values. A watcher's request overrides the setting
+ * `omitPreviousValues`.
+ */
 export function recordsPrevious(ctx: Context, view: View, wallMs: number): boolean {
   const request = view.get("previous", "");
   if (request !== null && request.untilMs > wallMs) return true;
@@ -15,8 +21,9 @@ export function recordsPrevious(ctx: Context, view: View, wallMs: number): boole
 }
 
 /**
- * Requests previous values from every process of this replica, since another one may be an older build or have `omitPreviousValues`. Each
- * execution reads the request in its own transaction, so it takes effect at once.
+ * Requests previous values from every process of this replica, since another one may be an older
+ * build or have `omitPreviousValues`. Each execution reads the request in its own transaction, so
+ * it takes effect at once.
  */
 export async function keepPrevious(ctx: Context): Promise<void> {
   assertFormat(ctx, FIRST_FORMAT.previousValues, "watches with previous values");
@@ -27,27 +34,35 @@ export async function keepPrevious(ctx: Context): Promise<void> {
   });
 }
 
-/** Overwrites a corrupt record, which would stop every execution. It holds no vote, and keeping previous values for a day is always safe. */
+/**
+ * Overwrites a corrupt record, which would stop every execution. It holds no vote, and keeping
+ * previous values for a day is always safe.
+ */
 export async function resetPrevious(ctx: Context): Promise<void> {
   const untilMs = ctx.clock.wallMs() + ctx.limits.previousKeptMs;
   await ctx.store.transact((tx) => tx.put({ kind: "previous", id: "", record: { untilMs } }));
 }
 
 /**
- * Adds the previous values to the changes of one component. A tiny request can replace gigabytes, so a change whose previous values do not
- * fit into what is left of `encodedBytesMax` gets none. The deleted values of all changes come first, because undelete depends on them.
+ * Adds the previous values to the changes of one component. A tiny request can replace gigabytes,
+ * so a change whose previous values do not fit into what is left of `encodedBytesMax` gets none.
+ * The deleted values of all changes come first, because undelete depends on them.
  *
  * @param before the state before the component
  * @param changes with their deleted values, if the cluster's format has them
  */
 export function withPrevious(before: View, changes: readonly Change[], limits: Limits): Change[] {
   const latest = new Map<string, KeyState>();
-  let bytesLeft = changes.reduce((left, change) => left - previousWeight(change), limits.encodedBytesMax);
+  let bytesLeft = changes.reduce(
+    (left, change) => left - previousWeight(change),
+    limits.encodedBytesMax,
+  );
   return changes.map((change) => {
     const previous: PreviousState[] = [];
     for (const write of change.writes) {
       if (write.kind !== "value") continue;
-      const { value, version } = latest.get(write.id) ?? before.get("value", write.id) ?? emptyKeyState;
+      const { value, version } =
+        latest.get(write.id) ?? before.get("value", write.id) ?? emptyKeyState;
       latest.set(write.id, write.record ?? emptyKeyState);
       previous.push({ value, version });
     }

@@ -26,25 +26,37 @@ export function createProgressStep(ctx: Context, parts: Dependencies): () => Pro
 /** Moves both as far as executed instances reach without a gap. Cheap when nothing has moved. */
 async function advanceProgress(ctx: Context, tracker: Tracker): Promise<void> {
   const { replica } = ctx.identity;
-  const before: Progress = { executed: ctx.progress.executed, globalFloor: ctx.progress.globalFloor };
+  const before: Progress = {
+    executed: ctx.progress.executed,
+    globalFloor: ctx.progress.globalFloor,
+  };
   if (replica === null || isReceivingSnapshot(replica)) return;
   await checkGaps(ctx, tracker);
   const executed = ctx.executed.frontier();
   const { membersVersion } = ctx.identity;
   const globalFloor = everywhere(ctx, tracker.advertisedFloor());
-  if (frontierWithin(executed, before.executed) && frontierWithin(globalFloor, before.globalFloor)) return;
+  if (frontierWithin(executed, before.executed) && frontierWithin(globalFloor, before.globalFloor))
+    return;
   const stored = await ctx.store.transact(
     (tx) => {
       const current = tx.get("progress", "");
-      // Another process has discarded the state for a resync. Only the completed transfer writes this record.
+      // Another process has discarded the state for a resync. Only the completed transfer writes
+      // this record.
       if (current === null) return NO_PROGRESS;
-      // Valid only while the members are the same in this transaction: a member that was just added has not advertised its floor yet.
+      // Valid only while the members are the same in this transaction: a member that was just added
+      // has not advertised its floor yet.
       const isOfAllMembers = (tx.get("value", MEMBERS_KEY)?.version ?? 0) === membersVersion;
       const next = {
         executed: maxFrontier([current.executed, executed]),
-        globalFloor: isOfAllMembers ? maxFrontier([current.globalFloor, globalFloor]) : current.globalFloor,
+        globalFloor: isOfAllMembers
+          ? maxFrontier([current.globalFloor, globalFloor])
+          : current.globalFloor,
       };
-      if (frontierWithin(next.executed, current.executed) && frontierWithin(next.globalFloor, current.globalFloor)) return current;
+      if (
+        frontierWithin(next.executed, current.executed) &&
+        frontierWithin(next.globalFloor, current.globalFloor)
+      )
+        return current;
       tx.put({ kind: "progress", id: "", record: next });
       return next;
     },
@@ -60,8 +72,8 @@ export async function refreshProgress(ctx: Context): Promise<void> {
 }
 
 /**
- * Checks columns that have not advanced since the previous step although they have open instances. The next instance may have been executed
- * by another process, or before this process started.
+ * Checks columns that have not advanced since the previous step although they have open instances.
+ * The next instance may have been executed by another process, or before this process started.
  */
 async function checkGaps(ctx: Context, { openColumns, gapsSeen }: Tracker): Promise<void> {
   const executed = ctx.executed.frontier();
@@ -72,21 +84,27 @@ async function checkGaps(ctx: Context, { openColumns, gapsSeen }: Tracker): Prom
     gapsSeen.set(replica, slot);
   }
   if (next.length === 0) return;
-  // Usually the next instance is still unexecuted, so check it alone before reading pages of records.
+  // Usually the next instance is still unexecuted, so check it alone before reading pages of
+  // records.
   for (const record of await ctx.store.read("instance", next.map(instanceName))) {
     if (record?.executed === true) await scanFrom(ctx, record.id);
   }
 }
 
 async function scanFrom(ctx: Context, first: InstanceId): Promise<void> {
-  const ids = Array.from({ length: ctx.limits.progressPageMax }, (_, i) => instanceId(ownerOf(first), (slotOf(first) + i) as Slot));
+  const ids = Array.from({ length: ctx.limits.progressPageMax }, (_, i) =>
+    instanceId(ownerOf(first), (slotOf(first) + i) as Slot),
+  );
   for await (const [id, record] of readInstances(ctx, ids)) {
     if (record?.executed !== true) return;
     ctx.executed.add(id);
   }
 }
 
-/** The global floor: the least of what all members advertise. Empty while one of them has not advertised anything. */
+/**
+ * The global floor: the least of what all members advertise. Empty while one of them has not
+ * advertised anything.
+ */
 function everywhere(ctx: Context, ownFloor: Frontier): Frontier {
   if (ctx.identity.members === null) return [];
   const floors: Frontier[] = [ownFloor];

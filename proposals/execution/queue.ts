@@ -2,7 +2,10 @@ import type { InstanceId } from "../../protocol/types.ts";
 
 type Execute = (ids: readonly InstanceId[]) => Promise<void>;
 
-/** Runs one `execute` at a time. Instances that are queued meanwhile share the next run, which the first caller drives and waits for. */
+/**
+ * Runs one `execute` at a time. Instances that are queued meanwhile share the next run, which the
+ * first caller drives and waits for.
+ */
 export function createExecutionQueue(execute: Execute): Execute {
   const queued = new Set<InstanceId>();
   let isRunning = false;

@@ -1,4 +1,7 @@
-/** The short Commit, which has the hash of a payload that the receiver was sent before. PROPOSAL 25b and 51b. */
+/**
+ * The short Commit, which has the hash of a payload that the receiver was sent before. PROPOSAL 25b
+ * and 51b.
+ */
 import { linkOf } from "../../protocol/chain.ts";
 import { FIRST_FORMAT, formatOf } from "../../protocol/format.ts";
 import { instanceName } from "../../protocol/ids.ts";
@@ -13,15 +16,19 @@ import { sha256 } from "../core/hash.ts";
 export type ShortCommit = PeerRequestOf<"shortCommit">;
 
 /** Null for a Nop, for a small payload, and in an epoch of an older format. */
-export function shortCommitOf(ctx: Context, { epoch, id, value, deps }: CommittedInstance): ShortCommit | null {
+export function shortCommitOf(
+  ctx: Context,
+  { epoch, id, value, deps }: CommittedInstance,
+): ShortCommit | null {
   if (value === "nop" || valueWeight(value) < ctx.limits.shortCommitBytesMin) return null;
   if (formatOf(linkOf(ctx.identity.chain, epoch)) < FIRST_FORMAT.shortCommit) return null;
   return { kind: "shortCommit", epoch, id, payloadHash: hashOf(value), deps };
 }
 
 /**
- * Whether this member is expected to have the payloads of the epoch. Only voters are sent them, and a voter takes none before it has entered
- * the epoch. An older build never enters it, and could not decode a message that has a short Commit.
+ * Whether this member is expected to have the payloads of the epoch. Only voters are sent them, and
+ * a voter takes none before it has entered the epoch. An older build never enters it, and could not
+ * decode a message that has a short Commit.
  */
 export function takesShortCommit(ctx: Context, to: ReplicaId, epoch: Epoch): boolean {
   const isVoter = linkOf(ctx.identity.chain, epoch)?.voters.includes(to) ?? false;
@@ -30,16 +37,24 @@ export function takesShortCommit(ctx: Context, to: ReplicaId, epoch: Epoch): boo
 }
 
 /** The payload that a short Commit names, or null if this replica lacks it. */
-export async function payloadOf(ctx: Context, { id, payloadHash }: ShortCommit): Promise<Payload | null> {
+export async function payloadOf(
+  ctx: Context,
+  { id, payloadHash }: ShortCommit,
+): Promise<Payload | null> {
   // The hash identifies the payload, so a stale record is good enough to find it.
   const [cached = null] = await ctx.store.readCached("instance", [instanceName(id)]);
-  // It is not good enough to rule it out: another process of this replica may have handled the PreAccept.
-  return payloadIn(cached, payloadHash) ?? ctx.store.transact((tx) => payloadIn(getInstance(tx, id), payloadHash));
+  // It is not good enough to rule it out: another process of this replica may have handled the
+  // PreAccept.
+  return (
+    payloadIn(cached, payloadHash) ??
+    ctx.store.transact((tx) => payloadIn(getInstance(tx, id), payloadHash))
+  );
 }
 
 function payloadIn(record: InstanceRecord | null, hash: string): Payload | null {
   if (record === null) return null;
-  for (const value of [record.value, record.initPayload]) if (value !== null && value !== "nop" && hashOf(value) === hash) return value;
+  for (const value of [record.value, record.initPayload])
+    if (value !== null && value !== "nop" && hashOf(value) === hash) return value;
   return null;
 }
 

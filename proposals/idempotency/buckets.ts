@@ -1,4 +1,7 @@
-/** Closes the hours of idempotency keys one after the other, by ordinary proposals: spec/KEYS.md, "Closing". */
+/**
+ * Closes the hours of idempotency keys one after the other, by ordinary proposals:
+ * spec/KEYS.md, "Closing".
+ */
 import { BUCKET_MS, BUCKETS_PER_HOUR } from "../../protocol/conflict.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Command } from "../../protocol/types.ts";
@@ -10,37 +13,53 @@ import { type ClosedHours, closableHour } from "./closed-hours.ts";
 type Dependencies = { readonly propose: Propose; readonly closedHours: ClosedHours };
 
 /** Closes at most one hour. */
-export async function closeOldBuckets(ctx: Context, { propose, closedHours }: Dependencies): Promise<void> {
+export async function closeOldBuckets(
+  ctx: Context,
+  { propose, closedHours }: Dependencies,
+): Promise<void> {
   const link = currentLink(ctx);
   const self = ctx.identity.replica?.self;
   if (link === null || self === undefined || ctx.votingGuard.suspension() !== null) return;
   const closed = await closedHours.refresh();
   const place = link.voters.indexOf(self);
-  if (place < 0 || closed === null || !(isOver(ctx, closed + 1, place) || isOverdue(ctx, closedHours.foundMs(), place))) return;
+  if (
+    place < 0 ||
+    closed === null ||
+    !(isOver(ctx, closed + 1, place) || isOverdue(ctx, closedHours.foundMs(), place))
+  )
+    return;
   const hour = closed + 1;
   // One proposal closes all buckets of the hour, so no hour is ever half closed.
-  const commands: Command[] = Array.from({ length: BUCKETS_PER_HOUR }, (_, bucket) => ({ kind: "closeBucket", hour, bucket }));
+  const commands: Command[] = Array.from({ length: BUCKETS_PER_HOUR }, (_, bucket) => ({
+    kind: "closeBucket",
+    hour,
+    bucket,
+  }));
   await propose({ commands, idempotencyKey: null, timeoutMs: fixedLimits.timeoutDefaultMs });
   await closedHours.refresh();
 }
 
 /**
- * Whether it is this voter's turn to close the hour, by the clocks (rule 7). The first voter closes an hour, and each further one steps in
- * an hour later than the previous one, because a reachable voter may still be unable to propose.
+ * Whether it is this voter's turn to close the hour, by the clocks (rule 7). The first voter closes
+ * an hour, and each further one steps in an hour later than the previous one, because a reachable
+ * voter may still be unable to propose.
  */
 function isOver(ctx: Context, hour: number, place: number): boolean {
   const nowMs = agreedTime(ctx);
   if (nowMs === null) return false;
-  // An older build timestamps by its own clock alone, even if that is hours behind. So wait for the slowest clock, but at most a day.
+  // An older build timestamps by its own clock alone, even if that is hours behind. So wait for the
+  // slowest clock, but at most a day.
   const slowestMs = Math.min(nowMs, ...voterClocks(ctx).map(({ wallMs }) => wallMs));
   const dayAgoMs = nowMs - fixedLimits.idempotencyHours * BUCKET_MS;
-  return hour <= closableHour(Math.max(slowestMs, dayAgoMs + ctx.limits.hourRestMs), ctx.limits) - place;
+  return (
+    hour <= closableHour(Math.max(slowestMs, dayAgoMs + ctx.limits.hourRestMs), ctx.limits) - place
+  );
 }
 
 /**
- * Whether the hour is due by the monotonic time since the previous one was closed (rule 8). A clock that was days ahead may have closed
- * future hours. Timestamps then stall at the newest closed hour, and without this rule no idempotency record would be deleted until the
- * clocks catch up.
+ * Whether the hour is due by the monotonic time since the previous one was closed (rule 8). A clock
+ * that was days ahead may have closed future hours. Timestamps then stall at the newest closed
+ * hour, and without this rule no idempotency record would be deleted until the clocks catch up.
  */
 function isOverdue({ clock, limits }: Context, closedHourMs: number, place: number): boolean {
   return clock.monotonicMs() - closedHourMs >= limits.hourPaceMs * (1 + place / 10);

@@ -1,4 +1,7 @@
-/** The cluster time, as agreed by the voters' clocks. Timestamps and the closing of hours use it (spec/KEYS.md, "The time"). */
+/**
+ * The cluster time, as agreed by the voters' clocks. Timestamps and the closing of hours use it
+ * (spec/KEYS.md, "The time").
+ */
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { thresholds } from "../../protocol/quorum.ts";
@@ -19,22 +22,34 @@ export function voterClocks(ctx: Context): readonly ShownTime[] {
   });
 }
 
-/** This replica's clock, clamped to near the median of all. Null if no quorum of clocks agrees, since any of them could be wrong. */
+/**
+ * This replica's clock, clamped to near the median of all. Null if no quorum of clocks agrees,
+ * since any of them could be wrong.
+ */
 export function agreedTime(ctx: Context): number | null {
   const clocks = voterClocks(ctx)
     .map(({ wallMs }) => wallMs)
     .sort((a, b) => a - b);
   const { slow } = thresholds(currentLink(ctx)?.voters.length ?? 1);
-  const isAgreed = clocks.some((ms, i) => (clocks[i + slow - 1] ?? Number.POSITIVE_INFINITY) - ms <= fixedLimits.clocksAgreeMs);
+  const isAgreed = clocks.some(
+    (ms, i) => (clocks[i + slow - 1] ?? Number.POSITIVE_INFINITY) - ms <= fixedLimits.clocksAgreeMs,
+  );
   const low = clocks[Math.ceil(clocks.length / 2) - 1];
   const high = clocks[Math.floor(clocks.length / 2)];
   if (!isAgreed || low === undefined || high === undefined) return null;
-  return Math.min(Math.max(ctx.clock.wallMs(), low - fixedLimits.clocksDifferMs), high + fixedLimits.clocksDifferMs);
+  return Math.min(
+    Math.max(ctx.clock.wallMs(), low - fixedLimits.clocksDifferMs),
+    high + fixedLimits.clocksDifferMs,
+  );
 }
 
-/** The error for a request with an idempotency key when the clocks disagree. Other requests need no clock. */
+/**
+ * The error for a request with an idempotency key when the clocks disagree. Other requests need no
+ * clock.
+ */
 export function clocksDisagree(ctx: Context): EpoxyError {
-  if (voterClocks(ctx).length < thresholds(currentLink(ctx)?.voters.length ?? 1).slow) return noQuorum();
+  if (voterClocks(ctx).length < thresholds(currentLink(ctx)?.voters.length ?? 1).slow)
+    return noQuorum();
   const members = membersOf(ctx)?.members;
   const shown = voterClocks(ctx).map(({ id, wallMs }) => {
     const name = members?.find((member) => member.id === id)?.name ?? `replica ${id}`;

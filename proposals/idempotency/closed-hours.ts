@@ -9,14 +9,18 @@ export function closableHour(wallMs: number, limits: Limits): number {
   return Math.max(0, timestampHour(wallMs - limits.hourRestMs) - 1);
 }
 
-/** The earliest timestamp to assign. It skips the hour after the newest closed one, which may be closed elsewhere by now. */
+/**
+ * The earliest timestamp to assign. It skips the hour after the newest closed one, which may be
+ * closed elsewhere by now.
+ */
 export function earliestTimestamp(closedHour: number): number {
   return (closedHour + 2) * BUCKET_MS;
 }
 
 /**
- * A new cluster starts with one closed hour. Later hours are closed without a gap, and every timestamp is later than the newest closed
- * hour. So no timestamp precedes the first closed hour, however far behind its owner's clock is.
+ * A new cluster starts with one closed hour. Later hours are closed without a gap, and every
+ * timestamp is later than the newest closed hour. So no timestamp precedes the first closed hour,
+ * however far behind its owner's clock is.
  */
 export function firstClosedHour(wallMs: number, limits: Limits): Write[] {
   const hour = closableHour(wallMs, limits);
@@ -37,7 +41,11 @@ export type ClosedHours = {
   refresh(): Promise<number | null>;
 };
 
-export function createClosedHours({ store, clock, limits }: Pick<Ports, "store" | "clock" | "limits">): ClosedHours {
+export function createClosedHours({
+  store,
+  clock,
+  limits,
+}: Pick<Ports, "store" | "clock" | "limits">): ClosedHours {
   let newest: number | null = null;
   let foundMs = 0;
   return {
@@ -66,7 +74,10 @@ export function createClosedHours({ store, clock, limits }: Pick<Ports, "store" 
   };
 }
 
-/** The cluster's first closed hour, which is the oldest one with a record. Null during a snapshot transfer. */
+/**
+ * The cluster's first closed hour, which is the oldest one with a record. Null during a snapshot
+ * transfer.
+ */
 async function firstHour(store: Store): Promise<number | null> {
   const [name] = await store.recordIds("bucket", { after: null, limit: 1 });
   return name === undefined ? null : Number(name.split(".")[0]);

@@ -25,7 +25,12 @@ function addExpectation(hash: Hash, expect: Expectation): void {
   if (expect.kind === "version") return add(hash, `v${expect.version}`);
   if (expect.kind === "permanent") return add(hash, "p");
   const { kind, values } = expect;
-  add(hash, kind === "oneOf" ? `o${values.length}` : `${expect.isListed ? "l" : "n"}${values.length}.${expect.versions}`);
+  add(
+    hash,
+    kind === "oneOf"
+      ? `o${values.length}`
+      : `${expect.isListed ? "l" : "n"}${values.length}.${expect.versions}`,
+  );
   for (const value of values) add(hash, value);
 }
 
@@ -44,7 +49,8 @@ function addCommand(hash: Hash, command: Command): void {
       return;
     case "above":
       return add(hash, `${command.version}.${command.day}`);
-    // The lease id is left out: each attempt generates a new one, and a retry must return the first attempt's result.
+    // The lease id is left out: each attempt generates a new one, and a retry must return the first
+    // attempt's result.
     case "grantLease":
       return add(hash, String(command.ttlMs));
     case "renewLease":
@@ -53,7 +59,8 @@ function addCommand(hash: Hash, command: Command): void {
       return add(hash, `${command.lease}${command.renewals}`);
     case "releaseLease":
       return add(hash, `${command.lease}${command.renewals}.${command.attachments}`);
-    // The version of a `forget` is left out, because no request with an idempotency key has that command.
+    // The version of a `forget` is left out, because no request with an idempotency key has that
+    // command.
     case "get":
     case "delete":
     case "forget":

@@ -14,7 +14,10 @@ const CACHE_MS = 100;
 export type Timestamps = {
   /** The timestamp of a request with this idempotency key: see `timestampOf`. */
   forKey(key: string): Promise<number>;
-  /** The time that responses carry, so that clients can name the hour in their keys. With null, clients use plain keys. */
+  /**
+   * The time that responses carry, so that clients can name the hour in their keys. With null,
+   * clients use plain keys.
+   */
   forResponses(): number | null;
 };
 
@@ -28,7 +31,10 @@ export function createTimestamps(ctx: Context, closedHours: ClosedHours): Timest
       if (nowMs - cachedAtMs >= CACHE_MS) {
         const closed = closedHours.newest();
         cachedAtMs = nowMs;
-        cached = clusterFormat(ctx) < FIRST_FORMAT.timeInResponses || closed === null ? null : timestampNow(ctx, closed);
+        cached =
+          clusterFormat(ctx) < FIRST_FORMAT.timeInResponses || closed === null
+            ? null
+            : timestampNow(ctx, closed);
       }
       return cached;
     },
@@ -36,10 +42,12 @@ export function createTimestamps(ctx: Context, closedHours: ClosedHours): Timest
 }
 
 /**
- * Assigns a timestamp from the time that a quorum agrees on. With a wrong clock, a retry would not be recognised as a duplicate. A key that
- * names its hour is always timestamped in that hour, however late the retry.
+ * Assigns a timestamp from the time that a quorum agrees on. With a wrong clock, a retry would not
+ * be recognised as a duplicate. A key that names its hour is always timestamped in that hour,
+ * however late the retry.
  *
- * @throws EpoxyError notReady if too few clocks agree, idempotencyKeyExpired for an hour that is closed or far ahead
+ * @throws EpoxyError notReady if too few clocks agree, idempotencyKeyExpired for an hour that is
+ *   closed or far ahead
  */
 async function timestampOf(ctx: Context, closedHours: ClosedHours, key: string): Promise<number> {
   const closed = closedHours.newest() ?? (await closedHours.refresh());

@@ -1,4 +1,7 @@
-/** Lets a replica serve again without its lost records, if no voter is left to rejoin from (INTEGRITY step 7). */
+/**
+ * Lets a replica serve again without its lost records, if no voter is left to rejoin from
+ * (INTEGRITY step 7).
+ */
 import { EpoxyError } from "../../protocol/errors.ts";
 import { type Context, membersOf } from "../core/context.ts";
 import { ownStatus } from "../core/identity.ts";
@@ -14,7 +17,9 @@ export async function acceptLoss(ctx: Context, mark: LossMark): Promise<boolean>
   await assertLastResort(ctx);
   await store.integrity.reconcile().catch((error: unknown) => {
     if (!(error instanceof CorruptRecord)) throw error;
-    throw refusal("this store also has corrupt records. Delete those that `epoxy verify` names from it, or restore a backup");
+    throw refusal(
+      "this store also has corrupt records. Delete those that `epoxy verify` names from it, or restore a backup",
+    );
   });
   await mark.maintain();
   // Of two voters that accept at the same time, at least one sees the other's intent.
@@ -28,14 +33,24 @@ export async function acceptLoss(ctx: Context, mark: LossMark): Promise<boolean>
     tx.put({ kind: "loss", id: "", record: null });
   });
   await mark.load();
-  ctx.log.warn({}, "an operator has accepted the loss of records: this replica serves without them");
+  ctx.log.warn(
+    {},
+    "an operator has accepted the loss of records: this replica serves without them",
+  );
   return true;
 }
 
-async function setAccepting({ store }: Context, mark: LossMark, isAccepting: boolean): Promise<void> {
+async function setAccepting(
+  { store }: Context,
+  mark: LossMark,
+  isAccepting: boolean,
+): Promise<void> {
   await store.transact((tx) => {
     const loss = tx.get("loss", "");
-    const names = [...(isAccepting ? [ACCEPTING] : []), ...(loss?.names ?? []).filter((name) => name !== ACCEPTING)];
+    const names = [
+      ...(isAccepting ? [ACCEPTING] : []),
+      ...(loss?.names ?? []).filter((name) => name !== ACCEPTING),
+    ];
     if (loss !== null) tx.put({ kind: "loss", id: "", record: { ...loss, names } });
   });
   await mark.load();
@@ -47,21 +62,35 @@ const LOST_VOTES =
 async function assertLastResort(ctx: Context): Promise<void> {
   const { loss } = ctx.votingGuard;
   if (loss?.suspendsVoting === true) throw refusal(LOST_VOTES);
-  if (ownStatus(ctx) !== "active") throw refusal("this datacenter does not vote. Use one that does");
+  if (ownStatus(ctx) !== "active")
+    throw refusal("this datacenter does not vote. Use one that does");
   const suspension = ctx.votingGuard.suspension();
   if (suspension !== null) throw new EpoxyError("notReady", suspension);
   for (const id of otherVoters(ctx)) {
-    const name = membersOf(ctx)?.members.find((member) => member.id === id)?.name ?? `replica ${id}`;
+    const name =
+      membersOf(ctx)?.members.find((member) => member.id === id)?.name ?? `replica ${id}`;
     await inspectAt(ctx, id, TOTALS, ctx.limits.downloadTimeoutMs);
-    const reply = await inspectAt(ctx, id, { names: loss?.names ?? [] }, ctx.limits.downloadTimeoutMs);
+    const reply = await inspectAt(
+      ctx,
+      id,
+      { names: loss?.names ?? [] },
+      ctx.limits.downloadTimeoutMs,
+    );
     if (reply.kind === "unverified" && reply.isEmpty === true) continue;
     if (reply.kind === "unverified")
-      throw refusal(`${name} may still have the records, but cannot be checked (${reply.reason}). Bring it back, or restore a backup`);
+      throw refusal(
+        `${name} may still have the records, but cannot be checked (${reply.reason}). Bring it back, or restore a backup`,
+      );
     if (!reply.hasLoss)
-      throw refusal(`${name} knows of no loss in its store, or is accepting it. Run \`epoxy verify\`, and let this datacenter rejoin`);
+      throw refusal(
+        `${name} knows of no loss in its store, or is accepting it. Run \`epoxy verify\`, and let this datacenter rejoin`,
+      );
   }
 }
 
 function refusal(reason: string): EpoxyError {
-  return new EpoxyError("badRequest", `the loss was not accepted: ${reason} (docs/operating/lost-records.md)`);
+  return new EpoxyError(
+    "badRequest",
+    `the loss was not accepted: ${reason} (docs/operating/lost-records.md)`,
+  );
 }

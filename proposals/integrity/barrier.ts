@@ -1,4 +1,7 @@
-/** The barrier between the rounds of a comparison: a member waits for the instances that the others have executed (INTEGRITY step 10). */
+/**
+ * The barrier between the rounds of a comparison: a member waits for the instances that the others
+ * have executed (INTEGRITY step 10).
+ */
 import { EpoxyError } from "../../protocol/errors.ts";
 import { covers, frontierWithin, maxFrontier } from "../../protocol/frontier.ts";
 import type { ExecutedInstances } from "../../protocol/messages.ts";
@@ -9,11 +12,17 @@ import { executedPrefix } from "../read/executed.ts";
 
 export const NO_INSTANCES: ExecutedInstances = { prefix: [], listed: [] };
 
-/** A member with this many open instances has a backlog, and reading them all would delay its catch-up. */
+/**
+ * A member with this many open instances has a backlog, and reading them all would delay its
+ * catch-up.
+ */
 const OPEN_MAX = 4_096;
 const POLL_MS = 25;
 
-/** Includes every instance that the store had executed before the call. Null if the replica has a backlog. */
+/**
+ * Includes every instance that the store had executed before the call. Null if the replica has a
+ * backlog.
+ */
 export async function readExecuted(ctx: Context): Promise<ExecutedInstances | null> {
   const open = await ctx.store.openInstances(null, OPEN_MAX);
   if (open.length === OPEN_MAX) return null;
@@ -25,15 +34,22 @@ export async function readExecuted(ctx: Context): Promise<ExecutedInstances | nu
 
 export function unionOf(sets: readonly ExecutedInstances[]): ExecutedInstances {
   const prefix = maxFrontier(sets.map((set) => set.prefix));
-  return { prefix, listed: [...new Set(sets.flatMap((set) => set.listed))].filter((id) => !covers(prefix, id)) };
+  return {
+    prefix,
+    listed: [...new Set(sets.flatMap((set) => set.listed))].filter((id) => !covers(prefix, id)),
+  };
 }
 
 /**
- * Polls the store, since this process's memory may predate a resync. It starts no recovery, because a comparison is never urgent.
+ * Polls the store, since this process's memory may predate a resync. It starts no recovery, because
+ * a comparison is never urgent.
  *
  * @throws EpoxyError notReady
  */
-export async function awaitExecuted(ctx: Context, { prefix, listed }: ExecutedInstances): Promise<void> {
+export async function awaitExecuted(
+  ctx: Context,
+  { prefix, listed }: ExecutedInstances,
+): Promise<void> {
   const deadlineMs = ctx.clock.monotonicMs() + ctx.limits.peerTimeoutMs;
   for (let waiting = listed; ; ) {
     const executed = await executedPrefix(ctx);
@@ -42,7 +58,8 @@ export async function awaitExecuted(ctx: Context, { prefix, listed }: ExecutedIn
       waiting = await unexecuted(ctx, above);
       if (waiting.length === 0) return;
     }
-    if (ctx.clock.monotonicMs() >= deadlineMs || ctx.stop.signal.aborted) throw new EpoxyError("notReady", LAGS);
+    if (ctx.clock.monotonicMs() >= deadlineMs || ctx.stop.signal.aborted)
+      throw new EpoxyError("notReady", LAGS);
     await ctx.clock.sleep(POLL_MS, ctx.stop.signal);
   }
 }
@@ -51,6 +68,7 @@ export const LAGS = "it has yet to execute what other datacenters have executed"
 
 async function unexecuted(ctx: Context, ids: readonly InstanceId[]): Promise<InstanceId[]> {
   const found: InstanceId[] = [];
-  for await (const [id, record] of readInstances(ctx, ids)) if (record?.executed !== true) found.push(id);
+  for await (const [id, record] of readInstances(ctx, ids))
+    if (record?.executed !== true) found.push(id);
   return found;
 }

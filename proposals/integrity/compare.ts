@@ -1,4 +1,6 @@
-/** Compares one page of records between the members, while they serve (INTEGRITY steps 9 and 10). */
+/**
+ * Compares one page of records between the members, while they serve (INTEGRITY steps 9 and 10).
+ */
 import { type Difference, judge, sumOfHashes } from "../../protocol/comparison.ts";
 import type { ExecutedInstances, InspectedRecord } from "../../protocol/messages.ts";
 import { RECORDS_END } from "../../protocol/state-names.ts";
@@ -7,9 +9,20 @@ import { bounds } from "../../protocol/wire/bounds.ts";
 import type { ComparedPage } from "../api.ts";
 import { type Context, requireIdentity } from "../core/context.ts";
 import { LAGS, NO_INSTANCES, unionOf } from "./barrier.ts";
-import { CHANGED, type Inspected, inspectAt, inspectWith, PAGE, type Query, readPage, type Unverified } from "./inspect.ts";
+import {
+  CHANGED,
+  type Inspected,
+  inspectAt,
+  inspectWith,
+  PAGE,
+  type Query,
+  readPage,
+  type Unverified,
+} from "./inspect.ts";
 
-/** A difference takes three rounds. The others give a record that was being written another chance. */
+/**
+ * A difference takes three rounds. The others give a record that was being written another chance.
+ */
 const ROUNDS_MAX = 5;
 
 /** What one member has reported so far. */
@@ -25,16 +38,29 @@ type Side = {
 export type Compared = Pick<ComparedPage, "differences" | "changing" | "members">;
 
 /** @throws EpoxyError notReady if this replica cannot read its own page */
-export async function comparePage(ctx: Context, peers: readonly ReplicaId[], from: string, limit: number): Promise<ComparedPage> {
-  const own = await inspectWith(ctx, () => readPage(ctx, { ...PAGE, from, before: RECORDS_END, limit }));
+export async function comparePage(
+  ctx: Context,
+  peers: readonly ReplicaId[],
+  from: string,
+  limit: number,
+): Promise<ComparedPage> {
+  const own = await inspectWith(ctx, () =>
+    readPage(ctx, { ...PAGE, from, before: RECORDS_END, limit }),
+  );
   let before = own.next ?? RECORDS_END;
   const query: Query = { range: { from, before, sum: sumOfHashes(own.records) } };
-  const replies = [own, ...(await Promise.all(peers.map((id) => inspectAt(ctx, id, query, ctx.limits.downloadTimeoutMs))))];
+  const replies = [
+    own,
+    ...(await Promise.all(
+      peers.map((id) => inspectAt(ctx, id, query, ctx.limits.downloadTimeoutMs)),
+    )),
+  ];
   const sides = sidesOf(ctx, peers);
   const intact = byName(own.records.filter(({ condition }) => condition === "intact"));
   for (const [i, reply] of replies.entries()) {
     addRound(sides[i] as Side, reply, intact);
-    if (reply.kind === "inspected" && reply.next !== null && reply.next < before) before = reply.next;
+    if (reply.kind === "inspected" && reply.next !== null && reply.next < before)
+      before = reply.next;
   }
   const suspects = suspectsOf(sides, intact).filter((name) => name < before);
   // The page ends where one request cannot name more suspects.
@@ -45,7 +71,11 @@ export async function comparePage(ctx: Context, peers: readonly ReplicaId[], fro
 }
 
 /** Compares only these records, of which there are at most `bounds.StateNames`. */
-export async function compareNames(ctx: Context, peers: readonly ReplicaId[], names: readonly string[]): Promise<Compared> {
+export async function compareNames(
+  ctx: Context,
+  peers: readonly ReplicaId[],
+  names: readonly string[],
+): Promise<Compared> {
   const sides = sidesOf(ctx, peers);
   await runRound(ctx, sides, names);
   return confirm(ctx, sides, names);
@@ -53,7 +83,14 @@ export async function compareNames(ctx: Context, peers: readonly ReplicaId[], na
 
 function sidesOf(ctx: Context, peers: readonly ReplicaId[]): Side[] {
   const ids = [requireIdentity(ctx).self, ...peers];
-  return ids.map((replica) => ({ replica, rounds: [], epoch: null, executed: NO_INSTANCES, hasLoss: false, unverified: null }));
+  return ids.map((replica) => ({
+    replica,
+    rounds: [],
+    epoch: null,
+    executed: NO_INSTANCES,
+    hasLoss: false,
+    unverified: null,
+  }));
 }
 
 function byName(records: readonly InspectedRecord[]): Map<string, InspectedRecord> {
@@ -61,7 +98,11 @@ function byName(records: readonly InspectedRecord[]): Map<string, InspectedRecor
 }
 
 /** @param same the records of a member that has only confirmed their sum */
-function addRound(side: Side, reply: Inspected | Unverified, same: ReadonlyMap<string, InspectedRecord> = new Map()): void {
+function addRound(
+  side: Side,
+  reply: Inspected | Unverified,
+  same: ReadonlyMap<string, InspectedRecord> = new Map(),
+): void {
   if (reply.kind === "unverified") {
     side.unverified = reply.reason;
     return;
@@ -78,8 +119,14 @@ function verifiable(sides: readonly Side[]): Side[] {
   return sides.filter(({ unverified }) => unverified === null);
 }
 
-/** The names for which some member's first round differs from the intact records here, in ascending order. */
-function suspectsOf(sides: readonly Side[], intact: ReadonlyMap<string, InspectedRecord>): string[] {
+/**
+ * The names for which some member's first round differs from the intact records here, in ascending
+ * order.
+ */
+function suspectsOf(
+  sides: readonly Side[],
+  intact: ReadonlyMap<string, InspectedRecord>,
+): string[] {
   const suspects = new Set<string>();
   for (const { rounds } of verifiable(sides)) {
     const [records = intact] = rounds;
@@ -90,13 +137,22 @@ function suspectsOf(sides: readonly Side[], intact: ReadonlyMap<string, Inspecte
   return [...suspects].sort();
 }
 
-async function runRound(ctx: Context, sides: readonly Side[], names: readonly string[]): Promise<void> {
+async function runRound(
+  ctx: Context,
+  sides: readonly Side[],
+  names: readonly string[],
+): Promise<void> {
   const query: Query = { after: unionOf(verifiable(sides).map(({ executed }) => executed)), names };
-  const inspect = async (side: Side) => addRound(side, await inspectAt(ctx, side.replica, query, ctx.limits.downloadTimeoutMs));
+  const inspect = async (side: Side) =>
+    addRound(side, await inspectAt(ctx, side.replica, query, ctx.limits.downloadTimeoutMs));
   await Promise.all(verifiable(sides).map(inspect));
 }
 
-async function confirm(ctx: Context, sides: readonly Side[], suspects: readonly string[]): Promise<Compared> {
+async function confirm(
+  ctx: Context,
+  sides: readonly Side[],
+  suspects: readonly string[],
+): Promise<Compared> {
   const differences: Difference[] = [];
   const isUndecided = (name: string): boolean => {
     const readings = verifiable(sides).map(({ replica, hasLoss, rounds }) => ({
@@ -113,5 +169,9 @@ async function confirm(ctx: Context, sides: readonly Side[], suspects: readonly 
     await runRound(ctx, sides, changing);
     changing = changing.filter(isUndecided);
   }
-  return { differences, changing, members: sides.map(({ replica, hasLoss, unverified }) => ({ replica, hasLoss, unverified })) };
+  return {
+    differences,
+    changing,
+    members: sides.map(({ replica, hasLoss, unverified }) => ({ replica, hasLoss, unverified })),
+  };
 }

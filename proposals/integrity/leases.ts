@@ -1,4 +1,7 @@
-/** Keeps a record that was lost here from ending a lease, or deleting its keys, at every replica (LEASES 11b). */
+/**
+ * Keeps a record that was lost here from ending a lease, or deleting its keys, at every replica
+ * (LEASES 11b).
+ */
 import { thresholds } from "../../protocol/quorum.ts";
 import { attachmentName, stateName } from "../../protocol/state-names.ts";
 import type { InstanceId, LeaseId } from "../../protocol/types.ts";
@@ -10,11 +13,18 @@ import { checkCount, inspectAt, otherVoters } from "./inspect.ts";
  *
  * @param probe the instance that found none of these leases when it was executed here
  */
-export async function endedElsewhere(ctx: Context, leases: readonly LeaseId[], probe: InstanceId): Promise<LeaseId[]> {
+export async function endedElsewhere(
+  ctx: Context,
+  leases: readonly LeaseId[],
+  probe: InstanceId,
+): Promise<LeaseId[]> {
   const ended = await absentElsewhere(ctx, leases, (lease) => stateName("lease", lease), [probe]);
   await ctx.store.integrity.findLost("lease", leases);
-  // The other voters may have lost the same rows. A count is slow, but the proposer of the `endLease` has usually deleted the keys by now.
-  const keys = await Promise.all(leases.map((lease) => ctx.store.leaseKeys(lease, { after: null, limit: 1 })));
+  // The other voters may have lost the same rows. A count is slow, but the proposer of the
+  // `endLease` has usually deleted the keys by now.
+  const keys = await Promise.all(
+    leases.map((lease) => ctx.store.leaseKeys(lease, { after: null, limit: 1 })),
+  );
   if (keys.flat().length > 0) await checkCount(ctx);
   return ctx.votingGuard.loss === null ? ended : [];
 }
@@ -33,10 +43,19 @@ async function absentElsewhere(
   const others = otherVoters(ctx);
   const query = { after: { prefix: [], listed }, names: leases.map(nameOf) };
   const reachable = others.filter((id) => !suspected(ctx, id));
-  const replies = await Promise.all(reachable.map((id) => inspectAt(ctx, id, query, ctx.limits.peerTimeoutMs)));
-  const records = replies.flatMap((reply) => (reply.kind === "inspected" ? (reply.records ?? []) : []));
-  const present = new Set(records.flatMap(({ name, condition }) => (condition === "intact" ? name : [])));
+  const replies = await Promise.all(
+    reachable.map((id) => inspectAt(ctx, id, query, ctx.limits.peerTimeoutMs)),
+  );
+  const records = replies.flatMap((reply) =>
+    reply.kind === "inspected" ? (reply.records ?? []) : [],
+  );
+  const present = new Set(
+    records.flatMap(({ name, condition }) => (condition === "intact" ? name : [])),
+  );
   // An older build cannot tell, and must not keep the keys of ended leases for ever.
-  const responses = 1 + replies.filter((reply) => reply.kind === "inspected" || reply.isOlderBuild).length;
-  return responses < thresholds(others.length + 1).slow ? [] : leases.filter((lease) => !present.has(nameOf(lease)));
+  const responses =
+    1 + replies.filter((reply) => reply.kind === "inspected" || reply.isOlderBuild).length;
+  return responses < thresholds(others.length + 1).slow
+    ? []
+    : leases.filter((lease) => !present.has(nameOf(lease)));
 }

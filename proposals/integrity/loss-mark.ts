@@ -1,4 +1,7 @@
-/** Stores the proof of a loss, so that all processes of the replica obey it, also after a restart (INTEGRITY steps 4 and 5a). */
+/**
+ * Stores the proof of a loss, so that all processes of the replica obey it, also after a restart
+ * (INTEGRITY steps 4 and 5a).
+ */
 
 import { isVoter } from "../../protocol/chain.ts";
 import { thresholds } from "../../protocol/quorum.ts";
@@ -35,21 +38,26 @@ export function createLossMark(ctx: Context): LossMark {
     await store.transact(
       (tx) => {
         // A store that was emptied meanwhile must stay empty, so that it can rejoin.
-        if (tx.get("replica", "") !== null) tx.put({ kind: "loss", id: "", record: merge(tx.get("loss", ""), proof) });
+        if (tx.get("replica", "") !== null)
+          tx.put({ kind: "loss", id: "", record: merge(tx.get("loss", ""), proof) });
       },
       { priority: () => "essential" },
     );
     if (unsaved === proof) unsaved = null;
   });
-  const trySave = (): Promise<void> => save().catch(stopOrLog(ctx, "the loss could not be recorded; the next heartbeat will retry"));
+  const trySave = (): Promise<void> =>
+    save().catch(stopOrLog(ctx, "the loss could not be recorded; the next heartbeat will retry"));
   const survey = singleFlight(() =>
-    surveyVoters(ctx, counted).catch(stopOrLog(ctx, "the other voters could not be asked about their stores")),
+    surveyVoters(ctx, counted).catch(
+      stopOrLog(ctx, "the other voters could not be asked about their stores"),
+    ),
   );
 
   function record(refs: readonly RecordRef[], proof = proofOf(refs)): void {
     const before = votingGuard.loss;
     const loss = merge(before, proof);
-    if (loss.suspendsVoting === before?.suspendsVoting && loss.names.length === before.names.length) return;
+    if (loss.suspendsVoting === before?.suspendsVoting && loss.names.length === before.names.length)
+      return;
     unsaved = loss;
     votingGuard.setLoss(loss);
     ctx.log.error({ records: refs.slice(0, NAMES_MAX) }, votingGuard.lossProblem() as string);
@@ -71,10 +79,16 @@ export function createLossMark(ctx: Context): LossMark {
       if (known === null && stored !== null) ctx.log.error({}, votingGuard.lossProblem() as string);
     },
     async maintain() {
-      if (currentLink(ctx) !== null && ctx.identity.members === null && votingGuard.corruptRecords.size === 0)
+      if (
+        currentLink(ctx) !== null &&
+        ctx.identity.members === null &&
+        votingGuard.corruptRecords.size === 0
+      )
         if (!(await checkMembersKey(ctx))) record([{ kind: "value", id: MEMBERS_KEY }]);
-      // Such a store lacks the promises of its other copy, so no process may vote with it again (PROPOSAL 56a).
-      if (votingGuard.unverifiedStorage === FOREIGN_PAYLOAD) record([], { suspendsVoting: true, names: [] });
+      // Such a store lacks the promises of its other copy, so no process may vote with it again
+      // (PROPOSAL 56a).
+      if (votingGuard.unverifiedStorage === FOREIGN_PAYLOAD)
+        record([], { suspendsVoting: true, names: [] });
       if (unsaved !== null) await trySave();
       if (votingGuard.loss !== null || votingGuard.corruptRecords.size > 0) void survey();
       else {
@@ -87,8 +101,12 @@ export function createLossMark(ctx: Context): LossMark {
 
 function proofOf(refs: readonly RecordRef[]): LossRecord {
   return {
-    suspendsVoting: refs.some(({ kind, id }) => kind === "instance" || (kind === "value" && id === MEMBERS_KEY)),
-    names: refs.flatMap(({ kind, id }) => (kind === "value" || kind === "lease" || kind === "row" ? stateName(kind, id) : [])),
+    suspendsVoting: refs.some(
+      ({ kind, id }) => kind === "instance" || (kind === "value" && id === MEMBERS_KEY),
+    ),
+    names: refs.flatMap(({ kind, id }) =>
+      kind === "value" || kind === "lease" || kind === "row" ? stateName(kind, id) : [],
+    ),
   };
 }
 
@@ -103,8 +121,10 @@ function merge(known: LossRecord | null, proof: LossRecord): LossRecord {
 function checkMembersKey({ store }: Context): Promise<boolean> {
   return store.transact((tx) => {
     const replica = tx.get("replica", "");
-    // A learner's snapshot may just be defective, which the digest at the end of the epoch corrects (RECONFIGURE 10b).
-    const votes = replica !== null && isVoter(tx.get("chain", "")?.links ?? [], replica.epoch, replica.self);
+    // A learner's snapshot may just be defective, which the digest at the end of the epoch corrects
+    // (RECONFIGURE 10b).
+    const votes =
+      replica !== null && isVoter(tx.get("chain", "")?.links ?? [], replica.epoch, replica.self);
     return !votes || tx.get("value", MEMBERS_KEY) !== null;
   });
 }
@@ -115,14 +135,23 @@ async function surveyVoters(ctx: Context, counted: Set<ReplicaId>): Promise<void
   const corrupt = proofOf([...votingGuard.corruptRecords.values()].flatMap((ref) => ref ?? []));
   const { names } = merge(votingGuard.loss, corrupt);
   for (const id of otherVoters(ctx))
-    if (!counted.has(id) && (await inspectAt(ctx, id, TOTALS, limits.downloadTimeoutMs)).kind === "inspected") counted.add(id);
+    if (
+      !counted.has(id) &&
+      (await inspectAt(ctx, id, TOTALS, limits.downloadTimeoutMs)).kind === "inspected"
+    )
+      counted.add(id);
   const replies = await Promise.all(
     otherVoters(ctx)
       .filter((id) => counted.has(id))
       .map((id) => inspectAt(ctx, id, { names }, limits.peerTimeoutMs)),
   );
   const intact = replies.filter(
-    (reply) => reply.kind === "inspected" && reply.serves && reply.records?.every(({ condition }) => condition === "intact"),
+    (reply) =>
+      reply.kind === "inspected" &&
+      reply.serves &&
+      reply.records?.every(({ condition }) => condition === "intact"),
   );
-  votingGuard.setIntactMajority(intact.length >= thresholds(identity.chain.at(-1)?.voters.length ?? 1).slow);
+  votingGuard.setIntactMajority(
+    intact.length >= thresholds(identity.chain.at(-1)?.voters.length ?? 1).slow,
+  );
 }

@@ -1,4 +1,7 @@
-/** Runs the comparison for `epoxy verify` and in the background, and remembers the differences for reports (INTEGRITY step 11). */
+/**
+ * Runs the comparison for `epoxy verify` and in the background, and remembers the differences for
+ * reports (INTEGRITY step 11).
+ */
 import type { Difference } from "../../protocol/comparison.ts";
 import { stateName } from "../../protocol/state-names.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
@@ -33,15 +36,25 @@ export function createVerifier(ctx: Context): Verifier {
 
   const memberIds = (): ReplicaId[] => membersOf(ctx)?.members.map(({ id }) => id) ?? [];
   const peers = (): ReplicaId[] => memberIds().filter((id) => id !== ctx.identity.replica?.self);
-  const hasAll = ({ members }: Compared): boolean => members.filter(({ unverified }) => unverified === null).length === memberIds().length;
+  const hasAll = ({ members }: Compared): boolean =>
+    members.filter(({ unverified }) => unverified === null).length === memberIds().length;
 
-  /** A difference is forgotten only if all members agree, since an absent one may be the only one that has the record. */
+  /**
+   * A difference is forgotten only if all members agree, since an absent one may be the only one
+   * that has the record.
+   */
   function remember(compared: Compared, isCompared: (name: string) => boolean): void {
-    const isSame = (a: Difference) => (b: Difference) => a.replica === b.replica && a.name === b.name;
+    const isSame = (a: Difference) => (b: Difference) =>
+      a.replica === b.replica && a.name === b.name;
     const isGone = (old: Difference): boolean =>
-      hasAll(compared) && isCompared(old.name) && !compared.changing.includes(old.name) && !compared.differences.some(isSame(old));
+      hasAll(compared) &&
+      isCompared(old.name) &&
+      !compared.changing.includes(old.name) &&
+      !compared.differences.some(isSame(old));
     const kept = known.filter((old) => memberIds().includes(old.replica) && !isGone(old));
-    const added = compared.differences.filter((found) => !kept.some(isSame(found))).slice(0, KNOWN_MAX - kept.length);
+    const added = compared.differences
+      .filter((found) => !kept.some(isSame(found)))
+      .slice(0, KNOWN_MAX - kept.length);
     for (const { replica, name, kind } of added)
       about(ctx.log, { peer: replica }).error(
         { record: name, difference: kind },
@@ -50,7 +63,11 @@ export function createVerifier(ctx: Context): Verifier {
     known = [...kept, ...added];
   }
 
-  async function verify(others: readonly ReplicaId[], from: string, limit: number): Promise<ComparedPage> {
+  async function verify(
+    others: readonly ReplicaId[],
+    from: string,
+    limit: number,
+  ): Promise<ComparedPage> {
     const page = await comparePage(ctx, others, from, limit);
     remember(page, (name) => name >= from && (page.next === null || name < page.next));
     ctx.meter.count("epoxy_verified_records_total", {}, page.count);
@@ -61,7 +78,8 @@ export function createVerifier(ctx: Context): Verifier {
     const startMs = ctx.clock.monotonicMs();
     if (startMs < countDueMs) return;
     await checkTotals(ctx);
-    countDueMs = startMs + Math.min(COUNT.everyMsMax, (ctx.clock.monotonicMs() - startMs) / COUNT.share);
+    countDueMs =
+      startMs + Math.min(COUNT.everyMsMax, (ctx.clock.monotonicMs() - startMs) / COUNT.share);
   }
 
   return {
@@ -72,20 +90,37 @@ export function createVerifier(ctx: Context): Verifier {
         PAGE.limit,
       ),
     async step() {
-      if (currentLink(ctx) === null || ctx.identity.removed || ctx.votingGuard.unverifiedStorage !== null) return;
+      if (
+        currentLink(ctx) === null ||
+        ctx.identity.removed ||
+        ctx.votingGuard.unverifiedStorage !== null
+      )
+        return;
       const reachable = peers().filter((id) => !suspected(ctx, id));
-      const own = await ctx.store.integrity.inspect({ ...PAGE, from: idempotencyFrom, before: FIRST_KEY, limit: BACKGROUND_RECORDS });
+      const own = await ctx.store.integrity.inspect({
+        ...PAGE,
+        from: idempotencyFrom,
+        before: FIRST_KEY,
+        limit: BACKGROUND_RECORDS,
+      });
       idempotencyFrom = own.next ?? "";
-      const names = [...new Set([...known, ...own.records.slice(0, KNOWN_MAX)].map(({ name }) => name))];
-      if (names.length > 0) remember(await compareNames(ctx, reachable, names), (name) => names.includes(name));
+      const names = [
+        ...new Set([...known, ...own.records.slice(0, KNOWN_MAX)].map(({ name }) => name)),
+      ];
+      if (names.length > 0)
+        remember(await compareNames(ctx, reachable, names), (name) => names.includes(name));
 
       const page = await verify(reachable, keysFrom, BACKGROUND_RECORDS);
       isPassComplete = hasAll(page) && (isPassComplete || keysFrom === FIRST_KEY);
       keysFrom = page.next ?? FIRST_KEY;
-      // PostgreSQL has no other proof of a loss. Redis serves nothing else while it counts, so once in a pass must do there.
+      // PostgreSQL has no other proof of a loss. Redis serves nothing else while it counts, so once
+      // in a pass must do there.
       if (page.next === null || ctx.store.database === "PostgreSQL") await countIfDue();
       if (page.next === null && isPassComplete) completedAtMs = ctx.clock.wallMs();
     },
-    report: () => ({ differences: known.filter(({ replica }) => memberIds().includes(replica)), completedAtMs }),
+    report: () => ({
+      differences: known.filter(({ replica }) => memberIds().includes(replica)),
+      completedAtMs,
+    }),
   };
 }

@@ -1,4 +1,7 @@
-/** Checks lease commands before they are proposed. Execution cannot: replicas may have counted leases and keys in different orders. */
+/**
+ * Checks lease commands before they are proposed. Execution cannot: replicas may have counted
+ * leases and keys in different orders.
+ */
 import { meets } from "../../protocol/state-machine.ts";
 import type { Command, Key, KeyState, LeaseId, SimpleCommand } from "../../protocol/types.ts";
 import type { Ports } from "../ports.ts";
@@ -16,7 +19,10 @@ type Dependencies = {
   readonly keyCounts: Pick<KeyCounts, "add">;
 };
 
-export function createLeaseAdmission(ports: Pick<Ports, "store" | "permissions">, parts: Dependencies): LeaseAdmission {
+export function createLeaseAdmission(
+  ports: Pick<Ports, "store" | "permissions">,
+  parts: Dependencies,
+): LeaseAdmission {
   const isForeign = ({ lease }: Attach) => !lease.startsWith(parts.cluster.leasePrefix());
   const visitKeys = createKeyVisitor(ports.store);
   return {
@@ -30,21 +36,30 @@ export function createLeaseAdmission(ports: Pick<Ports, "store" | "permissions">
       for (const command of foreign) byKey.get(command.key)?.push(command);
       const replacements = new Map<Command | SimpleCommand, Attach>();
       await visitKeys([...byKey.keys()], (key, state) => {
-        for (const command of byKey.get(key) ?? []) replacements.set(command, onlyAsRewrite(command, state));
+        for (const command of byKey.get(key) ?? [])
+          replacements.set(command, onlyAsRewrite(command, state));
       });
-      const replace = <C extends Command | SimpleCommand>(command: C): C | Attach => replacements.get(command) ?? command;
+      const replace = <C extends Command | SimpleCommand>(command: C): C | Attach =>
+        replacements.get(command) ?? command;
       return commands.map((command) =>
-        command.kind === "txn" ? { ...command, commands: command.commands.map(replace) } : replace(command),
+        command.kind === "txn"
+          ? { ...command, commands: command.commands.map(replace) }
+          : replace(command),
       );
     },
   };
 }
 
 function usesLeases(commands: readonly Command[]): boolean {
-  return commands.some((command) => "lease" in command || (command.kind === "txn" && usesLeases(command.commands)));
+  return commands.some(
+    (command) => "lease" in command || (command.kind === "txn" && usesLeases(command.commands)),
+  );
 }
 
-async function checkLimits({ cluster, keyCounts }: Dependencies, commands: readonly Command[]): Promise<void> {
+async function checkLimits(
+  { cluster, keyCounts }: Dependencies,
+  commands: readonly Command[],
+): Promise<void> {
   cluster.assertSupportsLeases();
   const attached = new Map<LeaseId, Key[]>();
   for (const { lease, key } of attachesOf(commands)) {
@@ -57,17 +72,21 @@ async function checkLimits({ cluster, keyCounts }: Dependencies, commands: reado
 
 function attachesOf(commands: readonly Command[]): readonly Attach[] {
   return commands
-    .flatMap((command): readonly (Command | SimpleCommand)[] => (command.kind === "txn" ? command.commands : [command]))
+    .flatMap((command): readonly (Command | SimpleCommand)[] =>
+      command.kind === "txn" ? command.commands : [command],
+    )
     .filter((command) => command.kind === "attach");
 }
 
 /**
- * LEASES steps 15 and 15a: a restored lease has a record, but must take no new key, because its holder has the token base of the old
- * cluster. Substituting an id without a record gives the result of an expired lease, at replicas of every version.
+ * LEASES steps 15 and 15a: a restored lease has a record, but must take no new key, because its
+ * holder has the token base of the old cluster. Substituting an id without a record gives the
+ * result of an expired lease, at replicas of every version.
  */
 function onlyAsRewrite(command: Attach, state: KeyState | null): Attach {
   if (state?.lease !== command.lease || (command.expect !== null && !meets(state, command.expect)))
     return { ...command, lease: NEVER_GRANTED };
-  // The key may lose the lease before the command is executed, so the command is conditional on the version that has it.
+  // The key may lose the lease before the command is executed, so the command is conditional on the
+  // version that has it.
   return { ...command, expect: { kind: "version", version: state.version } };
 }

@@ -1,10 +1,20 @@
-/** The state of this replica and its cluster that leases depend on. The other files of this folder do not use the context. */
+/**
+ * The state of this replica and its cluster that leases depend on. The other files of this folder
+ * do not use the context.
+ */
 
 import { isVoter } from "../../protocol/chain.ts";
 import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { frontierWithin } from "../../protocol/frontier.ts";
 import type { Frontier, InstanceId, LeaseId, ReplicaId } from "../../protocol/types.ts";
-import { assertFormat, type Context, clusterFormat, currentLink, requireIdentity, suspected } from "../core/context.ts";
+import {
+  assertFormat,
+  type Context,
+  clusterFormat,
+  currentLink,
+  requireIdentity,
+  suspected,
+} from "../core/context.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { quorumResponded } from "../core/reachable.ts";
 import { quorumTimeMs } from "../core/readiness.ts";
@@ -13,7 +23,10 @@ import { assertSnapshotComplete } from "../read/local.ts";
 import { highestKnown, whyNotServing } from "../sync/catch-up.ts";
 import { isClosing } from "../write/refusals.ts";
 
-/** A lease id starts with this many digits of the cluster id. A restored cluster has a new id, so it recognizes the old cluster's leases. */
+/**
+ * A lease id starts with this many digits of the cluster id. A restored cluster has a new id, so it
+ * recognizes the old cluster's leases.
+ */
 export const CLUSTER_DIGITS = 8;
 
 /** "snapshot" means that the replica is receiving a snapshot. */
@@ -36,9 +49,15 @@ export type ClusterStatus = {
   mayExpire(): boolean;
   /** When a quorum last replied. Later renewals may not be known here. */
   quorumSeenMs(): number;
-  /** Staggers expiry, so that usually only one voter proposes it. The lease id determines the order of the reachable voters. */
+  /**
+   * Staggers expiry, so that usually only one voter proposes it. The lease id determines the order
+   * of the reachable voters.
+   */
   turnMs(lease: LeaseId): number;
-  /** Of the leases that the instance `probe` did not find here, those that the other voters lack too. */
+  /**
+   * Of the leases that the instance `probe` did not find here, those that the other voters lack
+   * too.
+   */
   endedElsewhere(leases: readonly LeaseId[], probe: InstanceId): Promise<readonly LeaseId[]>;
   unusedElsewhere(leases: readonly LeaseId[]): Promise<readonly LeaseId[]>;
   executedByPeers(): Frontier;
@@ -49,19 +68,25 @@ export function createClusterStatus(ctx: Context): ClusterStatus {
   const role = (): Role => {
     const { replica, chain } = ctx.identity;
     if (replica === null) return "joining";
-    return isReceivingSnapshot(replica) ? "snapshot" : isVoter(chain, replica.epoch, replica.self) ? "voter" : "learner";
+    return isReceivingSnapshot(replica)
+      ? "snapshot"
+      : isVoter(chain, replica.epoch, replica.self)
+        ? "voter"
+        : "learner";
   };
   return {
     role,
     supportsLeases: () => clusterFormat(ctx) >= FIRST_FORMAT.grantLease,
     assertSupportsLeases: () => assertFormat(ctx, FIRST_FORMAT.grantLease, "leases"),
     supportsLongLeases: () => clusterFormat(ctx) >= FIRST_FORMAT.longLeases,
-    assertSupportsLongLeases: () => assertFormat(ctx, FIRST_FORMAT.longLeases, "TTLs of more than an hour"),
+    assertSupportsLongLeases: () =>
+      assertFormat(ctx, FIRST_FORMAT.longLeases, "TTLs of more than an hour"),
     supportsRelease: () => clusterFormat(ctx) >= FIRST_FORMAT.releaseLease,
     assertHasData: () => assertSnapshotComplete(ctx),
     leasePrefix: () => requireIdentity(ctx).clusterId.slice(0, CLUSTER_DIGITS),
     mayExpire() {
-      if (role() !== "voter" || isClosing(ctx) || ctx.votingGuard.suspension() !== null) return false;
+      if (role() !== "voter" || isClosing(ctx) || ctx.votingGuard.suspension() !== null)
+        return false;
       return quorumResponded(ctx, ctx.clock.monotonicMs()) && whyNotServing(ctx) === null;
     },
     quorumSeenMs: () => quorumTimeMs(ctx, (id) => ctx.health.get(id)?.lastSeenMs),

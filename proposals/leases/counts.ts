@@ -1,6 +1,7 @@
 /**
- * Stores the time that this voter has counted for long leases, so that a restart does not begin the count again (spec/LEASES.md steps 26
- * to 28). The counts are sharded by lease id, which bounds both the size of a write and the number of writes.
+ * Stores the time that this voter has counted for long leases, so that a restart does not begin the
+ * count again (spec/LEASES.md steps 26 to 28). The counts are sharded by lease id, which bounds
+ * both the size of a write and the number of writes.
  */
 import type { CountsRecord, LeaseCount, LeaseId } from "../../protocol/types.ts";
 import type { Ports, Transaction } from "../ports.ts";
@@ -9,7 +10,10 @@ import type { ExpiryClock } from "./expiry-clock.ts";
 import type { LeaseWatch } from "./lease-watch.ts";
 
 export type LeaseCounts = {
-  /** Merges the timers of this process with the stored counts, in both directions, for some of the shards that are due. */
+  /**
+   * Merges the timers of this process with the stored counts, in both directions, for some of the
+   * shards that are due.
+   */
   checkpoint(): Promise<void>;
 };
 
@@ -21,14 +25,21 @@ type Dependencies = Pick<Ports, "store" | "clock" | "limits"> & {
 
 export function createLeaseCounts(parts: Dependencies): LeaseCounts {
   const { store, clock, limits, cluster, watch } = parts;
-  /** When each shard is due again. It has the shards with a record, so that the record of an emptied shard is deleted. */
+  /**
+   * When each shard is due again. It has the shards with a record, so that the record of an emptied
+   * shard is deleted.
+   */
   const dueMs = new Map<string, number>();
-  /** Identifies the snapshot that this process's timers are for. Null until the first checkpoint. */
+  /**
+   * Identifies the snapshot that this process's timers are for. Null until the first checkpoint.
+   */
   let timedCopy: CountsRecord["copiedIn"] | null = null;
 
   async function checkpointShard(shard: string): Promise<void> {
     await refreshTimers(parts, shard);
-    const { copiedIn, counts } = await store.transact((tx) => mergeCounts(parts, tx, shard, timedCopy));
+    const { copiedIn, counts } = await store.transact((tx) =>
+      mergeCounts(parts, tx, shard, timedCopy),
+    );
     // Step 28. A short resync can pass without this process seeing a change of role.
     if (timedCopy !== null && timedCopy !== copiedIn) watch.restartLongTimers();
     timedCopy = copiedIn;
@@ -42,43 +53,68 @@ export function createLeaseCounts(parts: Dependencies): LeaseCounts {
       if (cluster.role() !== "voter" || !cluster.supportsLongLeases()) return;
       const nowMs = clock.monotonicMs();
       const dueOf = (shard: string) => dueMs.get(shard) ?? 0;
-      const due = [...new Set([...watch.longByShard.keys(), ...dueMs.keys()])].filter((shard) => dueOf(shard) <= nowMs);
+      const due = [...new Set([...watch.longByShard.keys(), ...dueMs.keys()])].filter(
+        (shard) => dueOf(shard) <= nowMs,
+      );
       due.sort((a, b) => dueOf(a) - dueOf(b));
       await Promise.all(due.slice(0, limits.leaseShardsTogether).map(checkpointShard));
     },
   };
 }
 
-/** Rereads the leases of the shard, because another process may have granted, renewed or ended them. */
+/**
+ * Rereads the leases of the shard, because another process may have granted, renewed or ended them.
+ */
 async function refreshTimers({ store, watch }: Dependencies, shard: string): Promise<void> {
   const [stored] = await store.read("counts", [shard]);
-  const ids = [...new Set([...(watch.longByShard.get(shard) ?? []), ...(stored?.counts ?? []).map(({ lease }) => lease)])];
+  const ids = [
+    ...new Set([
+      ...(watch.longByShard.get(shard) ?? []),
+      ...(stored?.counts ?? []).map(({ lease }) => lease),
+    ]),
+  ];
   for (const [i, state] of (await store.read("lease", ids)).entries()) {
     const id = ids[i] as LeaseId;
     if (state === null) watch.markMissing(id);
-    else if (!watch.ended.has(id) && state.renewals > (watch.live.get(id)?.renewals ?? -1)) watch.startTimer(id, state);
+    else if (!watch.ended.has(id) && state.renewals > (watch.live.get(id)?.renewals ?? -1))
+      watch.startTimer(id, state);
   }
 }
 
 /** Step 27. @returns the counts that are valid for the replica's data afterwards */
-function mergeCounts({ expiryClock, watch }: Dependencies, tx: Transaction, shard: string, timedCopy: number | null): CountsRecord {
+function mergeCounts(
+  { expiryClock, watch }: Dependencies,
+  tx: Transaction,
+  shard: string,
+  timedCopy: number | null,
+): CountsRecord {
   const copiedIn = tx.get("ends", "")?.copiedIn ?? 0;
   const isReceiving = tx.get("replica", "")?.epoch === 0;
-  if (isReceiving || (timedCopy !== null && timedCopy !== copiedIn)) return { copiedIn, counts: [] };
+  if (isReceiving || (timedCopy !== null && timedCopy !== copiedIn))
+    return { copiedIn, counts: [] };
   const record = tx.get("counts", shard);
-  const stored = new Map(record?.copiedIn === copiedIn ? record.counts.map((count) => [count.lease, count]) : []);
+  const stored = new Map(
+    record?.copiedIn === copiedIn ? record.counts.map((count) => [count.lease, count]) : [],
+  );
   const counts: LeaseCount[] = [];
   for (const lease of watch.longByShard.get(shard) ?? []) {
     const timer = watch.live.get(lease);
     if (timer === undefined) continue;
-    const own = { lease, renewals: timer.renewals, countedMs: Math.max(0, Math.floor(expiryClock.elapsedMs() - timer.sinceMs)) };
+    const own = {
+      lease,
+      renewals: timer.renewals,
+      countedMs: Math.max(0, Math.floor(expiryClock.elapsedMs() - timer.sinceMs)),
+    };
     counts.push(furtherOf(own, stored.get(lease) ?? own));
   }
   tx.put({ kind: "counts", id: shard, record: counts.length === 0 ? null : { copiedIn, counts } });
   return { copiedIn, counts };
 }
 
-/** Two processes count the same time, so their counts are never added. A renewal voids the time before it. */
+/**
+ * Two processes count the same time, so their counts are never added. A renewal voids the time
+ * before it.
+ */
 function furtherOf(own: LeaseCount, stored: LeaseCount): LeaseCount {
   if (own.renewals !== stored.renewals) return own.renewals > stored.renewals ? own : stored;
   return { ...own, countedMs: Math.max(own.countedMs, stored.countedMs) };

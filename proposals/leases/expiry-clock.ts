@@ -3,25 +3,31 @@ import type { Ports } from "../ports.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
 
 /**
- * The lease expiry clock (spec/LEASES.md steps 8 and 9). It runs only while we are caught up and reach a quorum; otherwise we could expire
- * a lease whose renewal we missed.
+ * The lease expiry clock (spec/LEASES.md steps 8 and 9). It runs only while we are caught up and
+ * reach a quorum; otherwise we could expire a lease whose renewal we missed.
  */
 export type ExpiryClock = {
   /** Whether `tick` was ever called. A worker never calls it, and tracks no leases. */
   isStarted(): boolean;
-  /** Advances the clock. It must be called often, since a long gap between two calls counts as a process pause. */
+  /**
+   * Advances the clock. It must be called often, since a long gap between two calls counts as a
+   * process pause.
+   */
   tick(): void;
   /** The time as of the last tick. */
   elapsedMs(): number;
   /**
-   * An upper bound of the clock, including the time since the last tick. Renewals are timestamped with it, because with `elapsedMs` that
-   * time would count against the lease.
+   * An upper bound of the clock, including the time since the last tick. Renewals are timestamped
+   * with it, because with `elapsedMs` that time would count against the lease.
    */
   upperBoundMs(): number;
 };
 
 type Dependencies = Pick<Ports, "clock" | "limits"> & {
-  readonly cluster: Pick<ClusterStatus, "mayExpire" | "quorumSeenMs" | "executedByPeers" | "hasExecuted">;
+  readonly cluster: Pick<
+    ClusterStatus,
+    "mayExpire" | "quorumSeenMs" | "executedByPeers" | "hasExecuted"
+  >;
 };
 
 export function createExpiryClock({ clock, limits, cluster }: Dependencies): ExpiryClock {
@@ -44,7 +50,11 @@ export function createExpiryClock({ clock, limits, cluster }: Dependencies): Exp
       const wasPaused = wallMs - tickedWallMs > limits.leaseAbsenceMs;
       tickedWallMs = wallMs;
       const quorumMs = cluster.mayExpire() ? cluster.quorumSeenMs() : null;
-      if (quorumMs === null || wasPaused || quorumMs - (countedMs ?? quorumMs) > limits.leaseAbsenceMs) {
+      if (
+        quorumMs === null ||
+        wasPaused ||
+        quorumMs - (countedMs ?? quorumMs) > limits.leaseAbsenceMs
+      ) {
         countedMs = null;
         return;
       }
@@ -53,7 +63,8 @@ export function createExpiryClock({ clock, limits, cluster }: Dependencies): Exp
         resumedMs = nowMs;
         missed = null;
       }
-      // Time before the clock resumed never counts, because a renewal that was seen then has `elapsedMs` as its timestamp.
+      // Time before the clock resumed never counts, because a renewal that was seen then has
+      // `elapsedMs` as its timestamp.
       const passedMs = Math.max(0, quorumMs - Math.max(countedMs, resumedMs));
       countedMs = Math.max(countedMs, quorumMs);
       if (nowMs - resumedMs < 2 * limits.syncEveryMs) return;
@@ -64,7 +75,8 @@ export function createExpiryClock({ clock, limits, cluster }: Dependencies): Exp
     upperBoundMs() {
       const sinceMs = countedMs === null ? 0 : Math.max(0, clock.monotonicMs() - countedMs);
       if (sinceMs <= limits.leaseAbsenceMs) return elapsedMs + sinceMs;
-      // This process was paused or partitioned, perhaps for hours, and that time will never be counted.
+      // This process was paused or partitioned, perhaps for hours, and that time will never be
+      // counted.
       countedMs = null;
       return elapsedMs;
     },

@@ -1,4 +1,7 @@
-/** Expires leases that nobody renews, and deletes the keys of leases that expired or were revoked. spec/LEASES.md steps 9 and 11. */
+/**
+ * Expires leases that nobody renews, and deletes the keys of leases that expired or were revoked.
+ * spec/LEASES.md steps 9 and 11.
+ */
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Command, CommandResult, LeaseId } from "../../protocol/types.ts";
@@ -11,11 +14,17 @@ import type { LeaseWatch } from "./lease-watch.ts";
 import type { LeaseScan } from "./scan.ts";
 import { type Candidate, releaseIfUnused } from "./unused.ts";
 
-/** No lease has this many renewals, so an `endLease` that expects them only reports whether the lease exists. */
+/**
+ * No lease has this many renewals, so an `endLease` that expects them only reports whether the
+ * lease exists.
+ */
 const PROBE_RENEWALS = Number.MAX_SAFE_INTEGER;
 
 export type Expiry = {
-  /** Handles everything that is due, so no backlog builds up at any rate that the cluster can commit. */
+  /**
+   * Handles everything that is due, so no backlog builds up at any rate that the cluster can
+   * commit.
+   */
   runRound(): Promise<void>;
   /** Step 12: deletes all keys of a lease whose revocation is executed here. @throws EpoxyError */
   deleteAllKeys(lease: LeaseId): Promise<true>;
@@ -24,7 +33,14 @@ export type Expiry = {
 type Dependencies = Pick<Ports, "store" | "clock" | "limits"> & {
   readonly cluster: Pick<
     ClusterStatus,
-    "role" | "supportsLeases" | "supportsRelease" | "mayExpire" | "turnMs" | "assertHasData" | "endedElsewhere" | "unusedElsewhere"
+    | "role"
+    | "supportsLeases"
+    | "supportsRelease"
+    | "mayExpire"
+    | "turnMs"
+    | "assertHasData"
+    | "endedElsewhere"
+    | "unusedElsewhere"
   >;
   readonly expiryClock: Pick<ExpiryClock, "elapsedMs">;
   readonly watch: LeaseWatch;
@@ -44,15 +60,24 @@ export function createExpiry(parts: Dependencies): Expiry {
       const role = cluster.role();
       if (role === "joining" || role === "snapshot" || !cluster.supportsLeases()) return;
       await scan.scanNext();
-      for (const batch of batches(overdue(parts), limits.leasesEndedAtOnce)) if (cluster.mayExpire()) await expire(parts, batch);
-      for (const batch of batches(dueForDeletion(parts), limits.leasesEndedAtOnce)) await deleteKeys(parts, batch);
+      for (const batch of batches(overdue(parts), limits.leasesEndedAtOnce))
+        if (cluster.mayExpire()) await expire(parts, batch);
+      for (const batch of batches(dueForDeletion(parts), limits.leasesEndedAtOnce))
+        await deleteKeys(parts, batch);
       await parts.counts.checkpoint();
       await releaseUnused(parts);
     },
     async deleteAllKeys(lease) {
-      for (let keys = await deletesOf(parts, [lease]); keys.length > 0; keys = await deletesOf(parts, [lease]))
+      for (
+        let keys = await deletesOf(parts, [lease]);
+        keys.length > 0;
+        keys = await deletesOf(parts, [lease])
+      )
         if (!(await proposeDeletes(parts, keys)))
-          throw new EpoxyError("notReady", "a key of the lease has no record here: run epoxy verify");
+          throw new EpoxyError(
+            "notReady",
+            "a key of the lease has no record here: run epoxy verify",
+          );
       // An empty index proves nothing while the data is being replaced.
       await cluster.assertHasData();
       return true;
@@ -60,14 +85,18 @@ export function createExpiry(parts: Dependencies): Expiry {
   };
 }
 
-/** Step 9. Each command carries the renewal count that was timed, so a renewal that arrives after this call makes it fail. */
+/**
+ * Step 9. Each command carries the renewal count that was timed, so a renewal that arrives after
+ * this call makes it fail.
+ */
 function overdue({ limits, cluster, expiryClock, watch }: Dependencies): readonly EndLease[] {
   if (!cluster.mayExpire()) return [];
   const nowMs = expiryClock.elapsedMs();
   const commands: EndLease[] = [];
   for (const [lease, { ttlMs, renewals, sinceMs }] of watch.live) {
     const overdueMs = nowMs - sinceMs - ttlMs - limits.leaseGraceMs;
-    if (overdueMs >= 0 && overdueMs >= cluster.turnMs(lease)) commands.push({ kind: "endLease", lease, renewals });
+    if (overdueMs >= 0 && overdueMs >= cluster.turnMs(lease))
+      commands.push({ kind: "endLease", lease, renewals });
   }
   return commands;
 }
@@ -87,7 +116,9 @@ async function releaseUnused(parts: Dependencies): Promise<void> {
   await releaseIfUnused(parts, candidates, fixedLimits.timeoutDefaultMs);
 }
 
-/** Rereads the records first, because another process may have executed a renewal or an `endLease`. */
+/**
+ * Rereads the records first, because another process may have executed a renewal or an `endLease`.
+ */
 async function expire(parts: Dependencies, due: readonly EndLease[]): Promise<void> {
   const { store, watch } = parts;
   const leases = due.map(({ lease }) => lease);
@@ -107,15 +138,33 @@ async function expire(parts: Dependencies, due: readonly EndLease[]): Promise<vo
   }
 }
 
-/** A lease that is not found here may only have lost its record, so the other voters must confirm its end (steps 11a and 11b). */
-async function probe({ cluster, watch, propose }: Dependencies, leases: readonly LeaseId[]): Promise<void> {
-  const commands = leases.map((lease): EndLease => ({ kind: "endLease", lease, renewals: PROBE_RENEWALS }));
-  const { instance, outcome } = await propose({ commands, idempotencyKey: null, timeoutMs: fixedLimits.timeoutDefaultMs });
-  const absent = leases.filter((_, i) => outcome.kind === "results" && outcome.results[i]?.kind === "leaseNotFound");
-  if (absent.length > 0) for (const lease of await cluster.endedElsewhere(absent, instance)) watch.confirmEnded(lease);
+/**
+ * A lease that is not found here may only have lost its record, so the other voters must confirm
+ * its end (steps 11a and 11b).
+ */
+async function probe(
+  { cluster, watch, propose }: Dependencies,
+  leases: readonly LeaseId[],
+): Promise<void> {
+  const commands = leases.map(
+    (lease): EndLease => ({ kind: "endLease", lease, renewals: PROBE_RENEWALS }),
+  );
+  const { instance, outcome } = await propose({
+    commands,
+    idempotencyKey: null,
+    timeoutMs: fixedLimits.timeoutDefaultMs,
+  });
+  const absent = leases.filter(
+    (_, i) => outcome.kind === "results" && outcome.results[i]?.kind === "leaseNotFound",
+  );
+  if (absent.length > 0)
+    for (const lease of await cluster.endedElsewhere(absent, instance)) watch.confirmEnded(lease);
 }
 
-/** Step 11: the voter that confirmed the expiry deletes the keys at once, and the others wait for their turn. */
+/**
+ * Step 11: the voter that confirmed the expiry deletes the keys at once, and the others wait for
+ * their turn.
+ */
 function dueForDeletion({ cluster, expiryClock, watch }: Dependencies): readonly LeaseId[] {
   const nowMs = expiryClock.elapsedMs();
   const mayDelete = cluster.mayExpire();
@@ -139,8 +188,14 @@ async function deleteKeys(parts: Dependencies, due: readonly LeaseId[]): Promise
   await proposeDeletes(parts, deletes);
 }
 
-/** False if an attached key has no record. Its attachment then stays, however often the key is deleted. */
-async function proposeDeletes(parts: Dependencies, deletes: readonly DeleteLeased[]): Promise<boolean> {
+/**
+ * False if an attached key has no record. Its attachment then stays, however often the key is
+ * deleted.
+ */
+async function proposeDeletes(
+  parts: Dependencies,
+  deletes: readonly DeleteLeased[],
+): Promise<boolean> {
   const results = await proposeAll(parts, deletes);
   if (!results.some((result) => result?.kind === "written" && result.version === 0)) return true;
   await parts.store.integrity.countLost();
@@ -148,13 +203,20 @@ async function proposeDeletes(parts: Dependencies, deletes: readonly DeleteLease
 }
 
 /**
- * Step 11a. A missing record does not prove that a lease is gone: this process may have read it while another one was resyncing the data.
- * So unconfirmed leases are probed through consensus, and the timers of those that still exist are restarted.
+ * Step 11a. A missing record does not prove that a lease is gone: this process may have read it
+ * while another one was resyncing the data. So unconfirmed leases are probed through consensus, and
+ * the timers of those that still exist are restarted.
  */
-async function findAlive(parts: Dependencies, leases: ReadonlySet<LeaseId>): Promise<ReadonlySet<LeaseId>> {
+async function findAlive(
+  parts: Dependencies,
+  leases: ReadonlySet<LeaseId>,
+): Promise<ReadonlySet<LeaseId>> {
   const { watch, scan } = parts;
-  const unconfirmed = (): LeaseId[] => [...leases].filter((id) => watch.ended.get(id)?.isConfirmed !== true);
-  await Promise.all(batches(unconfirmed(), parts.limits.leaseCommandsTogether).map((some) => probe(parts, some)));
+  const unconfirmed = (): LeaseId[] =>
+    [...leases].filter((id) => watch.ended.get(id)?.isConfirmed !== true);
+  await Promise.all(
+    batches(unconfirmed(), parts.limits.leaseCommandsTogether).map((some) => probe(parts, some)),
+  );
   const alive = new Set(unconfirmed());
   for (const id of alive) watch.dropEnded(id);
   await scan.loadUnknown(alive);
@@ -162,7 +224,10 @@ async function findAlive(parts: Dependencies, leases: ReadonlySet<LeaseId>): Pro
 }
 
 /** The commands that delete the keys of these ended leases, or the first page of them. */
-async function deletesOf({ store, limits }: Dependencies, leases: readonly LeaseId[]): Promise<readonly DeleteLeased[]> {
+async function deletesOf(
+  { store, limits }: Dependencies,
+  leases: readonly LeaseId[],
+): Promise<readonly DeleteLeased[]> {
   const commands: DeleteLeased[] = [];
   const limit = Math.ceil(limits.leasedKeysDeletedMax / leases.length);
   await Promise.all(
@@ -174,15 +239,27 @@ async function deletesOf({ store, limits }: Dependencies, leases: readonly Lease
   return commands;
 }
 
-/** Proposes in instances of moderate size, because each one waits for all commands in flight on any of its keys. */
-async function proposeAll({ limits, propose }: Dependencies, all: readonly Command[]): Promise<readonly (CommandResult | undefined)[]> {
+/**
+ * Proposes in instances of moderate size, because each one waits for all commands in flight on any
+ * of its keys.
+ */
+async function proposeAll(
+  { limits, propose }: Dependencies,
+  all: readonly Command[],
+): Promise<readonly (CommandResult | undefined)[]> {
   const proposals = batches(all, limits.leaseCommandsTogether).map(async (commands) => {
-    const { outcome } = await propose({ commands, idempotencyKey: null, timeoutMs: fixedLimits.timeoutDefaultMs });
+    const { outcome } = await propose({
+      commands,
+      idempotencyKey: null,
+      timeoutMs: fixedLimits.timeoutDefaultMs,
+    });
     return commands.map((_, i) => (outcome.kind === "results" ? outcome.results[i] : undefined));
   });
   return (await Promise.all(proposals)).flat();
 }
 
 function batches<T>(items: readonly T[], size: number): readonly (readonly T[])[] {
-  return Array.from({ length: Math.ceil(items.length / size) }, (_, i) => items.slice(i * size, (i + 1) * size));
+  return Array.from({ length: Math.ceil(items.length / size) }, (_, i) =>
+    items.slice(i * size, (i + 1) * size),
+  );
 }

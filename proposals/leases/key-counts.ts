@@ -3,11 +3,16 @@ import type { Key, LeaseId } from "../../protocol/types.ts";
 import type { Ports } from "../ports.ts";
 import { createKeyVisitor } from "./key-visitor.ts";
 
-/** Estimates how many keys each lease has: the last count from the store, plus the keys that this process has attached since. */
+/**
+ * Estimates how many keys each lease has: the last count from the store, plus the keys that this
+ * process has attached since.
+ */
 export type KeyCounts = {
   /**
-   * Takes all keys of a request at once, because a recount from the store does not see the earlier commands of that request.
-   * @throws EpoxyError tooLarge if the lease has `leaseKeysMax` keys already, and one of these keys is new to it
+   * Takes all keys of a request at once, because a recount from the store does not see the earlier
+   * commands of that request.
+   * @throws EpoxyError tooLarge if the lease has `leaseKeysMax` keys already, and one of these keys
+   *   is new to it
    */
   add(lease: LeaseId, keys: readonly Key[]): Promise<void>;
   /** Drops the counts of all other leases, so that memory follows the live leases. */

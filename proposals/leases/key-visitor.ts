@@ -4,9 +4,15 @@ import type { Store } from "../ports.ts";
 import { createSemaphore } from "../semaphore.ts";
 
 /** Calls `visit` with the local state of each key. `visit` must not retain the value. */
-type KeyVisitor = (keys: readonly Key[], visit: (key: Key, state: KeyState | null) => void) => Promise<void>;
+type KeyVisitor = (
+  keys: readonly Key[],
+  visit: (key: Key, state: KeyState | null) => void,
+) => Promise<void>;
 
-/** A small request can name thousands of keys of 1 MiB each, so all calls share a limit on the values in memory. */
+/**
+ * A small request can name thousands of keys of 1 MiB each, so all calls share a limit on the
+ * values in memory.
+ */
 export function createKeyVisitor(store: Pick<Store, "read">): KeyVisitor {
   const values = createSemaphore(READ_TOGETHER.most);
   const visitPage: KeyVisitor = async (keys, visit) => {
@@ -19,6 +25,7 @@ export function createKeyVisitor(store: Pick<Store, "read">): KeyVisitor {
     }
   };
   return async (keys, visit) => {
-    for (let at = 0; at < keys.length; at += READ_TOGETHER.least) await visitPage(keys.slice(at, at + READ_TOGETHER.least), visit);
+    for (let at = 0; at < keys.length; at += READ_TOGETHER.least)
+      await visitPage(keys.slice(at, at + READ_TOGETHER.least), visit);
   };
 }

@@ -1,9 +1,10 @@
 /**
- * This process's lease timers (spec/LEASES.md, "Time"). A lease is `live` from when the process executes its grant or a scan finds it, and
- * each newer renewal restarts its timer. Once its record is gone, it is `ended` until its keys are deleted.
+ * This process's lease timers (spec/LEASES.md, "Time"). A lease is `live` from when the process
+ * executes its grant or a scan finds it, and each newer renewal restarts its timer. Once its record
+ * is gone, it is `ended` until its keys are deleted.
  *
- * A restart loses the timers, which can only delay an expiry. counts.ts brings back those of long leases. Timers decide when `endLease` is
- * proposed, and execution never depends on them.
+ * A restart loses the timers, which can only delay an expiry. counts.ts brings back those of long
+ * leases. Timers decide when `endLease` is proposed, and execution never depends on them.
  */
 import { isLongTtl } from "../../protocol/leases.ts";
 import type { Limits } from "../../protocol/limits.ts";
@@ -13,14 +14,20 @@ import type { ExpiryClock } from "./expiry-clock.ts";
 export type LiveLease = {
   readonly ttlMs: number;
   readonly renewals: number;
-  /** When this process first saw this number of renewals, by the expiry clock, less the time that was counted before. */
+  /**
+   * When this process first saw this number of renewals, by the expiry clock, less the time that
+   * was counted before.
+   */
   readonly sinceMs: number;
 };
 
 export type EndedLease = {
   /** When this process noticed that the lease had expired or was revoked, by the expiry clock. */
   readonly sinceMs: number;
-  /** Whether an `endLease` of this process has confirmed it. Until then it is only a hint, and no key is deleted (step 11a). */
+  /**
+   * Whether an `endLease` of this process has confirmed it. Until then it is only a hint, and no
+   * key is deleted (step 11a).
+   */
   readonly isConfirmed: boolean;
 };
 
@@ -38,7 +45,10 @@ export type LeaseWatch = {
   onExecuted(change: Change): void;
   /** Starts the TTL of a lease from now. */
   startTimer(id: LeaseId, state: LeaseState): void;
-  /** Step 27: continues from a stored count, if that is for the same renewals and ahead of the timer. */
+  /**
+   * Step 27: continues from a stored count, if that is for the same renewals and ahead of the
+   * timer.
+   */
   advanceTimer(count: LeaseCount): void;
   restartLongTimers(): void;
   /** Stops timing a lease whose record is gone, and queues it for the deletion of its keys. */
@@ -51,7 +61,10 @@ export type LeaseWatch = {
   clear(): void;
 };
 
-export function createLeaseWatch(expiryClock: Omit<ExpiryClock, "tick">, limits: Limits): LeaseWatch {
+export function createLeaseWatch(
+  expiryClock: Omit<ExpiryClock, "tick">,
+  limits: Limits,
+): LeaseWatch {
   const live = new Map<LeaseId, LiveLease>();
   const ended = new Map<LeaseId, EndedLease>();
   const longByShard = new Map<string, Set<LeaseId>>();
@@ -90,14 +103,16 @@ export function createLeaseWatch(expiryClock: Omit<ExpiryClock, "tick">, limits:
         const id = write.id as LeaseId;
         if (write.record === null) markMissing(id);
         // Executions may be reported out of order.
-        else if (write.record.renewals > (live.get(id)?.renewals ?? -1)) startTimer(id, write.record);
+        else if (write.record.renewals > (live.get(id)?.renewals ?? -1))
+          startTimer(id, write.record);
       }
     },
     startTimer,
     advanceTimer({ lease, renewals, countedMs }) {
       const timer = live.get(lease);
       const sinceMs = expiryClock.upperBoundMs() - countedMs;
-      if (timer?.renewals === renewals && sinceMs < timer.sinceMs) live.set(lease, { ...timer, sinceMs });
+      if (timer?.renewals === renewals && sinceMs < timer.sinceMs)
+        live.set(lease, { ...timer, sinceMs });
     },
     restartLongTimers() {
       for (const [id, timer] of live) if (isLongTtl(timer.ttlMs, limits)) startTimer(id, timer);

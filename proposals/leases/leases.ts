@@ -1,4 +1,7 @@
-/** The lease operations of the client API (spec/LEASES.md). Keys are attached to leases by ordinary commands. */
+/**
+ * The lease operations of the client API (spec/LEASES.md). Keys are attached to leases by ordinary
+ * commands.
+ */
 import { assert } from "../../protocol/assert.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { isEnded, isLongTtl } from "../../protocol/leases.ts";
@@ -19,13 +22,20 @@ import { FOR_KEY_MARK, isForKey, releaseIfUnused } from "./unused.ts";
 /** Step 29b: the share by which grants that replace a lease may exceed its limit. */
 const RESERVE_SHARE = 0.1;
 
-export type LeaseApi = Pick<Replica, "grantLease" | "renewLease" | "endLease" | "releaseLease" | "lease" | "leases" | "leaseKeys">;
+export type LeaseApi = Pick<
+  Replica,
+  "grantLease" | "renewLease" | "endLease" | "releaseLease" | "lease" | "leases" | "leaseKeys"
+>;
 
 type Dependencies = Pick<Ports, "store" | "clock" | "random" | "limits"> & {
   readonly permissions: Ports["permissions"];
   readonly cluster: Pick<
     ClusterStatus,
-    "assertSupportsLeases" | "assertSupportsLongLeases" | "supportsRelease" | "assertHasData" | "leasePrefix"
+    | "assertSupportsLeases"
+    | "assertSupportsLongLeases"
+    | "supportsRelease"
+    | "assertHasData"
+    | "leasePrefix"
   >;
   readonly expiryClock: Pick<ExpiryClock, "elapsedMs">;
   readonly watch: Pick<LeaseWatch, "live" | "areShortScarce">;
@@ -50,7 +60,10 @@ export function createLeaseApi(parts: Dependencies): LeaseApi {
   };
 }
 
-async function grantLease(parts: Dependencies, input: Parameters<Replica["grantLease"]>[0]): ReturnType<Replica["grantLease"]> {
+async function grantLease(
+  parts: Dependencies,
+  input: Parameters<Replica["grantLease"]>[0],
+): ReturnType<Replica["grantLease"]> {
   const { limits, cluster, propose } = parts;
   const { ttlMs, forKey = false, replaces, ...rest } = input;
   cluster.assertSupportsLeases();
@@ -66,7 +79,11 @@ async function grantLease(parts: Dependencies, input: Parameters<Replica["grantL
   await checkQuota(parts, isLong, forKey ? replaces : undefined);
   const lease = drawId(parts, forKey);
   const { outcome } = await propose({ ...rest, commands: [{ kind: "grantLease", lease, ttlMs }] });
-  if (outcome.kind !== "results") throw new EpoxyError(outcome.kind, "this Idempotency-Key was used for another request, or is too old");
+  if (outcome.kind !== "results")
+    throw new EpoxyError(
+      outcome.kind,
+      "this Idempotency-Key was used for another request, or is too old",
+    );
   const [result] = outcome.results;
   // A retry gets the lease of the first attempt.
   assert(result?.kind === "leaseGranted", "a grant of a lease has another result");
@@ -76,22 +93,38 @@ async function grantLease(parts: Dependencies, input: Parameters<Replica["grantL
 /** Step 2. */
 function drawId(parts: Dependencies, forKey: boolean): LeaseId {
   const mark = forKey ? FOR_KEY_MARK : "";
-  const id = `${parts.cluster.leasePrefix()}${mark}${parts.random.id().slice(CLUSTER_DIGITS + mark.length)}` as LeaseId;
+  const id =
+    `${parts.cluster.leasePrefix()}${mark}${parts.random.id().slice(CLUSTER_DIGITS + mark.length)}` as LeaseId;
   return isForKey(id) === forKey ? id : drawId(parts, forKey);
 }
 
-/** Steps 25 and 29b. @throws EpoxyError overloaded, with a `reason` by which clients tell it from load shedding */
-async function checkQuota(parts: Dependencies, isLong: boolean, replaces: LeaseId | undefined): Promise<void> {
+/**
+ * Steps 25 and 29b.
+ * @throws EpoxyError overloaded, with a `reason` by which clients tell it from load shedding
+ */
+async function checkQuota(
+  parts: Dependencies,
+  isLong: boolean,
+  replaces: LeaseId | undefined,
+): Promise<void> {
   const { limits, cluster, scan } = parts;
   const max = isLong ? limits.longLeasesMax : limits.leasesMax;
-  const old = replaces !== undefined && isForKey(replaces) && cluster.supportsRelease() ? await lease(parts, replaces) : null;
-  const reserve = old !== null && isLongTtl(old.ttlMs, limits) === isLong ? Math.ceil(RESERVE_SHARE * max) : 0;
+  const old =
+    replaces !== undefined && isForKey(replaces) && cluster.supportsRelease()
+      ? await lease(parts, replaces)
+      : null;
+  const reserve =
+    old !== null && isLongTtl(old.ttlMs, limits) === isLong ? Math.ceil(RESERVE_SHARE * max) : 0;
   if (!(await scan.isAtLeaseLimit(isLong, max + reserve))) return;
   const problem = isLong
     ? `${max} leases of more than an hour already: use a shorter TTL, or one lease for many keys`
     : `${max} leases already: a process needs only one for all its keys`;
-  const remedy = cluster.supportsRelease() ? "" : ". Unused leases are released only after epoxy members upgrade";
-  throw new EpoxyError("overloaded", `there are ${problem}${remedy}`, { reason: isLong ? "longLeaseLimit" : "leaseLimit" });
+  const remedy = cluster.supportsRelease()
+    ? ""
+    : ". Unused leases are released only after epoxy members upgrade";
+  throw new EpoxyError("overloaded", `there are ${problem}${remedy}`, {
+    reason: isLong ? "longLeaseLimit" : "leaseLimit",
+  });
 }
 
 async function renewLease(
@@ -101,7 +134,11 @@ async function renewLease(
   cluster.assertSupportsLeases();
   if (!lease.startsWith(cluster.leasePrefix())) return null;
   const result = await within(clock, timeoutMs, renewals.renew(lease));
-  if (result === null) throw new EpoxyError("outcomeUnknown", "the lease may have been renewed, or may still be: renew it again");
+  if (result === null)
+    throw new EpoxyError(
+      "outcomeUnknown",
+      "the lease may have been renewed, or may still be: renew it again",
+    );
   if (result?.kind === "leaseRenewed") return { ttlMs: result.ttlMs };
   assert(result?.kind === "leaseNotFound", "a renewal of a lease has another result");
   return null;
@@ -115,22 +152,40 @@ async function endLease(
   const deadlineMs = clock.monotonicMs() + timeoutMs;
   const command = { kind: "endLease", lease, renewals: null } as const;
   const { outcome } = await propose({ commands: [command], idempotencyKey: null, timeoutMs });
-  // Everything that was attached before the revocation is executed here, and nothing can be attached after it.
-  const isDone = await within(clock, deadlineMs - clock.monotonicMs(), expiry.deleteAllKeys(lease)).catch((error: unknown) => {
-    // The revocation is committed, so the client must not get an error that says that nothing was proposed.
+  // Everything that was attached before the revocation is executed here, and nothing can be
+  // attached after it.
+  const isDone = await within(
+    clock,
+    deadlineMs - clock.monotonicMs(),
+    expiry.deleteAllKeys(lease),
+  ).catch((error: unknown) => {
+    // The revocation is committed, so the client must not get an error that says that nothing was
+    // proposed.
     if (error instanceof EpoxyError) return null;
     throw error;
   });
-  if (isDone === null) throw new EpoxyError("outcomeUnknown", "the lease has ended, and its last keys are still being deleted");
+  if (isDone === null)
+    throw new EpoxyError(
+      "outcomeUnknown",
+      "the lease has ended, and its last keys are still being deleted",
+    );
   return outcome.kind === "results" && outcome.results[0]?.kind === "leaseEnded";
 }
 
 /** Steps 29 and 29a. */
-async function releaseLease(parts: Dependencies, input: Parameters<Replica["releaseLease"]>[0]): Promise<boolean> {
+async function releaseLease(
+  parts: Dependencies,
+  input: Parameters<Replica["releaseLease"]>[0],
+): Promise<boolean> {
   const { lease: id, keepShort = false, timeoutMs } = input;
   if (!isForKey(id)) return false;
   parts.cluster.assertSupportsLeases();
-  if (keepShort && !parts.watch.areShortScarce() && !isLongTtl((await lease(parts, id))?.ttlMs ?? 0, parts.limits)) return false;
+  if (
+    keepShort &&
+    !parts.watch.areShortScarce() &&
+    !isLongTtl((await lease(parts, id))?.ttlMs ?? 0, parts.limits)
+  )
+    return false;
   return (await releaseIfUnused(parts, [{ lease: id }], timeoutMs)) > 0;
 }
 
@@ -141,16 +196,25 @@ async function lease(parts: Dependencies, id: LeaseId): Promise<Lease | null> {
   return asLease(parts, id, state ?? null);
 }
 
-function asLease({ expiryClock, watch }: Dependencies, id: LeaseId, state: LeaseState | null): Lease | null {
+function asLease(
+  { expiryClock, watch }: Dependencies,
+  id: LeaseId,
+  state: LeaseState | null,
+): Lease | null {
   if (state === null || isEnded(state)) return null;
   const found = watch.live.get(id);
   const isKnown = found !== undefined && found.renewals === state.renewals;
-  // A renewal that was just seen has `upperBoundMs` as its timestamp, which can be ahead of `elapsedMs`.
+  // A renewal that was just seen has `upperBoundMs` as its timestamp, which can be ahead of
+  // `elapsedMs`.
   const idleMs = isKnown ? Math.max(0, expiryClock.elapsedMs() - found.sinceMs) : 0;
   return { id, ttlMs: state.ttlMs, leftMs: Math.max(0, state.ttlMs - idleMs) };
 }
 
-async function leases(parts: Dependencies, after: LeaseId | null, limit: number): ReturnType<Replica["leases"]> {
+async function leases(
+  parts: Dependencies,
+  after: LeaseId | null,
+  limit: number,
+): ReturnType<Replica["leases"]> {
   const { store, cluster } = parts;
   cluster.assertSupportsLeases();
   await cluster.assertHasData();

@@ -1,6 +1,7 @@
 /**
- * Refuses lease commands that a datacenter's store would not execute. Once committed, such an instance blocks every instance that depends
- * on it there, and the next change of epoch, so it must not be proposed.
+ * Refuses lease commands that a datacenter's store would not execute. Once committed, such an
+ * instance blocks every instance that depends on it there, and the next change of epoch, so it must
+ * not be proposed.
  */
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { Command } from "../../protocol/types.ts";
@@ -27,18 +28,29 @@ export async function refuseUnstorableLeases(
 }
 
 /**
- * The peer is already blocked on an existing lease. Refusing to renew or revoke it would only hurt its holder, or keep its keys forever.
+ * The peer is already blocked on an existing lease. Refusing to renew or revoke it would only hurt
+ * its holder, or keep its keys forever.
  */
-async function maintainsExistingLeases(store: Ports["store"], commands: readonly Command[]): Promise<boolean> {
+async function maintainsExistingLeases(
+  store: Ports["store"],
+  commands: readonly Command[],
+): Promise<boolean> {
   if (commands.every(({ kind }) => kind === "deleteLeased")) return true;
   const leases = commands.flatMap((command) =>
-    command.kind === "renewLease" || command.kind === "endLease" || command.kind === "releaseLease" ? [command.lease] : [],
+    command.kind === "renewLease" || command.kind === "endLease" || command.kind === "releaseLease"
+      ? [command.lease]
+      : [],
   );
   // Renewals of several clients share a proposal, so one expired lease must not fail the others.
-  return leases.length === commands.length && (await store.read("lease", leases)).some((lease) => lease !== null);
+  return (
+    leases.length === commands.length &&
+    (await store.read("lease", leases)).some((lease) => lease !== null)
+  );
 }
 
 /** `reason` lets clients tell this from a transient outage: it lasts until an operator acts. */
 function refusal(problem: string): EpoxyError {
-  return new EpoxyError("notReady", `${problem} Nothing was proposed.`, { reason: "redisPermissions" });
+  return new EpoxyError("notReady", `${problem} Nothing was proposed.`, {
+    reason: "redisPermissions",
+  });
 }

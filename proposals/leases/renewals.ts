@@ -3,7 +3,10 @@ import type { Command, CommandResult, LeaseId } from "../../protocol/types.ts";
 import type { Propose } from "../api.ts";
 import type { Ports } from "../ports.ts";
 
-/** Batches the renewals that arrive close together. They commute, so the instance commits in one round trip. */
+/**
+ * Batches the renewals that arrive close together. They commute, so the instance commits in one
+ * round trip.
+ */
 export type Renewals = {
   /** The result of the `renewLease` command. @throws what `propose` throws */
   renew(lease: LeaseId): Promise<CommandResult | undefined>;
@@ -14,24 +17,40 @@ type Dependencies = Pick<Ports, "clock" | "limits"> & {
   readonly stopIfInvariantViolated: (error: unknown) => void;
 };
 
-type Request = { readonly resolve: (result: CommandResult | undefined) => void; readonly reject: (error: unknown) => void };
+type Request = {
+  readonly resolve: (result: CommandResult | undefined) => void;
+  readonly reject: (error: unknown) => void;
+};
 
-export function createRenewals({ clock, limits, propose, stopIfInvariantViolated }: Dependencies): Renewals {
+export function createRenewals({
+  clock,
+  limits,
+  propose,
+  stopIfInvariantViolated,
+}: Dependencies): Renewals {
   const queued = new Map<LeaseId, Request[]>();
 
   function flush(): void {
     const all = [...queued];
     queued.clear();
-    for (let at = 0; at < all.length; at += fixedLimits.commandsMax) void proposeBatch(all.slice(at, at + fixedLimits.commandsMax));
+    for (let at = 0; at < all.length; at += fixedLimits.commandsMax)
+      void proposeBatch(all.slice(at, at + fixedLimits.commandsMax));
   }
 
   /** Never rejects. */
-  async function proposeBatch(batch: readonly (readonly [LeaseId, readonly Request[]])[]): Promise<void> {
+  async function proposeBatch(
+    batch: readonly (readonly [LeaseId, readonly Request[]])[],
+  ): Promise<void> {
     try {
       const commands = batch.map(([lease]): Command => ({ kind: "renewLease", lease }));
-      const { outcome } = await propose({ commands, idempotencyKey: null, timeoutMs: fixedLimits.timeoutDefaultMs });
+      const { outcome } = await propose({
+        commands,
+        idempotencyKey: null,
+        timeoutMs: fixedLimits.timeoutDefaultMs,
+      });
       const results = outcome.kind === "results" ? outcome.results : [];
-      for (const [i, [, requests]] of batch.entries()) for (const { resolve } of requests) resolve(results[i]);
+      for (const [i, [, requests]] of batch.entries())
+        for (const { resolve } of requests) resolve(results[i]);
     } catch (error) {
       stopIfInvariantViolated(error);
       for (const [, requests] of batch) for (const { reject } of requests) reject(error);

@@ -6,23 +6,33 @@ import type { KeyCounts } from "./key-counts.ts";
 import type { LeaseWatch } from "./lease-watch.ts";
 import { isForKey } from "./unused.ts";
 
-/** Reconciles the leases that this process knows with its store, which other processes also write. spec/LEASES.md step 10. */
+/**
+ * Reconciles the leases that this process knows with its store, which other processes also write.
+ * spec/LEASES.md step 10.
+ */
 export type LeaseScan = {
-  /** Step 10a: drops all timers when the role changes, because the data that they came from may be replaced or unverified. */
+  /**
+   * Step 10a: drops all timers when the role changes, because the data that they came from may be
+   * replaced or unverified.
+   */
   resetOnRoleChange(): void;
   /**
-   * Scans all leases and then the leases of all attached keys, a page at a time. This finds leases that another process granted or ended,
-   * and those that existed before this process started.
+   * Scans all leases and then the leases of all attached keys, a page at a time. This finds leases
+   * that another process granted or ended, and those that existed before this process started.
    */
   scanNext(): Promise<void>;
-  /** Step 30: some of the long or scarce leases for one key of which the last scan found no key. Each is returned once for a scan. */
+  /**
+   * Step 30: some of the long or scarce leases for one key of which the last scan found no key.
+   * Each is returned once for a scan.
+   */
   takeKeyless(count: number): LeaseId[];
   /** Reads the records of the leases that this process does not know yet. */
   loadUnknown(leases: ReadonlySet<LeaseId>): Promise<void>;
   /**
-   * Whether the cluster has `max` long leases, or as many of the others. The count in memory includes leases that another
-   * process has removed since the last scan, so at the limit one page of them is checked against the store. Live leases move to the back,
-   * and the next call checks the next page.
+   * Whether the cluster has `max` long leases, or as many of the others. The count in memory
+   * includes leases that another process has removed since the last scan, so at the limit one page
+   * of them is checked against the store. Live leases move to the back, and the next call checks
+   * the next page.
    */
   isAtLeaseLimit(isLong: boolean, max: number): Promise<boolean>;
 };
@@ -67,7 +77,9 @@ export function createLeaseScan(parts: Dependencies): LeaseScan {
       for (let pages = 0; pages < (isFirst ? limits.leasePagesFirst : 1); pages++) {
         const phase: Cursor["phase"] = cursor.phase;
         const page: Page<LeaseId> = { after: cursor.after, limit: limits.pageEntriesMax };
-        const ids = (await (phase === "leases" ? store.recordIds("lease", page) : store.leasesOfKeys(page))) as LeaseId[];
+        const ids = (await (phase === "leases"
+          ? store.recordIds("lease", page)
+          : store.leasesOfKeys(page))) as LeaseId[];
         const leases = new Set(ids);
         for (const id of leases) unseen.delete(id);
         await loadUnknown(parts, leases);
@@ -75,7 +87,9 @@ export function createLeaseScan(parts: Dependencies): LeaseScan {
         if (ids.length === page.limit && last !== undefined) cursor = { phase, after: last };
         else if (phase === "leases") {
           for (const id of unseen) if (watch.live.has(id)) watch.markMissing(id);
-          const swept = watch.areShortScarce() ? [watch.live.keys()] : [...watch.longByShard.values()];
+          const swept = watch.areShortScarce()
+            ? [watch.live.keys()]
+            : [...watch.longByShard.values()];
           unseen = new Set(swept.flatMap((some) => [...some].filter(isForKey)));
           keyCounts.retain(watch.live);
           cursor = { phase: "keys", after: null };
@@ -95,7 +109,10 @@ export function createLeaseScan(parts: Dependencies): LeaseScan {
   };
 }
 
-async function loadUnknown({ store, watch }: Dependencies, leases: ReadonlySet<LeaseId>): Promise<void> {
+async function loadUnknown(
+  { store, watch }: Dependencies,
+  leases: ReadonlySet<LeaseId>,
+): Promise<void> {
   const unknown = [...leases].filter((id) => !watch.live.has(id) && !watch.ended.has(id));
   if (unknown.length === 0) return;
   for (const [i, state] of (await store.read("lease", unknown)).entries()) {
@@ -105,10 +122,15 @@ async function loadUnknown({ store, watch }: Dependencies, leases: ReadonlySet<L
   }
 }
 
-async function isAtLeaseLimit({ store, limits, watch }: Dependencies, isLong: boolean, max: number): Promise<boolean> {
+async function isAtLeaseLimit(
+  { store, limits, watch }: Dependencies,
+  isLong: boolean,
+  max: number,
+): Promise<boolean> {
   if (watch.count(isLong) < max) return false;
   const page: LeaseId[] = [];
-  for (const [id, { ttlMs }] of watch.live) if (isLongTtl(ttlMs, limits) === isLong && page.push(id) === limits.pageEntriesMax) break;
+  for (const [id, { ttlMs }] of watch.live)
+    if (isLongTtl(ttlMs, limits) === isLong && page.push(id) === limits.pageEntriesMax) break;
   const states = await store.read("lease", page);
   for (const [i, id] of page.entries()) {
     if (!watch.live.has(id)) continue;

@@ -1,4 +1,7 @@
-/** Makes room for the snapshot of a member that was left behind, by deleting the log that it no longer needs (TRUNCATION step 6a). */
+/**
+ * Makes room for the snapshot of a member that was left behind, by deleting the log that it no
+ * longer needs (TRUNCATION step 6a).
+ */
 import { unregister } from "../../protocol/conflict-index.ts";
 import { covers, minFrontier } from "../../protocol/frontier.ts";
 import { instanceName } from "../../protocol/ids.ts";
@@ -13,8 +16,15 @@ import { assertCurrentTransfer } from "./transfer-state.ts";
 /** `epoch` is that of the discarded data. */
 type Discard = { readonly transferId: number; readonly epoch: number; readonly floor: Frontier };
 
-export async function discardLog(ctx: Context, source: ReplicaId, transferId: number): Promise<void> {
-  const [[ends], [resync]] = await Promise.all([ctx.store.read("ends", [""]), ctx.store.read("resync", [""])]);
+export async function discardLog(
+  ctx: Context,
+  source: ReplicaId,
+  transferId: number,
+): Promise<void> {
+  const [[ends], [resync]] = await Promise.all([
+    ctx.store.read("ends", [""]),
+    ctx.store.read("resync", [""]),
+  ]);
   if (ends?.differed == null || resync?.transfer == null) return;
   const { epoch } = ends.differed;
   await fetchReports(ctx, source);
@@ -40,12 +50,21 @@ export async function discardLog(ctx: Context, source: ReplicaId, transferId: nu
 }
 
 /** Deletes those of the instances that are below the floor, or Commits of a later epoch. */
-async function dropPage(ctx: Context, { transferId, epoch, floor }: Discard, ids: readonly InstanceId[]): Promise<void> {
-  const records = (await ctx.store.read("instance", ids.map(instanceName))).flatMap((record): InstanceRecord[] => (record ? [record] : []));
+async function dropPage(
+  ctx: Context,
+  { transferId, epoch, floor }: Discard,
+  ids: readonly InstanceId[],
+): Promise<void> {
+  const records = (await ctx.store.read("instance", ids.map(instanceName))).flatMap(
+    (record): InstanceRecord[] => (record ? [record] : []),
+  );
   const truncated = records.filter(({ id }) => covers(floor, id));
-  const later = records.filter((record) => !covers(floor, record.id) && record.phase === "committed" && record.epoch > epoch);
+  const later = records.filter(
+    (record) => !covers(floor, record.id) && record.phase === "committed" && record.epoch > epoch,
+  );
   if (truncated.length + later.length === 0) return;
-  // Indexes go first, because they are found by the records. The stored floor only grows, so that needs no fence.
+  // Indexes go first, because they are found by the records. The stored floor only grows, so that
+  // needs no fence.
   await dropIdleIndexes(ctx, footprintsOf(truncated), floor);
   const laterIds = new Set(later.map(({ id }) => id));
   const footprints = footprintsOf(later);
@@ -53,7 +72,8 @@ async function dropPage(ctx: Context, { transferId, epoch, floor }: Discard, ids
     assertCurrentTransfer(tx, transferId);
     tx.need(() => footprints.map((id) => ({ kind: "index", id })));
     for (const footprint of footprints) applyWrites(tx, unregister(tx, footprint, laterIds, floor));
-    for (const { id } of [...truncated, ...later]) tx.put({ kind: "instance", id: instanceName(id), record: null });
+    for (const { id } of [...truncated, ...later])
+      tx.put({ kind: "instance", id: instanceName(id), record: null });
   });
   await dropIdleIndexes(ctx, footprints, floor);
 }

@@ -1,16 +1,34 @@
-/** Compares the members' digests at the end of an epoch, before a learner may vote (RECONFIGURE steps 10a and 10b). */
+/**
+ * Compares the members' digests at the end of an epoch, before a learner may vote
+ * (RECONFIGURE steps 10a and 10b).
+ */
 import { isVoter } from "../../protocol/chain.ts";
-import { asDigest, compareEndDigests, type DigestComparison, digestAtEnd, endPosition } from "../../protocol/epoch-end.ts";
+import {
+  asDigest,
+  compareEndDigests,
+  type DigestComparison,
+  digestAtEnd,
+  endPosition,
+} from "../../protocol/epoch-end.ts";
 import type { PeerReply } from "../../protocol/messages.ts";
 import type { Epoch, ReplicaId } from "../../protocol/types.ts";
 import { type Context, requireIdentity, votersOf } from "../core/context.ts";
 import { about } from "../core/log-subject.ts";
-import { type QuorumCall, type QuorumCallInput, type Replies, startQuorumCall } from "../core/quorum-call.ts";
+import {
+  type QuorumCall,
+  type QuorumCallInput,
+  type Replies,
+  startQuorumCall,
+} from "../core/quorum-call.ts";
 import { within } from "../timers.ts";
 
-/** Replies with the digest at the end of `epoch`. Waits briefly if this replica is still draining that epoch. */
+/**
+ * Replies with the digest at the end of `epoch`. Waits briefly if this replica is still draining
+ * that epoch.
+ */
 export async function handleEndDigest(ctx: Context, epoch: Epoch): Promise<PeerReply> {
-  // The incremental digest does not show a loss. Unlike notReady, this code is final, so a learner does not wait.
+  // The incremental digest does not show a loss. Unlike notReady, this code is final, so a learner
+  // does not wait.
   const loss = ctx.votingGuard.lossProblem();
   if (loss !== null) return { kind: "refused", code: "notFound", message: loss };
   const untilMs = ctx.clock.monotonicMs() + ctx.limits.epochEndWaitMs;
@@ -19,27 +37,44 @@ export async function handleEndDigest(ctx: Context, epoch: Epoch): Promise<PeerR
     const [replica] = await ctx.store.read("replica", [""]);
     const [ends] = await ctx.store.read("ends", [""]);
     const digest = digestAtEnd(ends ?? null, epoch);
-    if (digest !== null) return { kind: "snapshotChangesOk", changes: [], position: digest, executed: null };
+    if (digest !== null)
+      return { kind: "snapshotChangesOk", changes: [], position: digest, executed: null };
     if ((replica?.epoch ?? 0) > epoch)
-      return { kind: "refused", code: "notFound", message: `this replica does not know the digest at the end of epoch ${epoch}` };
+      return {
+        kind: "refused",
+        code: "notFound",
+        message: `this replica does not know the digest at the end of epoch ${epoch}`,
+      };
     if (ctx.clock.monotonicMs() >= untilMs || ctx.stop.signal.aborted)
-      return { kind: "refused", code: "notReady", message: `epoch ${epoch} has not ended at this replica yet` };
+      return {
+        kind: "refused",
+        code: "notReady",
+        message: `epoch ${epoch} has not ended at this replica yet`,
+      };
     await ctx.clock.sleep(ctx.limits.epochEndPollMs, ctx.stop.signal);
   }
 }
 
 export type EndDigestCall = {
-  /** Compares this replica's digest with those of the voters. Waits a limited time for their replies. */
+  /**
+   * Compares this replica's digest with those of the voters. Waits a limited time for their
+   * replies.
+   */
   compareWith(own: string): Promise<DigestComparison>;
   stop(): void;
 };
 
-/** Requests the digests of the voters of `epoch`. The replies usually arrive while this replica is still draining the epoch. */
+/**
+ * Requests the digests of the voters of `epoch`. The replies usually arrive while this replica is
+ * still draining the epoch.
+ */
 export function requestEndDigests(ctx: Context, epoch: Epoch): EndDigestCall {
   const { voters } = votersOf(ctx, epoch);
   let digest: string | null = null;
   const compare = (replies: Replies, isLast: boolean): DigestComparison =>
-    digest === null ? { kind: "open" } : compareEndDigests({ voters, own: digest, digests: digestsOf(replies), isLast });
+    digest === null
+      ? { kind: "open" }
+      : compareEndDigests({ voters, own: digest, digests: digestsOf(replies), isLast });
   const call = startDigestCall<DigestComparison>(ctx, epoch, {
     to: voters,
     timeoutMs: ctx.limits.epochEndRetryMsMax,
@@ -60,11 +95,22 @@ export function requestEndDigests(ctx: Context, epoch: Epoch): EndDigestCall {
   };
 }
 
-function startDigestCall<T>(ctx: Context, epoch: Epoch, input: Pick<QuorumCallInput<T>, "to" | "timeoutMs" | "conclude">): QuorumCall<T> {
-  return startQuorumCall(ctx, { ...input, request: { kind: "snapshotChanges", after: endPosition(epoch) }, shouldRetry: isNotYet });
+function startDigestCall<T>(
+  ctx: Context,
+  epoch: Epoch,
+  input: Pick<QuorumCallInput<T>, "to" | "timeoutMs" | "conclude">,
+): QuorumCall<T> {
+  return startQuorumCall(ctx, {
+    ...input,
+    request: { kind: "snapshotChanges", after: endPosition(epoch) },
+    shouldRetry: isNotYet,
+  });
 }
 
-/** Whether the peer may have the digest soon. Any other reply without a digest is final, as from a build without digests. */
+/**
+ * Whether the peer may have the digest soon. Any other reply without a digest is final, as from a
+ * build without digests.
+ */
 function isNotYet(reply: PeerReply): boolean {
   return reply.kind === "notVoting" || (reply.kind === "refused" && reply.code === "notReady");
 }
@@ -72,14 +118,16 @@ function isNotYet(reply: PeerReply): boolean {
 function digestsOf(replies: Replies): Map<ReplicaId, string | null> {
   const digests = new Map<ReplicaId, string | null>();
   for (const [id, reply] of replies) {
-    if (!isNotYet(reply)) digests.set(id, reply.kind === "snapshotChangesOk" ? asDigest(reply.position) : null);
+    if (!isNotYet(reply))
+      digests.set(id, reply.kind === "snapshotChangesOk" ? asDigest(reply.position) : null);
   }
   return digests;
 }
 
 /**
- * Checks this voter against the other voters of `epoch`, in the background. If they have diverged, all of them already vote, and no process
- * can tell which is right. So this only alerts an operator, through the log and a metric.
+ * Checks this voter against the other voters of `epoch`, in the background. If they have diverged,
+ * all of them already vote, and no process can tell which is right. So this only alerts an
+ * operator, through the log and a metric.
  */
 export async function compareWithVoters(ctx: Context, epoch: Epoch, own: string): Promise<void> {
   const { self } = requireIdentity(ctx);
@@ -94,7 +142,12 @@ export async function compareWithVoters(ctx: Context, epoch: Epoch, own: string)
   call.stop();
   const digests = digestsOf(call.replies);
   const different = others.filter((id) => (digests.get(id) ?? own) !== own);
-  const outcome = different.length > 0 ? "differs" : [...digests.values()].some((digest) => digest !== null) ? "same" : "unknown";
+  const outcome =
+    different.length > 0
+      ? "differs"
+      : [...digests.values()].some((digest) => digest !== null)
+        ? "same"
+        : "unknown";
   ctx.meter.count("epoxy_digests_compared_total", { with: "voters", outcome });
   if (different.length === 0) return;
   about(ctx.log, { epoch }).error(

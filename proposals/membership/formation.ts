@@ -5,7 +5,10 @@ import type { Context } from "../core/context.ts";
 
 type Method = (...args: never[]) => Promise<unknown>;
 
-/** The same methods, which fail with notReady while the cluster is being formed, or after a loss of records. The members key is changed without them. */
+/**
+ * The same methods, which fail with notReady while the cluster is being formed, or after a loss of
+ * records. The members key is changed without them.
+ */
 export function whileServing<Methods extends Record<string, Method>>(
   { identity, votingGuard }: Pick<Context, "identity" | "votingGuard">,
   methods: Methods,
@@ -13,10 +16,16 @@ export function whileServing<Methods extends Record<string, Method>>(
   const guarded =
     (method: Method): Method =>
     (...args) => {
-      const problem = isForming(identity.chain) ? formingProblem(identity.chain) : votingGuard.lossProblem();
-      return problem === null ? method(...args) : Promise.reject(new EpoxyError("notReady", problem));
+      const problem = isForming(identity.chain)
+        ? formingProblem(identity.chain)
+        : votingGuard.lossProblem();
+      return problem === null
+        ? method(...args)
+        : Promise.reject(new EpoxyError("notReady", problem));
     };
-  return Object.fromEntries(Object.entries(methods).map(([name, method]) => [name, guarded(method)])) as Methods;
+  return Object.fromEntries(
+    Object.entries(methods).map(([name, method]) => [name, guarded(method)]),
+  ) as Methods;
 }
 
 export function formingProblem(chain: Chain): string {

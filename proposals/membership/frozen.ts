@@ -14,12 +14,18 @@ export type FrozenEpochMonitor = {
   update(): void;
   /** How long this replica's epoch has been frozen, and why, for metrics and `epoxy doctor`. */
   report(): FrozenEpoch | null;
-  /** Ends an epoch that stays frozen. Takeovers are staggered: each voter waits a second longer than the previous one. */
+  /**
+   * Ends an epoch that stays frozen. Takeovers are staggered: each voter waits a second longer than
+   * the previous one.
+   */
   takeOverIfDue(): Promise<void>;
 };
 
 export function createFrozenEpochMonitor(ctx: Context): FrozenEpochMonitor {
-  let seen: { readonly epoch: Epoch | null; readonly sinceMs: number } = { epoch: null, sinceMs: 0 };
+  let seen: { readonly epoch: Epoch | null; readonly sinceMs: number } = {
+    epoch: null,
+    sinceMs: 0,
+  };
   /** Since when this voter has waited for another one to close the epoch. */
   let waitingSinceMs: number | null = null;
   return {
@@ -30,7 +36,11 @@ export function createFrozenEpochMonitor(ctx: Context): FrozenEpochMonitor {
     report() {
       const epoch = endingEpoch(ctx);
       if (epoch === null) return null;
-      return { epoch, sinceMs: epoch === seen.epoch ? ctx.clock.monotonicMs() - seen.sinceMs : 0, cause: causeOf(ctx, epoch) };
+      return {
+        epoch,
+        sinceMs: epoch === seen.epoch ? ctx.clock.monotonicMs() - seen.sinceMs : 0,
+        cause: causeOf(ctx, epoch),
+      };
     },
     async takeOverIfDue() {
       const { replica, chain } = ctx.identity;
@@ -54,7 +64,10 @@ export function createFrozenEpochMonitor(ctx: Context): FrozenEpochMonitor {
   };
 }
 
-/** A replica that missed the freeze and has learned of the next epoch counts too: it is stuck in the same way until it has drained. */
+/**
+ * A replica that missed the freeze and has learned of the next epoch counts too: it is stuck in the
+ * same way until it has drained.
+ */
 function endingEpoch(ctx: Context): Epoch | null {
   const { replica, chain } = ctx.identity;
   if (replica === null || isReceivingSnapshot(replica) || ownStatus(ctx) === "removed") return null;
@@ -64,8 +77,10 @@ function endingEpoch(ctx: Context): Epoch | null {
 function causeOf(ctx: Context, epoch: Epoch): string | null {
   const suspension = ctx.votingGuard.suspension();
   if (suspension !== null) return suspension;
-  if (linkOf(ctx.identity.chain, epoch + 1) === null) return quorumReachable(ctx) ? null : "too few voters can be reached to close it";
+  if (linkOf(ctx.identity.chain, epoch + 1) === null)
+    return quorumReachable(ctx) ? null : "too few voters can be reached to close it";
   const oldest = ctx.unexecuted.oldest();
-  if (oldest === null) return "the next epoch is decided, but not all instances of this one are committed here";
+  if (oldest === null)
+    return "the next epoch is decided, but not all instances of this one are committed here";
   return `instance ${instanceName(oldest.id)} must execute first${oldest.cause === null ? "" : `: ${oldest.cause}`}`;
 }

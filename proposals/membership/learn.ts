@@ -1,6 +1,6 @@
 /**
- * The learner's side of a snapshot transfer (RECONFIGURE step 3). A cursor and a record in the store track the progress. Storing a page is
- * idempotent.
+ * The learner's side of a snapshot transfer (RECONFIGURE step 3). A cursor and a record in the
+ * store track the progress. Storing a page is idempotent.
  */
 
 import { linkOf, NO_PROGRESS } from "../../protocol/chain.ts";
@@ -13,9 +13,22 @@ import { ENDED_LEASE, isEnded, isLaterLease } from "../../protocol/leases.ts";
 import type { PeerReplyOf } from "../../protocol/messages.ts";
 import { boundary, idsOf, inSettled, makeSettled } from "../../protocol/settled.ts";
 import { boundsLog } from "../../protocol/truncation.ts";
-import type { Epoch, Frontier, InstanceId, ReplicaId, TransferRecord, Write } from "../../protocol/types.ts";
+import type {
+  Epoch,
+  Frontier,
+  InstanceId,
+  ReplicaId,
+  TransferRecord,
+  Write,
+} from "../../protocol/types.ts";
 import type { LearnPage, Replica } from "../api.ts";
-import { allOpen, applyWrites, assertNoLoss, type Context, requireIdentity } from "../core/context.ts";
+import {
+  allOpen,
+  applyWrites,
+  assertNoLoss,
+  type Context,
+  requireIdentity,
+} from "../core/context.ts";
 import { loadIdentity } from "../core/identity.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { about } from "../core/log-subject.ts";
@@ -27,13 +40,26 @@ import { backfillLog, storeCommits } from "./backfill.ts";
 import { clearChanges } from "./clear-changes.ts";
 import { discardLog } from "./discard-log.ts";
 import { loadMembers } from "./members.ts";
-import { fetchInstances, type Prefetch, pageAfter, prefetchPage, requestFrom, requestReply } from "./snapshot-requests.ts";
-import { allocateTransferId, assertCurrentTransfer, countPage, getTransfer } from "./transfer-state.ts";
+import {
+  fetchInstances,
+  type Prefetch,
+  pageAfter,
+  prefetchPage,
+  requestFrom,
+  requestReply,
+} from "./snapshot-requests.ts";
+import {
+  allocateTransferId,
+  assertCurrentTransfer,
+  countPage,
+  getTransfer,
+} from "./transfer-state.ts";
 
 /**
- * The progress of a transfer. `copy` is its id. Changes up to `position` are applied. `pages` counts the record pages since changes were
- * last applied. `after`, the last name received, is set only by older builds. Temporal stores cursors, so that name now lives in the record
- * `copied`. To an older build, "" means the first page.
+ * The progress of a transfer. `copy` is its id. Changes up to `position` are applied. `pages`
+ * counts the record pages since changes were last applied. `after`, the last name received, is set
+ * only by older builds. Temporal stores cursors, so that name now lives in the record `copied`. To
+ * an older build, "" means the first page.
  */
 type Cursor = { readonly copy: number; readonly position: string } & (
   | { readonly stage: "records"; readonly after: string; readonly pages: number }
@@ -56,7 +82,11 @@ type PageRequest = Parameters<Learner["learnPage"]>[0] & { readonly driver: stri
 /** Transfers one page from `source`. A transfer must continue at the source where it started. */
 async function learnPage(ctx: Context, prefetch: Prefetch, input: PageRequest): Promise<LearnPage> {
   // A process that has just started writes nothing until the voters have verified its storage.
-  for (let waits = 0; ctx.votingGuard.unverifiedStorage !== null && waits < VERIFY_POLLS_MAX; waits++)
+  for (
+    let waits = 0;
+    ctx.votingGuard.unverifiedStorage !== null && waits < VERIFY_POLLS_MAX;
+    waits++
+  )
     await ctx.clock.sleep(VERIFY_POLL_MS, ctx.stop.signal);
   // Another process may have discarded a complete snapshot.
   await loadIdentity(ctx);
@@ -69,17 +99,22 @@ async function learnPage(ctx: Context, prefetch: Prefetch, input: PageRequest): 
 }
 
 /**
- * Starts a transfer from empty state, since another source may have executed commuting commands in another order. The transfer id is a slot
- * of this replica that no instance ever uses. It fences off late pages of an older transfer.
+ * Starts a transfer from empty state, since another source may have executed commuting commands in
+ * another order. The transfer id is a slot of this replica that no instance ever uses. It fences
+ * off late pages of an older transfer.
  */
 async function beginTransfer(ctx: Context, { source, driver }: PageRequest): Promise<LearnPage> {
   const transferId = await ctx.store.transact((tx) => {
     const replica = tx.get("replica", "");
-    const isComplete = tx.get("progress", "") !== null || (replica !== null && !isReceivingSnapshot(replica));
+    const isComplete =
+      tx.get("progress", "") !== null || (replica !== null && !isReceivingSnapshot(replica));
     if (isComplete) return null;
     // TRUNCATION step 6: two drivers would cancel each other's transfers for ever.
     if ((tx.get("resync", "")?.transfer?.driver ?? null) !== driver)
-      throw new EpoxyError("notReady", "a server of this datacenter is already transferring a snapshot");
+      throw new EpoxyError(
+        "notReady",
+        "a server of this datacenter is already transferring a snapshot",
+      );
     return allocateTransferId(tx);
   });
   if (transferId === null) {
@@ -94,20 +129,38 @@ async function beginTransfer(ctx: Context, { source, driver }: PageRequest): Pro
   await clearChanges(ctx, transferId);
   await discardLog(ctx, source, transferId);
   await clearState(ctx, transferId);
-  const { position } = await requestReply(ctx, source, { kind: "snapshotChanges", after: "" }, "snapshotChangesOk");
-  return { cursor: encode({ copy: transferId, stage: "records", position, after: "", pages: 0 }), copied: 0, done: false };
+  const { position } = await requestReply(
+    ctx,
+    source,
+    { kind: "snapshotChanges", after: "" },
+    "snapshotChangesOk",
+  );
+  return {
+    cursor: encode({ copy: transferId, stage: "records", position, after: "", pages: 0 }),
+    copied: 0,
+    done: false,
+  };
 }
 
 async function clearState(ctx: Context, transferId: number): Promise<void> {
-  // With a cursor, since a scan from the start would step over all deleted rows in PostgreSQL. The last pass confirms that nothing is left.
+  // With a cursor, since a scan from the start would step over all deleted rows in PostgreSQL. The
+  // last pass confirms that nothing is left.
   for (let after: string | null = null; ; ) {
-    const entries: StateEntry[] = await ctx.store.scanState({ after, limit: ctx.limits.pageEntriesMax });
+    const entries: StateEntry[] = await ctx.store.scanState({
+      after,
+      limit: ctx.limits.pageEntriesMax,
+    });
     if (entries.length === 0 && after === null) break;
     // Attachments sort last, and are deleted with their keys.
     if (after === null && entries[0]?.ref === null)
-      throw new EpoxyError("notReady", "this store has lost the keys of a lease: empty it, then run epoxy members rejoin");
+      throw new EpoxyError(
+        "notReady",
+        "this store has lost the keys of a lease: empty it, then run epoxy members rejoin",
+      );
     after = entries.at(-1)?.cursor ?? null;
-    const writes = entries.flatMap(({ ref }): Write[] => (ref === null ? [] : [{ ...ref, record: null } as Write]));
+    const writes = entries.flatMap(({ ref }): Write[] =>
+      ref === null ? [] : [{ ...ref, record: null } as Write],
+    );
     await ctx.store.transact((tx) => {
       assertCurrentTransfer(tx, transferId);
       tx.need(() => writes);
@@ -129,7 +182,8 @@ async function clearState(ctx: Context, transferId: number): Promise<void> {
 
 function markExecuted(tx: Transaction, id: InstanceId, executed: boolean): void {
   const record = getInstance(tx, id);
-  if (record?.phase === "committed" && record.executed !== executed) tx.put(putInstance({ ...record, executed }));
+  if (record?.phase === "committed" && record.executed !== executed)
+    tx.put(putInstance({ ...record, executed }));
 }
 
 function encode(cursor: Cursor): string {
@@ -137,7 +191,10 @@ function encode(cursor: Cursor): string {
   return Buffer.from(JSON.stringify(nameless), "latin1").toString("base64");
 }
 
-/** The name up to which this transfer has all records: the cursor's or the store's, whichever is further. */
+/**
+ * The name up to which this transfer has all records: the cursor's or the store's, whichever is
+ * further.
+ */
 function receivedUpTo(cursor: Cursor, transfer: TransferRecord | null): string {
   const after = cursor.stage === "records" ? cursor.after : "";
   return transfer?.copy === cursor.copy && transfer.upTo > after ? transfer.upTo : after;
@@ -145,7 +202,12 @@ function receivedUpTo(cursor: Cursor, transfer: TransferRecord | null): string {
 
 type RecordsCursor = Cursor & { readonly stage: "records" };
 
-async function transferRecords(ctx: Context, prefetch: Prefetch, source: ReplicaId, given: RecordsCursor): Promise<LearnPage> {
+async function transferRecords(
+  ctx: Context,
+  prefetch: Prefetch,
+  source: ReplicaId,
+  given: RecordsCursor,
+): Promise<LearnPage> {
   const [transfer = null] = await ctx.store.read("copied", [""]);
   const cursor = { ...given, after: receivedUpTo(given, transfer) };
   const { writes, cursor: next } = await pageAfter(ctx, prefetch, source, cursor);
@@ -153,7 +215,11 @@ async function transferRecords(ctx: Context, prefetch: Prefetch, source: Replica
   await storePage(ctx, { ...cursor, after: next ?? cursor.after }, writes);
   const { copy: transferId, position, pages } = cursor;
   return {
-    cursor: encode(next === null ? { copy: transferId, stage: "changes", position } : { ...cursor, pages: pages + 1 }),
+    cursor: encode(
+      next === null
+        ? { copy: transferId, stage: "changes", position }
+        : { ...cursor, pages: pages + 1 },
+    ),
     copied: writes.length,
     done: false,
   };
@@ -164,26 +230,46 @@ async function storePage(ctx: Context, cursor: Cursor, writes: readonly Write[])
   const { copy: transferId } = cursor;
   return ctx.store.transact((tx) => {
     assertCurrentTransfer(tx, transferId);
-    // All records are loaded together. Otherwise the step would run again for each record that is not in memory.
+    // All records are loaded together. Otherwise the step would run again for each record that is
+    // not in memory.
     tx.need(() => writes);
     for (const write of writes) if (isNewer(write, tx)) tx.put(asReceived(write));
-    tx.put({ kind: "copied", id: "", record: { copy: transferId, upTo: receivedUpTo(cursor, tx.get("copied", "")) } });
+    tx.put({
+      kind: "copied",
+      id: "",
+      record: { copy: transferId, upTo: receivedUpTo(cursor, tx.get("copied", "")) },
+    });
     return countPage(tx, transferId);
   });
 }
 
-/** Applies the source's changes: periodically between record pages, since the source retains only the latest, and finally to their end. */
-async function transferChanges(ctx: Context, source: ReplicaId, cursor: Cursor): Promise<LearnPage> {
+/**
+ * Applies the source's changes: periodically between record pages, since the source retains only
+ * the latest, and finally to their end.
+ */
+async function transferChanges(
+  ctx: Context,
+  source: ReplicaId,
+  cursor: Cursor,
+): Promise<LearnPage> {
   const { copy: transferId } = cursor;
-  const { header, reply: page } = await requestFrom(ctx, source, { kind: "snapshotChanges", after: cursor.position }, "snapshotChangesOk");
+  const { header, reply: page } = await requestFrom(
+    ctx,
+    source,
+    { kind: "snapshotChanges", after: cursor.position },
+    "snapshotChangesOk",
+  );
   const writes = page.changes.flatMap((change) => change.writes);
   if (page.executed === null || cursor.stage === "records") {
     await storePage(ctx, cursor, writes);
     const position = parseSummary(page.position)?.position ?? page.position;
-    // Always catch up fully. Large values fill a page of changes sooner than one of records, so with one page at a time the transfer would
-    // fall further and further behind.
+    // Always catch up fully. Large values fill a page of changes sooner than one of records, so
+    // with one page at a time the transfer would fall further and further behind.
     const isBehind = page.executed === null;
-    const next: Cursor = cursor.stage === "records" && !isBehind ? { ...cursor, position, pages: 0 } : { ...cursor, position };
+    const next: Cursor =
+      cursor.stage === "records" && !isBehind
+        ? { ...cursor, position, pages: 0 }
+        : { ...cursor, position };
     return { cursor: encode(next), copied: writes.length, done: false };
   }
   const { prefix, listed } = page.executed;
@@ -202,10 +288,15 @@ async function transferChanges(ctx: Context, source: ReplicaId, cursor: Cursor):
 type Executed = NonNullable<PeerReplyOf<"snapshotChangesOk">["executed"]>;
 
 /**
- * Steps 10b and 10c: this replica's processes still remember what was executed in the discarded data, which is at most all of K. So a
- * source that has not executed all of K is refused. The caller waits for it, or switches to another source.
+ * Steps 10b and 10c: this replica's processes still remember what was executed in the discarded
+ * data, which is at most all of K. So a source that has not executed all of K is refused. The
+ * caller waits for it, or switches to another source.
  */
-async function refuseOlder(ctx: Context, source: ReplicaId, { prefix, listed }: Executed): Promise<void> {
+async function refuseOlder(
+  ctx: Context,
+  source: ReplicaId,
+  { prefix, listed }: Executed,
+): Promise<void> {
   const [ends] = await ctx.store.read("ends", [""]);
   const discarded = ends?.differed ?? null;
   if (discarded === null) return;
@@ -221,10 +312,18 @@ async function refuseOlder(ctx: Context, source: ReplicaId, { prefix, listed }: 
       );
 }
 
-/** Step 3b: verifies the snapshot against the source's digest at the same position. Null if they match, or the source sent no digest. */
-async function problemOf(ctx: Context, source: ReplicaId, position: string): Promise<string | null> {
+/**
+ * Step 3b: verifies the snapshot against the source's digest at the same position. Null if they
+ * match, or the source sent no digest.
+ */
+async function problemOf(
+  ctx: Context,
+  source: ReplicaId,
+  position: string,
+): Promise<string | null> {
   const summary = parseSummary(position);
-  const count = (outcome: string) => ctx.meter.count("epoxy_digests_compared_total", { with: "source", outcome });
+  const count = (outcome: string) =>
+    ctx.meter.count("epoxy_digests_compared_total", { with: "source", outcome });
   if (summary === null) {
     count("unknown");
     return null;
@@ -239,11 +338,16 @@ async function problemOf(ctx: Context, source: ReplicaId, position: string): Pro
   return problem;
 }
 
-/** A page may be older than changes that are stored here already: those must stay. A closed bucket never changes. */
+/**
+ * A page may be older than changes that are stored here already: those must stay. A closed bucket
+ * never changes.
+ */
 function isNewer(write: Write, tx: Transaction): boolean {
   if (write.record === null) return true;
-  if (write.kind === "value") return write.record.version > (tx.get("value", write.id)?.version ?? 0);
-  // An idempotency key may be reused after its hour was closed. The new record has a later timestamp.
+  if (write.kind === "value")
+    return write.record.version > (tx.get("value", write.id)?.version ?? 0);
+  // An idempotency key may be reused after its hour was closed. The new record has a later
+  // timestamp.
   if (write.kind === "row") return write.record.stampMs > (tx.get("row", write.id)?.stampMs ?? -1);
   if (write.kind === "lease") {
     const known = tx.get("lease", write.id);
@@ -252,17 +356,26 @@ function isNewer(write: Write, tx: Transaction): boolean {
   return true;
 }
 
-/** Keeps a placeholder for an expired or revoked lease until the transfer completes. Otherwise a late page could resurrect it. */
+/**
+ * Keeps a placeholder for an expired or revoked lease until the transfer completes. Otherwise a
+ * late page could resurrect it.
+ */
 function asReceived(write: Write): Write {
-  return write.kind === "lease" && write.record === null ? { ...write, record: ENDED_LEASE } : write;
+  return write.kind === "lease" && write.record === null
+    ? { ...write, record: ENDED_LEASE }
+    : write;
 }
 
 /**
- * Drops those placeholders. Nothing is stored after this unless another call continues the transfer, and then this call cannot complete it.
+ * Drops those placeholders. Nothing is stored after this unless another call continues the
+ * transfer, and then this call cannot complete it.
  */
 async function dropEndedLeases(ctx: Context, transferId: number): Promise<void> {
   for (let after: string | null = null; ; ) {
-    const ids: string[] = await ctx.store.recordIds("lease", { after, limit: ctx.limits.pageEntriesMax });
+    const ids: string[] = await ctx.store.recordIds("lease", {
+      after,
+      limit: ctx.limits.pageEntriesMax,
+    });
     const states = await ctx.store.read("lease", ids);
     const ended = ids.filter((_, i) => states[i] != null && isEnded(states[i]));
     if (ended.length > 0)
@@ -275,12 +388,20 @@ async function dropEndedLeases(ctx: Context, transferId: number): Promise<void> 
   }
 }
 
-type Above = { readonly source: ReplicaId; readonly transferId: number; readonly above: readonly InstanceId[] };
+type Above = {
+  readonly source: ReplicaId;
+  readonly transferId: number;
+  readonly above: readonly InstanceId[];
+};
 
 /** Stores the instances that the source has executed above its prefix. */
 async function fetchAbove(ctx: Context, { source, transferId, above }: Above): Promise<void> {
   for (let at = 0; at < above.length; at += ctx.limits.catchUpBatch) {
-    const instances = await fetchInstances(ctx, source, above.slice(at, at + ctx.limits.catchUpBatch));
+    const instances = await fetchInstances(
+      ctx,
+      source,
+      above.slice(at, at + ctx.limits.catchUpBatch),
+    );
     await storeCommits(ctx, transferId, instances);
   }
 }
@@ -293,14 +414,23 @@ type SnapshotEnd = {
   readonly copiedIn: Epoch | 0;
 };
 
-/** Completes the transfer at the source's position. From now on this replica executes on its own. */
-async function completeTransfer(ctx: Context, { transferId, stored, prefix, above, copiedIn }: SnapshotEnd): Promise<void> {
+/**
+ * Completes the transfer at the source's position. From now on this replica executes on its own.
+ */
+async function completeTransfer(
+  ctx: Context,
+  { transferId, stored, prefix, above, copiedIn }: SnapshotEnd,
+): Promise<void> {
   const open = boundsLog(ctx.identity.chain.at(-1)) ? await allOpen(ctx) : null;
   await ctx.store.transact((tx) => {
     assertCurrentTransfer(tx, transferId);
-    // If two calls completed the transfer at two positions, the instances between them would be executed twice.
+    // If two calls completed the transfer at two positions, the instances between them would be
+    // executed twice.
     if (getTransfer(tx)?.pages !== stored)
-      throw new EpoxyError("notReady", "another call has continued this snapshot transfer meanwhile, so this one ends");
+      throw new EpoxyError(
+        "notReady",
+        "another call has continued this snapshot transfer meanwhile, so this one ends",
+      );
     tx.need(() => above.map((id) => ({ kind: "instance", id: instanceName(id) })));
     for (const id of above) markExecuted(tx, id, true);
     const resync = tx.get("resync", "");
@@ -320,10 +450,16 @@ async function completeTransfer(ctx: Context, { transferId, stored, prefix, abov
   await ctx.enterNewestEpoch();
 }
 
-/** Step 3c: enters the newest closed epoch that began within the snapshot, instead of activating each one before it. */
+/**
+ * Step 3c: enters the newest closed epoch that began within the snapshot, instead of activating
+ * each one before it.
+ */
 function skipEpochs(tx: Transaction, prefix: Frontier, copiedIn: number): void {
   const replica = tx.get("replica", "");
   const closed = (tx.get("chain", "")?.links ?? []).slice(0, -1);
-  const link = closed.findLast(({ epoch, settled }) => epoch < copiedIn && frontierWithin(boundary(settled), prefix));
-  if (replica !== null && link !== undefined) tx.put({ kind: "replica", id: "", record: { ...replica, epoch: link.epoch, frozen: true } });
+  const link = closed.findLast(
+    ({ epoch, settled }) => epoch < copiedIn && frontierWithin(boundary(settled), prefix),
+  );
+  if (replica !== null && link !== undefined)
+    tx.put({ kind: "replica", id: "", record: { ...replica, epoch: link.epoch, frozen: true } });
 }

@@ -1,4 +1,7 @@
-/** Keeps the log within its bound while a member lags, and while this replica does (TRUNCATION steps 2 to 4, and 8). */
+/**
+ * Keeps the log within its bound while a member lags, and while this replica does
+ * (TRUNCATION steps 2 to 4, and 8).
+ */
 import { frontierWithin } from "../../protocol/frontier.ts";
 import { boundsLog, truncate } from "../../protocol/truncation.ts";
 import type { Epoch, InstanceId, ReplicaId } from "../../protocol/types.ts";
@@ -37,12 +40,21 @@ type State = {
 
 export function createLogBound(ctx: Context): LogBound {
   const retained = createRetainedLog(ctx);
-  const state: State = { retained, boundBytes: ctx.limits.logBytesMax, spaceReadMs: -Infinity, over: null, backlog: null };
+  const state: State = {
+    retained,
+    boundBytes: ctx.limits.logBytesMax,
+    spaceReadMs: -Infinity,
+    over: null,
+    backlog: null,
+  };
   const exchangeReports = createReportExchange(ctx);
   let ownBytes = state.boundBytes;
   const isBounded = (): boolean => boundsLog(ctx.identity.chain.at(-1));
   return {
-    report: () => ({ retainedBytes: retained.bytes(), boundBytes: isBounded() ? state.boundBytes : null }),
+    report: () => ({
+      retainedBytes: retained.bytes(),
+      boundBytes: isBounded() ? state.boundBytes : null,
+    }),
     dropsCommit: (epoch) => isBacklogFull(ctx, state) && epoch > (ctx.identity.replica?.epoch ?? 0),
     async step() {
       await retained.measure();
@@ -52,7 +64,9 @@ export function createLogBound(ctx: Context): LogBound {
         ownBytes = boundOf(ctx, await ctx.store.space(), retained.bytes());
         state.spaceReadMs = nowMs;
       }
-      await exchangeReports(retained.bytes() > 0).catch(stopOrLog(ctx, "the reports of the members could not be stored"));
+      await exchangeReports(retained.bytes() > 0).catch(
+        stopOrLog(ctx, "the reports of the members could not be stored"),
+      );
       state.boundBytes = Math.min(ownBytes, boundForVoters(ctx, retained));
       await measureBacklog(ctx, state);
       if (retained.bytes() > state.boundBytes) await freeLog(ctx, state);
@@ -62,17 +76,29 @@ export function createLogBound(ctx: Context): LogBound {
 }
 
 /** Step 2. */
-function boundOf({ store, limits }: Context, { usedBytes, capacityBytes }: StoreSpace, retainedBytes: number): number {
+function boundOf(
+  { store, limits }: Context,
+  { usedBytes, capacityBytes }: StoreSpace,
+  retainedBytes: number,
+): number {
   if (capacityBytes === null) return limits.logBytesMax;
   // The tables of PostgreSQL do not shrink, so their size says nothing about the free space.
-  const otherBytes = usedBytes === null || store.database === "PostgreSQL" ? 0 : usedBytes - retainedBytes;
+  const otherBytes =
+    usedBytes === null || store.database === "PostgreSQL" ? 0 : usedBytes - retainedBytes;
   const roomBytes = SHARE.usable * capacityBytes - otherBytes;
-  return Math.floor(Math.max(SHARE.least * capacityBytes, Math.min(SHARE.most * capacityBytes, roomBytes / 2)));
+  return Math.floor(
+    Math.max(SHARE.least * capacityBytes, Math.min(SHARE.most * capacityBytes, roomBytes / 2)),
+  );
 }
 
-/** The log that the smallest voter can store when it returns, but at least that of the last minute (step 2a). */
+/**
+ * The log that the smallest voter can store when it returns, but at least that of the last minute
+ * (step 2a).
+ */
 function boundForVoters({ identity, health }: Context, retained: RetainedLog): number {
-  const capacities = (identity.chain.at(-1)?.voters ?? []).map((id) => health.get(id)?.capacityBytes || Infinity);
+  const capacities = (identity.chain.at(-1)?.voters ?? []).map(
+    (id) => health.get(id)?.capacityBytes || Infinity,
+  );
   return Math.max(Math.floor(SHARE.most * Math.min(...capacities)), retained.recentBytes());
 }
 
@@ -83,7 +109,9 @@ async function freeLog(ctx: Context, state: State): Promise<void> {
   if (link === null || !frontierWithin(link.settled.frontier, ctx.progress.globalFloor)) return;
   const nowMs = ctx.clock.monotonicMs();
   if (state.over?.epoch !== link.epoch) state.over = { epoch: link.epoch, sinceMs: nowMs };
-  const place = link.voters.filter((id) => !suspected(ctx, id)).indexOf(ctx.identity.replica?.self as ReplicaId);
+  const place = link.voters
+    .filter((id) => !suspected(ctx, id))
+    .indexOf(ctx.identity.replica?.self as ReplicaId);
   if (place === -1 || nowMs - state.over.sinceMs < place * ctx.limits.logTurnMs) return;
   if (!(await endEpoch(ctx, link, () => state.retained.bytes() > state.boundBytes))) return;
   ctx.meter.count("epoxy_log_truncations_total");

@@ -1,9 +1,17 @@
-/** This replica's stored identity, and the list of members under the members key (RECONFIGURE steps 1 and 2). */
+/**
+ * This replica's stored identity, and the list of members under the members key
+ * (RECONFIGURE steps 1 and 2).
+ */
 import { genesisLink, statusOf, verifyLinks } from "../../protocol/chain.ts";
 import { timestampHour } from "../../protocol/conflict.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { newestAfter } from "../../protocol/format.ts";
-import { decodeMembers, encodeMembers, firstMembers, withFounders } from "../../protocol/members.ts";
+import {
+  decodeMembers,
+  encodeMembers,
+  firstMembers,
+  withFounders,
+} from "../../protocol/members.ts";
 import type { PeerReply, PeerRequestOf, RequestHeader } from "../../protocol/messages.ts";
 import { newTokenBase } from "../../protocol/tokens.ts";
 import type { Epoch, Members, ReplicaId, ReplicaState } from "../../protocol/types.ts";
@@ -16,7 +24,10 @@ import { firstClosedHour } from "../idempotency/closed-hours.ts";
 import { CorruptRecord, LostRecord } from "../ports.ts";
 import type { Reader } from "../read/read.ts";
 
-/** Makes a new cluster on an empty store, with this replica as replica 1 and only voter. @returns false if the store had a replica */
+/**
+ * Makes a new cluster on an empty store, with this replica as replica 1 and only voter.
+ * @returns false if the store had a replica
+ */
 export async function bootstrap(ctx: Context, input: BootstrapInput): Promise<boolean> {
   const { clusterName, name, peerUrl, apiUrl, others = [] } = input;
   const clusterId = ctx.random.id();
@@ -34,14 +45,33 @@ export async function bootstrap(ctx: Context, input: BootstrapInput): Promise<bo
     tx.need(() => closed);
     const restored = tx.get("value", MEMBERS_KEY);
     const floor = restored?.note;
-    const first = withFounders(firstMembers({ name, peerUrl, apiUrl, incarnation: ctx.identity.incarnation }), others);
+    const first = withFounders(
+      firstMembers({ name, peerUrl, apiUrl, incarnation: ctx.identity.incarnation }),
+      others,
+    );
     // TOMBSTONES step 10.
-    const members = floor === undefined ? first : { ...first, forgetting: { day: 1, hour: timestampHour(ctx.clock.wallMs()), floor } };
-    const link = genesisLink({ voter: 1 as ReplicaId, members, format: newestAfter(null, ctx.formats, floor !== undefined) }, sha256);
+    const members =
+      floor === undefined
+        ? first
+        : { ...first, forgetting: { day: 1, hour: timestampHour(ctx.clock.wallMs()), floor } };
+    const link = genesisLink(
+      {
+        voter: 1 as ReplicaId,
+        members,
+        format: newestAfter(null, ctx.formats, floor !== undefined),
+      },
+      sha256,
+    );
     tx.put({
       kind: "replica",
       id: "",
-      record: identityRecord({ clusterId, clusterName, self: 1 as ReplicaId, incarnation: ctx.identity.incarnation, epoch: 1 as Epoch }),
+      record: identityRecord({
+        clusterId,
+        clusterName,
+        self: 1 as ReplicaId,
+        incarnation: ctx.identity.incarnation,
+        epoch: 1 as Epoch,
+      }),
     });
     tx.put({ kind: "chain", id: "", record: { links: [link] } });
     tx.put({ kind: "progress", id: "", record: { executed: [], globalFloor: [] } });
@@ -56,7 +86,9 @@ export async function bootstrap(ctx: Context, input: BootstrapInput): Promise<bo
 
 /** LEASES step 16. Null unless the store holds a restored backup and no cluster yet. */
 async function chooseTokenBase(ctx: Context): Promise<number | null> {
-  const restored = await ctx.store.transact((tx) => (tx.get("replica", "") === null ? tx.get("value", MEMBERS_KEY) : null));
+  const restored = await ctx.store.transact((tx) =>
+    tx.get("replica", "") === null ? tx.get("value", MEMBERS_KEY) : null,
+  );
   if (restored === null) return null;
   const { base, waitMs, isFromClock } = newTokenBase(restored.version, ctx.clock.wallMs());
   if (isFromClock) await ctx.clock.sleep(waitMs, ctx.stop.signal);
@@ -72,13 +104,21 @@ function identityRecord(input: Omit<ReplicaState, "frozen" | "reported">): Repli
   return { ...input, frozen: false, reported: null };
 }
 
-/** Stores the permanent id that the coordinator gives this joining replica. It stays in epoch 0 until its snapshot transfer completes. */
+/**
+ * Stores the permanent id that the coordinator gives this joining replica. It stays in epoch 0
+ * until its snapshot transfer completes.
+ */
 export async function handleBeginLearning(
   ctx: Context,
   request: PeerRequestOf<"beginLearning">,
   header: RequestHeader,
 ): Promise<PeerReply> {
-  if (header.to === 0) return { kind: "refused", code: "badRequest", message: "this request must name the id of the joining replica" };
+  if (header.to === 0)
+    return {
+      kind: "refused",
+      code: "badRequest",
+      message: "this request must name the id of the joining replica",
+    };
   const self = header.to;
   if (ctx.store.counter() > 0 && ctx.identity.replica === null) await loadIdentity(ctx);
   const refusal = await ctx.store.transact((tx): string | null => {
@@ -92,13 +132,20 @@ export async function handleBeginLearning(
     const verified = verifyLinks([], request.links, sha256, ctx.formats);
     if (verified.kind === "bad")
       return `this build cannot read the cluster's configurations, because ${verified.reason}: start the build of the other datacenters`;
-    if (verified.kind !== "ok" || verified.chain.length === 0) return "the links of the config chain in this request do not fit together";
+    if (verified.kind !== "ok" || verified.chain.length === 0)
+      return "the links of the config chain in this request do not fit together";
     const { clusterId } = header;
     const incarnation = tx.get("disk", "")?.incarnation ?? ctx.identity.incarnation;
     tx.put({
       kind: "replica",
       id: "",
-      record: identityRecord({ clusterId, clusterName: request.clusterName, self, incarnation, epoch: 0 as Epoch }),
+      record: identityRecord({
+        clusterId,
+        clusterName: request.clusterName,
+        self,
+        incarnation,
+        epoch: 0 as Epoch,
+      }),
     });
     tx.put({ kind: "chain", id: "", record: { links: verified.chain } });
     return null;
@@ -106,7 +153,8 @@ export async function handleBeginLearning(
   if (refusal !== null) return { kind: "refused", code: "badRequest", message: refusal };
   await loadIdentity(ctx);
   const { replica, chain, members } = ctx.identity;
-  // A voter has nothing to learn. The workflow would start a new transfer, which would replace another one or look like lost storage.
+  // A voter has nothing to learn. The workflow would start a new transfer, which would replace
+  // another one or look like lost storage.
   if (statusOf(replica, chain, members) === "active") return { kind: "ok" };
   // A resync is in progress, and must not be interrupted. The coordinator will retry.
   const [ends] = await ctx.store.read("ends", [""]);
@@ -121,10 +169,14 @@ export async function handleBeginLearning(
   return { kind: "ok" };
 }
 
-/** Loads the members as executed here. During a snapshot transfer they are unknown, and `membersOf` falls back to the newest link. */
+/**
+ * Loads the members as executed here. During a snapshot transfer they are unknown, and `membersOf`
+ * falls back to the newest link.
+ */
 export async function loadMembers(ctx: Context): Promise<void> {
   const [state] = await ctx.store.read("value", [MEMBERS_KEY]).catch((error: Error) => {
-    // Until the record is repaired, use the members known so far, or those of the newest link. The repair needs their addresses.
+    // Until the record is repaired, use the members known so far, or those of the newest link. The
+    // repair needs their addresses.
     if (error.cause instanceof CorruptRecord || error instanceof LostRecord) return [];
     throw error;
   });
@@ -132,10 +184,16 @@ export async function loadMembers(ctx: Context): Promise<void> {
   const hasNoState = ctx.identity.replica === null || isReceivingSnapshot(ctx.identity.replica);
   const version = state?.value == null || hasNoState ? 0 : state.version;
   if (version !== 0 && version <= ctx.identity.membersVersion) return;
-  ctx.identity.setMembers(state?.value == null || hasNoState ? null : decodeMembers(state.value), version);
+  ctx.identity.setMembers(
+    state?.value == null || hasNoState ? null : decodeMembers(state.value),
+    version,
+  );
 }
 
-/** Changes the members by check-and-set through ordinary consensus, so that two coordinators never give one id twice. */
+/**
+ * Changes the members by check-and-set through ordinary consensus, so that two coordinators never
+ * give one id twice.
+ */
 export async function changeMembers(
   ctx: Context,
   { reader, propose }: { readonly reader: Reader; readonly propose: Propose },
@@ -147,12 +205,22 @@ export async function changeMembers(
     const left = deadlineMs - ctx.clock.monotonicMs();
     if (left <= 0) throw new EpoxyError("noQuorum", "the members could not be changed in time");
     const { value, version } = await reader.readLinearizable(MEMBERS_KEY, left);
-    if (value === null) throw new EpoxyError("notReady", "this replica does not have the list of members");
+    if (value === null)
+      throw new EpoxyError("notReady", "this replica does not have the list of members");
     const members = decodeMembers(value);
     const next = change(members);
     if (next === null) return members;
-    const command = { kind: "checkAndSet", key: MEMBERS_KEY, expect: { kind: "version", version }, newValue: encodeMembers(next) } as const;
-    const { outcome } = await propose({ commands: [command], idempotencyKey: null, timeoutMs: left });
+    const command = {
+      kind: "checkAndSet",
+      key: MEMBERS_KEY,
+      expect: { kind: "version", version },
+      newValue: encodeMembers(next),
+    } as const;
+    const { outcome } = await propose({
+      commands: [command],
+      idempotencyKey: null,
+      timeoutMs: left,
+    });
     if (outcome.kind === "results" && outcome.results[0]?.kind === "written") return next;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Drives a change of the voters: freeze, close, drain, activate. Any voter may run this, several times, and while another one runs it.
- * spec/RECONFIGURE.md
+ * Drives a change of the voters: freeze, close, drain, activate. Any voter may run this, several
+ * times, and while another one runs it. spec/RECONFIGURE.md
  */
 import { isVoter, linkOf, makeLink } from "../../protocol/chain.ts";
 import { chooseClose, reserveCloseBallot } from "../../protocol/cluster.ts";
@@ -11,7 +11,14 @@ import { fixedLimits } from "../../protocol/limits.ts";
 import type { PeerReplyOf } from "../../protocol/messages.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import { mergeSettled } from "../../protocol/settled.ts";
-import type { Ballot, ChainLink, Epoch, Members, ReplicaId, Settled } from "../../protocol/types.ts";
+import type {
+  Ballot,
+  ChainLink,
+  Epoch,
+  Members,
+  ReplicaId,
+  Settled,
+} from "../../protocol/types.ts";
 import { fetchChain, learnChain, takeLinks } from "../core/chain.ts";
 import {
   applyStep,
@@ -34,17 +41,32 @@ const QUORUM_POLL_MS = 100;
 const NOTIFY_TIMEOUT_MS = 500;
 
 export type Phase = "freezing" | "closing" | "draining" | "activating";
-type Options = { readonly timeoutMs: number; readonly signal?: AbortSignal; readonly onPhase?: (phase: Phase) => void };
+type Options = {
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal;
+  readonly onPhase?: (phase: Phase) => void;
+};
 /** The configuration of the next epoch. The format defaults to that of the current epoch. */
 type Next = { readonly voters: readonly ReplicaId[]; readonly format?: number | undefined };
 
-/** Resolves when an epoch with exactly these voters is live: a slow quorum of them has activated it. */
-export async function changeVoters(ctx: Context, voters: readonly ReplicaId[], options: Options): Promise<Epoch> {
+/**
+ * Resolves when an epoch with exactly these voters is live: a slow quorum of them has activated it.
+ */
+export async function changeVoters(
+  ctx: Context,
+  voters: readonly ReplicaId[],
+  options: Options,
+): Promise<Epoch> {
   const wanted = [...voters].sort((a, b) => a - b);
   // Checked before anything is frozen.
   if (wanted.length < 1 || wanted.length > fixedLimits.votersMax)
-    throw new EpoxyError("badRequest", `an epoch has 1 to ${fixedLimits.votersMax} voters, not ${wanted.length}`);
-  return beginEpochs(ctx, options, async (newest) => (sameVoters(newest.voters, wanted) ? null : { voters: wanted }));
+    throw new EpoxyError(
+      "badRequest",
+      `an epoch has 1 to ${fixedLimits.votersMax} voters, not ${wanted.length}`,
+    );
+  return beginEpochs(ctx, options, async (newest) =>
+    sameVoters(newest.voters, wanted) ? null : { voters: wanted },
+  );
 }
 
 type UpgradeOptions = Options & {
@@ -53,7 +75,10 @@ type UpgradeOptions = Options & {
   readonly forgetting?: true | undefined;
 };
 
-/** Step 20. Another driver's link may be decided instead of this one, so every attempt repeats the checks. */
+/**
+ * Step 20. Another driver's link may be decided instead of this one, so every attempt repeats the
+ * checks.
+ */
 export function upgradeFormat(ctx: Context, options: UpgradeOptions): Promise<Epoch> {
   return beginEpochs(ctx, options, async (newest) => {
     const format = newestAfter(newest, ctx.formats, options.forgetting);
@@ -63,8 +88,14 @@ export function upgradeFormat(ctx: Context, options: UpgradeOptions): Promise<Ep
   });
 }
 
-/** Starts epochs until `nextOf` returns null for the newest one. Returns that epoch once it is live. */
-async function beginEpochs(ctx: Context, options: Options, nextOf: (newest: ChainLink) => Promise<Next | null>): Promise<Epoch> {
+/**
+ * Starts epochs until `nextOf` returns null for the newest one. Returns that epoch once it is live.
+ */
+async function beginEpochs(
+  ctx: Context,
+  options: Options,
+  nextOf: (newest: ChainLink) => Promise<Next | null>,
+): Promise<Epoch> {
   const deadlineMs = ctx.clock.monotonicMs() + options.timeoutMs;
   const onPhase = options.onPhase ?? (() => {});
   for (;;) {
@@ -74,35 +105,54 @@ async function beginEpochs(ctx: Context, options: Options, nextOf: (newest: Chai
         "the change of voters was stopped before it was complete; it continues when it is requested again",
       );
     if (ctx.clock.monotonicMs() > deadlineMs)
-      throw new EpoxyError("noQuorum", "the change of voters did not finish in time: too few of the old or new voters respond");
+      throw new EpoxyError(
+        "noQuorum",
+        "the change of voters did not finish in time: too few of the old or new voters respond",
+      );
     await loadIdentity(ctx);
     // Throws for a joining replica, which knows no epoch yet.
     requireIdentity(ctx);
     const newest = ctx.identity.chain.at(-1) as ChainLink;
-    // An epoch that is decided but not live yet does not count as reached, and it cannot be closed either.
+    // An epoch that is decided but not live yet does not count as reached, and it cannot be closed
+    // either.
     if (!(await reach(ctx, newest, deadlineMs, onPhase))) continue;
     const next = await nextOf(newest);
     if (next === null) return newest.epoch;
-    const isPresent = () => ctx.identity.chain.at(-1)?.epoch === newest.epoch && ctx.identity.replica?.epoch === newest.epoch;
+    const isPresent = () =>
+      ctx.identity.chain.at(-1)?.epoch === newest.epoch &&
+      ctx.identity.replica?.epoch === newest.epoch;
     if (!isPresent()) continue;
     await awaitQuorums(ctx, newest, next.voters, deadlineMs);
-    // Another driver may have begun an epoch with other voters meanwhile, or the change may have been cancelled.
+    // Another driver may have begun an epoch with other voters meanwhile, or the change may have
+    // been cancelled.
     if (!isPresent() || options.signal?.aborted) continue;
-    // A removed replica may have been a member when this began. It must not vote: records are dropped without waiting for it.
+    // A removed replica may have been a member when this began. It must not vote: records are
+    // dropped without waiting for it.
     const removed = next.voters.filter((id) => membersOf(ctx)?.removed.includes(id));
-    if (removed.length > 0) throw new EpoxyError("badRequest", `replica ${removed.join(", ")} was removed, and never votes again`);
+    if (removed.length > 0)
+      throw new EpoxyError(
+        "badRequest",
+        `replica ${removed.join(", ")} was removed, and never votes again`,
+      );
     await closeEpoch(ctx, next, deadlineMs, onPhase);
   }
 }
 
 /**
- * Step 3a: an epoch without a quorum could never decide anything, not even the next voters. So wait until a quorum of the present voters,
- * and one of the next, can vote. A voter counts if it has responded since this call began, is not receiving a snapshot, and is not far
- * behind. The quorum of the next voters must also be executing, since they activate their epoch only after the drain.
+ * Step 3a: an epoch without a quorum could never decide anything, not even the next voters. So wait
+ * until a quorum of the present voters, and one of the next, can vote. A voter counts if it has
+ * responded since this call began, is not receiving a snapshot, and is not far behind. The quorum
+ * of the next voters must also be executing, since they activate their epoch only after the drain.
  */
-async function awaitQuorums(ctx: Context, link: ChainLink, next: readonly ReplicaId[], deadlineMs = Infinity): Promise<void> {
+async function awaitQuorums(
+  ctx: Context,
+  link: ChainLink,
+  next: readonly ReplicaId[],
+  deadlineMs = Infinity,
+): Promise<void> {
   const startMs = ctx.clock.monotonicMs();
-  // Allow time for a sync. This process may have just started, or may learn of a new member later than its siblings.
+  // Allow time for a sync. This process may have just started, or may learn of a new member later
+  // than its siblings.
   const syncMs = 2 * ctx.limits.suspectMs;
   const stalledAt = await watchExecution(ctx, link.voters);
   let full: readonly ReplicaId[] | null = null;
@@ -114,7 +164,9 @@ async function awaitQuorums(ctx: Context, link: ChainLink, next: readonly Replic
       !respondedSince(ctx, id, sinceMs) ||
       epochOf(ctx, id) < link.epoch ||
       isFarBehind(ctx, id);
-    const lacking = [link.voters, next].find((voters) => !hasQuorumWithout(voters, voters.filter(isUnavailable)));
+    const lacking = [link.voters, next].find(
+      (voters) => !hasQuorumWithout(voters, voters.filter(isUnavailable)),
+    );
     const away = next.filter((id) => stalledAt(id) !== null || isUnavailable(id));
     const isOver = (untilMs: number) => nowMs >= untilMs || ctx.stop.signal.aborted;
     if (lacking !== undefined) {
@@ -122,11 +174,18 @@ async function awaitQuorums(ctx: Context, link: ChainLink, next: readonly Replic
       const why = `${unavailable.join(", ")} cannot be reached, are receiving a snapshot or are far behind`;
       if (isOver(startMs + syncMs)) throw votersAway(lacking, unavailable, why);
     } else {
-      // An epoch that is frozen, or whose stores are full, takes no writes anyway. Only its end lets them resume.
+      // An epoch that is frozen, or whose stores are full, takes no writes anyway. Only its end
+      // lets them resume.
       const unwritable = link.voters.filter((id) => isUnavailable(id) || full?.includes(id));
-      if (hasQuorumWithout(next, away) || ctx.identity.replica?.frozen === true || !hasQuorumWithout(link.voters, unwritable)) return;
+      if (
+        hasQuorumWithout(next, away) ||
+        ctx.identity.replica?.frozen === true ||
+        !hasQuorumWithout(link.voters, unwritable)
+      )
+        return;
       const why = describeStall(away, (id) => (isUnavailable(id) ? null : stalledAt(id)));
-      if (isOver(Math.min(deadlineMs, startMs + ctx.limits.stalledAfterMs))) throw votersAway(next, away, why);
+      if (isOver(Math.min(deadlineMs, startMs + ctx.limits.stalledAfterMs)))
+        throw votersAway(next, away, why);
       const available = link.voters.filter((id) => !isUnavailable(id));
       if (isOver(startMs + ctx.limits.suspectMs)) full ??= await fullAmong(ctx, available);
     }
@@ -138,7 +197,11 @@ function hasQuorumWithout(voters: readonly ReplicaId[], away: readonly ReplicaId
   return voters.length - away.length >= thresholds(voters.length).slow;
 }
 
-function votersAway(voters: readonly ReplicaId[], away: readonly ReplicaId[], why: string): EpoxyError {
+function votersAway(
+  voters: readonly ReplicaId[],
+  away: readonly ReplicaId[],
+  why: string,
+): EpoxyError {
   // Workers up to 0.3.0 match this message by "must be there".
   const need = `of the voters ${voters.join(", ")} at least ${thresholds(voters.length).slow} must be there`;
   return new EpoxyError("noQuorum", `${need}, and ${why}; nothing was changed`, { away });
@@ -147,7 +210,9 @@ function votersAway(voters: readonly ReplicaId[], away: readonly ReplicaId[], wh
 function describeStall(away: readonly ReplicaId[], stalledAt: StalledAt): string {
   const causes = away.map((id) => {
     const instance = stalledAt(id);
-    return instance === null ? `${id} is unavailable` : `${id} is stalled at instance ${instanceName(instance)}`;
+    return instance === null
+      ? `${id} is unavailable`
+      : `${id} is stalled at instance ${instanceName(instance)}`;
   });
   return `${causes.join(", ")}: correct the cause that epoxy status names`;
 }
@@ -158,31 +223,44 @@ function isFarBehind(ctx: Context, id: ReplicaId): boolean {
 
 /** A replica's last reported epoch. 0 during its snapshot transfer. */
 function epochOf(ctx: Context, id: ReplicaId): number {
-  return (id === ctx.identity.replica?.self ? ctx.identity.replica.epoch : ctx.health.get(id)?.epoch) ?? 0;
+  return (
+    (id === ctx.identity.replica?.self ? ctx.identity.replica.epoch : ctx.health.get(id)?.epoch) ??
+    0
+  );
 }
 
 function sameVoters(a: readonly ReplicaId[], b: readonly ReplicaId[]): boolean {
   return a.length === b.length && a.every((id, i) => id === b[i]);
 }
 
-/** Ends a frozen epoch whose driver died. The next epoch has the same voters, unless another link was accepted somewhere already. */
+/**
+ * Ends a frozen epoch whose driver died. The next epoch has the same voters, unless another link
+ * was accepted somewhere already.
+ */
 export async function finishFrozenEpoch(ctx: Context): Promise<void> {
   const link = currentLink(ctx);
   if (link === null) return;
-  about(ctx.log, { epoch: link.epoch }).warn({}, "the epoch has been frozen for long and no datacenter ends it: this one does");
+  about(ctx.log, { epoch: link.epoch }).warn(
+    {},
+    "the epoch has been frozen for long and no datacenter ends it: this one does",
+  );
   await renewEpoch(ctx, link);
 }
 
 /**
- * Until its snapshot transfer completes, a learner uses the addresses in the newest link. If voters have moved since, this starts an epoch
- * with the same voters, whose link has the new addresses.
+ * Until its snapshot transfer completes, a learner uses the addresses in the newest link. If voters
+ * have moved since, this starts an epoch with the same voters, whose link has the new addresses.
  */
 export async function renewAddresses(ctx: Context): Promise<void> {
   const link = ctx.identity.chain.at(-1);
   const { replica } = ctx.identity;
-  if (link === undefined || link.epoch !== replica?.epoch || !link.voters.includes(replica.self)) return;
-  const urlIn = (members: Members | null, id: ReplicaId) => members?.members.find((member) => member.id === id)?.peerUrl;
-  const moved = link.voters.filter((id) => urlIn(ctx.identity.members, id) !== urlIn(link.members, id));
+  if (link === undefined || link.epoch !== replica?.epoch || !link.voters.includes(replica.self))
+    return;
+  const urlIn = (members: Members | null, id: ReplicaId) =>
+    members?.members.find((member) => member.id === id)?.peerUrl;
+  const moved = link.voters.filter(
+    (id) => urlIn(ctx.identity.members, id) !== urlIn(link.members, id),
+  );
   if (moved.length === 0) return;
   try {
     await awaitQuorums(ctx, link, link.voters);
@@ -193,13 +271,24 @@ export async function renewAddresses(ctx: Context): Promise<void> {
   }
   // If the voters were changed meanwhile, the new link has the current addresses.
   if (ctx.identity.chain.at(-1)?.epoch !== link.epoch) return;
-  about(ctx.log, { epoch: link.epoch }).info({ moved }, "voters have moved: a new epoch gives learners their addresses");
+  about(ctx.log, { epoch: link.epoch }).info(
+    { moved },
+    "voters have moved: a new epoch gives learners their addresses",
+  );
   await renewEpoch(ctx, link);
 }
 
-/** Starts an epoch with the same voters, if that is still needed once a quorum has responded (TRUNCATION step 4). */
-export async function endEpoch(ctx: Context, link: ChainLink, isNeeded: () => boolean): Promise<boolean> {
-  const isOpen = () => ctx.identity.chain.length === link.epoch && ctx.identity.replica?.frozen === false;
+/**
+ * Starts an epoch with the same voters, if that is still needed once a quorum has responded
+ * (TRUNCATION step 4).
+ */
+export async function endEpoch(
+  ctx: Context,
+  link: ChainLink,
+  isNeeded: () => boolean,
+): Promise<boolean> {
+  const isOpen = () =>
+    ctx.identity.chain.length === link.epoch && ctx.identity.replica?.frozen === false;
   if (!isOpen()) return false;
   await awaitQuorums(ctx, link, link.voters);
   if (!isOpen() || !isNeeded()) return false;
@@ -213,7 +302,10 @@ async function renewEpoch(ctx: Context, link: ChainLink): Promise<void> {
   await reach(ctx, ctx.identity.chain.at(-1) as ChainLink, deadlineMs, () => {});
 }
 
-/** Steps 4 to 8: the voters of the current epoch decide one link of the chain. It has the instances of the epoch and the next voters. */
+/**
+ * Steps 4 to 8: the voters of the current epoch decide one link of the chain. It has the instances
+ * of the epoch and the next voters.
+ */
 export async function closeEpoch(
   ctx: Context,
   { voters, format }: Next,
@@ -225,7 +317,8 @@ export async function closeEpoch(
   const suspension = ctx.votingGuard.suspension();
   if (suspension !== null) throw new EpoxyError("notReady", suspension);
   // A replica that does not vote has no ballot to close the epoch with, so it must not freeze it.
-  if (!isVoter(ctx.identity.chain, epoch, self)) throw new EpoxyError("notReady", `this replica does not vote in epoch ${epoch}`);
+  if (!isVoter(ctx.identity.chain, epoch, self))
+    throw new EpoxyError("notReady", `this replica does not vote in epoch ${epoch}`);
   onPhase("freezing");
   ctx.failpoint?.("before freeze");
   const settled = await freezeQuorum(ctx, epoch, deadlineMs);
@@ -234,14 +327,21 @@ export async function closeEpoch(
   onPhase("closing");
   const previous = linkOf(ctx.identity.chain, epoch) as ChainLink;
   const members = ctx.identity.members ?? previous.members;
-  const own = makeLink({ previous, voters, settled: mergeSettled([previous.settled, settled]), members, format }, sha256);
+  const own = makeLink(
+    { previous, voters, settled: mergeSettled([previous.settled, settled]), members, format },
+    sha256,
+  );
   const decided = await decide(ctx, epoch, own, deadlineMs);
   if (decided === null) return;
   ctx.failpoint?.("after close");
   await learnChain(ctx, [decided]);
 }
 
-async function freezeQuorum(ctx: Context, epoch: Epoch, deadlineMs: number): Promise<Settled | null> {
+async function freezeQuorum(
+  ctx: Context,
+  epoch: Epoch,
+  deadlineMs: number,
+): Promise<Settled | null> {
   const { voters, need } = votersOf(ctx, epoch);
   const result = await quorumCall<readonly Settled[] | "closed">(ctx, {
     to: voters,
@@ -254,26 +354,47 @@ async function freezeQuorum(ctx: Context, epoch: Epoch, deadlineMs: number): Pro
         takeLinks(ctx, stale.links);
         return "closed";
       }
-      const reports = received.flatMap((reply) => (reply.kind === "freezeOk" ? [reply.reported] : []));
+      const reports = received.flatMap((reply) =>
+        reply.kind === "freezeOk" ? [reply.reported] : [],
+      );
       return reports.length >= need.slow ? reports : null;
     },
   });
-  if (result === null) throw new EpoxyError("noQuorum", `too few voters of epoch ${epoch} replied to freeze it`);
+  if (result === null)
+    throw new EpoxyError("noQuorum", `too few voters of epoch ${epoch} replied to freeze it`);
   return result === "closed" ? null : mergeSettled(result);
 }
 
-/** Single-decree Paxos among the voters of `epoch`. Null if the close was already decided, in which case the replies carried its link. */
-async function decide(ctx: Context, epoch: Epoch, own: ChainLink, deadlineMs: number): Promise<ChainLink | null> {
+/**
+ * Single-decree Paxos among the voters of `epoch`. Null if the close was already decided, in which
+ * case the replies carried its link.
+ */
+async function decide(
+  ctx: Context,
+  epoch: Epoch,
+  own: ChainLink,
+  deadlineMs: number,
+): Promise<ChainLink | null> {
   let above: Ballot | null = null;
-  for (let attempt = 0; ctx.clock.monotonicMs() < deadlineMs && !ctx.stop.signal.aborted; attempt++) {
-    const reserved = await ctx.store.transact((tx) => applyStep(tx, reserveCloseBallot(tx, { epoch, above })));
+  for (
+    let attempt = 0;
+    ctx.clock.monotonicMs() < deadlineMs && !ctx.stop.signal.aborted;
+    attempt++
+  ) {
+    const reserved = await ctx.store.transact((tx) =>
+      applyStep(tx, reserveCloseBallot(tx, { epoch, above })),
+    );
     if (reserved.kind === "staleEpoch") return null;
-    if (reserved.kind !== "reserved") throw new EpoxyError("notReady", `this replica does not vote in epoch ${epoch}`);
+    if (reserved.kind !== "reserved")
+      throw new EpoxyError("notReady", `this replica does not vote in epoch ${epoch}`);
     const round = await paxosRound(ctx, epoch, reserved.ballot, own);
     if (round.kind === "decided") return round.link;
     if (round.kind === "closed") return null;
     above = round.above;
-    await ctx.clock.sleep(50 * 2 ** Math.min(attempt, 5) * (0.5 + ctx.random.next()), ctx.stop.signal);
+    await ctx.clock.sleep(
+      50 * 2 ** Math.min(attempt, 5) * (0.5 + ctx.random.next()),
+      ctx.stop.signal,
+    );
   }
   throw new EpoxyError("noQuorum", `too few voters of epoch ${epoch} replied to close it`);
 }
@@ -283,9 +404,16 @@ type Round =
   | { readonly kind: "closed" }
   | { readonly kind: "lost"; readonly above: Ballot | null };
 
-async function paxosRound(ctx: Context, epoch: Epoch, ballot: Ballot, own: ChainLink): Promise<Round> {
+async function paxosRound(
+  ctx: Context,
+  epoch: Epoch,
+  ballot: Ballot,
+  own: ChainLink,
+): Promise<Round> {
   const { voters, need } = votersOf(ctx, epoch);
-  type Promises = { readonly kind: "promised"; readonly promises: readonly PeerReplyOf<"closePromise">[] } | Round;
+  type Promises =
+    | { readonly kind: "promised"; readonly promises: readonly PeerReplyOf<"closePromise">[] }
+    | Round;
   const prepared = await quorumCall<Promises>(ctx, {
     to: voters,
     request: { kind: "closePrepare", epoch, ballot },
@@ -293,7 +421,9 @@ async function paxosRound(ctx: Context, epoch: Epoch, ballot: Ballot, own: Chain
     conclude: (replies) => {
       const ended = closedOrLost(ctx, replies);
       if (ended !== null) return ended;
-      const promises = [...replies.values()].flatMap((reply) => (reply.kind === "closePromise" ? [reply] : []));
+      const promises = [...replies.values()].flatMap((reply) =>
+        reply.kind === "closePromise" ? [reply] : [],
+      );
       return promises.length >= need.slow ? { kind: "promised", promises } : null;
     },
   });
@@ -325,8 +455,16 @@ function closedOrLost(ctx: Context, replies: Replies): Round | null {
   return null;
 }
 
-/** Steps 9 to 12: broadcasts the link until a slow quorum of its voters, and this replica, have activated it. False on timeout. */
-async function reach(ctx: Context, link: ChainLink, deadlineMs: number, onPhase: (phase: Phase) => void): Promise<boolean> {
+/**
+ * Steps 9 to 12: broadcasts the link until a slow quorum of its voters, and this replica, have
+ * activated it. False on timeout.
+ */
+async function reach(
+  ctx: Context,
+  link: ChainLink,
+  deadlineMs: number,
+  onPhase: (phase: Phase) => void,
+): Promise<boolean> {
   const need = thresholds(link.voters.length).slow;
   const isLive = () => {
     const there = link.voters.filter((id) => epochOf(ctx, id) >= link.epoch);
@@ -344,8 +482,9 @@ async function reach(ctx: Context, link: ChainLink, deadlineMs: number, onPhase:
 }
 
 /**
- * Notifies this replica's own servers, since this process is usually a worker. They recover their own blocking instances at once, while
- * other replicas wait for their turn (step 12a). If the message is lost, their next sync delivers the link.
+ * Notifies this replica's own servers, since this process is usually a worker. They recover their
+ * own blocking instances at once, while other replicas wait for their turn (step 12a). If the
+ * message is lost, their next sync delivers the link.
  */
 function notifyOwnServers(ctx: Context, link: ChainLink): void {
   const self = requireIdentity(ctx).self;
@@ -354,7 +493,9 @@ function notifyOwnServers(ctx: Context, link: ChainLink): void {
   const options = { timeoutMs: NOTIFY_TIMEOUT_MS, signal: ctx.stop.signal };
   ctx.peers
     .requestUrl(url, self, { kind: "updateConfig", links: [link] }, options)
-    .catch((error: unknown) => ctx.logFailure("this replica's own address did not receive the new link", error));
+    .catch((error: unknown) =>
+      ctx.logFailure("this replica's own address did not receive the new link", error),
+    );
 }
 
 async function notifyPeer(ctx: Context, peer: ReplicaId, link: ChainLink): Promise<void> {

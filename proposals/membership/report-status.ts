@@ -14,7 +14,8 @@ export async function reportStatus(ctx: Context, learnId: string): Promise<void>
   const { self, epoch } = requireIdentity(ctx);
   const coordinator = coordinatorOf(ctx);
   const status = ownStatus(ctx);
-  if (coordinator === self) return ctx.workflows.replicaStatusChanged({ id: self, status, epoch, learnId });
+  if (coordinator === self)
+    return ctx.workflows.replicaStatusChanged({ id: self, status, epoch, learnId });
   const { reply } = await ctx.peers.request(
     coordinator,
     { kind: "updateReplicaStatus", replica: self, status, learnId },
@@ -25,12 +26,20 @@ export async function reportStatus(ctx: Context, learnId: string): Promise<void>
 
 export function coordinatorOf(ctx: Context): ReplicaId {
   const members = membersOf(ctx);
-  if (members === null) throw new EpoxyError("notReady", "this replica does not know the cluster's members yet");
+  if (members === null)
+    throw new EpoxyError("notReady", "this replica does not know the cluster's members yet");
   return members.coordinator;
 }
 
-/** Returns the reply if it is of this kind. @throws EpoxyError if it is a refusal or of another kind */
-export function expect<K extends PeerReply["kind"]>(reply: PeerReply, kind: K, from: string): PeerReplyOf<K> {
+/**
+ * Returns the reply if it is of this kind.
+ * @throws EpoxyError if it is a refusal or of another kind
+ */
+export function expect<K extends PeerReply["kind"]>(
+  reply: PeerReply,
+  kind: K,
+  from: string,
+): PeerReplyOf<K> {
   if (reply.kind === "refused") throw new EpoxyError(codeOf(reply.code), reply.message);
   if (reply.kind !== kind) throw new EpoxyError("notReady", `${from} replied ${reply.kind}`);
   return reply as PeerReplyOf<K>;

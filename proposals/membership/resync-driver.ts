@@ -1,4 +1,7 @@
-/** Runs the snapshot transfer of a member that was left behind, in one of its servers and without Temporal (TRUNCATION step 6). */
+/**
+ * Runs the snapshot transfer of a member that was left behind, in one of its servers and without
+ * Temporal (TRUNCATION step 6).
+ */
 
 import { isStorageFull } from "../../protocol/errors.ts";
 import type { ReplicaId, ResyncTransfer } from "../../protocol/types.ts";
@@ -10,30 +13,63 @@ import { createLearner, type Learner } from "./learn.ts";
 import type { Resync } from "./resync.ts";
 import { peersAhead } from "./resync-sources.ts";
 
-/** A failing source is retried for as long as the transfer has run, within these bounds, since another source starts from nothing. */
+/**
+ * A failing source is retried for as long as the transfer has run, within these bounds, since
+ * another source starts from nothing.
+ */
 const SOURCE_TIMEOUT_MS = { least: 2_000, most: 60_000 };
 const RETRY_MS = 500;
-/** The exponential backoff after a snapshot did not fit, since each attempt deletes and downloads all data. */
+/**
+ * The exponential backoff after a snapshot did not fit, since each attempt deletes and downloads
+ * all data.
+ */
 const FULL_BACKOFF_MS = { first: 5_000, most: 300_000 };
 
-/** `failures` counts the transfers that each source has failed. `startMs` is when this process began or took over the current one. */
-type Driver = { readonly learner: Learner; readonly failures: Map<ReplicaId, number>; startMs: number | null; backoffMs: number };
+/**
+ * `failures` counts the transfers that each source has failed. `startMs` is when this process began
+ * or took over the current one.
+ */
+type Driver = {
+  readonly learner: Learner;
+  readonly failures: Map<ReplicaId, number>;
+  startMs: number | null;
+  backoffMs: number;
+};
 
-type Outcome = { readonly kind: "complete" } | { readonly kind: "paused" } | { readonly kind: "failed" | "full"; readonly problem: string };
+type Outcome =
+  | { readonly kind: "complete" }
+  | { readonly kind: "paused" }
+  | { readonly kind: "failed" | "full"; readonly problem: string };
 
-export function createResyncStep(ctx: Context, resync: Pick<Resync, "report">): () => Promise<void> {
-  const driver: Driver = { learner: createLearner(ctx, ctx.processName), failures: new Map(), startMs: null, backoffMs: 0 };
+export function createResyncStep(
+  ctx: Context,
+  resync: Pick<Resync, "report">,
+): () => Promise<void> {
+  const driver: Driver = {
+    learner: createLearner(ctx, ctx.processName),
+    failures: new Map(),
+    startMs: null,
+    backoffMs: 0,
+  };
   return async () => {
     if (!isReceivingSnapshot(ctx.identity.replica)) return;
     const discarded = (await ctx.store.read("ends", [""]))[0]?.differed ?? null;
     const [best] = discarded === null ? [] : sourcesOf(ctx, driver, discarded.epoch);
     if (discarded === null || best === undefined) return;
-    const claimed = await update(ctx, (stored) => ({ ...stored, driver: ctx.processName, source: stored.source || best }));
+    const claimed = await update(ctx, (stored) => ({
+      ...stored,
+      driver: ctx.processName,
+      source: stored.source || best,
+    }));
     if (claimed === null) return;
     const source = claimed.source as ReplicaId;
     const log = about(ctx.log, { peer: source });
     log.info({}, `this datacenter receives a snapshot from datacenter ${source}`);
-    const outcome = await transfer(ctx, driver, { source, from: claimed.cursor, discarded: discarded.epoch });
+    const outcome = await transfer(ctx, driver, {
+      source,
+      from: claimed.cursor,
+      discarded: discarded.epoch,
+    });
     if (ctx.stop.signal.aborted) return;
     if (outcome.kind === "paused") {
       log.warn({}, "the snapshot transfer pauses, because no source can be reached");
@@ -47,7 +83,10 @@ export function createResyncStep(ctx: Context, resync: Pick<Resync, "report">): 
       log.info({}, "the snapshot is complete: this datacenter serves once it has caught up");
       return resync.report(discarded);
     }
-    log.warn({}, `the snapshot transfer from datacenter ${source} failed, and starts again: ${outcome.problem}`);
+    log.warn(
+      {},
+      `the snapshot transfer from datacenter ${source} failed, and starts again: ${outcome.problem}`,
+    );
     driver.failures.set(source, (driver.failures.get(source) ?? 0) + 1);
     if (outcome.kind === "full" && (await awaitSpace(ctx, driver))) return;
     // The claim is released too, since another server may reach a source that this one cannot.
@@ -57,10 +96,17 @@ export function createResyncStep(ctx: Context, resync: Pick<Resync, "report">): 
 
 /**
  * Backs off while it holds the claim, so that no other server starts again meanwhile.
- * @returns whether the transfer keeps its pages, because the capacity has changed or this process stops
+ * @returns whether the transfer keeps its pages, because the capacity has changed or this process
+ *   stops
  */
-async function awaitSpace({ store, clock, limits, stop }: Context, driver: Driver): Promise<boolean> {
-  driver.backoffMs = Math.min(FULL_BACKOFF_MS.most, Math.max(FULL_BACKOFF_MS.first, 2 * driver.backoffMs));
+async function awaitSpace(
+  { store, clock, limits, stop }: Context,
+  driver: Driver,
+): Promise<boolean> {
+  driver.backoffMs = Math.min(
+    FULL_BACKOFF_MS.most,
+    Math.max(FULL_BACKOFF_MS.first, 2 * driver.backoffMs),
+  );
   const { capacityBytes } = await store.space();
   for (const untilMs = clock.monotonicMs() + driver.backoffMs; clock.monotonicMs() < untilMs; ) {
     await clock.sleep(limits.logCheckMs, stop.signal);
@@ -74,17 +120,25 @@ function sourcesOf(ctx: Context, { failures }: Driver, discarded: number): Repli
   const epochOf = (id: ReplicaId): number => ctx.health.get(id)?.epoch ?? 0;
   const failed = (id: ReplicaId): number => failures.get(id) ?? 0;
   return peersAhead(ctx, discarded).sort(
-    (a, b) => failed(a) - failed(b) || epochOf(b) - epochOf(a) || roundTripMs(ctx, a) - roundTripMs(ctx, b),
+    (a, b) =>
+      failed(a) - failed(b) || epochOf(b) - epochOf(a) || roundTripMs(ctx, a) - roundTripMs(ctx, b),
   );
 }
 
-/** Changes the stored transfer. Null if there is none, or if another process with a heartbeat drives it. */
-function update(ctx: Context, change: (stored: ResyncTransfer) => ResyncTransfer): Promise<ResyncTransfer | null> {
+/**
+ * Changes the stored transfer. Null if there is none, or if another process with a heartbeat drives
+ * it.
+ */
+function update(
+  ctx: Context,
+  change: (stored: ResyncTransfer) => ResyncTransfer,
+): Promise<ResyncTransfer | null> {
   return ctx.store.transact((tx) => {
     const record = tx.get("resync", "");
     if (record?.transfer == null) return null;
     const { driver } = record.transfer;
-    const isAlive = (process: string): boolean => tx.get("processes", "")?.processes.some(({ name }) => name === process) ?? false;
+    const isAlive = (process: string): boolean =>
+      tx.get("processes", "")?.processes.some(({ name }) => name === process) ?? false;
     if (driver !== ctx.processName && (isAlive(driver) || !isAlive(ctx.processName))) return null;
     const transfer = change(record.transfer);
     tx.put({ kind: "resync", id: "", record: { ...record, transfer } });
@@ -94,7 +148,11 @@ function update(ctx: Context, change: (stored: ResyncTransfer) => ResyncTransfer
 
 type Run = { readonly source: ReplicaId; readonly from: string; readonly discarded: number };
 
-async function transfer(ctx: Context, driver: Driver, { source, from, discarded }: Run): Promise<Outcome> {
+async function transfer(
+  ctx: Context,
+  driver: Driver,
+  { source, from, discarded }: Run,
+): Promise<Outcome> {
   if (from === "" || driver.startMs === null) driver.startMs = ctx.clock.monotonicMs();
   const { learner, startMs } = driver;
   let failingSinceMs: number | null = null;
@@ -115,8 +173,14 @@ async function transfer(ctx: Context, driver: Driver, { source, from, discarded 
       const nowMs = ctx.clock.monotonicMs();
       failingSinceMs ??= nowMs;
       const ranMs = cursor === "" ? 0 : failingSinceMs - startMs;
-      if (nowMs - failingSinceMs >= Math.min(SOURCE_TIMEOUT_MS.most, Math.max(SOURCE_TIMEOUT_MS.least, ranMs)))
-        return { kind: isStorageFull(error) ? "full" : "failed", problem: (error as Error).message };
+      if (
+        nowMs - failingSinceMs >=
+        Math.min(SOURCE_TIMEOUT_MS.most, Math.max(SOURCE_TIMEOUT_MS.least, ranMs))
+      )
+        return {
+          kind: isStorageFull(error) ? "full" : "failed",
+          problem: (error as Error).message,
+        };
       await ctx.clock.sleep(RETRY_MS, ctx.stop.signal);
     }
   }

@@ -1,7 +1,7 @@
 /**
- * Resync: discards this replica's data and transfers a new snapshot. It is needed when a learner's digest differs from that of the old
- * voters (RECONFIGURE step 10b), or when this replica was offline while epochs ended and no peer retains the instances that it lacks (step
- * 10c).
+ * Resync: discards this replica's data and transfers a new snapshot. It is needed when a learner's
+ * digest differs from that of the old voters (RECONFIGURE step 10b), or when this replica was
+ * offline while epochs ended and no peer retains the instances that it lacks (step 10c).
  */
 
 import { isVoter, linkOf, progressOf } from "../../protocol/chain.ts";
@@ -18,8 +18,12 @@ import type { Transaction } from "../ports.ts";
 import { reportStatus } from "./report-status.ts";
 import { allocateTransferId } from "./transfer-state.ts";
 
-/** The readiness problem during a resync. Released commands recognise it by "this replica is learning". */
-export const RESYNCING = "this replica is learning: it has discarded its data, and serves again once it has resynced from a snapshot";
+/**
+ * The readiness problem during a resync. Released commands recognise it by "this replica is
+ * learning".
+ */
+export const RESYNCING =
+  "this replica is learning: it has discarded its data, and serves again once it has resynced from a snapshot";
 
 /** Each method is documented at the function that implements it. */
 export type Resync = {
@@ -27,7 +31,10 @@ export type Resync = {
   discardLeftBehind(epoch: Epoch, from: readonly ReplicaId[]): Promise<void>;
   requestSnapshot(): Promise<void>;
   report(discarded: Discarded): void;
-  /** Tells a resync from the first snapshot of a new member. Another process's discard shows after the next heartbeat. */
+  /**
+   * Tells a resync from the first snapshot of a new member. Another process's discard shows after
+   * the next heartbeat.
+   */
   isRunning(): boolean;
 };
 
@@ -47,13 +54,31 @@ export function createResync(ctx: Context): Resync {
   };
 }
 
-/** A snapshot taken in epoch `copiedIn` that differs from what the replicas `from` held at the end of `epoch`. */
-type Differing = { readonly epoch: Epoch; readonly copiedIn: Epoch | 0; readonly from: readonly ReplicaId[] };
+/**
+ * A snapshot taken in epoch `copiedIn` that differs from what the replicas `from` held at the end
+ * of `epoch`.
+ */
+type Differing = {
+  readonly epoch: Epoch;
+  readonly copiedIn: Epoch | 0;
+  readonly from: readonly ReplicaId[];
+};
 
-/** Step 10b. Only for a replica that does not vote in its epoch: the data of a voter may be as right as that of the others. */
-async function discardDiverged(ctx: Context, requested: Requested, differing: Differing): Promise<void> {
+/**
+ * Step 10b. Only for a replica that does not vote in its epoch: the data of a voter may be as right
+ * as that of the others.
+ */
+async function discardDiverged(
+  ctx: Context,
+  requested: Requested,
+  differing: Differing,
+): Promise<void> {
   const { epoch, from } = differing;
-  if (isVoter(ctx.identity.chain, epoch, requireIdentity(ctx).self) || !(await discardData(ctx, requested, differing))) return;
+  if (
+    isVoter(ctx.identity.chain, epoch, requireIdentity(ctx).self) ||
+    !(await discardData(ctx, requested, differing))
+  )
+    return;
   about(ctx.log, { epoch }).error(
     { from },
     `at the end of epoch ${epoch} the data of this datacenter (${requireIdentity(ctx).self}) differed from that of datacenter ${from.join(", ")}. It discards its data and resyncs before it votes. If this recurs, check its ${ctx.store.database} and its disk, and replace it`,
@@ -62,18 +87,33 @@ async function discardDiverged(ctx: Context, requested: Requested, differing: Di
 }
 
 /**
- * Step 10c, also for a voter. Its epoch is over, and a peer takes part in a later one, so all of K is decided. The promises of this replica
- * stay in the records of its instances.
+ * Step 10c, also for a voter. Its epoch is over, and a peer takes part in a later one, so all of K
+ * is decided. The promises of this replica stay in the records of its instances.
  *
  * @param from the replicas that take part in a later epoch
  */
-async function discardLeftBehind(ctx: Context, requested: Requested, epoch: Epoch, from: readonly ReplicaId[]): Promise<void> {
+async function discardLeftBehind(
+  ctx: Context,
+  requested: Requested,
+  epoch: Epoch,
+  from: readonly ReplicaId[],
+): Promise<void> {
   const [ends] = await ctx.store.read("ends", [""]);
   const runsInServer = boundsLog(ctx.identity.chain.at(-1));
-  // Throws if Temporal is unreachable. In older formats a resync needs it, and this replica would serve nothing without its data.
+  // Throws if Temporal is unreachable. In older formats a resync needs it, and this replica would
+  // serve nothing without its data.
   if (!runsInServer) await ctx.workflows.abortLearning({ learnId: "" });
-  const isNeeded = (tx: Transaction) => canActivate(tx, tx.get("chain", "")?.links ?? []).kind === "missing";
-  if (!(await discardData(ctx, requested, { epoch, copiedIn: ends?.copiedIn ?? 0, from, runsInServer }, isNeeded))) return;
+  const isNeeded = (tx: Transaction) =>
+    canActivate(tx, tx.get("chain", "")?.links ?? []).kind === "missing";
+  if (
+    !(await discardData(
+      ctx,
+      requested,
+      { epoch, copiedIn: ends?.copiedIn ?? 0, from, runsInServer },
+      isNeeded,
+    ))
+  )
+    return;
   about(ctx.log, { epoch }).warn(
     { from },
     `this datacenter (${requireIdentity(ctx).self}) was offline when epoch ${epoch} ended, and no reachable datacenter still has the instances that it lacks: it resyncs from a snapshot`,
@@ -81,7 +121,10 @@ async function discardLeftBehind(ctx: Context, requested: Requested, epoch: Epoc
   await requestSnapshot(ctx, requested);
 }
 
-/** Puts this replica back into epoch 0 (`isReceivingSnapshot`), where it executes nothing and serves none of its data. */
+/**
+ * Puts this replica back into epoch 0 (`isReceivingSnapshot`), where it executes nothing and serves
+ * none of its data.
+ */
 async function discardData(
   ctx: Context,
   requested: Requested,
@@ -92,7 +135,8 @@ async function discardData(
   const isDiscarded = await ctx.store.transact((tx) => {
     const replica = tx.get("replica", "");
     const links = tx.get("chain", "")?.links ?? [];
-    if (replica === null || replica.epoch !== epoch || linkOf(links, epoch + 1) === null) return false;
+    if (replica === null || replica.epoch !== epoch || linkOf(links, epoch + 1) === null)
+      return false;
     // The index and the digest of such a store cannot be cleared, so it must rejoin (INTEGRITY 5).
     if (ctx.votingGuard.loss !== null) return false;
     // Another process has already done this, and the new snapshot is complete.
@@ -101,11 +145,19 @@ async function discardData(
     if (boundsLog(links.at(-1))) {
       const discarded = progressOf(tx);
       const transfer = runsInServer ? ({ driver: "", source: 0, cursor: "" } as const) : null;
-      tx.put({ kind: "resync", id: "", record: { transfer, discarded, gaps: tx.get("resync", "")?.gaps ?? [] } });
+      tx.put({
+        kind: "resync",
+        id: "",
+        record: { transfer, discarded, gaps: tx.get("resync", "")?.gaps ?? [] },
+      });
     }
     tx.put({ kind: "replica", id: "", record: { ...replica, epoch: 0 as Epoch, reported: null } });
     tx.put({ kind: "progress", id: "", record: null });
-    tx.put({ kind: "ends", id: "", record: { copiedIn: 0, differed: { epoch, from: [...from].sort((a, b) => a - b) }, ends: [] } });
+    tx.put({
+      kind: "ends",
+      id: "",
+      record: { copiedIn: 0, differed: { epoch, from: [...from].sort((a, b) => a - b) }, ends: [] },
+    });
     return true;
   });
   await loadIdentity(ctx);
@@ -113,7 +165,10 @@ async function discardData(
   return isDiscarded;
 }
 
-/** Starts the resync in this replica's workflow, unless a server runs it. Repeated periodically until the transfer completes. */
+/**
+ * Starts the resync in this replica's workflow, unless a server runs it. Repeated periodically
+ * until the transfer completes.
+ */
 async function requestSnapshot(ctx: Context, requested: Requested): Promise<void> {
   if (!isReceivingSnapshot(ctx.identity.replica)) return;
   const [ends] = await ctx.store.read("ends", [""]);
@@ -121,24 +176,43 @@ async function requestSnapshot(ctx: Context, requested: Requested): Promise<void
   // The store may have been emptied since an earlier resync.
   if (differed === null) requested.atMs = null;
   const now = ctx.clock.monotonicMs();
-  if (differed === null || (requested.atMs !== null && now - requested.atMs < ctx.limits.resyncEveryMs)) return;
+  if (
+    differed === null ||
+    (requested.atMs !== null && now - requested.atMs < ctx.limits.resyncEveryMs)
+  )
+    return;
   requested.atMs = now;
   const [resync] = await ctx.store.read("resync", [""]);
-  if (resync?.transfer == null) await ctx.workflows.beginLearning({ learnId: learnIdOf(differed), sources: sourcesOf(ctx, differed.from) });
+  if (resync?.transfer == null)
+    await ctx.workflows.beginLearning({
+      learnId: learnIdOf(differed),
+      sources: sourcesOf(ctx, differed.from),
+    });
   report(ctx, differed);
 }
 
-/** The id is stable when more voters become sources, since it is the same transfer. The coordinator recognises a resync by the prefix. */
+/**
+ * The id is stable when more voters become sources, since it is the same transfer. The coordinator
+ * recognises a resync by the prefix.
+ */
 function learnIdOf({ epoch, from }: Discarded): string {
   return `${RESYNC_PREFIX}: since the end of epoch ${epoch}, from ${from.join(" or ")}`;
 }
 
-/** Reports this replica's status to the coordinator, which only displays it. So a failure is harmless. */
+/**
+ * Reports this replica's status to the coordinator, which only displays it. So a failure is
+ * harmless.
+ */
 function report(ctx: Context, discarded: Discarded): void {
-  reportStatus(ctx, learnIdOf(discarded)).catch((error) => ctx.logFailure("the coordinator could not be notified of the resync", error));
+  reportStatus(ctx, learnIdOf(discarded)).catch((error) =>
+    ctx.logFailure("the coordinator could not be notified of the resync", error),
+  );
 }
 
-/** The replicas whose data was correct, followed by the current voters in case those are lost by now. */
+/**
+ * The replicas whose data was correct, followed by the current voters in case those are lost by
+ * now.
+ */
 function sourcesOf(ctx: Context, from: readonly ReplicaId[]): readonly ReplicaId[] {
   const removed = membersOf(ctx)?.removed ?? [];
   const { self } = requireIdentity(ctx);

@@ -1,4 +1,7 @@
-/** Finds the voters whose execution has stalled, and which could therefore not drain a frozen epoch (RECONFIGURE 3a). */
+/**
+ * Finds the voters whose execution has stalled, and which could therefore not drain a frozen epoch
+ * (RECONFIGURE 3a).
+ */
 import { covers, frontierOf, frontierSlot, maxFrontier } from "../../protocol/frontier.ts";
 import { instanceId, ownerOf, slotOf } from "../../protocol/ids.ts";
 import type { PeerReply } from "../../protocol/messages.ts";
@@ -8,33 +11,47 @@ import { stopOrLog } from "../core/failures.ts";
 import { refreshProgress } from "../execution/progress.ts";
 import { highestKnown } from "../sync/catch-up.ts";
 
-/** The pseudo-position of SnapshotChanges that asks whether the store is full. The reply's position is "true" or "false". */
+/**
+ * The pseudo-position of SnapshotChanges that asks whether the store is full. The reply's position
+ * is "true" or "false".
+ */
 export const IS_FULL_POSITION = "is the store full";
 
-/** An instance that the voter lacked at the first call for it, and still lacks. Null if it has made progress in every column. */
+/**
+ * An instance that the voter lacked at the first call for it, and still lacks. Null if it has made
+ * progress in every column.
+ */
 export type StalledAt = (voter: ReplicaId) => InstanceId | null;
 
 /**
- * Compares executed prefixes, because `ctx.unexecuted` knows nothing of the peers, and is not maintained in a worker.
+ * Compares executed prefixes, because `ctx.unexecuted` knows nothing of the peers, and is not
+ * maintained in a worker.
  *
  * @param owners the voters of the epoch that is to end
  */
-export async function watchExecution(ctx: Context, owners: readonly ReplicaId[]): Promise<StalledAt> {
+export async function watchExecution(
+  ctx: Context,
+  owners: readonly ReplicaId[],
+): Promise<StalledAt> {
   if (ctx.limits.stalledAfterMs === 0) return () => null;
   await refreshProgress(ctx);
   const begun = await begunHere(ctx, owners);
   const awaited = new Map<ReplicaId, readonly InstanceId[]>();
   const nextAfter = (executed: Frontier): InstanceId[] => {
     const known = maxFrontier([begun, executedAnywhere(ctx)]);
-    return owners.map((owner) => instanceId(owner, (frontierSlot(executed, owner) + 1) as Slot)).filter((id) => covers(known, id));
+    return owners
+      .map((owner) => instanceId(owner, (frontierSlot(executed, owner) + 1) as Slot))
+      .filter((id) => covers(known, id));
   };
   return (voter) => {
     const isSelf = voter === ctx.identity.replica?.self;
     const peer = ctx.health.get(voter);
     const executed = isSelf ? ctx.progress.executed : (peer?.sync?.executed ?? []);
     const ids = awaited.get(voter) ?? nextAfter(executed);
-    // Measured from an old heartbeat, what the voter executed before its stall would count as progress.
-    const isRecent = isSelf || ctx.clock.monotonicMs() - (peer?.syncMs ?? -Infinity) < ctx.limits.suspectMs;
+    // Measured from an old heartbeat, what the voter executed before its stall would count as
+    // progress.
+    const isRecent =
+      isSelf || ctx.clock.monotonicMs() - (peer?.syncMs ?? -Infinity) < ctx.limits.suspectMs;
     if (isRecent) awaited.set(voter, ids);
     return ids.find((id) => !covers(executed, id)) ?? null;
   };
@@ -44,31 +61,54 @@ function executedAnywhere(ctx: Context): Frontier {
   return maxFrontier([ctx.progress.executed, highestKnown(ctx)]);
 }
 
-/** The first open instance of each column above all executed prefixes. It reveals a stall that all voters share. */
+/**
+ * The first open instance of each column above all executed prefixes. It reveals a stall that all
+ * voters share.
+ */
 async function begunHere(ctx: Context, owners: readonly ReplicaId[]): Promise<Frontier> {
   const executed = executedAnywhere(ctx);
   const firstOf = async (owner: ReplicaId): Promise<InstanceId[]> => {
-    const page = await ctx.store.openInstances(instanceId(owner, frontierSlot(executed, owner) as Slot), 1);
+    const page = await ctx.store.openInstances(
+      instanceId(owner, frontierSlot(executed, owner) as Slot),
+      1,
+    );
     return page.filter((id) => ownerOf(id) === owner);
   };
   const ids = (await Promise.all(owners.map(firstOf))).flat();
   return frontierOf(new Map(ids.map((id) => [ownerOf(id), slotOf(id)])));
 }
 
-/** The voters whose stores may be full. That includes older builds, which do not know the question. */
+/**
+ * The voters whose stores may be full. That includes older builds, which do not know the question.
+ */
 export async function fullAmong(ctx: Context, voters: readonly ReplicaId[]): Promise<ReplicaId[]> {
   const options = { timeoutMs: ctx.limits.peerTimeoutMs, signal: ctx.stop.signal };
   const ask = async (id: ReplicaId): Promise<boolean> => {
     if (id === ctx.identity.replica?.self) return isFull(ctx);
-    const { reply } = await ctx.peers.request(id, { kind: "snapshotChanges", after: IS_FULL_POSITION }, options);
-    return reply.kind === "snapshotChangesOk" ? reply.position === "true" : reply.kind === "refused" && reply.code === "badRequest";
+    const { reply } = await ctx.peers.request(
+      id,
+      { kind: "snapshotChanges", after: IS_FULL_POSITION },
+      options,
+    );
+    return reply.kind === "snapshotChangesOk"
+      ? reply.position === "true"
+      : reply.kind === "refused" && reply.code === "badRequest";
   };
-  const answers = await Promise.all(voters.map((id) => ask(id).catch(stopOrLog(ctx, "a voter did not say whether its store is full"))));
+  const answers = await Promise.all(
+    voters.map((id) =>
+      ask(id).catch(stopOrLog(ctx, "a voter did not say whether its store is full")),
+    ),
+  );
   return voters.filter((_, i) => answers[i] === true);
 }
 
 export async function handleIsFull(ctx: Context): Promise<PeerReply> {
-  return { kind: "snapshotChangesOk", changes: [], position: String(await isFull(ctx)), executed: null };
+  return {
+    kind: "snapshotChangesOk",
+    changes: [],
+    position: String(await isFull(ctx)),
+    executed: null,
+  };
 }
 
 /** PostgreSQL refuses nothing at its capacity, so that cannot be the cause of a stall. */

@@ -1,6 +1,6 @@
 /**
- * The stored state of a learner's snapshot transfer. A learner submits nothing, so the state shares the `slots` record: `next` holds the
- * transfer's id, and `epoch` its page count.
+ * The stored state of a learner's snapshot transfer. A learner submits nothing, so the state shares
+ * the `slots` record: `next` holds the transfer's id, and `epoch` its page count.
  */
 import { EpoxyError } from "../../protocol/errors.ts";
 import { slot } from "../../protocol/ids.ts";
@@ -20,8 +20,9 @@ function putTransfer(tx: Transaction, { id, pages }: TransferState): void {
 }
 
 /**
- * Allocates the id of a snapshot transfer: one of this replica's slots, which no instance ever uses. It acts as a fencing token, so that
- * late steps of an older transfer are ignored (RECONFIGURE step 3).
+ * Allocates the id of a snapshot transfer: one of this replica's slots, which no instance ever
+ * uses. It acts as a fencing token, so that late steps of an older transfer are ignored
+ * (RECONFIGURE step 3).
  */
 export function allocateTransferId(tx: Transaction): number {
   const id = (getTransfer(tx)?.id ?? 1) + 1;
@@ -31,8 +32,8 @@ export function allocateTransferId(tx: Transaction): number {
 }
 
 /**
- * Counts the stored pages of the transfer, this one included. The final step uses the count to detect that another process has stored more
- * pages meanwhile.
+ * Counts the stored pages of the transfer, this one included. The final step uses the count to
+ * detect that another process has stored more pages meanwhile.
  */
 export function countPage(tx: Transaction, transferId: number): number {
   const pages = (getTransfer(tx)?.pages ?? 0) + 1;
@@ -43,5 +44,8 @@ export function countPage(tx: Transaction, transferId: number): number {
 /** Fencing: only the newest transfer may write, and none once this replica executes on its own. */
 export function assertCurrentTransfer(tx: Transaction, transferId: number): void {
   if (tx.get("progress", "") === null && getTransfer(tx)?.id === transferId) return;
-  throw new EpoxyError("notReady", "another snapshot transfer has started or completed, so this one ends");
+  throw new EpoxyError(
+    "notReady",
+    "another snapshot transfer has started or completed, so this one ends",
+  );
 }

@@ -1,11 +1,18 @@
 /**
- * Read-index batching: concurrent linearizable reads share one query to the voters (PROPOSAL 58 to 61). A read queues until the next batch
- * leaves, and several batches may be in flight. It never joins a query that was already sent, which could miss a write that was
- * acknowledged before the read began.
+ * Read-index batching: concurrent linearizable reads share one query to the voters (PROPOSAL 58 to
+ * 61). A read queues until the next batch leaves, and several batches may be in flight. It never
+ * joins a query that was already sent, which could miss a write that was acknowledged before the
+ * read began.
  */
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { InstanceId, Key } from "../../protocol/types.ts";
-import { batchDelay, endDelayIfComplete, noLoad, requestFinished, requestStarted } from "../core/batch-delay.ts";
+import {
+  batchDelay,
+  endDelayIfComplete,
+  noLoad,
+  requestFinished,
+  requestStarted,
+} from "../core/batch-delay.ts";
 import { evictOldest } from "../core/expiry.ts";
 import type { Ports } from "../ports.ts";
 import type { Stop } from "../stop.ts";
@@ -16,8 +23,10 @@ const QUIET_QUERIES = 4;
 
 export type ReadIndexBatcher = {
   /**
-   * The read index of the key, from a query that is sent after this call. A busy process first waits briefly for more reads.
-   * @param isExact the index must be of this key alone, so only reads of the same key share the query
+   * The read index of the key, from a query that is sent after this call. A busy process first
+   * waits briefly for more reads.
+   * @param isExact the index must be of this key alone, so only reads of the same key share the
+   *   query
    * @throws what `queryReadIndex` throws
    */
   indexOf(key: Key, deadlineMs: number, isExact: boolean): Promise<Index>;
@@ -44,13 +53,18 @@ export function createReadIndexBatcher(parts: Dependencies): ReadIndexBatcher {
   const { clock, limits, stop } = parts;
   const queue: Queued[] = [];
   const load = noLoad();
-  /** Keys that would cost a whole batch a second query, and how many more queries each gets alone. The oldest are first. */
+  /**
+   * Keys that would cost a whole batch a second query, and how many more queries each gets alone.
+   * The oldest are first.
+   */
   const contended = new Map<Key, { readonly left: number; readonly untilMs: number }>();
   let isSending = false;
 
   async function queryAlone(key: Key, deadlineMs: number): Promise<Index> {
     const index = await parts.queryReadIndex([key], deadlineMs);
-    const left = index.ids.every(parts.isExecuted) ? (contended.get(key)?.left ?? 0) - 1 : QUIET_QUERIES;
+    const left = index.ids.every(parts.isExecuted)
+      ? (contended.get(key)?.left ?? 0) - 1
+      : QUIET_QUERIES;
     contended.delete(key);
     const nowMs = clock.monotonicMs();
     if (left > 0) contended.set(key, { left, untilMs: nowMs + limits.contendedMs });
@@ -62,8 +76,14 @@ export function createReadIndexBatcher(parts: Dependencies): ReadIndexBatcher {
     isSending = true;
     while (queue.length > 0) {
       const reads = queue.splice(0);
-      for (const batch of inBatches(reads, fixedLimits.readKeysMax)) sendBatch(parts, batch, queryAlone);
-      await batchDelay(clock, load, { sent: reads.length, waiting: 0, maxMs: limits.readPauseMaxMs, signal: stop.signal }, limits);
+      for (const batch of inBatches(reads, fixedLimits.readKeysMax))
+        sendBatch(parts, batch, queryAlone);
+      await batchDelay(
+        clock,
+        load,
+        { sent: reads.length, waiting: 0, maxMs: limits.readPauseMaxMs, signal: stop.signal },
+        limits,
+      );
     }
     isSending = false;
   }
@@ -81,7 +101,10 @@ export function createReadIndexBatcher(parts: Dependencies): ReadIndexBatcher {
   };
 }
 
-/** Batches of at most `keysMax` keys, each key with its reads. The exact reads of a key form a batch of their own. */
+/**
+ * Batches of at most `keysMax` keys, each key with its reads. The exact reads of a key form a batch
+ * of their own.
+ */
 function inBatches(reads: readonly Queued[], keysMax: number): Batch[] {
   const batches = new Set<Batch>();
   const exact = new Map<Key, Batch>();
@@ -99,8 +122,9 @@ function inBatches(reads: readonly Queued[], keysMax: number): Batch[] {
 }
 
 /**
- * Sends one query for all keys of the batch. If everything in the result is executed already, no read has to wait, whichever key it was
- * for. Otherwise each key is queried again alone, so that its reads do not wait for writes to other keys.
+ * Sends one query for all keys of the batch. If everything in the result is executed already, no
+ * read has to wait, whichever key it was for. Otherwise each key is queried again alone, so that
+ * its reads do not wait for writes to other keys.
  */
 function sendBatch(
   { queryReadIndex, isExecuted }: Dependencies,
@@ -108,10 +132,13 @@ function sendBatch(
   queryAlone: (key: Key, deadlineMs: number) => Promise<Index>,
 ): void {
   let deadlineMs = Number.NEGATIVE_INFINITY;
-  for (const reads of batch.values()) for (const read of reads) deadlineMs = Math.max(deadlineMs, read.deadlineMs);
+  for (const reads of batch.values())
+    for (const read of reads) deadlineMs = Math.max(deadlineMs, read.deadlineMs);
   const shared = batch.size === 1 ? null : queryReadIndex([...batch.keys()], deadlineMs);
   for (const [key, reads] of batch) {
-    const index = shared?.then((all) => (all.ids.every(isExecuted) ? all : queryAlone(key, deadlineMs))) ?? queryAlone(key, deadlineMs);
+    const index =
+      shared?.then((all) => (all.ids.every(isExecuted) ? all : queryAlone(key, deadlineMs))) ??
+      queryAlone(key, deadlineMs);
     for (const { resolve } of reads) resolve(index);
   }
 }

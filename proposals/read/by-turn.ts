@@ -1,19 +1,28 @@
 /**
- * Batches the reads of one turn of the event loop (PROPOSAL 61d). Node runs microtasks after each request that it parses, so
- * store/read-together.ts alone would send one command for each request.
+ * Batches the reads of one turn of the event loop (PROPOSAL 61d). Node runs microtasks after each
+ * request that it parses, so store/read-together.ts alone would send one command for each request.
  */
 import type { Key } from "../../protocol/types.ts";
 import type { Clock } from "../ports.ts";
 
-/** With its replica record, a full batch fills one command of store/read-together.ts, so no batch is split between two. */
+/**
+ * With its replica record, a full batch fills one command of store/read-together.ts, so no batch is
+ * split between two.
+ */
 const KEYS_MAX = 99;
 
-type Waiter<Read, Result> = { readonly read: Read; resolve(result: Result): void; reject(error: unknown): void };
+type Waiter<Read, Result> = {
+  readonly read: Read;
+  resolve(result: Result): void;
+  reject(error: unknown): void;
+};
 
 /**
- * A batch is closed before `serve` is called, so whatever `serve` reads is read after each of its reads began.
+ * A batch is closed before `serve` is called, so whatever `serve` reads is read after each of its
+ * reads began.
  *
- * @param serve returns one result for each read. If it fails, each read is served alone, so that a corrupt key fails only its own readers
+ * @param serve returns one result for each read. If it fails, each read is served alone, so that a
+ *   corrupt key fails only its own readers
  */
 export function byTurn<Read extends { readonly key: Key }, Result>(
   clock: Pick<Clock, "afterTurn">,

@@ -5,7 +5,10 @@ import type { Frontier, InstanceId } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
 import { pollAwaited } from "../execution/awaited.ts";
 
-/** A read that waits for no more instances than this checks them all itself, which spares it the delay of the shared poll. */
+/**
+ * A read that waits for no more instances than this checks them all itself, which spares it the
+ * delay of the shared poll.
+ */
 const POLLED_ALONE_MAX = 16;
 
 export async function executedPrefix(ctx: Context): Promise<Frontier> {
@@ -13,7 +16,11 @@ export async function executedPrefix(ctx: Context): Promise<Frontier> {
   return progress?.executed ?? [];
 }
 
-export async function waitExecuted(ctx: Context, ids: readonly InstanceId[], deadlineMs: number): Promise<void> {
+export async function waitExecuted(
+  ctx: Context,
+  ids: readonly InstanceId[],
+  deadlineMs: number,
+): Promise<void> {
   const open = ids.filter((id) => !ctx.executed.has(id));
   if (open.length === 0) return;
   const poll = async (polled: readonly InstanceId[]) => {
@@ -24,7 +31,8 @@ export async function waitExecuted(ctx: Context, ids: readonly InstanceId[], dea
     await poll(open);
     await waitForAll();
   } else {
-    // If each read loaded a whole backlog, the store would have no time left to execute it. The waiters' loop polls for all of them.
+    // If each read loaded a whole backlog, the store would have no time left to execute it. The
+    // waiters' loop polls for all of them.
     await Promise.all([poll(open.filter((id) => !ctx.waiters.has(id))), waitForAll()]);
   }
 }
@@ -33,7 +41,10 @@ async function waitOne(ctx: Context, id: InstanceId, deadlineMs: number): Promis
   while (!ctx.executed.has(id)) {
     const left = deadlineMs - ctx.clock.monotonicMs();
     if (left <= 0 || ctx.stop.signal.aborted)
-      throw new EpoxyError("noQuorum", `the read waits for instance ${instanceName(id)}, which is not decided yet`);
+      throw new EpoxyError(
+        "noQuorum",
+        `the read waits for instance ${instanceName(id)}, which is not decided yet`,
+      );
     await ctx.waiters.wait(id, left);
   }
 }

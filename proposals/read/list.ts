@@ -9,7 +9,10 @@ import { assertSnapshotComplete } from "./local.ts";
 import { addedTo, type Reader, readOrdered } from "./read.ts";
 
 export async function list(ctx: Context, reader: Reader, input: ListInput): Promise<ListPage> {
-  if (input.read === "linearizable") return readOrdered(ctx, input.timeoutMs, (deadlineMs) => listOrdered(ctx, reader, input, deadlineMs));
+  if (input.read === "linearizable")
+    return readOrdered(ctx, input.timeoutMs, (deadlineMs) =>
+      listOrdered(ctx, reader, input, deadlineMs),
+    );
   await assertSnapshotComplete(ctx);
   const page = await readFilledPage(ctx, input);
   // This replica may have discarded its data for a resync during the read.
@@ -27,24 +30,45 @@ export async function awaitAllWrites(ctx: Context, timeoutMs: number): Promise<v
 }
 
 /** PROPOSAL 61b. */
-async function listOrdered(ctx: Context, reader: Reader, input: ListInput, deadlineMs: number): Promise<ListPage> {
+async function listOrdered(
+  ctx: Context,
+  reader: Reader,
+  input: ListInput,
+  deadlineMs: number,
+): Promise<ListPage> {
   const before = ctx.executed.frontier();
   await waitForWrites(ctx, input.prefix, deadlineMs);
-  const page = await list(ctx, reader, { ...input, read: "local", timeoutMs: deadlineMs - ctx.clock.monotonicMs() });
-  const counters = page.entries.flatMap(({ key, value }) => (value === null || parseCounter(value) === null ? [] : [key]));
+  const page = await list(ctx, reader, {
+    ...input,
+    read: "local",
+    timeoutMs: deadlineMs - ctx.clock.monotonicMs(),
+  });
+  const counters = page.entries.flatMap(({ key, value }) =>
+    value === null || parseCounter(value) === null ? [] : [key],
+  );
   const added = counters.length === 0 ? [] : await addedTo(ctx, counters, before);
   if (added.length === 0) return page;
-  const readAgain = async (key: Key) => [key, await reader.readLinearizable(key, deadlineMs - ctx.clock.monotonicMs())] as const;
+  const readAgain = async (key: Key) =>
+    [key, await reader.readLinearizable(key, deadlineMs - ctx.clock.monotonicMs())] as const;
   const states = new Map<Key, KeyState>(await Promise.all(added.map(readAgain)));
   const newest = (entry: KeyEntry) => {
     const state = states.get(entry.key);
     return state === undefined ? entry : { key: entry.key, ...state };
   };
-  return { ...page, entries: page.entries.map(newest).filter(({ value }) => value !== null || input.tombstones) };
+  return {
+    ...page,
+    entries: page.entries.map(newest).filter(({ value }) => value !== null || input.tombstones),
+  };
 }
 
-/** Skips empty pages, which clients may mistake for the end. Returns one only after very many tombstones, or if the timeout is short. */
-export async function readFilledPage(ctx: Context, input: Omit<ListInput, "read">): Promise<ListPage> {
+/**
+ * Skips empty pages, which clients may mistake for the end. Returns one only after very many
+ * tombstones, or if the timeout is short.
+ */
+export async function readFilledPage(
+  ctx: Context,
+  input: Omit<ListInput, "read">,
+): Promise<ListPage> {
   const endMs = ctx.clock.monotonicMs() + Math.min(ctx.limits.listEmptyMs, input.timeoutMs / 4);
   let page = await readPage(ctx, input);
   for (let empty = 1; empty < ctx.limits.listEmptyMax && ctx.clock.monotonicMs() < endMs; empty++) {
@@ -57,10 +81,14 @@ export async function readFilledPage(ctx: Context, input: Omit<ListInput, "read"
 }
 
 /**
- * A page ends at `limit` entries and folders, or at limits.pageBytesMax, but has at least one. It also ends after limits.listNamesMax
- * names, even without an entry, because a store whose index of live keys is incomplete may return thousands of consecutive tombstones.
+ * A page ends at `limit` entries and folders, or at limits.pageBytesMax, but has at least one. It
+ * also ends after limits.listNamesMax names, even without an entry, because a store whose index of
+ * live keys is incomplete may return thousands of consecutive tombstones.
  */
-async function readPage(ctx: Context, { prefix, after, limit, delimiter, tombstones }: Omit<ListInput, "read">): Promise<ListPage> {
+async function readPage(
+  ctx: Context,
+  { prefix, after, limit, delimiter, tombstones }: Omit<ListInput, "read">,
+): Promise<ListPage> {
   const entries: KeyEntry[] = [];
   const folders: Key[] = [];
   let bytes = 0;
@@ -69,18 +97,30 @@ async function readPage(ctx: Context, { prefix, after, limit, delimiter, tombsto
     state != null && (state.value !== null || tombstones === true);
   for (let scanned = 0; scanned < ctx.limits.listNamesMax; ) {
     // With folders, most of the names that are read may be in the first one.
-    const together = folders.length === 0 ? countTogether(scanned, bytes, ctx.limits) : countTogether(0, 0, ctx.limits);
+    const together =
+      folders.length === 0
+        ? countTogether(scanned, bytes, ctx.limits)
+        : countTogether(0, 0, ctx.limits);
     const count = scanned === 0 ? Math.min(limit + 1, together) : together;
-    const keys = (await ctx.store.recordIds("value", { prefix, after: next, limit: count, live: !tombstones })) as Key[];
-    const states = await (delimiter === "" ? ctx.store.read("value", keys) : readLevel(ctx, keys, { prefix, delimiter }, isListed));
+    const keys = (await ctx.store.recordIds("value", {
+      prefix,
+      after: next,
+      limit: count,
+      live: !tombstones,
+    })) as Key[];
+    const states = await (delimiter === ""
+      ? ctx.store.read("value", keys)
+      : readLevel(ctx, keys, { prefix, delimiter }, isListed));
     for (const [i, key] of keys.entries()) {
       const state = states[i];
-      // The empty key has the members of the cluster. The rest of a folder that was found may still be among these names.
+      // The empty key has the members of the cluster. The rest of a folder that was found may still
+      // be among these names.
       if (key !== "" && isListed(state) && (next === null || key > next)) {
         const folder = folderOf(key, prefix, delimiter);
         bytes += folder === null ? key.length + (state.value?.byteLength ?? 0) : folder.length;
         const found = entries.length + folders.length;
-        if (found === limit || (found > 0 && bytes > ctx.limits.pageBytesMax)) return { entries, folders, next };
+        if (found === limit || (found > 0 && bytes > ctx.limits.pageBytesMax))
+          return { entries, folders, next };
         if (folder === null) entries.push({ key, ...state });
         else folders.push(folder);
         next = folder === null ? key : lastOf(folder);
@@ -92,7 +132,10 @@ async function readPage(ctx: Context, { prefix, after, limit, delimiter, tombsto
   return { entries, folders, next };
 }
 
-/** The records of `keys`. One listed key proves that its folder exists, so the rest of a folder is read only if its first key is not listed. */
+/**
+ * The records of `keys`. One listed key proves that its folder exists, so the rest of a folder is
+ * read only if its first key is not listed.
+ */
 async function readLevel(
   { store }: Context,
   keys: readonly Key[],

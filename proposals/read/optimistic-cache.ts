@@ -1,7 +1,8 @@
 /**
- * For optimistic reads: values that peers have for keys that are still absent here (PROPOSAL 61a). An entry is served only while it is
- * newer than the local record, and the first read that finds otherwise removes it. The cache is emptied when it is full, and on each purge
- * day. It never holds an absence, or a key with a lease.
+ * For optimistic reads: values that peers have for keys that are still absent here (PROPOSAL 61a).
+ * An entry is served only while it is newer than the local record, and the first read that finds
+ * otherwise removes it. The cache is emptied when it is full, and on each purge day. It never holds
+ * an absence, or a key with a lease.
  */
 import type { Key, KeyState } from "../../protocol/types.ts";
 import type { Ports } from "../ports.ts";
@@ -12,8 +13,9 @@ const ENTRY_BYTES = 300;
 export type OptimisticCache = {
   readonly states: ReadonlyMap<Key, KeyState>;
   /**
-   * Empties the cache on a new purge day (TOMBSTONES step 2). Once a tombstone is purged, no local version shows that a cached value is
-   * stale. A tombstone is never purged on the day of its deletion.
+   * Empties the cache on a new purge day (TOMBSTONES step 2). Once a tombstone is purged, no local
+   * version shows that a cached value is stale. A tombstone is never purged on the day of its
+   * deletion.
    */
   setPurgeDay(day: number): void;
   add(key: Key, state: KeyState): void;
@@ -37,7 +39,8 @@ export function createOptimisticCache({ limits }: Pick<Ports, "limits">): Optimi
     },
     add(key, state) {
       const bytes = ENTRY_BYTES + key.length + (state.value?.length ?? 0);
-      // All entries are evicted at once. Most of the keys have been executed here by now, and any other costs one round trip.
+      // All entries are evicted at once. Most of the keys have been executed here by now, and any
+      // other costs one round trip.
       if (addedBytes + bytes > limits.optimisticBytesMax) clear();
       addedBytes += bytes;
       states.set(key, state);

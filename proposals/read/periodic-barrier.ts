@@ -1,6 +1,7 @@
 /**
- * Runs the read barrier for all keys periodically, so that this process knows how stale its store can be (PROPOSAL 61c). One loop serves
- * reads with a bounded age and watches with progress events, and runs only while there are any.
+ * Runs the read barrier for all keys periodically, so that this process knows how stale its store
+ * can be (PROPOSAL 61c). One loop serves reads with a bounded age and watches with progress events,
+ * and runs only while there are any.
  */
 
 import type { Epoch } from "../../protocol/types.ts";
@@ -11,7 +12,10 @@ import type { Clock } from "../ports.ts";
 const TICK_MS = 100;
 /** Watches use this period. */
 const PERIOD_TICKS_MAX = 10;
-/** The possible times between the starts of two barriers. Each divides the longest, so that watches get one barrier in each second. */
+/**
+ * The possible times between the starts of two barriers. Each divides the longest, so that watches
+ * get one barrier in each second.
+ */
 const PERIODS_TICKS: readonly number[] = [1, 2, 5, PERIOD_TICKS_MAX];
 /** Most of a bound is left for the barrier's own duration, which is at least one round trip. */
 const BARRIERS_PER_BOUND = 5;
@@ -30,21 +34,43 @@ export type Barrier = {
   /** `VotingGuard.suspensions` when it began. */
   readonly suspensions: number;
 };
-type ClockReadings = { readonly monotonicMs: number; readonly wallMs: number; readonly uptimeMs: number };
+type ClockReadings = {
+  readonly monotonicMs: number;
+  readonly wallMs: number;
+  readonly uptimeMs: number;
+};
 
 export type PeriodicBarrier = {
-  /** The newest barrier, and an upper bound of the time since it began. Keeps the loop running at a period that suits all these bounds. */
-  newestFor(boundsMs: Iterable<number>): { readonly barrier: Barrier; readonly ageMs: number } | null;
-  /** Reports the monotonic start time of each barrier that completes, and keeps the loop running. @returns a function that unsubscribes */
+  /**
+   * The newest barrier, and an upper bound of the time since it began. Keeps the loop running at a
+   * period that suits all these bounds.
+   */
+  newestFor(
+    boundsMs: Iterable<number>,
+  ): { readonly barrier: Barrier; readonly ageMs: number } | null;
+  /**
+   * Reports the monotonic start time of each barrier that completes, and keeps the loop running.
+   * @returns a function that unsubscribes
+   */
   subscribe(listener: (beganMs: number) => void): () => void;
 };
 
-type Dependencies = Pick<Context, "clock" | "identity" | "votingGuard" | "stop" | keyof Failures> & {
+type Dependencies = Pick<
+  Context,
+  "clock" | "identity" | "votingGuard" | "stop" | keyof Failures
+> & {
   /** PROPOSAL 61b for the empty prefix. */
   readonly awaitAllWrites: (timeoutMs: number) => Promise<void>;
 };
 
-export function createPeriodicBarrier({ clock, identity, votingGuard, stop, awaitAllWrites, ...failures }: Dependencies): PeriodicBarrier {
+export function createPeriodicBarrier({
+  clock,
+  identity,
+  votingGuard,
+  stop,
+  awaitAllWrites,
+  ...failures
+}: Dependencies): PeriodicBarrier {
   const listeners = new Set<(beganMs: number) => void>();
   /** For each period, the monotonic time until which reads need it. */
   const demandUntilMs = new Map<number, number>();
@@ -62,7 +88,11 @@ export function createPeriodicBarrier({ clock, identity, votingGuard, stop, awai
   async function runBarrier(): Promise<void> {
     const epoch = identity.replica?.epoch;
     if (epoch === undefined) return;
-    const barrier: Barrier = { began: readClocks(clock), epoch, suspensions: votingGuard.suspensions };
+    const barrier: Barrier = {
+      began: readClocks(clock),
+      epoch,
+      suspensions: votingGuard.suspensions,
+    };
     inFlight++;
     try {
       await awaitAllWrites(TIMEOUT_MS);
@@ -81,7 +111,8 @@ export function createPeriodicBarrier({ clock, identity, votingGuard, stop, awai
       if (periodTicks === null) break;
       if (ticks >= periodTicks && inFlight < IN_FLIGHT_MAX) {
         ticks = 0;
-        // A barrier fails without a quorum. The previous one then grows old, which is all that readers need to know.
+        // A barrier fails without a quorum. The previous one then grows old, which is all that
+        // readers need to know.
         runBarrier().catch(stopOrLog(failures, "a periodic read barrier failed"));
       }
       await clock.sleep(TICK_MS, stop.signal);
@@ -115,8 +146,18 @@ function readClocks(clock: Clock): ClockReadings {
   return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs(), uptimeMs: clock.uptimeMs() };
 }
 
-/** An upper bound. The monotonic clock stops while the machine is suspended, and the wall clock may be set back. */
+/**
+ * An upper bound. The monotonic clock stops while the machine is suspended, and the wall clock may
+ * be set back.
+ */
 function ageOf({ began }: Barrier, clock: Clock): number {
   const now = readClocks(clock);
-  return DRIFT_MARGIN * Math.max(now.monotonicMs - began.monotonicMs, now.wallMs - began.wallMs, now.uptimeMs - began.uptimeMs);
+  return (
+    DRIFT_MARGIN *
+    Math.max(
+      now.monotonicMs - began.monotonicMs,
+      now.wallMs - began.wallMs,
+      now.uptimeMs - began.uptimeMs,
+    )
+  );
 }

@@ -17,7 +17,8 @@ export type Index = {
 };
 
 /**
- * Step 61b: every instance that the voters of a slow quorum have open, and in `globalFloor` all that they have executed.
+ * Step 61b: every instance that the voters of a slow quorum have open, and in `globalFloor` all
+ * that they have executed.
  *
  * @throws EpoxyError noQuorum, notReady if too many voters are of an older build
  */
@@ -26,18 +27,24 @@ export function queryOpen(ctx: Context, deadlineMs: number): Promise<Index> {
 }
 
 /**
- * The union of the conflict indexes of these keys at a slow quorum of voters. All of them are in one epoch, and this replica is one of them.
+ * The union of the conflict indexes of these keys at a slow quorum of voters. All of them are in
+ * one epoch, and this replica is one of them.
  *
  * @throws EpoxyError noQuorum if too few replied in time
  */
-export async function queryReadIndex(ctx: Context, keys: readonly Key[], deadlineMs: number): Promise<Index> {
+export async function queryReadIndex(
+  ctx: Context,
+  keys: readonly Key[],
+  deadlineMs: number,
+): Promise<Index> {
   for (;;) {
     // Checked in each round, since the epoch may have ended meanwhile.
     assertVoter(ctx);
     const { epoch } = requireIdentity(ctx);
     const { voters, need } = votersOf(ctx, epoch);
     const left = deadlineMs - ctx.clock.monotonicMs();
-    if (left <= 0 || ctx.stop.signal.aborted) throw new EpoxyError("noQuorum", "too few datacenters responded to the read in time");
+    if (left <= 0 || ctx.stop.signal.aborted)
+      throw new EpoxyError("noQuorum", "too few datacenters responded to the read in time");
     const index = await quorumCall<Index | "epochMoved" | "olderBuilds">(ctx, {
       to: voters,
       request: { kind: "readIndex", epoch, footprints: keys.map(keyFootprint) },
@@ -52,7 +59,11 @@ export async function queryReadIndex(ctx: Context, keys: readonly Key[], deadlin
           else oks.push(reply);
         }
         if (voters.length - older < need.slow) return "olderBuilds";
-        if (oks.length < need.slow || replies.get(requireIdentity(ctx).self)?.kind !== "readIndexOk") return null;
+        if (
+          oks.length < need.slow ||
+          replies.get(requireIdentity(ctx).self)?.kind !== "readIndexOk"
+        )
+          return null;
         return {
           epoch,
           ids: [...new Set(oks.flatMap((reply) => reply.ids))],
@@ -68,7 +79,8 @@ export async function queryReadIndex(ctx: Context, keys: readonly Key[], deadlin
         "too many datacenters run an older build, which knows no linearizable lists: upgrade them, or list locally",
       );
     if (index !== null && index !== "epochMoved") return index;
-    if (index === "epochMoved") await ctx.clock.sleep(Math.min(50, Math.max(1, left)), ctx.stop.signal);
+    if (index === "epochMoved")
+      await ctx.clock.sleep(Math.min(50, Math.max(1, left)), ctx.stop.signal);
   }
 }
 
@@ -76,5 +88,8 @@ export async function queryReadIndex(ctx: Context, keys: readonly Key[], deadlin
 export function assertVoter(ctx: Context): void {
   const { self, epoch } = requireIdentity(ctx);
   if (ctx.identity.removed || !isVoter(ctx.identity.chain, epoch, self))
-    throw new EpoxyError("notReady", `replica ${self} does not vote (it is learning or was removed): it serves local reads only`);
+    throw new EpoxyError(
+      "notReady",
+      `replica ${self} does not vote (it is learning or was removed): it serves local reads only`,
+    );
 }

@@ -1,4 +1,7 @@
-/** The read modes: PROPOSAL "Reading". A read adds nothing to the log, unless a busy counter makes it fall back to a proposal. */
+/**
+ * The read modes: PROPOSAL "Reading". A read adds nothing to the log, unless a busy counter makes
+ * it fall back to a proposal.
+ */
 
 import { keyFootprint } from "../../protocol/conflict.ts";
 import { parseCounter } from "../../protocol/counter.ts";
@@ -35,22 +38,35 @@ export const unthrottled: Throttle = (load) => load();
 
 export function createReader(ctx: Context, parts: Dependencies): Reader {
   return {
-    read: (key, mode, timeoutMs, throttle = unthrottled) => read(ctx, parts, key, mode, timeoutMs, throttle),
+    read: (key, mode, timeoutMs, throttle = unthrottled) =>
+      read(ctx, parts, key, mode, timeoutMs, throttle),
     readLinearizable: (key, timeoutMs) => readLinearizable(ctx, parts, key, timeoutMs, unthrottled),
   };
 }
 
-async function read(ctx: Context, parts: Dependencies, key: Key, mode: ReadMode, timeoutMs: number, throttle: Throttle): Promise<KeyState> {
+async function read(
+  ctx: Context,
+  parts: Dependencies,
+  key: Key,
+  mode: ReadMode,
+  timeoutMs: number,
+  throttle: Throttle,
+): Promise<KeyState> {
   if (mode === "linearizable") return readLinearizable(ctx, parts, key, timeoutMs, throttle);
   const state = await within(
     ctx.clock,
     timeoutMs,
-    mode === "local" ? throttle(() => parts.readInTurn({ key })) : readOptimistic(ctx, parts, key, throttle),
+    mode === "local"
+      ? throttle(() => parts.readInTurn({ key }))
+      : readOptimistic(ctx, parts, key, throttle),
   );
   if (state !== null) return state;
   throw mode === "local"
     ? storeTimeout()
-    : new EpoxyError("notReady", "this datacenter's store, or another datacenter, did not respond in time");
+    : new EpoxyError(
+        "notReady",
+        "this datacenter's store, or another datacenter, did not respond in time",
+      );
 }
 
 export function storeTimeout(): EpoxyError {
@@ -58,20 +74,32 @@ export function storeTimeout(): EpoxyError {
 }
 
 /**
- * Waits until every write that a slow quorum knows of is executed here, then reads local state. If `add` commands are in flight, it queries
- * the voters a second time.
+ * Waits until every write that a slow quorum knows of is executed here, then reads local state. If
+ * `add` commands are in flight, it queries the voters a second time.
  */
-async function readLinearizable(ctx: Context, parts: Dependencies, key: Key, timeoutMs: number, throttle: Throttle): Promise<KeyState> {
+async function readLinearizable(
+  ctx: Context,
+  parts: Dependencies,
+  key: Key,
+  timeoutMs: number,
+  throttle: Throttle,
+): Promise<KeyState> {
   parts.batcher.requestStarted(ctx.clock.monotonicMs());
   try {
-    return await readOrdered(ctx, timeoutMs, (deadlineMs) => readInTime(ctx, parts, key, deadlineMs, throttle));
+    return await readOrdered(ctx, timeoutMs, (deadlineMs) =>
+      readInTime(ctx, parts, key, deadlineMs, throttle),
+    );
   } finally {
     parts.batcher.requestFinished();
   }
 }
 
 /** Runs a read that needs a quorum. @throws EpoxyError noQuorum, notReady */
-export async function readOrdered<T>(ctx: Context, timeoutMs: number, read: (deadlineMs: number) => Promise<T>): Promise<T> {
+export async function readOrdered<T>(
+  ctx: Context,
+  timeoutMs: number,
+  read: (deadlineMs: number) => Promise<T>,
+): Promise<T> {
   const deadlineMs = ctx.clock.monotonicMs() + timeoutMs;
   const readIfReady = async () => {
     const suspension = ctx.votingGuard.suspension();
@@ -88,31 +116,51 @@ export async function readOrdered<T>(ctx: Context, timeoutMs: number, read: (dea
   } catch (error) {
     // A read changes nothing, so its outcome is never in doubt.
     if (error instanceof StoreInDoubt)
-      throw new EpoxyError("notReady", "this datacenter's store could no longer be reached during the read");
+      throw new EpoxyError(
+        "notReady",
+        "this datacenter's store could no longer be reached during the read",
+      );
     if (!(error instanceof EpoxyError) || error.code !== "outcomeUnknown") throw error;
-    throw new EpoxyError("noQuorum", "the read could not be ordered in time; local reads still work");
+    throw new EpoxyError(
+      "noQuorum",
+      "the read could not be ordered in time; local reads still work",
+    );
   }
 }
 
 /**
- * A linearizable read also fails with noQuorum if only this replica's own reply is missing, because its store hangs. In that case this
- * blames the store, since local reads fail too.
+ * A linearizable read also fails with noQuorum if only this replica's own reply is missing, because
+ * its store hangs. In that case this blames the store, since local reads fail too.
  */
-async function orStoreError<T>(ctx: Context, deadlineMs: number, reading: Promise<T | null>): Promise<T> {
+async function orStoreError<T>(
+  ctx: Context,
+  deadlineMs: number,
+  reading: Promise<T | null>,
+): Promise<T> {
   const { clock, store } = ctx;
   try {
     const state = await reading;
     if (state !== null) return state;
-    throw new EpoxyError("noQuorum", "the read could not be completed in time; local reads still work");
+    throw new EpoxyError(
+      "noQuorum",
+      "the read could not be completed in time; local reads still work",
+    );
   } catch (error) {
     if (!(error instanceof EpoxyError) || error.code !== "noQuorum") throw error;
     if (clock.monotonicMs() < deadlineMs) await throwIfStoreFails(ctx);
-    else if ((await within(clock, STORE_PROBE_MS, store.read("replica", [""]))) === null) throw storeTimeout();
+    else if ((await within(clock, STORE_PROBE_MS, store.read("replica", [""]))) === null)
+      throw storeTimeout();
     throw error;
   }
 }
 
-async function readInTime(ctx: Context, parts: Dependencies, key: Key, deadlineMs: number, throttle: Throttle): Promise<KeyState> {
+async function readInTime(
+  ctx: Context,
+  parts: Dependencies,
+  key: Key,
+  deadlineMs: number,
+  throttle: Throttle,
+): Promise<KeyState> {
   let hasAdders = false;
   for (let rounds = 0; rounds < ctx.limits.readRounds; rounds++) {
     const before = ctx.executed.frontier();
@@ -121,11 +169,12 @@ async function readInTime(ctx: Context, parts: Dependencies, key: Key, deadlineM
     await waitExecuted(ctx, first.ids, deadlineMs);
     const executed = hasAdders ? await executedPrefix(ctx) : [];
     const state = await throttle(() => parts.readInTurn({ key }));
-    // An absent key, or a value that is no counter, was last changed by a write. A write is ordered against every `add`.
+    // An absent key, or a value that is no counter, was last changed by a write. A write is ordered
+    // against every `add`.
     if (state.value === null || parseCounter(state.value) === null) return state;
     if (!hasAdders) {
-      // Adds do not wait for each other. So the state may have an `add` that started after the query, yet lack one that completed before
-      // that one began.
+      // Adds do not wait for each other. So the state may have an `add` that started after the
+      // query, yet lack one that completed before that one began.
       hasAdders = (await addedTo(ctx, [key], before)).length > 0;
       if (!hasAdders) return state;
       continue;
@@ -133,7 +182,9 @@ async function readInTime(ctx: Context, parts: Dependencies, key: Key, deadlineM
     // Writes to the other keys of a shared query would make the state seem incomplete.
     const second = await parts.batcher.indexOf(key, deadlineMs, true);
     const seen = new Set(first.ids);
-    const complete = second.ids.every((id) => seen.has(id) || covers(executed, id)) && frontierWithin(second.globalFloor, executed);
+    const complete =
+      second.ids.every((id) => seen.has(id) || covers(executed, id)) &&
+      frontierWithin(second.globalFloor, executed);
     if (complete && second.epoch === first.epoch) return state;
   }
   // New `add` commands keep coming: propose a `get`, which is ordered among them.
@@ -143,7 +194,8 @@ async function readInTime(ctx: Context, parts: Dependencies, key: Key, deadlineM
     timeoutMs: deadlineMs - ctx.clock.monotonicMs(),
   });
   const result = outcome.kind === "results" ? outcome.results[0] : undefined;
-  if (result?.kind !== "value" && result?.kind !== "leasedValue") throw new EpoxyError("noQuorum", "the read could not be ordered in time");
+  if (result?.kind !== "value" && result?.kind !== "leasedValue")
+    throw new EpoxyError("noQuorum", "the read could not be ordered in time");
   return stateOf(result);
 }
 
@@ -152,29 +204,51 @@ function stateOf({ kind: _, ...state }: { readonly kind: string } & KeyState): K
 }
 
 /**
- * The keys for which an `add` may have executed here since `before`, the frontier from before the read's query. Every executed command was
- * in this replica's conflict index first. Entries that have since moved to an older page or were pruned cannot be inspected, so they count
- * as adds.
+ * The keys for which an `add` may have executed here since `before`, the frontier from before the
+ * read's query. Every executed command was in this replica's conflict index first. Entries that
+ * have since moved to an older page or were pruned cannot be inspected, so they count as adds.
  */
-export async function addedTo(ctx: Context, keys: readonly Key[], before: Frontier): Promise<Key[]> {
-  // The global floor is read no earlier than the index: what was dropped from the index is below it.
-  const [indexes, [progress]] = await Promise.all([ctx.store.read("index", keys.map(keyFootprint)), ctx.store.read("progress", [""])]);
+export async function addedTo(
+  ctx: Context,
+  keys: readonly Key[],
+  before: Frontier,
+): Promise<Key[]> {
+  // The global floor is read no earlier than the index: what was dropped from the index is below
+  // it.
+  const [indexes, [progress]] = await Promise.all([
+    ctx.store.read("index", keys.map(keyFootprint)),
+    ctx.store.read("progress", [""]),
+  ]);
   return keys.filter((_, i) => {
     const gone = maxFrontier([indexes[i]?.older?.upTo ?? [], progress?.globalFloor ?? []]);
-    return !frontierWithin(gone, before) || (indexes[i]?.entries.some(({ access }) => access === "add") ?? false);
+    return (
+      !frontierWithin(gone, before) ||
+      (indexes[i]?.entries.some(({ access }) => access === "add") ?? false)
+    );
   });
 }
 
 function assertQuorum(ctx: Context): void {
   if (quorumReachable(ctx)) return;
-  throw new EpoxyError("noQuorum", "too few datacenters can be reached for a linearizable read; local reads still work");
+  throw new EpoxyError(
+    "noQuorum",
+    "too few datacenters can be reached for a linearizable read; local reads still work",
+  );
 }
 
-/** The result of the read, or null at the deadline. @throws EpoxyError noQuorum as soon as no quorum can be reached any more, notReady */
-async function whileQuorum<T>(ctx: Context, deadlineMs: number, reading: Promise<T>): Promise<T | null> {
+/**
+ * The result of the read, or null at the deadline.
+ * @throws EpoxyError noQuorum as soon as no quorum can be reached any more, notReady
+ */
+async function whileQuorum<T>(
+  ctx: Context,
+  deadlineMs: number,
+  reading: Promise<T>,
+): Promise<T | null> {
   do {
     const left = Math.max(0, deadlineMs - ctx.clock.monotonicMs());
-    // Called also when no time is left: it handles a rejection of `reading`, which would otherwise end the process.
+    // Called also when no time is left: it handles a rejection of `reading`, which would otherwise
+    // end the process.
     const state = await within(ctx.clock, Math.min(left, ctx.limits.syncEveryMs), reading);
     if (state !== null) return state;
     // During a backoff, this server's own read index may never succeed.
@@ -185,8 +259,9 @@ async function whileQuorum<T>(ctx: Context, deadlineMs: number, reading: Promise
 }
 
 /**
- * Step 61a, for write-once keys. Returns the local value, or else the first value that any voter has, which is cached until this replica
- * executes a change of the key. "Absent" is returned only if all voters say so, or after a second, and is never cached.
+ * Step 61a, for write-once keys. Returns the local value, or else the first value that any voter
+ * has, which is cached until this replica executes a change of the key. "Absent" is returned only
+ * if all voters say so, or after a second, and is never cached.
  */
 async function readOptimistic(
   ctx: Context,
@@ -198,7 +273,8 @@ async function readOptimistic(
   const local = await throttle(() => readInTurn({ key }));
   cache.setPurgeDay((ctx.identity.members?.forgetting ?? NOTHING_PURGED).day);
   const remembered = cache.states.get(key);
-  if (local.value === null && remembered !== undefined && remembered.version > local.version) return remembered;
+  if (local.value === null && remembered !== undefined && remembered.version > local.version)
+    return remembered;
   cache.remove(key);
   if (local.value !== null) return local;
   const { self } = requireIdentity(ctx);
@@ -216,15 +292,24 @@ async function readOptimistic(
   return found;
 }
 
-/** The first value that is newer than `local`, `local` if no peer has one, or null after the timeout. */
-function queryPeers(ctx: Context, others: readonly ReplicaId[], key: Key, local: KeyState): Promise<KeyState | null> {
+/**
+ * The first value that is newer than `local`, `local` if no peer has one, or null after the
+ * timeout.
+ */
+function queryPeers(
+  ctx: Context,
+  others: readonly ReplicaId[],
+  key: Key,
+  local: KeyState,
+): Promise<KeyState | null> {
   return quorumCall<KeyState>(ctx, {
     to: others,
     request: { kind: "kvGet", key },
     timeoutMs: ctx.limits.optimisticReadMs,
     conclude: (replies) => {
       for (const reply of replies.values()) {
-        if (reply.kind === "kvValue" && reply.value !== null && reply.version > local.version) return stateOf(reply);
+        if (reply.kind === "kvValue" && reply.value !== null && reply.version > local.version)
+          return stateOf(reply);
       }
       const absent = [...replies.values()].filter((reply) => reply.kind === "kvValue").length;
       return absent === others.length ? local : null;

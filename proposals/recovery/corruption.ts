@@ -1,6 +1,7 @@
 /**
- * Corruption handling. The store verifies a record's checksum on every read, and never serves a corrupt record. It is repaired from a peer
- * that provably has the same one. Until then this replica does not vote, because it may have lost a promise.
+ * Corruption handling. The store verifies a record's checksum on every read, and never serves a
+ * corrupt record. It is repaired from a peer that provably has the same one. Until then this
+ * replica does not vote, because it may have lost a promise.
  */
 
 import { EpoxyError, NewerFormat } from "../../protocol/errors.ts";
@@ -16,8 +17,14 @@ import { CorruptRecord } from "../ports.ts";
 /** For one inspection. Each repair takes round trips, and repairs that fail must not pile up. */
 const REPAIRS_MAX = 16;
 
-/** Wraps a store to report corrupt records, and cluster formats that this build does not know. The caller gets a notReady error. */
-export function withCorruptionReports(store: Store, report: (found: CorruptRecord | NewerFormat) => void): Store {
+/**
+ * Wraps a store to report corrupt records, and cluster formats that this build does not know. The
+ * caller gets a notReady error.
+ */
+export function withCorruptionReports(
+  store: Store,
+  report: (found: CorruptRecord | NewerFormat) => void,
+): Store {
   const watch = async <T>(work: Promise<T>): Promise<T> => {
     try {
       return await work;
@@ -39,7 +46,9 @@ export function withCorruptionReports(store: Store, report: (found: CorruptRecor
   const { scans } = store;
   return {
     ...store,
-    ...(scans === undefined ? {} : { scans: { ...scans, read: (kind, ids) => watch(scans.read(kind, ids)) } }),
+    ...(scans === undefined
+      ? {}
+      : { scans: { ...scans, read: (kind, ids) => watch(scans.read(kind, ids)) } }),
     read: (kind, ids) => watch(store.read(kind, ids)),
     transact: (step, options) => watch(store.transact(step, options)),
     readCached: (kind, ids) => watch(store.readCached(kind, ids)),
@@ -49,8 +58,10 @@ export function withCorruptionReports(store: Store, report: (found: CorruptRecor
 /** Logs each corrupt record once, with its name, which for a value contains the key. */
 export function recordCorruption(ctx: Context, found: CorruptRecord | NewerFormat): void {
   if (found instanceof NewerFormat) {
-    // The cluster was upgraded while this process ran. At startup, the same message fails the start instead.
-    if (ctx.identity.replica !== null && ctx.votingGuard.unverifiedStorage !== found.message) ctx.log.error({}, found.message);
+    // The cluster was upgraded while this process ran. At startup, the same message fails the start
+    // instead.
+    if (ctx.identity.replica !== null && ctx.votingGuard.unverifiedStorage !== found.message)
+      ctx.log.error({}, found.message);
     ctx.votingGuard.setUnverifiedStorage(found.message);
     return;
   }
@@ -64,7 +75,10 @@ export function recordCorruption(ctx: Context, found: CorruptRecord | NewerForma
   );
 }
 
-/** Makes one attempt to repair each corrupt record. Only values are identical at peers, and only one that matches the checksum is taken. */
+/**
+ * Makes one attempt to repair each corrupt record. Only values are identical at peers, and only one
+ * that matches the checksum is taken.
+ */
 export async function repairCorruption(ctx: Context): Promise<void> {
   for (const [name, ref] of ctx.votingGuard.corruptRecords) {
     if (ref === null) continue;
@@ -72,34 +86,44 @@ export async function repairCorruption(ctx: Context): Promise<void> {
     const isIntact = await ctx.store.read(ref.kind, [ref.id]).then(
       () => true,
       (error: unknown) => {
-        if (!(error instanceof CorruptRecord)) ctx.logFailure("a corrupt record could not be read again", error);
+        if (!(error instanceof CorruptRecord))
+          ctx.logFailure("a corrupt record could not be read again", error);
         return false;
       },
     );
     if (isIntact) ctx.votingGuard.markRepaired(name);
     else if (ref.kind === "previous") await resetPrevious(ctx);
-    // Without its counts a voter only expires long leases later, and the members repeat their reports.
+    // Without its counts a voter only expires long leases later, and the members repeat their
+    // reports.
     else if (ref.kind === "counts" || ref.kind === "reports")
       await ctx.store.transact((tx) => tx.put({ kind: ref.kind, id: ref.id, record: null }));
-    else if (ref.kind === "value" && (await repairValue(ctx, ref.id as Key, name))) ctx.votingGuard.markRepaired(name);
+    else if (ref.kind === "value" && (await repairValue(ctx, ref.id as Key, name)))
+      ctx.votingGuard.markRepaired(name);
   }
 }
 
 /**
- * Tries to repair the corrupt records that a comparison has found, by their names in the state index. Nothing has needed them yet, so voting
- * goes on. Never rejects.
+ * Tries to repair the corrupt records that a comparison has found, by their names in the state
+ * index. Nothing has needed them yet, so voting goes on. Never rejects.
  */
 export async function repairValues(ctx: Context, names: readonly string[]): Promise<void> {
   for (const name of names.slice(0, REPAIRS_MAX)) {
     const ref = parseStateName(name);
-    if (ref?.kind === "value") await repairValue(ctx, ref.id as Key, name).catch(stopOrLog(ctx, "a corrupt value could not be repaired"));
+    if (ref?.kind === "value")
+      await repairValue(ctx, ref.id as Key, name).catch(
+        stopOrLog(ctx, "a corrupt value could not be repaired"),
+      );
   }
 }
 
 async function repairValue(ctx: Context, key: Key, record: string): Promise<boolean> {
   for (const peer of replicationPeers(ctx)) {
     const { reply } = await ctx.peers
-      .request(peer, { kind: "kvGet", key }, { timeoutMs: ctx.limits.peerTimeoutMs, signal: ctx.stop.signal })
+      .request(
+        peer,
+        { kind: "kvGet", key },
+        { timeoutMs: ctx.limits.peerTimeoutMs, signal: ctx.stop.signal },
+      )
       .catch((error: unknown) => {
         ctx.logFailure("a peer did not send its copy of a corrupt key", error, { peer });
         return { reply: null };
@@ -107,7 +131,10 @@ async function repairValue(ctx: Context, key: Key, record: string): Promise<bool
     if (reply?.kind !== "kvValue") continue;
     const { kind: _, ...state } = reply;
     if (!(await ctx.store.repair({ kind: "value", id: key }, state))) continue;
-    about(ctx.log, { peer }).info({ record }, "a corrupt record was repaired with a peer's value, which matches its checksum");
+    about(ctx.log, { peer }).info(
+      { record },
+      "a corrupt record was repaired with a peer's value, which matches its checksum",
+    );
     return true;
   }
   return false;

@@ -1,6 +1,7 @@
 /**
- * Hedging (PROPOSAL 72 to 76). Once an instance has blocked execution or a read for longer than a healthy owner needs, this process fetches
- * it from another voter and recovers it, without waiting for the failure detector.
+ * Hedging (PROPOSAL 72 to 76). Once an instance has blocked execution or a read for longer than a
+ * healthy owner needs, this process fetches it from another voter and recovers it, without waiting
+ * for the failure detector.
  */
 
 import { frontierSlot } from "../../protocol/frontier.ts";
@@ -30,13 +31,19 @@ export type Hedger = Pick<HedgeGuard, "timed"> & {
   sleep(): Promise<void>;
 };
 
-type Dependencies = { readonly recovery: Pick<Recovery, "schedule" | "recoverDue">; readonly fetcher: Fetcher };
+type Dependencies = {
+  readonly recovery: Pick<Recovery, "schedule" | "recoverDue">;
+  readonly fetcher: Fetcher;
+};
 
 type State = Dependencies & {
   readonly guard: HedgeGuard;
   /** The owners whose instances are being fetched. */
   readonly fetching: Set<ReplicaId>;
-  /** Until when each owner's blockers are fetched without a delay, because its Commits did not arrive. */
+  /**
+   * Until when each owner's blockers are fetched without a delay, because its Commits did not
+   * arrive.
+   */
   readonly bypassedUntilMs: Map<ReplicaId, number>;
 };
 
@@ -45,7 +52,12 @@ type Blockers = Map<ReplicaId, [InstanceId, ...InstanceId[]]>;
 
 export function createHedger(ctx: Context, parts: Dependencies): Hedger {
   const { clock, limits, stop } = ctx;
-  const state: State = { ...parts, guard: createHedgeGuard(ctx), fetching: new Set(), bypassedUntilMs: new Map() };
+  const state: State = {
+    ...parts,
+    guard: createHedgeGuard(ctx),
+    fetching: new Set(),
+    bypassedUntilMs: new Map(),
+  };
   let wake = (): void => {};
   stop.signal.addEventListener("abort", () => wake());
   return {
@@ -59,17 +71,24 @@ export function createHedger(ctx: Context, parts: Dependencies): Hedger {
           wake = resolve;
           ctx.blocked.onUrgent(resolve);
         });
-      const leftMs = [...blockers(ctx)].map(([owner, [oldest]]) => delayMs(ctx, owner) - waitedMs(ctx, oldest));
+      const leftMs = [...blockers(ctx)].map(
+        ([owner, [oldest]]) => delayMs(ctx, owner) - waitedMs(ctx, oldest),
+      );
       // An instance that begins to block during the sleep must not be overslept.
       const isDegraded = otherVoters(ctx).some((id) => isBypassed(ctx, state, id));
       const longestMs = isDegraded ? limits.hedgeEveryMs : limits.hedgeAfterMs;
-      const ms = Math.ceil(Math.min(longestMs, ...leftMs.map((left) => (left > 0 ? left : limits.hedgeEveryMs))));
+      const ms = Math.ceil(
+        Math.min(longestMs, ...leftMs.map((left) => (left > 0 ? left : limits.hedgeEveryMs))),
+      );
       await state.guard.timed(() => clock.sleep(ms, stop.signal), ms);
     },
   };
 }
 
-/** Leaves out what has waited so long that the sweep is in charge, so that an instance that stays stuck causes no polling. */
+/**
+ * Leaves out what has waited so long that the sweep is in charge, so that an instance that stays
+ * stuck causes no polling.
+ */
 function blockers(ctx: Context): Blockers {
   const byOwner: Blockers = new Map();
   const oldestMs = ctx.clock.monotonicMs() - ctx.limits.ownerTimeoutMs;
@@ -93,15 +112,23 @@ function waitedMs({ clock, blocked }: Context, id: InstanceId): number {
 /** Step 72. */
 function delayMs(ctx: Context, owner: ReplicaId): number {
   const { clock, limits } = ctx;
-  return Math.max(limits.hedgeAfterMs, decisionMs(ctx, owner)) + busyMs(clock, limits.hedgeBusyMs, limits);
+  return (
+    Math.max(limits.hedgeAfterMs, decisionMs(ctx, owner)) +
+    busyMs(clock, limits.hedgeBusyMs, limits)
+  );
 }
 
-/** The time in which a healthy owner's decision arrives. With up to three voters, step 24a saves one round. */
+/**
+ * The time in which a healthy owner's decision arrives. With up to three voters, step 24a saves one
+ * round.
+ */
 function decisionMs(ctx: Context, owner: ReplicaId): number {
   const quorumMs = slowQuorumMs(ctx);
   if (owner === ctx.identity.replica?.self) return 3 * quorumMs;
   const ownerMs = healthyRoundTripMs(ctx, owner);
-  return otherVoters(ctx).length <= 2 ? ownerMs + Math.max(ownerMs / 2, quorumMs) : 2.25 * (ownerMs + quorumMs);
+  return otherVoters(ctx).length <= 2
+    ? ownerMs + Math.max(ownerMs / 2, quorumMs)
+    : 2.25 * (ownerMs + quorumMs);
 }
 
 function sinceRequestMs({ clock, health }: Context, owner: ReplicaId): number {
@@ -121,36 +148,53 @@ function isSilent(ctx: Context, owner: ReplicaId): boolean {
   return isReplyOverdue(ctx, owner) || isRequestOverdue(ctx, owner);
 }
 
-/** A round of heartbeats waits for the slowest member, so the next one may not have been sent yet. */
+/**
+ * A round of heartbeats waits for the slowest member, so the next one may not have been sent yet.
+ */
 function isReplyOverdue(ctx: Context, owner: ReplicaId): boolean {
   const awaitedMs = ctx.clock.monotonicMs() - (ctx.health.get(owner)?.awaitedSinceMs ?? Infinity);
   return !isResponding(ctx, owner) && (awaitedMs >= delayMs(ctx, owner) || suspected(ctx, owner));
 }
 
-/** The owner's rounds may be slow too, and another process of this replica may receive some or all of its requests. */
+/**
+ * The owner's rounds may be slow too, and another process of this replica may receive some or all
+ * of its requests.
+ */
 function isRequestOverdue(ctx: Context, owner: ReplicaId): boolean {
   const sinceMs = sinceRequestMs(ctx, owner);
   const oldestMs = ctx.clock.monotonicMs() - sinceMs - ctx.limits.peerTimeoutMs;
   const gaps = ctx.health.get(owner)?.requestGaps.filter(({ endMs }) => endMs >= oldestMs) ?? [];
   const slackMs = Math.max(0, ...gaps.map(({ excessMs }) => excessMs));
-  return sinceMs > heartbeatOverdueMs(ctx, owner) + slackMs && sinceMs < 2 * ctx.limits.quorumLostMs;
+  return (
+    sinceMs > heartbeatOverdueMs(ctx, owner) + slackMs && sinceMs < 2 * ctx.limits.quorumLostMs
+  );
 }
 
 function isBypassed(ctx: Context, state: State, owner: ReplicaId): boolean {
-  return suspected(ctx, owner) || ctx.clock.monotonicMs() < (state.bypassedUntilMs.get(owner) ?? -Infinity);
+  return (
+    suspected(ctx, owner) ||
+    ctx.clock.monotonicMs() < (state.bypassedUntilMs.get(owner) ?? -Infinity)
+  );
 }
 
 /** Step 75: a drain, a resync and a catch-up fetch and recover by their own rules. */
 function isUpToDate(ctx: Context): boolean {
-  if (ctx.identity.chain.at(-1) !== currentLink(ctx) || ctx.votingGuard.suspension() !== null) return false;
+  if (ctx.identity.chain.at(-1) !== currentLink(ctx) || ctx.votingGuard.suspension() !== null)
+    return false;
   return ctx.readiness.backlog() === 0 && lagBehind(ctx) <= ctx.limits.pageEntriesMax;
 }
 
-async function hedgeOwner(ctx: Context, state: State, owner: ReplicaId, ids: readonly InstanceId[]): Promise<void> {
+async function hedgeOwner(
+  ctx: Context,
+  state: State,
+  owner: ReplicaId,
+  ids: readonly InstanceId[],
+): Promise<void> {
   const afterMs = delayMs(ctx, owner);
   const silent = isSilent(ctx, owner);
   // Step 74a leaves these to their owner, so each step would load megabytes in vain.
-  const isLarge = (id: InstanceId): boolean => isTooLargeToRelay(state.recovery.schedule.stuck.get(id)?.bytes ?? 0);
+  const isLarge = (id: InstanceId): boolean =>
+    isTooLargeToRelay(state.recovery.schedule.stuck.get(id)?.bytes ?? 0);
   const late = ids.filter((id) => waitedMs(ctx, id) >= afterMs && (silent || !isLarge(id)));
   const bypassed = isBypassed(ctx, state, owner);
   if ((late.length === 0 && !bypassed) || state.guard.isStalled() || !isUpToDate(ctx)) return;
@@ -159,11 +203,14 @@ async function hedgeOwner(ctx: Context, state: State, owner: ReplicaId, ids: rea
   if (bypassed) void fetchAround(ctx, state, owner, ids);
 
   const records = await state.guard.timed(() => readUndecided(ctx, late));
-  const hedged = [...records].filter(([id, record]) => graceMs(ctx, owner, record) <= waitedMs(ctx, id) - afterMs);
+  const hedged = [...records].filter(
+    ([id, record]) => graceMs(ctx, owner, record) <= waitedMs(ctx, id) - afterMs,
+  );
   const mayBeLost = sinceRequestMs(ctx, owner) >= afterMs && [...records.values()].includes(null);
   if (!bypassed && (hedged.length > 0 || mayBeLost))
     void fetchAround(ctx, state, owner, ids).then((count) => {
-      if (count > 0) state.bypassedUntilMs.set(owner, ctx.clock.monotonicMs() + ctx.limits.suspectMs);
+      if (count > 0)
+        state.bypassedUntilMs.set(owner, ctx.clock.monotonicMs() + ctx.limits.suspectMs);
     });
 
   if (!recoverAll(ctx, state, hedged)) return;
@@ -175,33 +222,58 @@ async function hedgeOwner(ctx: Context, state: State, owner: ReplicaId, ids: rea
   );
 }
 
-/** Step 74a: how much longer a late instance is left to its owner, because its payload may still be in transit. */
+/**
+ * Step 74a: how much longer a late instance is left to its owner, because its payload may still be
+ * in transit.
+ */
 function graceMs(ctx: Context, owner: ReplicaId, record: InstanceRecord | null): number {
   const value = record?.value ?? record?.initPayload ?? null;
   // An own payload is stored before it is sent, so this slot is unused.
   if (value === null && owner === ctx.identity.replica?.self) return 0;
   // Behind a cut link, the owner commits with other voters.
-  if (isSilent(ctx, owner)) return value === null && !isResponding(ctx, owner) ? 3 * delayMs(ctx, owner) : 0;
-  return value === null || isTooLargeToRelay(valueWeight(value)) ? Infinity : beyondMs(valueWeight(value), ctx.limits);
+  if (isSilent(ctx, owner))
+    return value === null && !isResponding(ctx, owner) ? 3 * delayMs(ctx, owner) : 0;
+  return value === null || isTooLargeToRelay(valueWeight(value))
+    ? Infinity
+    : beyondMs(valueWeight(value), ctx.limits);
 }
 
-/** Also resumes what waited for the others: a Commit arrives at only one process of this replica. */
-async function readUndecided(ctx: Context, ids: readonly InstanceId[]): Promise<Map<InstanceId, InstanceRecord | null>> {
+/**
+ * Also resumes what waited for the others: a Commit arrives at only one process of this replica.
+ */
+async function readUndecided(
+  ctx: Context,
+  ids: readonly InstanceId[],
+): Promise<Map<InstanceId, InstanceRecord | null>> {
   const records = new Map<InstanceId, InstanceRecord | null>();
-  for await (const [id, record] of readInstances(ctx, ids)) if (record?.phase !== "committed") records.set(id, record);
+  for await (const [id, record] of readInstances(ctx, ids))
+    if (record?.phase !== "committed") records.set(id, record);
   const committed = ids.filter((id) => !records.has(id));
   for (const id of committed) ctx.blocked.clearUrgent(id);
-  executeBlockedOn(ctx, ...committed).catch(stopOrLog(ctx, "execution failed for now; the sweep will retry"));
+  executeBlockedOn(ctx, ...committed).catch(
+    stopOrLog(ctx, "execution failed for now; the sweep will retry"),
+  );
   return records;
 }
 
-/** @returns whether any of them has just become late through its owner's fault, and not that of a recovery */
-function recoverAll(ctx: Context, { recovery, guard }: State, records: readonly (readonly [InstanceId, InstanceRecord | null])[]): boolean {
+/**
+ * @returns whether any of them has just become late through its owner's fault, and not that of a
+ *   recovery
+ */
+function recoverAll(
+  ctx: Context,
+  { recovery, guard }: State,
+  records: readonly (readonly [InstanceId, InstanceRecord | null])[],
+): boolean {
   if (records.length === 0 || guard.isStalled() || !hasRecentQuorum(ctx)) return false;
-  const isNew = records.some(([id, record]) => recovery.schedule.stuck.get(id)?.isLate !== true && !isPreempted(id, record));
+  const isNew = records.some(
+    ([id, record]) => recovery.schedule.stuck.get(id)?.isLate !== true && !isPreempted(id, record),
+  );
   for (const [id, record] of records) recovery.schedule.recordLate(id, record);
   recovery.recoverDue(
-    records.map(([id]) => id).filter((id) => needsNoTurn(ctx, recovery.schedule.stuck.get(id) as Stuck)),
+    records
+      .map(([id]) => id)
+      .filter((id) => needsNoTurn(ctx, recovery.schedule.stuck.get(id) as Stuck)),
     "hedge",
   );
   return isNew;
@@ -211,34 +283,69 @@ function isPreempted(id: InstanceId, record: InstanceRecord | null): boolean {
   return record !== null && record.ballot.counter > 0 && record.ballot.replica !== ownerOf(id);
 }
 
-/** Steps 74 and 74c. Voters that hedge together all take the same counter, and nothing preempts the highest of them. */
-function needsNoTurn(ctx: Context, { ballot, attempts, bytes, turnStartMs }: Readonly<Stuck>): boolean {
+/**
+ * Steps 74 and 74c. Voters that hedge together all take the same counter, and nothing preempts the
+ * highest of them.
+ */
+function needsNoTurn(
+  ctx: Context,
+  { ballot, attempts, bytes, turnStartMs }: Readonly<Stuck>,
+): boolean {
   if (ballot === null) return attempts === 0;
-  if (ballot.counter > 1 || attempts > 1 || ballot.replica === ctx.identity.replica?.self) return false;
-  return ctx.clock.monotonicMs() - turnStartMs >= 2 * delayMs(ctx, ballot.replica) + recoveryMs(bytes, ctx.limits);
-}
-
-/** Step 74b. Execution names only a few blockers at a time, and each further group would cost another delay. */
-async function furtherBlockers(ctx: Context, state: State, owner: ReplicaId, ids: readonly InstanceId[]): Promise<InstanceId[]> {
-  const found = new Set(ids);
-  const waiting = [...ctx.blocked.by.keys()].slice(-ctx.limits.catchUpBatch);
-  for await (const [, record] of readInstances(ctx, waiting)) for (const id of record?.deps.explicit ?? []) found.add(id);
-  if (isSilent(ctx, owner)) for (const id of await ctx.scanOpen()) found.add(id);
-  const isNew = (id: InstanceId): boolean => isMissing(ctx, id) && state.recovery.schedule.stuck.get(id)?.isLate !== true;
-  return [...found].filter((id) => ownerOf(id) === owner && isNew(id)).slice(0, ctx.limits.recoveriesMax);
+  if (ballot.counter > 1 || attempts > 1 || ballot.replica === ctx.identity.replica?.self)
+    return false;
+  return (
+    ctx.clock.monotonicMs() - turnStartMs >=
+    2 * delayMs(ctx, ballot.replica) + recoveryMs(bytes, ctx.limits)
+  );
 }
 
 /**
- * Step 73. The page reaches beyond the blockers, since each commit would reveal the next missing one. Never rejects.
+ * Step 74b. Execution names only a few blockers at a time, and each further group would cost
+ * another delay.
+ */
+async function furtherBlockers(
+  ctx: Context,
+  state: State,
+  owner: ReplicaId,
+  ids: readonly InstanceId[],
+): Promise<InstanceId[]> {
+  const found = new Set(ids);
+  const waiting = [...ctx.blocked.by.keys()].slice(-ctx.limits.catchUpBatch);
+  for await (const [, record] of readInstances(ctx, waiting))
+    for (const id of record?.deps.explicit ?? []) found.add(id);
+  if (isSilent(ctx, owner)) for (const id of await ctx.scanOpen()) found.add(id);
+  const isNew = (id: InstanceId): boolean =>
+    isMissing(ctx, id) && state.recovery.schedule.stuck.get(id)?.isLate !== true;
+  return [...found]
+    .filter((id) => ownerOf(id) === owner && isNew(id))
+    .slice(0, ctx.limits.recoveriesMax);
+}
+
+/**
+ * Step 73. The page reaches beyond the blockers, since each commit would reveal the next missing
+ * one. Never rejects.
  * @returns how many instances it committed
  */
-async function fetchAround(ctx: Context, { fetcher, fetching }: State, owner: ReplicaId, ids: readonly InstanceId[]): Promise<number> {
-  const peers = otherVoters(ctx).filter((id) => id !== owner && !suspected(ctx, id) && !fetcher.isBusy(id));
+async function fetchAround(
+  ctx: Context,
+  { fetcher, fetching }: State,
+  owner: ReplicaId,
+  ids: readonly InstanceId[],
+): Promise<number> {
+  const peers = otherVoters(ctx).filter(
+    (id) => id !== owner && !suspected(ctx, id) && !fetcher.isBusy(id),
+  );
   const [peer] = peers.sort((a, b) => roundTripMs(ctx, a) - roundTripMs(ctx, b));
   if (peer === undefined || fetching.has(owner)) return 0;
   const top = Math.max(...ids.map(slotOf)) + ctx.limits.hedgeFetchAhead;
-  const after = Math.max(frontierSlot(ctx.executed.frontier(), owner), top - ctx.limits.pageEntriesMax);
-  const column = Array.from({ length: top - after }, (_, i) => instanceId(owner, (after + 1 + i) as Slot));
+  const after = Math.max(
+    frontierSlot(ctx.executed.frontier(), owner),
+    top - ctx.limits.pageEntriesMax,
+  );
+  const column = Array.from({ length: top - after }, (_, i) =>
+    instanceId(owner, (after + 1 + i) as Slot),
+  );
   fetching.add(owner);
   // If the peer does not reply, it stays busy, so the next fetch goes to another one.
   const count = await within(

@@ -1,4 +1,6 @@
-/** One recovery: decides an instance that its owner left undecided. PROPOSAL 28 to 51, rules a to l. */
+/**
+ * One recovery: decides an instance that its owner left undecided. PROPOSAL 28 to 51, rules a to l.
+ */
 import { startRecovery } from "../../protocol/acceptor.ts";
 import { compareBallots } from "../../protocol/ballot.ts";
 import { instanceName, ownerOf } from "../../protocol/ids.ts";
@@ -6,11 +8,31 @@ import { getInstance } from "../../protocol/instance.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { PeerReplyOf } from "../../protocol/messages.ts";
 import type { Thresholds } from "../../protocol/quorum.ts";
-import { type Candidate, concludeRecover, concludeValidate, concludeWaiting, type Proposal } from "../../protocol/recovery.ts";
-import type { Ballot, Deps, Epoch, InstanceId, InstanceRecord, ReplicaId, Value } from "../../protocol/types.ts";
+import {
+  type Candidate,
+  concludeRecover,
+  concludeValidate,
+  concludeWaiting,
+  type Proposal,
+} from "../../protocol/recovery.ts";
+import type {
+  Ballot,
+  Deps,
+  Epoch,
+  InstanceId,
+  InstanceRecord,
+  ReplicaId,
+  Value,
+} from "../../protocol/types.ts";
 import { valueWeight } from "../../protocol/wire/weight.ts";
 import { applyStep, type Context, suspected, votersOf } from "../core/context.ts";
-import { beyondMs, quorumCall, type Replies, startQuorumCall, timeFor } from "../core/quorum-call.ts";
+import {
+  beyondMs,
+  quorumCall,
+  type Replies,
+  startQuorumCall,
+  timeFor,
+} from "../core/quorum-call.ts";
 import { healthyRoundTripMs, quorumRoundTripMs } from "../core/round-trips.ts";
 import { commitReported, commitValue } from "../execution/commit.ts";
 import { priorityOfRecovery } from "../write/space-priority.ts";
@@ -20,7 +42,10 @@ import type { Relay } from "./relay.ts";
 /** How often a waiting recovery sends its Waiting notice again. */
 const WAITING_RESEND_MS = 200;
 
-/** A hedge is a recovery that starts early, while the owner may still work on the instance (PROPOSAL 74). */
+/**
+ * A hedge is a recovery that starts early, while the owner may still work on the instance
+ * (PROPOSAL 74).
+ */
 export type RecoveryKind = "recovery" | "hedge";
 
 type Round = {
@@ -44,7 +69,10 @@ type Ended =
 export type Recoverer = {
   /** The recoveries in progress in this process. */
   readonly running: ReadonlyMap<InstanceId, Promise<void>>;
-  /** Starts the recovery of an instance, unless one runs in this process already. Resolves when it has ended, decided or not. */
+  /**
+   * Starts the recovery of an instance, unless one runs in this process already. Resolves when it
+   * has ended, decided or not.
+   */
   recover(id: InstanceId, kind?: RecoveryKind): Promise<void>;
   /** Drops the ballots of all instances but these and those that are being recovered. */
   retainBallots(undecided: ReadonlySet<InstanceId>): void;
@@ -79,12 +107,18 @@ export function createRecoverer(ctx: Context, schedule: RecoverySchedule, relay:
     running,
     recover,
     retainBallots(undecided) {
-      for (const id of ballotsSeen.keys()) if (!undecided.has(id) && !running.has(id)) ballotsSeen.delete(id);
+      for (const id of ballotsSeen.keys())
+        if (!undecided.has(id) && !running.has(id)) ballotsSeen.delete(id);
     },
   };
 }
 
-async function recoverOnce(ctx: Context, state: State, id: InstanceId, isHedge: boolean): Promise<void> {
+async function recoverOnce(
+  ctx: Context,
+  state: State,
+  id: InstanceId,
+  isHedge: boolean,
+): Promise<void> {
   const above = state.ballotsSeen.get(id) ?? null;
   const self = ctx.identity.replica?.self as ReplicaId;
   const knownCounter = state.schedule.stuck.get(id)?.ballot?.counter ?? 0;
@@ -98,9 +132,10 @@ async function recoverOnce(ctx: Context, state: State, id: InstanceId, isHedge: 
   if (started === null) return;
   if (started.kind === "committed") {
     const { value, deps } = started;
-    // Step 28: if only the chain says that the instance is a Nop, that is not written yet, and execution needs a committed record. A record
-    // with a promise of an earlier epoch is not one.
-    if (record?.phase !== "committed" && replica !== null) await commitValue(ctx, { id, epoch: replica.epoch }, value, deps, "recovered");
+    // Step 28: if only the chain says that the instance is a Nop, that is not written yet, and
+    // execution needs a committed record. A record with a promise of an earlier epoch is not one.
+    if (record?.phase !== "committed" && replica !== null)
+      await commitValue(ctx, { id, epoch: replica.epoch }, value, deps, "recovered");
     return;
   }
   if (started.kind !== "started") return;
@@ -119,25 +154,45 @@ async function recoverOnce(ctx: Context, state: State, id: InstanceId, isHedge: 
     value: record?.value ?? record?.initPayload ?? null,
   };
   if (record !== null) state.relay.send(record, voters);
-  const ended = (isHedge && knownCounter === 0 ? await runWithoutOwner(ctx, state, round) : null) ?? (await runRound(ctx, state, round));
+  const ended =
+    (isHedge && knownCounter === 0 ? await runWithoutOwner(ctx, state, round) : null) ??
+    (await runRound(ctx, state, round));
   if (ended === null) return;
-  if (ended.kind === "committed") await commitValue(ctx, round, ended.value, ended.deps, "recovered");
-  else if (ended.kind === "known") await commitReported(ctx, round, ended.value, ended.deps, "recovered");
+  if (ended.kind === "committed")
+    await commitValue(ctx, round, ended.value, ended.deps, "recovered");
+  else if (ended.kind === "known")
+    await commitReported(ctx, round, ended.value, ended.deps, "recovered");
   else if (ended.above !== null) state.ballotsSeen.set(id, ended.above);
 }
 
-/** Step 76: spares an owner that may be overloaded. Null if the others are too few or too slow, so the fault may be theirs. */
+/**
+ * Step 76: spares an owner that may be overloaded. Null if the others are too few or too slow, so
+ * the fault may be theirs.
+ */
 async function runWithoutOwner(ctx: Context, state: State, round: Round): Promise<Ended | null> {
   const self = ctx.identity.replica?.self as ReplicaId;
-  const others = round.voters.filter((id) => id !== self && id !== ownerOf(round.id) && !suspected(ctx, id));
+  const others = round.voters.filter(
+    (id) => id !== self && id !== ownerOf(round.id) && !suspected(ctx, id),
+  );
   if (ownerOf(round.id) === self || others.length + 1 < round.need.slow) return null;
   const transferMs = beyondMs(valueWeight(round.value ?? "nop"), ctx.limits);
-  const timeoutMs = 2 * quorumRoundTripMs(ctx, others, round.need.slow, healthyRoundTripMs) + ctx.limits.hedgeAfterMs + transferMs;
+  const timeoutMs =
+    2 * quorumRoundTripMs(ctx, others, round.need.slow, healthyRoundTripMs) +
+    ctx.limits.hedgeAfterMs +
+    transferMs;
   return runRound(ctx, state, { ...round, voters: [self, ...others] }, timeoutMs);
 }
 
-/** @returns null if no quorum replied to Recover in time. Nothing was concluded then, so the ballot may be used again (step 30) */
-async function runRound(ctx: Context, state: State, round: Round, timeoutMs = round.timeoutMs): Promise<Ended | null> {
+/**
+ * @returns null if no quorum replied to Recover in time. Nothing was concluded then, so the ballot
+ *   may be used again (step 30)
+ */
+async function runRound(
+  ctx: Context,
+  state: State,
+  round: Round,
+  timeoutMs = round.timeoutMs,
+): Promise<Ended | null> {
   type First = Exclude<ReturnType<typeof concludeRecover>, { readonly kind: "wait" }> | Ended;
   const call = startQuorumCall<First>(ctx, {
     to: round.voters,
@@ -147,8 +202,13 @@ async function runRound(ctx: Context, state: State, round: Round, timeoutMs = ro
     conclude: (replies) => {
       const known = decidedOrLost(replies);
       if (known !== null) return known;
-      // This is concluded once, from the first quorum. Later replies count only while the recovery waits for conflicts (rule j4).
-      const concluded = concludeRecover({ thresholds: round.need, id: round.id, replies: recoverOks(replies) });
+      // This is concluded once, from the first quorum. Later replies count only while the recovery
+      // waits for conflicts (rule j4).
+      const concluded = concludeRecover({
+        thresholds: round.need,
+        id: round.id,
+        replies: recoverOks(replies),
+      });
       return concluded.kind === "wait" ? null : concluded;
     },
   });
@@ -169,11 +229,15 @@ function recoverOks(replies: Replies): Map<ReplicaId, PeerReplyOf<"recoverOk">> 
   return oks;
 }
 
-/** Whether a reply ends the recovery at any step: the voter knows the decision, or has joined a higher ballot. */
+/**
+ * Whether a reply ends the recovery at any step: the voter knows the decision, or has joined a
+ * higher ballot.
+ */
 function decidedOrLost(replies: Replies): Ended | null {
   for (const reply of replies.values()) {
     if (reply.kind === "committed") return { kind: "known", value: reply.value, deps: reply.deps };
-    if (reply.kind === "settled" || reply.kind === "staleEpoch") return { kind: "aborted", above: null };
+    if (reply.kind === "settled" || reply.kind === "staleEpoch")
+      return { kind: "aborted", above: null };
     if (reply.kind === "nack") return { kind: "aborted", above: reply.ballot };
   }
   return null;
@@ -182,10 +246,19 @@ function decidedOrLost(replies: Replies): Ended | null {
 async function accept(ctx: Context, round: Round, { value, deps }: Proposal): Promise<Ended> {
   const ended = await quorumCall<Ended>(ctx, {
     to: round.voters,
-    request: { kind: "accept", epoch: round.epoch, id: round.id, ballot: round.ballot, value, deps },
+    request: {
+      kind: "accept",
+      epoch: round.epoch,
+      id: round.id,
+      ballot: round.ballot,
+      value,
+      deps,
+    },
     timeoutMs: round.timeoutMs,
     conclude: (replies) => {
-      const oks = [...replies.values()].filter((reply) => reply.kind === "acceptOk" && compareBallots(reply.ballot, round.ballot) === 0);
+      const oks = [...replies.values()].filter(
+        (reply) => reply.kind === "acceptOk" && compareBallots(reply.ballot, round.ballot) === 0,
+      );
       if (oks.length >= round.need.slow) return { kind: "committed", value, deps };
       return decidedOrLost(replies);
     },
@@ -194,32 +267,59 @@ async function accept(ctx: Context, round: Round, { value, deps }: Proposal): Pr
   return ended ?? { kind: "aborted", above: null };
 }
 
-async function validate(ctx: Context, state: State, round: Round, candidate: Candidate, replies: Replies): Promise<Ended> {
-  type Result = Ended | Proposal | { readonly kind: "waitFor"; readonly ids: readonly InstanceId[] };
+async function validate(
+  ctx: Context,
+  state: State,
+  round: Round,
+  candidate: Candidate,
+  replies: Replies,
+): Promise<Ended> {
+  type Result =
+    Ended | Proposal | { readonly kind: "waitFor"; readonly ids: readonly InstanceId[] };
   const result = await quorumCall<Result>(ctx, {
     to: candidate.quorum,
-    request: { kind: "validate", epoch: round.epoch, id: round.id, ballot: round.ballot, payload: candidate.payload, deps: candidate.deps },
-    // If a voter fails now, this ballot is lost. So the timeout is short, and the next ballot begins soon.
-    timeoutMs: Math.min(fixedLimits.timeoutMaxMs, ctx.limits.peerTimeoutMs + recoveryMs(valueWeight(candidate.payload), ctx.limits)),
+    request: {
+      kind: "validate",
+      epoch: round.epoch,
+      id: round.id,
+      ballot: round.ballot,
+      payload: candidate.payload,
+      deps: candidate.deps,
+    },
+    // If a voter fails now, this ballot is lost. So the timeout is short, and the next ballot
+    // begins soon.
+    timeoutMs: Math.min(
+      fixedLimits.timeoutMaxMs,
+      ctx.limits.peerTimeoutMs + recoveryMs(valueWeight(candidate.payload), ctx.limits),
+    ),
     conclude: (received) => {
       const known = decidedOrLost(received);
       if (known !== null) return known;
       const conflicts = new Map(
-        [...received].flatMap(([from, reply]) => (reply.kind === "validateOk" ? [[from, reply.conflicts] as const] : [])),
+        [...received].flatMap(([from, reply]) =>
+          reply.kind === "validateOk" ? [[from, reply.conflicts] as const] : [],
+        ),
       );
-      const concluded = concludeValidate({ thresholds: round.need, id: round.id, ...candidate, conflicts });
+      const concluded = concludeValidate({
+        thresholds: round.need,
+        id: round.id,
+        ...candidate,
+        conflicts,
+      });
       return concluded.kind === "incomplete" ? null : concluded;
     },
   });
   if (result === null) return { kind: "aborted", above: null };
   if (result.kind === "accept") return accept(ctx, round, result);
-  if (result.kind === "waitFor") return waitForConflicts(ctx, state, round, candidate, result.ids, replies);
+  if (result.kind === "waitFor")
+    return waitForConflicts(ctx, state, round, candidate, result.ids, replies);
   return result;
 }
 
 /**
- * Rule i: waits until the conflicting instances decide what this one must be, and recovers them. The Waiting notice is repeated all the
- * time: if one were lost, two recoveries could wait for each other for ever.
+ * Rule i: waits until the conflicting instances decide what this one must be, and recovers them.
+ * The Waiting notice is repeated all the time: if one were lost, two recoveries could wait for each
+ * other for ever.
  */
 async function waitForConflicts(
   ctx: Context,
@@ -241,18 +341,33 @@ async function waitForConflicts(
     // The conflicts of a hedge are recent, and their owners are probably about to commit them.
     if (round.isHedge) for (const id of ids) ctx.blocked.markUrgent(id);
     else for (const id of ids) if (state.schedule.turnLeftMs(id) <= 0) void state.recover(id);
-    await ctx.clock.sleep(round.isHedge ? ctx.limits.outcomePollMs : WAITING_RESEND_MS, ctx.stop.signal);
+    await ctx.clock.sleep(
+      round.isHedge ? ctx.limits.outcomePollMs : WAITING_RESEND_MS,
+      ctx.stop.signal,
+    );
 
     const known = decidedOrLost(replies);
     if (known !== null) return known;
     const [own] = await ctx.store.read("instance", [instanceName(round.id)]);
-    if (own?.phase === "committed" && own.value !== null) return { kind: "known", value: own.value, deps: own.deps };
-    if (own !== null && own !== undefined && compareBallots(own.ballot, round.ballot) > 0) return { kind: "aborted", above: own.ballot };
+    if (own?.phase === "committed" && own.value !== null)
+      return { kind: "known", value: own.value, deps: own.deps };
+    if (own !== null && own !== undefined && compareBallots(own.ballot, round.ballot) > 0)
+      return { kind: "aborted", above: own.ballot };
     const records = await ctx.store.read("instance", ids.map(instanceName));
-    for (const [i, id] of ids.entries()) if (records[i]?.phase !== "committed") state.schedule.recordUndecided(id, records[i] ?? null);
-    const conflicts = new Map<InstanceId, InstanceRecord | null>(ids.map((id, i) => [id, records[i] ?? null]));
+    for (const [i, id] of ids.entries())
+      if (records[i]?.phase !== "committed") state.schedule.recordUndecided(id, records[i] ?? null);
+    const conflicts = new Map<InstanceId, InstanceRecord | null>(
+      ids.map((id, i) => [id, records[i] ?? null]),
+    );
     const late = recoverOks(replies);
-    const concluded = concludeWaiting({ thresholds: round.need, id: round.id, ...candidate, waitFor: ids, conflicts, late });
+    const concluded = concludeWaiting({
+      thresholds: round.need,
+      id: round.id,
+      ...candidate,
+      waitFor: ids,
+      conflicts,
+      late,
+    });
     if (concluded.kind === "accept") return accept(ctx, round, concluded);
   }
   return { kind: "aborted", above: null };

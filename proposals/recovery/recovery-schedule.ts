@@ -1,7 +1,8 @@
 /**
- * Decides when it is this process's turn to recover an undecided instance (PROPOSAL 63 to 65). An instance is tracked from when it is first
- * seen undecided until a sweep no longer finds it so. All times are of this process's monotonic clock, and are reset by a restart.
- * Turns only keep recoveries from preempting each other: ballots make them safe at any time.
+ * Decides when it is this process's turn to recover an undecided instance (PROPOSAL 63 to 65). An
+ * instance is tracked from when it is first seen undecided until a sweep no longer finds it so. All
+ * times are of this process's monotonic clock, and are reset by a restart. Turns only keep
+ * recoveries from preempting each other: ballots make them safe at any time.
  */
 import { compareBallots } from "../../protocol/ballot.ts";
 import { linkOf } from "../../protocol/chain.ts";
@@ -24,7 +25,10 @@ export type Stuck = {
   ballot: Ballot | null;
   /** Whether the value was accepted here at that ballot. */
   isAccepted: boolean;
-  /** When the turn of that recovery began: when this process saw the ballot, or that the value was accepted at it. */
+  /**
+   * When the turn of that recovery began: when this process saw the ballot, or that the value was
+   * accepted at it.
+   */
   turnStartMs: number;
   /** Whether it has qualified for a hedge, so that it is no longer left to its owner (step 74). */
   isLate: boolean;
@@ -66,8 +70,16 @@ export function createRecoverySchedule(ctx: Context): RecoverySchedule {
   };
 }
 
-/** Tracks an undecided instance from its current record. A recovery that has made progress restarts its turn (step 65b). */
-function recordUndecided(ctx: Context, all: Map<InstanceId, Stuck>, id: InstanceId, record: InstanceRecord | null): void {
+/**
+ * Tracks an undecided instance from its current record. A recovery that has made progress restarts
+ * its turn (step 65b).
+ */
+function recordUndecided(
+  ctx: Context,
+  all: Map<InstanceId, Stuck>,
+  id: InstanceId,
+  record: InstanceRecord | null,
+): void {
   const now = ctx.clock.monotonicMs();
   const stuck = all.get(id) ?? {
     firstSeenMs: now,
@@ -85,70 +97,104 @@ function recordUndecided(ctx: Context, all: Map<InstanceId, Stuck>, id: Instance
   const known = value ?? initPayload;
   if (stuck.bytes === 0 && known !== null) stuck.bytes = valueWeight(known);
   const isAccepted = phase === "accepted" && compareBallots(acceptedBallot, ballot) === 0;
-  const isKnown = stuck.ballot !== null && compareBallots(ballot, stuck.ballot) === 0 && isAccepted === stuck.isAccepted;
-  if (ballot.counter > 0 && !isKnown) Object.assign(stuck, { ballot, isAccepted, turnStartMs: now });
+  const isKnown =
+    stuck.ballot !== null &&
+    compareBallots(ballot, stuck.ballot) === 0 &&
+    isAccepted === stuck.isAccepted;
+  if (ballot.counter > 0 && !isKnown)
+    Object.assign(stuck, { ballot, isAccepted, turnStartMs: now });
 }
 
-/** The extra time that recovering a large value may take. The replies to Recover, Validate and Accept each carry the value. */
+/**
+ * The extra time that recovering a large value may take. The replies to Recover, Validate and
+ * Accept each carry the value.
+ */
 export function recoveryMs(bytes: number, limits: Limits): number {
   return 3 * beyondMs(bytes, limits);
 }
 
-/** The time left in the turn of the recovery seen in the record. 0 or less if there is none (step 65b). */
+/**
+ * The time left in the turn of the recovery seen in the record. 0 or less if there is none
+ * (step 65b).
+ */
 function turnLeftMs(ctx: Context, stuck: Stuck | undefined): number {
   if (stuck === undefined || stuck.ballot === null) return -Infinity;
   const { replica, counter } = stuck.ballot;
   const smallMs = Math.min(baseMs(ctx) * 2 ** (counter - 1), ctx.limits.recoverBackoffMsMax);
-  // Most links are faster than the message timeouts assume, so the full time is granted only after two ballots have failed.
-  const valueMs = suspected(ctx, replica) ? 0 : recoveryMs(stuck.bytes, ctx.limits) * Math.min(1, 2 ** (counter - 3));
+  // Most links are faster than the message timeouts assume, so the full time is granted only after
+  // two ballots have failed.
+  const valueMs = suspected(ctx, replica)
+    ? 0
+    : recoveryMs(stuck.bytes, ctx.limits) * Math.min(1, 2 ** (counter - 3));
   return stuck.turnStartMs + smallMs + valueMs - ctx.clock.monotonicMs();
 }
 
 /**
- * Whether this process should recover the instance now. The owner goes first, for seconds if it is reachable: a recovery preempts a
- * working owner, and may make its instance a Nop (rule c). That wait ends once a hedge has preempted it. Then the voters take turns, so that
- * recoveries rarely duel. There is no wait if the instance blocks execution and its owner cannot finish it. Retries back off exponentially.
+ * Whether this process should recover the instance now. The owner goes first, for seconds if it is
+ * reachable: a recovery preempts a working owner, and may make its instance a Nop (rule c). That
+ * wait ends once a hedge has preempted it. Then the voters take turns, so that recoveries rarely
+ * duel. There is no wait if the instance blocks execution and its owner cannot finish it. Retries
+ * back off exponentially.
  */
 function isDue(ctx: Context, id: InstanceId, stuck: Stuck | undefined): boolean {
   const isOver = hasSuccessor(ctx);
-  // This process finishes the instances that it leads: a recovery would only preempt it. In an epoch that is over it cannot.
+  // This process finishes the instances that it leads: a recovery would only preempt it. In an
+  // epoch that is over it cannot.
   if (ctx.inFlight.leading.has(id) && !isOver) return false;
   if (stuck === undefined) return false;
   const base = baseMs(ctx);
   const liveOwnerMs = Math.max(base, ctx.limits.ownerTimeoutMs);
-  const leftMs = isLeftToOwner(ctx, id) && !(stuck.isLate && stuck.ballot !== null) ? liveOwnerMs : 0;
-  // An unknown payload of a suspected owner may be behind a cut link, so its commit gets time to be fetched (step 73).
+  const leftMs =
+    isLeftToOwner(ctx, id) && !(stuck.isLate && stuck.ballot !== null) ? liveOwnerMs : 0;
+  // An unknown payload of a suspected owner may be behind a cut link, so its commit gets time to be
+  // fetched (step 73).
   const isUrgent = ctx.blocked.urgent.has(id) && (leftMs > 0 || stuck.bytes > 0);
   const graceMs = isUrgent || isOver ? leftMs : leftMs === 0 ? base : 2 * leftMs;
   const backoff =
-    stuck.attempts === 0 ? 0 : Math.min(base * 2 ** stuck.attempts, ctx.limits.recoverBackoffMsMax) * (0.5 + ctx.random.next());
+    stuck.attempts === 0
+      ? 0
+      : Math.min(base * 2 ** stuck.attempts, ctx.limits.recoverBackoffMsMax) *
+        (0.5 + ctx.random.next());
   const turn = rank(ctx, id, stuck) * (isOver ? base : base / 2);
   const sinceMs = stuck.attempts === 0 ? stuck.firstSeenMs : stuck.lastAttemptMs;
-  return ctx.clock.monotonicMs() - sinceMs >= graceMs + backoff + turn && turnLeftMs(ctx, stuck) + turn <= 0;
+  return (
+    ctx.clock.monotonicMs() - sinceMs >= graceMs + backoff + turn &&
+    turnLeftMs(ctx, stuck) + turn <= 0
+  );
 }
 
-/** Whether the owner may still finish it: the owner is reachable, and the epoch is not over. It may be another process of this replica. */
+/**
+ * Whether the owner may still finish it: the owner is reachable, and the epoch is not over. It may
+ * be another process of this replica.
+ */
 export function isLeftToOwner(ctx: Context, id: InstanceId): boolean {
   return !suspected(ctx, ownerOf(id)) && !hasSuccessor(ctx);
 }
 
-/** Whether this replica's epoch is over. Owners then get no further OKs to a pre-accept (RECONFIGURE 4). */
+/**
+ * Whether this replica's epoch is over. Owners then get no further OKs to a pre-accept
+ * (RECONFIGURE 4).
+ */
 function hasSuccessor(ctx: Context): boolean {
   const { replica, chain } = ctx.identity;
   return replica !== null && linkOf(chain, replica.epoch + 1) !== null;
 }
 
 /**
- * This process's rank in the recovery order. A reachable owner is first, and the others follow in an order derived from the id. The replica
- * of the last failed ballot is last, since it may be the cause of the failure.
+ * This process's rank in the recovery order. A reachable owner is first, and the others follow in
+ * an order derived from the id. The replica of the last failed ballot is last, since it may be the
+ * cause of the failure.
  */
 function rank(ctx: Context, id: InstanceId, stuck: Stuck): number {
   const owner = ownerOf(id);
   const self = ctx.identity.replica?.self as ReplicaId;
   const failed = stuck.ballot?.replica ?? null;
-  // In an epoch that is over, the process that led the instance comes before the other processes of its replica.
+  // In an epoch that is over, the process that led the instance comes before the other processes of
+  // its replica.
   if (owner === self && failed !== self)
-    return hasSuccessor(ctx) && !ctx.inFlight.leading.has(id) && !ctx.inFlight.proposals.has(id) ? 1 : 0;
+    return hasSuccessor(ctx) && !ctx.inFlight.leading.has(id) && !ctx.inFlight.proposals.has(id)
+      ? 1
+      : 0;
   const voters = (currentLink(ctx)?.voters ?? []).filter((voter) => !suspected(ctx, voter));
   const count = Math.max(1, voters.length);
   const last = failed === null ? -1 : voters.indexOf(failed);

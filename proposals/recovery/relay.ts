@@ -1,4 +1,7 @@
-/** Relays the owner's PreAccept ahead of Recover, so that rules k and l find enough votes to finish the write. PROPOSAL 28a. */
+/**
+ * Relays the owner's PreAccept ahead of Recover, so that rules k and l find enough votes to finish
+ * the write. PROPOSAL 28a.
+ */
 
 import { ownerOf } from "../../protocol/ids.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
@@ -10,7 +13,9 @@ import { timeFor } from "../core/quorum-call.ts";
 import type { MedianClock } from "../sync/median-clock.ts";
 import { isClosing } from "../write/refusals.ts";
 
-/** A larger payload would delay the Recover behind it, and compete with the owner's own transfer. */
+/**
+ * A larger payload would delay the Recover behind it, and compete with the owner's own transfer.
+ */
 const RELAY_BYTES_MAX = 256 * 1024;
 
 /** @param bytes the `valueWeight` of a payload */
@@ -19,11 +24,17 @@ export function isTooLargeToRelay(bytes: number): boolean {
 }
 
 export type Relay = {
-  /** At the coordinator. Recover must follow in the same turn of the event loop, so that both share a message. */
+  /**
+   * At the coordinator. Recover must follow in the same turn of the event loop, so that both share
+   * a message.
+   */
   send(record: InstanceRecord, voters: readonly ReplicaId[]): void;
   /** At a voter: tracks the transaction of a relayed PreAccept until it ends, and returns it. */
   track<T>(id: InstanceId, transaction: Promise<T>): Promise<T>;
-  /** At a voter: runs `step` after that transaction, which it could otherwise overtake on a cache miss. */
+  /**
+   * At a voter: runs `step` after that transaction, which it could otherwise overtake on a cache
+   * miss.
+   */
   after<T>(id: InstanceId, step: () => Promise<T>): Promise<T>;
 };
 
@@ -34,7 +45,8 @@ export function createRelay(ctx: Context, medianClock: MedianClock): Relay {
       const self = ctx.identity.replica?.self;
       if (phase !== "preaccepted" || payload === null || deps === null) return;
       if (self === ownerOf(id) || isClosing(ctx) || isTooLargeToRelay(valueWeight(payload))) return;
-      // No client waits any more. After a long partition, the write would replace the newer values of the majority.
+      // No client waits any more. After a long partition, the write would replace the newer values
+      // of the majority.
       if (medianClock.nowMs() - payload.seq > fixedLimits.timeoutMaxMs) return;
       const options = { timeoutMs: timeFor(payload, ctx.limits), signal: ctx.stop.signal };
       for (const to of voters) {

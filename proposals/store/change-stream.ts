@@ -1,4 +1,7 @@
-/** Reads the change stream (proposals/store/README.md, "The change stream"). One change can have `encodedBytesMax`. */
+/**
+ * Reads the change stream (proposals/store/README.md, "The change stream"). One change can have
+ * `encodedBytesMax`.
+ */
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { Change } from "../../protocol/types.ts";
 import type { BackwardPage, Store } from "../ports.ts";
@@ -8,48 +11,86 @@ import { type Backend, type BackendReads, LARGE_CHANGE_BYTES, NO_ENTRIES } from 
 import { createKeysOnlyCache } from "./keys-only-cache.ts";
 import type { RecordCodec } from "./record-codec.ts";
 
-type ChangeStream = Pick<Store, "changes" | "changesBackFrom" | "lastChange" | "oldestChange" | "isTrimmed">;
+type ChangeStream = Pick<
+  Store,
+  "changes" | "changesBackFrom" | "lastChange" | "oldestChange" | "isTrimmed"
+>;
 /** `defer` continues later in the event loop. A store in memory has none. */
-export type StreamPorts = Pick<Backend, "session"> & { readonly defer: ((run: () => void) => void) | undefined };
+export type StreamPorts = Pick<Backend, "session"> & {
+  readonly defer: ((run: () => void) => void) | undefined;
+};
 
-export function createChangeStream(reads: BackendReads, codec: RecordCodec, { session, defer }: StreamPorts): ChangeStream {
+export function createChangeStream(
+  reads: BackendReads,
+  codec: RecordCodec,
+  { session, defer }: StreamPorts,
+): ChangeStream {
   const backend = defer === undefined ? reads : withYield(reads, defer);
   const readBack = createBackwardReader(backend, codec, session);
   return {
     async changes(after, limit, bytesMax = Number.MAX_SAFE_INTEGER) {
       const position = after === "" ? 0 : parsePosition(after);
-      const { entries, last } = await backend.entries({ from: position + 1, step: 1, limit, bytesMax });
-      const changes = decodeAll(codec, entries).map((change, i) => ({ position: writePosition(position + 1 + i), change }));
+      const { entries, last } = await backend.entries({
+        from: position + 1,
+        step: 1,
+        limit,
+        bytesMax,
+      });
+      const changes = decodeAll(codec, entries).map((change, i) => ({
+        position: writePosition(position + 1 + i),
+        change,
+      }));
       return changes.length === 0 && last !== position ? null : { changes };
     },
     changesBackFrom: async (position, page) => readBack(parsePosition(position), page),
     lastChange: async () => writePosition((await backend.entries(NO_ENTRIES)).last),
     isTrimmed: async (position) => parsePosition(position) < (await backend.firstPosition()),
     async oldestChange() {
-      const [first, { last }] = await Promise.all([backend.firstPosition(), backend.entries(NO_ENTRIES)]);
-      return findFirst(first, last, async (at) => (await readBack(at, { limit: 1, bytesMax: 1, needsValues: () => false }))[0]);
+      const [first, { last }] = await Promise.all([
+        backend.firstPosition(),
+        backend.entries(NO_ENTRIES),
+      ]);
+      return findFirst(
+        first,
+        last,
+        async (at) => (await readBack(at, { limit: 1, bytesMax: 1, needsValues: () => false }))[0],
+      );
     },
   };
 }
 
-/** Receiving a large change and decoding it each copy all its bytes, so votes get a turn of the event loop between the two. */
+/**
+ * Receiving a large change and decoding it each copy all its bytes, so votes get a turn of the
+ * event loop between the two.
+ */
 function withYield(reads: BackendReads, defer: (run: () => void) => void): BackendReads {
   return {
     ...reads,
     async entries(range) {
       const page = await reads.entries(range);
       // After I/O, the first deferred call still runs before sockets are polled again.
-      if (page.entries.some(({ length }) => length >= LARGE_CHANGE_BYTES)) await new Promise<void>((resume) => defer(() => defer(resume)));
+      if (page.entries.some(({ length }) => length >= LARGE_CHANGE_BYTES))
+        await new Promise<void>((resume) => defer(() => defer(resume)));
       return page;
     },
   };
 }
 
-/** An exponential search for the first change. It skips the marks of a snapshot at the start of a stream, and outruns concurrent trimming. */
-async function findFirst(first: number, last: number, changeAt: (position: number) => Promise<Change | undefined>): Promise<Change | null> {
+/**
+ * An exponential search for the first change. It skips the marks of a snapshot at the start of a
+ * stream, and outruns concurrent trimming.
+ */
+async function findFirst(
+  first: number,
+  last: number,
+  changeAt: (position: number) => Promise<Change | undefined>,
+): Promise<Change | null> {
   let found: Change | null = null;
   for (let [low, high] = [first, last]; low <= high; ) {
-    const at: number = found === null ? Math.min(high, low + Math.max(0, low - first - 1)) : Math.floor((low + high) / 2);
+    const at: number =
+      found === null
+        ? Math.min(high, low + Math.max(0, low - first - 1))
+        : Math.floor((low + high) / 2);
     const change = await changeAt(at);
     if (change === undefined) low = at + 1;
     else {
@@ -61,16 +102,27 @@ async function findFirst(first: number, last: number, changeAt: (position: numbe
 }
 
 /** All searches of a process take turns, so together they load one page at a time. */
-function createBackwardReader(backend: BackendReads, codec: RecordCodec, session: Backend["session"]) {
+function createBackwardReader(
+  backend: BackendReads,
+  codec: RecordCodec,
+  session: Backend["session"],
+) {
   const turns = createSemaphore(1);
   let cache = createKeysOnlyCache();
   let cachedIn: number | null = null;
-  /** The last large change whose values were needed. Its next page, or the rollback of its next key, would load it again. */
+  /**
+   * The last large change whose values were needed. Its next page, or the rollback of its next key,
+   * would load it again.
+   */
   let shared: { readonly position: number; readonly change: Change } | null = null;
 
-  async function read(from: number, { limit, bytesMax, needsValues }: BackwardPage): Promise<Change[]> {
+  async function read(
+    from: number,
+    { limit, bytesMax, needsValues }: BackwardPage,
+  ): Promise<Change[]> {
     // The database of another session may have been rolled back, and have reused positions.
-    if (cachedIn === null || cachedIn !== session()) [cache, cachedIn, shared] = [createKeysOnlyCache(), session(), null];
+    if (cachedIn === null || cachedIn !== session())
+      [cache, cachedIn, shared] = [createKeysOnlyCache(), session(), null];
     const keysOnly = cache.get(from);
     if (keysOnly !== undefined && from >= (await backend.firstPosition())) {
       if (!needsValues(keysOnly)) return [keysOnly];
@@ -109,13 +161,20 @@ function decodeAll(codec: RecordCodec, entries: readonly Uint8Array[]): Change[]
   return changes;
 }
 
-/** The position of a stream entry as Redis writes it. Here the first part is always 0, and the second counts up. */
+/**
+ * The position of a stream entry as Redis writes it. Here the first part is always 0, and the
+ * second counts up.
+ */
 export function writePosition(position: number): string {
   return `0-${position}`;
 }
 
 export function parsePosition(text: string): number {
   const match = /^0-(\d{1,15})$/.exec(text);
-  if (match === null) throw new EpoxyError("badRequest", `not a position in the changes: ${JSON.stringify(text.slice(0, 40))}`);
+  if (match === null)
+    throw new EpoxyError(
+      "badRequest",
+      `not a position in the changes: ${JSON.stringify(text.slice(0, 40))}`,
+    );
   return Number(match[1]);
 }

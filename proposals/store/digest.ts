@@ -1,16 +1,21 @@
-/** The digest of a replica's state: the sum modulo 2^128 of a hash of every (key, value, version, lease) and of every lease. */
+/**
+ * The digest of a replica's state: the sum modulo 2^128 of a hash of every (key, value, version,
+ * lease) and of every lease.
+ */
 import { hash } from "node:crypto";
 import { isEnded } from "../../protocol/leases.ts";
 import type { KeyState, LeaseState } from "../../protocol/types.ts";
 
 /**
- * The hash of one key's state as a binary string, of which the digest uses the first 16 characters. "" for a key without a record. A
- * tombstone is hashed with its version. The lease is hashed in an outer layer, so that keys without one hash as they did before leases.
+ * The hash of one key's state as a binary string, of which the digest uses the first 16 characters.
+ * "" for a key without a record. A tombstone is hashed with its version. The lease is hashed in an
+ * outer layer, so that keys without one hash as they did before leases.
  */
 export function hashOfState(key: string, state: KeyState | null): string {
   if (state === null) return "";
   const { value, version, lease } = state;
-  if (lease !== undefined) return hash("sha256", `${LEASED}${lease}${hashOfState(key, { value, version })}`, "binary");
+  if (lease !== undefined)
+    return hash("sha256", `${LEASED}${lease}${hashOfState(key, { value, version })}`, "binary");
   const text = Buffer.allocUnsafe(13 + key.length + (value?.length ?? 0));
   text.writeUInt32BE(key.length, 0);
   text.writeDoubleBE(version, 4);
@@ -32,7 +37,10 @@ export function hashOfLease(id: string, lease: LeaseState | null): string {
   return hash("sha256", `${LEASE}${id} ${lease.ttlMs} ${lease.renewals}${attachments}`, "binary");
 }
 
-/** Four parts of 32 bits, the highest first. Each may exceed 32 bits or be negative until `digestOfSum` combines them. */
+/**
+ * Four parts of 32 bits, the highest first. Each may exceed 32 bits or be negative until
+ * `digestOfSum` combines them.
+ */
 export type DigestSum = [number, number, number, number];
 
 export function addHash(sum: DigestSum, hashed: string, times: 1 | -1): void {
@@ -40,7 +48,10 @@ export function addHash(sum: DigestSum, hashed: string, times: 1 | -1): void {
   for (let part = 0; part < 4; part++) {
     const at = part * 4;
     const high = hashed.charCodeAt(at) * 2 ** 24;
-    const low = (hashed.charCodeAt(at + 1) << 16) | (hashed.charCodeAt(at + 2) << 8) | hashed.charCodeAt(at + 3);
+    const low =
+      (hashed.charCodeAt(at + 1) << 16) |
+      (hashed.charCodeAt(at + 2) << 8) |
+      hashed.charCodeAt(at + 3);
     (sum[part] as number) += times * (high + low);
   }
 }

@@ -1,15 +1,22 @@
 /**
- * Group commit: sends this process's attempts to the backend, many per batch, so that they share an fsync. An attempt's writes are cached
- * at once. It is then held back if it may wait, queued, and sent. Its outcome either confirms the cached writes, or rolls them back
- * together with those that built on them.
+ * Group commit: sends this process's attempts to the backend, many per batch, so that they share an
+ * fsync. An attempt's writes are cached at once. It is then held back if it may wait, queued, and
+ * sent. Its outcome either confirms the cached writes, or rolls them back together with those that
+ * built on them.
  *
- * Attempts are sent in the order in which their steps ran, since each may have read the writes of earlier ones. An attempt is handed to the
- * backend at most once, and only in the session in which it was made. Resolving a lost reply is up to the backend.
+ * Attempts are sent in the order in which their steps ran, since each may have read the writes of
+ * earlier ones. An attempt is handed to the backend at most once, and only in the session in which
+ * it was made. Resolving a lost reply is up to the backend.
  */
 import { EpoxyError, isStorageFull } from "../../protocol/errors.ts";
 import type { RecordKind } from "../../protocol/types.ts";
 import type { Attempt } from "./attempt.ts";
-import { type Backend, type BatchOutcome, type BatchTransaction, transactionWrites } from "./backend.ts";
+import {
+  type Backend,
+  type BatchOutcome,
+  type BatchTransaction,
+  transactionWrites,
+} from "./backend.ts";
 import { type Cache, type CacheEntry, GUESSED_ABSENT } from "./cache.ts";
 import type { Touched } from "./derive.ts";
 
@@ -22,11 +29,17 @@ const IN_FLIGHT_MAX = 4;
 export type CommitterOptions = {
   /** The backend's counter as it is now. */
   readonly counter: number;
-  /** Defers sending, so that the batch gets more transactions. A microtask unless given: only that is deterministic. */
+  /**
+   * Defers sending, so that the batch gets more transactions. A microtask unless given: only that
+   * is deterministic.
+   */
   readonly defer?: (run: () => void) => void;
   /** Runs something after a time. Without it, no transaction is held back. */
   readonly later?: (ms: number, run: () => void) => void;
-  /** For a backend whose commits wait for each other: with one batch in flight, all that arrives meanwhile shares the next commit. */
+  /**
+   * For a backend whose commits wait for each other: with one batch in flight, all that arrives
+   * meanwhile shares the next commit.
+   */
   readonly batchesInFlightMax?: number;
   readonly batchTransactionsMax?: number;
 };
@@ -44,14 +57,19 @@ export type Committer = {
    * Puts what the attempt wrote in the cache at once, and sends the attempt to the backend.
    *
    * @param mayWaitMs how long it may be held back to share a batch with a more urgent one
-   * @param usesReserve it was admitted to a full store, so its batch may exceed the database's limit
+   * @param usesReserve it was admitted to a full store, so its batch may exceed the database's
+   *   limit
    * @returns null if it was applied, otherwise the reads that were out of date
    * @throws as Backend.commit
    */
-  commit(attempt: Attempt, mayWaitMs: number, usesReserve: boolean): Promise<readonly Touched[] | null>;
+  commit(
+    attempt: Attempt,
+    mayWaitMs: number,
+    usesReserve: boolean,
+  ): Promise<readonly Touched[] | null>;
   /**
-   * Admits a transaction, and returns the session that it is tied to. The next session may lead to a database that has lost commits, and a
-   * write would hide that from the voters (decision 19).
+   * Admits a transaction, and returns the session that it is tied to. The next session may lead to
+   * a database that has lost commits, and a write would hide that from the voters (decision 19).
    *
    * @throws EpoxyError notReady, overloaded
    */
@@ -73,13 +91,24 @@ export function createCommitter({
   readonly options: CommitterOptions;
   readonly onLost: (names: readonly string[]) => void;
 }): Committer {
-  const { defer = queueMicrotask, later, batchesInFlightMax = IN_FLIGHT_MAX, batchTransactionsMax = BATCH_TRANSACTIONS_MAX } = options;
+  const {
+    defer = queueMicrotask,
+    later,
+    batchesInFlightMax = IN_FLIGHT_MAX,
+    batchTransactionsMax = BATCH_TRANSACTIONS_MAX,
+  } = options;
   let queue: Queued[] = [];
   /** Batches that were sent and have no outcome yet, in order. */
   const sentBatches = new Set<readonly Queued[]>();
-  /** Entries that the backend does not have: they were replaced by another process, or their attempt failed or will fail. */
+  /**
+   * Entries that the backend does not have: they were replaced by another process, or their attempt
+   * failed or will fail.
+   */
   const outdated = new WeakSet<CacheEntry>();
-  /** Attempts that may wait. They are sent with the next urgent one, and before it, as it may build on them. */
+  /**
+   * Attempts that may wait. They are sent with the next urgent one, and before it, as it may build
+   * on them.
+   */
   const heldBack: Queued[] = [];
   let counter = options.counter;
   let batches = 0;
@@ -91,8 +120,10 @@ export function createCommitter({
     isDeferred = false;
     const current = backend.session();
     // The queue is in order, so the attempts of ended sessions are at its front.
-    const firstValid = current === null ? -1 : queue.findIndex(({ session }) => session === current);
-    for (const one of queue.splice(0, firstValid < 0 ? queue.length : firstValid)) refuse(one, sessionEnded());
+    const firstValid =
+      current === null ? -1 : queue.findIndex(({ session }) => session === current);
+    for (const one of queue.splice(0, firstValid < 0 ? queue.length : firstValid))
+      refuse(one, sessionEnded());
     while (queue.length > 0 && inFlight < batchesInFlightMax) {
       const taken = queue.splice(0, batchLength(queue, batchTransactionsMax));
       inFlight++;
@@ -106,7 +137,11 @@ export function createCommitter({
     sentBatches.add(taken);
     try {
       const usesReserve = taken.some((one) => one.usesReserve);
-      const outcome = await backend.commit({ number, usesReserve, transactions: taken.map(({ attempt }) => attempt.transaction) });
+      const outcome = await backend.commit({
+        number,
+        usesReserve,
+        transactions: taken.map(({ attempt }) => attempt.transaction),
+      });
       sentBatches.delete(taken);
       applyOutcome(taken, outcome);
     } catch (error) {
@@ -137,8 +172,9 @@ export function createCommitter({
   }
 
   /**
-   * Cascading abort: removes failed attempts from the cache, with all attempts that built on them and so will fail too. Otherwise new
-   * attempts would keep building on doomed writes, and with hundreds in flight that would never end. Unsent attempts rerun at once.
+   * Cascading abort: removes failed attempts from the cache, with all attempts that built on them
+   * and so will fail too. Otherwise new attempts would keep building on doomed writes, and with
+   * hundreds in flight that would never end. Unsent attempts rerun at once.
    */
   function undo(failures: ReadonlyMap<Queued, readonly Touched[]>): void {
     const touched: Touched[] = [];
@@ -175,7 +211,10 @@ export function createCommitter({
     else cache.set(kind, id, last);
   }
 
-  /** If the database has no space left, attempts that need none (they only read or delete) run again without those that do. */
+  /**
+   * If the database has no space left, attempts that need none (they only read or delete) run again
+   * without those that do.
+   */
   function fail(taken: readonly Queued[], error: unknown): void {
     const isFull = isStorageFull(error);
     const anyGrows = taken.some(({ attempt }) => grows(attempt.transaction));
@@ -194,7 +233,10 @@ export function createCommitter({
     reject(error);
   }
 
-  /** Removes what the attempt wrote from the cache, and later writes of the same records: whether they were built on it is not known here. */
+  /**
+   * Removes what the attempt wrote from the cache, and later writes of the same records: whether
+   * they were built on it is not known here.
+   */
   function evictWrites({ writes }: Attempt): void {
     for (const { kind, id, after } of writes) {
       const now = after === null ? undefined : cache.get(kind, id);
@@ -213,8 +255,10 @@ export function createCommitter({
   return {
     commit(attempt, mayWaitMs, usesReserve) {
       const { checks } = attempt.transaction;
-      if (checks.length === 0 && !transactionWrites(attempt.transaction)) return Promise.resolve(null);
-      for (const { kind, id, before, after } of attempt.writes) if (after !== null) cache.set(kind, id, after, before);
+      if (checks.length === 0 && !transactionWrites(attempt.transaction))
+        return Promise.resolve(null);
+      for (const { kind, id, before, after } of attempt.writes)
+        if (after !== null) cache.set(kind, id, after, before);
       return new Promise((resolve, reject) => {
         const one = { attempt, session: backend.session(), usesReserve, resolve, reject };
         if (mayWaitMs === 0 || later === undefined) return enqueue(one);
@@ -225,7 +269,11 @@ export function createCommitter({
     begin() {
       const session = backend.session();
       if (session === null) throw new EpoxyError("notReady", "the store cannot be reached");
-      if (queue.length >= QUEUE_MAX) throw new EpoxyError("overloaded", `${queue.length} transactions wait for the store already`);
+      if (queue.length >= QUEUE_MAX)
+        throw new EpoxyError(
+          "overloaded",
+          `${queue.length} transactions wait for the store already`,
+        );
       return session;
     },
     assertSession(session) {
@@ -241,8 +289,10 @@ function confirm(cache: Cache, { writes }: Attempt): void {
     if (after === null) continue;
     after.confirmed = true;
     after.builtOn = null;
-    // Pruning deletes one of these for each key and instance. They would fill half of the cache, and the miss predictor covers them.
-    if (after.record === null && (kind === "index" || kind === "instance")) cache.drop(kind, id, after);
+    // Pruning deletes one of these for each key and instance. They would fill half of the cache,
+    // and the miss predictor covers them.
+    if (after.record === null && (kind === "index" || kind === "instance"))
+      cache.drop(kind, id, after);
   }
 }
 
@@ -263,5 +313,8 @@ function grows({ puts, appends }: BatchTransaction): boolean {
 }
 
 function sessionEnded(): EpoxyError {
-  return new EpoxyError("notReady", "the connection to the store was lost before the transaction was applied: try again");
+  return new EpoxyError(
+    "notReady",
+    "the connection to the store was lost before the transaction was applied: try again",
+  );
 }

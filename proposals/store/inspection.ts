@@ -1,4 +1,7 @@
-/** Reads what the backend really stores. Unlike other reads, these go on after a lost or corrupt record (INTEGRITY step 8). */
+/**
+ * Reads what the backend really stores. Unlike other reads, these go on after a lost or corrupt
+ * record (INTEGRITY step 8).
+ */
 import type { InspectedRecord } from "../../protocol/messages.ts";
 import type { KeyState, LeaseState, RecordKind, Records } from "../../protocol/types.ts";
 import { READ_TOGETHER } from "../core/page-size.ts";
@@ -9,7 +12,11 @@ import { parseStateName, recordName } from "./keys.ts";
 import type { LossDetector } from "./loss-detector.ts";
 import type { RecordCodec } from "./record-codec.ts";
 
-export type InspectionParts = { readonly backend: BackendReads; readonly codec: RecordCodec; readonly detector: LossDetector };
+export type InspectionParts = {
+  readonly backend: BackendReads;
+  readonly codec: RecordCodec;
+  readonly detector: LossDetector;
+};
 
 /** The names of one command. Redis serves nothing else meanwhile. */
 const NAMES_TOGETHER = 1_024;
@@ -18,17 +25,26 @@ const SMALL_BYTES = 32 * 1024;
 /** Names are also sent to peers, so they count this many times in `bytesMax`. */
 const NAME_WEIGHT = 16;
 
-export function createInspection(parts: InspectionParts): Pick<StoreIntegrity, "inspect" | "readIntact"> {
+export function createInspection(
+  parts: InspectionParts,
+): Pick<StoreIntegrity, "inspect" | "readIntact"> {
   return {
     inspect: (range) => inspect(parts, range),
     async readIntact<K extends RecordKind>(kind: K, ids: readonly string[]) {
       const found = await parts.backend.read(ids.map((id) => recordName(kind, id)));
-      return found.map((bytes, i) => (bytes === null ? null : (decode(parts.codec, kind, ids[i] as string, bytes) as Records[K] | null)));
+      return found.map((bytes, i) =>
+        bytes === null
+          ? null
+          : (decode(parts.codec, kind, ids[i] as string, bytes) as Records[K] | null),
+      );
     },
   };
 }
 
-async function inspect(parts: InspectionParts, range: Parameters<StoreIntegrity["inspect"]>[0]): ReturnType<StoreIntegrity["inspect"]> {
+async function inspect(
+  parts: InspectionParts,
+  range: Parameters<StoreIntegrity["inspect"]>[0],
+): ReturnType<StoreIntegrity["inspect"]> {
   const { before, limit, bytesMax } = range;
   const records: InspectedRecord[] = [];
   let count = 0;
@@ -70,7 +86,8 @@ async function readInto(
     size += NAME_WEIGHT * name.length + (bytes?.length ?? 0);
     const entry = bytes === null ? null : entryOf(name, kind, decode(codec, kind, id, bytes));
     if (entry !== null) records.push(entry);
-    if (bytes === null) absent.set(kind, (absent.get(kind) ?? new Map<string, string>()).set(id, name));
+    if (bytes === null)
+      absent.set(kind, (absent.get(kind) ?? new Map<string, string>()).set(id, name));
   }
   for (const [kind, nameOf] of absent)
     for (const id of await detector.findLost(kind, [...nameOf.keys()]))
@@ -79,23 +96,41 @@ async function readInto(
 }
 
 /** Null for a record that members do not compare. */
-function entryOf(name: string, kind: ReplicatedKind, record: Records[RecordKind] | null): InspectedRecord | null {
+function entryOf(
+  name: string,
+  kind: ReplicatedKind,
+  record: Records[RecordKind] | null,
+): InspectedRecord | null {
   if (record === null) return { name, condition: "corrupt", version: 0, hash: 0 };
   const hashed = hashOfRecord(kind, name.slice(1), record);
   if (hashed === "") return null;
   let hash = 0;
   for (let i = 0; i < 6; i++) hash = hash * 256 + hashed.charCodeAt(i);
-  return { name, condition: "intact", version: kind === "value" ? (record as KeyState).version : (record as LeaseState).renewals, hash };
+  return {
+    name,
+    condition: "intact",
+    version: kind === "value" ? (record as KeyState).version : (record as LeaseState).renewals,
+    hash,
+  };
 }
 
 /** "" for a record that is not part of the digest. */
-export function hashOfRecord(kind: ReplicatedKind, id: string, record: Records[RecordKind]): string {
+export function hashOfRecord(
+  kind: ReplicatedKind,
+  id: string,
+  record: Records[RecordKind],
+): string {
   if (kind === "value") return hashOfState(id, record as KeyState);
   return kind === "lease" ? hashOfLease(id, record as LeaseState) : "";
 }
 
 /** Null if the bytes are corrupt. */
-function decode(codec: RecordCodec, kind: RecordKind, id: string, bytes: Uint8Array): Records[RecordKind] | null {
+function decode(
+  codec: RecordCodec,
+  kind: RecordKind,
+  id: string,
+  bytes: Uint8Array,
+): Records[RecordKind] | null {
   try {
     return codec.decode({ kind, name: recordName(kind, id) }, bytes).record;
   } catch (error) {

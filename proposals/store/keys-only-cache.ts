@@ -1,4 +1,7 @@
-/** Large changes without their values, by position. A search learns from them whether it has to load a change at all. */
+/**
+ * Large changes without their values, by position. A search learns from them whether it has to load
+ * a change at all.
+ */
 import type { Change, Write } from "../../protocol/types.ts";
 
 const CACHE_BYTES_MAX = 16 * 1024 * 1024;
@@ -6,7 +9,10 @@ const CACHE_BYTES_MAX = 16 * 1024 * 1024;
 const ENTRY_BYTES = 250;
 const EMPTY = new Uint8Array(0);
 
-type KeysOnlyCache = { get(position: number): Change | undefined; add(position: number, change: Change): void };
+type KeysOnlyCache = {
+  get(position: number): Change | undefined;
+  add(position: number, change: Change): void;
+};
 
 /** Evicts in insertion order. */
 export function createKeysOnlyCache(): KeysOnlyCache {
@@ -31,10 +37,16 @@ export function createKeysOnlyCache(): KeysOnlyCache {
 function withoutValues({ instance, writes: all, details }: Change): Change {
   const writes = all.flatMap((write): Write[] => {
     if (write.kind !== "value") return [];
-    return [write.record?.value == null ? write : { ...write, record: { ...write.record, value: EMPTY } }];
+    return [
+      write.record?.value == null ? write : { ...write, record: { ...write.record, value: EMPTY } },
+    ];
   });
   if (details === undefined) return { instance, writes };
-  return { instance, writes, details: { ...details, deleted: details.deleted.map(({ lease }) => ({ value: null, lease })) } };
+  return {
+    instance,
+    writes,
+    details: { ...details, deleted: details.deleted.map(({ lease }) => ({ value: null, lease })) },
+  };
 }
 
 function memoryOf({ writes }: Change): number {

@@ -1,7 +1,13 @@
 /** The names of records and sets in the backend. Binary strings: one character is one byte. */
 import { frontierIds } from "../../protocol/frontier.ts";
 import { instanceId, ownerOf } from "../../protocol/ids.ts";
-import { ATTACHMENT_PREFIX, attachmentName, parseStateName, type ReplicatedKind, stateName } from "../../protocol/state-names.ts";
+import {
+  ATTACHMENT_PREFIX,
+  attachmentName,
+  parseStateName,
+  type ReplicatedKind,
+  stateName,
+} from "../../protocol/state-names.ts";
 import type { Frontier, InstanceId, Key, LeaseId, RecordKind, Slot } from "../../protocol/types.ts";
 
 const PREFIXES = {
@@ -36,7 +42,10 @@ export const SETS = {
   state: "s:state",
   leaves: "s:leaves",
   namesInLeaves: "s:namesInLeaves",
-  /** From format 9: the bounds of the leaves, the totals of the tombstones, and the cursor of index-tombstones.lua. */
+  /**
+   * From format 9: the bounds of the leaves, the totals of the tombstones, and the cursor of
+   * index-tombstones.lua.
+   */
   lateBounds: "s:bounds",
   tombstones: "s:tombstones",
   indexedUpTo: "s:indexedUpTo",
@@ -45,16 +54,26 @@ export const SETS = {
   lastChange: "s:lastChange",
   digest: "s:digest",
   counter: "s:counter",
-  /** The record that a process has claimed: see `claims` in backend.ts. `earlyClaim` is used until there are leaves, and `lateClaim` from format 9. */
+  /**
+   * The record that a process has claimed: see `claims` in backend.ts. `earlyClaim` is used until
+   * there are leaves, and `lateClaim` from format 9.
+   */
   earlyClaim: "s:turn",
   claim: "s:claim",
   lateClaim: "s:lateClaim",
 } as const;
 
 export const LEASE_PREFIX: string = PREFIXES.lease;
-/** The prefix of every Redis key that the store uses. The shipped ACL and the checks of an installed one are derived from this list. */
+/**
+ * The prefix of every Redis key that the store uses. The shipped ACL and the checks of an installed
+ * one are derived from this list.
+ */
 export const KEY_PREFIXES: readonly string[] = [
-  ...new Set([...Object.values(PREFIXES), ...Object.values(SETS), outcomesName("")].map((name) => name.slice(0, name.indexOf(":") + 1))),
+  ...new Set(
+    [...Object.values(PREFIXES), ...Object.values(SETS), outcomesName("")].map((name) =>
+      name.slice(0, name.indexOf(":") + 1),
+    ),
+  ),
 ];
 
 export function recordName(kind: RecordKind, id: string): string {
@@ -76,7 +95,9 @@ export function outcomesName(processId: string): string {
 
 export { ATTACHMENT_PREFIX, attachmentName, parseStateName, stateName };
 export const VALUE_PREFIX: string = stateName("value", "");
-/** In Redis, it replaces VALUE_PREFIX in the name of a tombstone. It sorts after all other prefixes. */
+/**
+ * In Redis, it replaces VALUE_PREFIX in the name of a tombstone. It sorts after all other prefixes.
+ */
 export const TOMBSTONE_PREFIX = "z";
 const LEASE_DIGITS = 32;
 
@@ -85,9 +106,14 @@ export function isReplicated(kind: RecordKind): kind is ReplicatedKind {
 }
 
 /** The inverse of `attachmentName`. Null for a record. */
-export function parseAttachmentName(name: string): { readonly lease: LeaseId; readonly key: Key } | null {
+export function parseAttachmentName(
+  name: string,
+): { readonly lease: LeaseId; readonly key: Key } | null {
   if (!name.startsWith(ATTACHMENT_PREFIX)) return null;
-  return { lease: name.slice(1, 1 + LEASE_DIGITS) as LeaseId, key: name.slice(1 + LEASE_DIGITS) as Key };
+  return {
+    lease: name.slice(1, 1 + LEASE_DIGITS) as LeaseId,
+    key: name.slice(1 + LEASE_DIGITS) as Key,
+  };
 }
 
 /** The smallest string above all that start with `prefix`; null when there is none. */
@@ -123,5 +149,8 @@ export function openMemberId(member: string): InstanceId {
 
 /** One range of members for each column that the frontier covers. */
 export function openRanges(frontier: Frontier): { readonly from: string; readonly to: string }[] {
-  return frontierIds(frontier).map((id) => ({ from: openMember(instanceId(ownerOf(id), 0 as Slot)), to: openMember(id) }));
+  return frontierIds(frontier).map((id) => ({
+    from: openMember(instanceId(ownerOf(id), 0 as Slot)),
+    to: openMember(id),
+  }));
 }

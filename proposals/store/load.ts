@@ -1,6 +1,7 @@
 /**
- * Loads records into the cache on a miss. The loads of one tick are batched, and a record has at most one load in flight, which all callers
- * share. A loaded record never replaces a cached one, which may be a newer write of this process.
+ * Loads records into the cache on a miss. The loads of one tick are batched, and a record has at
+ * most one load in flight, which all callers share. A loaded record never replaces a cached one,
+ * which may be a newer write of this process.
  */
 import type { RecordKind } from "../../protocol/types.ts";
 import type { RecordRef } from "../ports.ts";
@@ -16,7 +17,12 @@ const MEGABYTES_MAX = 128;
 const MEGABYTES: Partial<Record<RecordKind, number>> = { value: 1, row: 4, instance: 4 };
 const ABSENT = { tag: null, record: null };
 
-type Wanted = { readonly ref: RecordRef; readonly name: string; resolve(entry: CacheEntry): void; reject(error: unknown): void };
+type Wanted = {
+  readonly ref: RecordRef;
+  readonly name: string;
+  resolve(entry: CacheEntry): void;
+  reject(error: unknown): void;
+};
 export type Loader = {
   /** The record as the backend has it. @throws CorruptRecord, EpoxyError notReady */
   load(ref: RecordRef): Promise<CacheEntry>;

@@ -1,4 +1,7 @@
-/** Obtains proof of lost records from the backend, and passes it on to the replica (INTEGRITY steps 1 and 2). */
+/**
+ * Obtains proof of lost records from the backend, and passes it on to the replica
+ * (INTEGRITY steps 1 and 2).
+ */
 import { singleFlight } from "../core/single-flight.ts";
 import type { RecordRef, StoreIntegrity } from "../ports.ts";
 import type { Backend } from "./backend.ts";

@@ -1,4 +1,7 @@
-/** An in-memory backend with a simulated disk, for the simulator and for tests that need no Redis. It has no timers of its own. */
+/**
+ * An in-memory backend with a simulated disk, for the simulator and for tests that need no Redis.
+ * It has no timers of its own.
+ */
 
 import { EpoxyError } from "../../protocol/errors.ts";
 import { defaultFormats, type Formats } from "../../protocol/format.ts";
@@ -33,7 +36,10 @@ const RECORD_OVERHEAD_BYTES = 64;
 /** Scaled down, as the capacities of simulated stores are. */
 const RESERVE_BYTES_MIN = 64 * 1024;
 
-/** The durable contents. They outlive the process that wrote them, and several processes may share them. */
+/**
+ * The durable contents. They outlive the process that wrote them, and several processes may share
+ * them.
+ */
 export type MemoryDisk = {
   readonly records: Map<string, Uint8Array>;
   /** Ascending. */
@@ -56,8 +62,14 @@ export type MemoryDisk = {
   opens: number;
   /** The record that a process has claimed, and for how many more batches the claim lasts. */
   claim: { readonly processId: string; readonly name: string; batches: number } | null;
-  readonly outcomes: Map<string, Map<number, { readonly number: number; readonly outcome: BatchOutcome }>>;
-  /** Called with each transaction at the instant it is applied, so that checks of invariants see exactly what is durable. */
+  readonly outcomes: Map<
+    string,
+    Map<number, { readonly number: number; readonly outcome: BatchOutcome }>
+  >;
+  /**
+   * Called with each transaction at the instant it is applied, so that checks of invariants see
+   * exactly what is durable.
+   */
   watch: ((applied: BatchTransaction) => void) | null;
 };
 
@@ -90,13 +102,24 @@ export function createMemoryDisk({
 }
 
 /**
- * The injected outcome of one operation. After a lost request or reply it is resent, as in the Redis backend. `unreachable` means that it
- * certainly did not happen. With the two doubts, the caller cannot know whether it happened. The two crashes kill the process.
+ * The injected outcome of one operation. After a lost request or reply it is resent, as in the
+ * Redis backend. `unreachable` means that it certainly did not happen. With the two doubts, the
+ * caller cannot know whether it happened. The two crashes kill the process.
  */
 export type OperationOutcome =
-  "ok" | "requestLost" | "replyLost" | "unreachable" | "doubtNotDone" | "doubtDone" | "crashBefore" | "crashAfter";
+  | "ok"
+  | "requestLost"
+  | "replyLost"
+  | "unreachable"
+  | "doubtNotDone"
+  | "doubtDone"
+  | "crashBefore"
+  | "crashAfter";
 export type MemoryHooks = {
-  /** Awaited before and after each operation; null adds no latency. Operations stay in order, as on one connection. */
+  /**
+   * Awaited before and after each operation; null adds no latency. Operations stay in order, as on
+   * one connection.
+   */
   readonly latency?: () => Promise<void> | null;
   readonly outcome?: (operation: "read" | "commit") => OperationOutcome;
   /** Called when an injected crash has killed the process. */
@@ -107,11 +130,17 @@ export type MemoryBackend = Backend & {
   kill(): void;
 };
 
-export function memoryBackend(disk: MemoryDisk, hooks: MemoryHooks & { readonly processId: string }): MemoryBackend {
+export function memoryBackend(
+  disk: MemoryDisk,
+  hooks: MemoryHooks & { readonly processId: string },
+): MemoryBackend {
   const processId = `${hooks.processId}#${++disk.opens}`;
   let isDead = false;
   /** For each direction, the arrival of the last operation. Null when none is in flight. */
-  const last: { request: Promise<unknown> | null; reply: Promise<unknown> | null } = { request: null, reply: null };
+  const last: { request: Promise<unknown> | null; reply: Promise<unknown> | null } = {
+    request: null,
+    reply: null,
+  };
   const never = () => new Promise<never>(() => {});
 
   async function travel(direction: "request" | "reply"): Promise<void> {
@@ -136,7 +165,8 @@ export function memoryBackend(disk: MemoryDisk, hooks: MemoryHooks & { readonly 
       const outcome = hooks.outcome?.(operation) ?? "ok";
       await travel("request");
       if (outcome === "requestLost") continue;
-      if (outcome === "unreachable") throw new EpoxyError("notReady", "the store cannot be reached");
+      if (outcome === "unreachable")
+        throw new EpoxyError("notReady", "the store cannot be reached");
       if (outcome === "doubtNotDone") throw inDoubt(operation);
       if (outcome === "crashBefore") return crash();
       const result = act();
@@ -155,18 +185,27 @@ export function memoryBackend(disk: MemoryDisk, hooks: MemoryHooks & { readonly 
     read: (names) => operate("read", () => names.map((name) => disk.records.get(name) ?? null)),
     readShort: (names) =>
       operate("read", () =>
-        names.map((name) => disk.records.get(name) ?? null).map((bytes) => ((bytes?.length ?? 0) < SHORT_BYTES ? bytes : null)),
+        names
+          .map((name) => disk.records.get(name) ?? null)
+          .map((bytes) => ((bytes?.length ?? 0) < SHORT_BYTES ? bytes : null)),
       ),
     commit: (batch) => operate("commit", () => execute(disk, processId, batch)),
     openMembers: (after, limit) =>
-      operate("read", () => slice(disk.open, { from: after ?? "", exclusive: after !== null, before: null }, limit)),
-    stateMembers: (range, limit) => operate("read", () => slice(range.live ? disk.live : disk.state, range, limit)),
+      operate("read", () =>
+        slice(disk.open, { from: after ?? "", exclusive: after !== null, before: null }, limit),
+      ),
+    stateMembers: (range, limit) =>
+      operate("read", () => slice(range.live ? disk.live : disk.state, range, limit)),
     findLost: (set, records) => operate("read", () => findLost(disk, set, records)),
     firstPosition: () => operate("read", () => disk.trimmed + 1),
     entries: ({ from, step, limit, bytesMax }) =>
       operate("read", () => {
         const entries: Uint8Array[] = [];
-        for (let at = from - disk.trimmed - 1, bytes = 0; entries.length < limit && bytes < bytesMax; at += step) {
+        for (
+          let at = from - disk.trimmed - 1, bytes = 0;
+          entries.length < limit && bytes < bytesMax;
+          at += step
+        ) {
           const entry = disk.changes[at];
           if (entry === undefined) break;
           entries.push(entry);
@@ -177,8 +216,10 @@ export function memoryBackend(disk: MemoryDisk, hooks: MemoryHooks & { readonly 
     digest: () => operate("read", () => disk.digest),
     stateCount: () => operate("read", () => disk.state.length),
     moveNames: async () => false,
-    // Not an operation, so that measuring draws no latency or fault and leaves a seed's schedule as it is.
-    space: async () => (isDead ? never() : { usedBytes: usedBytes(disk), capacityBytes: disk.capacityBytes }),
+    // Not an operation, so that measuring draws no latency or fault and leaves a seed's schedule as
+    // it is.
+    space: async () =>
+      isDead ? never() : { usedBytes: usedBytes(disk), capacityBytes: disk.capacityBytes },
     quota: () =>
       operate("read", () => ({
         usedBytes: usedBytes(disk),
@@ -200,7 +241,9 @@ export type MemoryStoreOptions = MemoryHooks &
     readonly processId: string;
     readonly limits?: Limits;
     readonly formats?: Formats;
-    /** `createUnencodedCodec` skips encoding. All processes of one disk must share the same codec. */
+    /**
+     * `createUnencodedCodec` skips encoding. All processes of one disk must share the same codec.
+     */
     readonly codec?: RecordCodec;
     readonly cacheEntriesMax?: number;
   };
@@ -214,7 +257,10 @@ export function openMemoryStore({
   ...options
 }: MemoryStoreOptions): MemoryStore {
   const backend = memoryBackend(disk, options);
-  return { ...createStore(backend, { ...options, limits, counter: disk.counter, codec }), kill: backend.kill };
+  return {
+    ...createStore(backend, { ...options, limits, counter: disk.counter, codec }),
+    kill: backend.kill,
+  };
 }
 
 function inDoubt(operation: "read" | "commit"): Error {
@@ -226,17 +272,24 @@ function inDoubt(operation: "read" | "commit"): Error {
 /** Has the same effect as compare-and-write.lua, but takes the transactions one at a time. */
 function execute(disk: MemoryDisk, processId: string, batch: Batch): BatchOutcome {
   const canWrite = writesAnything(batch);
-  const remembered = disk.outcomes.get(processId) ?? new Map<number, { number: number; outcome: BatchOutcome }>();
+  const remembered =
+    disk.outcomes.get(processId) ?? new Map<number, { number: number; outcome: BatchOutcome }>();
   disk.outcomes.set(processId, remembered);
   const place = batch.number % BATCHES_REMEMBERED;
   const known = remembered.get(place);
   if (canWrite && known !== undefined) {
     // A process is never rolled back here, so the same number always means the same batch.
     if (known.number === batch.number) return known.outcome;
-    if (known.number > batch.number) throw new StoreInDoubt(`the outcome of batch ${batch.number} is no longer kept`);
+    if (known.number > batch.number)
+      throw new StoreInDoubt(`the outcome of batch ${batch.number} is no longer kept`);
   }
-  if (disk.capacityBytes !== null && batch.usesReserve !== true && usedBytes(disk) > disk.capacityBytes) {
-    if (batch.transactions.some(({ puts, appends }) => puts.length + appends.length > 0)) throw storageFull();
+  if (
+    disk.capacityBytes !== null &&
+    batch.usesReserve !== true &&
+    usedBytes(disk) > disk.capacityBytes
+  ) {
+    if (batch.transactions.some(({ puts, appends }) => puts.length + appends.length > 0))
+      throw storageFull();
   }
   const lost = batch.transactions.flatMap(({ missed = [] }) => findLost(disk, "state", missed));
   if (lost.length > 0 && !disk.records.has(FIRST_MARK.name)) {
@@ -248,10 +301,13 @@ function execute(disk: MemoryDisk, processId: string, batch: Batch): BatchOutcom
   const isOurs = disk.claim?.processId === processId;
   const failed = batch.transactions.map((transaction) => {
     const stale: number[] = [];
-    for (const [i, { name, tag }] of transaction.checks.entries()) if (!hasTag(disk.records.get(name), tag)) stale.push(i);
+    for (const [i, { name, tag }] of transaction.checks.entries())
+      if (!hasTag(disk.records.get(name), tag)) stale.push(i);
     const lostName = transaction.checks[stale[0] ?? -1]?.name;
-    if (stale.length === 0 && writesClaimed(disk, processId, transaction)) stale.push(transaction.checks.length);
-    if (transaction.claims && lostName !== undefined) disk.claim ??= { processId, name: lostName, batches: CLAIM_BATCHES };
+    if (stale.length === 0 && writesClaimed(disk, processId, transaction))
+      stale.push(transaction.checks.length);
+    if (transaction.claims && lostName !== undefined)
+      disk.claim ??= { processId, name: lostName, batches: CLAIM_BATCHES };
     if (transaction.claims && stale.length === 0 && isOurs) disk.claim = null;
     if (stale.length === 0 && transactionWrites(transaction)) {
       apply(disk, transaction);
@@ -272,12 +328,19 @@ function findLost(disk: MemoryDisk, set: "open" | "state", records: readonly Lis
   );
 }
 
-function writesClaimed({ claim }: MemoryDisk, processId: string, { puts, drops }: BatchTransaction): boolean {
+function writesClaimed(
+  { claim }: MemoryDisk,
+  processId: string,
+  { puts, drops }: BatchTransaction,
+): boolean {
   if (claim === null || claim.processId === processId) return false;
   return drops.includes(claim.name) || puts.some(({ name }) => name === claim.name);
 }
 
-function apply(disk: MemoryDisk, { puts, drops, open, state, tombstones, appends, digestDelta }: BatchTransaction): void {
+function apply(
+  disk: MemoryDisk,
+  { puts, drops, open, state, tombstones, appends, digestDelta }: BatchTransaction,
+): void {
   for (const { name, bytes } of puts) {
     disk.recordsBytes += recordBytes(name, bytes) - recordBytes(name, disk.records.get(name));
     disk.records.set(name, bytes);
@@ -293,7 +356,9 @@ function apply(disk: MemoryDisk, { puts, drops, open, state, tombstones, appends
   }
   change(disk.state, state);
   change(disk.live, {
-    adds: state.adds.filter((name) => name.startsWith(VALUE_PREFIX)).concat(tombstones?.drops ?? []),
+    adds: state.adds
+      .filter((name) => name.startsWith(VALUE_PREFIX))
+      .concat(tombstones?.drops ?? []),
     drops: state.drops.concat(tombstones?.adds ?? []),
   });
   for (const entry of appends) append(disk, entry);
@@ -307,7 +372,10 @@ function append(disk: MemoryDisk, entry: Uint8Array): void {
   const changesMax = entry.length === REPLACED.length ? 1 : disk.changesMax;
   const bytesMax = changesBoundBytes(disk.changesBytesMax, disk.capacityBytes);
   let surplus = 0;
-  while (surplus < disk.changes.length - 1 && (disk.changes.length - surplus > changesMax || disk.changesBytes > bytesMax))
+  while (
+    surplus < disk.changes.length - 1 &&
+    (disk.changes.length - surplus > changesMax || disk.changesBytes > bytesMax)
+  )
     disk.changesBytes -= disk.changes[surplus++]?.length ?? 0;
   disk.changes.splice(0, surplus);
   disk.trimmed += surplus;

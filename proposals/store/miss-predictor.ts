@@ -1,12 +1,16 @@
 import type { RecordKind } from "../../protocol/types.ts";
 
 /**
- * Predicts whether an uncached record is absent, to skip a read from the store. Most written keys are new, and so is every instance. A
- * transaction validates its whole read set, so a misprediction costs only a rerun.
+ * Predicts whether an uncached record is absent, to skip a read from the store. Most written keys
+ * are new, and so is every instance. A transaction validates its whole read set, so a misprediction
+ * costs only a rerun.
  */
 export type MissPredictor = {
   predictsMiss(kind: RecordKind): boolean;
-  /** Called when a record of this kind was loaded, or when one that was predicted absent turned out to exist. */
+  /**
+   * Called when a record of this kind was loaded, or when one that was predicted absent turned out
+   * to exist.
+   */
   observe(kind: RecordKind, found: boolean): void;
 };
 

@@ -1,15 +1,26 @@
-/** Read coalescing. Concurrent reads share one command, because a command costs more than the records that it reads. */
+/**
+ * Read coalescing. Concurrent reads share one command, because a command costs more than the
+ * records that it reads.
+ */
 type Read = (names: readonly string[]) => Promise<(Uint8Array | null)[]>;
 
-/** The maximum number of names per command. Values may be large, and the reply must arrive within the command's timeout. */
+/**
+ * The maximum number of names per command. Values may be large, and the reply must arrive within
+ * the command's timeout.
+ */
 const NAMES_MAX = 100;
 
 /**
- * Calls `read` once for all calls of the same tick, with duplicate names removed. Every name is read after it was requested.
+ * Calls `read` once for all calls of the same tick, with duplicate names removed. Every name is
+ * read after it was requested.
  *
- * @param isOfOneName whether a single name can cause this error. Each call is then retried alone, so that only its own names can fail it
+ * @param isOfOneName whether a single name can cause this error. Each call is then retried alone,
+ *   so that only its own names can fail it
  */
-export function readTogether(read: Read, isOfOneName: (error: unknown) => boolean = () => false): Read {
+export function readTogether(
+  read: Read,
+  isOfOneName: (error: unknown) => boolean = () => false,
+): Read {
   let places = new Map<string, number>();
   let found: Promise<(Uint8Array | null)[]> | null = null;
   return async (names) => {

@@ -1,4 +1,7 @@
-/** The reads that bypass the cache: records, the state index and the change stream, as the backend has them now. */
+/**
+ * The reads that bypass the cache: records, the state index and the change stream, as the backend
+ * has them now.
+ */
 import type { RecordKind, Records } from "../../protocol/types.ts";
 import { LostRecord, type ScanStore } from "../ports.ts";
 import type { Backend, BackendReads } from "./backend.ts";
@@ -10,8 +13,9 @@ import type { Decoded, RecordCodec } from "./record-codec.ts";
 import { createStateIndex, type StateIndex } from "./state-index.ts";
 
 /**
- * Records of at least this size are decoded once for all that read them together: a thousand readers may wait for one write of megabytes.
- * One that is still as this process remembers it is not decoded at all: each sweep reads all open instances.
+ * Records of at least this size are decoded once for all that read them together: a thousand
+ * readers may wait for one write of megabytes. One that is still as this process remembers it is
+ * not decoded at all: each sweep reads all open instances.
  */
 const SHARED_BYTES_MIN = 1024;
 
@@ -22,10 +26,16 @@ type Parts = Pick<Backend, "database"> &
     readonly detector: LossDetector;
   };
 
-export function createReads(backend: BackendReads, { codec, cache, detector, database, session, defer }: Parts): ScanStore & StateIndex {
+export function createReads(
+  backend: BackendReads,
+  { codec, cache, detector, database, session, defer }: Parts,
+): ScanStore & StateIndex {
   const decoded = new WeakMap<Uint8Array, Decoded>();
   /** Reads that came together have the same bytes object: see read-together.ts. */
-  function decodeShared(at: { readonly kind: RecordKind; readonly id: string; readonly name: string }, bytes: Uint8Array): Decoded {
+  function decodeShared(
+    at: { readonly kind: RecordKind; readonly id: string; readonly name: string },
+    bytes: Uint8Array,
+  ): Decoded {
     if (bytes.length < SHARED_BYTES_MIN) return codec.decode(at, bytes);
     const known = decoded.get(bytes) ?? codec.decode(at, bytes, cache.get(at.kind, at.id));
     decoded.set(bytes, known);
@@ -41,14 +51,19 @@ export function createReads(backend: BackendReads, { codec, cache, detector, dat
         if ((await detector.findLost(kind, absent)).length > 0) throw new LostRecord(database);
       }
       return found.map((bytes, i) => {
-        return bytes === null ? null : (decodeShared({ kind, id: ids[i] as string, name: names[i] as string }, bytes).record as Records[K]);
+        return bytes === null
+          ? null
+          : (decodeShared({ kind, id: ids[i] as string, name: names[i] as string }, bytes)
+              .record as Records[K]);
       });
     },
     async readShort<K extends RecordKind>(kind: K, ids: readonly string[]) {
       const names = ids.map((id) => recordName(kind, id));
       const found = await backend.readShort(names);
       return found.map((bytes, i) =>
-        bytes === null ? null : (codec.decode({ kind, name: names[i] as string }, bytes).record as Records[K]),
+        bytes === null
+          ? null
+          : (codec.decode({ kind, name: names[i] as string }, bytes).record as Records[K]),
       );
     },
     ...createStateIndex(backend),

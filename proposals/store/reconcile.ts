@@ -1,6 +1,7 @@
 /**
- * Makes the state index, the counts and the digest agree with the records that are left after a loss. A learner checks its snapshot against
- * them, so without this the replica could never be a source again (INTEGRITY step 7).
+ * Makes the state index, the counts and the digest agree with the records that are left after a
+ * loss. A learner checks its snapshot against them, so without this the replica could never be a
+ * source again (INTEGRITY step 7).
  */
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { KeyState } from "../../protocol/types.ts";
@@ -11,12 +12,25 @@ import { isTombstone } from "./derive.ts";
 import { addHash, type DigestSum, digestOfSum } from "./digest.ts";
 import type { Committer } from "./group-commit.ts";
 import { hashOfRecord } from "./inspection.ts";
-import { attachmentName, parseAttachmentName, parseStateName, recordName, VALUE_PREFIX } from "./keys.ts";
+import {
+  attachmentName,
+  parseAttachmentName,
+  parseStateName,
+  recordName,
+  VALUE_PREFIX,
+} from "./keys.ts";
 import type { Decoded, RecordCodec } from "./record-codec.ts";
 
-type Parts = Pick<Store, "summary"> & { readonly backend: Backend; readonly codec: RecordCodec; readonly committer: Committer };
+type Parts = Pick<Store, "summary"> & {
+  readonly backend: Backend;
+  readonly codec: RecordCodec;
+  readonly committer: Committer;
+};
 
-/** One pass corrects the index, one the totals, and one confirms both. The others allow for pruning and late commits. */
+/**
+ * One pass corrects the index, one the totals, and one confirms both. The others allow for pruning
+ * and late commits.
+ */
 const PASSES_MAX = 6;
 
 const NO_WRITES: BatchTransaction = {
@@ -43,7 +57,13 @@ export async function reconcile({ backend, codec, committer, summary }: Parts): 
     const before = await summary();
     const found = await correctIndex({ backend, codec, write });
     const { digest, records, position } = await summary();
-    if (found.isCorrected || position !== before.position || records !== before.records || digest !== before.digest) continue;
+    if (
+      found.isCorrected ||
+      position !== before.position ||
+      records !== before.records ||
+      digest !== before.digest
+    )
+      continue;
     const moreRecords = found.count - (records ?? found.count);
     const isCounted = moreRecords === 0 && !(await backend.countLost?.());
     if (isCounted && found.digest === digest) return;
@@ -55,22 +75,36 @@ export async function reconcile({ backend, codec, committer, summary }: Parts): 
     await backend.correctCounts?.(moreRecords);
     await write({ digestDelta: (found.digest - digest + DIGEST_MODULUS) % DIGEST_MODULUS });
   }
-  throw new EpoxyError("notReady", "the loss is not accepted yet, because the data changed during each scan: try again");
+  throw new EpoxyError(
+    "notReady",
+    "the loss is not accepted yet, because the data changed during each scan: try again",
+  );
 }
 
 type Write = (...transactions: readonly Partial<BatchTransaction>[]) => Promise<void>;
 type Pass = Pick<Parts, "backend" | "codec"> & { readonly write: Write };
 
-async function correctIndex(pass: Pass): Promise<{ readonly count: number; readonly digest: bigint; readonly isCorrected: boolean }> {
+async function correctIndex(
+  pass: Pass,
+): Promise<{ readonly count: number; readonly digest: bigint; readonly isCorrected: boolean }> {
   const { backend, codec, write } = pass;
   const found = { count: 0, digest: 0n, isCorrected: false };
   const limit = READ_TOGETHER.most;
   for (let from: string | undefined = ""; from !== undefined; ) {
-    const listed: string[] = await backend.stateMembers({ from, exclusive: false, before: null }, limit);
+    const listed: string[] = await backend.stateMembers(
+      { from, exclusive: false, before: null },
+      limit,
+    );
     // The last name begins the next page, so that a duplicate is never split between two.
     from = listed[limit - 1];
     const members = [...new Set(listed)].filter((member) => member !== from);
-    const refs = members.map((member) => parseStateName(member) ?? { kind: "value" as const, id: parseAttachmentName(member)?.key ?? "" });
+    const refs = members.map(
+      (member) =>
+        parseStateName(member) ?? {
+          kind: "value" as const,
+          id: parseAttachmentName(member)?.key ?? "",
+        },
+    );
     const stored = await backend.read(refs.map(({ kind, id }) => recordName(kind, id)));
     const sum: DigestSum = [0, 0, 0, 0];
     const corrections: Partial<BatchTransaction>[] = [];
@@ -78,10 +112,12 @@ async function correctIndex(pass: Pass): Promise<{ readonly count: number; reado
       const member = members[i] as string;
       const name = recordName(kind, id);
       const decoded = stored[i] == null ? null : codec.decode({ kind, name }, stored[i]);
-      if (decoded !== null && parseStateName(member) !== null) addHash(sum, hashOfRecord(kind, id, decoded.record), 1);
+      if (decoded !== null && parseStateName(member) !== null)
+        addHash(sum, hashOfRecord(kind, id, decoded.record), 1);
       const copies = listed.lastIndexOf(member) - listed.indexOf(member) + 1;
       const checks = [{ name, tag: decoded?.tag ?? null }];
-      for (const correction of await correctionsOf(pass, member, copies, decoded)) corrections.push({ checks, ...correction });
+      for (const correction of await correctionsOf(pass, member, copies, decoded))
+        corrections.push({ checks, ...correction });
     }
     await write(...corrections);
     found.isCorrected ||= corrections.length > 0;
@@ -110,7 +146,13 @@ async function correctionsOf(
   }
   const removed = { adds: [], drops: [member] };
   const added = { adds: [member], drops: [] };
-  const removals = Array.from({ length: copies }, () => ({ state: removed, tombstones: isKey ? removed : undefined }));
+  const removals = Array.from({ length: copies }, () => ({
+    state: removed,
+    tombstones: isKey ? removed : undefined,
+  }));
   if (!belongs) return removals;
-  return [...removals, { state: added, tombstones: isKey && isTombstone(decoded?.record ?? null) ? added : undefined }];
+  return [
+    ...removals,
+    { state: added, tombstones: isKey && isTombstone(decoded?.record ?? null) ? added : undefined },
+  ];
 }

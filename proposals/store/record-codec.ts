@@ -1,11 +1,19 @@
-/** The stored bytes of a record: 12 bytes of tag, 4 bytes of CRC-32 over name and body, then the body. */
+/**
+ * The stored bytes of a record: 12 bytes of tag, 4 bytes of CRC-32 over name and body, then the
+ * body.
+ */
 
 import { crc32 } from "node:zlib";
 import { assert } from "../../protocol/assert.ts";
 import type { Formats } from "../../protocol/format.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import type { Change, RecordKind, Records } from "../../protocol/types.ts";
-import { decodeChange, decodeRecord, encodeChange, encodeRecord } from "../../protocol/wire/records.ts";
+import {
+  decodeChange,
+  decodeRecord,
+  encodeChange,
+  encodeRecord,
+} from "../../protocol/wire/records.ts";
 import { CorruptRecord } from "../ports.ts";
 import { refOfName } from "./keys.ts";
 
@@ -15,16 +23,34 @@ const HEADER_BYTES = TAG_BYTES + 4;
 export type Decoded = { readonly tag: string; readonly record: Records[RecordKind] };
 type Known = { readonly tag: string | null; readonly record: Records[RecordKind] | null };
 export type RecordCodec = {
-  encode(at: { readonly kind: RecordKind; readonly name: string; readonly tag: string }, record: Records[RecordKind]): Uint8Array;
+  encode(
+    at: { readonly kind: RecordKind; readonly name: string; readonly tag: string },
+    record: Records[RecordKind],
+  ): Uint8Array;
   /**
-   * @param known the cached record. If the bytes have its tag, it is returned without decoding them again
+   * @param known the cached record. If the bytes have its tag, it is returned without decoding them
+   *   again
    * @throws CorruptRecord
    */
-  decode(at: { readonly kind: RecordKind; readonly name: string }, bytes: Uint8Array, known?: Known): Decoded;
-  /** The tag of corrupt bytes, if `record` is provably the original: it matches their checksum, or only the checksum is corrupt. */
-  tagOfSame(at: { readonly kind: RecordKind; readonly name: string }, bytes: Uint8Array, record: Records[RecordKind]): string | null;
+  decode(
+    at: { readonly kind: RecordKind; readonly name: string },
+    bytes: Uint8Array,
+    known?: Known,
+  ): Decoded;
+  /**
+   * The tag of corrupt bytes, if `record` is provably the original: it matches their checksum, or
+   * only the checksum is corrupt.
+   */
+  tagOfSame(
+    at: { readonly kind: RecordKind; readonly name: string },
+    bytes: Uint8Array,
+    record: Records[RecordKind],
+  ): string | null;
   encodeChange(change: Change): Uint8Array;
-  /** Null if the bytes are corrupt. No vote or read depends on a change, so a reader of the stream only has to restart after it. */
+  /**
+   * Null if the bytes are corrupt. No vote or read depends on a change, so a reader of the stream
+   * only has to restart after it.
+   */
   decodeChange(bytes: Uint8Array): Change | null;
 };
 
@@ -35,7 +61,10 @@ export function hasTag(bytes: Uint8Array | undefined, tag: string | null): boole
   return true;
 }
 
-export function encodeWithChecksum({ kind, name, tag }: Parameters<RecordCodec["encode"]>[0], record: Records[RecordKind]): Uint8Array {
+export function encodeWithChecksum(
+  { kind, name, tag }: Parameters<RecordCodec["encode"]>[0],
+  record: Records[RecordKind],
+): Uint8Array {
   const bytes = encodeRecord(kind, record, HEADER_BYTES);
   const sum = checksum(name, bytes, HEADER_BYTES);
   // Most records are small, and the methods of a Buffer would cost more than their encoding.
@@ -45,7 +74,13 @@ export function encodeWithChecksum({ kind, name, tag }: Parameters<RecordCodec["
 }
 
 /** The codec of every store outside the simulator. */
-export function createChecksumCodec({ limits, formats }: { readonly limits: Limits; readonly formats: Formats }): RecordCodec {
+export function createChecksumCodec({
+  limits,
+  formats,
+}: {
+  readonly limits: Limits;
+  readonly formats: Formats;
+}): RecordCodec {
   const bounded = (bytes: Uint8Array) => {
     assert(bytes.length <= limits.encodedBytesMax, "encode: the message is too long");
     return bytes;
@@ -56,16 +91,27 @@ export function createChecksumCodec({ limits, formats }: { readonly limits: Limi
       const buffer = asBuffer(bytes);
       if (buffer.length < HEADER_BYTES) throw new CorruptRecord(name, refOfName(name));
       const body = buffer.subarray(HEADER_BYTES);
-      if (checksum(name, body) !== buffer.readUInt32BE(TAG_BYTES)) throw new CorruptRecord(name, refOfName(name));
+      if (checksum(name, body) !== buffer.readUInt32BE(TAG_BYTES))
+        throw new CorruptRecord(name, refOfName(name));
       const tag = buffer.toString("latin1", 0, TAG_BYTES);
-      return { tag, record: known?.tag === tag && known.record !== null ? known.record : decodeRecord(kind, body, formats) };
+      return {
+        tag,
+        record:
+          known?.tag === tag && known.record !== null
+            ? known.record
+            : decodeRecord(kind, body, formats),
+      };
     },
     tagOfSame({ kind, name }, bytes, record) {
       const buffer = asBuffer(bytes);
       if (buffer.length < HEADER_BYTES) return null;
       const body = encodeRecord(kind, record);
-      const isSame = checksum(name, body) === buffer.readUInt32BE(TAG_BYTES) || buffer.subarray(HEADER_BYTES).equals(body);
-      return isSame && buffer.length === HEADER_BYTES + body.length ? buffer.toString("latin1", 0, TAG_BYTES) : null;
+      const isSame =
+        checksum(name, body) === buffer.readUInt32BE(TAG_BYTES) ||
+        buffer.subarray(HEADER_BYTES).equals(body);
+      return isSame && buffer.length === HEADER_BYTES + body.length
+        ? buffer.toString("latin1", 0, TAG_BYTES)
+        : null;
     },
     encodeChange(change) {
       const bytes = asBuffer(bounded(encodeChange(change, 4)));
@@ -75,14 +121,17 @@ export function createChecksumCodec({ limits, formats }: { readonly limits: Limi
     decodeChange(bytes) {
       const buffer = asBuffer(bytes);
       const body = buffer.subarray(4);
-      return buffer.length < 4 || crc32(body) !== buffer.readUInt32BE(0) ? null : decodeChange(body);
+      return buffer.length < 4 || crc32(body) !== buffer.readUInt32BE(0)
+        ? null
+        : decodeChange(body);
     },
   };
 }
 
 /**
- * Keeps the records as objects, beside buffers that hold only the tag. For simulations that need speed more than the codec. It needs the
- * same buffer objects back, so it works with the memory backend only.
+ * Keeps the records as objects, beside buffers that hold only the tag. For simulations that need
+ * speed more than the codec. It needs the same buffer objects back, so it works with the memory
+ * backend only.
  */
 export function createUnencodedCodec(): RecordCodec {
   const records = new WeakMap<Uint8Array, Decoded>();
@@ -121,9 +170,11 @@ const SHORT_BYTES = 128;
 /** The CRC-32 of a binary string and the bytes from `from` on, as zlib computes it. */
 function checksum(name: string, bytes: Uint8Array, from = 0): number {
   let crc = -1;
-  for (let i = 0; i < name.length; i++) crc = (crc >>> 8) ^ (CRC_OF_BYTE[(crc ^ name.charCodeAt(i)) & 255] as number);
+  for (let i = 0; i < name.length; i++)
+    crc = (crc >>> 8) ^ (CRC_OF_BYTE[(crc ^ name.charCodeAt(i)) & 255] as number);
   if (bytes.length - from > SHORT_BYTES) return crc32(bytes.subarray(from), ~crc >>> 0);
-  for (let i = from; i < bytes.length; i++) crc = (crc >>> 8) ^ (CRC_OF_BYTE[(crc ^ (bytes[i] as number)) & 255] as number);
+  for (let i = from; i < bytes.length; i++)
+    crc = (crc >>> 8) ^ (CRC_OF_BYTE[(crc ^ (bytes[i] as number)) & 255] as number);
   return ~crc >>> 0;
 }
 

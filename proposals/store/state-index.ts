@@ -1,8 +1,18 @@
-/** Typed range scans over the state index: the ordered set of the names of all replicated records and lease attachments. */
+/**
+ * Typed range scans over the state index: the ordered set of the names of all replicated records
+ * and lease attachments.
+ */
 import type { Key } from "../../protocol/types.ts";
 import type { IdRange, Store } from "../ports.ts";
 import type { Backend } from "./backend.ts";
-import { ATTACHMENT_PREFIX, afterPrefix, attachmentName, parseAttachmentName, parseStateName, stateName } from "./keys.ts";
+import {
+  ATTACHMENT_PREFIX,
+  afterPrefix,
+  attachmentName,
+  parseAttachmentName,
+  parseStateName,
+  stateName,
+} from "./keys.ts";
 
 export type StateIndex = Pick<Store, "recordIds" | "leaseKeys" | "leasesOfKeys" | "scanState"> & {
   /** The names as they are stored, for tests of the stored format. */
@@ -12,11 +22,23 @@ export type StateIndex = Pick<Store, "recordIds" | "leaseKeys" | "leasesOfKeys" 
 export function createStateIndex(backend: Pick<Backend, "stateMembers">): StateIndex {
   const stateNames: StateIndex["stateNames"] = async ({ prefix, after, limit, live = false }) => {
     const exclusive = after !== null && after >= prefix;
-    return backend.stateMembers({ from: exclusive ? after : prefix, exclusive, before: afterPrefix(prefix), live }, limit);
+    return backend.stateMembers(
+      { from: exclusive ? after : prefix, exclusive, before: afterPrefix(prefix), live },
+      limit,
+    );
   };
   /** The names that start with `base + prefix`, without `base`. */
-  const suffixes = async (base: string, prefix: string, { after, limit, live = false }: IdRange): Promise<string[]> => {
-    const names = await stateNames({ prefix: base + prefix, after: after === null ? null : base + after, limit, live });
+  const suffixes = async (
+    base: string,
+    prefix: string,
+    { after, limit, live = false }: IdRange,
+  ): Promise<string[]> => {
+    const names = await stateNames({
+      prefix: base + prefix,
+      after: after === null ? null : base + after,
+      limit,
+      live,
+    });
     return names.map((name) => name.slice(base.length));
   };
   return {

@@ -1,6 +1,7 @@
 /**
- * Contention backoff (PROPOSAL 77). Servers that share a replica can abort each other's transactions faster than they commit them. They
- * then leave the replica to the first of them for a while, since one writer has no conflicts.
+ * Contention backoff (PROPOSAL 77). Servers that share a replica can abort each other's
+ * transactions faster than they commit them. They then leave the replica to the first of them for a
+ * while, since one writer has no conflicts.
  */
 
 import { frontierWithin } from "../../protocol/frontier.ts";
@@ -22,9 +23,22 @@ export type Backoff = {
   refuses(request: PeerRequest): boolean;
 };
 
-/** The requests that write instances or the conflict index. Their sender retries a vote for as long as it needs it. */
-const VOTES: ReadonlySet<PeerRequest["kind"]> = new Set(["preAccept", "accept", "recover", "validate"]);
-const CONTENDED: ReadonlySet<PeerRequest["kind"]> = new Set([...VOTES, "commit", "shortCommit", "waiting"]);
+/**
+ * The requests that write instances or the conflict index. Their sender retries a vote for as long
+ * as it needs it.
+ */
+const VOTES: ReadonlySet<PeerRequest["kind"]> = new Set([
+  "preAccept",
+  "accept",
+  "recover",
+  "validate",
+]);
+const CONTENDED: ReadonlySet<PeerRequest["kind"]> = new Set([
+  ...VOTES,
+  "commit",
+  "shortCommit",
+  "waiting",
+]);
 
 /** Enough for a transaction whose cache is only stale, such as the process heartbeat. */
 const ATTEMPTS_DURING_BACKOFF = 2;
@@ -32,7 +46,10 @@ const ATTEMPTS_DURING_BACKOFF = 2;
 /** A catch-up advances in steps that can be many seconds apart. */
 const BACKLOG_IDLE_FACTOR = 6;
 
-/** About how many round trips to the store a server with a stale cache needs to advance the stored prefix. */
+/**
+ * About how many round trips to the store a server with a stale cache needs to advance the stored
+ * prefix.
+ */
 const ROUND_TRIPS_PER_ADVANCE = 10;
 
 const RECOVERED = "the store is fast, and the replica has no backlog";
@@ -44,24 +61,35 @@ type Refusals = {
   isVoteNeeded: boolean;
 };
 
-export function createBackoff(ctx: Context, heartbeats: Pick<ProcessHeartbeats, "processes" | "isConfirmed" | "refresh">): Backoff {
+export function createBackoff(
+  ctx: Context,
+  heartbeats: Pick<ProcessHeartbeats, "processes" | "isConfirmed" | "refresh">,
+): Backoff {
   const { store } = ctx;
   let isStarving = createStarvationCheck(ctx);
   let active: { readonly ended: Promise<void>; readonly refusals: Refusals } | null = null;
   // The first server by name never backs off, so that one remains.
   const mayBackOff = (): boolean =>
-    heartbeats.processes().some(({ name }) => name.startsWith("server ") && name < ctx.processName && heartbeats.isConfirmed(name)) &&
-    ownStatus(ctx) === "active";
+    heartbeats
+      .processes()
+      .some(
+        ({ name }) =>
+          name.startsWith("server ") && name < ctx.processName && heartbeats.isConfirmed(name),
+      ) && ownStatus(ctx) === "active";
 
   async function backOff(refusals: Refusals): Promise<void> {
     ctx.meter.count("epoxy_contention_backoffs_total");
-    ctx.log.warn({}, "this server backs off, because its transactions conflict with another server's: check the CPU and the store");
+    ctx.log.warn(
+      {},
+      "this server backs off, because its transactions conflict with another server's: check the CPU and the store",
+    );
     store.limitAttempts(ATTEMPTS_DURING_BACKOFF);
     const reason = await awaitEnd(ctx, refusals, mayBackOff, heartbeats.refresh);
     store.limitAttempts(null);
     store.dropCache();
     // A lost server is listed until its heartbeat has timed out.
-    const probeFromMs = ctx.clock.monotonicMs() + (reason === RECOVERED ? 0 : 2 * ctx.limits.processGoneMs);
+    const probeFromMs =
+      ctx.clock.monotonicMs() + (reason === RECOVERED ? 0 : 2 * ctx.limits.processGoneMs);
     [active, isStarving] = [null, createStarvationCheck(ctx, probeFromMs)];
     ctx.log.info({ reason }, "this server has ended its backoff");
   }
@@ -74,8 +102,10 @@ export function createBackoff(ctx: Context, heartbeats: Pick<ProcessHeartbeats, 
     },
     current: () => active?.ended ?? null,
     refuses(request) {
-      if (active === null || active.refusals.isVoteNeeded || !CONTENDED.has(request.kind)) return false;
-      if (VOTES.has(request.kind) && "id" in request) recordRefusal(ctx, active.refusals, `${request.kind} ${request.id}`);
+      if (active === null || active.refusals.isVoteNeeded || !CONTENDED.has(request.kind))
+        return false;
+      if (VOTES.has(request.kind) && "id" in request)
+        recordRefusal(ctx, active.refusals, `${request.kind} ${request.id}`);
       return !active.refusals.isVoteNeeded;
     },
   };
@@ -105,13 +135,17 @@ async function awaitEnd(
       stopOrLog(ctx, "the progress of the other servers could not be read"),
     );
     const nowMs = clock.monotonicMs();
-    if (!frontierWithin(progress.executed, advanced.executed)) advanced = { executed: progress.executed, atMs: nowMs };
-    for (const [vote, { firstMs }] of refusals.counts) if (nowMs - firstMs > limits.backoffIdleMs) refusals.counts.delete(vote);
+    if (!frontierWithin(progress.executed, advanced.executed))
+      advanced = { executed: progress.executed, atMs: nowMs };
+    for (const [vote, { firstMs }] of refusals.counts)
+      if (nowMs - firstMs > limits.backoffIdleMs) refusals.counts.delete(vote);
 
     if (refusals.isVoteNeeded) return "a peer reaches no other server";
     if (!mayBackOff()) return "it is the first server now, or the replica no longer votes";
     const hasBacklog = lagBehind(ctx) > limits.pageEntriesMax;
-    const idleMsMax = limits.backoffIdleMs * (hasBacklog ? BACKLOG_IDLE_FACTOR : 1) + ROUND_TRIPS_PER_ADVANCE * (nowMs - readMs);
+    const idleMsMax =
+      limits.backoffIdleMs * (hasBacklog ? BACKLOG_IDLE_FACTOR : 1) +
+      ROUND_TRIPS_PER_ADVANCE * (nowMs - readMs);
     if (nowMs - advanced.atMs >= idleMsMax) return "no other server executes instances";
     const isHealthy = nowMs - readMs < limits.backoffSlowReadMs && !hasBacklog;
     if (isHealthy && nowMs - startMs >= limits.backoffMsMin) return RECOVERED;

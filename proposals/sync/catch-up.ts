@@ -1,4 +1,7 @@
-/** Anti-entropy: replicas exchange their executed frontiers in heartbeats, and each fetches the instances that it lacks. */
+/**
+ * Anti-entropy: replicas exchange their executed frontiers in heartbeats, and each fetches the
+ * instances that it lacks.
+ */
 
 import { linkOf } from "../../protocol/chain.ts";
 import { NO_DEPS } from "../../protocol/deps.ts";
@@ -17,10 +20,14 @@ import { within } from "../timers.ts";
 import { commitPage, type Fetcher, isCommittedHere } from "./fetch.ts";
 
 /** The committed instances in these ranges, as many as fit in one page. */
-export async function committedIn(ctx: Context, ranges: readonly SlotRange[]): Promise<CommittedInstance[]> {
+export async function committedIn(
+  ctx: Context,
+  ranges: readonly SlotRange[],
+): Promise<CommittedInstance[]> {
   const ids: InstanceId[] = [];
   for (const { replica, from, to } of ranges)
-    for (let slot = from; slot <= to && ids.length < ctx.limits.pageEntriesMax; slot++) ids.push(instanceId(replica, slot as Slot));
+    for (let slot = from; slot <= to && ids.length < ctx.limits.pageEntriesMax; slot++)
+      ids.push(instanceId(replica, slot as Slot));
   const page: CommittedInstance[] = [];
   let bytes = 0;
   for await (const [id, record] of readInstances(ctx, ids)) {
@@ -34,57 +41,110 @@ export async function committedIn(ctx: Context, ranges: readonly SlotRange[]): P
 }
 
 /**
- * Fetches missing instances from the peers. Only those that a peer had executed by its previous sync count as missing, since newer commits
- * may still be in flight.
+ * Fetches missing instances from the peers. Only those that a peer had executed by its previous
+ * sync count as missing, since newer commits may still be in flight.
  */
 export async function catchUp(ctx: Context, fetcher: Fetcher): Promise<void> {
   ctx.readiness.tick();
   // Nothing that is fetched could be written to unverified storage.
-  if (ctx.identity.replica === null || isReceivingSnapshot(ctx.identity.replica) || ctx.votingGuard.unverifiedStorage !== null) return;
+  if (
+    ctx.identity.replica === null ||
+    isReceivingSnapshot(ctx.identity.replica) ||
+    ctx.votingGuard.unverifiedStorage !== null
+  )
+    return;
   const walks = [...ctx.health.all].map(([peer, { previousSync }]) =>
-    previousSync === null ? null : fetcher.unlessBusy(peer, () => fetchUpTo(ctx, fetcher, peer, withinEpoch(ctx, previousSync.executed))),
+    previousSync === null
+      ? null
+      : fetcher.unlessBusy(peer, () =>
+          fetchUpTo(ctx, fetcher, peer, withinEpoch(ctx, previousSync.executed)),
+        ),
   );
   // An unresponsive peer delays only its own pages.
   await within(ctx.clock, ctx.limits.catchUpEveryMs, Promise.all(walks));
 }
 
-/** TRUNCATION step 8: instances of later epochs cannot execute yet, and would fill the store of a member that has to resync anyway. */
+/**
+ * TRUNCATION step 8: instances of later epochs cannot execute yet, and would fill the store of a
+ * member that has to resync anyway.
+ */
 function withinEpoch({ identity: { chain, replica } }: Context, target: Frontier): Frontier {
   const next = linkOf(chain, (replica?.epoch ?? 0) + 1);
-  return next === null || !boundsLog(chain.at(-1)) ? target : minFrontier([target, boundary(next.settled)]);
+  return next === null || !boundsLog(chain.at(-1))
+    ? target
+    : minFrontier([target, boundary(next.settled)]);
 }
 
-/** Fetches what `peer` has executed up to `target` and is not committed here. Ends early if the peer has none of it or is unreachable. */
-async function fetchUpTo(ctx: Context, fetcher: Fetcher, peer: ReplicaId, target: Frontier): Promise<void> {
+/**
+ * Fetches what `peer` has executed up to `target` and is not committed here. Ends early if the peer
+ * has none of it or is unreachable.
+ */
+async function fetchUpTo(
+  ctx: Context,
+  fetcher: Fetcher,
+  peer: ReplicaId,
+  target: Frontier,
+): Promise<void> {
   let emptyPages = 0;
-  const columns = target.map(([replica, top]): Column => ({ replica, top, executed: 0, reached: 0, rewoundTo: -1 }));
-  // Stop once the peer is suspected. Each further page would take the full timeout, and other peers have the same instances.
+  const columns = target.map(
+    ([replica, top]): Column => ({ replica, top, executed: 0, reached: 0, rewoundTo: -1 }),
+  );
+  // Stop once the peer is suspected. Each further page would take the full timeout, and other peers
+  // have the same instances.
   while (!ctx.stop.signal.aborted && !suspected(ctx, peer) && !ctx.isBackingOff()) {
     for (const column of columns) followExecution(ctx, column, (id) => fetcher.isWanted(peer, id));
     const part = nextPart(columns, ctx.limits.pageEntriesMax);
     if (part.length === 0) return;
-    const fetched = await fetcher.fetchFrom(peer, await closeAbandoned(ctx, await missingOf(ctx, part)));
-    // A peer may lack the first instances (a snapshot covered them, or the slots were unused) and have later ones. So try a few pages.
-    if (fetched === "noReply" || (fetched === "nothing" && ++emptyPages >= ctx.limits.emptyPagesMax)) return;
+    const fetched = await fetcher.fetchFrom(
+      peer,
+      await closeAbandoned(ctx, await missingOf(ctx, part)),
+    );
+    // A peer may lack the first instances (a snapshot covered them, or the slots were unused) and
+    // have later ones. So try a few pages.
+    if (
+      fetched === "noReply" ||
+      (fetched === "nothing" && ++emptyPages >= ctx.limits.emptyPagesMax)
+    )
+      return;
   }
 }
 
-/** The slots of one column in a catch-up: the last to fetch, the last that is executed here, and the last that was taken for a page. */
-type Column = { readonly replica: ReplicaId; readonly top: number; executed: number; reached: number; rewoundTo: number };
+/**
+ * The slots of one column in a catch-up: the last to fetch, the last that is executed here, and the
+ * last that was taken for a page.
+ */
+type Column = {
+  readonly replica: ReplicaId;
+  readonly top: number;
+  executed: number;
+  reached: number;
+  rewoundTo: number;
+};
 
 /**
- * Skips what is executed. Step 70b: rewinds if execution waits for a slot of another peer's lost page, since nothing after it
- * could execute. That happens once for each slot, so that the walk ends.
+ * Skips what is executed. Step 70b: rewinds if execution waits for a slot of another peer's lost
+ * page, since nothing after it could execute. That happens once for each slot, so that the walk
+ * ends.
  */
-function followExecution(ctx: Context, column: Column, isWanted: (id: InstanceId) => boolean): void {
+function followExecution(
+  ctx: Context,
+  column: Column,
+  isWanted: (id: InstanceId) => boolean,
+): void {
   const executed = frontierSlot(ctx.executed.frontier(), column.replica);
-  const isLost = executed < column.reached && executed > column.rewoundTo && isWanted(instanceId(column.replica, (executed + 1) as Slot));
+  const isLost =
+    executed < column.reached &&
+    executed > column.rewoundTo &&
+    isWanted(instanceId(column.replica, (executed + 1) as Slot));
   if (isLost) column.rewoundTo = executed;
   column.reached = isLost ? executed : Math.max(column.reached, executed);
   column.executed = executed;
 }
 
-/** Step 70a: takes each slot from the column that is least ahead of its execution. Instances that are fetched early would only wait. */
+/**
+ * Step 70a: takes each slot from the column that is least ahead of its execution. Instances that
+ * are fetched early would only wait.
+ */
 function nextPart(columns: readonly Column[], count: number): InstanceId[] {
   const ahead = ({ reached, executed }: Column): number => reached - executed;
   const part: InstanceId[] = [];
@@ -97,8 +157,15 @@ function nextPart(columns: readonly Column[], count: number): InstanceId[] {
   return part;
 }
 
-/** Commits what removed owners abandoned as Nops, since no member may have a record of it (RECONFIGURE 9a). @returns the other ids */
-async function closeAbandoned(ctx: Context, missing: readonly InstanceId[]): Promise<readonly InstanceId[]> {
+/**
+ * Commits what removed owners abandoned as Nops, since no member may have a record of it
+ * (RECONFIGURE 9a).
+ * @returns the other ids
+ */
+async function closeAbandoned(
+  ctx: Context,
+  missing: readonly InstanceId[],
+): Promise<readonly InstanceId[]> {
   const removed = ctx.identity.members?.removed ?? [];
   if (!missing.some((id) => removed.includes(ownerOf(id)))) return missing;
   const nops = missing.flatMap((id): CommittedInstance[] => {
@@ -110,10 +177,14 @@ async function closeAbandoned(ctx: Context, missing: readonly InstanceId[]): Pro
   return missing.filter((id) => !closed.has(id));
 }
 
-async function missingOf(ctx: Context, part: readonly InstanceId[]): Promise<readonly InstanceId[]> {
+async function missingOf(
+  ctx: Context,
+  part: readonly InstanceId[],
+): Promise<readonly InstanceId[]> {
   const ids = part.filter((id) => !isCommittedHere(ctx, id));
   if (ids.length === 0) return [];
-  // Most of them have no record here. The list of open instances shows that without reading each one.
+  // Most of them have no record here. The list of open instances shows that without reading each
+  // one.
   const open = await openAmong(ctx, ids);
   const begun = new Set(
     await undecided(
@@ -124,27 +195,49 @@ async function missingOf(ctx: Context, part: readonly InstanceId[]): Promise<rea
   return ids.filter((id) => !open.has(id) || begun.has(id));
 }
 
-/** Includes those of `ids` that are open. The ids ascend in each column, and only their range is listed. */
-async function openAmong(ctx: Context, ids: readonly InstanceId[]): Promise<ReadonlySet<InstanceId>> {
+/**
+ * Includes those of `ids` that are open. The ids ascend in each column, and only their range is
+ * listed.
+ */
+async function openAmong(
+  ctx: Context,
+  ids: readonly InstanceId[],
+): Promise<ReadonlySet<InstanceId>> {
   const pages = [...new Set(ids.map(ownerOf))].map((owner) => {
     const slots = ids.filter((id) => ownerOf(id) === owner).map(slotOf);
     const after = (slots[0] as Slot) - 1;
-    return ctx.store.openInstances(instanceId(owner, after as Slot), (slots.at(-1) as Slot) - after);
+    return ctx.store.openInstances(
+      instanceId(owner, after as Slot),
+      (slots.at(-1) as Slot) - after,
+    );
   });
   return new Set((await Promise.all(pages)).flat());
 }
 
-/** Step 70c: whether more than a page is left to catch up on, and execution has advanced beyond `before`. */
+/**
+ * Step 70c: whether more than a page is left to catch up on, and execution has advanced beyond
+ * `before`.
+ */
 export function isBacklogShrinking(ctx: Context, before: Frontier): boolean {
-  return lagBehind(ctx) > ctx.limits.pageEntriesMax && countAbove(before, ctx.executed.frontier()) > 0;
+  return (
+    lagBehind(ctx) > ctx.limits.pageEntriesMax && countAbove(before, ctx.executed.frontier()) > 0
+  );
 }
 
 /** How many instances this replica lacks that another replica has executed. */
 export function lagBehind(ctx: Context): number {
-  return Math.max(0, ...[...ctx.health.all.values()].map(({ sync }) => countAbove(ctx.progress.executed, sync?.executed ?? [])));
+  return Math.max(
+    0,
+    ...[...ctx.health.all.values()].map(({ sync }) =>
+      countAbove(ctx.progress.executed, sync?.executed ?? []),
+    ),
+  );
 }
 
-/** How many instances a peer is behind this replica. For a peer that is receiving a snapshot or has never synced, all retained ones. */
+/**
+ * How many instances a peer is behind this replica. For a peer that is receiving a snapshot or has
+ * never synced, all retained ones.
+ */
 export function lagOf(ctx: Context, peer: ReplicaId): number {
   const { executed, globalFloor } = ctx.progress;
   const sync = ctx.health.get(peer)?.sync ?? null;
@@ -154,12 +247,19 @@ export function lagOf(ctx: Context, peer: ReplicaId): number {
 }
 
 export function countAbove(low: Frontier, high: Frontier): number {
-  return high.reduce((sum, [column, slot]) => sum + Math.max(0, slot - frontierSlot(low, column)), 0);
+  return high.reduce(
+    (sum, [column, slot]) => sum + Math.max(0, slot - frontierSlot(low, column)),
+    0,
+  );
 }
 
-export const BACKING_OFF = "this server is backing off, because its transactions conflict with another server's: use another server";
+export const BACKING_OFF =
+  "this server is backing off, because its transactions conflict with another server's: use another server";
 
-/** Why clients should use another server: commands here would miss lost records, starve, or wait for a large backlog. Null if they would not. */
+/**
+ * Why clients should use another server: commands here would miss lost records, starve, or wait for
+ * a large backlog. Null if they would not.
+ */
 export function whyNotServing(ctx: Context): string | null {
   if (ctx.votingGuard.loss !== null) return ctx.votingGuard.lossProblem();
   if (ctx.isBackingOff()) return BACKING_OFF;
@@ -172,7 +272,8 @@ export function whyNotServing(ctx: Context): string | null {
 /** Why this process is not ready after an absence (PROPOSAL 71). Null once it has caught up. */
 export function catchingUp(ctx: Context): string | null {
   const backlog = ctx.readiness.backlog();
-  if (backlog === null) return "this datacenter was away and has yet to execute what it may have missed: use another one";
+  if (backlog === null)
+    return "this datacenter was away and has yet to execute what it may have missed: use another one";
   return backlog > 0 ? lagProblem(backlog) : null;
 }
 
@@ -180,7 +281,10 @@ function lagProblem(instances: number): string {
   return `this datacenter was away and has yet to execute ${instances} instances: use another one`;
 }
 
-/** The highest slot of each column that any peer has executed. It shows which slots are missing here. */
+/**
+ * The highest slot of each column that any peer has executed. It shows which slots are missing
+ * here.
+ */
 export function highestKnown({ health }: Context): Frontier {
   return maxFrontier([...health.all.values()].map(({ sync }) => sync?.executed ?? []));
 }

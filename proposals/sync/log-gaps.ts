@@ -1,4 +1,7 @@
-/** The slots that a snapshot covered, and that have no record here. Scans of the log skip them, however many they are (TRUNCATION step 9). */
+/**
+ * The slots that a snapshot covered, and that have no record here. Scans of the log skip them,
+ * however many they are (TRUNCATION step 9).
+ */
 import { frontierSlot } from "../../protocol/frontier.ts";
 import { instanceId, ownerOf, slotOf } from "../../protocol/ids.ts";
 import type { Limits } from "../../protocol/limits.ts";
@@ -12,7 +15,10 @@ const GAPS_KEPT = 256;
 export type Gaps = readonly SlotRange[];
 
 /** Reads the gaps again only during and after a change of epochs, which every snapshot leads to. */
-export function createGapReader({ store, identity }: Pick<Context, "store" | "identity">): () => Promise<Gaps> {
+export function createGapReader({
+  store,
+  identity,
+}: Pick<Context, "store" | "identity">): () => Promise<Gaps> {
   let known: { readonly epoch: number; readonly gaps: Gaps } = { epoch: 0, gaps: [] };
   return async () => {
     const epoch = identity.replica?.epoch ?? 0;
@@ -27,7 +33,12 @@ export function createGapReader({ store, identity }: Pick<Context, "store" | "id
  *
  * @param open the instances that have a record above the discarded data, ascending
  */
-export function gapsAfter(before: ResyncRecord | null, prefix: Frontier, open: readonly InstanceId[], limits: Limits): Gaps {
+export function gapsAfter(
+  before: ResyncRecord | null,
+  prefix: Frontier,
+  open: readonly InstanceId[],
+  limits: Limits,
+): Gaps {
   const gaps = [...(before?.gaps ?? [])];
   for (const [replica, top] of prefix) {
     let last = frontierSlot(before?.discarded.executed ?? [], replica);
@@ -35,7 +46,8 @@ export function gapsAfter(before: ResyncRecord | null, prefix: Frontier, open: r
     const end = top - limits.pruneGapMax / 4;
     const slots = open.filter((id) => ownerOf(id) === replica && slotOf(id) < end).map(slotOf);
     for (const slot of [...slots, end]) {
-      if (slot - last > limits.pruneGapMax / 4) gaps.push({ replica, from: last + 1, to: slot - 1 });
+      if (slot - last > limits.pruneGapMax / 4)
+        gaps.push({ replica, from: last + 1, to: slot - 1 });
       last = Math.max(last, slot);
     }
   }

@@ -1,6 +1,6 @@
 /**
- * Exchanges what heartbeats lack: the capacity of each voter's store, and the last known progress of members that are unreachable now
- * (TRUNCATION step 10).
+ * Exchanges what heartbeats lack: the capacity of each voter's store, and the last known progress
+ * of members that are unreachable now (TRUNCATION step 10).
  */
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { PeerReply } from "../../protocol/messages.ts";
@@ -9,7 +9,10 @@ import { decodeRecord, encodeRecord } from "../../protocol/wire/records.ts";
 import { type Context, replicationPeers, requireIdentity, suspected } from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
 
-/** The pseudo-position of SnapshotChanges that requests the reports. The reply's position is the record `reports`, in base64. */
+/**
+ * The pseudo-position of SnapshotChanges that requests the reports. The reply's position is the
+ * record `reports`, in base64.
+ */
 export const REPORTS_POSITION = "member reports";
 const REQUEST_EVERY_MS = 30_000;
 
@@ -23,13 +26,23 @@ type State = {
   storedMs: number;
 };
 
-/** Returns a step of the background loop. Floors are stored only while log is retained, since the global floor has them otherwise. */
+/**
+ * Returns a step of the background loop. Floors are stored only while log is retained, since the
+ * global floor has them otherwise.
+ */
 export function createReportExchange(ctx: Context): (isLogRetained: boolean) => Promise<void> {
-  const state: State = { dueMs: new Map(), reachable: "", received: new Map(), storedMs: -Infinity };
+  const state: State = {
+    dueMs: new Map(),
+    reachable: "",
+    received: new Map(),
+    storedMs: -Infinity,
+  };
   return async (isLogRetained) => {
     requestDue(ctx, state);
     const nowMs = ctx.clock.monotonicMs();
-    const isDue = state.storedMs === -Infinity || (isLogRetained && nowMs - state.storedMs >= ctx.limits.savePeersEveryMs);
+    const isDue =
+      state.storedMs === -Infinity ||
+      (isLogRetained && nowMs - state.storedMs >= ctx.limits.savePeersEveryMs);
     if (!isDue && state.received.size === 0) return;
     await loadReports(ctx);
     // Nothing may be written to unverified storage.
@@ -58,15 +71,25 @@ function requestDue(ctx: Context, state: State): void {
   }
 }
 
-/** Records what the peer knows of the other members. @returns its capacity, or 0 if that is unknown */
+/**
+ * Records what the peer knows of the other members.
+ * @returns its capacity, or 0 if that is unknown
+ */
 export async function fetchReports(ctx: Context, peer: ReplicaId): Promise<number> {
   const options = { timeoutMs: ctx.limits.downloadTimeoutMs, signal: ctx.stop.signal };
-  const response = await ctx.peers.request(peer, { kind: "snapshotChanges", after: REPORTS_POSITION }, options);
+  const response = await ctx.peers.request(
+    peer,
+    { kind: "snapshotChanges", after: REPORTS_POSITION },
+    options,
+  );
   const { reply } = response;
   // An older build does not know the position.
   if (reply.kind === "refused" && reply.code === "badRequest") return 0;
   if (reply.kind !== "snapshotChangesOk" || !ctx.health.recordReply(peer, response, null))
-    throw new EpoxyError("notReady", `replica ${peer} sent no reports: ${reply.kind === "refused" ? reply.message : reply.kind}`);
+    throw new EpoxyError(
+      "notReady",
+      `replica ${peer} sent no reports: ${reply.kind === "refused" ? reply.message : reply.kind}`,
+    );
   const { members } = decodeRecord("reports", Buffer.from(reply.position, "base64"), ctx.formats);
   for (const report of ofPeers(ctx, members)) ctx.health.recordReported(report.replica, report);
   return members.find(({ replica }) => replica === peer)?.capacityBytes ?? 0;
@@ -76,12 +99,25 @@ export async function handleReports(ctx: Context): Promise<PeerReply> {
   const { self, epoch } = requireIdentity(ctx);
   // This process may have just started, or another one may have had later heartbeats.
   const [{ capacityBytes }] = await Promise.all([ctx.store.space(), loadReports(ctx)]);
-  const own: MemberReport = { replica: self, epoch, floor: [], capacityBytes: Math.floor(capacityBytes ?? 0) };
+  const own: MemberReport = {
+    replica: self,
+    epoch,
+    floor: [],
+    capacityBytes: Math.floor(capacityBytes ?? 0),
+  };
   const bytes = encodeRecord("reports", { members: [own, ...knownReports(ctx)] });
-  return { kind: "snapshotChangesOk", changes: [], position: Buffer.from(bytes).toString("base64"), executed: null };
+  return {
+    kind: "snapshotChangesOk",
+    changes: [],
+    position: Buffer.from(bytes).toString("base64"),
+    executed: null,
+  };
 }
 
-/** The store has the latest capacities, since every server of this replica writes those that it receives. */
+/**
+ * The store has the latest capacities, since every server of this replica writes those that it
+ * receives.
+ */
 async function loadReports(ctx: Context): Promise<void> {
   const [record] = await ctx.store.read("reports", [""]);
   for (const report of ofPeers(ctx, record?.members ?? [])) {
@@ -90,8 +126,14 @@ async function loadReports(ctx: Context): Promise<void> {
   }
 }
 
-async function storeReports(ctx: Context, { received }: State, isLogRetained: boolean): Promise<void> {
-  const changed = [...received].filter(([id, capacityBytes]) => capacityBytes !== (ctx.health.get(id)?.capacityBytes ?? capacityBytes));
+async function storeReports(
+  ctx: Context,
+  { received }: State,
+  isLogRetained: boolean,
+): Promise<void> {
+  const changed = [...received].filter(
+    ([id, capacityBytes]) => capacityBytes !== (ctx.health.get(id)?.capacityBytes ?? capacityBytes),
+  );
   received.clear();
   for (const [id, capacityBytes] of changed) ctx.health.recordCapacity(id, capacityBytes);
   if (changed.length === 0 && !isLogRetained) return;

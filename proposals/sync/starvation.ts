@@ -1,4 +1,7 @@
-/** Detects that the servers of this replica starve each other with conflicting transactions (PROPOSAL 77a). */
+/**
+ * Detects that the servers of this replica starve each other with conflicting transactions
+ * (PROPOSAL 77a).
+ */
 
 import type { Context } from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
@@ -7,7 +10,11 @@ import type { Retrying } from "../ports.ts";
 import { whyNotServing } from "./catch-up.ts";
 
 /** The times are those since the transaction's first conflict. */
-type Observed = { readonly conflicts: number; readonly ageMs: number; readonly lastConflictMs: number };
+type Observed = {
+  readonly conflicts: number;
+  readonly ageMs: number;
+  readonly lastConflictMs: number;
+};
 
 /**
  * @param probeFromMs until then, only conflicts count
@@ -21,7 +28,9 @@ export function createStarvationCheck(ctx: Context, probeFromMs = -Infinity): ()
 
   async function isReadSlow(): Promise<boolean> {
     const dueMs = clock.monotonicMs() + limits.starvedReadMs;
-    await refreshProgress(ctx).catch(stopOrLog(ctx, "the read that measures the store's latency failed"));
+    await refreshProgress(ctx).catch(
+      stopOrLog(ctx, "the read that measures the store's latency failed"),
+    );
     return clock.monotonicMs() >= dueMs && clock.busyShare() <= limits.pauseFromShare;
   }
 
@@ -41,16 +50,29 @@ export function createStarvationCheck(ctx: Context, probeFromMs = -Infinity): ()
     const isStoreSlow = probe === "slow";
     if (isStoreSlow) probe = "idle";
     if (count < limits.starvedMin) return false;
-    // On a slow store one server can win every conflict, and would never notice that the others starve.
+    // On a slow store one server can win every conflict, and would never notice that the others
+    // starve.
     if (isStoreSlow) return true;
     if (probe === "idle" && nowMs >= probeFromMs) void probeStore();
-    const starvedMs = whyNotServing(ctx) === null || ctx.votingGuard.loss !== null ? limits.starvedAfterMs : 0;
-    return [...observed.values()].filter(({ lastConflictMs }) => lastConflictMs >= starvedMs).length >= limits.starvedMin;
+    const starvedMs =
+      whyNotServing(ctx) === null || ctx.votingGuard.loss !== null ? limits.starvedAfterMs : 0;
+    return (
+      [...observed.values()].filter(({ lastConflictMs }) => lastConflictMs >= starvedMs).length >=
+      limits.starvedMin
+    );
   };
 }
 
-function observe({ conflicts }: Retrying, before: Observed | undefined, elapsedMs: number): Observed {
+function observe(
+  { conflicts }: Retrying,
+  before: Observed | undefined,
+  elapsedMs: number,
+): Observed {
   if (before === undefined) return { conflicts, ageMs: 0, lastConflictMs: 0 };
   const ageMs = before.ageMs + elapsedMs;
-  return { conflicts, ageMs, lastConflictMs: conflicts > before.conflicts ? ageMs : before.lastConflictMs };
+  return {
+    conflicts,
+    ageMs,
+    lastConflictMs: conflicts > before.conflicts ? ageMs : before.lastConflictMs,
+  };
 }

@@ -1,11 +1,16 @@
-/** Counts tombstones, so that an operator can see what they cost. On Redis, it also counts the keys. */
+/**
+ * Counts tombstones, so that an operator can see what they cost. On Redis, it also counts the keys.
+ */
 import type { TombstoneCount } from "../api.ts";
 import type { Context } from "../core/context.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { scanTombstones } from "./scan.ts";
 import { redisTombstoneBytes } from "./size.ts";
 
-/** The next scan starts after this multiple of the last one's duration, or after `countEveryMs` at the latest. */
+/**
+ * The next scan starts after this multiple of the last one's duration, or after `countEveryMs` at
+ * the latest.
+ */
 const IDLE_FACTOR = 20;
 
 export type TombstoneCounter = {
@@ -63,7 +68,11 @@ async function countLiveKeys({ store, clock, stop, limits }: Context): Promise<n
   let count = 0;
   for (let after = ""; !stop.signal.aborted; ) {
     const startMs = clock.monotonicMs();
-    const page = await store.recordIds("value", { after, limit: limits.pageEntriesMax, live: true });
+    const page = await store.recordIds("value", {
+      after,
+      limit: limits.pageEntriesMax,
+      live: true,
+    });
     count += page.length;
     if (page.length < limits.pageEntriesMax) break;
     after = page.at(-1) as string;

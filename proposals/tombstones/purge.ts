@@ -21,7 +21,10 @@ type Dependencies = {
   readonly closedHours: Pick<ClosedHours, "newest">;
 };
 
-/** The purge day that this process began and whose tombstones it has yet to purge, with the instance that began it. */
+/**
+ * The purge day that this process began and whose tombstones it has yet to purge, with the instance
+ * that began it.
+ */
 type Begun = { day: { readonly number: number; readonly instance: InstanceId } | null };
 
 export function createPurgeStep(ctx: Context, parts: Dependencies): () => Promise<void> {
@@ -32,7 +35,14 @@ export function createPurgeStep(ctx: Context, parts: Dependencies): () => Promis
 async function purgeTombstones(ctx: Context, parts: Dependencies, begun: Begun): Promise<void> {
   const link = currentLink(ctx);
   const place = link?.voters.indexOf(ctx.identity.replica?.self as ReplicaId) ?? -1;
-  if (link === null || !purgesTombstones(link) || place < 0 || ctx.votingGuard.suspension() !== null || !quorumReachable(ctx)) return;
+  if (
+    link === null ||
+    !purgesTombstones(link) ||
+    place < 0 ||
+    ctx.votingGuard.suspension() !== null ||
+    !quorumReachable(ctx)
+  )
+    return;
   const present = ctx.identity.members?.forgetting ?? NOTHING_PURGED;
   if (begun.day?.number === present.day && covers(ctx.progress.globalFloor, begun.day.instance)) {
     await purgeOld(ctx, parts, present);
@@ -43,7 +53,8 @@ async function purgeTombstones(ctx: Context, parts: Dependencies, begun: Begun):
   const nowMs = agreedTime(ctx);
   const closedHour = parts.closedHours.newest();
   if (nowMs === null || closedHour === null || closedHour < present.hour + waitsHours) return;
-  // Hours are still being closed one after the other. Or the clocks are wrong, and no day would begin until the hour that they show.
+  // Hours are still being closed one after the other. Or the clocks are wrong, and no day would
+  // begin until the hour that they show.
   if (closedHour < closableHour(nowMs, ctx.limits) - count) return;
   begun.day = await beginDay(ctx, parts, present, Math.max(timestampHour(nowMs), closedHour));
 }
@@ -53,26 +64,50 @@ async function beginDay(ctx: Context, parts: Dependencies, present: PurgeState, 
   const highest = present.floor + ctx.limits.floorRiseMax;
   let { floor } = present;
   for await (const tombstones of scanTombstones(ctx, ctx.limits.purgeSleepFactor))
-    for (const { day, version } of tombstones) if (day < present.day) floor = Math.max(floor, Math.min(version, highest));
-  const { value, version } = await parts.reader.readLinearizable(MEMBERS_KEY, fixedLimits.timeoutDefaultMs);
+    for (const { day, version } of tombstones)
+      if (day < present.day) floor = Math.max(floor, Math.min(version, highest));
+  const { value, version } = await parts.reader.readLinearizable(
+    MEMBERS_KEY,
+    fixedLimits.timeoutDefaultMs,
+  );
   const members = value === null ? null : decodeMembers(value);
   if (members === null || (members.forgetting ?? NOTHING_PURGED).day !== present.day) return null;
   const next = { ...members, forgetting: { day: present.day + 1, hour, floor } };
-  const command: Command = { kind: "checkAndSet", key: MEMBERS_KEY, expect: { kind: "version", version }, newValue: encodeMembers(next) };
-  const { instance, outcome } = await parts.propose({ commands: [command], idempotencyKey: null, timeoutMs: fixedLimits.timeoutDefaultMs });
+  const command: Command = {
+    kind: "checkAndSet",
+    key: MEMBERS_KEY,
+    expect: { kind: "version", version },
+    newValue: encodeMembers(next),
+  };
+  const { instance, outcome } = await parts.propose({
+    commands: [command],
+    idempotencyKey: null,
+    timeoutMs: fixedLimits.timeoutDefaultMs,
+  });
   const isBegun = outcome.kind === "results" && outcome.results[0]?.kind === "written";
   return isBegun ? { number: next.forgetting.day, instance } : null;
 }
 
 /** Step 8. */
-export async function purgeOld(ctx: Context, parts: Dependencies, present: PurgeState): Promise<void> {
+export async function purgeOld(
+  ctx: Context,
+  parts: Dependencies,
+  present: PurgeState,
+): Promise<void> {
   let count = 0;
   for await (const tombstones of scanTombstones(ctx, ctx.limits.purgeSleepFactor)) {
-    const old = tombstones.filter(({ day, version }) => day < present.day - 1 && version <= present.floor);
+    const old = tombstones.filter(
+      ({ day, version }) => day < present.day - 1 && version <= present.floor,
+    );
     const commands = old.map(({ key, version }): Command => ({ kind: "forget", key, version }));
     if (commands.length === 0) continue;
-    const { outcome } = await parts.propose({ commands, idempotencyKey: null, timeoutMs: fixedLimits.timeoutDefaultMs });
-    if (outcome.kind !== "results") throw new EpoxyError("internal", `tombstones were not purged: ${outcome.kind}`);
+    const { outcome } = await parts.propose({
+      commands,
+      idempotencyKey: null,
+      timeoutMs: fixedLimits.timeoutDefaultMs,
+    });
+    if (outcome.kind !== "results")
+      throw new EpoxyError("internal", `tombstones were not purged: ${outcome.kind}`);
     count += commands.length;
   }
   if (count > 0) ctx.log.info({ day: present.day, keys: count }, "tombstones were purged");

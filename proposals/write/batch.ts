@@ -1,13 +1,20 @@
 /**
- * Write batching: many requests share one instance (PROPOSAL 66 to 68; EPaxos section 7.6). While one batch is being made durable, new
- * requests queue for the next. A single request waits for no other, and the more requests there are, the less each one costs.
+ * Write batching: many requests share one instance (PROPOSAL 66 to 68; EPaxos section 7.6). While
+ * one batch is being made durable, new requests queue for the next. A single request waits for no
+ * other, and the more requests there are, the less each one costs.
  */
 
 import { isStorageFull } from "../../protocol/errors.ts";
 import { fixedLimits, type Limits } from "../../protocol/limits.ts";
 import type { Command, InstanceId } from "../../protocol/types.ts";
 import { entryWeight } from "../../protocol/wire/weight.ts";
-import { batchDelay, endDelayIfComplete, noLoad, requestFinished, requestStarted } from "../core/batch-delay.ts";
+import {
+  batchDelay,
+  endDelayIfComplete,
+  noLoad,
+  requestFinished,
+  requestStarted,
+} from "../core/batch-delay.ts";
 import type { AwaitedOutcome } from "../execution/outcome.ts";
 import type { Ports } from "../ports.ts";
 import type { Stop } from "../stop.ts";
@@ -15,12 +22,20 @@ import type { Submitted } from "./lead.ts";
 import { priorityOfRequests } from "./space-priority.ts";
 import type { ClientRequest, SubmittedBatch } from "./submit.ts";
 
-/** Where a request was placed: its instance, its index among the entries there, and the outcome of that instance. */
-export type Place = { readonly id: InstanceId; readonly index: number; readonly outcome: Promise<AwaitedOutcome> };
+/**
+ * Where a request was placed: its instance, its index among the entries there, and the outcome of
+ * that instance.
+ */
+export type Place = {
+  readonly id: InstanceId;
+  readonly index: number;
+  readonly outcome: Promise<AwaitedOutcome>;
+};
 
 export type WriteBatcher = {
   /**
-   * Resolves once the request is durable in an instance. With `alone`, it shares that instance with no other request.
+   * Resolves once the request is durable in an instance. With `alone`, it shares that instance with
+   * no other request.
    * @throws what `submitBatch` throws: nothing of the request is in the log then
    */
   add(request: ClientRequest, alone: boolean): Promise<Place>;
@@ -32,13 +47,23 @@ export type WriteBatcher = {
 type Dependencies = Pick<Ports, "clock" | "limits" | "meter"> & {
   readonly stop: Stop;
   /** Makes the pre-accept of one instance durable here. */
-  readonly submitBatch: (requests: readonly ClientRequest[], contended: "separate" | "keep") => Promise<SubmittedBatch>;
+  readonly submitBatch: (
+    requests: readonly ClientRequest[],
+    contended: "separate" | "keep",
+  ) => Promise<SubmittedBatch>;
   /** Drives the instance to its commit. Never rejects. */
   readonly lead: (own: Submitted) => Promise<void>;
-  /** Resolves once an instance of any owner may have been executed, or at the deadline. Never rejects. */
+  /**
+   * Resolves once an instance of any owner may have been executed, or at the deadline. Never
+   * rejects.
+   */
   readonly awaitExecution: (id: InstanceId, deadlineMs: number) => Promise<void>;
   /** Resolves once the own instance is executed, or at the deadline. Never rejects. */
-  readonly awaitOutcome: (own: Submitted, traces: ReadonlySet<string>, deadlineMs: number) => Promise<AwaitedOutcome>;
+  readonly awaitOutcome: (
+    own: Submitted,
+    traces: ReadonlySet<string>,
+    deadlineMs: number,
+  ) => Promise<AwaitedOutcome>;
 };
 
 type Queued = {
@@ -61,14 +86,26 @@ export function createWriteBatcher(parts: Dependencies): WriteBatcher {
       await sendBatch(batch, "separate");
       // A busy process waits briefly, so that more requests share the next batch.
       const maxMs = isFull(queue, limits) ? 0 : limits.batchPauseMaxMs;
-      await batchDelay(clock, load, { sent: batch.length, waiting: queue.length, maxMs, signal: stop.signal }, limits);
+      await batchDelay(
+        clock,
+        load,
+        { sent: batch.length, waiting: queue.length, maxMs, signal: stop.signal },
+        limits,
+      );
     }
     isSending = false;
   }
 
-  /** Submits the batch as one instance. Requests on contended keys get separate instances (step 68). Never rejects. */
-  async function sendBatch(batch: readonly Queued[], contended: "separate" | "keep"): Promise<void> {
-    const among = (requests: readonly ClientRequest[]) => batch.filter(({ request }) => requests.includes(request));
+  /**
+   * Submits the batch as one instance. Requests on contended keys get separate instances (step 68).
+   * Never rejects.
+   */
+  async function sendBatch(
+    batch: readonly Queued[],
+    contended: "separate" | "keep",
+  ): Promise<void> {
+    const among = (requests: readonly ClientRequest[]) =>
+      batch.filter(({ request }) => requests.includes(request));
     try {
       const submitted = await parts.submitBatch(
         batch.map(({ request }) => request),
@@ -78,7 +115,8 @@ export function createWriteBatcher(parts: Dependencies): WriteBatcher {
       else leadBatch(parts, among(submitted.requests), submitted.own);
       for (const other of submitted.others) void sendBatch(among(other), "keep");
     } catch (error) {
-      // A full store refuses a batch for its requests of the lowest priority, and may have room for the others.
+      // A full store refuses a batch for its requests of the lowest priority, and may have room for
+      // the others.
       const others = isStorageFull(error) ? aboveLowestPriority(batch) : [];
       for (const queued of batch) if (!others.includes(queued)) queued.reject(error);
       if (others.length > 0) await sendBatch(others, contended);
@@ -100,7 +138,8 @@ export function createWriteBatcher(parts: Dependencies): WriteBatcher {
   }
 
   return {
-    add: (request, alone) => new Promise((resolve, reject) => enqueue({ request, alone, resolve, reject })),
+    add: (request, alone) =>
+      new Promise((resolve, reject) => enqueue({ request, alone, resolve, reject })),
     requestStarted: (nowMs) => requestStarted(load, nowMs),
     requestFinished: () => requestFinished(load),
   };
@@ -112,10 +151,16 @@ function aboveLowestPriority(batch: readonly Queued[]): readonly Queued[] {
 }
 
 function isFull(queue: readonly Queued[], limits: Limits): boolean {
-  return queue.length > 0 && (queue.length >= limits.batchEntriesMax || batchLength(queue, limits) < queue.length);
+  return (
+    queue.length > 0 &&
+    (queue.length >= limits.batchEntriesMax || batchLength(queue, limits) < queue.length)
+  );
 }
 
-/** Leads the durable instance, whose entries are those of `batch` in the same order, and tells each request its place. */
+/**
+ * Leads the durable instance, whose entries are those of `batch` in the same order, and tells each
+ * request its place.
+ */
 function leadBatch(parts: Dependencies, batch: readonly Queued[], own: Submitted): void {
   const traces = new Set<string>();
   for (const { request } of batch) if (request.trace !== null) traces.add(request.trace);
@@ -130,8 +175,9 @@ function lastDeadlineMs(batch: readonly Queued[]): number {
 }
 
 /**
- * How many requests from the front of the queue form the next batch: at least one. Keys are counted because execution loads the old
- * value of each. Checks and expected values need no limit of their own: each weighs some bytes, which are limited.
+ * How many requests from the front of the queue form the next batch: at least one. Keys are counted
+ * because execution loads the old value of each. Checks and expected values need no limit of their
+ * own: each weighs some bytes, which are limited.
  */
 function batchLength(queue: readonly Queued[], limits: Limits): number {
   let keys = 0;

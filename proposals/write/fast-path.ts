@@ -1,9 +1,14 @@
-/** Whether to keep waiting for a fast quorum after a slow quorum has replied with differing dependencies (PROPOSAL step 18). */
+/**
+ * Whether to keep waiting for a fast quorum after a slow quorum has replied with differing
+ * dependencies (PROPOSAL step 18).
+ */
 
 export type Outlook = {
   /** Since the pre-accepts were sent, in milliseconds. */
   readonly elapsedMs: number;
-  /** Expected round-trip times of the voters that have not replied yet, excluding suspected ones. */
+  /**
+   * Expected round-trip times of the voters that have not replied yet, excluding suspected ones.
+   */
   readonly awaitedMs: readonly number[];
   /** How many more of them the fast path needs. */
   readonly missing: number;
@@ -12,8 +17,9 @@ export type Outlook = {
 };
 
 /**
- * The longest worthwhile wait, as a fraction of the slow path's round. Matching replies save the rest of that round. Differing replies
- * waste the wait, and after one reply differs the next ones often do too.
+ * The longest worthwhile wait, as a fraction of the slow path's round. Matching replies save the
+ * rest of that round. Differing replies waste the wait, and after one reply differs the next ones
+ * often do too.
  */
 const WAIT_MAX = 0.25;
 
@@ -23,7 +29,10 @@ export function isFastPathNear({ elapsedMs, awaitedMs, missing, slowMs }: Outloo
   return dueMs !== undefined && dueMs <= elapsedMs + WAIT_MAX * slowMs;
 }
 
-/** When to abandon the fast path because an expected reply is late, in milliseconds since the pre-accepts were sent. */
+/**
+ * When to abandon the fast path because an expected reply is late, in milliseconds since the
+ * pre-accepts were sent.
+ */
 export function fastPathDeadlineMs(roundTripsMs: readonly number[], slowMs: number): number {
   return 10 + 1.25 * Math.min(2 * slowMs, Math.max(slowMs, ...roundTripsMs));
 }

@@ -1,4 +1,7 @@
-/** What the owner does for one instance, from its durable pre-accept to its commit. PROPOSAL 16 to 24. */
+/**
+ * What the owner does for one instance, from its durable pre-accept to its commit. PROPOSAL 16 to
+ * 24.
+ */
 
 import { fastCommit, selfAccept } from "../../protocol/acceptor.ts";
 import { ownerBallot } from "../../protocol/ballot.ts";
@@ -10,7 +13,13 @@ import { applyStep, type Context, suspected, votersOf } from "../core/context.ts
 import { about } from "../core/log-subject.ts";
 import { quorumCall, type Replies } from "../core/quorum-call.ts";
 import { quorumRoundTripMs, roundTripMs } from "../core/round-trips.ts";
-import { commitLearned, commitOwn, commitReported, commitValue, transactWithRetry } from "../execution/commit.ts";
+import {
+  commitLearned,
+  commitOwn,
+  commitReported,
+  commitValue,
+  transactWithRetry,
+} from "../execution/commit.ts";
 import { isCommittedHere } from "../sync/fetch.ts";
 import type { Contention } from "./contention.ts";
 import { fastPathDeadlineMs, isFastPathNear } from "./fast-path.ts";
@@ -32,13 +41,20 @@ type Conclusion =
   | { readonly kind: "lost" };
 
 /** Leads the instance to its commit. If that fails, a recovery finishes it. Never rejects. */
-export async function leadOrLeave(ctx: Context, contention: Contention, own: Submitted): Promise<void> {
+export async function leadOrLeave(
+  ctx: Context,
+  contention: Contention,
+  own: Submitted,
+): Promise<void> {
   ctx.inFlight.startLeading(own.id);
   try {
     await lead(ctx, contention, own);
   } catch (error) {
     ctx.stopIfInvariantViolated(error);
-    about(ctx.log, { instance: own.id, epoch: own.epoch }).warn({ error: String(error) }, "leading failed; recovery will finish it");
+    about(ctx.log, { instance: own.id, epoch: own.epoch }).warn(
+      { error: String(error) },
+      "leading failed; recovery will finish it",
+    );
   } finally {
     ctx.inFlight.stopLeading(own.id);
     // A recovery has taken over, and its Commit may not reach this replica (step 72).
@@ -46,7 +62,10 @@ export async function leadOrLeave(ctx: Context, contention: Contention, own: Sub
   }
 }
 
-/** Tries to commit the instance as its owner. If it cannot, it leaves the instance to recovery. It never contradicts a recovery. */
+/**
+ * Tries to commit the instance as its owner. If it cannot, it leaves the instance to recovery. It
+ * never contradicts a recovery.
+ */
 async function lead(ctx: Context, contention: Contention, own: Submitted): Promise<void> {
   const concluded = await preAccept(ctx, own);
   switch (concluded?.kind) {
@@ -74,17 +93,26 @@ async function preAccept(ctx: Context, own: Submitted): Promise<Conclusion | nul
     let frozen = 0;
     for (const [from, reply] of replies) {
       if (reply.kind === "preAcceptOk") oks.set(from, reply.deps);
-      else if (reply.kind === "committed") return { kind: "known", value: reply.value, deps: reply.deps };
-      // A recovery has begun, or the epoch is over and its close decides the instance. Either way, further replies cannot help.
+      else if (reply.kind === "committed")
+        return { kind: "known", value: reply.value, deps: reply.deps };
+      // A recovery has begun, or the epoch is over and its close decides the instance. Either way,
+      // further replies cannot help.
       else if (reply.kind === "nack" || reply.kind === "staleEpoch") return { kind: "lost" };
       else refused.add(from);
       if (reply.kind === "frozen") frozen++;
     }
-    const fastTimedOut = isPastSoftDeadline || (oks.size >= need.slow && !canStillBeFast(replies, oks));
-    const result = concludePreAccepts({ thresholds: need, initDeps: own.deps, oks, fastTimedOut, refused });
+    const fastTimedOut =
+      isPastSoftDeadline || (oks.size >= need.slow && !canStillBeFast(replies, oks));
+    const result = concludePreAccepts({
+      thresholds: need,
+      initDeps: own.deps,
+      oks,
+      fastTimedOut,
+      refused,
+    });
     if (result.kind !== "wait") return result;
-    // A frozen voter gives no more OKs in this epoch. One that refuses for another reason is retried, since usually it just has not
-    // activated the epoch yet (step 16a).
+    // A frozen voter gives no more OKs in this epoch. One that refuses for another reason is
+    // retried, since usually it just has not activated the epoch yet (step 16a).
     return frozen > need.n - need.slow ? { kind: "lost" } : null;
   };
   /** Whether enough matching replies can still arrive in time. */
@@ -100,7 +128,13 @@ async function preAccept(ctx: Context, own: Submitted): Promise<Conclusion | nul
   if (others.length === 0) return conclude(new Map(), false);
   return quorumCall<Conclusion>(ctx, {
     to: others,
-    request: { kind: "preAccept", epoch: own.epoch, id: own.id, payload: own.payload, deps: own.deps },
+    request: {
+      kind: "preAccept",
+      epoch: own.epoch,
+      id: own.id,
+      payload: own.payload,
+      deps: own.deps,
+    },
     timeoutMs: fixedLimits.timeoutMaxMs,
     conclude,
     softDeadlineMs: fastPathDeadlineMs(
@@ -113,7 +147,9 @@ async function preAccept(ctx: Context, own: Submitted): Promise<Conclusion | nul
 
 async function slowPath(ctx: Context, own: Submitted, deps: Deps): Promise<void> {
   ctx.failpoint?.("slow path concluded");
-  const accepted = await transactWithRetry(ctx, (tx) => applyStep(tx, selfAccept(tx, { id: own.id, deps })));
+  const accepted = await transactWithRetry(ctx, (tx) =>
+    applyStep(tx, selfAccept(tx, { id: own.id, deps })),
+  );
   if (accepted.kind === "lost") return;
   ctx.failpoint?.("accepted by its owner");
   const { voters, need } = votersOf(ctx, own.epoch);
@@ -123,7 +159,8 @@ async function slowPath(ctx: Context, own: Submitted, deps: Deps): Promise<void>
     let oks = 1;
     for (const reply of replies.values()) {
       if (reply.kind === "acceptOk") oks++;
-      else if (reply.kind === "committed") return { kind: "known", value: reply.value, deps: reply.deps };
+      else if (reply.kind === "committed")
+        return { kind: "known", value: reply.value, deps: reply.deps };
       else if (reply.kind === "nack" || reply.kind === "staleEpoch") return { kind: "lost" };
     }
     return oks >= need.slow ? { kind: "slow", deps } : null;
@@ -139,6 +176,13 @@ async function slowPath(ctx: Context, own: Submitted, deps: Deps): Promise<void>
     await commitValue(ctx, own, own.payload, deps, "slow");
   }
   if (result?.kind !== "known") return;
-  // A voter that has committed by step 24a replies to a retry with this owner's own proposal. No recovery took place then.
-  await commitReported(ctx, own, result.value, result.deps, sameDeps(result.deps, deps) ? "slow" : "recovered");
+  // A voter that has committed by step 24a replies to a retry with this owner's own proposal. No
+  // recovery took place then.
+  await commitReported(
+    ctx,
+    own,
+    result.value,
+    result.deps,
+    sameDeps(result.deps, deps) ? "slow" : "recovered",
+  );
 }

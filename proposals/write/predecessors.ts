@@ -5,9 +5,15 @@ import type { Deps, InstanceId, ReplicaId } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
 
 export type Predecessors = {
-  /** What to add to D0, in normal form. The floor covers all predecessors unless the column of `self` has a gap. */
+  /**
+   * What to add to D0, in normal form. The floor covers all predecessors unless the column of
+   * `self` has a gap.
+   */
   current(self: ReplicaId): Deps;
-  /** Called before the clients of an executed instance get their responses. From then on it stands for its own predecessors. */
+  /**
+   * Called before the clients of an executed instance get their responses. From then on it stands
+   * for its own predecessors.
+   */
   acknowledge(id: InstanceId, predecessors: Deps): void;
 };
 
@@ -16,7 +22,8 @@ export function createPredecessors({ executed }: Pick<Context, "executed">): Pre
   const newest = new Set<InstanceId>();
   return {
     current(self) {
-      // A higher floor in other columns would only make peers wait for the Commits of third replicas.
+      // A higher floor in other columns would only make peers wait for the Commits of third
+      // replicas.
       const floor = executed.frontier().filter((column) => column[0] === self);
       for (const id of newest) if (covers(floor, id)) newest.delete(id);
       return makeDeps(floor, [...newest]);

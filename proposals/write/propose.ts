@@ -19,12 +19,18 @@ import { assertFormatAllows } from "./format-gate.ts";
 import { nothingProposed, outcomeUnknown } from "./refusals.ts";
 import type { ClientRequest, ClientState } from "./submit.ts";
 
-/** The checks that lease commands must pass before they are proposed. leases/admission.ts implements them. */
+/**
+ * The checks that lease commands must pass before they are proposed. leases/admission.ts implements
+ * them.
+ */
 export type LeaseAdmission = {
   usesLeases(commands: readonly Command[]): boolean;
   /** @throws EpoxyError notReady if the store of a datacenter is not permitted to hold leases */
   checkPermissions(commands: readonly Command[], timeoutMs: number): Promise<void>;
-  /** @throws EpoxyError notReady in a cluster of an older format, tooLarge for a lease with too many keys */
+  /**
+   * @throws EpoxyError notReady in a cluster of an older format, tooLarge for a lease with too many
+   *   keys
+   */
   checkLimits(commands: readonly Command[]): Promise<void>;
   /** Makes a lease from before a restore look expired to commands that attach new keys to it. */
   withoutForeignLeases(commands: readonly Command[]): Promise<readonly Command[]>;
@@ -41,7 +47,11 @@ export function createProposer(ctx: Context, parts: Dependencies): Propose {
   return (input) => propose(ctx, parts, input);
 }
 
-async function propose(ctx: Context, parts: Dependencies, input: ProposeInput): Promise<ProposeResult> {
+async function propose(
+  ctx: Context,
+  parts: Dependencies,
+  input: ProposeInput,
+): Promise<ProposeResult> {
   const { batcher, leaseAdmission } = parts;
   try {
     refuseEarly(ctx);
@@ -59,21 +69,39 @@ async function propose(ctx: Context, parts: Dependencies, input: ProposeInput): 
   batcher.requestStarted(startMs);
   try {
     // A hanging store must not hold the client beyond its deadline.
-    const result = await within(ctx.clock, input.timeoutMs, drive(ctx, parts, input, client, startMs));
+    const result = await within(
+      ctx.clock,
+      input.timeoutMs,
+      drive(ctx, parts, input, client, startMs),
+    );
     if (result !== null) return result;
-    throw client.id === null ? nothingProposed(ctx, { heldBy: client.heldBy }) : outcomeUnknown(client.id);
+    throw client.id === null
+      ? nothingProposed(ctx, { heldBy: client.heldBy })
+      : outcomeUnknown(client.id);
   } catch (error) {
-    if (!(error instanceof EpoxyError) || (client.id === null && error.code !== "outcomeUnknown")) throw error;
-    ctx.meter.observe("epoxy_proposal_seconds", (ctx.clock.monotonicMs() - startMs) / 1000, { path: "unknown" });
-    // Once a pre-accept may be durable, the response is a result or 504, whatever failed afterwards (spec/ERRORS.md).
-    throw client.id === null || error.code === "outcomeUnknown" ? error : outcomeUnknown(client.id, { cause: error });
+    if (!(error instanceof EpoxyError) || (client.id === null && error.code !== "outcomeUnknown"))
+      throw error;
+    ctx.meter.observe("epoxy_proposal_seconds", (ctx.clock.monotonicMs() - startMs) / 1000, {
+      path: "unknown",
+    });
+    // Once a pre-accept may be durable, the response is a result or 504, whatever failed afterwards
+    // (spec/ERRORS.md).
+    throw client.id === null || error.code === "outcomeUnknown"
+      ? error
+      : outcomeUnknown(client.id, { cause: error });
   } finally {
     client.isDone = true;
     batcher.requestFinished();
   }
 }
 
-async function drive(ctx: Context, parts: Dependencies, input: ProposeInput, client: ClientState, startMs: number): Promise<ProposeResult> {
+async function drive(
+  ctx: Context,
+  parts: Dependencies,
+  input: ProposeInput,
+  client: ClientState,
+  startMs: number,
+): Promise<ProposeResult> {
   // TOMBSTONES step 8.
   const isLast = input.commands.some(({ kind }) => kind === "forget");
   const seq = isLast ? Number.MAX_SAFE_INTEGER : parts.medianClock.nowMs();
@@ -90,21 +118,29 @@ async function drive(ctx: Context, parts: Dependencies, input: ProposeInput, cli
     const result = await place.outcome;
     switch (result.kind) {
       case "executed": {
-        // The outcome here may rest on a lost record, so the client must retry at another datacenter (INTEGRITY 5).
+        // The outcome here may rest on a lost record, so the client must retry at another
+        // datacenter (INTEGRITY 5).
         assertNoLoss(ctx);
         const outcome = result.outcomes[place.index];
-        assert(outcome !== undefined, `${instanceName(place.id)}: executed without an outcome of entry ${place.index}`);
+        assert(
+          outcome !== undefined,
+          `${instanceName(place.id)}: executed without an outcome of entry ${place.index}`,
+        );
         if (isTooLarge(outcome) && place.index > 0) {
-          // The results may fit if the entry has an instance to itself. It had no effect, so it may be proposed again.
+          // The results may fit if the entry has an instance to itself. It had no effect, so it may
+          // be proposed again.
           client.id = null;
           alone = true;
           continue;
         }
-        ctx.meter.observe("epoxy_proposal_seconds", (ctx.clock.monotonicMs() - startMs) / 1000, { path: result.path });
+        ctx.meter.observe("epoxy_proposal_seconds", (ctx.clock.monotonicMs() - startMs) / 1000, {
+          path: result.path,
+        });
         return { instance: place.id, path: result.path, outcome };
       }
       case "nop":
-        // The instance was decided as a Nop, so its entries never run. The client is still waiting, so propose again.
+        // The instance was decided as a Nop, so its entries never run. The client is still waiting,
+        // so propose again.
         continue;
       case "unknown":
         throw outcomeUnknown(place.id);
@@ -119,18 +155,30 @@ function refuseEarly(ctx: Context): void {
   const suspension = ctx.votingGuard.suspension();
   if (suspension !== null) throw new EpoxyError("notReady", suspension);
   if (!isVoter(ctx.identity.chain, known.epoch, known.self)) {
-    throw new EpoxyError("notReady", `replica ${known.self} does not vote (it is learning or was removed): use another datacenter`);
+    throw new EpoxyError(
+      "notReady",
+      `replica ${known.self} does not vote (it is learning or was removed): use another datacenter`,
+    );
   }
   if (!quorumReachable(ctx)) throw noQuorum();
   const lag = whyNotServing(ctx);
   if (lag !== null) throw new EpoxyError("notReady", lag);
 }
 
-async function makeEntry(parts: Dependencies, { commands: requested, idempotencyKey }: ProposeInput): Promise<Entry> {
-  const commands = parts.leaseAdmission.usesLeases(requested) ? await parts.leaseAdmission.withoutForeignLeases(requested) : requested;
+async function makeEntry(
+  parts: Dependencies,
+  { commands: requested, idempotencyKey }: ProposeInput,
+): Promise<Entry> {
+  const commands = parts.leaseAdmission.usesLeases(requested)
+    ? await parts.leaseAdmission.withoutForeignLeases(requested)
+    : requested;
   if (idempotencyKey === null) return { commands, idempotency: null };
   return {
     commands,
-    idempotency: { key: idempotencyKey, fingerprint: fingerprintOf(requested), stampMs: await parts.timestamps.forKey(idempotencyKey) },
+    idempotency: {
+      key: idempotencyKey,
+      fingerprint: fingerprintOf(requested),
+      stampMs: await parts.timestamps.forKey(idempotencyKey),
+    },
   };
 }

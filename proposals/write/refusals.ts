@@ -1,4 +1,7 @@
-/** The errors for a proposal without a result. Each says whether the request may still take effect (spec/ERRORS.md). */
+/**
+ * The errors for a proposal without a result. Each says whether the request may still take effect
+ * (spec/ERRORS.md).
+ */
 import { linkOf } from "../../protocol/chain.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { instanceName } from "../../protocol/ids.ts";
@@ -13,22 +16,38 @@ export function isClosing(ctx: Context): boolean {
 }
 
 /** `heldBy`: the instance for which the request was held back, if it was. */
-export function nothingProposed(ctx: Context, { heldBy, ...options }: ErrorOptions & { heldBy?: InstanceId | null } = {}): EpoxyError {
+export function nothingProposed(
+  ctx: Context,
+  { heldBy, ...options }: ErrorOptions & { heldBy?: InstanceId | null } = {},
+): EpoxyError {
   if (isClosing(ctx)) {
-    return new EpoxyError("reconfiguring", "the cluster is changing its voters and did not finish in time; nothing was proposed");
+    return new EpoxyError(
+      "reconfiguring",
+      "the cluster is changing its voters and did not finish in time; nothing was proposed",
+    );
   }
   if (heldBy != null) {
     const why = `instance ${instanceName(heldBy)}, an earlier proposal on these keys, did not finish in time`;
-    // Not 429: the instance may be stuck only here, so the client should fail over, and not throttle its writes to other keys.
-    return new EpoxyError("notReady", `${why}: try again, or use another datacenter; nothing was proposed`);
+    // Not 429: the instance may be stuck only here, so the client should fail over, and not
+    // throttle its writes to other keys.
+    return new EpoxyError(
+      "notReady",
+      `${why}: try again, or use another datacenter; nothing was proposed`,
+    );
   }
-  // Step 72a. A server whose store hangs sends no heartbeats either, so this cannot tell the two apart.
+  // Step 72a. A server whose store hangs sends no heartbeats either, so this cannot tell the two
+  // apart.
   if (options.cause === undefined && !quorumReachable(ctx))
     return new EpoxyError(
       "notReady",
       "too few datacenters responded, or this replica's store did not respond in time; nothing was proposed",
     );
-  return new EpoxyError("notReady", "this replica's store did not respond in time; nothing was proposed", {}, options);
+  return new EpoxyError(
+    "notReady",
+    "this replica's store did not respond in time; nothing was proposed",
+    {},
+    options,
+  );
 }
 
 export function outcomeUnknown(id: InstanceId, options?: ErrorOptions): EpoxyError {

@@ -1,8 +1,10 @@
 /**
- * Gives each own instance its slot (PROPOSAL 9a). A submit takes its slot by advancing the `slots` record in the same transaction, so no
- * two processes get the same one. A busy process takes a block, and holds the rest in memory once that transaction is durable.
+ * Gives each own instance its slot (PROPOSAL 9a). A submit takes its slot by advancing the `slots`
+ * record in the same transaction, so no two processes get the same one. A busy process takes a
+ * block, and holds the rest in memory once that transaction is durable.
  *
- * A held slot is used in the epoch in which it was taken, or never. Gaps left by unused slots, as after a crash, are recovered as Nops.
+ * A held slot is used in the epoch in which it was taken, or never. Gaps left by unused slots, as
+ * after a crash, are recovered as Nops.
  */
 
 import { assert } from "../../protocol/assert.ts";
@@ -16,7 +18,10 @@ import type { Transaction } from "../ports.ts";
 export type UsableSlot = {
   readonly id: InstanceId;
   readonly epoch: Epoch;
-  /** Takes the slot; to be written in the transaction that uses it. null: this process holds the slot already. */
+  /**
+   * Takes the slot; to be written in the transaction that uses it. null: this process holds the
+   * slot already.
+   */
   readonly write: Write | null;
   /** Further slots that the same write takes. */
   readonly more: readonly Slot[];
@@ -26,20 +31,31 @@ export type Slots = {
   /** A slot that this process holds. Null if it holds none, and must `take` one. */
   nextHeld(): UsableSlot | null;
   /**
-   * The next slot, and as many more as this process used in the last tenth of a second. So a busy process does not race the other
-   * processes of its replica for each slot. An idle process holds none, because the other replicas must recover each unused slot as a Nop.
+   * The next slot, and as many more as this process used in the last tenth of a second. So a busy
+   * process does not race the other processes of its replica for each slot. An idle process holds
+   * none, because the other replicas must recover each unused slot as a Nop.
    */
   take(tx: Transaction): UsableSlot;
   /** Returns an unused slot from `nextHeld`. */
   putBack(unused: UsableSlot): void;
   /** Called once the instance in the slot is durable. */
   markUsed(used: UsableSlot): void;
-  /** Called when a recovery has turned a held slot into a Nop. The same may have happened to the other held slots. */
+  /**
+   * Called when a recovery has turned a held slot into a Nop. The same may have happened to the
+   * other held slots.
+   */
   discardHeld(): void;
 };
 
-export function createSlots({ clock, limits, identity }: Pick<Context, "clock" | "limits" | "identity">): Slots {
-  /** Slots that this process holds and has not used. They may be used only in the epoch in which they were taken. */
+export function createSlots({
+  clock,
+  limits,
+  identity,
+}: Pick<Context, "clock" | "limits" | "identity">): Slots {
+  /**
+   * Slots that this process holds and has not used. They may be used only in the epoch in which
+   * they were taken.
+   */
   let held: Slot[] = [];
   let heldEpoch = 0 as Epoch;
   /** When the latest slots were used, by the monotonic clock. */
@@ -49,7 +65,9 @@ export function createSlots({ clock, limits, identity }: Pick<Context, "clock" |
       const { replica } = identity;
       if (replica === null || heldEpoch !== replica.epoch) return null;
       const next = held.shift();
-      return next === undefined ? null : { id: instanceId(replica.self, next), epoch: heldEpoch, write: null, more: [] };
+      return next === undefined
+        ? null
+        : { id: instanceId(replica.self, next), epoch: heldEpoch, write: null, more: [] };
     },
     take(tx) {
       const sinceMs = clock.monotonicMs() - 100;
@@ -63,7 +81,11 @@ export function createSlots({ clock, limits, identity }: Pick<Context, "clock" |
       return {
         id: instanceId(replica.self, next as Slot),
         epoch: replica.epoch,
-        write: { kind: "slots", id: "", record: { next: slot(next + count), epoch: replica.epoch } },
+        write: {
+          kind: "slots",
+          id: "",
+          record: { next: slot(next + count), epoch: replica.epoch },
+        },
         more: Array.from({ length: count - 1 }, (_, i) => (next + 1 + i) as Slot),
       };
     },

@@ -8,14 +8,23 @@ import type { SpacePriority } from "../ports.ts";
 import { lagBehind } from "../sync/catch-up.ts";
 import { isClosing } from "./refusals.ts";
 
-const ASCENDING: readonly SpacePriority[] = ["write", "maintenance", "renewal", "replication", "essential"];
+const ASCENDING: readonly SpacePriority[] = [
+  "write",
+  "maintenance",
+  "renewal",
+  "replication",
+  "essential",
+];
 
 /** The lowest priority among these requests. */
 export function priorityOfRequests(requests: readonly { readonly entry: Entry }[]): SpacePriority {
   return lowestOf(requests.flatMap(({ entry }) => entry.commands));
 }
 
-/** Removing a member and draining an epoch are what frees the log, and each takes a bounded number of instances. */
+/**
+ * Removing a member and draining an epoch are what frees the log, and each takes a bounded number
+ * of instances.
+ */
 export function priorityOfMessage(ctx: Context, request: AcceptorRequest): SpacePriority {
   if (isClosing(ctx) && request.epoch === ctx.identity.replica?.epoch) return "essential";
   const value = "payload" in request ? request.payload : "value" in request ? request.value : "nop";
@@ -23,10 +32,15 @@ export function priorityOfMessage(ctx: Context, request: AcceptorRequest): Space
   const commands = value.entries.flatMap((entry) => entry.commands);
   if (commands.some(changesMembers)) return "essential";
   // Expiry and purges free nothing at a replica that lags too far to execute them.
-  return lowestOf(commands) === "essential" && lagBehind(ctx) <= ctx.limits.pageEntriesMax ? "essential" : "replication";
+  return lowestOf(commands) === "essential" && lagBehind(ctx) <= ctx.limits.pageEntriesMax
+    ? "essential"
+    : "replication";
 }
 
-/** A recovery begins with a record of its ballot, also for an instance that the store has refused (TRUNCATION step 8a). */
+/**
+ * A recovery begins with a record of its ballot, also for an instance that the store has refused
+ * (TRUNCATION step 8a).
+ */
 export function priorityOfRecovery(ctx: Context): SpacePriority {
   return isClosing(ctx) ? "essential" : "replication";
 }
@@ -41,8 +55,9 @@ function lowestOf(commands: readonly Command[]): SpacePriority {
 }
 
 /**
- * A client's delete or read stores an idempotency record, so clients can use up any room that they are given. Expiry and purges need no
- * limit, because their number is bounded by what they delete. Renewals come between the two, or deletes would make held leases expire.
+ * A client's delete or read stores an idempotency record, so clients can use up any room that they
+ * are given. Expiry and purges need no limit, because their number is bounded by what they delete.
+ * Renewals come between the two, or deletes would make held leases expire.
  */
 function priorityOf(command: Command): SpacePriority {
   if (changesMembers(command)) return "essential";
@@ -66,7 +81,9 @@ function priorityOf(command: Command): SpacePriority {
       return "renewal";
     case "endLease":
       // A revocation and its barrier come from a client.
-      return command.renewals === null || command.renewals === BARRIER_RENEWALS ? "maintenance" : "essential";
+      return command.renewals === null || command.renewals === BARRIER_RENEWALS
+        ? "maintenance"
+        : "essential";
     case "deleteLeased":
     case "closeBucket":
     case "above":

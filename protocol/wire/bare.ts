@@ -1,7 +1,8 @@
 /**
- * The BARE runtime of the generated code. It uses primitives of @bare-ts/lib, except those that are not safe enough: the library (0.6.0)
- * writes lengths from 16,384 on wrongly (writeUintSafe32), its encoders do not check ranges, its string decoder drops a byte order mark,
- * and it does not copy the bytes of a Buffer.
+ * The BARE runtime of the generated code. It uses primitives of @bare-ts/lib, except those that are
+ * not safe enough: the library (0.6.0) writes lengths from 16,384 on wrongly (writeUintSafe32), its
+ * encoders do not check ranges, its string decoder drops a byte order mark, and it does not copy
+ * the bytes of a Buffer.
  */
 import { BareError, Config, ByteCursor as LibCursor, readUintSafe } from "@bare-ts/lib";
 import { assert } from "../assert.ts";
@@ -34,10 +35,14 @@ export class ByteCursor extends LibCursor {
 let slab: ByteCursor | null = null;
 
 /**
- * Returns `headroom` bytes for the caller to fill in, followed by the bytes that `write` writes. The result may keep a buffer of 64 KiB in
- * memory, so the caller should not hold it for long.
+ * Returns `headroom` bytes for the caller to fill in, followed by the bytes that `write` writes.
+ * The result may keep a buffer of 64 KiB in memory, so the caller should not hold it for long.
  */
-export function encodeWith<T>(write: (bc: ByteCursor, value: T) => void, value: T, headroom = 0): Uint8Array<ArrayBuffer> {
+export function encodeWith<T>(
+  write: (bc: ByteCursor, value: T) => void,
+  value: T,
+  headroom = 0,
+): Uint8Array<ArrayBuffer> {
   const bc = slab ?? new ByteCursor(new Uint8Array(SLAB_BYTES), CONFIG);
   slab = null;
   bc.start = bc.offset;
@@ -59,7 +64,8 @@ export function decodeWith<T>(read: (bc: ByteCursor) => T, bytes: Uint8Array): T
   try {
     const bc = new ByteCursor(bytes, CONFIG);
     const value = read(bc);
-    if (bc.offset !== bytes.length) throw new MalformedError(`${bytes.length - bc.offset} bytes after the end`);
+    if (bc.offset !== bytes.length)
+      throw new MalformedError(`${bytes.length - bc.offset} bytes after the end`);
     return value;
   } catch (error) {
     if (error instanceof BareError) throw new MalformedError(error.message, { cause: error });
@@ -72,7 +78,10 @@ export function malformed(bc: ByteCursor, what: string): never {
   throw new MalformedError(`(byte:${bc.offset}) ${what}`);
 }
 
-/** Reads the length of a list. Too long a list is refused before memory is allocated for it. No element of any schema has size zero. */
+/**
+ * Reads the length of a list. Too long a list is refused before memory is allocated for it. No
+ * element of any schema has size zero.
+ */
 export function readLength(bc: ByteCursor, max: number): number {
   const length = readUintSafe(bc);
   if (length > max || length > bc.bytes.length - bc.offset) malformed(bc, "the list is too long");
@@ -120,7 +129,10 @@ function readFieldLength(bc: ByteCursor, max: number): number {
   return length;
 }
 
-/** Moves past a field, and returns its offset. Short fields are read in place, because a view costs more than their bytes. */
+/**
+ * Moves past a field, and returns its offset. Short fields are read in place, because a view costs
+ * more than their bytes.
+ */
 export function skip(bc: ByteCursor, length: number): number {
   const { offset } = bc;
   if (length > bc.bytes.length - offset) malformed(bc, "the message ends inside this field");
@@ -158,7 +170,10 @@ export function writeFixed(bc: ByteCursor, x: Uint8Array): void {
   bc.offset += x.length;
 }
 
-/** Reads bytes as a string with one character for each byte. `max` is small enough for an argument list. */
+/**
+ * Reads bytes as a string with one character for each byte. `max` is small enough for an argument
+ * list.
+ */
 export function readBinary(bc: ByteCursor, max: number): string {
   const length = readFieldLength(bc, max);
   const from = skip(bc, length);

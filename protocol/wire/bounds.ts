@@ -10,7 +10,8 @@ export const bounds = {
   SimpleCommands: fixedLimits.commandsMax,
   Checks: fixedLimits.commandsMax,
   Commands: fixedLimits.commandsMax,
-  // Well above `batchEntriesMax` of every release. An instance is executed in one turn of the event loop.
+  // Well above `batchEntriesMax` of every release. An instance is executed in one turn of the event
+  // loop.
   Entries: fixedLimits.commandsMax,
   SimpleResults: fixedLimits.commandsMax,
   CommandResults: fixedLimits.commandsMax,

@@ -1,9 +1,11 @@
 /**
- * The bytes of recently encoded or decoded payloads. A payload is immutable, and goes into several records and messages within a few round
- * trips. So it is encoded once, and its bytes are copied from then on.
+ * The bytes of recently encoded or decoded payloads. A payload is immutable, and goes into several
+ * records and messages within a few round trips. So it is encoded once, and its bytes are copied
+ * from then on.
  *
- * The cache has its own bound and its own copies: a record that stays in the store's cache keeps neither these bytes nor a network buffer
- * alive. Like that cache, it has two generations, and evicts the old one when the young one is full.
+ * The cache has its own bound and its own copies: a record that stays in the store's cache keeps
+ * neither these bytes nor a network buffer alive. Like that cache, it has two generations, and
+ * evicts the old one when the young one is full.
  */
 import { type ByteCursor, writeFixed } from "./bare.ts";
 
@@ -30,7 +32,11 @@ export function readCaching<T extends object>(bc: ByteCursor, read: (bc: ByteCur
   return value;
 }
 
-export function writeCaching<T extends object>(bc: ByteCursor, value: T, write: (bc: ByteCursor, value: T) => void): void {
+export function writeCaching<T extends object>(
+  bc: ByteCursor,
+  value: T,
+  write: (bc: ByteCursor, value: T) => void,
+): void {
   const cached = cachedEncoding(value);
   if (cached !== undefined) {
     writeFixed(bc, cached);

@@ -1,6 +1,7 @@
 /**
- * The bytes of stored records: one byte for the format, then the record as in records-v1.bare, records-v2.bare, copied-v1.bare,
- * counts-v1.bare, backup-v1.bare, loss-v1.bare or format-v1.bare. The place where a record is stored says its kind.
+ * The bytes of stored records: one byte for the format, then the record as in records-v1.bare,
+ * records-v2.bare, copied-v1.bare, counts-v1.bare, backup-v1.bare, loss-v1.bare or format-v1.bare.
+ * The place where a record is stored says its kind.
  */
 import { assert, unreachable } from "../assert.ts";
 import { sameDeps } from "../deps.ts";
@@ -38,10 +39,15 @@ import { payloadFromWire, payloadToWire } from "./v1-values.ts";
 
 const FORMAT = 1;
 
-type RecordCodec<T> = { readonly write: (bc: bare.ByteCursor, record: T) => void; readonly read: (bc: bare.ByteCursor) => T };
+type RecordCodec<T> = {
+  readonly write: (bc: bare.ByteCursor, record: T) => void;
+  readonly read: (bc: bare.ByteCursor) => T;
+};
 
 /** Only the chain needs the formats: a build must refuse one whose format it does not support. */
-type StoredCodec<T> = Pick<RecordCodec<T>, "write"> & { readonly read: (bc: bare.ByteCursor, formats: Formats) => T };
+type StoredCodec<T> = Pick<RecordCodec<T>, "write"> & {
+  readonly read: (bc: bare.ByteCursor, formats: Formats) => T;
+};
 
 const codecs: { readonly [K in RecordKind]: StoredCodec<Records[K]> } = {
   instance: withFirstByte({
@@ -53,17 +59,29 @@ const codecs: { readonly [K in RecordKind]: StoredCodec<Records[K]> } = {
   row: withFirstByte({ write: v1.writeIdempotencyRow, read: v1.readIdempotencyRow }),
   lease: { write: writeLease, read: readLease },
   bucket: withFirstByte({ write: v1.writeBucketState, read: readBucket }),
-  replica: withFirstByte({ write: v1.writeReplicaState, read: (bc) => v1.readReplicaState(bc) as ReplicaState }),
+  replica: withFirstByte({
+    write: v1.writeReplicaState,
+    read: (bc) => v1.readReplicaState(bc) as ReplicaState,
+  }),
   chain: { write: writeChain, read: readChain },
   close: withFirstByte({ write: v1.writeCloseRecord, read: v1.readCloseRecord }),
   progress: withFirstByte({ write: v1.writeProgress, read: v1.readProgress }),
-  slots: withFirstByte({ write: v1.writeSlotsRecord, read: (bc) => v1.readSlotsRecord(bc) as SlotsRecord }),
+  slots: withFirstByte({
+    write: v1.writeSlotsRecord,
+    read: (bc) => v1.readSlotsRecord(bc) as SlotsRecord,
+  }),
   peers: withFirstByte({ write: v1.writePeersRecord, read: v1.readPeersRecord }),
   disk: withFirstByte({ write: v1.writeDiskRecord, read: v1.readDiskRecord }),
   ends: withFirstByte({ write: v1.writeEndsRecord, read: v1.readEndsRecord }),
   copied: withFirstByte({ write: copied.writeCopiedRecord, read: copied.readCopiedRecord }),
-  processes: withFirstByte({ write: format.writeProcessesRecord, read: format.readProcessesRecord }),
-  previous: withFirstByte({ write: previous.writePreviousRecord, read: previous.readPreviousRecord }),
+  processes: withFirstByte({
+    write: format.writeProcessesRecord,
+    read: format.readProcessesRecord,
+  }),
+  previous: withFirstByte({
+    write: previous.writePreviousRecord,
+    read: previous.readPreviousRecord,
+  }),
   counts: withFirstByte({ write: counts.writeCountsRecord, read: counts.readCountsRecord }),
   reports: withFirstByte({ write: reports.writeReportsRecord, read: reports.readReportsRecord }),
   resync: withFirstByte({ write: resync.writeResyncRecord, read: resync.readResyncRecord }),
@@ -76,12 +94,20 @@ export const RECORD_KINDS = Object.keys(codecs) as readonly RecordKind[];
 const changes: RecordCodec<Change> = { write: writeChange, read: readChange };
 
 /** The first `headroom` bytes are left for the caller to fill in, as with a change. */
-export function encodeRecord<K extends RecordKind>(kind: K, record: Records[K], headroom = 0): Uint8Array<ArrayBuffer> {
+export function encodeRecord<K extends RecordKind>(
+  kind: K,
+  record: Records[K],
+  headroom = 0,
+): Uint8Array<ArrayBuffer> {
   return bare.encodeWith(codecs[kind].write, record, headroom);
 }
 
 /** @throws MalformedError if the bytes are not a record of this kind in a known format */
-export function decodeRecord<K extends RecordKind>(kind: K, bytes: Uint8Array, formats: Formats): Records[K] {
+export function decodeRecord<K extends RecordKind>(
+  kind: K,
+  bytes: Uint8Array,
+  formats: Formats,
+): Records[K] {
   return bare.decodeWith((bc) => codecs[kind].read(bc, formats), bytes);
 }
 
@@ -107,7 +133,10 @@ function withFirstByte<T>({ write, read }: RecordCodec<T>): RecordCodec<T> {
   };
 }
 
-/** Only an index with pages has format 2. So older builds, which know format 1 only, can read every other record. */
+/**
+ * Only an index with pages has format 2. So older builds, which know format 1 only, can read every
+ * other record.
+ */
 function writeIndex(bc: bare.ByteCursor, { entries, older }: IndexRecord): void {
   bare.writeU8(bc, older === undefined ? 1 : 2);
   v1.writeIndexRecord(bc, { entries });
@@ -121,7 +150,10 @@ function readIndex(bc: bare.ByteCursor): IndexRecord {
   return format === 1 ? { entries } : { entries, older: v2.readOlderEntries(bc) };
 }
 
-/** Only the chain of a cluster of format 2 or later has record format 2. No older build reads it, so none takes part there: RECONFIGURE step 19. */
+/**
+ * Only the chain of a cluster of format 2 or later has record format 2. No older build reads it, so
+ * none takes part there: RECONFIGURE step 19.
+ */
 function writeChain(bc: bare.ByteCursor, { links }: ChainRecord): void {
   const isFirst = links.every((link) => numberOf(link) === 1);
   bare.writeU8(bc, isFirst ? 1 : 2);
@@ -143,26 +175,36 @@ function readChain(bc: bare.ByteCursor, formats: Formats): ChainRecord {
   return { links: links.map((link, i) => withFormat(link, found[i] ?? 1)) };
 }
 
-/** A change with details has format 3. Of the others, only one with the states that it replaced has format 2. */
+/**
+ * A change with details has format 3. Of the others, only one with the states that it replaced has
+ * format 2.
+ */
 function writeChange(bc: bare.ByteCursor, change: Change): void {
   const hasPrevious = change.previous !== undefined;
   bare.writeU8(bc, change.details !== undefined ? 3 : hasPrevious ? 2 : 1);
   v1.writeChange(bc, changeToWire(change));
-  if (change.details !== undefined) deleted.writeChangeDetails(bc, { ...change.details, hasPrevious });
+  if (change.details !== undefined)
+    deleted.writeChangeDetails(bc, { ...change.details, hasPrevious });
   if (hasPrevious) previous.writePreviousStates(bc, change.previous);
 }
 
 function readChange(bc: bare.ByteCursor): Change {
   const first = bare.readU8(bc);
   if (first < 1 || first > 3) bare.malformed(bc, "unknown record format");
-  const withPrevious = (change: Change): Change => ({ ...change, previous: previous.readPreviousStates(bc) });
+  const withPrevious = (change: Change): Change => ({
+    ...change,
+    previous: previous.readPreviousStates(bc),
+  });
   const change = changeFromWire(v1.readChange(bc));
   if (first !== 3) return first === 1 ? change : withPrevious(change);
   const { hasPrevious, ...details } = deleted.readChangeDetails(bc);
   return hasPrevious ? withPrevious({ ...change, details }) : { ...change, details };
 }
 
-/** Only a key that belongs to a lease has record format 2, and only one with a `note` field has format 3. */
+/**
+ * Only a key that belongs to a lease has record format 2, and only one with a `note` field has
+ * format 3.
+ */
 function writeValue(bc: bare.ByteCursor, state: KeyState): void {
   const leased = asLeased(state);
   const noted = asNoted(state);
@@ -198,11 +240,24 @@ function readBucket(bc: bare.ByteCursor): BucketState {
 }
 
 function instanceFromWire(record: v1.InstanceRecord): InstanceRecord {
-  const { id, epoch, phase, ballot, acceptedBallot, initial, executed, waitingCount, path, outcomes, resubmittedAs } = record;
+  const {
+    id,
+    epoch,
+    phase,
+    ballot,
+    acceptedBallot,
+    initial,
+    executed,
+    waitingCount,
+    path,
+    outcomes,
+    resubmittedAs,
+  } = record;
   const initPayload = initial === null ? null : payloadFromWire(initial.payload);
   const initDeps = initial === null ? null : initial.deps;
   const deps = record.deps ?? initDeps;
-  if (deps === null) throw new MalformedError("dependencies neither here nor in what the owner chose");
+  if (deps === null)
+    throw new MalformedError("dependencies neither here nor in what the owner chose");
   return {
     id,
     epoch,
@@ -246,7 +301,10 @@ function instanceToWire(record: InstanceRecord): v1.InstanceRecord {
     phase: record.phase,
     ballot: record.ballot,
     acceptedBallot: record.acceptedBallot,
-    initial: initPayload === null || initDeps === null ? null : { payload: payloadToWire(initPayload), deps: initDeps },
+    initial:
+      initPayload === null || initDeps === null
+        ? null
+        : { payload: payloadToWire(initPayload), deps: initDeps },
     value: valueToStored(record),
     deps: initDeps !== null && sameDeps(deps, initDeps) ? null : deps,
     executed: record.executed,
@@ -257,10 +315,14 @@ function instanceToWire(record: InstanceRecord): v1.InstanceRecord {
   };
 }
 
-/** In most cases the payload is the one that the owner chose. Then it is written once, even if the record has two equal copies of it. */
+/**
+ * In most cases the payload is the one that the owner chose. Then it is written once, even if the
+ * record has two equal copies of it.
+ */
 function valueToStored({ value, initPayload }: InstanceRecord): v1.StoredValue {
   if (value === null) return { tag: "UnknownValue", val: null };
   if (value === "nop") return { tag: "NopValue", val: null };
-  if (initPayload !== null && samePayload(value, initPayload)) return { tag: "InitialValue", val: null };
+  if (initPayload !== null && samePayload(value, initPayload))
+    return { tag: "InitialValue", val: null };
   return { tag: "Payload", val: payloadToWire(value) };
 }

@@ -1,11 +1,38 @@
-/** Reads and writes the scalar types of the schemas, and checks their ranges. Readers throw MalformedError only. */
+/**
+ * Reads and writes the scalar types of the schemas, and checks their ranges. Readers throw
+ * MalformedError only.
+ */
 import { assert } from "../assert.ts";
 import { REPLICA_ID_MAX, SLOT_MAX } from "../ids.ts";
 import { fixedLimits } from "../limits.ts";
-import type { Ballot, Bytes, Deps, Epoch, Footprint, Frontier, InstanceId, Key, LeaseId, ReplicaId, Slot } from "../types.ts";
+import type {
+  Ballot,
+  Bytes,
+  Deps,
+  Epoch,
+  Footprint,
+  Frontier,
+  InstanceId,
+  Key,
+  LeaseId,
+  ReplicaId,
+  Slot,
+} from "../types.ts";
 import * as bare from "./bare.ts";
 
-export type { Ballot, Bytes, Deps, Epoch, Footprint, Frontier, InstanceId, Key, LeaseId, ReplicaId, Slot } from "../types.ts";
+export type {
+  Ballot,
+  Bytes,
+  Deps,
+  Epoch,
+  Footprint,
+  Frontier,
+  InstanceId,
+  Key,
+  LeaseId,
+  ReplicaId,
+  Slot,
+} from "../types.ts";
 export type MaybeReplicaId = ReplicaId | 0;
 export type MaybeEpoch = Epoch | 0;
 export type InstanceIds = readonly InstanceId[];
@@ -19,7 +46,8 @@ export type Hex32 = string;
 export type MaybeHex32 = string;
 
 const COLUMN = SLOT_MAX + 1;
-const FOOTPRINT_BYTES_MAX = 1 + Math.max(fixedLimits.keyBytesMax, fixedLimits.idempotencyKeyBytesMax);
+const FOOTPRINT_BYTES_MAX =
+  1 + Math.max(fixedLimits.keyBytesMax, fixedLimits.idempotencyKeyBytesMax);
 const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, "0"));
 
 export function readMaybeReplicaId(bc: bare.ByteCursor): MaybeReplicaId {
@@ -81,10 +109,14 @@ export function writeInstanceId(bc: bare.ByteCursor, id: InstanceId): void {
   writeSlot(bc, (id - replica * COLUMN) as Slot);
 }
 
-/** Numbers take little memory. So these lists have their own limit, and do not count as elements of a message. */
+/**
+ * Numbers take little memory. So these lists have their own limit, and do not count as elements of
+ * a message.
+ */
 function readIdsLength(bc: bare.ByteCursor): number {
   const length = bare.readUintSafe(bc);
-  if (length > fixedLimits.depsExplicitMax || 2 * length > bc.bytes.length - bc.offset) bare.malformed(bc, "too long a list");
+  if (length > fixedLimits.depsExplicitMax || 2 * length > bc.bytes.length - bc.offset)
+    bare.malformed(bc, "too long a list");
   return length;
 }
 

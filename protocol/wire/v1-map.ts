@@ -8,10 +8,13 @@ import { replyFromV1, replyToV1 } from "./v1-replies.ts";
 import { requestFromV1, requestToV1 } from "./v1-requests.ts";
 
 export const codecV1: Codec = {
-  decodeRequest: (bytes) => decodeWith((bc) => requestEnvelopeFromV1(v1.readRequestEnvelope(bc)), bytes),
-  encodeRequest: ({ header, requests }) => encodeWith(v1.writeRequestEnvelope, { header, requests: requests.map(requestToV1) }),
+  decodeRequest: (bytes) =>
+    decodeWith((bc) => requestEnvelopeFromV1(v1.readRequestEnvelope(bc)), bytes),
+  encodeRequest: ({ header, requests }) =>
+    encodeWith(v1.writeRequestEnvelope, { header, requests: requests.map(requestToV1) }),
   decodeReply: (bytes) => decodeWith((bc) => replyEnvelopeFromV1(v1.readReplyEnvelope(bc)), bytes),
-  encodeReply: ({ header, replies }) => encodeWith(v1.writeReplyEnvelope, { header, replies: replies.map(replyToV1) }),
+  encodeReply: ({ header, replies }) =>
+    encodeWith(v1.writeReplyEnvelope, { header, replies: replies.map(replyToV1) }),
 };
 
 /** A sender without an identity sends 0. The type of the header does not have that value. */

@@ -1,9 +1,19 @@
-/** Maps replies of version 1 to the latest types, and back. Where both have the same fields, the compiler checks it. */
+/**
+ * Maps replies of version 1 to the latest types, and back. Where both have the same fields, the
+ * compiler checks it.
+ */
 import { unreachable } from "../assert.ts";
 import { MalformedError } from "../errors.ts";
 import type { AcceptorReply, PeerReply } from "../messages.ts";
 import type * as v1 from "./generated/v1.ts";
-import { asLeased, asNoted, changeFromWire, changeToWire, writeFromWire, writeToWire } from "./v1-state.ts";
+import {
+  asLeased,
+  asNoted,
+  changeFromWire,
+  changeToWire,
+  writeFromWire,
+  writeToWire,
+} from "./v1-state.ts";
 import { payloadFromWire, payloadToWire, valueFromWire, valueToWire } from "./v1-values.ts";
 
 type AcceptorTag =
@@ -29,7 +39,12 @@ export function replyFromV1(reply: v1.Reply): PeerReply {
     case "SyncOk":
       return { kind: "syncOk", ...reply.val.state };
     case "Instances": {
-      const instances = reply.val.instances.map(({ id, epoch, value, deps }) => ({ id, epoch, value: valueFromWire(value), deps }));
+      const instances = reply.val.instances.map(({ id, epoch, value, deps }) => ({
+        id,
+        epoch,
+        value: valueFromWire(value),
+        deps,
+      }));
       return { kind: "instances", instances };
     }
     case "KvValue":
@@ -51,10 +66,19 @@ export function replyFromV1(reply: v1.Reply): PeerReply {
     case "CloseNack":
       return { kind: "closeNack", ...reply.val };
     case "SnapshotRecords":
-      return { kind: "snapshotRecords", writes: reply.val.writes.map(writeFromWire), cursor: reply.val.cursor };
+      return {
+        kind: "snapshotRecords",
+        writes: reply.val.writes.map(writeFromWire),
+        cursor: reply.val.cursor,
+      };
     case "SnapshotChangesOk": {
       const { changes, position, executed } = reply.val;
-      return { kind: "snapshotChangesOk", changes: changes.map(changeFromWire), position, executed };
+      return {
+        kind: "snapshotChangesOk",
+        changes: changes.map(changeFromWire),
+        position,
+        executed,
+      };
     }
     case "Inspected":
       return { kind: "inspected", ...reply.val };
@@ -98,7 +122,8 @@ function acceptorReplyFromV1(reply: AcceptorWire): AcceptorReply {
 
 function recoverOkFromV1(reply: v1.RecoverOk): AcceptorReply {
   const { id, ballot, phase, acceptedBallot, value, deps, initPayload, initDeps } = reply;
-  if ((initPayload === null) !== (initDeps === null)) throw new MalformedError("half of what the owner chose");
+  if ((initPayload === null) !== (initDeps === null))
+    throw new MalformedError("half of what the owner chose");
   return {
     kind: "recoverOk",
     id,
@@ -121,14 +146,21 @@ export function replyToV1(reply: PeerReply): v1.Reply {
     case "syncOk":
       return { tag: "SyncOk", val: { state: reply } };
     case "instances": {
-      const instances = reply.instances.map(({ id, epoch, value, deps }) => ({ id, epoch, value: valueToWire(value), deps }));
+      const instances = reply.instances.map(({ id, epoch, value, deps }) => ({
+        id,
+        epoch,
+        value: valueToWire(value),
+        deps,
+      }));
       return { tag: "Instances", val: { instances } };
     }
     case "kvValue": {
       const leased = asLeased(reply);
       const noted = asNoted(reply);
       if (noted !== null) return { tag: "NotedKvValue", val: noted };
-      return leased === null ? { tag: "KvValue", val: reply } : { tag: "LeasedKvValue", val: leased };
+      return leased === null
+        ? { tag: "KvValue", val: reply }
+        : { tag: "LeasedKvValue", val: leased };
     }
     case "healthOk":
       return { tag: "HealthOk", val: reply };
@@ -145,10 +177,16 @@ export function replyToV1(reply: PeerReply): v1.Reply {
     case "closeNack":
       return { tag: "CloseNack", val: reply };
     case "snapshotRecords":
-      return { tag: "SnapshotRecords", val: { writes: reply.writes.map(writeToWire), cursor: reply.cursor } };
+      return {
+        tag: "SnapshotRecords",
+        val: { writes: reply.writes.map(writeToWire), cursor: reply.cursor },
+      };
     case "snapshotChangesOk": {
       const { changes, position, executed } = reply;
-      return { tag: "SnapshotChangesOk", val: { changes: changes.map(changeToWire), position, executed } };
+      return {
+        tag: "SnapshotChangesOk",
+        val: { changes: changes.map(changeToWire), position, executed },
+      };
     }
     case "inspected":
       return { tag: "Inspected", val: reply };
@@ -169,12 +207,18 @@ function acceptorReplyToV1(reply: AcceptorReply): AcceptorWire {
       const { id, ballot, phase, acceptedBallot, deps, initDeps } = reply;
       const value = reply.value === null ? null : valueToWire(reply.value);
       const initPayload = reply.initPayload === null ? null : payloadToWire(reply.initPayload);
-      return { tag: "RecoverOk", val: { id, ballot, phase, acceptedBallot, value, deps, initPayload, initDeps } };
+      return {
+        tag: "RecoverOk",
+        val: { id, ballot, phase, acceptedBallot, value, deps, initPayload, initDeps },
+      };
     }
     case "validateOk":
       return { tag: "ValidateOk", val: reply };
     case "committed":
-      return { tag: "Committed", val: { id: reply.id, value: valueToWire(reply.value), deps: reply.deps } };
+      return {
+        tag: "Committed",
+        val: { id: reply.id, value: valueToWire(reply.value), deps: reply.deps },
+      };
     case "settled":
       return { tag: "SettledInstance", val: reply };
     case "nack":

@@ -1,4 +1,7 @@
-/** Maps requests of version 1 to the latest types, and back. Where both have the same fields, the compiler checks it. */
+/**
+ * Maps requests of version 1 to the latest types, and back. Where both have the same fields, the
+ * compiler checks it.
+ */
 import { unreachable } from "../assert.ts";
 import { MalformedError } from "../errors.ts";
 import { SLOT_MAX } from "../ids.ts";
@@ -93,7 +96,8 @@ function controlFromV1(request: Exclude<v1.Request, { tag: DataTag }>): PeerRequ
       if (!after.startsWith(INSPECT)) return { kind: "snapshotChanges", after };
       const bytes = Buffer.from(after.slice(INSPECT.length), "base64");
       // Buffer skips what is not base64, and a message must have only one encoding.
-      if (INSPECT + bytes.toString("base64") !== after) throw new MalformedError("an Inspect request is not in base64");
+      if (INSPECT + bytes.toString("base64") !== after)
+        throw new MalformedError("an Inspect request is not in base64");
       return { kind: "inspect", ...decodeWith(v1.readInspect, bytes) };
     }
     default:
@@ -180,7 +184,12 @@ function controlToV1(request: Exclude<PeerRequest, { kind: DataKind }>): v1.Requ
     case "closeAccept":
       return { tag: "CloseAccept", val: request };
     case "inspect":
-      return { tag: "SnapshotChanges", val: { after: INSPECT + Buffer.from(encodeWith(v1.writeInspect, request)).toString("base64") } };
+      return {
+        tag: "SnapshotChanges",
+        val: {
+          after: INSPECT + Buffer.from(encodeWith(v1.writeInspect, request)).toString("base64"),
+        },
+      };
     case "snapshotPage":
       return { tag: "SnapshotPage", val: request };
     case "snapshotChanges":

@@ -1,4 +1,7 @@
-/** Maps replicated records and changes of version 1 to the latest types, and back. Stored records of format 1 have the same form. */
+/**
+ * Maps replicated records and changes of version 1 to the latest types, and back. Stored records of
+ * format 1 have the same form.
+ */
 import { assert, InvariantViolation, unreachable } from "../assert.ts";
 import { bucketName } from "../conflict.ts";
 import { MalformedError } from "../errors.ts";
@@ -6,12 +9,18 @@ import type { Change, Key, KeyState, LeaseId, LeaseState, Write } from "../types
 import type * as v1 from "./generated/v1.ts";
 import { isBucket } from "./v1-values.ts";
 
-/** The state of a key that belongs to a lease, which older formats of the cluster do not have; null for any other key. */
+/**
+ * The state of a key that belongs to a lease, which older formats of the cluster do not have; null
+ * for any other key.
+ */
 export function asLeased({ value, version, lease }: KeyState): v1.LeasedKeyState | null {
   return value === null || lease === undefined ? null : { value, version, lease };
 }
 
-/** The state of a key with a `note` field, which cluster formats before 5 do not have. Null for any other key. */
+/**
+ * The state of a key with a `note` field, which cluster formats before 5 do not have. Null for any
+ * other key.
+ */
 export function asNoted({ value, version, note }: KeyState): v1.NotedKeyState | null {
   return note === undefined ? null : { value, version, note };
 }
@@ -56,13 +65,20 @@ export function writeToWire(write: Write): v1.StateWrite {
         : { tag: "LeasedValueWrite", val: { key, state: leased } };
     }
     case "lease":
-      if (isCounting(write.record)) return { tag: "CountingLeaseWrite", val: { lease: write.id as LeaseId, state: write.record } };
+      if (isCounting(write.record))
+        return {
+          tag: "CountingLeaseWrite",
+          val: { lease: write.id as LeaseId, state: write.record },
+        };
       return { tag: "LeaseWrite", val: { lease: write.id as LeaseId, state: write.record } };
     case "row":
       return { tag: "RowWrite", val: { key: write.id, row: write.record } };
     case "bucket": {
       const [hour, bucket] = write.id.split(".").map(Number) as [number, number];
-      assert(bucketName(hour, bucket) === write.id && isBucket(bucket), "encode: not the id of a bucket");
+      assert(
+        bucketName(hour, bucket) === write.id && isBucket(bucket),
+        "encode: not the id of a bucket",
+      );
       return { tag: "BucketWrite", val: { hour, bucket, closed: write.record !== null } };
     }
     default:

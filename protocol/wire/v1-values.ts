@@ -1,6 +1,7 @@
 /**
- * Maps payloads and values of version 1 to the latest types, and back. Stored records of format 1 have the same form. The compiler checks
- * that a payload has the same fields in both types. This file checks what the schema cannot say.
+ * Maps payloads and values of version 1 to the latest types, and back. Stored records of format 1
+ * have the same form. The compiler checks that a payload has the same fields in both types. This
+ * file checks what the schema cannot say.
  */
 import { assert } from "../assert.ts";
 import { MalformedError } from "../errors.ts";
@@ -15,7 +16,9 @@ export function valueFromWire(value: v1.Value): Value {
 }
 
 export function valueToWire(value: Value): v1.Value {
-  return value === "nop" ? { tag: "Nop", val: null } : { tag: "Payload", val: payloadToWire(value) };
+  return value === "nop"
+    ? { tag: "Nop", val: null }
+    : { tag: "Payload", val: payloadToWire(value) };
 }
 
 export function payloadFromWire(payload: v1.Payload): Payload {
@@ -30,7 +33,10 @@ export function payloadToWire(payload: Payload): v1.Payload {
   return payload;
 }
 
-/** The bytes that a short Commit hashes. The encoding is canonical, so equal payloads have equal bytes at every replica. */
+/**
+ * The bytes that a short Commit hashes. The encoding is canonical, so equal payloads have equal
+ * bytes at every replica.
+ */
 export function encodePayload(payload: Payload): Uint8Array {
   return cachedEncoding(payload) ?? encodeWith(v1.writePayload, payloadToWire(payload));
 }
@@ -38,7 +44,8 @@ export function encodePayload(payload: Payload): Uint8Array {
 function faultOf({ entries }: Payload): string | null {
   for (const entry of entries) {
     if (commandCount(entry) > fixedLimits.commandsMax) return "too many commands in one entry";
-    for (const command of entry.commands) if (command.kind === "closeBucket" && !isBucket(command.bucket)) return "bucket out of range";
+    for (const command of entry.commands)
+      if (command.kind === "closeBucket" && !isBucket(command.bucket)) return "bucket out of range";
   }
   return null;
 }

@@ -1,4 +1,7 @@
-/** Turns bytes of any known version into the latest messages, and back. A reply has the version of its request. */
+/**
+ * Turns bytes of any known version into the latest messages, and back. A reply has the version of
+ * its request.
+ */
 import { EpoxyError } from "../errors.ts";
 import type { ReplyEnvelope, RequestEnvelope } from "../messages.ts";
 import type { Codec } from "./codec.ts";
@@ -38,6 +41,8 @@ export function encodeReply(version: number, envelope: ReplyEnvelope): Uint8Arra
 function codecOf(version: number): Codec {
   const codec = codecs.get(version);
   if (codec === undefined)
-    throw new EpoxyError("unsupportedVersion", `version ${version} is not known here`, { versions: SUPPORTED_VERSIONS });
+    throw new EpoxyError("unsupportedVersion", `version ${version} is not known here`, {
+      versions: SUPPORTED_VERSIONS,
+    });
   return codec;
 }

@@ -15,7 +15,8 @@ export function parseFolder(flag, text = "") {
 }
 
 /**
- * An image's name must be in lower case, and an owner's on GitHub need not be. Without a host, the tools would choose Docker Hub.
+ * An image's name must be in lower case, and an owner's on GitHub need not be. Without a host, the
+ * tools would choose Docker Hub.
  *
  * @param {string | undefined} text
  */
@@ -24,7 +25,9 @@ export function parseRegistry(text = "") {
   const [host = "", ...path] = registry.split("/");
   const isHost = /^[a-z\d][a-z\d.-]*(:\d+)?$/.test(host) && /[.:]/.test(host);
   if (isHost && path.every((part) => /^[a-z\d][\w.-]*$/.test(part))) return registry;
-  throw new Error(`--registry needs a host and an optional path, such as registry.example.com/team, not "${text}".`);
+  throw new Error(
+    `--registry needs a host and an optional path, such as registry.example.com/team, not "${text}".`,
+  );
 }
 
 /**
@@ -43,5 +46,7 @@ export function parseUrl(flag, text = "") {
 export function parseArchitectures(text = process.arch.replace("x64", "amd64")) {
   const wanted = new Set(text.split(","));
   if ([...wanted].every((each) => architectures.includes(each))) return wanted;
-  throw new Error(`--arch must be ${architectures.join(", ")} or ${architectures.join(",")}, not "${text}".`);
+  throw new Error(
+    `--arch must be ${architectures.join(", ")} or ${architectures.join(",")}, not "${text}".`,
+  );
 }

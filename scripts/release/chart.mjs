@@ -19,8 +19,12 @@ export async function buildChart({ job, scratch, files, version, registry }, hel
   const copy = join(scratch, "chart");
   cpSync(join(root, "deploy/helm/epoxy"), copy, { recursive: true });
   const values = readFileSync(join(copy, "values.yaml"), "utf8");
-  if (!values.includes(imageValues("epoxy"))) throw new Error(`the chart's values.yaml lacks these lines:${imageValues("epoxy")}`);
-  writeFileSync(join(copy, "values.yaml"), values.replace(imageValues("epoxy"), imageValues(`${registry}/epoxy`)));
+  if (!values.includes(imageValues("epoxy")))
+    throw new Error(`the chart's values.yaml lacks these lines:${imageValues("epoxy")}`);
+  writeFileSync(
+    join(copy, "values.yaml"),
+    values.replace(imageValues("epoxy"), imageValues(`${registry}/epoxy`)),
+  );
   await run(job, [helm, "package", copy, "--destination", scratch]);
   // Helm's name for the file is that of the server's archive.
   renameSync(join(scratch, `epoxy-${version}.tgz`), files.chart);
@@ -34,13 +38,20 @@ export async function buildChart({ job, scratch, files, version, registry }, hel
  */
 export async function chartUpload({ job, files, version, registry }, helm) {
   if (!outputOf(helm, "show", "values", files.chart)?.includes(imageValues(`${registry}/epoxy`))) {
-    throw new Error(`the default image of ${files.chart} is not ${registry}/epoxy. Build and publish with the same --registry.`);
+    throw new Error(
+      `the default image of ${files.chart} is not ${registry}/epoxy. Build and publish with the same --registry.`,
+    );
   }
   const name = `${registry}/charts/epoxy:${version}`;
   const manifest = manifestOf(name);
   return {
     name,
-    found: manifest === null ? "nothing" : manifest.includes(await hashOf(files.chart)) ? "same" : "other",
+    found:
+      manifest === null
+        ? "nothing"
+        : manifest.includes(await hashOf(files.chart))
+          ? "same"
+          : "other",
     upload: () => run(job, [helm, "push", files.chart, `oci://${registry}/charts`]),
   };
 }

@@ -5,16 +5,19 @@ import { basename, join } from "node:path";
 import { architectures } from "./arguments.mjs";
 
 /**
- * @typedef {{ job: import("../setup/run.mjs").Job, files: ReturnType<typeof filesOf>, version: string, registry: string }} Common
- * @typedef {Common & { scratch: string, repository: string | undefined }} Build a release that is being built
+ * @typedef {{ job: import("../setup/run.mjs").Job, files: ReturnType<typeof filesOf>, version:
+ *   string, registry: string }} Common
+ * @typedef {Common & { scratch: string, repository: string | undefined }} Build a release that is
+ *   being built
  * @typedef {Common & { architectures: string[] }} Release one that is being published
  */
 
 /**
  * @typedef {object} Upload
  * @property {string} name
- * @property {"nothing" | "same" | "other"} found what the registry has under that name. A failed lookup counts as nothing, because a
- *   registry may deny access to a name that does not exist yet. The upload then reports a real failure.
+ * @property {"nothing" | "same" | "other"} found what the registry has under that name. A failed
+ *   lookup counts as nothing, because a registry may deny access to a name that does not exist yet.
+ *   The upload then reports a real failure.
  * @property {() => Promise<unknown>} upload
  */
 
@@ -29,7 +32,8 @@ export function filesOf(folder, version) {
     server: join(folder, `epoxy-${version}.tgz`),
     client: join(folder, `epoxy-client-${version}.tgz`),
     chart: join(folder, `epoxy-chart-${version}.tgz`),
-    image: (/** @type {string} */ architecture) => join(folder, `epoxy-image-${version}-${architecture}.tar`),
+    image: (/** @type {string} */ architecture) =>
+      join(folder, `epoxy-image-${version}-${architecture}.tar`),
     notes: join(folder, "NOTES.md"),
   };
 }
@@ -48,7 +52,9 @@ export async function hashOf(file, algorithm = "sha256", encoding = "hex") {
 /** @param {string} folder */
 export async function writeChecksums(folder) {
   const names = readdirSync(folder).sort();
-  const lines = await Promise.all(names.map(async (name) => `${await hashOf(join(folder, name))}  ${name}\n`));
+  const lines = await Promise.all(
+    names.map(async (name) => `${await hashOf(join(folder, name))}  ${name}\n`),
+  );
   writeFileSync(join(folder, CHECKSUMS), lines.join(""));
 }
 
@@ -58,9 +64,12 @@ export async function writeChecksums(folder) {
  */
 export async function readRelease(folder) {
   const list = join(folder, CHECKSUMS);
-  const lines = existsSync(list) ? [...readFileSync(list, "utf8").matchAll(/^([\da-f]{64}) {2}(.+)$/gm)] : [];
+  const lines = existsSync(list)
+    ? [...readFileSync(list, "utf8").matchAll(/^([\da-f]{64}) {2}(.+)$/gm)]
+    : [];
   const checksums = new Map(lines.map(([, checksum, name = ""]) => [name, checksum]));
-  const version = [...checksums.keys()].flatMap((name) => /^epoxy-([\d.]+)\.tgz$/.exec(name)?.[1] ?? [])[0] ?? "";
+  const version =
+    [...checksums.keys()].flatMap((name) => /^epoxy-([\d.]+)\.tgz$/.exec(name)?.[1] ?? [])[0] ?? "";
   const files = filesOf(folder, version);
   const isListed = (/** @type {string} */ file) => checksums.has(basename(file));
   const built = architectures.filter((architecture) => isListed(files.image(architecture)));
@@ -69,7 +78,8 @@ export async function readRelease(folder) {
   }
   for (const [name, checksum] of checksums) {
     const file = join(folder, name);
-    if (!existsSync(file) || (await hashOf(file)) !== checksum) throw new Error(`${file} is missing or corrupt. Copy or build it again.`);
+    if (!existsSync(file) || (await hashOf(file)) !== checksum)
+      throw new Error(`${file} is missing or corrupt. Copy or build it again.`);
   }
   return { version, files, architectures: built };
 }

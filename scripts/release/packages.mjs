@@ -35,7 +35,11 @@ async function packWithRepository(build, directory) {
   const copy = mkdtempSync(join(scratch, "package-"));
   await run(job, ["tar", "-xzf", archive, "-C", copy, "--strip-components=1"]);
   const manifest = JSON.parse(readFileSync(join(copy, "package.json"), "utf8"));
-  manifest.repository = { type: "git", url: `git+${repository.replace(/\.git$/, "")}.git`, directory };
+  manifest.repository = {
+    type: "git",
+    url: `git+${repository.replace(/\.git$/, "")}.git`,
+    directory,
+  };
   writeFileSync(join(copy, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
   return pack(build, copy);
 }
@@ -46,7 +50,15 @@ async function packWithRepository(build, directory) {
  */
 async function pack({ job, scratch }, source) {
   const folder = mkdtempSync(join(scratch, "packed-"));
-  await run(job, ["npm", "pack", source, "--ignore-scripts", "--loglevel=error", "--pack-destination", folder]);
+  await run(job, [
+    "npm",
+    "pack",
+    source,
+    "--ignore-scripts",
+    "--loglevel=error",
+    "--pack-destination",
+    folder,
+  ]);
   return join(folder, ...readdirSync(folder));
 }
 
@@ -59,11 +71,26 @@ async function pack({ job, scratch }, source) {
 export async function clientUpload({ job, files, version }, npmRegistry, withProvenance) {
   const name = `epoxy-client@${version}`;
   const flags = ["--registry", npmRegistry, "--loglevel=error"];
-  const published = outputOf("npm", "view", name, "dist.integrity", "--prefer-offline=false", ...flags);
+  const published = outputOf(
+    "npm",
+    "view",
+    name,
+    "dist.integrity",
+    "--prefer-offline=false",
+    ...flags,
+  );
   const built = `sha512-${await hashOf(files.client, "sha512", "base64")}`;
   return {
     name,
     found: published ? (published === built ? "same" : "other") : "nothing",
-    upload: () => run(job, ["npm", "publish", files.client, "--access=public", ...flags, ...(withProvenance ? ["--provenance"] : [])]),
+    upload: () =>
+      run(job, [
+        "npm",
+        "publish",
+        files.client,
+        "--access=public",
+        ...flags,
+        ...(withProvenance ? ["--provenance"] : []),
+      ]),
   };
 }

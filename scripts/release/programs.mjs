@@ -2,7 +2,8 @@ import { findHelm, onPath } from "../tools.mjs";
 import { findEngine } from "./image.mjs";
 
 /**
- * @param {readonly string[]} others the programs that must be on PATH, besides Helm and a container engine
+ * @param {readonly string[]} others the programs that must be on PATH, besides Helm and a container
+ *   engine
  * @throws {Error} that names every missing program
  */
 export function requirePrograms(others) {

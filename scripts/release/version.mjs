@@ -30,10 +30,14 @@ export const places = {
  */
 export function readVersion(root) {
   const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
-  const stale = readPlaces(root).filter(({ text, pattern }) => text.match(pattern)?.some((found) => found !== version));
+  const stale = readPlaces(root).filter(({ text, pattern }) =>
+    text.match(pattern)?.some((found) => found !== version),
+  );
   if (stale.length === 0) return version;
   const files = stale.map(({ file }) => file).join(", ");
-  throw new Error(`package.json has the version ${version}, but another one is in ${files}. Run: npm run set-version -- ${version}`);
+  throw new Error(
+    `package.json has the version ${version}, but another one is in ${files}. Run: npm run set-version -- ${version}`,
+  );
 }
 
 /**
@@ -41,8 +45,10 @@ export function readVersion(root) {
  * @param {string} version
  */
 export function writeVersion(root, version) {
-  if (!new RegExp(`^${NUMBER}$`).test(version)) throw new Error(`"${version}" is not a version. Give three numbers, such as 1.2.3.`);
-  for (const { file, text, pattern } of readPlaces(root)) writeFileSync(join(root, file), text.replaceAll(pattern, version));
+  if (!new RegExp(`^${NUMBER}$`).test(version))
+    throw new Error(`"${version}" is not a version. Give three numbers, such as 1.2.3.`);
+  for (const { file, text, pattern } of readPlaces(root))
+    writeFileSync(join(root, file), text.replaceAll(pattern, version));
 }
 
 /** @param {string} root */
@@ -50,7 +56,9 @@ function readPlaces(root) {
   return Object.entries(places).map(([file, pattern]) => {
     const text = readFileSync(join(root, file), "utf8");
     if (text.match(pattern) === null)
-      throw new Error(`${file} no longer names the version. Update the list in scripts/release/version.mjs.`);
+      throw new Error(
+        `${file} no longer names the version. Update the list in scripts/release/version.mjs.`,
+      );
     return { file, text, pattern };
   });
 }

@@ -1,4 +1,5 @@
-// Changes the user's cache. Several set-ups may run at once, so each works in a folder of its own and publishes a program by a rename.
+// Changes the user's cache. Several set-ups may run at once, so each works in a folder of its own
+// and publishes a program by a rename.
 import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { basename, join, relative } from "node:path";
 import { cacheBin, cacheFolder } from "../tools.mjs";
@@ -14,7 +15,9 @@ export function newFolder(name, cache = cacheFolder()) {
     mkdirSync(join(cache, "bin"), { recursive: true });
     return mkdtempSync(join(cache, `${name}-`));
   } catch (error) {
-    throw new Error(`cannot write to ${cache} (${messageOf(error)}): set XDG_CACHE_HOME to a writable folder`);
+    throw new Error(
+      `cannot write to ${cache} (${messageOf(error)}): set XDG_CACHE_HOME to a writable folder`,
+    );
   }
 }
 

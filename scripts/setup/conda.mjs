@@ -5,7 +5,10 @@ import { isRoot, onPath } from "../tools.mjs";
 import { newFolder, newSharedFolder, publishLink, withScratchFolder } from "./cache.mjs";
 import { run } from "./run.mjs";
 
-/** @typedef {{ manager: string, folder: string, scratch: string, packages: readonly string[] }} Installation */
+/**
+ * @typedef {{ manager: string, folder: string, scratch: string, packages: readonly string[] }}
+ *   Installation
+ */
 
 /** The fastest first. */
 export const condaManagers = ["micromamba", "mamba", "conda", "pixi"];
@@ -16,8 +19,8 @@ export function findCondaManager() {
 }
 
 /**
- * Installs all programs into one new environment in the cache, so that the channel's index is read once. The user's own environments,
- * channels and package cache are neither used nor changed.
+ * Installs all programs into one new environment in the cache, so that the channel's index is read
+ * once. The user's own environments, channels and package cache are neither used nor changed.
  *
  * @param {import("./run.mjs").Job} job
  * @param {string} manager
@@ -33,7 +36,9 @@ export async function installFromConda(job, manager, programs) {
     files.map((file) => ({ path: join(prefixIn(folder), "bin", file), versionArgument })),
   );
   try {
-    await withScratchFolder((scratch) => (manager === "pixi" ? withPixi : withConda)(job, { manager, folder, scratch, packages }));
+    await withScratchFolder((scratch) =>
+      (manager === "pixi" ? withPixi : withConda)(job, { manager, folder, scratch, packages }),
+    );
     if (isShared) await run(job, ["chmod", "-R", "a+rX", folder]);
     for (const { path, versionArgument } of installed) await run(job, [path, versionArgument]);
   } catch (error) {
@@ -59,12 +64,26 @@ function prefixIn(folder) {
  */
 function withPixi(job, { folder, scratch, packages }) {
   const env = { PIXI_HOME: folder, PIXI_CACHE_DIR: scratch };
-  return run(job, ["pixi", "global", "install", "--channel", "conda-forge", "--environment", "epoxy", ...packages], env);
+  return run(
+    job,
+    [
+      "pixi",
+      "global",
+      "install",
+      "--channel",
+      "conda-forge",
+      "--environment",
+      "epoxy",
+      ...packages,
+    ],
+    env,
+  );
 }
 
 /**
- * Installs into an empty environment, which is any folder with conda-meta/history. With `create`, mamba would add the environment
- * to the user's list in ~/.conda, and it has no setting against that.
+ * Installs into an empty environment, which is any folder with conda-meta/history. With `create`,
+ * mamba would add the environment to the user's list in ~/.conda, and it has no setting against
+ * that.
  *
  * @param {import("./run.mjs").Job} job
  * @param {Installation} installation
@@ -73,10 +92,25 @@ function withConda(job, { manager, folder, scratch, packages }) {
   const prefix = prefixIn(folder);
   mkdirSync(join(prefix, "conda-meta"), { recursive: true });
   writeFileSync(join(prefix, "conda-meta", "history"), "");
-  const env = { CONDA_PKGS_DIRS: join(scratch, "pkgs"), CONDA_REGISTER_ENVS: "false", MAMBA_ROOT_PREFIX: scratch };
+  const env = {
+    CONDA_PKGS_DIRS: join(scratch, "pkgs"),
+    CONDA_REGISTER_ENVS: "false",
+    MAMBA_ROOT_PREFIX: scratch,
+  };
   return run(
     job,
-    [manager, "install", "--yes", "--quiet", "--prefix", prefix, "--override-channels", "-c", "conda-forge", ...packages],
+    [
+      manager,
+      "install",
+      "--yes",
+      "--quiet",
+      "--prefix",
+      prefix,
+      "--override-channels",
+      "-c",
+      "conda-forge",
+      ...packages,
+    ],
     env,
   );
 }

@@ -28,7 +28,10 @@ export function installFromDownload(job, { url, folder: inArchive, sha256 }, fil
     const hash = createHash("sha256");
     await pipeline(createReadStream(file), hash);
     const actual = hash.digest("hex");
-    if (actual !== expected) throw new Error(`${url} has the SHA-256 ${actual}, but the release has ${expected ?? "none"}`);
+    if (actual !== expected)
+      throw new Error(
+        `${url} has the SHA-256 ${actual}, but the release has ${expected ?? "none"}`,
+      );
     await run(job, ["tar", "-xzf", file, "--no-same-owner", "-C", folder, ...members]);
     // The binary may need libraries that this system lacks.
     for (const member of members) await run(job, [join(folder, member), "--version"]);
@@ -45,11 +48,21 @@ export function installFromDownload(job, { url, folder: inArchive, sha256 }, fil
  */
 async function download(job, url, file) {
   if (onPath("curl") !== null) {
-    const limits = ["--connect-timeout", `${connectSeconds}`, "--speed-limit", "1000", "--speed-time", "30"];
+    const limits = [
+      "--connect-timeout",
+      `${connectSeconds}`,
+      "--speed-limit",
+      "1000",
+      "--speed-time",
+      "30",
+    ];
     await run(job, ["curl", "-fsSL", ...limits, "-o", file, url]);
     return;
   }
-  const response = await fetch(url, { signal: AbortSignal.any([job.signal, AbortSignal.timeout(downloadMs)]) });
-  if (!response.ok || response.body === null) throw new Error(`${url} responded with ${response.status}`);
+  const response = await fetch(url, {
+    signal: AbortSignal.any([job.signal, AbortSignal.timeout(downloadMs)]),
+  });
+  if (!response.ok || response.body === null)
+    throw new Error(`${url} responded with ${response.status}`);
   await pipeline(response.body, createWriteStream(file));
 }

@@ -1,4 +1,5 @@
-// Tries the sources of the programs in order: PATH, the cache, the official download, conda-forge, and PyPI, the system's package manager or Go.
+// Tries the sources of the programs in order: PATH, the cache, the official download, conda-forge,
+// and PyPI, the system's package manager or Go.
 import { onPath } from "../tools.mjs";
 import { condaManagers, findCondaManager, installFromConda } from "./conda.mjs";
 import { installFromDownload } from "./download.mjs";
@@ -26,12 +27,14 @@ export async function installPrograms(job, programs) {
   /** @type {Search[]} */
   const searches = programs.map((program) => ({ program, path: null, failures: new Set() }));
   // A copy that the user chose is never replaced by another one.
-  const missing = () => searches.filter(({ program, path }) => path === null && chosenCopy(program) === null);
+  const missing = () =>
+    searches.filter(({ program, path }) => path === null && chosenCopy(program) === null);
   await Promise.all(searches.map((search) => lookUp(job, search)));
   await Promise.all(missing().map((search) => fromDownload(job, search)));
   const onConda = missing().filter(({ program }) => program.conda !== undefined);
   const apart = onConda.filter(({ program }) => program.cache !== undefined);
-  for (const group of [onConda.filter((search) => !apart.includes(search)), apart]) await fromConda(job, group);
+  for (const group of [onConda.filter((search) => !apart.includes(search)), apart])
+    await fromConda(job, group);
   // One after the other, because a package manager holds a lock.
   for (const search of missing()) await fromSystem(job, search);
   return searches;
@@ -79,7 +82,10 @@ async function lookUp(job, search) {
 async function attempt(job, searches, source, install) {
   job.signal.throwIfAborted();
   try {
-    await job.progress.during(`${searches.map(({ program }) => program.title).join(" and ")} (${source})`, install);
+    await job.progress.during(
+      `${searches.map(({ program }) => program.title).join(" and ")} (${source})`,
+      install,
+    );
     await Promise.all(searches.map((search) => lookUp(job, search)));
   } catch (error) {
     for (const { failures } of searches) failures.add(`${source}: ${messageOf(error)}`);
@@ -92,7 +98,8 @@ async function attempt(job, searches, source, install) {
  */
 async function fromDownload(job, search) {
   const { archive, files } = search.program;
-  if (archive !== null) await attempt(job, [search], "download", () => installFromDownload(job, archive, files));
+  if (archive !== null)
+    await attempt(job, [search], "download", () => installFromDownload(job, archive, files));
 }
 
 /**
@@ -102,13 +109,21 @@ async function fromDownload(job, search) {
 async function fromConda(job, searches) {
   const manager = findCondaManager();
   if (manager === null) {
-    for (const { failures } of searches) failures.add(`conda-forge: none of ${condaManagers.join(", ")} is on PATH`);
+    for (const { failures } of searches)
+      failures.add(`conda-forge: none of ${condaManagers.join(", ")} is on PATH`);
     return;
   }
   const programs = searches.map(({ program }) => program);
-  if (programs.length > 0) await attempt(job, searches, "conda-forge", async () => void (await installFromConda(job, manager, programs)));
+  if (programs.length > 0)
+    await attempt(
+      job,
+      searches,
+      "conda-forge",
+      async () => void (await installFromConda(job, manager, programs)),
+    );
   // The channel may have only some of them for this platform.
-  if (programs.length > 1) for (const search of searches) if (search.path === null) await fromConda(job, [search]);
+  if (programs.length > 1)
+    for (const search of searches) if (search.path === null) await fromConda(job, [search]);
 }
 
 /**
@@ -117,10 +132,14 @@ async function fromConda(job, searches) {
  */
 async function fromSystem(job, search) {
   const { title, pypi, brew, apt, go } = search.program;
-  if (pypi !== undefined) await attempt(job, [search], "PyPI", () => installFromPyPi(job, search.program));
+  if (pypi !== undefined)
+    await attempt(job, [search], "PyPI", () => installFromPyPi(job, search.program));
   else if (brew !== undefined && process.platform === "darwin" && onPath("brew") !== null)
     await attempt(job, [search], "brew", () => installWithBrew(job, brew));
-  else if (apt === "postgresql") await attempt(job, [search], "apt-get", () => installPostgresWithApt(job));
-  else if (apt !== undefined) await attempt(job, [search], "apt-get", () => installWithApt(job, [apt]));
-  if (search.path === null && go !== undefined) await attempt(job, [search], "Go", () => buildWithGo(job, title, go));
+  else if (apt === "postgresql")
+    await attempt(job, [search], "apt-get", () => installPostgresWithApt(job));
+  else if (apt !== undefined)
+    await attempt(job, [search], "apt-get", () => installWithApt(job, [apt]));
+  if (search.path === null && go !== undefined)
+    await attempt(job, [search], "Go", () => buildWithGo(job, title, go));
 }

@@ -1,10 +1,14 @@
-// Lets one set-up at a time change a checkout, because two runs of `npm ci` delete each other's files.
+// Lets one set-up at a time change a checkout, because two runs of `npm ci` delete each other's
+// files.
 import { readlinkSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { root } from "./run.mjs";
 
-/** A symbolic link whose target is the holder's process id, so that it is created with its content in one step. */
+/**
+ * A symbolic link whose target is the holder's process id, so that it is created with its content
+ * in one step.
+ */
 const lock = join(root, ".setup.lock");
 const pollMs = 250;
 

@@ -33,7 +33,8 @@ import {
  *
  * @typedef {object} Program
  * @property {string} title its name in messages
- * @property {readonly string[]} files its name in the cache and in a conda environment, and the tools that come with it
+ * @property {readonly string[]} files its name in the cache and in a conda environment, and the
+ *   tools that come with it
  * @property {string} wanted the versions that work
  * @property {string} how how a user installs it
  * @property {() => readonly string[]} candidates the copies that are installed
@@ -45,14 +46,18 @@ import {
  * @property {string} [brew] its Homebrew formula
  * @property {string} [apt] its Debian package
  * @property {string} [go] its Go package
- * @property {() => string} [cache] the folder that it is installed in, for a program that root runs as another user
+ * @property {() => string} [cache] the folder that it is installed in, for a program that root runs
+ *   as another user
  * @property {string} [variable] the environment variable with which a user chooses a copy
  */
 
 const platform = `${process.platform}_${process.arch}`;
 
 const valkeyVersion = "9.0.7";
-/** Valkey publishes binaries for Linux only. Those for Ubuntu 22.04 also run on other distributions with glibc 2.35 and OpenSSL 3. */
+/**
+ * Valkey publishes binaries for Linux only. Those for Ubuntu 22.04 also run on other distributions
+ * with glibc 2.35 and OpenSSL 3.
+ */
 const valkeyBuild = { linux_x64: "jammy-x86_64", linux_arm64: "jammy-arm64" }[platform];
 
 /** @type {Program} */
@@ -76,7 +81,10 @@ export const redis = {
   apt: "redis-server",
 };
 
-/** The major version that the set-up installs. A data directory opens only with the version that created it. */
+/**
+ * The major version that the set-up installs. A data directory opens only with the version that
+ * created it.
+ */
 export const postgresMajor = 18;
 
 /**
@@ -120,7 +128,8 @@ export const pgBouncer = {
 };
 
 /**
- * Only tests need it. With its built-in Raft, it needs no etcd. A cached copy without py-consul is replaced.
+ * Only tests need it. With its built-in Raft, it needs no etcd. A cached copy without py-consul is
+ * replaced.
  *
  * @type {Program}
  */
@@ -129,7 +138,8 @@ export const patroni = {
   files: ["patroni"],
   wanted: "4",
   how: "The set-up installs it from PyPI, with python3 and its module venv (python3-venv on Debian).",
-  candidates: () => [findPyConsul() === null ? null : findPatroni()].filter((path) => path !== null),
+  candidates: () =>
+    [findPyConsul() === null ? null : findPatroni()].filter((path) => path !== null),
   isSupported: () => true,
   archive: null,
   pypi: ["patroni[raft,consul,psycopg3]==4.1.5", "py-consul==1.8.0"],
@@ -222,10 +232,22 @@ export const actionlint = {
 const temporalVersion = "1.5.1";
 /** The SHA-256 of each archive is that of the release's checksums.txt. */
 const temporalBuild = {
-  darwin_x64: { name: "darwin_amd64", sha256: "bbb73e2a31135abe50a1f1cdb35030c42961df618e8ce9c60ae89f201540c5d9" },
-  darwin_arm64: { name: "darwin_arm64", sha256: "cca01b7ea35ad56e2a328d9ae596bf716bd22313ef63c7a761c88354457c2415" },
-  linux_x64: { name: "linux_amd64", sha256: "ddc95e08b0b076efd4ea9733a3f488eb7d2be875f8834e616cd2a37358b4852d" },
-  linux_arm64: { name: "linux_arm64", sha256: "bd1b0db9f18b051026de8bf6cc1505f2510f14bbb7a8b9a4a91fff46c77454f5" },
+  darwin_x64: {
+    name: "darwin_amd64",
+    sha256: "bbb73e2a31135abe50a1f1cdb35030c42961df618e8ce9c60ae89f201540c5d9",
+  },
+  darwin_arm64: {
+    name: "darwin_arm64",
+    sha256: "cca01b7ea35ad56e2a328d9ae596bf716bd22313ef63c7a761c88354457c2415",
+  },
+  linux_x64: {
+    name: "linux_amd64",
+    sha256: "ddc95e08b0b076efd4ea9733a3f488eb7d2be875f8834e616cd2a37358b4852d",
+  },
+  linux_arm64: {
+    name: "linux_arm64",
+    sha256: "bd1b0db9f18b051026de8bf6cc1505f2510f14bbb7a8b9a4a91fff46c77454f5",
+  },
 }[platform];
 
 /**

@@ -2,14 +2,16 @@
 
 /**
  * @typedef {object} Progress
- * @property {<T>(what: string, work: () => Promise<T>) => Promise<T>} during shows `what` while the work runs
- * @property {(text: string) => void} announce prints a line that stays, before a slow or system-wide step
+ * @property {<T>(what: string, work: () => Promise<T>) => Promise<T>} during shows `what` while the
+ *   work runs
+ * @property {(text: string) => void} announce prints a line that stays, before a slow or
+ *   system-wide step
  * @property {() => void} end
  */
 
 /**
- * On a terminal, one line names the steps in flight and is erased at the end. Elsewhere, one line is printed when the first step begins.
- * Nothing is printed if there is nothing to do.
+ * On a terminal, one line names the steps in flight and is erased at the end. Elsewhere, one line
+ * is printed when the first step begins. Nothing is printed if there is nothing to do.
  *
  * @param {Pick<NodeJS.WriteStream, "write" | "isTTY" | "columns">} stream
  * @returns {Progress}
@@ -26,12 +28,14 @@ export function createProgress(stream) {
   const draw = () => {
     const line = `Setting up (${Math.round((Date.now() - startMs) / 1000)} s): ${steps.join(", ")}`;
     // A line that wraps could not be erased.
-    if (isTerminal && steps.length > 0) stream.write(`\r\x1b[K${line.slice(0, (stream.columns || 80) - 1)}`);
+    if (isTerminal && steps.length > 0)
+      stream.write(`\r\x1b[K${line.slice(0, (stream.columns || 80) - 1)}`);
   };
   return {
     async during(what, work) {
       if (!hasBegun && isTerminal) timer = setInterval(draw, 1_000).unref();
-      if (!hasBegun && !isTerminal) stream.write("Setting up Epoxy. The first time takes about a minute.\n");
+      if (!hasBegun && !isTerminal)
+        stream.write("Setting up Epoxy. The first time takes about a minute.\n");
       hasBegun = true;
       steps.push(what);
       draw();

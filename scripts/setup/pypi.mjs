@@ -11,13 +11,25 @@ import { run } from "./run.mjs";
  */
 export async function installFromPyPi(job, { files, pypi = [], cache: cacheOf = cacheFolder }) {
   const python = findPython();
-  if (python === null) throw new Error(`there is no python3 with the module venv${isRoot() ? " that the user nobody can run" : ""}`);
+  if (python === null)
+    throw new Error(
+      `there is no python3 with the module venv${isRoot() ? " that the user nobody can run" : ""}`,
+    );
   const cache = cacheOf();
   const folder = (isRoot() ? newSharedFolder : newFolder)("pypi", cache);
   const installed = files.map((file) => join(folder, "bin", file));
   try {
     await run(job, [python, "-m", "venv", folder]);
-    await run(job, [join(folder, "bin", "python"), "-m", "pip", "install", "--quiet", "--no-input", "--no-cache-dir", ...pypi]);
+    await run(job, [
+      join(folder, "bin", "python"),
+      "-m",
+      "pip",
+      "install",
+      "--quiet",
+      "--no-input",
+      "--no-cache-dir",
+      ...pypi,
+    ]);
     if (isRoot()) await run(job, ["chmod", "-R", "a+rX", folder]);
     for (const path of installed) await run(job, [path, "--version"]);
   } catch (error) {
@@ -27,11 +39,20 @@ export async function installFromPyPi(job, { files, pypi = [], cache: cacheOf = 
   for (const path of installed) publishLink(path, cache);
 }
 
-/** A virtual environment links to its Python. One in root's home, as pyenv installs it, is of no use to the user nobody. */
+/**
+ * A virtual environment links to its Python. One in root's home, as pyenv installs it, is of no use
+ * to the user nobody.
+ */
 function findPython() {
-  const candidates = [onPath("python3"), onPath("python3", "/usr/bin")].filter((path) => path !== null);
+  const candidates = [onPath("python3"), onPath("python3", "/usr/bin")].filter(
+    (path) => path !== null,
+  );
   const isUsable = (/** @type {string} */ python) => {
-    const real = outputOf(python, "-c", "import ensurepip, os, sys, venv; print(os.path.realpath(sys.executable))");
+    const real = outputOf(
+      python,
+      "-c",
+      "import ensurepip, os, sys, venv; print(os.path.realpath(sys.executable))",
+    );
     return real !== null && isReachable(dirname(real));
   };
   return candidates.find(isUsable) ?? null;

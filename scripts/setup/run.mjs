@@ -11,7 +11,10 @@ import { fileURLToPath } from "node:url";
  */
 
 export const root = fileURLToPath(new URL("../..", import.meta.url));
-/** npm and Go print the reason of a failure first, and apt and conda print it last, so both ends of the output are kept. */
+/**
+ * npm and Go print the reason of a failure first, and apt and conda print it last, so both ends of
+ * the output are kept.
+ */
 const keptChars = 800;
 
 /**
@@ -26,14 +29,19 @@ const keptChars = 800;
 export function run({ signal }, [program, ...args], env = {}) {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
-    const child = spawn(program, args, { cwd: root, env: { ...process.env, ...env }, stdio: ["ignore", "pipe", "pipe"] });
+    const child = spawn(program, args, {
+      cwd: root,
+      env: { ...process.env, ...env },
+      stdio: ["ignore", "pipe", "pipe"],
+    });
     const stop = () => child.kill();
     signal.addEventListener("abort", stop);
     let output = "";
     for (const stream of [child.stdout, child.stderr]) {
       stream.setEncoding("utf8").on("data", (chunk) => {
         output += chunk;
-        if (output.length > 2 * keptChars) output = `${output.slice(0, keptChars)}\n…\n${output.slice(-keptChars)}`;
+        if (output.length > 2 * keptChars)
+          output = `${output.slice(0, keptChars)}\n…\n${output.slice(-keptChars)}`;
       });
     }
     child.once("error", reject);

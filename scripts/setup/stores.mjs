@@ -1,10 +1,12 @@
-// Decides from a command line which databases the set-up must provide. The command itself checks its options later.
+// Decides from a command line which databases the set-up must provide. The command itself checks
+// its options later.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 
 /**
- * The stores of `epoxy dev`: those that the folder in `--data` remembers, else those in `--store`, else Redis.
+ * The stores of `epoxy dev`: those that the folder in `--data` remembers, else those in `--store`,
+ * else Redis.
  *
  * @param {readonly string[]} args
  * @returns {string[]}
@@ -17,17 +19,24 @@ export function storesOfDev(args) {
 }
 
 /**
- * The stores of a campaign or a benchmark: Redis, and PostgreSQL if `--store` selects it or a mix of both.
+ * The stores of a campaign or a benchmark: Redis, and PostgreSQL if `--store` selects it or a mix
+ * of both.
  *
  * @param {readonly string[]} args
  */
 export function storesOfProgram(args) {
-  return /postgres|mixed|both/.test(optionsIn(args).store ?? "") ? ["redis", "postgres"] : ["redis"];
+  return /postgres|mixed|both/.test(optionsIn(args).store ?? "")
+    ? ["redis", "postgres"]
+    : ["redis"];
 }
 
 /** @param {readonly string[]} args */
 function optionsIn(args) {
-  const { values } = parseArgs({ args: [...args], options: { store: { type: "string" }, data: { type: "string" } }, strict: false });
+  const { values } = parseArgs({
+    args: [...args],
+    options: { store: { type: "string" }, data: { type: "string" } },
+    strict: false,
+  });
   /** @param {unknown} value */
   const text = (value) => (typeof value === "string" ? value : undefined);
   return { store: text(values.store), data: text(values.data) };

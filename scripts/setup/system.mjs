@@ -1,4 +1,5 @@
-// Installs programs with the system's package manager. This is the only step that changes anything outside the checkout and the cache.
+// Installs programs with the system's package manager. This is the only step that changes anything
+// outside the checkout and the cache.
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isRoot, onPath, outputOf, postgresMajorMin } from "../tools.mjs";
@@ -18,7 +19,8 @@ export async function installWithBrew(job, formula) {
 }
 
 /**
- * Installs Debian packages, and turns off the services that they start, which would otherwise start again with the machine.
+ * Installs Debian packages, and turns off the services that they start, which would otherwise start
+ * again with the machine.
  *
  * @param {import("./run.mjs").Job} job
  * @param {readonly string[]} packages
@@ -31,7 +33,8 @@ export async function installWithApt(job, packages) {
 }
 
 /**
- * Installs the distribution's version of PostgreSQL without the cluster that its package would create and start on port 5432.
+ * Installs the distribution's version of PostgreSQL without the cluster that its package would
+ * create and start on port 5432.
  *
  * @param {import("./run.mjs").Job} job
  */
@@ -40,13 +43,23 @@ export async function installPostgresWithApt(job) {
   job.progress.announce("Installing PostgreSQL system-wide with apt-get, without a system cluster");
   await run(job, [...asRoot, "apt-get", "update"]);
   // The package `postgresql` itself may offer to upgrade the machine's existing clusters.
-  const major = /postgresql-(\d+)/.exec(await run(job, ["apt-cache", "depends", "postgresql"]))?.[1];
+  const major = /postgresql-(\d+)/.exec(
+    await run(job, ["apt-cache", "depends", "postgresql"]),
+  )?.[1];
   if (major === undefined || Number(major) < postgresMajorMin)
     throw new Error(`it has ${major ? `only version ${major}` : "no PostgreSQL"}`);
   try {
     await withScratchFolder((scratch) => {
       writeFileSync(join(scratch, "setting"), "create_main_cluster = false\n");
-      return run(job, [...asRoot, "install", "-D", "-m", "644", join(scratch, "setting"), noClusterFile]);
+      return run(job, [
+        ...asRoot,
+        "install",
+        "-D",
+        "-m",
+        "644",
+        join(scratch, "setting"),
+        noClusterFile,
+      ]);
     });
     await aptInstall(job, [`postgresql-${major}`], []);
   } finally {
@@ -63,7 +76,8 @@ async function aptInstall(job, packages, services) {
   const asRoot = rootPrefix();
   const newServices = services.filter((name) => outputOf("systemctl", "cat", name) === null);
   await run(job, [...asRoot, "apt-get", "install", "-y", "--no-install-recommends", ...packages]);
-  if (existsSync("/run/systemd/system")) for (const name of newServices) outputOf(...asRoot, "systemctl", "disable", "--now", name);
+  if (existsSync("/run/systemd/system"))
+    for (const name of newServices) outputOf(...asRoot, "systemctl", "disable", "--now", name);
 }
 
 /**
@@ -74,6 +88,9 @@ async function aptInstall(job, packages, services) {
 function rootPrefix() {
   if (onPath("apt-get") === null) throw new Error("apt-get is not on PATH");
   // With -n, sudo fails instead of prompting for a password.
-  if (!isRoot() && outputOf("sudo", "-n", "true") === null) throw new Error("it needs root, or sudo without a password");
-  return isRoot() ? ["env", "DEBIAN_FRONTEND=noninteractive"] : ["sudo", "-n", "env", "DEBIAN_FRONTEND=noninteractive"];
+  if (!isRoot() && outputOf("sudo", "-n", "true") === null)
+    throw new Error("it needs root, or sudo without a password");
+  return isRoot()
+    ? ["env", "DEBIAN_FRONTEND=noninteractive"]
+    : ["sudo", "-n", "env", "DEBIAN_FRONTEND=noninteractive"];
 }

@@ -2,7 +2,10 @@
 import { findChromium, findProxies, onPath } from "../tools.mjs";
 import { installWithApt } from "./system.mjs";
 
-/** The Debian packages of the tools that are missing. apache2-bin has only the program, and starts no service. */
+/**
+ * The Debian packages of the tools that are missing. apache2-bin has only the program, and starts
+ * no service.
+ */
 function missingTestTools() {
   const { nginx, apache } = findProxies();
   const found = {

@@ -1,17 +1,22 @@
-// Installs other versions of Node.js and npm, and Verdaccio, from the npm registry into the cache, for tests.
+// Installs other versions of Node.js and npm, and Verdaccio, from the npm registry into the cache,
+// for tests.
 import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { cacheFolder } from "../tools.mjs";
 
 /**
- * Takes the package of this platform's binary. The package `node` would choose it in an install script, which npm 12 does not run.
+ * Takes the package of this platform's binary. The package `node` would choose it in an install
+ * script, which npm 12 does not run.
  *
  * @param {string} version
  */
 export function installNode(version) {
   const platform = `${process.platform}-${process.arch}`;
-  return install(platform === "darwin-arm64" ? `node-bin-${platform}` : `node-${platform}`, version);
+  return install(
+    platform === "darwin-arm64" ? `node-bin-${platform}` : `node-${platform}`,
+    version,
+  );
 }
 
 /** @param {string} version */

@@ -1,5 +1,6 @@
-// Compiles the test files of one process ahead of time. tsx would resolve each module again in every process, on a second thread, and it
-// names every closure at run time, which slows down the simulated clusters.
+// Compiles the test files of one process ahead of time. tsx would resolve each module again in
+// every process, on a second thread, and it names every closure at run time, which slows down the
+// simulated clusters.
 import { readFile } from "node:fs/promises";
 import { dirname, extname } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -7,7 +8,10 @@ import { build, transform } from "esbuild";
 import { root } from "../setup/run.mjs";
 import { pathOf } from "./plan.mjs";
 
-/** @type {import("esbuild").Plugin} A module finds its assets by `import.meta`, so that must keep naming the source file. */
+/**
+ * @type {import("esbuild").Plugin} A module finds its assets by `import.meta`, so that must keep
+ *   naming the source file.
+ */
 const sourceLocations = {
   name: "source locations",
   setup({ onLoad }) {
@@ -21,21 +25,30 @@ const sourceLocations = {
         "import.meta.filename": JSON.stringify(path),
       };
       const loader = extname(path) === ".ts" ? "ts" : "js";
-      return { contents: (await transform(text, { define, loader, sourcefile: path, sourcemap: "inline" })).code };
+      return {
+        contents: (await transform(text, { define, loader, sourcefile: path, sourcemap: "inline" }))
+          .code,
+      };
     });
   },
 };
 
-/** @type {import("esbuild").Plugin} Packages load from node_modules, except typebox, which consists of hundreds of modules. */
+/**
+ * @type {import("esbuild").Plugin} Packages load from node_modules, except typebox, which consists
+ *   of hundreds of modules.
+ */
 const installedPackages = {
   name: "installed packages",
   setup({ onResolve }) {
-    onResolve({ filter: /^[^./]/ }, ({ path }) => (path.startsWith("typebox") ? null : { path, external: true }));
+    onResolve({ filter: /^[^./]/ }, ({ path }) =>
+      path.startsWith("typebox") ? null : { path, external: true },
+    );
   },
 };
 
 /**
- * Gives each test file a `test` that does not declare the omitted cases. Node 20 has no `--test-skip-pattern`.
+ * Gives each test file a `test` that does not declare the omitted cases. Node 20 has no
+ * `--test-skip-pattern`.
  *
  * @param {readonly string[]} files
  * @param {import("./plan.mjs").Cases} omitted
@@ -47,8 +60,10 @@ function withoutCases(files, omitted) {
     name: "without cases",
     setup({ onResolve, onLoad }) {
       onResolve({ filter: /^node:test$/, namespace: "file" }, ({ importer }) => {
-        // A case that a helper declares can be attributed to a file only if the process has no other.
-        const path = files.length === 1 ? files[0] : files.find((file) => pathOf(file) === importer);
+        // A case that a helper declares can be attributed to a file only if the process has no
+        // other.
+        const path =
+          files.length === 1 ? files[0] : files.find((file) => pathOf(file) === importer);
         return path !== undefined && path in omitted ? { path, namespace } : null;
       });
       onLoad({ filter: /^/, namespace }, ({ path }) => ({
@@ -68,7 +83,10 @@ function withoutCases(files, omitted) {
  */
 export async function bundleTests(files, outfile, omitted) {
   await build({
-    stdin: { contents: files.map((file) => `import ${JSON.stringify(pathOf(file))};`).join("\n"), resolveDir: root },
+    stdin: {
+      contents: files.map((file) => `import ${JSON.stringify(pathOf(file))};`).join("\n"),
+      resolveDir: root,
+    },
     plugins: [sourceLocations, withoutCases(files, omitted), installedPackages],
     outfile,
     bundle: true,

@@ -1,7 +1,8 @@
 // A reporter for `node --test` that writes one `Report` as JSON.
 
 /**
- * @typedef {{ name: string, reason: string }} Skip a test or a suite that was skipped, or is marked as unfinished
+ * @typedef {{ name: string, reason: string }} Skip a test or a suite that was skipped, or is marked
+ *   as unfinished
  * @typedef {{ name: string, ms: number }} Duration
  * @typedef {{ passed: number, failed: number, skips: Skip[], cases: Duration[] }} Report
  */
@@ -21,7 +22,8 @@ export default async function* reporter(events) {
       if (reason !== false && reason !== notSelected)
         report.skips.push({ name: data.name, reason: reason === true ? "no reason" : reason });
       hasFailure ||= type === "test:fail";
-      if (reason === false && data.details.type !== "suite") report.cases.push({ name: data.name, ms: data.details.duration_ms });
+      if (reason === false && data.details.type !== "suite")
+        report.cases.push({ name: data.name, ms: data.details.duration_ms });
     } else if (type === "test:diagnostic" && data.file === undefined) {
       const [total, count] = data.message.split(" ");
       if (total === "pass") report.passed = Number(count);

@@ -8,8 +8,8 @@
  */
 
 /**
- * Tests of real programs wait for much of their time. So the background stage runs beside them, one process at a time and at the lowest
- * priority. What is left of it afterwards gets every core.
+ * Tests of real programs wait for much of their time. So the background stage runs beside them, one
+ * process at a time and at the lowest priority. What is left of it afterwards gets every core.
  *
  * @param {import("./plan.mjs").Plan} plan
  * @param {(files: string[], placement: Placement) => Promise<void>} run
@@ -21,7 +21,8 @@ export async function runPlan(plan, run) {
 
   /**
    * @param {import("./plan.mjs").Stage} stage
-   * @returns {(workers?: number) => Promise<unknown>} adds workers, which take processes from the stage's queue until it is empty
+   * @returns {(workers?: number) => Promise<unknown>} adds workers, which take processes from the
+   *   stage's queue until it is empty
    */
   function poolOf(stage) {
     const queue = stage.processes.values();

@@ -22,28 +22,44 @@ const slowestMax = 10;
 export function summarize(reports, env) {
   const isCi = !["", "0", "false"].includes(env["CI"] ?? "");
   const skips = reports.flatMap((report) => report.skips);
-  const unexpected = skips.filter(({ reason }) => !skipsAllowedInCi.some((allowed) => reason.startsWith(allowed)));
+  const unexpected = skips.filter(
+    ({ reason }) => !skipsAllowedInCi.some((allowed) => reason.startsWith(allowed)),
+  );
   const refused = isCi ? unexpected : [];
   const passed = reports.reduce((sum, report) => sum + report.passed, 0);
   const failed = reports.reduce((sum, report) => sum + report.failed, refused.length);
-  const processes = reports.filter(({ files }) => files.length > 0).map(({ files, ms }) => ({ name: nameOf(files), ms }));
+  const processes = reports
+    .filter(({ files }) => files.length > 0)
+    .map(({ files, ms }) => ({ name: nameOf(files), ms }));
   const cases = reports.flatMap((report) => report.cases);
   const failedFiles = reports.flatMap((report) => (report.failed > 0 ? report.files : []));
 
-  const lines = processes.length > 1 ? ["The slowest cases:", ...slowest(cases), "The slowest files:", ...slowest(processes)] : [];
+  const lines =
+    processes.length > 1
+      ? ["The slowest cases:", ...slowest(cases), "The slowest files:", ...slowest(processes)]
+      : [];
   for (const reason of new Set(skips.map((skip) => skip.reason)))
     lines.push(`Skipped (${skips.filter((skip) => skip.reason === reason).length}): ${reason}`);
   for (const { name, reason } of refused) lines.push(`✖ ${name}: ${reason}`);
   if (refused.length > 0)
-    lines.push("CI is set, so a skip fails unless scripts/test/summary.mjs lists its reason. Run: npm run setup -- --test-tools");
-  if (failedFiles.length > 0) lines.push(`To repeat the processes that failed: npm test -- ${failedFiles.join(" ")}`);
+    lines.push(
+      "CI is set, so a skip fails unless scripts/test/summary.mjs lists its reason. Run: npm run setup -- --test-tools",
+    );
+  if (failedFiles.length > 0)
+    lines.push(`To repeat the processes that failed: npm test -- ${failedFiles.join(" ")}`);
   lines.push(`${passed} passed, ${failed} failed, ${skips.length - refused.length} skipped`);
   // A run in which no test passed proves nothing.
-  return { lines, counts: { tests: passed, skipped: skips.length }, isPassed: failed === 0 && passed > 0 };
+  return {
+    lines,
+    counts: { tests: passed, skipped: skips.length },
+    isPassed: failed === 0 && passed > 0,
+  };
 }
 
 /** @param {readonly import("./reporter.mjs").Duration[]} durations */
 function slowest(durations) {
   const sorted = durations.toSorted((a, b) => b.ms - a.ms);
-  return sorted.slice(0, slowestMax).map(({ name, ms }) => `${(ms / 1_000).toFixed(1).padStart(8)} s  ${name}`);
+  return sorted
+    .slice(0, slowestMax)
+    .map(({ name, ms }) => `${(ms / 1_000).toFixed(1).padStart(8)} s  ${name}`);
 }

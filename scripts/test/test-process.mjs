@@ -1,5 +1,14 @@
 // Runs `node --test` on the files of one process, and reads its report.
-import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, realpathSync, rmSync, symlinkSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { messageOf, root } from "../setup/run.mjs";
@@ -20,15 +29,23 @@ import { runGroup } from "./process-group.mjs";
 
 const reporter = new URL("reporter.mjs", import.meta.url).href;
 
-/** Only against a test that hangs, for example because of an open handle. It fails, and the next ones still run. */
+/**
+ * Only against a test that hangs, for example because of an open handle. It fails, and the next
+ * ones still run.
+ */
 const timeoutMs = 30 * 60_000 * Math.ceil(Number(process.env["EPOXY_TEST_TIMEOUT_SCALE"]) || 1);
-/** On a busy machine, a background process may get no CPU time until all other stages have ended. */
+/**
+ * On a busy machine, a background process may get no CPU time until all other stages have ended.
+ */
 const backgroundTimeoutMs = 4 * timeoutMs;
 
 /** @type {Report} */
 const crashed = { passed: 0, failed: 1, skips: [], cases: [] };
 
-/** A folder for the bundles, the reports and the compile cache of a run. It is deleted when this process exits. */
+/**
+ * A folder for the bundles, the reports and the compile cache of a run. It is deleted when this
+ * process exits.
+ */
 export function createWorkFolder() {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), "epoxy-test-")));
   process.once("exit", () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
@@ -37,7 +54,8 @@ export function createWorkFolder() {
 }
 
 /**
- * Prints the output of the tests between a line that starts with RUN, and one that starts with PASS or FAIL.
+ * Prints the output of the tests between a line that starts with RUN, and one that starts with PASS
+ * or FAIL.
  *
  * @param {readonly string[]} files
  * @param {Options} options
@@ -53,7 +71,9 @@ export async function runTestProcess(files, options) {
   });
   rmSync(own, { recursive: true });
   const ms = performance.now() - startMs;
-  console.log(`${report.failed === 0 ? "PASS" : "FAIL"} ${options.position} ${nameOf(files)} (${(ms / 1_000).toFixed(1)} s)`);
+  console.log(
+    `${report.failed === 0 ? "PASS" : "FAIL"} ${options.position} ${nameOf(files)} (${(ms / 1_000).toFixed(1)} s)`,
+  );
   return { ...report, files, ms };
 }
 
@@ -68,8 +88,16 @@ async function reportOf(files, own, { folder, pattern, omitted, isAlone, isBackg
   const log = join(own, "output.log");
   const args = ["--test", `--test-timeout=${isBackground ? backgroundTimeoutMs : timeoutMs}`];
   // The spec reporter of Node 20 prints a line for each test that does not match.
-  args.push(...(pattern === undefined ? ["--test-reporter=spec"] : ["--test-reporter=dot", `--test-name-pattern=${pattern}`]));
-  args.push("--test-reporter-destination=stdout", `--test-reporter=${reporter}`, `--test-reporter-destination=${results}`);
+  args.push(
+    ...(pattern === undefined
+      ? ["--test-reporter=spec"]
+      : ["--test-reporter=dot", `--test-name-pattern=${pattern}`]),
+  );
+  args.push(
+    "--test-reporter-destination=stdout",
+    `--test-reporter=${reporter}`,
+    `--test-reporter-destination=${results}`,
+  );
   args.push(...(await entryOf(files, own, omitted)));
 
   // From Node 22 on, the servers and commands that the tests start share their compiled code.
@@ -101,6 +129,7 @@ async function entryOf(files, folder, omitted) {
   const { bundleTests } = await import("./bundle.mjs");
   const bundle = join(folder, `${basename(files[0] ?? "", ".ts")}.mjs`);
   await bundleTests(files, bundle, omitted);
-  // Simulated clusters allocate many short-lived objects, so they get the large young generation that is the default in Node 24.
+  // Simulated clusters allocate many short-lived objects, so they get the large young generation
+  // that is the default in Node 24.
   return ["--max-semi-space-size=64", "--enable-source-maps", bundle];
 }

@@ -1,4 +1,6 @@
-/** Runs a TLS handshake in memory, so that OpenSSL itself decides whether certificate files work. */
+/**
+ * Runs a TLS handshake in memory, so that OpenSSL itself decides whether certificate files work.
+ */
 import { once } from "node:events";
 import { duplexPair } from "node:stream";
 import { connect, createServer, type SecureContextOptions, type TLSSocket } from "node:tls";
@@ -12,8 +14,14 @@ export type HandshakeFailure = {
   readonly code: string;
 };
 
-/** The server requests a client certificate if it has a CA. Host names are not checked. @returns null on success */
-export async function handshake(server: SecureContextOptions, client: SecureContextOptions): Promise<HandshakeFailure | null> {
+/**
+ * The server requests a client certificate if it has a CA. Host names are not checked.
+ * @returns null on success
+ */
+export async function handshake(
+  server: SecureContextOptions,
+  client: SecureContextOptions,
+): Promise<HandshakeFailure | null> {
   const [serverEnd, clientEnd] = duplexPair();
   const isMutual = server.ca !== undefined;
   // Neither side closes the connection on a bad certificate, so that both verdicts can be read.
@@ -21,15 +29,24 @@ export async function handshake(server: SecureContextOptions, client: SecureCont
   const signal = AbortSignal.timeout(HANDSHAKE_MS);
   try {
     const listener = createServer({ ...server, ...lenient, requestCert: isMutual });
-    const outgoing = connect({ ...client, ...lenient, socket: clientEnd, checkServerIdentity: () => undefined });
+    const outgoing = connect({
+      ...client,
+      ...lenient,
+      socket: clientEnd,
+      checkServerIdentity: () => undefined,
+    });
     // Errors during the handshake reject `once`. Later ones come from the teardown.
     outgoing.on("error", () => undefined);
-    const accepted = new Promise<TLSSocket>((resolve, reject) => listener.on("secureConnection", resolve).on("tlsClientError", reject));
+    const accepted = new Promise<TLSSocket>((resolve, reject) =>
+      listener.on("secureConnection", resolve).on("tlsClientError", reject),
+    );
     listener.emit("connection", serverEnd);
     const [incoming] = await Promise.all([accepted, once(outgoing, "secureConnect", { signal })]);
     incoming.on("error", () => undefined);
     if (!outgoing.authorized) return { of: "server", code: String(outgoing.authorizationError) };
-    return isMutual && !incoming.authorized ? { of: "client", code: String(incoming.authorizationError) } : null;
+    return isMutual && !incoming.authorized
+      ? { of: "client", code: String(incoming.authorizationError) }
+      : null;
   } catch (error) {
     return { of: "server", code: codeOf(error) };
   } finally {

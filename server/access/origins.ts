@@ -5,14 +5,22 @@ import type { FastifyInstance } from "fastify";
 import type { Guard } from "./guards.ts";
 import type { Live } from "./live.ts";
 
-/** In lower case: an origin such as `https://app.example`, a wildcard such as `https://*.example.org`, or `*` for all. */
+/**
+ * In lower case: an origin such as `https://app.example`, a wildcard such as
+ * `https://*.example.org`, or `*` for all.
+ */
 export type Origins = Live<readonly string[]>;
 
 export function isAllowedOrigin(origins: Origins, origin: string | undefined): boolean {
-  return origin !== undefined && origins.now().some((allowed) => matches(allowed, origin.toLowerCase()));
+  return (
+    origin !== undefined && origins.now().some((allowed) => matches(allowed, origin.toLowerCase()))
+  );
 }
 
-/** A wildcard matches subdomains at any depth, with the same scheme and port, and not the domain itself. */
+/**
+ * A wildcard matches subdomains at any depth, with the same scheme and port, and not the domain
+ * itself.
+ */
 function matches(allowed: string, origin: string): boolean {
   if (allowed === "*" || allowed === origin) return true;
   const [before = "", after] = allowed.split("*");
@@ -20,9 +28,13 @@ function matches(allowed: string, origin: string): boolean {
   return /^[a-z0-9_-]+(\.[a-z0-9_-]+)*$/.test(origin.slice(before.length, -after.length));
 }
 
-/** Call it before adding any guard that may refuse a request: a page cannot read a refusal without these headers either. */
+/**
+ * Call it before adding any guard that may refuse a request: a page cannot read a refusal without
+ * these headers either.
+ */
 export function addOrigins(app: FastifyInstance, origins: Origins): void {
-  // Without `allowedHeaders` a page may send any header. The server ignores those that it does not know.
+  // Without `allowedHeaders` a page may send any header. The server ignores those that it does not
+  // know.
   app.register(cors, {
     origin: (origin, done) => done(null, isAllowedOrigin(origins, origin)),
     methods: ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"],
@@ -30,7 +42,8 @@ export function addOrigins(app: FastifyInstance, origins: Origins): void {
     exposedHeaders: "*",
     // Chromium caches a preflight for at most two hours.
     maxAge: 7_200,
-    // The plugin would respond to every OPTIONS request. One that is not a preflight must get the API's usual 404 or 405.
+    // The plugin would respond to every OPTIONS request. One that is not a preflight must get the
+    // API's usual 404 or 405.
     strictPreflight: false,
     preflightContinue: true,
   });
@@ -39,7 +52,10 @@ export function addOrigins(app: FastifyInstance, origins: Origins): void {
 /** A preflight carries no token, so it ends here. */
 export function acceptPreflights(origins: Origins): Guard {
   return ({ method, headers }, reply) => {
-    const isPreflight = method === "OPTIONS" && headers["access-control-request-method"] !== undefined;
-    return isPreflight && isAllowedOrigin(origins, headers.origin) ? reply.code(204).send() : undefined;
+    const isPreflight =
+      method === "OPTIONS" && headers["access-control-request-method"] !== undefined;
+    return isPreflight && isAllowedOrigin(origins, headers.origin)
+      ? reply.code(204).send()
+      : undefined;
   };
 }

@@ -1,20 +1,39 @@
-/** Signs the messages between datacenters with a secret that all of them have, and checks the signatures. Off without a secret. */
-import { createHash, createHmac, createSecretKey, type KeyObject, randomInt, timingSafeEqual } from "node:crypto";
+/**
+ * Signs the messages between datacenters with a secret that all of them have, and checks the
+ * signatures. Off without a secret.
+ */
+import {
+  createHash,
+  createHmac,
+  createSecretKey,
+  type KeyObject,
+  randomInt,
+  timingSafeEqual,
+} from "node:crypto";
 import { unwrapped } from "../../input/unwrapped.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import { Secret } from "./secret.ts";
 
-/** A message is refused when the sender's clock differs by more. A wrong clock costs availability, never safety. */
+/**
+ * A message is refused when the sender's clock differs by more. A wrong clock costs availability,
+ * never safety.
+ */
 export const PEER_CLOCK_WINDOW_MS = fixedLimits.clocksDifferMs;
 export const PEER_SECRET_BYTES_MIN = 32;
 export const PEER_SECRETS_MAX = 2;
 
-/** Lets the receiver verify the signature before it reads the body. Version 0.1.0 does not send it. */
+/**
+ * Lets the receiver verify the signature before it reads the body. Version 0.1.0 does not send it.
+ */
 const BODY_HASH = "epoxy-body-sha256";
 
-export type PeerSender = { readonly from: ReplicaId | 0; readonly to: ReplicaId | 0; readonly clusterId: string };
+export type PeerSender = {
+  readonly from: ReplicaId | 0;
+  readonly to: ReplicaId | 0;
+  readonly clusterId: string;
+};
 export type PeerHeaders = Readonly<Record<string, string | string[] | undefined>>;
 
 /** Headers that prove which datacenter sends `body`. Empty without a secret. */
@@ -27,7 +46,8 @@ export function signPeerRequest(input: {
 }): Record<string, string> {
   const [secret] = input.secrets;
   if (secret === undefined) return {};
-  // The random number makes two equal messages of one millisecond different, since `createReplayCheck` refuses a repeated signature.
+  // The random number makes two equal messages of one millisecond different, since
+  // `createReplayCheck` refuses a repeated signature.
   const timestamp = `${Math.round(input.wallMs)}.${randomInt(1e9)}`;
   const { from, to, clusterId } = input.sender;
   const bodyHash = sha256Hex(input.body);
@@ -49,17 +69,29 @@ export function signPeerRequest(input: {
 }
 
 /**
- * Verifies the headers before the body is read: all are present, the clocks agree, and the signature matches.
+ * Verifies the headers before the body is read: all are present, the clocks agree, and the
+ * signature matches.
  *
- * @returns whether the sender is authenticated. false: the signature can only be verified with the body
+ * @returns whether the sender is authenticated. false: the signature can only be verified with the
+ *   body
  * @throws EpoxyError unauthenticated
  */
 export function checkPeerHeaders(
   secrets: readonly Secret[],
-  { path, headers, wallMs }: { readonly path: string; readonly headers: PeerHeaders; readonly wallMs: number },
+  {
+    path,
+    headers,
+    wallMs,
+  }: { readonly path: string; readonly headers: PeerHeaders; readonly wallMs: number },
 ): boolean {
   if (secrets.length === 0) return true;
-  for (const name of ["epoxy-from", "epoxy-to", "epoxy-cluster", "epoxy-timestamp", "epoxy-signature"]) {
+  for (const name of [
+    "epoxy-from",
+    "epoxy-to",
+    "epoxy-cluster",
+    "epoxy-timestamp",
+    "epoxy-signature",
+  ]) {
     if (typeof headers[name] !== "string")
       throw new EpoxyError(
         "unauthenticated",
@@ -83,13 +115,20 @@ export function checkPeerHeaders(
 /** @throws EpoxyError unauthenticated when `body` is not the one that was signed */
 export function checkPeerBody(
   secrets: readonly Secret[],
-  { path, headers, body }: { readonly path: string; readonly headers: PeerHeaders; readonly body: Uint8Array },
+  {
+    path,
+    headers,
+    body,
+  }: { readonly path: string; readonly headers: PeerHeaders; readonly body: Uint8Array },
 ): void {
   if (secrets.length === 0) return;
   const bodyHash = sha256Hex(body);
   if (typeof headers[BODY_HASH] !== "string") checkSignature(secrets, { path, headers, bodyHash });
   else if (headers[BODY_HASH] !== bodyHash)
-    throw new EpoxyError("unauthenticated", `${BODY_HASH} does not fit: the message was changed on its way`);
+    throw new EpoxyError(
+      "unauthenticated",
+      `${BODY_HASH} does not fit: the message was changed on its way`,
+    );
 }
 
 /**
@@ -108,10 +147,14 @@ export function checkOpening(
 }
 
 /**
- * Derives the session key of one stream. Both sides contribute fresh input (the client's timestamp and random number are in `signature`,
- * the server's is `nonce`), so frames of an earlier stream cannot be replayed to either side.
+ * Derives the session key of one stream. Both sides contribute fresh input (the client's timestamp
+ * and random number are in `signature`, the server's is `nonce`), so frames of an earlier stream
+ * cannot be replayed to either side.
  */
-export function streamKey(secret: Secret, ...parts: readonly [signature: string, nonce: string, version: number]): KeyObject {
+export function streamKey(
+  secret: Secret,
+  ...parts: readonly [signature: string, nonce: string, version: number]
+): KeyObject {
   return createSecretKey(
     createHmac("sha256", secret.reveal())
       .update(["stream", ...parts].join("\n"))
@@ -119,7 +162,9 @@ export function streamKey(secret: Secret, ...parts: readonly [signature: string,
   );
 }
 
-/** Accepts a signature by either of two secrets, so that a secret can be rotated without downtime. */
+/**
+ * Accepts a signature by either of two secrets, so that a secret can be rotated without downtime.
+ */
 function checkSignature(
   secrets: readonly Secret[],
   input: { readonly path: string; readonly headers: PeerHeaders; readonly bodyHash: string },
@@ -149,14 +194,21 @@ function checkSignature(
 
 /** Whether a secret that `checkOpening` returned earlier is still accepted. */
 export function isAccepted(secrets: readonly Secret[], secret: Secret): boolean {
-  return [...secrets, ...secrets.flatMap(quotedVariants)].some((each) => each.reveal() === secret.reveal());
+  return [...secrets, ...secrets.flatMap(quotedVariants)].some(
+    (each) => each.reveal() === secret.reveal(),
+  );
 }
 
-/** Variants of the secret with quotes or a trailing newline. A datacenter that was configured with one signs with it verbatim. */
+/**
+ * Variants of the secret with quotes or a trailing newline. A datacenter that was configured with
+ * one signs with it verbatim.
+ */
 function quotedVariants(secret: Secret): Secret[] {
   const plain = unwrapped(secret.reveal());
   if (Buffer.byteLength(plain) < PEER_SECRET_BYTES_MIN) return [];
-  return ["", '"', "'"].flatMap((quote) => ["", "\n", "\r", "\r\n"].map((end) => new Secret(`${quote}${plain}${quote}${end}`)));
+  return ["", '"', "'"].flatMap((quote) =>
+    ["", "\n", "\r", "\r\n"].map((end) => new Secret(`${quote}${plain}${quote}${end}`)),
+  );
 }
 
 /**
@@ -164,13 +216,21 @@ function quotedVariants(secret: Secret): Secret[] {
  *
  * @throws EpoxyError forbidden
  */
-export function checkPeerSender(secrets: readonly Secret[], headers: PeerHeaders, sender: PeerSender): void {
+export function checkPeerSender(
+  secrets: readonly Secret[],
+  headers: PeerHeaders,
+  sender: PeerSender,
+): void {
   if (secrets.length === 0) return;
   const same =
     headers["epoxy-from"] === String(sender.from) &&
     headers["epoxy-to"] === String(sender.to) &&
     headers["epoxy-cluster"] === sender.clusterId;
-  if (!same) throw new EpoxyError("forbidden", "sender, receiver or cluster inside the message are not the signed ones");
+  if (!same)
+    throw new EpoxyError(
+      "forbidden",
+      "sender, receiver or cluster inside the message are not the signed ones",
+    );
 }
 
 /**
@@ -188,8 +248,12 @@ export function createReplayCheck(): (headers: PeerHeaders, wallMs: number) => v
     // Compared as bytes, since one signature can be written in several ways (upper and lower case).
     const given = Buffer.from(String(headers["epoxy-signature"]), "hex").toString("hex");
     if (untilMs.has(given))
-      throw new EpoxyError("forbidden", "this message was received before, and messages of this kind are taken only once");
-    // For as long as `checkPeerHeaders` accepts its timestamp, which may be one window ahead and then one window behind.
+      throw new EpoxyError(
+        "forbidden",
+        "this message was received before, and messages of this kind are taken only once",
+      );
+    // For as long as `checkPeerHeaders` accepts its timestamp, which may be one window ahead and
+    // then one window behind.
     untilMs.set(given, wallMs + 2 * PEER_CLOCK_WINDOW_MS);
   };
 }
@@ -206,7 +270,17 @@ function signature(
   },
 ): string {
   return createHmac("sha256", secret.reveal())
-    .update(["POST", parts.path, parts.from, parts.to, parts.clusterId, parts.timestamp, parts.bodyHash].join("\n"))
+    .update(
+      [
+        "POST",
+        parts.path,
+        parts.from,
+        parts.to,
+        parts.clusterId,
+        parts.timestamp,
+        parts.bodyHash,
+      ].join("\n"),
+    )
     .digest("hex");
 }
 

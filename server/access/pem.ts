@@ -1,4 +1,7 @@
-/** Parses certificate and key files, and recognizes the formats that are commonly given in place of PEM. */
+/**
+ * Parses certificate and key files, and recognizes the formats that are commonly given in place of
+ * PEM.
+ */
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { decodeText, encodingOf } from "../../input/decode.ts";
 import { Secret } from "./secret.ts";
@@ -13,20 +16,31 @@ const PKCS12_VERSION = Buffer.from([0x02, 0x01, 0x03]);
 export function pemText(bytes: Uint8Array, content: "certificates" | "key"): string {
   const buffer = Buffer.from(bytes);
   const [tag, length = 0] = buffer;
-  const isBinary = encodingOf(bytes) === "utf-8" && !buffer.includes("-----BEGIN") && buffer.some((byte) => byte < 0x09);
+  const isBinary =
+    encodingOf(bytes) === "utf-8" &&
+    !buffer.includes("-----BEGIN") &&
+    buffer.some((byte) => byte < 0x09);
   if (tag !== ASN1_SEQUENCE || !isBinary) return decodeText(bytes);
   const start = 2 + (length > 0x80 ? length - 0x80 : 0);
   const isPkcs12 = buffer.subarray(start, start + PKCS12_VERSION.length).equals(PKCS12_VERSION);
   const command = isPkcs12
     ? `pkcs12 ${content === "key" ? "-nocerts -nodes" : "-nokeys"}`
     : `${content === "key" ? "pkey" : "x509"} -inform der`;
-  throw new Error(`it is in ${isPkcs12 ? "PKCS #12" : "DER"} format: convert it to PEM with \`openssl ${command} -in FILE -out NEW.pem\``);
+  throw new Error(
+    `it is in ${isPkcs12 ? "PKCS #12" : "DER"} format: convert it to PEM with \`openssl ${command} -in FILE -out NEW.pem\``,
+  );
 }
 
-/** OpenSSL recognizes a BEGIN or END marker only on a line of its own. It rejects or silently skips the others. */
+/**
+ * OpenSSL recognizes a BEGIN or END marker only on a line of its own. It rejects or silently skips
+ * the others.
+ */
 export function markerProblem(pem: string): string | null {
   const lines = pem.split("\n").map((line) => line.trimEnd());
-  const at = lines.findIndex((line) => /^[^#]*-----(BEGIN|END) /.test(line) && !/^-----(BEGIN|END) [A-Z0-9 ]+-----$/.test(line));
+  const at = lines.findIndex(
+    (line) =>
+      /^[^#]*-----(BEGIN|END) /.test(line) && !/^-----(BEGIN|END) [A-Z0-9 ]+-----$/.test(line),
+  );
   if (at === -1) return null;
   return /-----END [A-Z0-9 ]+-----\s*-----BEGIN /.test(lines[at] ?? "")
     ? `line ${at + 1} joins two PEM blocks, as \`cat\` does when a file lacks its final newline: put a line break before -----BEGIN`
@@ -35,13 +49,16 @@ export function markerProblem(pem: string): string | null {
 
 /** @throws Error that says what the file contains instead */
 export function certificatesIn(pem: string): Chain {
-  const [first, ...others] = pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
+  const [first, ...others] =
+    pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
   if (first === undefined) throw new Error(whyNoCertificate(pem));
   const parse = (text: string, index: number) => {
     try {
       return new X509Certificate(text);
     } catch {
-      throw new Error(markerProblem(pem) ?? `its certificate number ${index + 1} is corrupt: copy the file again`);
+      throw new Error(
+        markerProblem(pem) ?? `its certificate number ${index + 1} is corrupt: copy the file again`,
+      );
     }
   };
   return [parse(first, 0), ...others.map((text, index) => parse(text, index + 1))];
@@ -50,7 +67,8 @@ export function certificatesIn(pem: string): Chain {
 function whyNoCertificate(pem: string): string {
   if (pem.includes("-----BEGIN PKCS7-----"))
     return "it is in PKCS #7 format: convert it with `openssl pkcs7 -print_certs -in FILE -out NEW.pem`";
-  if (pem.includes("CERTIFICATE REQUEST-----")) return "it is a certificate signing request: use the certificate that the CA issued for it";
+  if (pem.includes("CERTIFICATE REQUEST-----"))
+    return "it is a certificate signing request: use the certificate that the CA issued for it";
   return "it has no certificate in PEM form (-----BEGIN CERTIFICATE-----)";
 }
 
@@ -62,10 +80,18 @@ export type Passphrase = { readonly variable: string; readonly value: string | n
  * @returns the key in PEM form, decrypted
  * @throws Error that says why the key cannot be used with the chain
  */
-export function keyFor(chain: Chain, pem: string, certName: string, passphrase: Passphrase): Secret {
+export function keyFor(
+  chain: Chain,
+  pem: string,
+  certName: string,
+  passphrase: Passphrase,
+): Secret {
   const key = privateKeyIn(pem, passphrase);
   const at = chain.findIndex((certificate) => certificate.checkPrivateKey(key));
-  if (at === -1) throw new Error(`the key does not fit the certificate of ${certName}: they must be made together`);
+  if (at === -1)
+    throw new Error(
+      `the key does not fit the certificate of ${certName}: they must be made together`,
+    );
   if (at > 0)
     throw new Error(
       `the key fits certificate number ${at + 1} of ${certName}, so that chain is in the wrong order: put the server's certificate first`,
@@ -73,12 +99,16 @@ export function keyFor(chain: Chain, pem: string, certName: string, passphrase: 
   return new Secret(key.export({ type: "pkcs8", format: "pem" }).toString());
 }
 
-/** A passphrase is ignored for a key that is not encrypted. @throws Error that says why the key cannot be read */
+/**
+ * A passphrase is ignored for a key that is not encrypted.
+ * @throws Error that says why the key cannot be read
+ */
 export function privateKeyIn(pem: string, { variable, value }: Passphrase): KeyObject {
   try {
     return createPrivateKey(value === null ? pem : { key: pem, passphrase: value });
   } catch {
-    // The error code for a missing passphrase differs between OpenSSL versions. The PEM headers do not.
+    // The error code for a missing passphrase differs between OpenSSL versions. The PEM headers do
+    // not.
     if (/BEGIN ENCRYPTED PRIVATE KEY|Proc-Type: *4,ENCRYPTED/.test(pem))
       throw new Error(
         value === null

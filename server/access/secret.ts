@@ -1,6 +1,8 @@
 import { inspect } from "node:util";
 
-/** A string that cannot leak into a log or a response by accident: only `reveal` returns its text. */
+/**
+ * A string that cannot leak into a log or a response by accident: only `reveal` returns its text.
+ */
 export class Secret {
   readonly #text: string;
   constructor(text: string) {

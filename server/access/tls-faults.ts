@@ -1,4 +1,7 @@
-/** Explains why certificate files do not work. OpenSSL gives the verdict, and the certificates are inspected only to name the cause. */
+/**
+ * Explains why certificate files do not work. OpenSSL gives the verdict, and the certificates are
+ * inspected only to name the cause.
+ */
 import type { X509Certificate } from "node:crypto";
 import { createSecureContext } from "node:tls";
 import { type LoadedTls, secureOptions, validityProblems } from "./certificates.ts";
@@ -8,12 +11,19 @@ import { certificatesIn, markerProblem } from "./pem.ts";
 const RSA_BITS_MIN = 2_048;
 /** Extended key usages (RFC 5280, section 4.2.1.12). */
 const USAGE = { server: "1.3.6.1.5.5.7.3.1", client: "1.3.6.1.5.5.7.3.2" };
-/** The DER of the signature algorithms MD5 with RSA, SHA-1 with RSA and SHA-1 with ECDSA. Node 20 does not expose the algorithm. */
+/**
+ * The DER of the signature algorithms MD5 with RSA, SHA-1 with RSA and SHA-1 with ECDSA. Node 20
+ * does not expose the algorithm.
+ */
 const WEAK_SIGNATURES = ["06092a864886f70d010104", "06092a864886f70d010105", "06072a8648ce3d0401"];
 const UNKNOWN_ISSUER = /^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|SELF_SIGNED|^CERT_SIGNATURE_FAILURE$/;
 
 /** A certificate on the path from the leaf to its root. `name` is how messages refer to it. */
-type Link = { readonly certificate: X509Certificate; readonly name: string; readonly isTrusted: boolean };
+type Link = {
+  readonly certificate: X509Certificate;
+  readonly name: string;
+  readonly isTrusted: boolean;
+};
 
 /** Why OpenSSL cannot load the files, which no listener survives. null: it can. */
 export function loadFault(tls: LoadedTls): string | null {
@@ -22,7 +32,9 @@ export function loadFault(tls: LoadedTls): string | null {
     return null;
   } catch (error) {
     const marker = markerProblem(tls.cert);
-    return marker === null ? explain(tls, { of: "server", code: codeOf(error) }) : `${tls.names.cert}: ${marker}`;
+    return marker === null
+      ? explain(tls, { of: "server", code: codeOf(error) })
+      : `${tls.names.cert}: ${marker}`;
   }
 }
 
@@ -30,10 +42,12 @@ export function loadFault(tls: LoadedTls): string | null {
 export async function handshakeFault(tls: LoadedTls): Promise<string | null> {
   const unloadable = loadFault(tls);
   if (unloadable !== null) return unloadable;
-  if (tls.ca !== null && tls.isClientCa) return clientCaFault(tls.ca, tls.names.ca) ?? handshakeFault({ ...tls, ca: null });
+  if (tls.ca !== null && tls.isClientCa)
+    return clientCaFault(tls.ca, tls.names.ca) ?? handshakeFault({ ...tls, ca: null });
   const own = secureOptions(tls);
   if (tls.ca !== null) {
-    // The handshake would not notice a skipped CA that only other datacenters use, as during a CA rotation.
+    // The handshake would not notice a skipped CA that only other datacenters use, as during a CA
+    // rotation.
     const marker = markerProblem(tls.ca);
     if (marker !== null) return `${tls.names.ca}: ${marker}`;
     const failure = await handshake(own, own);
@@ -42,18 +56,23 @@ export async function handshakeFault(tls: LoadedTls): Promise<string | null> {
   // The clients' CAs are unknown, so the chain itself is the trust anchor.
   const failure = await handshake(own, { ca: tls.cert, allowPartialTrustChain: true });
   if (failure === null || UNKNOWN_ISSUER.test(failure.code)) return null;
-  // A public CA's chain may end in an expired cross-signed certificate, which clients that trust the newer root ignore.
+  // A public CA's chain may end in an expired cross-signed certificate, which clients that trust
+  // the newer root ignore.
   return (await handshake(own, {})) === null ? null : explain(tls, failure);
 }
 
-/** Why no client can be verified with these CAs. The server has no client certificate with which to test them. */
+/**
+ * Why no client can be verified with these CAs. The server has no client certificate with which to
+ * test them.
+ */
 function clientCaFault(pem: string, name: string): string | null {
   const marker = markerProblem(pem);
   if (marker !== null) return `${name}: ${marker}`;
   const certificates = certificatesIn(pem);
   const roots = certificates.filter((certificate) => isIssuer(certificate, certificate));
   const [first] = roots;
-  if (first === undefined) return `${name} has no root CA: add the root CA ${quoted(certificates[0].issuer)} to that file`;
+  if (first === undefined)
+    return `${name} has no root CA: add the root CA ${quoted(certificates[0].issuer)} to that file`;
   if (roots.some((root) => validityProblems(root).length === 0)) return null;
   return `the root CA ${quoted(first.subject)} in ${name} ${validityProblems(first)[0]}`;
 }
@@ -65,13 +84,16 @@ function explain(tls: LoadedTls, failure: HandshakeFailure): string {
     path.flatMap((link) => [cause(link) ?? []].flat().map((text) => `${link.name} ${text}`))[0];
   if (UNKNOWN_ISSUER.test(code) && tls.ca !== null) return unknownIssuer(tls, path.at(-1) as Link);
   let cause: string | undefined;
-  if (/^CERT_(HAS_EXPIRED|NOT_YET_VALID)$/.test(code)) cause = first(({ certificate }) => validityProblems(certificate)[0]);
-  else if (/^INVALID_(PURPOSE|CA)$/.test(code)) cause = first((link) => wrongPurpose(link.certificate, link === path[0], failure));
+  if (/^CERT_(HAS_EXPIRED|NOT_YET_VALID)$/.test(code))
+    cause = first(({ certificate }) => validityProblems(certificate)[0]);
+  else if (/^INVALID_(PURPOSE|CA)$/.test(code))
+    cause = first((link) => wrongPurpose(link.certificate, link === path[0], failure));
   // Node has no code for a small key or a weak hash that is found during verification.
   else if (/TOO_(SMALL|WEAK)|too (small|weak)|^UNSPECIFIED$/.test(code))
     cause = first(({ certificate }) => smallKey(certificate) ?? weakHash(certificate));
   return (
-    cause ?? `${tls.names.cert} fails a TLS handshake as the ${failure.of} (${code}): inspect it with \`openssl verify\`, and reissue it`
+    cause ??
+    `${tls.names.cert} fails a TLS handshake as the ${failure.of} (${code}): inspect it with \`openssl verify\`, and reissue it`
   );
 }
 
@@ -85,12 +107,19 @@ function unknownIssuer({ names }: LoadedTls, { certificate, name, isTrusted }: L
   return `${name} is not signed by a CA in ${names.ca}: ${remedy}`;
 }
 
-function wrongPurpose(certificate: X509Certificate, isLeaf: boolean, { of }: HandshakeFailure): string | undefined {
-  // Node calls the extended key usages keyUsage. A certificate without any is valid for every purpose.
+function wrongPurpose(
+  certificate: X509Certificate,
+  isLeaf: boolean,
+  { of }: HandshakeFailure,
+): string | undefined {
+  // Node calls the extended key usages keyUsage. A certificate without any is valid for every
+  // purpose.
   const usages = certificate.keyUsage as readonly string[] | undefined;
   if (usages !== undefined && !usages.includes(USAGE[of]))
     return `is not valid for ${of} authentication: reissue it with ${of}Auth in its extended key usage`;
-  return isLeaf || certificate.ca ? undefined : "is not a CA certificate: reissue it with CA:TRUE and keyCertSign";
+  return isLeaf || certificate.ca
+    ? undefined
+    : "is not a CA certificate: reissue it with CA:TRUE and keyCertSign";
 }
 
 function smallKey({ publicKey }: X509Certificate): string | undefined {
@@ -101,29 +130,53 @@ function smallKey({ publicKey }: X509Certificate): string | undefined {
 }
 
 function weakHash({ raw }: X509Certificate): string | undefined {
-  return WEAK_SIGNATURES.some((hex) => raw.includes(hex, 0, "hex")) ? "is signed with SHA-1 or MD5: reissue it with SHA-256" : undefined;
+  return WEAK_SIGNATURES.some((hex) => raw.includes(hex, 0, "hex"))
+    ? "is signed with SHA-1 or MD5: reissue it with SHA-256"
+    : undefined;
 }
 
-/** Follows the issuers as OpenSSL does: in any order within a file, trusted certificates first, and valid ones before expired ones. */
+/**
+ * Follows the issuers as OpenSSL does: in any order within a file, trusted certificates first, and
+ * valid ones before expired ones.
+ */
 function pathOf({ cert, ca, names }: LoadedTls): Link[] {
-  const linksIn = (certificates: readonly X509Certificate[], file: string, isTrusted: boolean): Link[] =>
+  const linksIn = (
+    certificates: readonly X509Certificate[],
+    file: string,
+    isTrusted: boolean,
+  ): Link[] =>
     certificates
       .map((certificate) => {
         const kind = isIssuer(certificate, certificate) ? "root" : "intermediate";
-        return { certificate, name: `the ${kind} CA ${quoted(certificate.subject)} in ${file}`, isTrusted };
+        return {
+          certificate,
+          name: `the ${kind} CA ${quoted(certificate.subject)} in ${file}`,
+          isTrusted,
+        };
       })
-      .sort((a, b) => validityProblems(a.certificate).length - validityProblems(b.certificate).length);
+      .sort(
+        (a, b) => validityProblems(a.certificate).length - validityProblems(b.certificate).length,
+      );
   const [leaf, ...intermediates] = certificatesIn(cert);
   const trusted = ca === null ? [] : certificatesIn(ca);
-  const candidates = [...linksIn(trusted, names.ca, true), ...linksIn(intermediates, names.cert, false)];
+  const candidates = [
+    ...linksIn(trusted, names.ca, true),
+    ...linksIn(intermediates, names.cert, false),
+  ];
   const path: Link[] = [];
   const isTrusted = trusted.some(({ raw }) => raw.equals(leaf.raw));
-  let link: Link | undefined = { certificate: leaf, name: `the certificate of ${names.cert}`, isTrusted };
+  let link: Link | undefined = {
+    certificate: leaf,
+    name: `the certificate of ${names.cert}`,
+    isTrusted,
+  };
   while (link !== undefined) {
     path.push(link);
     const last: X509Certificate = link.certificate;
     link = candidates.find(
-      ({ certificate }) => isIssuer(certificate, last) && !path.some((on) => on.certificate.raw.equals(certificate.raw)),
+      ({ certificate }) =>
+        isIssuer(certificate, last) &&
+        !path.some((on) => on.certificate.raw.equals(certificate.raw)),
     );
   }
   return path;
@@ -133,7 +186,10 @@ function isIssuer(issuer: X509Certificate, certificate: X509Certificate): boolea
   return certificate.issuer === issuer.subject && certificate.verify(issuer.publicKey);
 }
 
-/** Node puts each part of a distinguished name on its own line, and gives undefined for an empty name. */
+/**
+ * Node puts each part of a distinguished name on its own line, and gives undefined for an empty
+ * name.
+ */
 function quoted(name: string | undefined): string {
   return JSON.stringify((name ?? "").replaceAll("\n", ", "));
 }

@@ -1,4 +1,7 @@
-/** Checks the bearer tokens of the public API. Without configured tokens the API is open, which settings.ts allows only in a few cases. */
+/**
+ * Checks the bearer tokens of the public API. Without configured tokens the API is open, which
+ * settings.ts allows only in a few cases.
+ */
 
 import { hash, timingSafeEqual } from "node:crypto";
 import type { FastifyInstance } from "fastify";
@@ -19,10 +22,19 @@ export function isWellFormedToken(text: string): boolean {
 /** Each scope includes the ones before it. */
 export const SCOPES = ["read", "write", "admin"] as const;
 export type Scope = (typeof SCOPES)[number];
-/** A token's permission. `prefix` has one character per byte, like a key. Without it the scope covers all keys, and keyless routes. */
+/**
+ * A token's permission. `prefix` has one character per byte, like a key. Without it the scope
+ * covers all keys, and keyless routes.
+ */
 export type Permission = { readonly scope: Scope; readonly prefix?: string };
-/** They are the same in all entries of a token. The name is only for the audit log, so naming a token cannot affect a retry. */
-type TokenAttributes = { readonly name?: string | undefined; readonly idempotencyNamespace?: string | undefined };
+/**
+ * They are the same in all entries of a token. The name is only for the audit log, so naming a
+ * token cannot affect a retry.
+ */
+type TokenAttributes = {
+  readonly name?: string | undefined;
+  readonly idempotencyNamespace?: string | undefined;
+};
 /** The same token may be listed several times, with different permissions. */
 export type ApiToken = Permission & TokenAttributes & { readonly token: Secret };
 export type TokenPermissions = readonly (Permission & TokenAttributes)[];
@@ -37,9 +49,9 @@ declare module "fastify" {
 }
 
 /**
- * Authorizes requests before the body is read: a route with a scope in its config needs a token of that scope. Unless the route
- * `checksKeys`, the token must have the scope for all keys. Without configured tokens every route is open, and only hosts.ts guards against
- * cross-site requests.
+ * Authorizes requests before the body is read: a route with a scope in its config needs a token of
+ * that scope. Unless the route `checksKeys`, the token must have the scope for all keys. Without
+ * configured tokens every route is open, and only hosts.ts guards against cross-site requests.
  */
 export function requireToken(app: FastifyInstance, tokens: Live<readonly ApiToken[]>): Guard {
   const permissionsOf = createTokenCheck(tokens);
@@ -55,22 +67,38 @@ export function requireToken(app: FastifyInstance, tokens: Live<readonly ApiToke
 }
 
 /** Whether the permissions grant `scope` for this key, or for all keys with this prefix. */
-export function hasPermission(permissions: TokenPermissions, scope: Scope, keyOrPrefix: string): boolean {
-  return permissions.some((permission) => includes(permission, scope) && keyOrPrefix.startsWith(permission.prefix ?? ""));
+export function hasPermission(
+  permissions: TokenPermissions,
+  scope: Scope,
+  keyOrPrefix: string,
+): boolean {
+  return permissions.some(
+    (permission) => includes(permission, scope) && keyOrPrefix.startsWith(permission.prefix ?? ""),
+  );
 }
 
 /** The prefixes for which the permissions grant `scope`. */
 export function prefixesOf(permissions: TokenPermissions, scope: Scope): string[] {
-  return permissions.filter((permission) => includes(permission, scope)).map(({ prefix = "" }) => prefix);
+  return permissions
+    .filter((permission) => includes(permission, scope))
+    .map(({ prefix = "" }) => prefix);
 }
 
 /** @throws EpoxyError forbidden unless `hasPermission` */
-export function checkPermission(permissions: TokenPermissions, scope: Scope, keyOrPrefix: string): void {
+export function checkPermission(
+  permissions: TokenPermissions,
+  scope: Scope,
+  keyOrPrefix: string,
+): void {
   if (hasPermission(permissions, scope, keyOrPrefix)) return;
   checkScope(permissions, scope);
   const prefixes = prefixesOf(permissions, scope).map((prefix) => JSON.stringify(textOf(prefix)));
-  const wanted = keyOrPrefix === "" ? "this needs a token for all keys" : "this token is not for this key";
-  throw new EpoxyError("forbidden", `${wanted}: its scope ${scope} is for keys that begin with ${prefixes.join(" or ")}`);
+  const wanted =
+    keyOrPrefix === "" ? "this needs a token for all keys" : "this token is not for this key";
+  throw new EpoxyError(
+    "forbidden",
+    `${wanted}: its scope ${scope} is for keys that begin with ${prefixes.join(" or ")}`,
+  );
 }
 
 /** @throws EpoxyError forbidden unless the permissions grant `scope` for at least some keys */
@@ -87,11 +115,18 @@ function textOf(bytes: string): string {
   return Buffer.from(bytes, "latin1").toString("utf8");
 }
 
-/** @returns a function that maps an Authorization header to its permissions. It throws EpoxyError unauthenticated */
-function createTokenCheck(tokens: Live<readonly ApiToken[]>): (authorization: string | undefined) => TokenPermissions {
+/**
+ * @returns a function that maps an Authorization header to its permissions. It throws EpoxyError
+ *   unauthenticated
+ */
+function createTokenCheck(
+  tokens: Live<readonly ApiToken[]>,
+): (authorization: string | undefined) => TokenPermissions {
   const sha256 = (text: string): Buffer => hash("sha256", text, "buffer");
   const hashesOf = (spelling: (text: string) => string) =>
-    tokens.now().map((permission) => ({ permission, hash: sha256(spelling(permission.token.reveal())) }));
+    tokens
+      .now()
+      .map((permission) => ({ permission, hash: sha256(spelling(permission.token.reveal())) }));
   const hashAll = () => ({ exact: hashesOf((text) => text), withoutQuotes: hashesOf(unwrapped) });
   let known = hashAll();
   tokens.onChange(() => {
@@ -100,7 +135,9 @@ function createTokenCheck(tokens: Live<readonly ApiToken[]>): (authorization: st
   /** Compares with every token, even after a match, to prevent timing attacks. */
   const matching = (text: string, hashes: typeof known.exact): TokenPermissions => {
     const given = sha256(text);
-    return hashes.filter((each) => timingSafeEqual(each.hash, given)).map(({ permission }) => permission);
+    return hashes
+      .filter((each) => timingSafeEqual(each.hash, given))
+      .map(({ permission }) => permission);
   };
   return (authorization) => {
     if (known.exact.length === 0) return EVERYTHING;
@@ -108,8 +145,10 @@ function createTokenCheck(tokens: Live<readonly ApiToken[]>): (authorization: st
     if (given === undefined || given.length > TOKEN_CHARACTERS_MAX)
       throw new EpoxyError("unauthenticated", "a token is needed: Authorization: Bearer TOKEN");
     const exact = matching(given, known.exact);
-    const permissions = exact.length === 0 ? matching(unwrapped(given), known.withoutQuotes) : exact;
-    if (permissions.length === 0) throw new EpoxyError("unauthenticated", "this token is not known here");
+    const permissions =
+      exact.length === 0 ? matching(unwrapped(given), known.withoutQuotes) : exact;
+    if (permissions.length === 0)
+      throw new EpoxyError("unauthenticated", "this token is not known here");
     return permissions;
   };
 }

@@ -11,14 +11,23 @@ type Period = Omit<CertificateValidity, "certificate">;
 /** One entry for the port's certificate chain, and one for its CA file if it has one. */
 export function validityOf(port: "api" | "peer", tls: Tls | null): CertificateValidity[] {
   if (tls === null) return [];
-  const periods = parsed.get(tls) ?? { cert: firstToExpire(tls.cert), ca: tls.ca === null ? null : firstToExpire(tls.ca) };
+  const periods = parsed.get(tls) ?? {
+    cert: firstToExpire(tls.cert),
+    ca: tls.ca === null ? null : firstToExpire(tls.ca),
+  };
   parsed.set(tls, periods);
   const { cert, ca } = periods;
-  return [{ certificate: port, ...cert }, ...(ca === null ? [] : [{ certificate: `${port}-ca`, ...ca }])];
+  return [
+    { certificate: port, ...cert },
+    ...(ca === null ? [] : [{ certificate: `${port}-ca`, ...ca }]),
+  ];
 }
 
 function firstToExpire(pem: string): Period {
   return certificatesIn(pem)
-    .map(({ validFrom, validTo }) => ({ notBeforeMs: Date.parse(validFrom), notAfterMs: Date.parse(validTo) }))
+    .map(({ validFrom, validTo }) => ({
+      notBeforeMs: Date.parse(validFrom),
+      notAfterMs: Date.parse(validTo),
+    }))
     .reduce((first, other) => (other.notAfterMs < first.notAfterMs ? other : first));
 }

@@ -1,4 +1,7 @@
-/** Marks the backup of a server up to 0.3.0 as stale. Such a server runs no read barrier, and has no `stale` in its header. */
+/**
+ * Marks the backup of a server up to 0.3.0 as stale. Such a server runs no read barrier, and has no
+ * `stale` in its header.
+ */
 import { createHash } from "node:crypto";
 import { createReader } from "./read.ts";
 import type { End, Head } from "./write.ts";
@@ -6,11 +9,15 @@ import type { End, Head } from "./write.ts";
 const NEWLINE = 0x0a;
 
 /**
- * Adds `stale: true` to a header that lacks the field. The original is verified before the trailer gets its new checksum.
+ * Adds `stale: true` to a header that lacks the field. The original is verified before the trailer
+ * gets its new checksum.
  *
  * @throws EpoxyError badRequest if the original is corrupt
  */
-export async function* staleByDefault(chunks: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<Uint8Array> {
+export async function* staleByDefault(
+  chunks: AsyncIterable<Uint8Array>,
+  name: string,
+): AsyncGenerator<Uint8Array> {
   const reader = createReader(name);
   const hash = createHash("sha256");
   /** The last line so far, which may be the trailer. */
@@ -32,11 +39,16 @@ export async function* staleByDefault(chunks: AsyncIterable<Uint8Array>, name: s
   }
   reader.end();
   const { end } = JSON.parse(Buffer.concat(held).toString()) as End;
-  yield Buffer.from(`${JSON.stringify({ end: { ...end, sha256: hash.digest("hex") } } satisfies End)}\n`);
+  yield Buffer.from(
+    `${JSON.stringify({ end: { ...end, sha256: hash.digest("hex") } } satisfies End)}\n`,
+  );
 }
 
 function withMark(lines: Buffer): Buffer {
   const headEnd = lines.indexOf(NEWLINE);
   const head = JSON.parse(lines.toString("utf8", 0, headEnd)) as Head;
-  return Buffer.concat([Buffer.from(JSON.stringify({ ...head, stale: head.stale ?? true })), lines.subarray(headEnd)]);
+  return Buffer.concat([
+    Buffer.from(JSON.stringify({ ...head, stale: head.stale ?? true })),
+    lines.subarray(headEnd),
+  ]);
 }

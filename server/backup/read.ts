@@ -1,4 +1,6 @@
-/** Reads the files of write.ts. `checkBackup` checks every byte of a file before any of it is used. */
+/**
+ * Reads the files of write.ts. `checkBackup` checks every byte of a file before any of it is used.
+ */
 import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { text } from "node:stream/consumers";
@@ -18,11 +20,15 @@ const HEAD_BYTES_MAX = 4_096;
 export type Backup = {
   readonly head: Head;
   readonly keys: number;
-  /** An upper bound on the versions of all purged tombstones. null: the cluster does not purge tombstones. */
+  /**
+   * An upper bound on the versions of all purged tombstones. null: the cluster does not purge
+   * tombstones.
+   */
   readonly floor: number | null;
 };
 /** A file's path, or a stream that can be read several times, with its name for messages. */
-export type Source = string | { readonly name: string; readonly read: () => AsyncIterable<Uint8Array> };
+export type Source =
+  string | { readonly name: string; readonly read: () => AsyncIterable<Uint8Array> };
 
 /**
  * Verifies the whole backup without keeping it in memory.
@@ -37,7 +43,10 @@ export async function checkBackup(source: Source): Promise<Backup> {
   }
 }
 
-/** The header of a backup file, without verifying the rest. null if the file cannot be read or is not a backup. */
+/**
+ * The header of a backup file, without verifying the rest. null if the file cannot be read or is
+ * not a backup.
+ */
 export async function readHead(file: string): Promise<Head | null> {
   try {
     const [line = ""] = (await text(createReadStream(file, { end: HEAD_BYTES_MAX }))).split("\n");
@@ -48,12 +57,14 @@ export async function readHead(file: string): Promise<Head | null> {
 }
 
 /**
- * Yields all entries. A key may have several, and the last one wins. Corruption may show only at the end, so call `checkBackup` first.
+ * Yields all entries. A key may have several, and the last one wins. Corruption may show only at
+ * the end, so call `checkBackup` first.
  *
  * @throws EpoxyError badRequest if the file is corrupt or is not a backup
  */
 export async function* entriesOf(source: Source): AsyncGenerator<BackupEntry, Backup> {
-  const { name, read } = typeof source === "string" ? { name: source, read: () => createReadStream(source) } : source;
+  const { name, read } =
+    typeof source === "string" ? { name: source, read: () => createReadStream(source) } : source;
   const reader = createReader(name);
   try {
     for await (const chunk of read()) yield* reader.take(chunk);
@@ -65,10 +76,14 @@ export async function* entriesOf(source: Source): AsyncGenerator<BackupEntry, Ba
 }
 
 /**
- * An incremental parser, for streams that can be read only once. `take` consumes a chunk and returns the entries that it completes. `end`
- * verifies the whole file. Both throw EpoxyError badRequest.
+ * An incremental parser, for streams that can be read only once. `take` consumes a chunk and
+ * returns the entries that it completes. `end` verifies the whole file. Both throw EpoxyError
+ * badRequest.
  */
-export function createReader(name: string): { take(chunk: Uint8Array): readonly BackupEntry[]; end(): Backup } {
+export function createReader(name: string): {
+  take(chunk: Uint8Array): readonly BackupEntry[];
+  end(): Backup;
+} {
   const hash = createHash("sha256");
   const decoder = new StringDecoder("utf8");
   let rest = "";
@@ -101,7 +116,8 @@ export function createReader(name: string): { take(chunk: Uint8Array): readonly 
   }
   return {
     take(chunk) {
-      // Not `readline`: from Node 24 on it also ends lines at U+2028, which JSON strings may contain.
+      // Not `readline`: from Node 24 on it also ends lines at U+2028, which JSON strings may
+      // contain.
       const lines = decoder.write(chunk).split("\n");
       // `rest` is not searched again, which would take quadratic time for a long line.
       lines[0] = `${rest}${lines[0]}`;
@@ -113,8 +129,10 @@ export function createReader(name: string): { take(chunk: Uint8Array): readonly 
       if (last !== "") takeLine(last);
       if (head === null) throw corrupt(name, "it is empty");
       if (end === null) throw corrupt(name, "its end is missing: it was truncated");
-      if (end.entries !== entries || end.sha256 !== hash.digest("hex")) throw corrupt(name, "its checksum does not fit");
-      if (head.epoxyBackup === FORMAT && !Number.isSafeInteger(floor)) throw corrupt(name, "its floor is missing");
+      if (end.entries !== entries || end.sha256 !== hash.digest("hex"))
+        throw corrupt(name, "its checksum does not fit");
+      if (head.epoxyBackup === FORMAT && !Number.isSafeInteger(floor))
+        throw corrupt(name, "its floor is missing");
       return { head, keys: end.keys, floor };
     },
   };
@@ -124,13 +142,19 @@ export function createReader(name: string): { take(chunk: Uint8Array): readonly 
 const magicNumbers = { gzip: "\x1f\ufffd", zstd: "(\ufffd/\ufffd", xz: "\ufffd7zXZ", bzip2: "BZh" };
 
 function refuseCompressed(name: string, line: string): void {
-  const [program] = Object.entries(magicNumbers).find(([, beginning]) => line.startsWith(beginning)) ?? [];
+  const [program] =
+    Object.entries(magicNumbers).find(([, beginning]) => line.startsWith(beginning)) ?? [];
   if (program === undefined) return;
   const file = /^[\w./-]+$/.test(name) ? name : "FILE";
-  throw new EpoxyError("badRequest", `${name} is compressed. Decompress it: ${program} -dc ${file} | epoxy restore - --store URL`);
+  throw new EpoxyError(
+    "badRequest",
+    `${name} is compressed. Decompress it: ${program} -dc ${file} | epoxy restore - --store URL`,
+  );
 }
 
-/** What git, editors and PowerShell make of a backup's first line, and the command that undoes it. */
+/**
+ * What git, editors and PowerShell make of a backup's first line, and the command that undoes it.
+ */
 const conversions = [
   [/^\ufffd\ufffd\0?\{\0/, "it is in UTF-16", "iconv -f UTF-16 -t UTF-8 FILE | tr -d '\\r'"],
   [/^\ufeff/, "it begins with a byte-order mark", "tail -c +4 FILE | tr -d '\\r'"],
@@ -139,16 +163,33 @@ const conversions = [
 
 function refuseConverted(name: string, line: string): void {
   const [, cause, command] = conversions.find(([pattern]) => pattern.test(line)) ?? [];
-  if (cause === undefined || !line.slice(0, HEAD_BYTES_MAX).replaceAll("\0", "").includes('"epoxyBackup"')) return;
-  throw corrupt(name, `${cause}, because a program has converted it as text. Convert it back: ${command} > repaired.backup`);
+  if (
+    cause === undefined ||
+    !line.slice(0, HEAD_BYTES_MAX).replaceAll("\0", "").includes('"epoxyBackup"')
+  )
+    return;
+  throw corrupt(
+    name,
+    `${cause}, because a program has converted it as text. Convert it back: ${command} > repaired.backup`,
+  );
 }
 
-function entryOf(file: string, { key, value, version, lease }: EntryLine, number: number): BackupEntry {
-  if (!Number.isSafeInteger(version) || version < 0) throw corrupt(file, `line ${number} has no version`);
+function entryOf(
+  file: string,
+  { key, value, version, lease }: EntryLine,
+  number: number,
+): BackupEntry {
+  if (!Number.isSafeInteger(version) || version < 0)
+    throw corrupt(file, `line ${number} has no version`);
   const state = { value: valueFromJson(value, `line ${number}`), version };
   if (lease === undefined) return [keyFromJson(key, `line ${number}`), state, 0];
-  if (!/^[0-9a-f]{32}$/.test(lease.id) || !Number.isSafeInteger(lease.ttlMs)) throw corrupt(file, `line ${number} has no lease`);
-  return [keyFromJson(key, `line ${number}`), { ...state, lease: lease.id as LeaseId }, lease.ttlMs];
+  if (!/^[0-9a-f]{32}$/.test(lease.id) || !Number.isSafeInteger(lease.ttlMs))
+    throw corrupt(file, `line ${number} has no lease`);
+  return [
+    keyFromJson(key, `line ${number}`),
+    { ...state, lease: lease.id as LeaseId },
+    lease.ttlMs,
+  ];
 }
 
 function parse(file: string, line: string, number: number): object {
@@ -162,11 +203,16 @@ function parse(file: string, line: string, number: number): object {
 }
 
 function headOf(file: string, head: Head): Head {
-  if (typeof head.epoxyBackup !== "number") throw new EpoxyError("badRequest", `${file} is not a backup of Epoxy`);
+  if (typeof head.epoxyBackup !== "number")
+    throw new EpoxyError("badRequest", `${file} is not a backup of Epoxy`);
   if (head.epoxyBackup > FORMAT)
-    throw new EpoxyError("badRequest", `${file} has format ${head.epoxyBackup}, and this version reads formats up to ${FORMAT}`);
+    throw new EpoxyError(
+      "badRequest",
+      `${file} has format ${head.epoxyBackup}, and this version reads formats up to ${FORMAT}`,
+    );
   const { restores = 0, tokenBase = 0 } = head;
-  const isInRange = (count: number, unit: number): boolean => Number.isInteger(count) && count >= 0 && count * unit <= TOKEN_BASE_MAX;
+  const isInRange = (count: number, unit: number): boolean =>
+    Number.isInteger(count) && count >= 0 && count * unit <= TOKEN_BASE_MAX;
   if (!isInRange(restores, VERSIONS_OF_A_RESTORE) || !isInRange(tokenBase, 1))
     throw corrupt(file, `its base of fencing tokens is not an integer from 0 to ${TOKEN_BASE_MAX}`);
   return head;

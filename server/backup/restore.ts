@@ -1,4 +1,7 @@
-/** Restores a backup's file into an empty store. `epoxy server --bootstrap` then begins a new cluster with its keys. */
+/**
+ * Restores a backup's file into an empty store. `epoxy server --bootstrap` then begins a new
+ * cluster with its keys.
+ */
 import { type Origin, type RestoreOptions, restoreKeys } from "../../proposals/backup/restore.ts";
 import type { BackupEntry } from "../../proposals/backup/take.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
@@ -16,10 +19,12 @@ const CONNECT_MS = 3_000;
 const CACHE_ENTRIES_MAX = 5_000;
 
 /**
- * @param source must have passed `checkBackup`. It is read a second time, since it may be larger than this machine's memory
+ * @param source must have passed `checkBackup`. It is read a second time, since it may be larger
+ *   than this machine's memory
  * @param onProgress called with the number of keys written so far
  * @returns the number of keys
- * @throws EpoxyError badRequest when the store is not empty or its URL is wrong; notReady when it cannot be reached, or may lose data
+ * @throws EpoxyError badRequest when the store is not empty or its URL is wrong; notReady when it
+ *   cannot be reached, or may lose data
  */
 export async function restore(
   source: Source,
@@ -41,7 +46,11 @@ export async function restore(
   try {
     const place = `the ${storeTerms({ storeUrl, sources: {} }).noun} at ${printableStoreUrl(storeUrl)}`;
     const problems = await store.checkDurability();
-    if (problems.length > 0) throw new EpoxyError("notReady", `${place} would not keep what is restored: ${problems.join(" ")}`);
+    if (problems.length > 0)
+      throw new EpoxyError(
+        "notReady",
+        `${place} would not keep what is restored: ${problems.join(" ")}`,
+      );
     return await restoreKeys(keysOf(source), {
       ...options,
       store,

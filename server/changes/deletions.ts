@@ -1,4 +1,7 @@
-/** Finds the deleted keys of a prefix and their last values in the change stream (spec/KEYS.md, "Deleted values"). */
+/**
+ * Finds the deleted keys of a prefix and their last values in the change stream
+ * (spec/KEYS.md, "Deleted values").
+ */
 import { type Deletion, deletionsOf } from "../../proposals/execution/deleted.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { FIRST_FORMAT } from "../../protocol/format.ts";
@@ -17,20 +20,27 @@ export type DeletionsPage = {
 type Deps = SearchDeps & Pick<AppDeps, "replica">;
 
 /**
- * A page has this share of `pageBytesMax`, so that it usually fits into the one proposal that restores it. Of a larger change it has this
- * share too, because each page reads the whole change again.
+ * A page has this share of `pageBytesMax`, so that it usually fits into the one proposal that
+ * restores it. Of a larger change it has this share too, because each page reads the whole change
+ * again.
  */
 const PAGE_SHARE = 1 / 4;
 
 /** @throws EpoxyError badRequest, notReady */
-export async function findDeletions(deps: Deps, isWanted: (key: Key) => boolean, cursor: string | undefined): Promise<DeletionsPage> {
+export async function findDeletions(
+  deps: Deps,
+  isWanted: (key: Key) => boolean,
+  cursor: string | undefined,
+): Promise<DeletionsPage> {
   const { store, replica, limits } = deps;
   // A local read fails while the replica has no complete snapshot.
   await replica.read("\0" as Key, "local", fixedLimits.timeoutDefaultMs);
   const { format } = replica.report();
   if (format < FIRST_FORMAT.changeDetails) {
     const message = `deleted values are recorded from format ${FIRST_FORMAT.changeDetails} of the cluster on, which has format ${format}`;
-    throw new EpoxyError("notReady", `${message}: run epoxy members upgrade`, { reason: "formatTooOld" });
+    throw new EpoxyError("notReady", `${message}: run epoxy members upgrade`, {
+      reason: "formatTooOld",
+    });
   }
   const stream = `${streamName(deps)}:`;
   const newest = new Map<Key, DeletionsPage["deletions"][number]>();
@@ -42,16 +52,21 @@ export async function findDeletions(deps: Deps, isWanted: (key: Key) => boolean,
       if (newest.has(deletion.key)) return "more";
       newest.set(deletion.key, { ...deletion, atMs: change.details?.atMs ?? 0 });
       bytes += deletion.key.length + (deletion.value?.length ?? 0);
-      const isFull = bytes >= limits.pageBytesMax * PAGE_SHARE && bytes >= previousWeight(change) * PAGE_SHARE;
+      const isFull =
+        bytes >= limits.pageBytesMax * PAGE_SHARE && bytes >= previousWeight(change) * PAGE_SHARE;
       return isFull || newest.size >= fixedLimits.commandsMax ? "full" : "more";
     },
   });
-  // Versions never repeat, so a deletion is the key's last change exactly if the key still has its tombstone.
+  // Versions never repeat, so a deletion is the key's last change exactly if the key still has its
+  // tombstone.
   const states = newest.size === 0 ? [] : await store.readShort("value", [...newest.keys()]);
   return {
     deletions: [...newest.values()].filter(({ version }, i) => states[i]?.version === version),
     cursor: searched.cursor === null ? null : stream + searched.cursor,
     searchedToMs: searched.atMs,
-    oldestMs: cursor === undefined ? (await (store.scans ?? store).oldestChange())?.details?.atMs : undefined,
+    oldestMs:
+      cursor === undefined
+        ? (await (store.scans ?? store).oldestChange())?.details?.atMs
+        : undefined,
   };
 }

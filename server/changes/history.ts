@@ -1,4 +1,7 @@
-/** Finds the versions of a key in this datacenter's change stream (spec/KEYS.md, "History and rollback"). */
+/**
+ * Finds the versions of a key in this datacenter's change stream
+ * (spec/KEYS.md, "History and rollback").
+ */
 import { deletionsOf } from "../../proposals/execution/deleted.ts";
 import { hourOfKey } from "../../protocol/idempotency.ts";
 import { instanceName, ownerOf } from "../../protocol/ids.ts";
@@ -12,9 +15,14 @@ export type Source = {
   readonly instance: string | null;
   /** The datacenter that proposed the write; null if it is no longer a member. */
   readonly origin: string | null;
-  /** When it was proposed. Before format 7, only instances with an idempotency key have a timestamp. */
+  /**
+   * When it was proposed. Before format 7, only instances with an idempotency key have a timestamp.
+   */
   readonly atMs: number | null;
-  /** Whether `atMs` is only the start of the hour, as for the idempotency keys that the client generates (spec/KEYS.md rule 9). */
+  /**
+   * Whether `atMs` is only the start of the hour, as for the idempotency keys that the client
+   * generates (spec/KEYS.md rule 9).
+   */
   readonly isHourOnly: boolean;
 };
 export type Version = State & Source & { readonly cursor: string };
@@ -38,12 +46,16 @@ type Deps = SearchDeps & Pick<AppDeps, "replica">;
 const UNKNOWN_SOURCE: Source = { instance: null, origin: null, atMs: null, isHourOnly: false };
 
 /** @throws EpoxyError badRequest */
-export async function findVersions(deps: Deps, { key, limit, version: wanted, cursor, current }: HistoryQuery): Promise<Page> {
+export async function findVersions(
+  deps: Deps,
+  { key, limit, version: wanted, cursor, current }: HistoryQuery,
+): Promise<Page> {
   const stream = streamName(deps);
   const isWanted = (version: number): boolean => version > 0 && version === (wanted ?? version);
   const versions: Version[] = [];
   let earlier: Version | undefined;
-  if (current !== undefined && isWanted(current.version)) earlier = { ...stateOf(current), ...UNKNOWN_SOURCE, cursor: "" };
+  if (current !== undefined && isWanted(current.version))
+    earlier = { ...stateOf(current), ...UNKNOWN_SOURCE, cursor: "" };
   let isDone = false;
   const searched = await searchChanges(deps, {
     cursor: ownCursor(deps, cursor),
@@ -51,7 +63,8 @@ export async function findVersions(deps: Deps, { key, limit, version: wanted, cu
     needsValues: ({ state }) => isWanted(state.version) || isWanted(state.version - 1),
     take({ state, previous }, change, position) {
       const here = `${stream}:${position}`;
-      if (isWanted(state.version)) versions.push({ ...state, ...sourceOf(deps, change), cursor: here });
+      if (isWanted(state.version))
+        versions.push({ ...state, ...sourceOf(deps, change), cursor: here });
       const hasEarlier = previous?.version === state.version - 1 && isWanted(previous.version);
       if (hasEarlier) earlier = { ...previous, ...UNKNOWN_SOURCE, cursor: here };
       else if (isWanted(state.version)) earlier = undefined;
@@ -62,20 +75,43 @@ export async function findVersions(deps: Deps, { key, limit, version: wanted, cu
   });
   // The search may end before the oldest change, at a snapshot or a corrupt change.
   let reachMs = searched.cursor === null && !isDone ? searched.atMs : undefined;
-  if (cursor === undefined) reachMs ??= (await (deps.store.scans ?? deps.store).oldestChange())?.details?.atMs;
-  return { versions, earlier, cursor: searched.cursor === null ? null : `${stream}:${searched.cursor}`, reachMs };
+  if (cursor === undefined)
+    reachMs ??= (await (deps.store.scans ?? deps.store).oldestChange())?.details?.atMs;
+  return {
+    versions,
+    earlier,
+    cursor: searched.cursor === null ? null : `${stream}:${searched.cursor}`,
+    reachMs,
+  };
 }
 
-/** The writes of the key in a change. A delete has the state that it replaced even if the change has no previous values. */
-export function writesOf(change: Change, key: Key): { state: State; previous: State | undefined }[] {
+/**
+ * The writes of the key in a change. A delete has the state that it replaced even if the change has
+ * no previous values.
+ */
+export function writesOf(
+  change: Change,
+  key: Key,
+): { state: State; previous: State | undefined }[] {
   const writes = change.writes
     .filter((write) => write.kind === "value")
-    .flatMap(({ id, record }, at) => (id === key && record !== null ? [{ state: stateOf(record), previous: change.previous?.[at] }] : []));
+    .flatMap(({ id, record }, at) =>
+      id === key && record !== null
+        ? [{ state: stateOf(record), previous: change.previous?.[at] }]
+        : [],
+    );
   if (writes.length === 0) return writes;
-  const deleted = new Map(deletionsOf(change).flatMap((each) => (each.key === key ? [[each.version, each] as const] : [])));
+  const deleted = new Map(
+    deletionsOf(change).flatMap((each) =>
+      each.key === key ? [[each.version, each] as const] : [],
+    ),
+  );
   return writes.map(({ state, previous }) => {
     const { value = null, lease = null } = deleted.get(state.version) ?? {};
-    return { state, previous: value === null ? previous : { value, lease, version: state.version - 1 } };
+    return {
+      state,
+      previous: value === null ? previous : { value, lease, version: state.version - 1 },
+    };
   });
 }
 
@@ -84,13 +120,16 @@ function stateOf({ version, value, lease }: KeyState): State {
 }
 
 export function sourceOf({ replica }: Pick<Deps, "replica">, change: Change): Source {
-  const origin = replica.report().members?.members.find(({ id }) => id === ownerOf(change.instance))?.name ?? null;
+  const origin =
+    replica.report().members?.members.find(({ id }) => id === ownerOf(change.instance))?.name ??
+    null;
   return { instance: instanceName(change.instance), origin, ...timestampOf(change) };
 }
 
 function timestampOf({ writes, details }: Change): Pick<Source, "atMs" | "isHourOnly"> {
   if (details !== undefined) return { atMs: details.atMs, isHourOnly: false };
   for (const { kind, id, record } of writes)
-    if (kind === "row" && record !== null) return { atMs: record.stampMs, isHourOnly: hourOfKey(id) !== null };
+    if (kind === "row" && record !== null)
+      return { atMs: record.stampMs, isHourOnly: hourOfKey(id) !== null };
   return { atMs: null, isHourOnly: false };
 }

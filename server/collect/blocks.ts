@@ -2,10 +2,15 @@
 import { END, type KeyRange } from "./ranges.ts";
 import { addSummaries, EMPTY_SUMMARY, type Summary } from "./summary.ts";
 
-/** About what a block takes in memory, without its first key. Its end is the first key of the next one. */
+/**
+ * About what a block takes in memory, without its first key. Its end is the first key of the next
+ * one.
+ */
 const BLOCK_BYTES = 200;
 
-/** `records` counts the keys and tombstones in the range, which is the cost of scanning it again. */
+/**
+ * `records` counts the keys and tombstones in the range, which is the cost of scanning it again.
+ */
 export type Block = KeyRange & Summary & { readonly records: number };
 /** The summary of a range from its start up to `before`, which is exclusive. */
 export type Summarized = { readonly summary: Summary; readonly before: string };
@@ -54,9 +59,14 @@ export function createBlocks(bytesMax: number): Blocks {
     if ((blocks[at]?.from ?? END) <= key) account(blocks.splice(at, 1), -1);
   }
 
-  /** Evicts the quarter with the fewest records. They are the cheapest to scan again, and that scan merges adjacent ones. */
+  /**
+   * Evicts the quarter with the fewest records. They are the cheapest to scan again, and that scan
+   * merges adjacent ones.
+   */
   function evict(): void {
-    const evicted = new Set(blocks.toSorted((a, b) => a.records - b.records).slice(0, Math.ceil(blocks.length / 4)));
+    const evicted = new Set(
+      blocks.toSorted((a, b) => a.records - b.records).slice(0, Math.ceil(blocks.length / 4)),
+    );
     account(evicted, -1);
     blocks = blocks.filter((block) => !evicted.has(block));
   }

@@ -1,4 +1,7 @@
-/** The folders of a list by separator, of which a collect has only the first keys (spec/CONSUL.md step 8a). */
+/**
+ * The folders of a list by separator, of which a collect has only the first keys (spec/CONSUL.md
+ * step 8a).
+ */
 
 /** An empty separator disables folders. */
 export type Folders = { readonly separator: string; readonly keysPerFolder: number };
@@ -16,7 +19,10 @@ export type FolderSampler = {
   readonly truncated: readonly string[];
 };
 
-export function createFolderSampler(prefix: string, { separator, keysPerFolder }: Folders): FolderSampler {
+export function createFolderSampler(
+  prefix: string,
+  { separator, keysPerFolder }: Folders,
+): FolderSampler {
   const truncated: string[] = [];
   let current: string | null = null;
   let count = 0;

@@ -1,4 +1,7 @@
-/** A page of a collect: the live keys of a range, and then the summary of its keys and tombstones (spec/CONSUL.md step 7a). */
+/**
+ * A page of a collect: the live keys of a range, and then the summary of its keys and tombstones
+ * (spec/CONSUL.md step 7a).
+ */
 import { CONSUL_PREFIX } from "../../input/consul-value.ts";
 import type { KeyEntry, ListInput } from "../../proposals/api.ts";
 import { assertSnapshotComplete } from "../../proposals/read/local.ts";
@@ -12,29 +15,51 @@ import type { PrefixRange } from "./scan.ts";
 import { addSummaries, EMPTY_SUMMARY, type Summary } from "./summary.ts";
 import type { SummaryCache } from "./summary-cache.ts";
 
-/** The keys that a list by separator reads after it has skipped a folder, since most of them may be in the next one. */
+/**
+ * The keys that a list by separator reads after it has skipped a folder, since most of them may be
+ * in the next one.
+ */
 const KEYS_AFTER_SKIP = 8;
 
 export type CollectInput = Pick<ListInput, "prefix" | "after" | "read" | "timeoutMs"> &
   Folders & { readonly withEntries: boolean; readonly withSummary: boolean };
 /** The next page begins after `next`, which is null at the end. */
-export type CollectPage = { readonly entries: readonly KeyEntry[]; readonly summary: Summary; readonly next: Key | null };
+export type CollectPage = {
+  readonly entries: readonly KeyEntry[];
+  readonly summary: Summary;
+  readonly next: Key | null;
+};
 
 type Dependencies = Pick<AppDeps, "replica" | "store" | "clock" | "limits">;
 type LiveKeys = { readonly entries: readonly KeyEntry[]; readonly before: string };
 
-export async function collectPage(deps: Dependencies, cache: SummaryCache, input: CollectInput): Promise<CollectPage> {
+export async function collectPage(
+  deps: Dependencies,
+  cache: SummaryCache,
+  input: CollectInput,
+): Promise<CollectPage> {
   const { prefix, after } = input;
-  const range = { prefix, from: after === null ? prefix : maxOf(prefix, successorOf(after)), before: endOf(prefix) };
-  // A list checks this itself. Until then records are stored without changes, so nothing may be cached.
+  const range = {
+    prefix,
+    from: after === null ? prefix : maxOf(prefix, successorOf(after)),
+    before: endOf(prefix),
+  };
+  // A list checks this itself. Until then records are stored without changes, so nothing may be
+  // cached.
   if (!input.withEntries) await assertSnapshotComplete(deps);
-  const live: LiveKeys = input.withEntries ? await listLive(deps, range, input) : { entries: [], before: range.before };
+  const live: LiveKeys = input.withEntries
+    ? await listLive(deps, range, input)
+    : { entries: [], before: range.before };
   const { summary, before } = input.withSummary
     ? await summarize(cache, { ...range, before: live.before }, scanEndMs(deps, input))
     : { summary: EMPTY_SUMMARY, before: live.before };
   // This replica may have discarded its data for a resync during the scan.
   if (input.withSummary) await assertSnapshotComplete(deps);
-  return { entries: live.entries.filter(({ key }) => key < before), summary, next: before < range.before ? predecessorOf(before) : null };
+  return {
+    entries: live.entries.filter(({ key }) => key < before),
+    summary,
+    next: before < range.before ? predecessorOf(before) : null,
+  };
 }
 
 /** A page ends well before its request times out, however much is left to scan. */
@@ -47,7 +72,11 @@ function isHidden(key: string, prefix: string): boolean {
   return key.startsWith(CONSUL_PREFIX) && !prefix.startsWith(CONSUL_PREFIX);
 }
 
-async function listLive(deps: Dependencies, range: PrefixRange, input: CollectInput): Promise<LiveKeys> {
+async function listLive(
+  deps: Dependencies,
+  range: PrefixRange,
+  input: CollectInput,
+): Promise<LiveKeys> {
   const { prefix, separator, timeoutMs } = input;
   const endMs = scanEndMs(deps, input);
   const sampler = createFolderSampler(prefix, input);
@@ -60,7 +89,8 @@ async function listLive(deps: Dependencies, range: PrefixRange, input: CollectIn
   for (;;) {
     const page = await deps.replica.list({ prefix, after, limit, delimiter: "", read, timeoutMs });
     for (const entry of page.entries) {
-      if (isHidden(entry.key, prefix) || !isTextKey(entry.key) || !sampler.accept(entry.key)) continue;
+      if (isHidden(entry.key, prefix) || !isTextKey(entry.key) || !sampler.accept(entry.key))
+        continue;
       entries.push(entry);
       bytes += entry.key.length + (entry.value?.byteLength ?? 0);
     }
@@ -70,14 +100,19 @@ async function listLive(deps: Dependencies, range: PrefixRange, input: CollectIn
     const before = minOf(range.before, isSkipping ? endOf(skipped) : successorOf(page.next));
     const room = fixedLimits.listEntriesMax - entries.length;
     const isFull = separator === "" || room === 0 || bytes >= deps.limits.pageBytesMax;
-    if (isFull || before === range.before || deps.clock.monotonicMs() >= endMs) return { entries, before };
+    if (isFull || before === range.before || deps.clock.monotonicMs() >= endMs)
+      return { entries, before };
     after = predecessorOf(before);
     read = "local";
     limit = Math.min(room, isSkipping ? KEYS_AFTER_SKIP : 2 * limit);
   }
 }
 
-async function summarize(cache: SummaryCache, range: PrefixRange, endMs: number): Promise<Summarized> {
+async function summarize(
+  cache: SummaryCache,
+  range: PrefixRange,
+  endMs: number,
+): Promise<Summarized> {
   let summary = EMPTY_SUMMARY;
   for (const part of visiblePartsOf(range)) {
     const found = await cache.summarize(part, endMs);
@@ -90,5 +125,7 @@ async function summarize(cache: SummaryCache, range: PrefixRange, endMs: number)
 function visiblePartsOf(range: PrefixRange): PrefixRange[] {
   const below = { ...range, before: minOf(range.before, CONSUL_PREFIX) };
   const above = { ...range, from: maxOf(range.from, endOf(CONSUL_PREFIX)) };
-  return (isHidden(CONSUL_PREFIX, range.prefix) ? [below, above] : [range]).filter(({ from, before }) => from < before);
+  return (isHidden(CONSUL_PREFIX, range.prefix) ? [below, above] : [range]).filter(
+    ({ from, before }) => from < before,
+  );
 }

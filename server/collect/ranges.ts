@@ -1,4 +1,7 @@
-/** Half-open ranges of keys, and their conversion to and from the exclusive cursors of lists. Strings have one character per byte. */
+/**
+ * Half-open ranges of keys, and their conversion to and from the exclusive cursors of lists.
+ * Strings have one character per byte.
+ */
 import { isUtf8 } from "node:buffer";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
@@ -28,7 +31,11 @@ export function predecessorOf(key: string): Key | null {
   if (key === "") return null;
   const head = key.slice(0, -1);
   const last = key.charCodeAt(key.length - 1);
-  return (last === 0 ? head : (head + String.fromCharCode(last - 1)).padEnd(fixedLimits.keyBytesMax, "\xff")) as Key;
+  return (
+    last === 0
+      ? head
+      : (head + String.fromCharCode(last - 1)).padEnd(fixedLimits.keyBytesMax, "\xff")
+  ) as Key;
 }
 
 /** Whether Consul's API can name this key. The empty key has the members of the cluster. */

@@ -1,4 +1,7 @@
-/** Summarizes ranges of keys from cached blocks, which the change stream invalidates (spec/CONSUL.md step 6a). */
+/**
+ * Summarizes ranges of keys from cached blocks, which the change stream invalidates (spec/CONSUL.md
+ * step 6a).
+ */
 import { singleFlight } from "../../proposals/core/single-flight.ts";
 import { createSemaphore } from "../../proposals/semaphore.ts";
 import { parsePosition } from "../../proposals/store/change-stream.ts";
@@ -11,11 +14,17 @@ import { addSummaries, EMPTY_SUMMARY } from "./summary.ts";
 
 /** Enough for about ten million records. */
 const CACHE_BYTES_MAX = 32 * 1024 * 1024;
-/** Smaller ranges bypass the cache. Vault lists a prefix for each token, and those would fill it with empty blocks. */
+/**
+ * Smaller ranges bypass the cache. Vault lists a prefix for each token, and those would fill it
+ * with empty blocks.
+ */
 const UNCACHED_RECORDS_MAX = 32;
 /** The names that one step scans. The first is for one invalidated block, which may have grown. */
 const STEP_NAMES = { first: 1.5 * BLOCK_RECORDS, later: 8 * BLOCK_RECORDS };
-/** The cache also follows the stream between reads, so that no read pays for all the writes since the last one. */
+/**
+ * The cache also follows the stream between reads, so that no read pays for all the writes since
+ * the last one.
+ */
 const FOLLOW_EVERY_MS = 1_000;
 /** An unused cache is dropped after this time, which ends that work. */
 const IDLE_MS = 3_600_000;
@@ -23,17 +32,27 @@ const IDLE_MS = 3_600_000;
 type Dependencies = Pick<AppDeps, "store" | "clock" | "limits" | "replica" | "log">;
 
 export type SummaryCache = {
-  /** Includes every write that was executed here before the call. A scan stops short after `endMs`, but always makes progress. */
+  /**
+   * Includes every write that was executed here before the call. A scan stops short after `endMs`,
+   * but always makes progress.
+   */
   summarize(range: PrefixRange, endMs: number): Promise<Summarized>;
   close(): void;
 };
 
-export function createSummaryCache(deps: Dependencies, bytesMax: number = CACHE_BYTES_MAX): SummaryCache {
+export function createSummaryCache(
+  deps: Dependencies,
+  bytesMax: number = CACHE_BYTES_MAX,
+): SummaryCache {
   const { store, clock, limits, log } = deps;
   const blocks = createBlocks(bytesMax);
-  /** Scans and invalidations take turns. Otherwise a block could be inserted after the change that invalidates it. */
+  /**
+   * Scans and invalidations take turns. Otherwise a block could be inserted after the change that
+   * invalidates it.
+   */
   const mutex = createSemaphore(1);
-  const exclusively = <T>(work: () => Promise<T>): Promise<T> => mutex.acquire(1).then((release) => work().finally(release));
+  const exclusively = <T>(work: () => Promise<T>): Promise<T> =>
+    mutex.acquire(1).then((release) => work().finally(release));
   const invalidate = createInvalidator(deps, blocks);
   const catchUp = singleFlight(() => exclusively(invalidate));
   let usedMs = 0;
@@ -46,7 +65,10 @@ export function createSummaryCache(deps: Dependencies, bytesMax: number = CACHE_
       if (clock.monotonicMs() - usedMs > IDLE_MS) blocks.clear();
       await catchUp().catch((error) => {
         blocks.clear();
-        log.debug({ error: String(error) }, "the change stream could not be read, so the cached summaries were dropped");
+        log.debug(
+          { error: String(error) },
+          "the change stream could not be read, so the cached summaries were dropped",
+        );
       });
       cancelTimer = null;
       scheduleCatchUp();
@@ -57,7 +79,11 @@ export function createSummaryCache(deps: Dependencies, bytesMax: number = CACHE_
     // Another request may have scanned it while this one waited for its turn.
     if (blocks.hasStartOf(range)) return blocks.sum(range);
     const scans = store.scans ?? store;
-    const names = await scanNames(scans, { ...range, before: minOf(range.before, blocks.boundaryAfter(range.from)) }, limit);
+    const names = await scanNames(
+      scans,
+      { ...range, before: minOf(range.before, blocks.boundaryAfter(range.from)) },
+      limit,
+    );
     const scanned = await readBlocks(scans, names, limits);
     blocks.insert(scanned);
     scheduleCatchUp();
@@ -94,7 +120,10 @@ export function createSummaryCache(deps: Dependencies, bytesMax: number = CACHE_
 }
 
 function totalOf(blocks: readonly Block[]): Summarized {
-  return { summary: blocks.reduce(addSummaries, EMPTY_SUMMARY), before: (blocks.at(-1) as Block).before };
+  return {
+    summary: blocks.reduce(addSummaries, EMPTY_SUMMARY),
+    before: (blocks.at(-1) as Block).before,
+  };
 }
 
 /** @returns a function that drops the blocks that have changed since its last call */
@@ -109,7 +138,11 @@ function createInvalidator(deps: Dependencies, blocks: Blocks): () => Promise<vo
     // A longer backlog costs more than a new scan.
     if (backlog < 0 || backlog > blocks.records()) return false;
     while (parsePosition(position) < last) {
-      const page = await (store.scans ?? store).changes(position, limits.pageEntriesMax, limits.pageBytesMax);
+      const page = await (store.scans ?? store).changes(
+        position,
+        limits.pageEntriesMax,
+        limits.pageBytesMax,
+      );
       if (page === null || page.changes.length === 0) return false;
       for (const entry of page.changes) {
         for (const { kind, id } of entry.change.writes) if (kind === "value") blocks.invalidate(id);

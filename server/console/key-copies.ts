@@ -19,19 +19,27 @@ export async function keyHere({ replica }: Deps, key: Key): Promise<KeyCopy> {
   return { ...previewOf(state), sha256: state.value === null ? null : hash("sha256", state.value) };
 }
 
-export function keyEverywhere(deps: Deps, others: Pick<Others, "keyAt">, key: Key): Promise<CopyAt[]> {
+export function keyEverywhere(
+  deps: Deps,
+  others: Pick<Others, "keyAt">,
+  key: Key,
+): Promise<CopyAt[]> {
   const { self, members } = deps.replica.report();
   return Promise.all(
     (members?.members ?? []).map(async (member): Promise<CopyAt> => {
       const place = { id: member.id, name: member.name, isServing: member.id === self };
       try {
-        const copy = (place.isServing ? await keyHere(deps, key) : await others.keyAt(member, key)) as KeyCopy;
-        if (typeof copy.version !== "number") throw new Error(`${member.peerUrl} sent a response that is not Epoxy's`);
+        const copy = (
+          place.isServing ? await keyHere(deps, key) : await others.keyAt(member, key)
+        ) as KeyCopy;
+        if (typeof copy.version !== "number")
+          throw new Error(`${member.peerUrl} sent a response that is not Epoxy's`);
         return { ...place, status: "read", copy };
       } catch (error) {
         const { code, status } = error as { readonly code?: string; readonly status?: number };
         const hasResponded = place.isServing || status !== undefined;
-        const failure = code === UNKNOWN_PATH ? "olderBuild" : hasResponded ? "refused" : "unreachable";
+        const failure =
+          code === UNKNOWN_PATH ? "olderBuild" : hasResponded ? "refused" : "unreachable";
         return { ...place, status: failure, message: whyNot(error) };
       }
     }),

@@ -25,21 +25,32 @@ type Deps = Pick<AppDeps, "replica" | "store" | "limits" | "clock">;
 const VERSIONS_MAX = 20;
 
 /** @throws EpoxyError badRequest */
-export async function keyHistory(deps: Deps, key: Key, cursor: string | undefined): Promise<HistoryPage> {
+export async function keyHistory(
+  deps: Deps,
+  key: Key,
+  cursor: string | undefined,
+): Promise<HistoryPage> {
   const versions: PastVersion[] = [];
   const searched = await searchChanges(deps, {
     cursor,
     itemsOf: (change) => writesOf(change, key),
     take({ state, previous }, change, position) {
       const source = { position, ...sourceOf(deps, change) };
-      versions.push({ ...previewOf(state), ...source, previous: previous === undefined ? null : previewOf(previous) });
+      versions.push({
+        ...previewOf(state),
+        ...source,
+        previous: previous === undefined ? null : previewOf(previous),
+      });
       return state.version === 1 ? "done" : versions.length === VERSIONS_MAX ? "full" : "more";
     },
   });
   return { versions, cursor: searched.cursor };
 }
 
-/** The whole value of a version that `keyHistory` has listed. @throws EpoxyError badRequest, notFound */
+/**
+ * The whole value of a version that `keyHistory` has listed.
+ * @throws EpoxyError badRequest, notFound
+ */
 export async function pastValue(
   { store }: Pick<Deps, "store">,
   key: Key,
@@ -48,9 +59,20 @@ export async function pastValue(
   const position = positiveOf(query.position, "query.position");
   const version = positiveOf(query.version, "query.version");
   const needsValues = (keysOnly: Change) => writesOf(keysOnly, key).length > 0;
-  const [change] = await (store.scans ?? store).changesBackFrom(`0-${position}`, { limit: 1, bytesMax: 1, needsValues });
-  const states = change === undefined ? [] : writesOf(change, key).flatMap(({ state, previous }) => [state, previous]);
+  const [change] = await (store.scans ?? store).changesBackFrom(`0-${position}`, {
+    limit: 1,
+    bytesMax: 1,
+    needsValues,
+  });
+  const states =
+    change === undefined
+      ? []
+      : writesOf(change, key).flatMap(({ state, previous }) => [state, previous]);
   const found = states.find((state) => state?.version === version);
-  if (found === undefined) throw new EpoxyError("notFound", `this datacenter no longer keeps version ${version} of the key`);
+  if (found === undefined)
+    throw new EpoxyError(
+      "notFound",
+      `this datacenter no longer keeps version ${version} of the key`,
+    );
   return { value: valueToJson(found.value) };
 }

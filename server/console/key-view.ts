@@ -1,4 +1,7 @@
-/** The console's data for one key: its value, its last versions, and the instances that touched it, with their dependencies. */
+/**
+ * The console's data for one key: its value, its last versions, and the instances that touched it,
+ * with their dependencies.
+ */
 
 import { FIRST_PAGE_SIZE, nextPageSize, sumOf } from "../../proposals/core/page-size.ts";
 import { keyFootprint } from "../../protocol/conflict.ts";
@@ -40,7 +43,10 @@ type Deps = Pick<AppDeps, "replica" | "store" | "limits" | "clock">;
 
 const VERSIONS_MAX = 10;
 const INSTANCES_MAX = 12;
-/** Bounds the search, as does `limits.pageBytesMax`: each open page polls it, and on Redis over the connection that votes use. */
+/**
+ * Bounds the search, as does `limits.pageBytesMax`: each open page polls it, and on Redis over the
+ * connection that votes use.
+ */
 const CHANGES_MAX = 4_000;
 
 export async function keyView(deps: Deps, key: Key): Promise<KeyView> {
@@ -60,12 +66,17 @@ export async function keyView(deps: Deps, key: Key): Promise<KeyView> {
 }
 
 /** The first instances of `ids`, about `limits.pageBytesMax` of them. */
-async function firstInstances({ store, limits }: Deps, ids: readonly InstanceId[]): Promise<InstanceRecord[]> {
+async function firstInstances(
+  { store, limits }: Deps,
+  ids: readonly InstanceId[],
+): Promise<InstanceRecord[]> {
   const records: InstanceRecord[] = [];
   let count = FIRST_PAGE_SIZE;
   for (let at = 0, bytes = 0; at < ids.length && bytes < limits.pageBytesMax; ) {
     const together = ids.slice(at, at + count);
-    const found = (await store.read("instance", together.map(instanceName))).filter((record) => record !== null);
+    const found = (await store.read("instance", together.map(instanceName))).filter(
+      (record) => record !== null,
+    );
     const sizes = found.map(({ value }) => (value === null ? 0 : valueWeight(value)));
     records.push(...found);
     at += together.length;
@@ -77,27 +88,45 @@ async function firstInstances({ store, limits }: Deps, ids: readonly InstanceId[
 
 type Version = ValuePreview & { readonly instance: InstanceId };
 
-async function lastVersions(deps: Deps, key: Key): Promise<{ versions: Version[]; searched: number }> {
+async function lastVersions(
+  deps: Deps,
+  key: Key,
+): Promise<{ versions: Version[]; searched: number }> {
   const versions: Version[] = [];
   const { changes } = await searchChanges(deps, {
     changesMax: CHANGES_MAX,
     itemsOf: (change) => writesOf(change, key),
     needsValues: ({ state }) => state.value !== null,
-    take: ({ state }, { instance }) => (versions.push({ ...previewOf(state), instance }) < VERSIONS_MAX ? "more" : "done"),
+    take: ({ state }, { instance }) =>
+      versions.push({ ...previewOf(state), instance }) < VERSIONS_MAX ? "more" : "done",
   });
   return { versions, searched: changes };
 }
 
 /** Exported for its test. */
 export function graphOf(records: readonly InstanceRecord[], key: Key): InstanceNode[] {
-  const touching = records.map((record) => ({ record, what: commandsOn(record, key) })).filter(({ what }) => what !== "");
+  const touching = records
+    .map((record) => ({ record, what: commandsOn(record, key) }))
+    .filter(({ what }) => what !== "");
   const depends = (a: InstanceRecord, b: InstanceRecord) => a.id !== b.id && hasDep(a.deps, b.id);
-  const depth = new Map(touching.map(({ record }) => [record.id, touching.filter((other) => depends(record, other.record)).length]));
+  const depth = new Map(
+    touching.map(({ record }) => [
+      record.id,
+      touching.filter((other) => depends(record, other.record)).length,
+    ]),
+  );
   const newest = touching
-    .sort((a, b) => (depth.get(a.record.id) ?? 0) - (depth.get(b.record.id) ?? 0) || earlierFirst(a.record, b.record))
+    .sort(
+      (a, b) =>
+        (depth.get(a.record.id) ?? 0) - (depth.get(b.record.id) ?? 0) ||
+        earlierFirst(a.record, b.record),
+    )
     .slice(-INSTANCES_MAX);
   const shown = newest.map(({ record }) => record);
-  /** Transitive reduction: false if the edges a→b and b→c already imply a→c. Instances in a cycle keep all their edges. */
+  /**
+   * Transitive reduction: false if the edges a→b and b→c already imply a→c. Instances in a cycle
+   * keep all their edges.
+   */
   const isDirect = (a: InstanceRecord, c: InstanceRecord) =>
     !shown.some((b) => depends(a, b) && depends(b, c) && !depends(b, a) && !depends(c, b));
   return newest.map(({ record, what }) => ({
@@ -105,24 +134,35 @@ export function graphOf(records: readonly InstanceRecord[], key: Key): InstanceN
     status: record.executed ? "executed" : record.phase,
     path: record.path,
     what,
-    deps: shown.filter((other) => depends(record, other) && isDirect(record, other)).map((other) => instanceName(other.id)),
+    deps: shown
+      .filter((other) => depends(record, other) && isDirect(record, other))
+      .map((other) => instanceName(other.id)),
   }));
 }
 
 /** The instance's commands on the key in a few words; "" when it does not touch the key. */
 function commandsOn({ value, initPayload }: InstanceRecord, key: Key): string {
-  if (value === "nop") return initPayload === null ? "" : commandsOf(initPayload.entries, key, "abandoned: ");
+  if (value === "nop")
+    return initPayload === null ? "" : commandsOf(initPayload.entries, key, "abandoned: ");
   return value === null ? "" : commandsOf(value.entries, key, "");
 }
 
-function commandsOf(entries: readonly { readonly commands: readonly Command[] }[], key: Key, before: string): string {
-  const found = entries.flatMap(({ commands }) => commands.flatMap((command) => wordsOf(command, key)));
+function commandsOf(
+  entries: readonly { readonly commands: readonly Command[] }[],
+  key: Key,
+  before: string,
+): string {
+  const found = entries.flatMap(({ commands }) =>
+    commands.flatMap((command) => wordsOf(command, key)),
+  );
   if (found.length === 0) return "";
   return `${before}${found[0]}${found.length === 1 ? "" : ` and ${found.length - 1} more`}`;
 }
 
 function wordsOf(command: Command, key: Key): string[] {
   if (command.kind !== "txn") return "key" in command && command.key === key ? [command.kind] : [];
-  const touches = command.checks.some((check) => check.key === key) || command.commands.some((inner) => inner.key === key);
+  const touches =
+    command.checks.some((check) => check.key === key) ||
+    command.commands.some((inner) => inner.key === key);
   return touches ? ["txn"] : [];
 }

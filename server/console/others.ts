@@ -1,11 +1,17 @@
 /**
- * Queries the servers of other datacenters for the views that they serve to their own clients. Queries are signed like peer messages. They
- * carry no API token, since anyone who can change the list of members could capture it.
+ * Queries the servers of other datacenters for the views that they serve to their own clients.
+ * Queries are signed like peer messages. They carry no API token, since anyone who can change the
+ * list of members could capture it.
  */
 import { Agent, type Dispatcher } from "undici";
 import type { Addressed, FrozenEpoch, Replica, UnexecutedInstance } from "../../proposals/api.ts";
 import { singleFlight } from "../../proposals/core/single-flight.ts";
-import { type Advisory, type Clock, type DatabaseName, PeerRefused } from "../../proposals/ports.ts";
+import {
+  type Advisory,
+  type Clock,
+  type DatabaseName,
+  PeerRefused,
+} from "../../proposals/ports.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key, Member } from "../../protocol/types.ts";
 import type { Live } from "../access/live.ts";
@@ -21,11 +27,17 @@ import type { Outlook } from "../telemetry/outlook.ts";
 /** The paths that can be queried: the `OwnView`, and an instance by name. */
 export const OWN_PATH = "/console/own";
 export const INSTANCES_PATH = "/v1/instances/";
-/** Only on the peer port: `{"leaseProblem"}` says why the datacenter cannot store leases, or is null. */
+/**
+ * Only on the peer port: `{"leaseProblem"}` says why the datacenter cannot store leases, or is
+ * null.
+ */
 export const PERMISSIONS_PATH = "/permissions";
 /** Only on the peer port: the `KeyCopy` of the key that follows in base64url. */
 export const KEY_PATH = "/key/";
-/** Only on the peer port, and also between datacenters that are in no cluster: the `Candidate`, and a step of `epoxy init`. */
+/**
+ * Only on the peer port, and also between datacenters that are in no cluster: the `Candidate`, and
+ * a step of `epoxy init`.
+ */
 export const CANDIDATE_PATH = "/v1/cluster/candidate";
 export const INIT_PATH = "/v1/cluster/init";
 
@@ -44,7 +56,10 @@ export type Candidate = {
   readonly hasWorker: boolean;
   readonly forming: boolean;
   readonly members: readonly { readonly name: string; readonly votes: boolean }[];
-  /** The cluster that takes it for a member although its store has no identity. Older builds omit it. */
+  /**
+   * The cluster that takes it for a member although its store has no identity. Older builds omit
+   * it.
+   */
   readonly addressed?: Addressed | null;
   /** Why it does not serve, apart from not having joined. */
   readonly problems: readonly string[];
@@ -57,11 +72,24 @@ export type OwnView = Partial<Outlook> & {
   readonly build: string;
   /** The database of its store. Older builds omit it, and use Redis. */
   readonly store?: DatabaseName;
-  /** The datacenter's processes, each with the newest cluster format that it supports. Builds that predate formats omit it. */
-  readonly processes?: readonly { readonly name: string; readonly build: string; readonly format: number }[];
-  /** Whether a worker writes heartbeats to its store; null if that is not known. Older builds omit it. */
+  /**
+   * The datacenter's processes, each with the newest cluster format that it supports. Builds that
+   * predate formats omit it.
+   */
+  readonly processes?: readonly {
+    readonly name: string;
+    readonly build: string;
+    readonly format: number;
+  }[];
+  /**
+   * Whether a worker writes heartbeats to its store; null if that is not known. Older builds omit
+   * it.
+   */
   readonly hasWorker?: boolean | null;
-  /** Identifies the server process. A load balancer may pick another one each time, and a rate needs two samples of the same process. */
+  /**
+   * Identifies the server process. A load balancer may pick another one each time, and a rate needs
+   * two samples of the same process.
+   */
   readonly process: string;
   readonly status: string;
   readonly epoch: number;
@@ -77,7 +105,10 @@ export type OwnView = Partial<Outlook> & {
   readonly advisories?: readonly Advisory[];
   /** Its wall clock when it responded. Older builds omit it. */
   readonly wallMs?: number;
-  /** Only in an overview: by how much its clock is certainly ahead of the querying server's, or behind if negative. */
+  /**
+   * Only in an overview: by how much its clock is certainly ahead of the querying server's, or
+   * behind if negative.
+   */
   readonly clockAheadMs?: number;
   readonly peers: readonly {
     readonly id: number;
@@ -86,15 +117,25 @@ export type OwnView = Partial<Outlook> & {
     readonly lag: number;
   }[];
   readonly openInstances: number;
-  /** When the figures were sampled, by this process's clock. Several clients may get the same cached response. */
+  /**
+   * When the figures were sampled, by this process's clock. Several clients may get the same cached
+   * response.
+   */
   readonly atMs: number;
   readonly figures: Figures;
-  readonly stuck: readonly { readonly instance: string; readonly sinceMs: number; readonly recoveries: number }[];
+  readonly stuck: readonly {
+    readonly instance: string;
+    readonly sinceMs: number;
+    readonly recoveries: number;
+  }[];
   /** The committed instance that has waited longest to execute. Older builds do not report it. */
   readonly unexecuted?: (Omit<UnexecutedInstance, "id"> & { readonly instance: string }) | null;
   /** Older builds do not report it. */
   readonly frozenEpoch?: FrozenEpoch | null;
-  /** From the coordinator's workflow. Only datacenters that use the same Temporal have it, and in an overview usually only one of them. */
+  /**
+   * From the coordinator's workflow. Only datacenters that use the same Temporal have it, and in an
+   * overview usually only one of them.
+   */
   readonly reconfiguration: ReconfigurationView | null;
 };
 
@@ -102,7 +143,10 @@ export type OwnView = Partial<Outlook> & {
 export type Place = Pick<Member, "id" | "peerUrl" | "apiUrl">;
 
 export type Others = {
-  /** For an overview. Responses are cached for 800 ms, and only the coordinator's datacenter queries Temporal. */
+  /**
+   * For an overview. Responses are cached for 800 ms, and only the coordinator's datacenter queries
+   * Temporal.
+   */
   viewAt(place: Place): Promise<OwnView>;
   /** Uncached: the response is never older than the call. */
   viewNow(place: Place): Promise<OwnView>;
@@ -110,7 +154,10 @@ export type Others = {
   instanceAt(place: Place, name: string): Promise<object>;
   /** @throws PeerRefused with the code `UNKNOWN_PATH` if it runs a build without this query */
   keyAt(place: Place, key: Key): Promise<object>;
-  /** Why its store cannot hold leases; null if it can. @throws PeerRefused if it runs a build that does not say */
+  /**
+   * Why its store cannot hold leases; null if it can.
+   * @throws PeerRefused if it runs a build that does not say
+   */
   leaseProblemAt(place: Place): Promise<string | null>;
   candidateAt(peerUrl: string): Promise<Candidate>;
   initAt(peerUrl: string, init: object): Promise<object>;
@@ -127,9 +174,16 @@ type Deps = {
 };
 /** Id 0 is a datacenter that may be in no cluster. */
 type Target = Pick<Member, "peerUrl"> & { readonly id: Member["id"] | 0; readonly apiUrl?: string };
-type Query = (place: Target, path: string, options?: Pick<PeerQuery, "forOverview" | "init">) => Promise<object>;
+type Query = (
+  place: Target,
+  path: string,
+  options?: Pick<PeerQuery, "forOverview" | "init">,
+) => Promise<object>;
 
-/** The cache lifetime. Each server is queried at most once in this time, however many clients there are. */
+/**
+ * The cache lifetime. Each server is queried at most once in this time, however many clients there
+ * are.
+ */
 const FRESH_MS = 800;
 /** The remote server may itself wait a second for the coordinator before it responds. */
 const TIMEOUT_MS = 2_500;
@@ -156,7 +210,9 @@ export function createOthers(deps: Deps): Others {
       const nowMs = deps.clock.monotonicMs();
       if (known !== undefined && nowMs - known.atMs < FRESH_MS) return known.response;
       const sentMs = deps.clock.wallMs();
-      const response = viewOf(query, place, { forOverview: true }).then((view) => withClockOffset(view, sentMs, deps.clock.wallMs()));
+      const response = viewOf(query, place, { forOverview: true }).then((view) =>
+        withClockOffset(view, sentMs, deps.clock.wallMs()),
+      );
       // Without this an error would be an unhandled rejection if no caller awaits the promise.
       response.catch(() => undefined);
       cached.set(nameOf(place), { atMs: nowMs, response });
@@ -169,45 +225,62 @@ export function createOthers(deps: Deps): Others {
     },
     instanceAt: (place, name) => query(place, `${INSTANCES_PATH}${name}`),
     // Without `apiUrl`, because no public API serves this path.
-    keyAt: ({ id, peerUrl }, key) => query({ id, peerUrl }, `${KEY_PATH}${Buffer.from(key, "latin1").toString("base64url")}`),
+    keyAt: ({ id, peerUrl }, key) =>
+      query({ id, peerUrl }, `${KEY_PATH}${Buffer.from(key, "latin1").toString("base64url")}`),
     async leaseProblemAt(place) {
-      const { leaseProblem } = (await query(place, PERMISSIONS_PATH)) as { readonly leaseProblem?: unknown };
+      const { leaseProblem } = (await query(place, PERMISSIONS_PATH)) as {
+        readonly leaseProblem?: unknown;
+      };
       return typeof leaseProblem === "string" ? leaseProblem : null;
     },
     async candidateAt(peerUrl) {
       const candidate = (await query({ id: 0, peerUrl }, CANDIDATE_PATH)) as Partial<Candidate>;
-      if (candidate.state === undefined) throw new Error(`${peerUrl} sent a response that is not Epoxy's`);
+      if (candidate.state === undefined)
+        throw new Error(`${peerUrl} sent a response that is not Epoxy's`);
       return candidate as Candidate;
     },
     initAt: (peerUrl, init) => query({ id: 0, peerUrl }, INIT_PATH, { init }),
     keepOnly(places) {
       const names = new Set(places.map(nameOf));
-      for (const known of [cached, now]) for (const name of known.keys()) if (!names.has(name)) known.delete(name);
+      for (const known of [cached, now])
+        for (const name of known.keys()) if (!names.has(name)) known.delete(name);
     },
     close: () => agent.destroy(),
   };
 }
 
-/** Why a query failed. When all addresses of a host fail, Node's error has a code but no message. */
+/**
+ * Why a query failed. When all addresses of a host fail, Node's error has a code but no message.
+ */
 export function whyNot(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   if (error.name === "TimeoutError") return "the request timed out";
   return error.message || (error as { readonly code?: string }).code || error.name;
 }
 
-/** A correct clock was read between the request and the response, so a slow response never looks like an offset. */
+/**
+ * A correct clock was read between the request and the response, so a slow response never looks
+ * like an offset.
+ */
 function withClockOffset(view: OwnView, sentMs: number, receivedMs: number): OwnView {
   const { wallMs } = view;
-  return wallMs === undefined ? view : { ...view, clockAheadMs: wallMs - Math.min(Math.max(wallMs, sentMs), receivedMs) };
+  return wallMs === undefined
+    ? view
+    : { ...view, clockAheadMs: wallMs - Math.min(Math.max(wallMs, sentMs), receivedMs) };
 }
 
 function nameOf({ id, peerUrl, apiUrl }: Place): string {
   return `${id} ${peerUrl} ${apiUrl}`;
 }
 
-async function viewOf(query: Query, place: Place, options: Pick<PeerQuery, "forOverview"> = {}): Promise<OwnView> {
+async function viewOf(
+  query: Query,
+  place: Place,
+  options: Pick<PeerQuery, "forOverview"> = {},
+): Promise<OwnView> {
   const own = (await query(place, OWN_PATH, options)) as Partial<OwnView>;
-  if (own.figures === undefined || own.peers === undefined) throw new Error(`${place.peerUrl} sent a response that is not Epoxy's`);
+  if (own.figures === undefined || own.peers === undefined)
+    throw new Error(`${place.peerUrl} sent a response that is not Epoxy's`);
   return own as OwnView;
 }
 
@@ -217,40 +290,82 @@ function createQuery({ clock, replica, peerSecrets }: Deps, agent: Agent): Query
     const { clusterId, from, to, incarnation } = replica.header(place.id);
     const sender = { clusterId, from, to, incarnation };
     const body = Buffer.from(JSON.stringify({ sender, path, ...options } satisfies PeerQuery));
-    const signed = signPeerRequest({ secrets: peerSecrets.now(), path: QUERY_PATH, sender, wallMs: clock.wallMs(), body });
+    const signed = signPeerRequest({
+      secrets: peerSecrets.now(),
+      path: QUERY_PATH,
+      sender,
+      wallMs: clock.wallMs(),
+      body,
+    });
     const headers = { "content-type": "application/json", ...signed };
     try {
-      return await jsonAt(agent, under(place.peerUrl, QUERY_PATH), { signal, method: "POST", headers, body });
+      return await jsonAt(agent, under(place.peerUrl, QUERY_PATH), {
+        signal,
+        method: "POST",
+        headers,
+        body,
+      });
     } catch (error) {
-      if (!(error instanceof PeerRefused) || error.code !== UNKNOWN_PATH || path === PERMISSIONS_PATH) throw error;
+      if (
+        !(error instanceof PeerRefused) ||
+        error.code !== UNKNOWN_PATH ||
+        path === PERMISSIONS_PATH
+      )
+        throw error;
     }
     if (place.apiUrl === undefined)
-      throw new PeerRefused(404, UNKNOWN_PATH, `${place.peerUrl} is not the peer port of a datacenter, or it runs an older release`);
+      throw new PeerRefused(
+        404,
+        UNKNOWN_PATH,
+        `${place.peerUrl} is not the peer port of a datacenter, or it runs an older release`,
+      );
     // Fall back to the public API of an older build. That works only if it requires no token.
     try {
       return await jsonAt(agent, under(place.apiUrl, path), { signal, method: "GET" });
     } catch (error) {
       if (!(error instanceof PeerRefused) || error.status !== 401) throw error;
       const why = `it runs an older build, or a proxy at ${place.peerUrl} does not pass on ${QUERY_PATH}`;
-      throw new PeerRefused(404, UNKNOWN_PATH, `datacenter ${place.id} cannot be queried for its status: ${why}`);
+      throw new PeerRefused(
+        404,
+        UNKNOWN_PATH,
+        `datacenter ${place.id} cannot be queried for its status: ${why}`,
+      );
     }
   };
 }
 
 /** @throws PeerRefused for any status other than 200 */
-async function jsonAt(agent: Agent, url: string, options: Omit<Dispatcher.RequestOptions, "origin" | "path">): Promise<object> {
+async function jsonAt(
+  agent: Agent,
+  url: string,
+  options: Omit<Dispatcher.RequestOptions, "origin" | "path">,
+): Promise<object> {
   const { origin, pathname, search } = new URL(url);
-  const { statusCode, body } = await agent.request({ ...options, origin, path: `${pathname}${search}` });
+  const { statusCode, body } = await agent.request({
+    ...options,
+    origin,
+    path: `${pathname}${search}`,
+  });
   const response: unknown = await body.json().catch((error: unknown) => {
     if (error instanceof SyntaxError) return null;
     throw error;
   });
   if (statusCode === 200 && typeof response === "object" && response !== null) return response;
-  const { error } = (response ?? {}) as { readonly error?: { code?: unknown; message?: unknown; instance?: unknown } | null };
+  const { error } = (response ?? {}) as {
+    readonly error?: { code?: unknown; message?: unknown; instance?: unknown } | null;
+  };
   // Epoxy's errors always have a code. Those of a proxy that forwards only some paths have none.
-  const isUnknown = statusCode === 404 ? error?.instance === undefined : error?.code === undefined && [401, 403, 405].includes(statusCode);
+  const isUnknown =
+    statusCode === 404
+      ? error?.instance === undefined
+      : error?.code === undefined && [401, 403, 405].includes(statusCode);
   const code = isUnknown ? UNKNOWN_PATH : String(error?.code ?? `http${statusCode}`);
-  throw new QueryRefused(url, statusCode, code, error?.message === undefined ? null : String(error.message));
+  throw new QueryRefused(
+    url,
+    statusCode,
+    code,
+    error?.message === undefined ? null : String(error.message),
+  );
 }
 
 export class QueryRefused extends PeerRefused {

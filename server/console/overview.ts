@@ -1,4 +1,7 @@
-/** The overview of all datacenters. The client queries one server, which fans out to the other datacenters. */
+/**
+ * The overview of all datacenters. The client queries one server, which fans out to the other
+ * datacenters.
+ */
 import { type Others, type OwnView, type Place, whyNot } from "./others.ts";
 import type { GetReconfiguration } from "./recent-reconfiguration.ts";
 
@@ -6,7 +9,11 @@ export type Overview = {
   readonly cluster: object;
   /** The format that an upgrade through this server would move the cluster to. */
   readonly newestFormat: number;
-  readonly datacenters: readonly { readonly id: number; readonly own: OwnView | null; readonly error: string | null }[];
+  readonly datacenters: readonly {
+    readonly id: number;
+    readonly own: OwnView | null;
+    readonly error: string | null;
+  }[];
 };
 type InstanceAt = {
   readonly id: number;
@@ -15,7 +22,10 @@ type InstanceAt = {
   readonly error: { readonly code: string; readonly message: string } | null;
 };
 
-export type OverviewPart = { readonly own: (isFresh: boolean) => Promise<OwnView>; readonly reconfiguration: GetReconfiguration };
+export type OverviewPart = {
+  readonly own: (isFresh: boolean) => Promise<OwnView>;
+  readonly reconfiguration: GetReconfiguration;
+};
 type OverviewDeps = OverviewPart & {
   readonly self: number | null;
   readonly others: Others;
@@ -24,7 +34,11 @@ type OverviewDeps = OverviewPart & {
 };
 
 export async function overview(
-  cluster: object & { readonly clusterId: string | null; readonly coordinator: number | null; readonly replicas: readonly Place[] },
+  cluster: object & {
+    readonly clusterId: string | null;
+    readonly coordinator: number | null;
+    readonly replicas: readonly Place[];
+  },
   { self, own, reconfiguration, others, isChanging }: OverviewDeps,
 ): Promise<Omit<Overview, "newestFormat">> {
   others.keepOnly(cluster.replicas);
@@ -32,9 +46,13 @@ export async function overview(
     const { id } = place;
     try {
       if (id === self) return { id, own: await own(isChanging), error: null };
-      const view = await (isChanging && id === cluster.coordinator ? others.viewNow(place) : others.viewAt(place));
-      // Only an older build responds to a query for another datacenter. A server that has not joined yet has neither id.
-      if ((view.clusterId ?? cluster.clusterId) !== cluster.clusterId) throw new Error("another cluster responds at its address");
+      const view = await (isChanging && id === cluster.coordinator
+        ? others.viewNow(place)
+        : others.viewAt(place));
+      // Only an older build responds to a query for another datacenter. A server that has not
+      // joined yet has neither id.
+      if ((view.clusterId ?? cluster.clusterId) !== cluster.clusterId)
+        throw new Error("another cluster responds at its address");
       if ((view.id ?? id) !== id) throw new Error(`datacenter ${view.id} responds at its address`);
       return { id, own: view, error: null };
     } catch (error) {
@@ -44,13 +62,19 @@ export async function overview(
   const datacenters = await Promise.all(views);
   const here = datacenters.find(({ id }) => id === self);
   // The coordinator's server may be down while its worker still responds through a shared Temporal.
-  const isCoordinatorDown = datacenters.some(({ id, own }) => id === cluster.coordinator && own === null);
-  if (isCoordinatorDown && here?.own != null) here.own = { ...here.own, reconfiguration: await reconfiguration(isChanging) };
+  const isCoordinatorDown = datacenters.some(
+    ({ id, own }) => id === cluster.coordinator && own === null,
+  );
+  if (isCoordinatorDown && here?.own != null)
+    here.own = { ...here.own, reconfiguration: await reconfiguration(isChanging) };
   return { cluster, datacenters };
 }
 
 /** One instance as each datacenter has it. */
-export function instanceEverywhere(places: readonly Place[], query: (place: Place) => Promise<object>): Promise<InstanceAt[]> {
+export function instanceEverywhere(
+  places: readonly Place[],
+  query: (place: Place) => Promise<object>,
+): Promise<InstanceAt[]> {
   return Promise.all(
     places.map(async (place) => {
       const { id } = place;
@@ -58,7 +82,11 @@ export function instanceEverywhere(places: readonly Place[], query: (place: Plac
         return { id, instance: await query(place), error: null };
       } catch (error) {
         const { code = "unreachable" } = error as { readonly code?: string };
-        return { id, instance: null, error: code === "notFound" ? null : { code, message: whyNot(error) } };
+        return {
+          id,
+          instance: null,
+          error: code === "notFound" ? null : { code, message: whyNot(error) },
+        };
       }
     }),
   );

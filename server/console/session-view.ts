@@ -15,12 +15,18 @@ export type SessionView = {
   readonly permissions: readonly { readonly scope: Scope; readonly prefix: JsonBytes }[];
 };
 
-export function sessionView(replica: Pick<Replica, "report">, permissions: TokenPermissions): SessionView {
+export function sessionView(
+  replica: Pick<Replica, "report">,
+  permissions: TokenPermissions,
+): SessionView {
   const { self, members, format } = replica.report();
   return {
     datacenter: members?.members.find(({ id }) => id === self)?.name ?? null,
     format,
     tokenName: permissions[0]?.name,
-    permissions: permissions.map(({ scope, prefix = "" }) => ({ scope, prefix: keyToJson(prefix as Key) })),
+    permissions: permissions.map(({ scope, prefix = "" }) => ({
+      scope,
+      prefix: keyToJson(prefix as Key),
+    })),
   };
 }

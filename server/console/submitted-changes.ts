@@ -1,4 +1,7 @@
-/** Tracks the membership changes that were submitted through this server, so that its overview shows them without the delay of a cache. */
+/**
+ * Tracks the membership changes that were submitted through this server, so that its overview shows
+ * them without the delay of a cache.
+ */
 import type { Overview } from "./overview.ts";
 
 export type SubmittedChanges = {
@@ -15,7 +18,11 @@ export function trackSubmittedChanges(): SubmittedChanges {
     async follow(load) {
       const before = submitted;
       const overview = await load(before > ended);
-      if (overview.datacenters.every(({ own }) => (own?.reconfiguration?.phase ?? "settled") === "settled"))
+      if (
+        overview.datacenters.every(
+          ({ own }) => (own?.reconfiguration?.phase ?? "settled") === "settled",
+        )
+      )
         ended = Math.max(ended, before);
       return overview;
     },

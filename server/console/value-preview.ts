@@ -1,4 +1,6 @@
-/** Lists show only the beginning of each value, so that their size does not depend on the values. */
+/**
+ * Lists show only the beginning of each value, so that their size does not depend on the values.
+ */
 import type { PreviousState } from "../../protocol/types.ts";
 import { type JsonBytes, valueToJson } from "../http/json.ts";
 
@@ -15,5 +17,9 @@ const PREVIEW_BYTES = 512;
 export function previewOf({ value, version }: PreviousState): ValuePreview {
   let end = PREVIEW_BYTES;
   while (end > PREVIEW_BYTES - 3 && ((value?.[end] ?? 0) & 0xc0) === 0x80) end--;
-  return { version, value: valueToJson(value === null ? null : value.subarray(0, end)), valueBytes: value?.length ?? null };
+  return {
+    version,
+    value: valueToJson(value === null ? null : value.subarray(0, end)),
+    valueBytes: value?.length ?? null,
+  };
 }

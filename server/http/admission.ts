@@ -1,4 +1,7 @@
-/** Admission control. An overloaded server sheds some requests at once, instead of serving all of them too late. */
+/**
+ * Admission control. An overloaded server sheds some requests at once, instead of serving all of
+ * them too late.
+ */
 
 import { quantity } from "../../input/quantity.ts";
 import type { Clock } from "../../proposals/ports.ts";
@@ -7,7 +10,10 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import type { Guard } from "../access/guards.ts";
 import { type Refusal, sendError } from "./errors.ts";
 
-/** "cheap": the request needs only this datacenter's store. "shared": it also needs other datacenters. */
+/**
+ * "cheap": the request needs only this datacenter's store. "shared": it also needs other
+ * datacenters.
+ */
 export type Cost = "cheap" | "shared";
 export type Admission = {
   /** Why a request would be refused now; null when it would be admitted. */
@@ -16,8 +22,15 @@ export type Admission = {
    * @param about.commands how many commands the request has; 1 unless given
    * @throws EpoxyError overloaded, before the work begins, with details.retryAfterSeconds
    */
-  run<T>(work: () => Promise<T>, about?: { readonly cost?: Cost; readonly commands?: number }): Promise<T>;
-  /** Admits cheap work that reads a page from the store. Each page may load megabytes, so only a few run at once. @throws as `run` */
+  run<T>(
+    work: () => Promise<T>,
+    about?: { readonly cost?: Cost; readonly commands?: number },
+  ): Promise<T>;
+  /**
+   * Admits cheap work that reads a page from the store. Each page may load megabytes, so only a few
+   * run at once.
+   * @throws as `run`
+   */
   readPage<T>(work: () => Promise<T>): Promise<T>;
 };
 
@@ -29,7 +42,10 @@ export type AdmissionInput = {
   readonly inFlightMin: number;
   /** A command is refused when its expected queueing delay exceeds this. */
   readonly waitMaxMs: number;
-  /** No load is shed below this event loop utilization. The delay then comes from the network, a voter or a reconfiguration. */
+  /**
+   * No load is shed below this event loop utilization. The delay then comes from the network, a
+   * voter or a reconfiguration.
+   */
   readonly busyFromShare: number;
 };
 
@@ -42,11 +58,18 @@ const RETRY_AFTER_MAX_SECONDS = 10;
 const PAGES_AT_ONCE = 32;
 
 /**
- * Measures the standing queue, as CoDel does (RFC 8289): the minimum number of commands in flight during the last 0.4 s. With the
- * throughput of the last second, Little's law gives the queueing delay of the next command. A burst is not a standing queue: all its
- * requests are admitted, and so is every request within the next 0.4 s.
+ * Measures the standing queue, as CoDel does (RFC 8289): the minimum number of commands in flight
+ * during the last 0.4 s. With the throughput of the last second, Little's law gives the queueing
+ * delay of the next command. A burst is not a standing queue: all its requests are admitted, and so
+ * is every request within the next 0.4 s.
  */
-export function createAdmission({ clock, inFlightMax, inFlightMin, waitMaxMs, busyFromShare }: AdmissionInput): Admission {
+export function createAdmission({
+  clock,
+  inFlightMax,
+  inFlightMin,
+  waitMaxMs,
+  busyFromShare,
+}: AdmissionInput): Admission {
   const completed = createWindow(THROUGHPUT_SLOTS, (a, b) => a + b);
   const fewest = createWindow(STANDING_SLOTS, Math.min);
   const inFlight = { requests: 0, commands: 0 };
@@ -74,7 +97,11 @@ export function createAdmission({ clock, inFlightMax, inFlightMin, waitMaxMs, bu
     const { requests, commands } = inFlight;
     if (commands < inFlightMin && requests < inFlightMax) return null;
     const ms = waitMs();
-    if (requests >= inFlightMax) return overloaded(`${quantity(inFlightMax, "request is", "requests are")} in flight here already`, ms);
+    if (requests >= inFlightMax)
+      return overloaded(
+        `${quantity(inFlightMax, "request is", "requests are")} in flight here already`,
+        ms,
+      );
     if (cost === "cheap" || ms <= waitMaxMs || clock.busyShare() < busyFromShare) return null;
     return overloaded(
       `this server is too busy: ${quantity(commands, "command is", "commands are")} in flight, which will take about ${Math.round(ms)} ms`,
@@ -95,12 +122,17 @@ export function createAdmission({ clock, inFlightMax, inFlightMin, waitMaxMs, bu
     }
   };
 
-  return { refusal, run, readPage: (work) => run(() => pages.acquire(1).then((release) => work().finally(release)), { cost: "cheap" }) };
+  return {
+    refusal,
+    run,
+    readPage: (work) =>
+      run(() => pages.acquire(1).then((release) => work().finally(release)), { cost: "cheap" }),
+  };
 }
 
 /**
- * Sheds load before the body is read. An overloaded server refuses many requests, so each refusal must be cheap. Applies to routes with
- * `cost` in their config.
+ * Sheds load before the body is read. An overloaded server refuses many requests, so each refusal
+ * must be cheap. Applies to routes with `cost` in their config.
  */
 export function shedLoad(admission: Admission): Guard {
   return (request, reply, { cost }) => {
@@ -110,8 +142,15 @@ export function shedLoad(admission: Admission): Guard {
 }
 
 function overloaded(message: string, waitMs: number): Refusal {
-  const retryAfterSeconds = Math.min(RETRY_AFTER_MAX_SECONDS, Math.max(1, Math.ceil(waitMs / 1_000)));
-  return { code: "overloaded", message: `${message}; nothing was proposed`, details: { retryAfterSeconds } };
+  const retryAfterSeconds = Math.min(
+    RETRY_AFTER_MAX_SECONDS,
+    Math.max(1, Math.ceil(waitMs / 1_000)),
+  );
+  return {
+    code: "overloaded",
+    message: `${message}; nothing was proposed`,
+    details: { retryAfterSeconds },
+  };
 }
 
 /** A sliding window that aggregates the values added in the last `slotCount` slots. */

@@ -68,10 +68,16 @@ export type AppDeps = {
   readonly outlook?: () => Outlook;
   /** Called with the number of open watch streams whenever it changes. */
   readonly onWatchers?: (count: number) => void;
-  /** Without any, the API is open to every client. settings.ts allows that on the loopback, or with --insecure. */
+  /**
+   * Without any, the API is open to every client. settings.ts allows that on the loopback, or with
+   * --insecure.
+   */
   readonly tokens: Live<readonly ApiToken[]>;
   readonly allowedOrigins: Origins;
-  /** Why the last reload was refused, and why the certificates in use fail the handshake test. They do not affect readiness. */
+  /**
+   * Why the last reload was refused, and why the certificates in use fail the handshake test. They
+   * do not affect readiness.
+   */
   readonly settingsProblems?: () => Promise<readonly string[]>;
   /** Used to sign queries to other datacenters. */
   readonly peerSecrets: Live<readonly Secret[]>;
@@ -85,16 +91,30 @@ export type AppDeps = {
   readonly onChangeSubmitted?: () => void;
   /** This datacenter according to its settings. */
   readonly datacenter: { readonly name: string; readonly cluster: string; readonly apiUrl: string };
-  /** Makes this datacenter replica 1 of a new cluster with these founding members. Resolves with false if it is a replica already. */
+  /**
+   * Makes this datacenter replica 1 of a new cluster with these founding members. Resolves with
+   * false if it is a replica already.
+   */
   readonly formCluster: (self: MemberFields, others: readonly MemberFields[]) => Promise<boolean>;
-  /** Moves the coordinator here after its datacenter is permanently lost. Resolves with its generation, or 0 if it does not respond. */
+  /**
+   * Moves the coordinator here after its datacenter is permanently lost. Resolves with its
+   * generation, or 0 if it does not respond.
+   */
   readonly takeover: (timeoutMs: number) => Promise<number>;
-  /** Reasons why this process cannot serve that the replica does not report itself, such as the settings of its database. Empty when it can. */
+  /**
+   * Reasons why this process cannot serve that the replica does not report itself, such as the
+   * settings of its database. Empty when it can.
+   */
   readonly readyProblems: () => readonly Problem[];
   readonly storeAdvisories?: () => readonly Advisory[];
-  /** Whether the server is shutting down. Responses then close their connection, so that clients reconnect through their load balancer. */
+  /**
+   * Whether the server is shutting down. Responses then close their connection, so that clients
+   * reconnect through their load balancer.
+   */
   readonly isDraining?: () => boolean;
-  /** The maximum number of proposals and reads in flight in this process. Further requests get 429. */
+  /**
+   * The maximum number of proposals and reads in flight in this process. Further requests get 429.
+   */
   readonly inFlightMax: number;
   /** Requests that take longer are logged. */
   readonly slowRequestMs: number;
@@ -106,7 +126,10 @@ declare module "fastify" {
   interface FastifyContextConfig {
     /** The scope of the token that the route needs. A route without one is open. */
     scope?: Scope;
-    /** The route checks permissions for each key that it reads, writes or returns, so tokens with a prefix may use it. */
+    /**
+     * The route checks permissions for each key that it reads, writes or returns, so tokens with a
+     * prefix may use it.
+     */
     checksKeys?: true;
     /** What a request to this URL costs. Routes with a cost can be refused for overload. */
     cost?: (url: string) => Cost;

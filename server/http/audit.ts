@@ -1,6 +1,6 @@
 /**
- * Decides which requests are audited, and builds their lines (docs/operating/audit.md). A line has only parsed fields: a URL, a header or
- * an error message may hold a value or a token.
+ * Decides which requests are audited, and builds their lines (docs/operating/audit.md). A line has
+ * only parsed fields: a URL, a header or an error message may hold a value or a token.
  */
 import { hash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
@@ -18,7 +18,10 @@ import { inNamespace } from "./request-headers.ts";
 
 const FORWARDED_MAX = 8;
 const SAFE_METHODS: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS"]);
-/** Control characters, line breaks, and the bidirectional controls that reorder text. They could disguise what a terminal shows. */
+/**
+ * Control characters, line breaks, and the bidirectional controls that reorder text. They could
+ * disguise what a terminal shows.
+ */
 const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\u202a-\u202e\u2066-\u2069]/u;
 
 type Outcome = "ok" | "partial" | "failed" | "denied" | "refused" | "unknown";
@@ -52,12 +55,19 @@ export type AuditedRequest = {
   readonly permissions?: TokenPermissions | null;
   readonly instance?: InstanceId | null;
 };
-export type AuditedOperation = { readonly method: string; readonly route: string; readonly isRead: boolean };
+export type AuditedOperation = {
+  readonly method: string;
+  readonly route: string;
+  readonly isRead: boolean;
+};
 
 /** The pending line of one request. */
 export type AuditEntry = {
   note(details: AuditDetails): void;
-  /** Call it before the request has any effect. @throws EpoxyError notReady if it needs a line, and the log is stalled */
+  /**
+   * Call it before the request has any effect.
+   * @throws EpoxyError notReady if it needs a line, and the log is stalled
+   */
   admit(): void;
   /** Writes the line, at most once. @returns what the response must wait for, if anything */
   end(status: number): Promise<void> | undefined;
@@ -67,12 +77,19 @@ export type AuditEntry = {
 export type Audit = {
   readonly log: AuditLog;
   /** The details that are known even if the handler has not run. It must not throw. */
-  readonly describe: (request: AuditedRequest, operation: AuditedOperation, isDenied: boolean) => AuditDetails;
+  readonly describe: (
+    request: AuditedRequest,
+    operation: AuditedOperation,
+    isDenied: boolean,
+  ) => AuditDetails;
 };
 
 declare module "fastify" {
   interface FastifyRequest {
-    /** Absent while the audit log is off, so that `audit?.note(…)` does not even compute its argument. */
+    /**
+     * Absent while the audit log is off, so that `audit?.note(…)` does not even compute its
+     * argument.
+     */
     audit?: AuditEntry | undefined;
   }
   interface FastifyContextConfig {
@@ -80,7 +97,10 @@ declare module "fastify" {
     isRead?: true;
     /** Only the body shows whether a request writes, so the route itself calls `admit`. */
     mayBeRead?: true;
-    /** The line of a denial needs the keys in the body. So while the log is on, the route itself checks the scope of a known token. */
+    /**
+     * The line of a denial needs the keys in the body. So while the log is on, the route itself
+     * checks the scope of a known token.
+     */
     auditsBody?: true;
   }
 }
@@ -90,7 +110,10 @@ export function actionOf(method: string): string {
   return { PUT: "set", DELETE: "delete" }[method] ?? "get";
 }
 
-/** Routes are audited by their method and scope, so a new one need not opt in. Call it before any hook that may refuse a request. */
+/**
+ * Routes are audited by their method and scope, so a new one need not opt in. Call it before any
+ * hook that may refuse a request.
+ */
 export function addAudit(app: FastifyInstance, audit: Audit): void {
   app.decorateRequest("audit");
   app.addHook("onRequest", (request, _reply, done) => {
@@ -99,7 +122,11 @@ export function addAudit(app: FastifyInstance, audit: Audit): void {
     const route = routeOf(routeOptions);
     // A closed socket has no address, so it is read now.
     const client = { address: socket.remoteAddress ?? null, forwardedFor: forwardedFor(headers) };
-    const operation = { method, route: route ?? "none", isRead: route === undefined || (isRead && scope === "read") };
+    const operation = {
+      method,
+      route: route ?? "none",
+      isRead: route === undefined || (isRead && scope === "read"),
+    };
     request.audit = beginEntry(audit, client, request, operation);
     done();
   });
@@ -107,7 +134,8 @@ export function addAudit(app: FastifyInstance, audit: Audit): void {
     if (request.routeOptions.config.mayBeRead !== true) request.audit?.admit();
     done();
   });
-  // Unlike `onResponse`, this hook runs before the response is sent, and also if the client has disconnected.
+  // Unlike `onResponse`, this hook runs before the response is sent, and also if the client has
+  // disconnected.
   app.addHook("onSend", (request, reply, payload, done) => {
     const written = request.audit?.end(reply.statusCode);
     if (written === undefined) done(null, payload);
@@ -115,7 +143,12 @@ export function addAudit(app: FastifyInstance, audit: Audit): void {
   });
 }
 
-function beginEntry(audit: Audit, client: object, request: AuditedRequest, operation: AuditedOperation): AuditEntry {
+function beginEntry(
+  audit: Audit,
+  client: object,
+  request: AuditedRequest,
+  operation: AuditedOperation,
+): AuditEntry {
   const noted: AuditDetails = { isRead: operation.isRead };
   let isEnded = false;
   let written: Promise<void> | undefined;
@@ -133,7 +166,15 @@ function beginEntry(audit: Audit, client: object, request: AuditedRequest, opera
       isEnded = true;
       const { headers, permissions, instance = null } = request;
       const details = { ...audit.describe(request, operation, isDenied), ...noted };
-      const { keys = [], prefix, target, members, outcome = outcomeOf(status), error, first = instance } = details;
+      const {
+        keys = [],
+        prefix,
+        target,
+        members,
+        outcome = outcomeOf(status),
+        error,
+        first = instance,
+      } = details;
       const idempotencyKey = headers["idempotency-key"]?.toString();
       const fields = {
         tokenName: permissions?.[0]?.name ?? null,
@@ -146,7 +187,9 @@ function beginEntry(audit: Audit, client: object, request: AuditedRequest, opera
         members,
         instance: first === null ? undefined : instanceName(first),
         replayed: first !== instance || undefined,
-        idempotencyHash: idempotencyKey && hash("sha256", inNamespace(idempotencyKey, permissions ?? [])).slice(0, 16),
+        idempotencyHash:
+          idempotencyKey &&
+          hash("sha256", inNamespace(idempotencyKey, permissions ?? [])).slice(0, 16),
         prefix: prefix && printable(prefix),
         keys: keys.map((each) => ({ ...each, key: printable(each.key) })),
       };
@@ -166,10 +209,15 @@ function printable(bytes: string): JsonBytes {
   // Only a refused request has a longer key.
   const key = bytes.slice(0, fixedLimits.keyBytesMax) as Key;
   const json = keyToJson(key);
-  return typeof json === "string" && UNPRINTABLE.test(json) ? { base64: Buffer.from(key, "latin1").toString("base64") } : json;
+  return typeof json === "string" && UNPRINTABLE.test(json)
+    ? { base64: Buffer.from(key, "latin1").toString("base64") }
+    : json;
 }
 
-/** Proxies append to the header, so its last entries are kept. One that is no IP address becomes null, which keeps the positions. */
+/**
+ * Proxies append to the header, so its last entries are kept. One that is no IP address becomes
+ * null, which keeps the positions.
+ */
 function forwardedFor(headers: IncomingHttpHeaders): (string | null)[] | undefined {
   const entries = headers["x-forwarded-for"]?.toString().split(",").slice(-FORWARDED_MAX);
   return entries?.map((entry) => {

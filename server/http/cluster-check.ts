@@ -1,6 +1,7 @@
 /**
- * Fences clients of one cluster off from another. After a restore, servers of the old cluster may still run, or restart, at addresses that
- * the clients know. Writes sent there would be missing in the restored cluster.
+ * Fences clients of one cluster off from another. After a restore, servers of the old cluster may
+ * still run, or restart, at addresses that the clients know. Writes sent there would be missing in
+ * the restored cluster.
  */
 import type { IncomingHttpHeaders } from "node:http";
 import type { Replica } from "../../proposals/api.ts";
@@ -12,7 +13,10 @@ const CLUSTER_HEADER = "epoxy-cluster";
 
 type Named = Pick<Replica, "header">;
 
-/** Adds the cluster's id to every response, including errors. It must precede any guard that may refuse a request. */
+/**
+ * Adds the cluster's id to every response, including errors. It must precede any guard that may
+ * refuse a request.
+ */
 export function clusterHeader(replica: Named): Guard {
   return (_request, reply) => {
     const { clusterId } = replica.header(0);
@@ -30,5 +34,8 @@ export function checkCluster(headers: IncomingHttpHeaders, replica: Named): void
   if (wanted === undefined) return;
   const { clusterId } = replica.header(0);
   if (wanted !== clusterId && clusterId !== "")
-    throw new EpoxyError("otherCluster", `this server is in another cluster (${clusterId}); nothing was done`);
+    throw new EpoxyError(
+      "otherCluster",
+      `this server is in another cluster (${clusterId}); nothing was done`,
+    );
 }

@@ -7,7 +7,8 @@ export type Fields = Readonly<Record<string, unknown>>;
 
 /** @throws EpoxyError badRequest */
 export function asObject(json: unknown, where: string): Fields {
-  if (typeof json !== "object" || json === null || Array.isArray(json)) throw expected(where, "an object");
+  if (typeof json !== "object" || json === null || Array.isArray(json))
+    throw expected(where, "an object");
   return json as Fields;
 }
 
@@ -21,10 +22,14 @@ export function asList(json: unknown, where: string): readonly unknown[] {
 export function onlyFields(fields: Fields, known: readonly string[], where: string): Fields {
   for (const name in fields) {
     if (!known.includes(name))
-      throw new EpoxyError("badRequest", `${where} has a field that is not known: ${unknownName(name, known)}`, {
-        where,
-        ...unknownField(name),
-      });
+      throw new EpoxyError(
+        "badRequest",
+        `${where} has a field that is not known: ${unknownName(name, known)}`,
+        {
+          where,
+          ...unknownField(name),
+        },
+      );
   }
   return fields;
 }

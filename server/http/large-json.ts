@@ -1,6 +1,7 @@
 /**
- * Serializes large responses in chunks, because the same thread votes. JSON needs up to six characters for a byte, so one call of
- * `JSON.stringify` for a page of values can block the event loop for a second.
+ * Serializes large responses in chunks, because the same thread votes. JSON needs up to six
+ * characters for a byte, so one call of `JSON.stringify` for a page of values can block the event
+ * loop for a second.
  */
 import { Readable } from "node:stream";
 import { setImmediate } from "node:timers/promises";
@@ -11,7 +12,10 @@ export const CHUNK_BYTES = 1024 * 1024;
 
 let lastTurn: Promise<void> = Promise.resolve();
 
-/** Resumes one caller in each turn of the event loop, so that a peer's message waits for one chunk however many responses are in progress. */
+/**
+ * Resumes one caller in each turn of the event loop, so that a peer's message waits for one chunk
+ * however many responses are in progress.
+ */
 export function nextTurn(): Promise<void> {
   lastTurn = lastTurn.then(() => setImmediate());
   return lastTurn;
@@ -22,7 +26,8 @@ export function valueBytesOf(entries: readonly { readonly value: Uint8Array | nu
 }
 
 /**
- * What a route returns for a body of plain JSON: the body itself, or a stream of its text if it is large.
+ * What a route returns for a body of plain JSON: the body itself, or a stream of its text if it is
+ * large.
  *
  * @param dataBytes the size of the values in the body
  */

@@ -12,8 +12,10 @@ export class ListenError extends EpoxyError {}
 
 export async function listen(app: FastifyInstance, at: Port, what: string): Promise<void> {
   try {
-    // If `localhost` has two addresses, Fastify starts a second server, whose requests it aborts when the first one is closed.
-    const host = at.host === "localhost" ? (await lookup(at.host, { order: "ipv4first" })).address : at.host;
+    // If `localhost` has two addresses, Fastify starts a second server, whose requests it aborts
+    // when the first one is closed.
+    const host =
+      at.host === "localhost" ? (await lookup(at.host, { order: "ipv4first" })).address : at.host;
     await app.listen({ host, port: at.port });
   } catch (error) {
     throw new ListenError(

@@ -1,4 +1,7 @@
-/** Bounds HTTP pipelining. A client can send requests without reading the responses, and each unread response takes memory. */
+/**
+ * Bounds HTTP pipelining. A client can send requests without reading the responses, and each unread
+ * response takes memory.
+ */
 import type { Socket } from "node:net";
 import type { Guard } from "../access/guards.ts";
 
@@ -11,7 +14,10 @@ type Connection = { outstanding: number; readonly onResponseClosed: () => void }
 export function boundPipelining(): Guard {
   const connections = new WeakMap<Socket, Connection>();
   const track = (socket: Socket): Connection => {
-    const connection: Connection = { outstanding: 0, onResponseClosed: () => void connection.outstanding-- };
+    const connection: Connection = {
+      outstanding: 0,
+      onResponseClosed: () => void connection.outstanding--,
+    };
     connections.set(socket, connection);
     return connection;
   };

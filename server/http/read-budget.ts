@@ -1,9 +1,15 @@
-/** Bounds the values that one HTTP request loads. The size of a value is known only once it is loaded, so they are loaded a few at a time. */
+/**
+ * Bounds the values that one HTTP request loads. The size of a value is known only once it is
+ * loaded, so they are loaded a few at a time.
+ */
 import type { Throttle } from "../../proposals/api.ts";
 import { READ_TOGETHER } from "../../proposals/core/page-size.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 
-/** More than the largest response of `POST /v1/reads`, and as much as the largest lines of all multiplexed reads together. */
+/**
+ * More than the largest response of `POST /v1/reads`, and as much as the largest lines of all
+ * multiplexed reads together.
+ */
 const BYTES_MAX = 4 * 1024 * 1024;
 /** The keys of all multiplexed reads together. */
 const KEYS_MAX = 2_048;
@@ -15,7 +21,10 @@ export type ReadBudget = {
   spendKeys(count: number): void;
   /** @returns false if the bytes exceed the budget */
   spendBytes(bytes: number): boolean;
-  /** Spends the bytes of each value. Once they exceed the budget, it loads no more and throws EpoxyError tooLarge. */
+  /**
+   * Spends the bytes of each value. Once they exceed the budget, it loads no more and throws
+   * EpoxyError tooLarge.
+   */
   readonly throttle: Throttle;
 };
 
@@ -57,5 +66,8 @@ export function createReadBudget(responseBytesMax: number): ReadBudget {
 }
 
 export function responseTooLarge(bytesMax: number): EpoxyError {
-  return new EpoxyError("tooLarge", `the response would take more than ${bytesMax / 2 ** 20} MiB: read fewer keys at once`);
+  return new EpoxyError(
+    "tooLarge",
+    `the response would take more than ${bytesMax / 2 ** 20} MiB: read fewer keys at once`,
+  );
 }

@@ -1,4 +1,7 @@
-/** Reports the end of every request. Fastify's `onResponse` hook is not called when the client disconnects first. */
+/**
+ * Reports the end of every request. Fastify's `onResponse` hook is not called when the client
+ * disconnects first.
+ */
 
 import type { IncomingHttpHeaders } from "node:http";
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
@@ -30,12 +33,22 @@ declare module "fastify" {
  * @param observers each is called once per request
  * @returns the guard that watches for a disconnect
  */
-export function reportRequestEnds(app: FastifyInstance, observers: readonly RequestObserver[]): Guard {
+export function reportRequestEnds(
+  app: FastifyInstance,
+  observers: readonly RequestObserver[],
+): Guard {
   const end = (request: FastifyRequest, reply: FastifyReply, status: number) => {
     if (request.isReported) return;
     request.isReported = true;
     const { method, headers, instance } = request;
-    const ended = { method, route: routeOf(request.routeOptions) ?? "none", status, ms: reply.elapsedTime, headers, instance };
+    const ended = {
+      method,
+      route: routeOf(request.routeOptions) ?? "none",
+      status,
+      ms: reply.elapsedTime,
+      headers,
+      instance,
+    };
     for (const observe of observers) observe(ended);
   };
   app.decorateRequest("isReported", false);
@@ -45,6 +58,12 @@ export function reportRequestEnds(app: FastifyInstance, observers: readonly Requ
   });
   return (request, reply) => {
     const { raw } = reply;
-    raw.on("close", () => end(request, reply, raw.headersSent || raw.statusCode >= 400 ? raw.statusCode : CLIENT_CLOSED_REQUEST));
+    raw.on("close", () =>
+      end(
+        request,
+        reply,
+        raw.headersSent || raw.statusCode >= 400 ? raw.statusCode : CLIENT_CLOSED_REQUEST,
+      ),
+    );
   };
 }

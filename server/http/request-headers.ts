@@ -11,25 +11,40 @@ import { expected, leaseFromJson } from "./json.ts";
 export function timeoutOf(headers: IncomingHttpHeaders): number {
   const text = headers["epoxy-timeout-ms"];
   if (text === undefined) return fixedLimits.timeoutDefaultMs;
-  const timeoutMs = typeof text === "string" && /^[1-9]\d{0,5}$/.test(text) ? Number(text) : Number.NaN;
+  const timeoutMs =
+    typeof text === "string" && /^[1-9]\d{0,5}$/.test(text) ? Number(text) : Number.NaN;
   if (!(timeoutMs <= fixedLimits.timeoutMaxMs))
     throw expected("header Epoxy-Timeout-Ms", `an integer from 1 to ${fixedLimits.timeoutMaxMs}`);
   return timeoutMs;
 }
 
-/** A key may begin with the hour of its first attempt and a tab: spec/KEYS.md rule 9. @throws EpoxyError badRequest */
-export function idempotencyKeyOf(headers: IncomingHttpHeaders, permissions: TokenPermissions): string | null {
+/**
+ * A key may begin with the hour of its first attempt and a tab: spec/KEYS.md rule 9.
+ * @throws EpoxyError badRequest
+ */
+export function idempotencyKeyOf(
+  headers: IncomingHttpHeaders,
+  permissions: TokenPermissions,
+): string | null {
   const text = headers["idempotency-key"];
   if (text === undefined) return null;
-  if (typeof text !== "string" || text.length > fixedLimits.idempotencyKeyBytesMax || !/^(?:[1-9]\d{0,6}\t)?[\x20-\x7e]+$/.test(text)) {
-    throw expected("header Idempotency-Key", `1 to ${fixedLimits.idempotencyKeyBytesMax} printable ASCII characters`);
+  if (
+    typeof text !== "string" ||
+    text.length > fixedLimits.idempotencyKeyBytesMax ||
+    !/^(?:[1-9]\d{0,6}\t)?[\x20-\x7e]+$/.test(text)
+  ) {
+    throw expected(
+      "header Idempotency-Key",
+      `1 to ${fixedLimits.idempotencyKeyBytesMax} printable ASCII characters`,
+    );
   }
   return inNamespace(text, permissions);
 }
 
 /**
- * The idempotency key that replicas see (spec/KEYS.md, "Namespaces"). No client can send the character DEL, so a token without a namespace
- * cannot forge it. The hash keeps the longest key within the limit.
+ * The idempotency key that replicas see (spec/KEYS.md, "Namespaces"). No client can send the
+ * character DEL, so a token without a namespace cannot forge it. The hash keeps the longest key
+ * within the limit.
  */
 export function inNamespace(key: string, permissions: TokenPermissions): string {
   const namespace = permissions[0]?.idempotencyNamespace;

@@ -1,4 +1,7 @@
-/** The request and response as route handlers see them, so that one handler serves both plain and multiplexed requests. */
+/**
+ * The request and response as route handlers see them, so that one handler serves both plain and
+ * multiplexed requests.
+ */
 import type { IncomingHttpHeaders } from "node:http";
 import type { InstanceId } from "../../protocol/types.ts";
 import type { TokenPermissions } from "../access/tokens.ts";

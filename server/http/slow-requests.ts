@@ -21,7 +21,8 @@ export function slowRequestLog(
   { clock, log, slowRequestMs }: AppDeps,
   streams: ReadonlySet<string>,
 ): RequestObserver {
-  // Slow requests come many at a time. Beyond LINES_A_SECOND they are counted, and the next line has their number as `leftOut`.
+  // Slow requests come many at a time. Beyond LINES_A_SECOND they are counted, and the next line
+  // has their number as `leftOut`.
   let secondEndsMs = Number.NEGATIVE_INFINITY;
   let lines = 0;
   let leftOut = 0;

@@ -1,4 +1,7 @@
-/** Sends the time in every response, so that clients can put the hour in their idempotency keys: spec/KEYS.md rule 12. */
+/**
+ * Sends the time in every response, so that clients can put the hour in their idempotency keys:
+ * spec/KEYS.md rule 12.
+ */
 
 import type { Replica } from "../../proposals/api.ts";
 import type { Guard } from "../access/guards.ts";

@@ -1,4 +1,7 @@
-/** Node allocates small Buffers as slices of a pool of up to 64 KiB. A slice in a cache would retain its whole pool, so this copies it. */
+/**
+ * Node allocates small Buffers as slices of a pool of up to 64 KiB. A slice in a cache would retain
+ * its whole pool, so this copies it.
+ */
 export function unpooled(bytes: Buffer): Buffer {
   if (bytes.length === bytes.buffer.byteLength) return bytes;
   const own = Buffer.allocUnsafeSlow(bytes.length);

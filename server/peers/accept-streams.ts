@@ -1,7 +1,8 @@
 /**
- * The server side of peer streams: upgrades connections from other datacenters, and handles the messages on them. Requests must arrive with
- * consecutive numbers, but are handled concurrently. When this server stops or no longer accepts a stream's secret, it sends GOAWAY, and
- * closes the stream after a grace period.
+ * The server side of peer streams: upgrades connections from other datacenters, and handles the
+ * messages on them. Requests must arrive with consecutive numbers, but are handled concurrently.
+ * When this server stops or no longer accepts a stream's secret, it sends GOAWAY, and closes the
+ * stream after a grace period.
  */
 import { type KeyObject, randomBytes } from "node:crypto";
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
@@ -15,12 +16,23 @@ import { fixedLimits } from "../../protocol/limits.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import { SUPPORTED_VERSIONS } from "../../protocol/wire/versioned.ts";
 import type { Live } from "../access/live.ts";
-import { checkOpening, createReplayCheck, isAccepted, streamKey } from "../access/peer-signatures.ts";
+import {
+  checkOpening,
+  createReplayCheck,
+  isAccepted,
+  streamKey,
+} from "../access/peer-signatures.ts";
 import type { Secret } from "../access/secret.ts";
 import { createErrorMapper, errorBody, refuseOnSocket } from "../http/errors.ts";
 import { tracesIn } from "../telemetry/trace.ts";
 import { type Frame, GOAWAY, HELLO, openFrames, REQUEST } from "./frames.ts";
-import { commonVersion, NONCE_HEADER, STREAM_PATH, STREAM_PROTOCOL, VERSIONS_HEADER } from "./paths.ts";
+import {
+  commonVersion,
+  NONCE_HEADER,
+  STREAM_PATH,
+  STREAM_PROTOCOL,
+  VERSIONS_HEADER,
+} from "./paths.ts";
 
 /** `headers` are those of the request that opened the stream. */
 type Message = {
@@ -40,13 +52,17 @@ type StreamsDeps = {
   readonly handleMessage: (message: Message) => Promise<Uint8Array>;
 };
 
-/** The grace period in which peers can close their streams when this server stops, or no longer accepts their secret. */
+/**
+ * The grace period in which peers can close their streams when this server stops, or no longer
+ * accepts their secret.
+ */
 const GOAWAY_GRACE_MS = 500;
 const NEWLINE = 0x0a;
 
 /**
- * Options for `http.createServer`. With them Node handles other upgrades as ordinary requests. Node 26 needs this, because it parses the
- * body of an upgrade, which `serveWithoutUpgrade` expects raw. Versions before 22.21 and 24.9 ignore the option.
+ * Options for `http.createServer`. With them Node handles other upgrades as ordinary requests. Node
+ * 26 needs this, because it parses the body of an upgrade, which `serveWithoutUpgrade` expects raw.
+ * Versions before 22.21 and 24.9 ignore the option.
  */
 export const upgradeOptions = { shouldUpgradeCallback: isStreamRequest };
 
@@ -55,12 +71,18 @@ function isStreamRequest({ headers, url }: IncomingMessage): boolean {
 }
 
 export function acceptStreams(app: FastifyInstance, deps: StreamsDeps): void {
-  /** The open streams, each with the secret that opened it and the function that sends GOAWAY on it. */
+  /**
+   * The open streams, each with the secret that opened it and the function that sends GOAWAY on it.
+   */
   const open = new Map<Socket, { readonly secret: Secret | null; readonly goAway: () => void }>();
   const refuseReplay = createReplayCheck();
   const mapError = createErrorMapper(deps);
   const nameRefusal = (error: unknown): EpoxyError => {
-    const named = mapError(error as EpoxyError, { method: "POST", route: STREAM_PATH, instance: null });
+    const named = mapError(error as EpoxyError, {
+      method: "POST",
+      route: STREAM_PATH,
+      instance: null,
+    });
     deps.meter.count("epoxy_peer_refused_total", { reason: named.code });
     return named;
   };
@@ -76,7 +98,10 @@ export function acceptStreams(app: FastifyInstance, deps: StreamsDeps): void {
       if (secret !== null) refuseReplay(headers, wallMs);
       const version = commonVersion(headers);
       if (version === 0)
-        throw new EpoxyError("unsupportedVersion", `this build speaks version ${SUPPORTED_VERSIONS.join(", ")} of the peer messages`);
+        throw new EpoxyError(
+          "unsupportedVersion",
+          `this build speaks version ${SUPPORTED_VERSIONS.join(", ")} of the peer messages`,
+        );
       const nonce = randomBytes(16).toString("hex");
       const lines = [
         "connection: upgrade",
@@ -85,8 +110,12 @@ export function acceptStreams(app: FastifyInstance, deps: StreamsDeps): void {
         `${NONCE_HEADER}: ${nonce}`,
       ];
       socket.write(`HTTP/1.1 101 Switching Protocols\r\n${lines.join("\r\n")}\r\n\r\n`);
-      const key = secret === null ? null : streamKey(secret, `${headers["epoxy-signature"]}`, nonce, version);
-      open.set(socket, { secret, goAway: serveStream({ ...deps, app, nameRefusal, socket, key, version, headers }) });
+      const key =
+        secret === null ? null : streamKey(secret, `${headers["epoxy-signature"]}`, nonce, version);
+      open.set(socket, {
+        secret,
+        goAway: serveStream({ ...deps, app, nameRefusal, socket, key, version, headers }),
+      });
       socket.on("close", () => open.delete(socket));
       if (head.length > 0) socket.unshift(head);
     } catch (error) {
@@ -127,7 +156,17 @@ type Served = Pick<StreamsDeps, "log" | "handleMessage" | "isBackingOff"> &
   };
 
 /** @returns a function that sends GOAWAY, which tells the peer to send no more requests here */
-function serveStream({ app, log, handleMessage, isBackingOff, nameRefusal, socket, key, version, headers }: Served): () => void {
+function serveStream({
+  app,
+  log,
+  handleMessage,
+  isBackingOff,
+  nameRefusal,
+  socket,
+  key,
+  version,
+  headers,
+}: Served): () => void {
   let last = 0;
   let inFlight = 0;
   let isDraining = false;
@@ -143,14 +182,18 @@ function serveStream({ app, log, handleMessage, isBackingOff, nameRefusal, socke
       if (frame.kind === HELLO) return frames.send(HELLO, 0, []);
       if (frame.kind !== REQUEST || frame.number !== ++last)
         return frames.abort("a frame came twice or not at all, or has an unknown kind");
-      // Backpressure, at the limit that separate connections would have. A response that the peer has not read counts too.
+      // Backpressure, at the limit that separate connections would have. A response that the peer
+      // has not read counts too.
       if (++inFlight >= fixedLimits.peerConnectionsMax) socket.pause();
       void handleFrame(frame);
     },
     onProtocolError(why) {
       nameRefusal(new EpoxyError("badRequest", why));
       const peer = Number(headers["epoxy-from"]) as ReplicaId;
-      about(log, { peer }).warn({ address: socket.remoteAddress, why }, "a stream from another datacenter was closed");
+      about(log, { peer }).warn(
+        { address: socket.remoteAddress, why },
+        "a stream from another datacenter was closed",
+      );
     },
   });
   const goAway = () => {
@@ -165,10 +208,20 @@ function serveStream({ app, log, handleMessage, isBackingOff, nameRefusal, socke
     try {
       const start = content[0] === NEWLINE ? 1 : content.indexOf(NEWLINE) + 1;
       const traces = start <= 1 ? [] : tracesIn(content.toString("latin1", 0, start - 1));
-      frames.send(200, number, [await handleMessage({ version, headers, body: content.subarray(start), traces })], end);
+      frames.send(
+        200,
+        number,
+        [await handleMessage({ version, headers, body: content.subarray(start), traces })],
+        end,
+      );
     } catch (error) {
       const { code, message, details, status } = nameRefusal(error);
-      frames.send(status, number, [Buffer.from(JSON.stringify(errorBody(code, message, details)))], end);
+      frames.send(
+        status,
+        number,
+        [Buffer.from(JSON.stringify(errorBody(code, message, details)))],
+        end,
+      );
     }
     // The equivalent of `addConnectionClose` on HTTP connections.
     if (!app.server.listening || isBackingOff()) goAway();
@@ -177,13 +230,20 @@ function serveStream({ app, log, handleMessage, isBackingOff, nameRefusal, socke
 }
 
 /**
- * A server ignores upgrades that it does not know (RFC 9110, section 7.8). Only for versions of Node that ignore `upgradeOptions`: they
- * have detached the parser already, so the request is serialized and parsed again.
+ * A server ignores upgrades that it does not know (RFC 9110, section 7.8). Only for versions of
+ * Node that ignore `upgradeOptions`: they have detached the parser already, so the request is
+ * serialized and parsed again.
  */
-function serveWithoutUpgrade(app: FastifyInstance, { method, url, rawHeaders }: IncomingMessage, socket: Socket, head: Buffer): void {
+function serveWithoutUpgrade(
+  app: FastifyInstance,
+  { method, url, rawHeaders }: IncomingMessage,
+  socket: Socket,
+  head: Buffer,
+): void {
   const lines = [`${method} ${url} HTTP/1.1`];
   for (let i = 0; i < rawHeaders.length; i += 2) {
-    if (rawHeaders[i]?.toLowerCase() !== "upgrade") lines.push(`${rawHeaders[i]}: ${rawHeaders[i + 1]}`);
+    if (rawHeaders[i]?.toLowerCase() !== "upgrade")
+      lines.push(`${rawHeaders[i]}: ${rawHeaders[i + 1]}`);
   }
   app.server.emit(socket instanceof TLSSocket ? "secureConnection" : "connection", socket);
   socket.unshift(Buffer.concat([Buffer.from(`${lines.join("\r\n")}\r\n\r\n`, "latin1"), head]));

@@ -1,4 +1,7 @@
-/** Connections to other datacenters: by TLS where the URL begins with https://, with the certificate that this datacenter has now. */
+/**
+ * Connections to other datacenters: by TLS where the URL begins with https://, with the certificate
+ * that this datacenter has now.
+ */
 import { TLSSocket } from "node:tls";
 import { buildConnector } from "undici";
 import { lookupOrLastKnown } from "../../dns/lookup.ts";
@@ -9,14 +12,21 @@ import type { Live } from "../access/live.ts";
 export type ConnectPeer = buildConnector.connector;
 
 const CONNECT_MS = 2_000;
-/** How long each address of a host name is tried before the next one. Node's own 250 ms are too short for a far region. */
+/**
+ * How long each address of a host name is tried before the next one. Node's own 250 ms are too
+ * short for a far region.
+ */
 const ADDRESS_MS = 1_000;
 
 export function createConnectPeer({ now, onChange }: Live<Tls | null>): ConnectPeer {
   const make = () => {
     const tls = now();
     const own = tls === null ? {} : secureOptions(tls);
-    const resolution = { lookup: lookupOrLastKnown, autoSelectFamily: true, autoSelectFamilyAttemptTimeout: ADDRESS_MS };
+    const resolution = {
+      lookup: lookupOrLastKnown,
+      autoSelectFamily: true,
+      autoSelectFamilyAttemptTimeout: ADDRESS_MS,
+    };
     return buildConnector({ timeout: CONNECT_MS, ...resolution, ...own });
   };
   let connect = make();

@@ -1,16 +1,27 @@
 /**
- * Delivers one message to a peer, as a frame or else as a POST, and settles its requests. It uses one callback and no promise for a frame,
- * since every write sends several.
+ * Delivers one message to a peer, as a frame or else as a POST, and settles its requests. It uses
+ * one callback and no promise for a frame, since every write sends several.
  */
 
 import type { Pool } from "undici";
 import { quantity } from "../../input/quantity.ts";
-import { type Clock, type Meter, PeerRefused, type PeerResponse, PeerUnreachable } from "../../proposals/ports.ts";
+import {
+  type Clock,
+  type Meter,
+  PeerRefused,
+  type PeerResponse,
+  PeerUnreachable,
+} from "../../proposals/ports.ts";
 import { InvariantViolation } from "../../protocol/assert.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { PeerRequest, ReplyEnvelope, RequestHeader } from "../../protocol/messages.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
-import { decodeReply, encodeRequest, LATEST_VERSION, SUPPORTED_VERSIONS } from "../../protocol/wire/versioned.ts";
+import {
+  decodeReply,
+  encodeRequest,
+  LATEST_VERSION,
+  SUPPORTED_VERSIONS,
+} from "../../protocol/wire/versioned.ts";
 import type { Live } from "../access/live.ts";
 import { signPeerRequest } from "../access/peer-signatures.ts";
 import type { Secret } from "../access/secret.ts";
@@ -57,12 +68,23 @@ export type Outgoing = {
   reject(error: Error): void;
 };
 
-type Encoded = { readonly version: number; readonly header: RequestHeader; readonly body: Uint8Array; readonly stream: Stream | null };
+type Encoded = {
+  readonly version: number;
+  readonly header: RequestHeader;
+  readonly body: Uint8Array;
+  readonly stream: Stream | null;
+};
 
 const ABORT_AFTER_MS = 50;
 
 /** Settles every request of the batch, and then calls `onEnd`. Never throws. */
-export function deliver(deps: DeliveryDeps, link: Route, batch: readonly Outgoing[], weight: number, onEnd: () => void): void {
+export function deliver(
+  deps: DeliveryDeps,
+  link: Route,
+  batch: readonly Outgoing[],
+  weight: number,
+  onEnd: () => void,
+): void {
   const { clock, meter, wan } = deps;
   const peer = String(link.to);
   let startMs: number | null = null;
@@ -72,22 +94,33 @@ export function deliver(deps: DeliveryDeps, link: Route, batch: readonly Outgoin
     startMs ??= clock.monotonicMs();
     try {
       const message = encode(deps, link, batch, weight);
-      meter.count("epoxy_peer_transport_total", { peer, via: message.stream === null ? "post" : "stream" });
+      meter.count("epoxy_peer_transport_total", {
+        peer,
+        via: message.stream === null ? "post" : "stream",
+      });
       meter.count("epoxy_peer_bytes_total", { peer, direction: "sent" }, message.body.byteLength);
-      transmit(deps, link, batch, message, (response) => (response instanceof Error ? fail(response) : receive(message.version, response)));
+      transmit(deps, link, batch, message, (response) =>
+        response instanceof Error ? fail(response) : receive(message.version, response),
+      );
     } catch (error) {
       fail(error);
     }
   }
 
   function receive(version: number, response: Posted): void {
-    meter.count("epoxy_peer_bytes_total", { peer, direction: "received" }, response.body.byteLength);
+    meter.count(
+      "epoxy_peer_bytes_total",
+      { peer, direction: "received" },
+      response.body.byteLength,
+    );
     if (response.status !== 200) {
       renegotiate(version, response);
       return;
     }
-    // The peer may have a newer build since its version was found: use the latest one that both know.
-    if (version < LATEST_VERSION) link.version = Math.max(link.version, commonVersion(response.headers));
+    // The peer may have a newer build since its version was found: use the latest one that both
+    // know.
+    if (version < LATEST_VERSION)
+      link.version = Math.max(link.version, commonVersion(response.headers));
     try {
       succeed(decodeReply(version, response.body));
     } catch (error) {
@@ -113,7 +146,11 @@ export function deliver(deps: DeliveryDeps, link: Route, batch: readonly Outgoin
       throw new PeerUnreachable(
         `${describe(link)} sent ${quantity(replies.length, "reply", "replies")} to ${quantity(batch.length, "request")}`,
       );
-    meter.observe("epoxy_peer_round_trip_seconds", (clock.monotonicMs() - (startMs as number)) / 1000, { peer });
+    meter.observe(
+      "epoxy_peer_round_trip_seconds",
+      (clock.monotonicMs() - (startMs as number)) / 1000,
+      { peer },
+    );
     meter.count("epoxy_peer_envelopes_total", { peer, outcome: "answered" });
     link.streamWarning?.delivered(true);
     for (const [i, reply] of replies.entries()) batch[i]?.resolve({ header, reply });
@@ -121,7 +158,10 @@ export function deliver(deps: DeliveryDeps, link: Route, batch: readonly Outgoin
   }
 
   function fail(error: unknown): void {
-    meter.count("epoxy_peer_envelopes_total", { peer, outcome: error instanceof PeerRefused ? "refused" : "unreachable" });
+    meter.count("epoxy_peer_envelopes_total", {
+      peer,
+      outcome: error instanceof PeerRefused ? "refused" : "unreachable",
+    });
     link.streamWarning?.delivered(false);
     // A bug of ours must not look like a broken connection.
     const unreachable =
@@ -138,14 +178,24 @@ export function deliver(deps: DeliveryDeps, link: Route, batch: readonly Outgoin
   else send();
 }
 
-/** Chooses the stream, if there is one for this message, and encodes the message in its version. @throws PeerUnreachable if it is too large */
-function encode(deps: DeliveryDeps, link: Route, batch: readonly Outgoing[], weight: number): Encoded {
+/**
+ * Chooses the stream, if there is one for this message, and encodes the message in its version.
+ * @throws PeerUnreachable if it is too large
+ */
+function encode(
+  deps: DeliveryDeps,
+  link: Route,
+  batch: readonly Outgoing[],
+  weight: number,
+): Encoded {
   const header = deps.header(link.to);
   const stream = weight > STREAM_WEIGHT_MAX ? null : (link.streams?.current(header) ?? null);
   const { version } = stream ?? link;
   const body = encodeRequest(version, { header, requests: batch.map(({ request }) => request) });
   if (body.byteLength > fixedLimits.peerMessageBytesMax)
-    throw new PeerUnreachable(`a message of ${body.byteLength} bytes is too large for ${describe(link)}`);
+    throw new PeerUnreachable(
+      `a message of ${body.byteLength} bytes is too large for ${describe(link)}`,
+    );
   return { version, header, body, stream };
 }
 
@@ -162,20 +212,36 @@ function transmit(
     deadlineMs = Math.max(deadlineMs, outgoing.deadlineMs);
     if (outgoing.traces !== null) for (const trace of outgoing.traces) traces.add(trace);
   }
-  // An unresponsive peer must not hold a connection forever. The requests' own timeouts fire first, with a better message.
+  // An unresponsive peer must not hold a connection forever. The requests' own timeouts fire first,
+  // with a better message.
   deadlineMs += ABORT_AFTER_MS;
   if (stream !== null) {
     stream.send({ body, traces, deadlineMs }, onEnd);
     return;
   }
   const path = peerPath(version);
-  const signed = signPeerRequest({ secrets: deps.secrets.now(), path, sender, wallMs: deps.clock.wallMs(), body });
+  const signed = signPeerRequest({
+    secrets: deps.secrets.now(),
+    path,
+    sender,
+    wallMs: deps.clock.wallMs(),
+    body,
+  });
   const headers = { "content-type": PEER_CONTENT_TYPE, ...signed, ...traceHeaders(traces) };
   const idleTimeoutMs = batch[0]?.idleTimeoutMs ?? null;
-  post(deps.clock, link.pool, { path: `${link.basePath}${path}`, headers, body, deadlineMs, idleTimeoutMs }).then(onEnd, onEnd);
+  post(deps.clock, link.pool, {
+    path: `${link.basePath}${path}`,
+    headers,
+    body,
+    deadlineMs,
+    idleTimeoutMs,
+  }).then(onEnd, onEnd);
 }
 
-function refusalOf(link: Route, response: Posted): { readonly error: PeerRefused; readonly versions: readonly number[] } {
+function refusalOf(
+  link: Route,
+  response: Posted,
+): { readonly error: PeerRefused; readonly versions: readonly number[] } {
   let code = "internal";
   let message = `HTTP ${response.status}`;
   let versions: readonly number[] = [];
@@ -187,12 +253,17 @@ function refusalOf(link: Route, response: Posted): { readonly error: PeerRefused
     } | null;
     if (typeof body?.error?.code === "string") code = body.error.code;
     if (typeof body?.error?.message === "string") message = body.error.message.slice(0, 500);
-    if (typeof body?.error?.wallMs === "number" && Number.isFinite(body.error.wallMs)) wallMs = body.error.wallMs;
-    if (Array.isArray(body?.versions)) versions = body.versions.filter((one): one is number => Number.isInteger(one));
+    if (typeof body?.error?.wallMs === "number" && Number.isFinite(body.error.wallMs))
+      wallMs = body.error.wallMs;
+    if (Array.isArray(body?.versions))
+      versions = body.versions.filter((one): one is number => Number.isInteger(one));
   } catch {
     // The server at that address is not Epoxy, so only its status is reported.
   }
-  return { error: new PeerRefused(response.status, code, `${describe(link)} refused: ${message}`, wallMs), versions };
+  return {
+    error: new PeerRefused(response.status, code, `${describe(link)} refused: ${message}`, wallMs),
+    versions,
+  };
 }
 
 export function describe(link: Pick<Route, "to" | "url">): string {

@@ -1,6 +1,7 @@
 /**
- * The HMAC-SHA256 of frames. `createHmac` derives the padded keys and creates a native object for each message, which costs more than
- * hashing a short one. So short frames take the two hashes of RFC 2104 directly, with the padded keys of their connection.
+ * The HMAC-SHA256 of frames. `createHmac` derives the padded keys and creates a native object for
+ * each message, which costs more than hashing a short one. So short frames take the two hashes of
+ * RFC 2104 directly, with the padded keys of their connection.
  */
 import { createHmac, hash, type KeyObject, timingSafeEqual } from "node:crypto";
 
@@ -27,14 +28,20 @@ export function createFrameMac(key: KeyObject): FrameMac {
   const inner = Buffer.alloc(BLOCK_BYTES + SHORT_BYTES_MAX);
   const outer = Buffer.alloc(BLOCK_BYTES + HASH_BYTES);
   const expected = Buffer.alloc(MAC_BYTES);
-  for (let i = 0; i < BLOCK_BYTES; i++) [inner[i], outer[i]] = [(block[i] ?? 0) ^ INNER_PAD, (block[i] ?? 0) ^ OUTER_PAD];
+  for (let i = 0; i < BLOCK_BYTES; i++)
+    [inner[i], outer[i]] = [(block[i] ?? 0) ^ INNER_PAD, (block[i] ?? 0) ^ OUTER_PAD];
 
   /** Hashes are binary strings, since each new Buffer is a native allocation. */
   function macOf(frame: Buffer): string {
     const length = frame.length - MAC_BYTES;
-    if (length > SHORT_BYTES_MAX) return createHmac("sha256", key).update(frame.subarray(0, length)).digest("binary");
+    if (length > SHORT_BYTES_MAX)
+      return createHmac("sha256", key).update(frame.subarray(0, length)).digest("binary");
     frame.copy(inner, BLOCK_BYTES, 0, length);
-    outer.write(hash("sha256", inner.subarray(0, BLOCK_BYTES + length), "binary"), BLOCK_BYTES, "binary");
+    outer.write(
+      hash("sha256", inner.subarray(0, BLOCK_BYTES + length), "binary"),
+      BLOCK_BYTES,
+      "binary",
+    );
     return hash("sha256", outer, "binary");
   }
 

@@ -1,17 +1,24 @@
 /**
- * The framing of peer streams: content length (4 bytes), kind (2), sequence number (6), content, and, if the cluster has a secret, 16 bytes
- * of HMAC-SHA256 over all of these.
+ * The framing of peer streams: content length (4 bytes), kind (2), sequence number (6), content,
+ * and, if the cluster has a secret, 16 bytes of HMAC-SHA256 over all of these.
  *
- * The key is per connection. Requests are numbered consecutively and each response has its request's number, so a replayed, dropped or
- * reordered frame is detected. That costs one HMAC per frame, where a POST needs a hash too, and also authenticates the responses.
+ * The key is per connection. Requests are numbered consecutively and each response has its
+ * request's number, so a replayed, dropped or reordered frame is detected. That costs one HMAC per
+ * frame, where a POST needs a hash too, and also authenticates the responses.
  */
 import type { KeyObject } from "node:crypto";
 import type { Duplex } from "node:stream";
 import { createFrameMac, MAC_BYTES } from "./frame-mac.ts";
 
-/** The kind of a response frame is its HTTP status: 200 with a BARE message, otherwise with a JSON error. */
+/**
+ * The kind of a response frame is its HTTP status: 200 with a BARE message, otherwise with a JSON
+ * error.
+ */
 export const REQUEST = 0;
-/** Sent by a server that is shutting down, as in HTTP/2: it responds to the requests that it has received, and wants no new ones. */
+/**
+ * Sent by a server that is shutting down, as in HTTP/2: it responds to the requests that it has
+ * received, and wants no new ones.
+ */
 export const GOAWAY = 1;
 /** The client's first frame. The server echoes it. */
 export const HELLO = 2;
@@ -36,7 +43,13 @@ type Input = {
   readonly onProtocolError: (why: string) => void;
 };
 
-export function openFrames({ socket, key, contentBytesMax, onFrame, onProtocolError }: Input): Frames {
+export function openFrames({
+  socket,
+  key,
+  contentBytesMax,
+  onFrame,
+  onProtocolError,
+}: Input): Frames {
   const macBytes = key === null ? 0 : MAC_BYTES;
   const mac = key === null ? null : createFrameMac(key);
   let chunks: Buffer[] = [];
@@ -63,7 +76,11 @@ export function openFrames({ socket, key, contentBytesMax, onFrame, onProtocolEr
       const content = bytes.subarray(start + HEAD_BYTES, end - macBytes);
       if (mac !== null && !mac.verify(bytes.subarray(start, end)))
         return abort("the signature of a frame does not fit: it was changed on its way");
-      const frame = { kind: bytes.readUInt16BE(start + 4), number: bytes.readUIntBE(start + 6, 6), content };
+      const frame = {
+        kind: bytes.readUInt16BE(start + 4),
+        number: bytes.readUIntBE(start + 6, 6),
+        content,
+      };
       start = end;
       onFrame(frame);
       if (socket.destroyed) return;

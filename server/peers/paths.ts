@@ -7,17 +7,26 @@ export function peerPath(version: number): string {
   return `/v${version}/epoxy/message`;
 }
 
-/** Status queries from the servers of other datacenters. They are not part of the protocol, so the path has no version. */
+/**
+ * Status queries from the servers of other datacenters. They are not part of the protocol, so the
+ * path has no version.
+ */
 export const QUERY_PATH = "/epoxy/question";
 
-/** Here a connection is upgraded to a stream of messages, in the latest version that both sides know. */
+/**
+ * Here a connection is upgraded to a stream of messages, in the latest version that both sides
+ * know.
+ */
 export const STREAM_PATH = "/epoxy/stream";
 /** The name of the format of the frames. A new format gets a new name. */
 export const STREAM_PROTOCOL = "epoxy-frames-1";
 /** The server's contribution to a stream's session key. */
 export const NONCE_HEADER = "epoxy-nonce";
 
-/** This build's versions, comma-separated. Sent in responses to messages of an older version, and by both sides of a new stream. */
+/**
+ * This build's versions, comma-separated. Sent in responses to messages of an older version, and by
+ * both sides of a new stream.
+ */
 export const VERSIONS_HEADER = "epoxy-versions";
 
 /** The latest version that this build and the sender of `headers` know; 0 if there is none. */

@@ -1,6 +1,7 @@
 /**
- * The port for other datacenters: `POST /v{version}/epoxy/message`, with BARE bytes in both directions. The replica handles the content.
- * accept-streams.ts takes the same messages as frames. Queries between servers are in queries.ts.
+ * The port for other datacenters: `POST /v{version}/epoxy/message`, with BARE bytes in both
+ * directions. The replica handles the content. accept-streams.ts takes the same messages as frames.
+ * Queries between servers are in queries.ts.
  */
 
 import type { FastifyBaseLogger, FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
@@ -11,16 +12,32 @@ import { EpoxyError, MalformedError } from "../../protocol/errors.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { PeerRequest, RequestEnvelope } from "../../protocol/messages.ts";
-import { decodeRequest, encodeReply, LATEST_VERSION, SUPPORTED_VERSIONS } from "../../protocol/wire/versioned.ts";
+import {
+  decodeRequest,
+  encodeReply,
+  LATEST_VERSION,
+  SUPPORTED_VERSIONS,
+} from "../../protocol/wire/versioned.ts";
 import type { Tls } from "../access/certificates.ts";
 import { addGuards } from "../access/guards.ts";
 import { refuseBrowsers } from "../access/hosts.ts";
 import { type Live, live } from "../access/live.ts";
-import { checkPeerBody, checkPeerHeaders, checkPeerSender, createReplayCheck } from "../access/peer-signatures.ts";
+import {
+  checkPeerBody,
+  checkPeerHeaders,
+  checkPeerSender,
+  createReplayCheck,
+} from "../access/peer-signatures.ts";
 import type { Secret } from "../access/secret.ts";
 import { createApp, requireOneHost } from "../http/base-app.ts";
 import { addConnectionClose } from "../http/closing.ts";
-import { asEpoxyError, createErrorHandler, errorBody, ignoreExpectations, refuseUnknownRoutes } from "../http/errors.ts";
+import {
+  asEpoxyError,
+  createErrorHandler,
+  errorBody,
+  ignoreExpectations,
+  refuseUnknownRoutes,
+} from "../http/errors.ts";
 import { addBodyDrain } from "../http/leftover-bodies.ts";
 import { PEER_CLIENTS } from "../http/tls.ts";
 import { tracesOf } from "../telemetry/trace.ts";
@@ -55,11 +72,19 @@ const REPLAY_PROTECTED: ReadonlySet<PeerRequest["kind"]> = new Set([
 
 type Versioned = { Params: { version: string } };
 
-export function buildPeerApp(deps: PeerAppDeps, tls: Live<Tls | null> = live(null)): FastifyInstance {
+export function buildPeerApp(
+  deps: PeerAppDeps,
+  tls: Live<Tls | null> = live(null),
+): FastifyInstance {
   const app = createApp(deps, tls, {
     clients: PEER_CLIENTS,
     bodyLimit: fixedLimits.peerMessageBytesMax,
-    http: { connectionsCheckingInterval: 1_000, headersTimeout: deps.requestTimeoutMs, requireHostHeader: false, ...upgradeOptions },
+    http: {
+      connectionsCheckingInterval: 1_000,
+      headersTimeout: deps.requestTimeoutMs,
+      requireHostHeader: false,
+      ...upgradeOptions,
+    },
     forceCloseConnections: "idle",
     return503OnClosing: false,
     exposeHeadRoutes: false,
@@ -72,29 +97,51 @@ export function buildPeerApp(deps: PeerAppDeps, tls: Live<Tls | null> = live(nul
     deps.meter.count("epoxy_peer_refused_total", { reason: known?.code ?? "internal" });
     return handleError(error, request, reply);
   });
-  addGuards(app, [requireOneHost, ...(deps.secrets.now().length === 0 ? [refuseBrowsers] : []), refuseUnknownRoutes(app)]);
+  addGuards(app, [
+    requireOneHost,
+    ...(deps.secrets.now().length === 0 ? [refuseBrowsers] : []),
+    refuseUnknownRoutes(app),
+  ]);
   addBodyDrain(app);
   addConnectionClose(app, deps.replica.isBackingOff);
   ignoreExpectations(app);
   app.removeAllContentTypeParsers();
-  app.addContentTypeParser(PEER_CONTENT_TYPE, { parseAs: "buffer" }, (_request, body, done) => done(null, body));
+  app.addContentTypeParser(PEER_CONTENT_TYPE, { parseAs: "buffer" }, (_request, body, done) =>
+    done(null, body),
+  );
 
   app.post<Versioned>(
     "/v:version/epoxy/message",
-    { config: { takes: PEER_CONTENT_TYPE }, onRequest: async (request, reply) => beforeBody({ ...deps, admitUnverified }, request, reply) },
+    {
+      config: { takes: PEER_CONTENT_TYPE },
+      onRequest: async (request, reply) => beforeBody({ ...deps, admitUnverified }, request, reply),
+    },
     async (request, reply) => {
       const version = Number(request.params.version);
       if (!Buffer.isBuffer(request.body))
-        throw new EpoxyError("badRequest", `the body must be a BARE message, sent as ${PEER_CONTENT_TYPE}`);
-      checkPeerBody(deps.secrets.now(), { path: peerPath(version), headers: request.headers, body: request.body });
+        throw new EpoxyError(
+          "badRequest",
+          `the body must be a BARE message, sent as ${PEER_CONTENT_TYPE}`,
+        );
+      checkPeerBody(deps.secrets.now(), {
+        path: peerPath(version),
+        headers: request.headers,
+        body: request.body,
+      });
       const envelope = decode(version, request.body);
       checkPeerSender(deps.secrets.now(), request.headers, envelope.header);
-      if (deps.secrets.now().length > 0 && envelope.requests.some(({ kind }) => REPLAY_PROTECTED.has(kind)))
+      if (
+        deps.secrets.now().length > 0 &&
+        envelope.requests.some(({ kind }) => REPLAY_PROTECTED.has(kind))
+      )
         refuseReplay(request.headers, deps.clock.wallMs());
       const replyBytes = await handleEnvelope(deps, version, envelope, tracesOf(request.headers));
-      // The sender may have downgraded for an older build that ran here before. This header tells it the current versions.
+      // The sender may have downgraded for an older build that ran here before. This header tells
+      // it the current versions.
       if (version < LATEST_VERSION) reply.header(VERSIONS_HEADER, SUPPORTED_VERSIONS.join(","));
-      return reply.type(PEER_CONTENT_TYPE).send(Buffer.from(replyBytes.buffer, replyBytes.byteOffset, replyBytes.byteLength));
+      return reply
+        .type(PEER_CONTENT_TYPE)
+        .send(Buffer.from(replyBytes.buffer, replyBytes.byteOffset, replyBytes.byteLength));
     },
   );
   addQueryRoute(app, deps);
@@ -118,7 +165,8 @@ async function handleEnvelope(
 ): Promise<Uint8Array<ArrayBuffer>> {
   const { from, epoch } = envelope.header;
   for (const { kind } of envelope.requests) meter.count("epoxy_peer_handled_total", { kind });
-  if (traces.length > 0) about(log, { peer: from, epoch }).debug({ ...contentOf(envelope), traces }, "asked");
+  if (traces.length > 0)
+    about(log, { peer: from, epoch }).debug({ ...contentOf(envelope), traces }, "asked");
   const replyBytes = encodeReply(version, await replica.handle(envelope));
   // Each side delays what it sends by half the round trip, including replies.
   const delayMs = wan?.toReplica(from) ?? 0;
@@ -136,12 +184,19 @@ async function beforeBody(
   if (!/^[1-9]\d{0,4}$/.test(version) || !SUPPORTED_VERSIONS.includes(Number(version))) {
     deps.meter.count("epoxy_peer_refused_total", { reason: "unsupportedVersion" });
     const body = {
-      ...errorBody("unsupportedVersion", `this build speaks version ${SUPPORTED_VERSIONS.join(", ")} of the peer messages`),
+      ...errorBody(
+        "unsupportedVersion",
+        `this build speaks version ${SUPPORTED_VERSIONS.join(", ")} of the peer messages`,
+      ),
       versions: SUPPORTED_VERSIONS,
     };
     return reply.code(404).type("application/json; charset=utf-8").send(JSON.stringify(body));
   }
-  const signed = { path: peerPath(Number(version)), headers: request.headers, wallMs: deps.clock.wallMs() };
+  const signed = {
+    path: peerPath(Number(version)),
+    headers: request.headers,
+    wallMs: deps.clock.wallMs(),
+  };
   if (!checkPeerHeaders(deps.secrets.now(), signed)) await deps.admitUnverified(request, reply);
   // A body without a content type is taken for a peer message.
   request.headers["content-type"] ??= PEER_CONTENT_TYPE;
@@ -149,9 +204,15 @@ async function beforeBody(
 }
 
 /** The instances of a message and the kinds of their requests, for the log. */
-function contentOf({ requests }: RequestEnvelope): { readonly instances: readonly string[]; readonly kinds: readonly string[] } {
+function contentOf({ requests }: RequestEnvelope): {
+  readonly instances: readonly string[];
+  readonly kinds: readonly string[];
+} {
   const named = requests.flatMap((request) => ("id" in request ? [request] : []));
-  return { instances: named.map(({ id }) => instanceName(id)), kinds: named.map(({ kind }) => kind) };
+  return {
+    instances: named.map(({ id }) => instanceName(id)),
+    kinds: named.map(({ kind }) => kind),
+  };
 }
 
 function decode(version: number, body: Uint8Array): RequestEnvelope {
@@ -160,7 +221,8 @@ function decode(version: number, body: Uint8Array): RequestEnvelope {
     checkLargeReplies(envelope.requests);
     return envelope;
   } catch (error) {
-    if (error instanceof MalformedError) throw new EpoxyError("badRequest", `malformed message: ${error.message}`);
+    if (error instanceof MalformedError)
+      throw new EpoxyError("badRequest", `malformed message: ${error.message}`);
     throw error;
   }
 }

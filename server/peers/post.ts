@@ -1,4 +1,7 @@
-/** Posts bytes to another server with undici's `dispatch`. Its `request` is slower, since it wraps every response in a stream. */
+/**
+ * Posts bytes to another server with undici's `dispatch`. Its `request` is slower, since it wraps
+ * every response in a stream.
+ */
 import type { IncomingHttpHeaders } from "node:http";
 import type { Dispatcher, Pool } from "undici";
 import type { Clock } from "../../proposals/ports.ts";
@@ -12,12 +15,20 @@ export type Post = {
   /** It is also closed if no part of the body arrives for this long. */
   readonly idleTimeoutMs?: number | null;
 };
-export type Posted = { readonly status: number; readonly headers: IncomingHttpHeaders; readonly body: Uint8Array };
+export type Posted = {
+  readonly status: number;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: Uint8Array;
+};
 
 const TIMED_OUT = new Error("no response in time");
 
 /** @throws undici's error when the connection fails */
-export function post(clock: Clock, pool: Pool, { path, headers, body, deadlineMs, idleTimeoutMs = null }: Post): Promise<Posted> {
+export function post(
+  clock: Clock,
+  pool: Pool,
+  { path, headers, body, deadlineMs, idleTimeoutMs = null }: Post,
+): Promise<Posted> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
     let start: Omit<Posted, "body"> = { status: 0, headers: {} };
@@ -26,7 +37,10 @@ export function post(clock: Clock, pool: Pool, { path, headers, body, deadlineMs
       cancelTimer();
       const leftMs = deadlineMs - clock.monotonicMs();
       if (leftMs <= 0) controller.abort(TIMED_OUT);
-      else cancelTimer = clock.after(Math.min(leftMs, idleTimeoutMs ?? leftMs), () => controller.abort(TIMED_OUT));
+      else
+        cancelTimer = clock.after(Math.min(leftMs, idleTimeoutMs ?? leftMs), () =>
+          controller.abort(TIMED_OUT),
+        );
     };
     pool.dispatch(
       { method: "POST", path, headers, body },
@@ -43,7 +57,10 @@ export function post(clock: Clock, pool: Pool, { path, headers, body, deadlineMs
           cancelTimer();
           const [first] = chunks;
           const whole = first !== undefined && chunks.length === 1 ? first : Buffer.concat(chunks);
-          resolve({ ...start, body: new Uint8Array(whole.buffer, whole.byteOffset, whole.byteLength) });
+          resolve({
+            ...start,
+            body: new Uint8Array(whole.buffer, whole.byteOffset, whole.byteLength),
+          });
         },
         onResponseError(_controller, error) {
           cancelTimer();

@@ -1,6 +1,7 @@
 /**
- * `POST /epoxy/question` on the peer port: `{"sender","path"}` returns what the API serves at that path. A server can thus show its client
- * all datacenters without sending an API token to an address that only the list of members vouches for.
+ * `POST /epoxy/question` on the peer port: `{"sender","path"}` returns what the API serves at that
+ * path. A server can thus show its client all datacenters without sending an API token to an
+ * address that only the list of members vouches for.
  */
 import type { FastifyInstance } from "fastify";
 import type { Sender } from "../../proposals/api.ts";
@@ -16,7 +17,8 @@ export type PeerQuery = {
   readonly sender: Sender;
   readonly path: string;
   /**
-   * The sender queries all datacenters, so it needs the coordinator's state from only one, and accepts it cached. Older builds ignore this.
+   * The sender queries all datacenters, so it needs the coordinator's state from only one, and
+   * accepts it cached. Older builds ignore this.
    */
   readonly forOverview?: true;
   /** The request of `epoxy init`, and the step that the receiver is to take. */
@@ -33,15 +35,25 @@ export type QueryDeps = {
 /** Enough for the longest list of `epoxy init`. */
 const QUERY_BYTES_MAX = 32 * 1024;
 
-export function addQueryRoute(app: FastifyInstance, { clock, secrets, handleQuery }: QueryDeps): void {
+export function addQueryRoute(
+  app: FastifyInstance,
+  { clock, secrets, handleQuery }: QueryDeps,
+): void {
   // A scope of its own, since the messages are not in JSON.
   app.register(async (scope) => {
-    scope.addContentTypeParser("application/json", { parseAs: "buffer" }, (_request, body, done) => done(null, body));
+    scope.addContentTypeParser("application/json", { parseAs: "buffer" }, (_request, body, done) =>
+      done(null, body),
+    );
     scope.post(
       QUERY_PATH,
       {
         bodyLimit: QUERY_BYTES_MAX,
-        onRequest: async ({ headers }) => void checkPeerHeaders(secrets.now(), { path: QUERY_PATH, headers, wallMs: clock.wallMs() }),
+        onRequest: async ({ headers }) =>
+          void checkPeerHeaders(secrets.now(), {
+            path: QUERY_PATH,
+            headers,
+            wallMs: clock.wallMs(),
+          }),
       },
       async ({ headers, body }, reply) => {
         const bytes = Buffer.isBuffer(body) ? body : Buffer.alloc(0);
@@ -69,7 +81,13 @@ function parse(bytes: Buffer): PeerQuery {
     // Refused below.
   }
   const { clusterId, from, to, incarnation } = (given?.sender ?? {}) as Partial<Sender>;
-  const isWhole = [given?.path, clusterId, incarnation].every((each) => typeof each === "string") && [from, to].every(Number.isSafeInteger);
-  if (!isWhole) throw new EpoxyError("badRequest", 'a query is {"sender":{"clusterId","from","to","incarnation"},"path"}');
+  const isWhole =
+    [given?.path, clusterId, incarnation].every((each) => typeof each === "string") &&
+    [from, to].every(Number.isSafeInteger);
+  if (!isWhole)
+    throw new EpoxyError(
+      "badRequest",
+      'a query is {"sender":{"clusterId","from","to","incarnation"},"path"}',
+    );
   return given as PeerQuery;
 }

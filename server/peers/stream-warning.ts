@@ -1,8 +1,13 @@
-/** Logs that a peer takes messages but no stream. The fallback to HTTP requests works, so nothing else would show the extra CPU cost. */
+/**
+ * Logs that a peer takes messages but no stream. The fallback to HTTP requests works, so nothing
+ * else would show the extra CPU cost.
+ */
 import type { Logger } from "../../proposals/ports.ts";
 import { STREAM_PATH, STREAM_PROTOCOL } from "./paths.ts";
 
-/** One failure proves nothing: the peer may have come up between the attempt and the next message. */
+/**
+ * One failure proves nothing: the peer may have come up between the attempt and the next message.
+ */
 const FAILURES_MIN = 2;
 
 export type StreamWarning = {

@@ -1,9 +1,11 @@
 /**
- * The client side of peer streams, which multiplex all small messages to a peer over a few connections. Responses may be out of order.
+ * The client side of peer streams, which multiplex all small messages to a peer over a few
+ * connections. Responses may be out of order.
  *
- * Streams open on demand, one at a time, and no message waits for that: without a stream it is posted. A stream is bound to one sender and
- * secret. When either changes, the peer sends GOAWAY, or the stream is replaced for its age, it drains: it takes no new message, and closes
- * after its last response.
+ * Streams open on demand, one at a time, and no message waits for that: without a stream it is
+ * posted. A stream is bound to one sender and secret. When either changes, the peer sends GOAWAY,
+ * or the stream is replaced for its age, it drains: it takes no new message, and closes after its
+ * last response.
  */
 import type { KeyObject } from "node:crypto";
 import type { Duplex } from "node:stream";
@@ -17,7 +19,13 @@ import { signPeerRequest, streamKey } from "../access/peer-signatures.ts";
 import type { Secret } from "../access/secret.ts";
 import { traceText } from "../telemetry/trace.ts";
 import { GOAWAY, HELLO, openFrames, REQUEST } from "./frames.ts";
-import { commonVersion, NONCE_HEADER, STREAM_PATH, STREAM_PROTOCOL, VERSIONS_HEADER } from "./paths.ts";
+import {
+  commonVersion,
+  NONCE_HEADER,
+  STREAM_PATH,
+  STREAM_PROTOCOL,
+  VERSIONS_HEADER,
+} from "./paths.ts";
 import type { Posted } from "./post.ts";
 import { reasonOf } from "./reasons.ts";
 import type { StreamWarning } from "./stream-warning.ts";
@@ -30,15 +38,25 @@ type StreamDeps = {
   readonly responseBytesMax: number;
   readonly warning: StreamWarning | null;
 };
-type Message = { readonly body: Uint8Array; readonly traces: ReadonlySet<string>; readonly deadlineMs: number };
+type Message = {
+  readonly body: Uint8Array;
+  readonly traces: ReadonlySet<string>;
+  readonly deadlineMs: number;
+};
 export type Stream = {
   /** The version of its messages. */
   readonly version: number;
-  /** Calls `onEnd` once, in a later tick: with the response, at the deadline, or when the connection closes. */
+  /**
+   * Calls `onEnd` once, in a later tick: with the response, at the deadline, or when the connection
+   * closes.
+   */
   send(message: Message, onEnd: (response: Posted | Error) => void): void;
 };
 export type Streams = {
-  /** The stream for messages of this sender. null: there is none now, and the message must be posted. */
+  /**
+   * The stream for messages of this sender. null: there is none now, and the message must be
+   * posted.
+   */
   current(sender: RequestHeader): Stream | null;
   close(): void;
 };
@@ -55,12 +73,21 @@ type OpenStream = Stream & {
 /** A request begins with a line that has its traces. */
 const NO_TRACES = Buffer.from("\n");
 const OPENING_MS = 3_000;
-/** The backoff after a failed upgrade. Older builds and some proxies refuse it, but they may be replaced, so it is retried. */
+/**
+ * The backoff after a failed upgrade. Older builds and some proxies refuse it, but they may be
+ * replaced, so it is retried.
+ */
 const BACKOFF_MS = 1_000;
 const BACKOFF_MAX_MS = 30_000;
-/** A stream's lifetime. Behind a load balancer each new stream may reach another server, so a restarted server regains its share. */
+/**
+ * A stream's lifetime. Behind a load balancer each new stream may reach another server, so a
+ * restarted server regains its share.
+ */
 const STREAM_MS = 60_000;
-/** A stream with more outstanding responses or unsent bytes than this leaves further messages to the next stream. */
+/**
+ * A stream with more outstanding responses or unsent bytes than this leaves further messages to the
+ * next stream.
+ */
 const WAITING_MAX = 24;
 const UNSENT_BYTES_MAX = 256 * 1024;
 const STREAMS_MAX = fixedLimits.peerEnvelopesMax / WAITING_MAX;
@@ -76,7 +103,10 @@ export function createStreams(deps: StreamDeps): Streams {
   const drainOld = () => {
     for (const stream of open) if (stream.isOld()) stream.drain();
   };
-  /** Messages are posted during the backoff, and those requests report the cause, such as a wrong secret or clock. */
+  /**
+   * Messages are posted during the backoff, and those requests report the cause, such as a wrong
+   * secret or clock.
+   */
   const backOff = () => {
     drainOld();
     // Several streams break at once when a peer stops. That is one failure.
@@ -93,7 +123,13 @@ export function createStreams(deps: StreamDeps): Streams {
     );
     try {
       const keys = secrets.now();
-      const signed = signPeerRequest({ secrets: keys, path: STREAM_PATH, sender, wallMs: clock.wallMs(), body: new Uint8Array() });
+      const signed = signPeerRequest({
+        secrets: keys,
+        path: STREAM_PATH,
+        sender,
+        wallMs: clock.wallMs(),
+        body: new Uint8Array(),
+      });
       const { headers, socket } = await pool.upgrade({
         method: "POST",
         path: `${basePath}${STREAM_PATH}`,
@@ -104,7 +140,10 @@ export function createStreams(deps: StreamDeps): Streams {
       cancelTimeout();
       const version = commonVersion(headers);
       const [secret] = keys;
-      const key = secret === undefined ? null : streamKey(secret, `${signed["epoxy-signature"]}`, `${headers[NONCE_HEADER]}`, version);
+      const key =
+        secret === undefined
+          ? null
+          : streamKey(secret, `${signed["epoxy-signature"]}`, `${headers[NONCE_HEADER]}`, version);
       const onClose = (wasDrained: boolean) => {
         connections.delete(socket);
         if (wasDrained) backoffMs = BACKOFF_MS;
@@ -114,7 +153,8 @@ export function createStreams(deps: StreamDeps): Streams {
       const opened = openStream({ ...deps, socket, secret, key, version, sender, onClose });
       if (version === 0 || pool.destroyed) socket.destroy();
       const next = await opened;
-      if (next === null) return warning?.failedToOpen("the connection was upgraded, but no frame came back");
+      if (next === null)
+        return warning?.failedToOpen("the connection was upgraded, but no frame came back");
       warning?.opened();
       drainOld();
       open = [...open, next];
@@ -129,7 +169,8 @@ export function createStreams(deps: StreamDeps): Streams {
 
   return {
     current(sender) {
-      // Drop closed streams, those that a joining replica opened before it had its id, and those of a secret that no longer signs.
+      // Drop closed streams, those that a joining replica opened before it had its id, and those of
+      // a secret that no longer signs.
       const secret = secrets.now()[0];
       for (const stream of open) {
         if (stream.isFor(sender, secret)) continue;
@@ -160,8 +201,20 @@ type Upgraded = Pick<StreamDeps, "clock" | "responseBytesMax"> &
     readonly onClose: (wasDrained: boolean) => void;
   };
 
-/** Resolves once the HELLO frame is echoed, since some proxies forward the upgrade but nothing after it. null: no echo came. */
-function openStream({ clock, responseBytesMax, socket, secret, key, version, sender, onClose }: Upgraded): Promise<OpenStream | null> {
+/**
+ * Resolves once the HELLO frame is echoed, since some proxies forward the upgrade but nothing after
+ * it. null: no echo came.
+ */
+function openStream({
+  clock,
+  responseBytesMax,
+  socket,
+  secret,
+  key,
+  version,
+  sender,
+  onClose,
+}: Upgraded): Promise<OpenStream | null> {
   const waiting = new Map<number, (response: Posted | Error) => void>();
   const untilMs = clock.monotonicMs() + STREAM_MS;
   let isDraining = false;
@@ -184,11 +237,15 @@ function openStream({ clock, responseBytesMax, socket, secret, key, version, sen
     };
     const cancelTimer = clock.after(deadlineMs - sentMs, () => {
       end(new Error("no response in time"));
-      // One slow response blocks no other. But if nothing at all has arrived since, the connection has stalled, and a new one may work.
+      // One slow response blocks no other. But if nothing at all has arrived since, the connection
+      // has stalled, and a new one may work.
       if (lastFrameMs < sentMs) socket.destroy();
     });
     waiting.set(number, end);
-    frames.send(REQUEST, number, [traces.size === 0 ? NO_TRACES : Buffer.from(`${traceText(traces)}\n`), body]);
+    frames.send(REQUEST, number, [
+      traces.size === 0 ? NO_TRACES : Buffer.from(`${traceText(traces)}\n`),
+      body,
+    ]);
   };
 
   let onHello = () => {};

@@ -7,17 +7,20 @@ import { fixedLimits } from "../../protocol/limits.ts";
 const WAIT_MS = 1_000;
 
 /**
- * Bounds the memory that unauthenticated senders can fill. Version 0.1.0 sends no body hash, so its signature can be verified only after
- * the whole body is read.
+ * Bounds the memory that unauthenticated senders can fill. Version 0.1.0 sends no body hash, so its
+ * signature can be verified only after the whole body is read.
  *
- * @returns a function that waits until there is capacity for a request's body. @throws EpoxyError notReady if there is none within WAIT_MS,
- * after which peers retry
+ * @returns a function that waits until there is capacity for a request's body.
+ * @throws EpoxyError notReady if there is none within WAIT_MS, after which peers retry
  */
 export function createUnverifiedBodyLimit(clock: Pick<Clock, "monotonicMs" | "after">) {
   let bytes = 0;
   const waiting = new Set<() => void>();
   return async ({ headers }: FastifyRequest, { raw }: FastifyReply): Promise<void> => {
-    const size = Math.min(Number(headers["content-length"] ?? Number.POSITIVE_INFINITY), fixedLimits.peerMessageBytesMax);
+    const size = Math.min(
+      Number(headers["content-length"] ?? Number.POSITIVE_INFINITY),
+      fixedLimits.peerMessageBytesMax,
+    );
     const untilMs = clock.monotonicMs() + WAIT_MS;
     while (bytes + size > fixedLimits.unprovenBytesMax && !raw.destroyed) {
       const leftMs = untilMs - clock.monotonicMs();

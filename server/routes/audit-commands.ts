@@ -5,16 +5,31 @@ import type { AuditDetails, AuditedKey } from "../http/audit.ts";
 import { resultToJson } from "./commands.ts";
 
 /** @param results absent until the commands are executed */
-export function describeCommands(commands: readonly Command[], results?: readonly CommandResult[]): AuditDetails {
+export function describeCommands(
+  commands: readonly Command[],
+  results?: readonly CommandResult[],
+): AuditDetails {
   const keys = commands.flatMap((command, i) => keysOf(command, results?.[i]));
   if (results === undefined) return { keys };
   if (!keys.some(({ failed }) => failed)) return { keys, outcome: "ok" };
-  return { keys, outcome: keys.some(({ action, failed }) => !failed && action !== "get" && action !== "check") ? "partial" : "failed" };
+  return {
+    keys,
+    outcome: keys.some(({ action, failed }) => !failed && action !== "get" && action !== "check")
+      ? "partial"
+      : "failed",
+  };
 }
 
 /** @param isAborted whether the command is in a transaction that failed */
-function keysOf(command: Command, result: CommandResult | undefined, isAborted = false): AuditedKey[] {
-  const failed = isAborted || (result !== undefined && result.kind !== "txn" && !resultToJson(result).ok) || undefined;
+function keysOf(
+  command: Command,
+  result: CommandResult | undefined,
+  isAborted = false,
+): AuditedKey[] {
+  const failed =
+    isAborted ||
+    (result !== undefined && result.kind !== "txn" && !resultToJson(result).ok) ||
+    undefined;
   if (command.kind === "txn") {
     const results = result?.kind === "txn" ? result.results : [];
     return [
@@ -24,7 +39,15 @@ function keysOf(command: Command, result: CommandResult | undefined, isAborted =
   }
   if (!("key" in command)) return [];
   const lease = command.kind === "attach" ? command.lease : undefined;
-  return [{ key: command.key, action: actionOf(command), lease, version: result?.kind === "written" ? result.version : undefined, failed }];
+  return [
+    {
+      key: command.key,
+      action: actionOf(command),
+      lease,
+      version: result?.kind === "written" ? result.version : undefined,
+      failed,
+    },
+  ];
 }
 
 function actionOf(command: Extract<Command, { key: Key }>): string {

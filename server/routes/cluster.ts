@@ -50,7 +50,8 @@ export function addClusterRoutes(app: FastifyInstance, deps: AppDeps, others: Ot
     async (request) => {
       parseQuery(request.originalUrl, []);
       const view = await reconfigurationAnywhere(deps, others);
-      // Read after the coordinator's response, so that every member of a settled change is in the report.
+      // Read after the coordinator's response, so that every member of a settled change is in the
+      // report.
       return { ...clusterView(await deps.replica.reportNow(), view), store: deps.store.database };
     },
   );
@@ -61,7 +62,8 @@ export function addClusterRoutes(app: FastifyInstance, deps: AppDeps, others: Ot
       schema: {
         tags: ["cluster"],
         operationId: "upgradeCluster",
-        summary: "Move the cluster to the newest format that this server's build knows, once every process knows it",
+        summary:
+          "Move the cluster to the newest format that this server's build knows, once every process knows it",
         headers: TimeoutHeaders,
         response: { 200: UpgradedResponse },
       },
@@ -73,7 +75,12 @@ export function addClusterRoutes(app: FastifyInstance, deps: AppDeps, others: Ot
       path,
       {
         config: { scope: "admin" },
-        schema: { tags: ["cluster"], ...description, headers: TimeoutHeaders, response: { 200: UpgradedResponse } },
+        schema: {
+          tags: ["cluster"],
+          ...description,
+          headers: TimeoutHeaders,
+          response: { 200: UpgradedResponse },
+        },
       },
       ({ headers }) => upgradeFormat(deps, others, timeoutOf(headers), true),
     );
@@ -95,14 +102,30 @@ function change(operationId: string, summary: string, { params, ...schema }: Fas
   const documented = { headers: TimeoutHeaders, params };
   return {
     config: { scope: "admin" as const },
-    schema: { tags: ["cluster"], operationId, summary, documented, response: { 202: AcceptedResponse }, ...schema },
+    schema: {
+      tags: ["cluster"],
+      operationId,
+      summary,
+      documented,
+      response: { 202: AcceptedResponse },
+      ...schema,
+    },
   };
 }
 
 /** Passes the change on to the coordinator's workflow, which checks it and may refuse it. */
-async function submitChange(deps: AppDeps, { headers }: FastifyRequest, name: string, argument: unknown) {
+async function submitChange(
+  deps: AppDeps,
+  { headers }: FastifyRequest,
+  name: string,
+  argument: unknown,
+) {
   const timeoutMs = timeoutOf(headers);
-  const accepted = await within(deps.clock, timeoutMs, deps.replica.coordinatorRequest(name, argument));
+  const accepted = await within(
+    deps.clock,
+    timeoutMs,
+    deps.replica.coordinatorRequest(name, argument),
+  );
   deps.onChangeSubmitted?.();
   if (accepted === null)
     throw new EpoxyError(
@@ -117,25 +140,38 @@ async function submitChange(deps: AppDeps, { headers }: FastifyRequest, name: st
 function addEmptyStoreRoutes(app: FastifyInstance, deps: AppDeps, others: Others): void {
   app.post(
     "/v1/cluster/init",
-    change("initCluster", "Form a cluster from datacenters with empty stores, unless one of them is in a cluster", {
-      body: InitBody,
-      response: { 200: InitResponse },
-    }),
+    change(
+      "initCluster",
+      "Form a cluster from datacenters with empty stores, unless one of them is in a cluster",
+      {
+        body: InitBody,
+        response: { 200: InitResponse },
+      },
+    ),
     ({ body }) => initCluster(deps, others, parseInitRequest(body), "route"),
   );
   app.post<{ Body: Static<typeof RejoinBody> }>(
     "/v1/cluster/rejoin",
-    change("rejoinReplica", "Bring back a datacenter that has lost its data", { body: RejoinBody, response: { 202: RejoinResponse } }),
+    change("rejoinReplica", "Bring back a datacenter that has lost its data", {
+      body: RejoinBody,
+      response: { 202: RejoinResponse },
+    }),
     async (request, reply) => {
-      const submit = (name: string, argument: object) => submitChange(deps, request, name, argument);
+      const submit = (name: string, argument: object) =>
+        submitChange(deps, request, name, argument);
       const { name } = request.body;
-      return reply.code(202).send(await rejoin(deps, { others, submit }, { name, timeoutMs: timeoutOf(request.headers) }));
+      return reply
+        .code(202)
+        .send(
+          await rejoin(deps, { others, submit }, { name, timeoutMs: timeoutOf(request.headers) }),
+        );
     },
   );
 }
 
 function addChangeRoutes(app: FastifyInstance, deps: AppDeps): void {
-  const submit = (request: FastifyRequest, name: string, argument: unknown) => submitChange(deps, request, name, argument);
+  const submit = (request: FastifyRequest, name: string, argument: unknown) =>
+    submitChange(deps, request, name, argument);
   const params = ReplicaParameter;
   type WithId = { Params: { id: string } };
 
@@ -164,28 +200,49 @@ function addChangeRoutes(app: FastifyInstance, deps: AppDeps): void {
       return reply.code(202).send(await submit(request, "setReplicas", { ...body, replicas }));
     },
   );
-  app.delete<WithId>("/v1/cluster/replicas/:id", change("removeReplica", "Remove a datacenter", { params }), async (request, reply) => {
-    return reply.code(202).send(await submit(request, "removeReplica", { id: idOf(request.params.id) }));
-  });
+  app.delete<WithId>(
+    "/v1/cluster/replicas/:id",
+    change("removeReplica", "Remove a datacenter", { params }),
+    async (request, reply) => {
+      return reply
+        .code(202)
+        .send(await submit(request, "removeReplica", { id: idOf(request.params.id) }));
+    },
+  );
   app.patch<WithId & { Body: Static<typeof UpdateReplicaBody> }>(
     "/v1/cluster/replicas/:id",
     change("updateReplica", "Change a datacenter's URLs", { params, body: UpdateReplicaBody }),
     async (request, reply) => {
       checkUrls(request.body, "body");
-      return reply.code(202).send(await submit(request, "updateReplica", { id: idOf(request.params.id), ...request.body }));
+      return reply
+        .code(202)
+        .send(
+          await submit(request, "updateReplica", { id: idOf(request.params.id), ...request.body }),
+        );
     },
   );
   app.post<WithId & { Body: Static<typeof ReplaceReplicaBody> }>(
     "/v1/cluster/replicas/:id/replace",
-    change("replaceReplica", "Replace a datacenter by a new one", { params, body: ReplaceReplicaBody }),
+    change("replaceReplica", "Replace a datacenter by a new one", {
+      params,
+      body: ReplaceReplicaBody,
+    }),
     async (request, reply) => {
       checkUrls(request.body, "body");
-      return reply.code(202).send(await submit(request, "replaceReplica", { id: idOf(request.params.id), by: request.body }));
+      return reply.code(202).send(
+        await submit(request, "replaceReplica", {
+          id: idOf(request.params.id),
+          by: request.body,
+        }),
+      );
     },
   );
   app.post(
     "/v1/cluster/takeover",
-    change("takeOver", "Move the coordinator to this datacenter, when its old one is lost for good"),
+    change(
+      "takeOver",
+      "Move the coordinator to this datacenter, when its old one is lost for good",
+    ),
     async ({ headers }, reply) => {
       return reply.code(202).send({ generation: await deps.takeover(timeoutOf(headers)) });
     },
@@ -193,8 +250,12 @@ function addChangeRoutes(app: FastifyInstance, deps: AppDeps): void {
   // The schema only documents the body: a cancel may have none.
   app.post(
     "/v1/cluster/cancel",
-    { ...change("cancelChange", "Cancel the reconfiguration in progress", { body: CancelBody }), validatorCompiler: () => () => true },
-    async (request, reply) => reply.code(202).send(await submit(request, "cancelReconfiguration", toCancel(request.body))),
+    {
+      ...change("cancelChange", "Cancel the reconfiguration in progress", { body: CancelBody }),
+      validatorCompiler: () => () => true,
+    },
+    async (request, reply) =>
+      reply.code(202).send(await submit(request, "cancelReconfiguration", toCancel(request.body))),
   );
 }
 
@@ -205,21 +266,29 @@ function toCancel(body: unknown): { readonly generation?: number } {
     throw expected("body", 'an object like {"generation":7}, or left out');
   const { generation } = body as { generation?: unknown };
   if (generation === undefined) return {};
-  if (!Number.isSafeInteger(generation) || (generation as number) < 0) throw expected("body.generation", "an integer from 0");
+  if (!Number.isSafeInteger(generation) || (generation as number) < 0)
+    throw expected("body.generation", "an integer from 0");
   return { generation: generation as number };
 }
 
 /** @throws EpoxyError badRequest */
 function idOf(text: string): number {
   const id = /^[1-9]\d{0,3}$/.test(text) ? Number(text) : 0;
-  if (id < 1 || id > REPLICA_ID_MAX) throw expected("the replica's id in the path", `an integer from 1 to ${REPLICA_ID_MAX}`);
+  if (id < 1 || id > REPLICA_ID_MAX)
+    throw expected("the replica's id in the path", `an integer from 1 to ${REPLICA_ID_MAX}`);
   return id;
 }
 
-function checkUrls(body: { readonly peerUrl?: string; readonly apiUrl?: string }, where: string): void {
+function checkUrls(
+  body: { readonly peerUrl?: string; readonly apiUrl?: string },
+  where: string,
+): void {
   for (const name of ["peerUrl", "apiUrl"] as const) {
     const url = body[name];
-    if (url !== undefined && (!isHttpUrl(url) || parseMemberUrl(url) === null || CONTROL_CHARACTER.test(url)))
+    if (
+      url !== undefined &&
+      (!isHttpUrl(url) || parseMemberUrl(url) === null || CONTROL_CHARACTER.test(url))
+    )
       throw expected(`${where}.${name}`, "a URL like http://host:port, without user or query");
   }
 }
@@ -251,10 +320,16 @@ export function clusterView(report: ReplicaReport, view: ReconfigurationView | n
   };
 }
 
-/** The configuration chain decides which replicas vote. The other states are those that the member last reported to this replica. */
+/**
+ * The configuration chain decides which replicas vote. The other states are those that the member
+ * last reported to this replica.
+ */
 function memberStatus(report: ReplicaReport, member: Member): MemberStatus {
   if (member.leaving) return "leaving";
   if (report.voters.includes(member.id)) return "active";
-  const reported = member.id === report.self ? report.status : report.peers.find((peer) => peer.id === member.id)?.status;
+  const reported =
+    member.id === report.self
+      ? report.status
+      : report.peers.find((peer) => peer.id === member.id)?.status;
   return reported === "learning" || reported === "active" ? "learning" : "joining";
 }

@@ -1,4 +1,7 @@
-/** `GET /gateway/collect`: the lists of the Consul gateway (spec/CONSUL.md step 7a). It is not part of the public API. */
+/**
+ * `GET /gateway/collect`: the lists of the Consul gateway (spec/CONSUL.md step 7a). It is not part
+ * of the public API.
+ */
 
 import type { FastifyInstance } from "fastify";
 import { streamName } from "../changes/search.ts";
@@ -13,45 +16,64 @@ import { assertNoLoss } from "./active.ts";
 import { LIST_MODES, listed } from "./lists.ts";
 import { cursorOf, keyOfCursor, prefixOf } from "./pages.ts";
 
-const PARAMETERS = ["prefix", "read", "cursor", "entries", "summary", "separator", "keysPerFolder", "barrierAt"] as const;
+const PARAMETERS = [
+  "prefix",
+  "read",
+  "cursor",
+  "entries",
+  "summary",
+  "separator",
+  "keysPerFolder",
+  "barrierAt",
+] as const;
 const ENTRIES = ["values", "keys", "none"] as const;
 
 export function addCollectRoute(app: FastifyInstance, deps: AppDeps, admission: Admission): void {
   const cache = createSummaryCache(deps);
   app.addHook("onClose", async () => cache.close());
-  app.get("/gateway/collect", { config: { scope: "read" }, schema: { hide: true } }, async ({ originalUrl, headers }, reply) => {
-    const query = parseQuery(originalUrl, PARAMETERS);
-    const { separator = "", keysPerFolder = "1" } = query;
-    const read = oneOf(query.read, LIST_MODES, "query.read");
-    const entries = oneOf(query.entries, ENTRIES, "query.entries");
-    if (entries === "none" && read !== "local") throw expected("query.read", "local, since query.entries is none");
-    if (!/^[1-9]\d{0,8}$/.test(keysPerFolder)) throw expected("query.keysPerFolder", "an integer from 1 to 999999999");
-    assertNoLoss(deps.replica.report());
-    const stream = streamName(deps);
-    const input: CollectInput = {
-      prefix: prefixOf(query.prefix),
-      after: keyOfCursor(query.cursor ?? ""),
-      read: query.barrierAt === stream ? "local" : read,
-      timeoutMs: timeoutOf(headers),
-      separator,
-      keysPerFolder: Number(keysPerFolder),
-      withEntries: entries !== "none",
-      withSummary: booleanOf(query.summary, "query.summary"),
-    };
-    const admit = input.read === "local" ? admission.readPage : admission.run;
-    const page = await admit(() => collectPage(deps, cache, input));
-    const body = {
-      entries: page.entries.map((entry) => listed(entry, entries === "keys")),
-      summary: page.summary,
-      cursor: cursorOf(page.next),
-      stream,
-    };
-    return jsonPayload(reply, body, entries === "keys" ? 0 : valueBytesOf(page.entries));
-  });
+  app.get(
+    "/gateway/collect",
+    { config: { scope: "read" }, schema: { hide: true } },
+    async ({ originalUrl, headers }, reply) => {
+      const query = parseQuery(originalUrl, PARAMETERS);
+      const { separator = "", keysPerFolder = "1" } = query;
+      const read = oneOf(query.read, LIST_MODES, "query.read");
+      const entries = oneOf(query.entries, ENTRIES, "query.entries");
+      if (entries === "none" && read !== "local")
+        throw expected("query.read", "local, since query.entries is none");
+      if (!/^[1-9]\d{0,8}$/.test(keysPerFolder))
+        throw expected("query.keysPerFolder", "an integer from 1 to 999999999");
+      assertNoLoss(deps.replica.report());
+      const stream = streamName(deps);
+      const input: CollectInput = {
+        prefix: prefixOf(query.prefix),
+        after: keyOfCursor(query.cursor ?? ""),
+        read: query.barrierAt === stream ? "local" : read,
+        timeoutMs: timeoutOf(headers),
+        separator,
+        keysPerFolder: Number(keysPerFolder),
+        withEntries: entries !== "none",
+        withSummary: booleanOf(query.summary, "query.summary"),
+      };
+      const admit = input.read === "local" ? admission.readPage : admission.run;
+      const page = await admit(() => collectPage(deps, cache, input));
+      const body = {
+        entries: page.entries.map((entry) => listed(entry, entries === "keys")),
+        summary: page.summary,
+        cursor: cursorOf(page.next),
+        stream,
+      };
+      return jsonPayload(reply, body, entries === "keys" ? 0 : valueBytesOf(page.entries));
+    },
+  );
 }
 
 /** The first choice is the default. @throws EpoxyError badRequest */
-function oneOf<Choice extends string>(given: string | undefined, choices: readonly Choice[], where: string): Choice {
+function oneOf<Choice extends string>(
+  given: string | undefined,
+  choices: readonly Choice[],
+  where: string,
+): Choice {
   const found = choices.find((choice) => given === undefined || choice === given);
   if (found === undefined) throw expected(where, `one of ${choices.join(", ")}`);
   return found;

@@ -1,12 +1,32 @@
-/** Converts JSON to commands, and results to JSON. Hand-written: it takes a third of a schema validator's time, and gives better errors. */
+/**
+ * Converts JSON to commands, and results to JSON. Hand-written: it takes a third of a schema
+ * validator's time, and gives better errors.
+ */
 
 import { unreachable } from "../../protocol/assert.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits, type Limits } from "../../protocol/limits.ts";
 import { isTooLarge } from "../../protocol/results.ts";
-import type { Bytes, Check, Command, CommandResult, EntryOutcome, Expectation, Key, LeaseId, SimpleCommand } from "../../protocol/types.ts";
+import type {
+  Bytes,
+  Check,
+  Command,
+  CommandResult,
+  EntryOutcome,
+  Expectation,
+  Key,
+  LeaseId,
+  SimpleCommand,
+} from "../../protocol/types.ts";
 import { asList, asObject, type Fields, onlyFields } from "../http/fields.ts";
-import { expected, type JsonBytes, keyFromJson, leaseFromJson, valueFromJson, valueToJson } from "../http/json.ts";
+import {
+  expected,
+  type JsonBytes,
+  keyFromJson,
+  leaseFromJson,
+  valueFromJson,
+  valueToJson,
+} from "../http/json.ts";
 import type { SimpleJsonKind } from "./schemas/proposals.ts";
 
 const EXPECTATIONS = ["expectOneOf", "expectNoneOf", "expectVersion", "expectPermanent"] as const;
@@ -34,16 +54,32 @@ export function parseProposal(body: unknown): readonly Command[] {
   // Counted before any command is parsed, so that refusing a request costs little.
   const { total, checks, expectations } = countParts(list);
   if (total > fixedLimits.commandsMax)
-    throw expected("commands", `at most ${fixedLimits.commandsMax} commands, those inside txn included; there are ${total}`);
+    throw expected(
+      "commands",
+      `at most ${fixedLimits.commandsMax} commands, those inside txn included; there are ${total}`,
+    );
   if (total + checks > fixedLimits.keysMax)
-    throw expected("commands", `at most ${fixedLimits.keysMax} commands and checks in all; there are ${total + checks}`);
+    throw expected(
+      "commands",
+      `at most ${fixedLimits.keysMax} commands and checks in all; there are ${total + checks}`,
+    );
   if (expectations > fixedLimits.expectationsMax)
-    throw expected("commands", `at most ${fixedLimits.expectationsMax} checks and expected values in all; there are ${expectations}`);
+    throw expected(
+      "commands",
+      `at most ${fixedLimits.expectationsMax} checks and expected values in all; there are ${expectations}`,
+    );
   return list.map((command, i) => parseCommand(command, `commands[${i}]`));
 }
 
-/** `total`: the commands, including those inside txn. `expectations`: the checks and the expected values. */
-function countParts(list: readonly unknown[]): { readonly total: number; readonly checks: number; readonly expectations: number } {
+/**
+ * `total`: the commands, including those inside txn. `expectations`: the checks and the expected
+ * values.
+ */
+function countParts(list: readonly unknown[]): {
+  readonly total: number;
+  readonly checks: number;
+  readonly expectations: number;
+} {
   let total = 0;
   let checks = 0;
   let values = 0;
@@ -60,7 +96,8 @@ function countParts(list: readonly unknown[]): { readonly total: number; readonl
 }
 
 /** A command or check in JSON that was not validated yet. */
-type Unchecked = { readonly [Field in "commands" | "checks" | "expectOneOf" | "expectNoneOf"]?: unknown } | null;
+type Unchecked =
+  { readonly [Field in "commands" | "checks" | "expectOneOf" | "expectNoneOf"]?: unknown } | null;
 
 function expectedValues(json: Unchecked): number {
   return listOf(json?.expectOneOf).length + listOf(json?.expectNoneOf).length;
@@ -76,7 +113,8 @@ function parseCommand(json: unknown, where: string): Command {
   if (fields["kind"] !== "txn") return parseSimple(fields, where);
   onlyFields(fields, FIELDS.txn, where);
   const checks = asList(fields["checks"] ?? [], `${where}.checks`);
-  if (checks.length > fixedLimits.commandsMax) throw expected(`${where}.checks`, `at most ${fixedLimits.commandsMax} checks`);
+  if (checks.length > fixedLimits.commandsMax)
+    throw expected(`${where}.checks`, `at most ${fixedLimits.commandsMax} checks`);
   const commands = asList(fields["commands"], `${where}.commands`);
   return {
     kind: "txn",
@@ -84,7 +122,10 @@ function parseCommand(json: unknown, where: string): Command {
     commands: commands.map((command, i) => {
       const inner = `${where}.commands[${i}]`;
       const innerFields = asObject(command, inner);
-      if (innerFields["kind"] === "txn") throw new EpoxyError("badRequest", `${inner}: a txn cannot be inside a txn`, { where: inner });
+      if (innerFields["kind"] === "txn")
+        throw new EpoxyError("badRequest", `${inner}: a txn cannot be inside a txn`, {
+          where: inner,
+        });
       return parseSimple(innerFields, inner);
     }),
   };
@@ -92,15 +133,26 @@ function parseCommand(json: unknown, where: string): Command {
 
 function parseSimple(fields: Fields, where: string): SimpleCommand {
   const kind = fields["kind"] as SimpleJsonKind;
-  if (typeof kind !== "string" || !Object.hasOwn(FIELDS, kind)) throw expected(`${where}.kind`, `one of ${Object.keys(FIELDS).join(", ")}`);
+  if (typeof kind !== "string" || !Object.hasOwn(FIELDS, kind))
+    throw expected(`${where}.kind`, `one of ${Object.keys(FIELDS).join(", ")}`);
   onlyFields(fields, FIELDS[kind], where);
   const key = keyFromJson(fields["key"], `${where}.key`);
   switch (kind) {
     case "set":
-      return writeOf(key, valueFromJson(fields["value"], `${where}.value`), null, parseLease(fields, where));
+      return writeOf(
+        key,
+        valueFromJson(fields["value"], `${where}.value`),
+        null,
+        parseLease(fields, where),
+      );
     case "checkAndSet": {
       const expect = parseExpectation(fields, where);
-      return writeOf(key, valueFromJson(fields["newValue"], `${where}.newValue`), expect, parseLease(fields, where));
+      return writeOf(
+        key,
+        valueFromJson(fields["newValue"], `${where}.newValue`),
+        expect,
+        parseLease(fields, where),
+      );
     }
     case "delete":
     case "get":
@@ -119,7 +171,8 @@ function addOf(key: Key, { delta: given, min, max }: Fields, where: string): Sim
     min: min === undefined ? INT64_MIN : parseInt64(min, `${where}.min`),
     max: max === undefined ? INT64_MAX : parseInt64(max, `${where}.max`),
   };
-  if (limits.min > limits.max) throw expected(`${where}.min`, `at most max, which is ${limits.max}`);
+  if (limits.min > limits.max)
+    throw expected(`${where}.min`, `at most max, which is ${limits.max}`);
   return { kind: "addWithin", key, delta, ...limits };
 }
 
@@ -128,22 +181,39 @@ function parseLease({ lease }: Fields, where: string): LeaseId | null {
 }
 
 /** @throws EpoxyError badRequest for a deletion with a lease */
-export function writeOf(key: Key, value: Bytes | null, expect: Expectation | null, lease: LeaseId | null): SimpleCommand {
-  if (lease === null) return expect === null ? { kind: "set", key, value } : { kind: "checkAndSet", key, expect, newValue: value };
-  if (value === null) throw new EpoxyError("badRequest", "a key is deleted without a lease: leave the lease out");
+export function writeOf(
+  key: Key,
+  value: Bytes | null,
+  expect: Expectation | null,
+  lease: LeaseId | null,
+): SimpleCommand {
+  if (lease === null)
+    return expect === null
+      ? { kind: "set", key, value }
+      : { kind: "checkAndSet", key, expect, newValue: value };
+  if (value === null)
+    throw new EpoxyError("badRequest", "a key is deleted without a lease: leave the lease out");
   return { kind: "attach", key, lease, expect, value };
 }
 
 function parseCheck(json: unknown, where: string): Check {
   const fields = onlyFields(asObject(json, where), CHECK_FIELDS, where);
-  return { key: keyFromJson(fields["key"], `${where}.key`), expect: parseExpectation(fields, where) };
+  return {
+    key: keyFromJson(fields["key"], `${where}.key`),
+    expect: parseExpectation(fields, where),
+  };
 }
 
 function parseExpectation(fields: Fields, where: string): Expectation {
   const [name, ...others] = EXPECTATIONS.filter((one) => fields[one] !== undefined);
   if (name === undefined || others.length > 0)
-    throw new EpoxyError("badRequest", `${where} must have exactly one of ${EXPECTATIONS.join(", ")}`, { where });
-  if (name === "expectVersion") return { kind: "version", version: parseVersion(fields[name], `${where}.${name}`) };
+    throw new EpoxyError(
+      "badRequest",
+      `${where} must have exactly one of ${EXPECTATIONS.join(", ")}`,
+      { where },
+    );
+  if (name === "expectVersion")
+    return { kind: "version", version: parseVersion(fields[name], `${where}.${name}`) };
   if (name === "expectPermanent") {
     if (fields[name] !== true) throw expected(`${where}.${name}`, "true");
     return { kind: "permanent" };
@@ -156,12 +226,16 @@ function parseExpectation(fields: Fields, where: string): Expectation {
   for (const [i, state] of states.entries()) {
     const at = `${where}.${name}[${i}]`;
     if (typeof state === "object" && state !== null && "version" in state)
-      versions.push(parseVersion(onlyFields(asObject(state, at), ["version"], at)["version"], `${at}.version`));
+      versions.push(
+        parseVersion(onlyFields(asObject(state, at), ["version"], at)["version"], `${at}.version`),
+      );
     else values.push(valueFromJson(state, at));
   }
   const isListed = name === "expectOneOf";
   // Clusters of every format know a list of values.
-  return isListed && versions.length === 0 ? { kind: "oneOf", values } : { kind: "listed", isListed, values, versions };
+  return isListed && versions.length === 0
+    ? { kind: "oneOf", values }
+    : { kind: "listed", isListed, values, versions };
 }
 
 function parseVersion(json: unknown, where: string): number {
@@ -203,7 +277,12 @@ export function resultToJson(result: CommandResult): JsonResult {
     case "value":
       return { ok: true, value: valueToJson(result.value), version: result.version };
     case "leasedValue":
-      return { ok: true, value: valueToJson(result.value), version: result.version, lease: result.lease };
+      return {
+        ok: true,
+        value: valueToJson(result.value),
+        version: result.version,
+        lease: result.lease,
+      };
     case "added":
     case "leaseEnded":
       return { ok: true };
@@ -214,9 +293,20 @@ export function resultToJson(result: CommandResult): JsonResult {
     case "txn":
       return { ok: true, results: result.results.map(resultToJson) };
     case "expectedValueDoesNotMatch":
-      return { ok: false, error: result.kind, current: valueToJson(result.current), version: result.version };
+      return {
+        ok: false,
+        error: result.kind,
+        current: valueToJson(result.current),
+        version: result.version,
+      };
     case "checkFailed":
-      return { ok: false, error: result.kind, failed: result.failed, current: valueToJson(result.current), version: result.version };
+      return {
+        ok: false,
+        error: result.kind,
+        failed: result.failed,
+        current: valueToJson(result.current),
+        version: result.version,
+      };
     case "notACounter":
     case "bucketClosed":
     case "leaseNotFound":
@@ -241,7 +331,10 @@ export function resultsOf(outcome: EntryOutcome, limits: Limits): readonly Comma
     case "idempotencyKeyReused":
       throw new EpoxyError(outcome.kind, "this Idempotency-Key was used for another payload");
     case "idempotencyKeyExpired":
-      throw new EpoxyError(outcome.kind, "this Idempotency-Key is too old: it is no longer known whether its request was executed");
+      throw new EpoxyError(
+        outcome.kind,
+        "this Idempotency-Key is too old: it is no longer known whether its request was executed",
+      );
     default:
       return unreachable(outcome);
   }
@@ -254,14 +347,22 @@ export function commandToJson(command: Command): unknown {
     if (expect.kind === "version") return { expectVersion: expect.version };
     if (expect.kind === "permanent") return { expectPermanent: true };
     if (expect.kind === "oneOf") return { expectOneOf: expect.values.map(valueToJson) };
-    const states = [...expect.values.map(valueToJson), ...expect.versions.map((version) => ({ version }))];
+    const states = [
+      ...expect.values.map(valueToJson),
+      ...expect.versions.map((version) => ({ version })),
+    ];
     return expect.isListed ? { expectOneOf: states } : { expectNoneOf: states };
   };
   switch (command.kind) {
     case "set":
       return { kind: command.kind, key: key(command.key), value: valueToJson(command.value) };
     case "checkAndSet":
-      return { kind: command.kind, key: key(command.key), ...expectation(command.expect), newValue: valueToJson(command.newValue) };
+      return {
+        kind: command.kind,
+        key: key(command.key),
+        ...expectation(command.expect),
+        newValue: valueToJson(command.newValue),
+      };
     case "delete":
     case "get":
       return { kind: command.kind, key: key(command.key) };
@@ -269,19 +370,34 @@ export function commandToJson(command: Command): unknown {
       return { kind: command.kind, key: key(command.key), delta: command.delta.toString() };
     case "addWithin": {
       const { delta, min, max } = command;
-      return { kind: "add", key: key(command.key), delta: delta.toString(), min: min.toString(), max: max.toString() };
+      return {
+        kind: "add",
+        key: key(command.key),
+        delta: delta.toString(),
+        min: min.toString(),
+        max: max.toString(),
+      };
     }
     case "txn":
       return {
         kind: command.kind,
-        checks: command.checks.map((check) => ({ key: key(check.key), ...expectation(check.expect) })),
+        checks: command.checks.map((check) => ({
+          key: key(check.key),
+          ...expectation(check.expect),
+        })),
         commands: command.commands.map(commandToJson),
       };
     case "attach": {
       const { expect, lease } = command;
       const value = valueToJson(command.value);
       if (expect === null) return { kind: "set", key: key(command.key), value, lease };
-      return { kind: "checkAndSet", key: key(command.key), ...expectation(expect), newValue: value, lease };
+      return {
+        kind: "checkAndSet",
+        key: key(command.key),
+        ...expectation(expect),
+        newValue: value,
+        lease,
+      };
     }
     case "deleteLeased":
     case "forget":

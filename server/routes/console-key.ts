@@ -9,7 +9,12 @@ import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { checkKey, parseQuery } from "../http/json.ts";
 
-export function addConsoleKeyRoutes(app: FastifyInstance, deps: AppDeps, admission: Admission, others: Others): void {
+export function addConsoleKeyRoutes(
+  app: FastifyInstance,
+  deps: AppDeps,
+  admission: Admission,
+  others: Others,
+): void {
   const options = { config: { scope: "read", checksKeys: true }, schema: { hide: true } } as const;
   app.get("/console/key", options, async (request) => {
     const { key } = permittedQuery(request, []);
@@ -27,12 +32,17 @@ export function addConsoleKeyRoutes(app: FastifyInstance, deps: AppDeps, admissi
   });
   app.get("/console/key/datacenters", options, async (request) => {
     const { key } = permittedQuery(request, []);
-    return { datacenters: await admission.run(() => keyEverywhere(deps, others, key), { cost: "cheap" }) };
+    return {
+      datacenters: await admission.run(() => keyEverywhere(deps, others, key), { cost: "cheap" }),
+    };
   });
 }
 
 /** @throws EpoxyError badRequest, forbidden */
-function permittedQuery<Name extends string>({ originalUrl, permissions }: FastifyRequest, names: readonly Name[]) {
+function permittedQuery<Name extends string>(
+  { originalUrl, permissions }: FastifyRequest,
+  names: readonly Name[],
+) {
   const query = parseQuery<Name | "key">(originalUrl, ["key", ...names]);
   const key = checkKey(query.key ?? "", "query.key");
   checkPermission(permissions, "read", key);

@@ -34,60 +34,111 @@ const STUCK_AFTER_MS = 2_000;
 const STUCK_MAX = 50;
 const processName = randomBytes(4).toString("hex");
 
-type Shared = { readonly admission: Admission; readonly others: Others; readonly changes: SubmittedChanges };
+type Shared = {
+  readonly admission: Admission;
+  readonly others: Others;
+  readonly changes: SubmittedChanges;
+};
 
-export function addConsoleRoutes(app: FastifyInstance, deps: AppDeps, { admission, others, changes }: Shared): void {
+export function addConsoleRoutes(
+  app: FastifyInstance,
+  deps: AppDeps,
+  { admission, others, changes }: Shared,
+): void {
   addConsoleFiles(app);
   const overviewPart = createOverviewPart(deps);
   const read = { config: { scope: "read" as const }, schema: { hide: true } };
   const readSomeKeys = { ...read, config: { ...read.config, checksKeys: true as const } };
-  app.get("/console/session", readSomeKeys, async ({ permissions }) => sessionView(deps.replica, permissions));
-  app.get("/console/keys", readSomeKeys, async ({ originalUrl, permissions }): Promise<KeysPage> => {
-    const { search = "", contains = "", cursor = "", ...query } = parseQuery(originalUrl, ["prefix", "search", "contains", "cursor"]);
-    const prefix = prefixOf(query.prefix);
-    checkPermission(permissions, "read", prefix);
-    const after = keyOfCursor(cursor);
-    const load = () => (contains === "" ? keysPage(deps, { prefix, search, after }) : matchesPage(deps, { prefix, after }, contains));
-    const { next, ...page } = await admission.readPage(load);
-    return { ...page, cursor: cursorOf(next) };
-  });
+  app.get("/console/session", readSomeKeys, async ({ permissions }) =>
+    sessionView(deps.replica, permissions),
+  );
+  app.get(
+    "/console/keys",
+    readSomeKeys,
+    async ({ originalUrl, permissions }): Promise<KeysPage> => {
+      const {
+        search = "",
+        contains = "",
+        cursor = "",
+        ...query
+      } = parseQuery(originalUrl, ["prefix", "search", "contains", "cursor"]);
+      const prefix = prefixOf(query.prefix);
+      checkPermission(permissions, "read", prefix);
+      const after = keyOfCursor(cursor);
+      const load = () =>
+        contains === ""
+          ? keysPage(deps, { prefix, search, after })
+          : matchesPage(deps, { prefix, after }, contains);
+      const { next, ...page } = await admission.readPage(load);
+      return { ...page, cursor: cursorOf(next) };
+    },
+  );
   app.get(OWN_PATH, read, () => ownView(deps));
   app.get("/console/overview", read, async () => {
     const report = deps.replica.report();
     return changes.follow(async (isChanging) => ({
-      ...(await overview(clusterView(report, null), { self: report.self, ...overviewPart, others, isChanging })),
+      ...(await overview(clusterView(report, null), {
+        self: report.self,
+        ...overviewPart,
+        others,
+        isChanging,
+      })),
       newestFormat: deps.formats.newest,
     }));
   });
-  app.get<{ Params: { name: string } }>("/console/instances/:name", read, async ({ params: { name } }) => {
-    instanceIdOf(name);
-    const report = deps.replica.report();
-    const query = (place: Place) => (place.id === report.self ? instanceHere(deps, name) : others.instanceAt(place, name));
-    return { datacenters: await instanceEverywhere(clusterView(report, null).replicas, query) };
-  });
+  app.get<{ Params: { name: string } }>(
+    "/console/instances/:name",
+    read,
+    async ({ params: { name } }) => {
+      instanceIdOf(name);
+      const report = deps.replica.report();
+      const query = (place: Place) =>
+        place.id === report.self ? instanceHere(deps, name) : others.instanceAt(place, name);
+      return { datacenters: await instanceEverywhere(clusterView(report, null).replicas, query) };
+    },
+  );
   app.get("/console/leases", read, ({ originalUrl }) => {
     const { after = "" } = parseQuery(originalUrl, ["after"]);
     const last = after === "" ? null : leaseFromJson(after, "query.after");
     return admission.readPage(() => leasesView(deps.replica, last));
   });
-  app.get("/console/token-base", read, async ({ headers }) => ({ tokenBase: await readTokenBase(deps, timeoutOf(headers)) }));
-  app.get("/console/candidate", { ...read, config: { scope: "admin" } }, (request) => candidateCheck(deps, others, request));
+  app.get("/console/token-base", read, async ({ headers }) => ({
+    tokenBase: await readTokenBase(deps, timeoutOf(headers)),
+  }));
+  app.get("/console/candidate", { ...read, config: { scope: "admin" } }, (request) =>
+    candidateCheck(deps, others, request),
+  );
   addConsoleKeyRoutes(app, deps, admission, others);
 }
 
 /** One page of a search in values. */
-async function matchesPage({ replica }: AppDeps, range: Pick<ListInput, "prefix" | "after">, text: string): ReturnType<typeof keysPage> {
-  const search = valueSearch(text, { ...range, limit: ROWS_MAX, delimiter: "", read: "local", timeoutMs: fixedLimits.timeoutDefaultMs });
+async function matchesPage(
+  { replica }: AppDeps,
+  range: Pick<ListInput, "prefix" | "after">,
+  text: string,
+): ReturnType<typeof keysPage> {
+  const search = valueSearch(text, {
+    ...range,
+    limit: ROWS_MAX,
+    delimiter: "",
+    read: "local",
+    timeoutMs: fixedLimits.timeoutDefaultMs,
+  });
   const { entries, searched, next } = search.matchesOf(await replica.list(search.input));
   return { rows: entries.map(keyRowOf), scanned: searched, next };
 }
 
-/** This datacenter's part of an overview. Only the coordinator's datacenter queries Temporal, so an overview costs one query at most. */
+/**
+ * This datacenter's part of an overview. Only the coordinator's datacenter queries Temporal, so an
+ * overview costs one query at most.
+ */
 export function createOverviewPart(deps: AppDeps): OverviewPart {
   const reconfiguration = cacheUnlessChanging(deps);
   const own = (isFresh: boolean) => {
     const { self, members } = deps.replica.report();
-    return ownView(deps, async () => (members?.coordinator === self ? reconfiguration(isFresh) : null));
+    return ownView(deps, async () =>
+      members?.coordinator === self ? reconfiguration(isFresh) : null,
+    );
   };
   return { own, reconfiguration };
 }
@@ -99,7 +150,11 @@ export async function ownView(
   const { replica } = deps;
   const report = replica.report();
   const atMs = deps.clock.monotonicMs();
-  const [figures, reconfiguration, worker] = await Promise.all([deps.figures(), getReconfiguration(), hasWorker(deps)]);
+  const [figures, reconfiguration, worker] = await Promise.all([
+    deps.figures(),
+    getReconfiguration(),
+    hasWorker(deps),
+  ]);
   const { unexecuted, frozenEpoch } = report;
   const ofProcess = deps.readyProblems();
   return {
@@ -118,7 +173,12 @@ export async function ownView(
     warnings: report.warnings ?? [],
     advisories: advisoriesOf(deps, report),
     settingsProblems: (await deps.settingsProblems?.()) ?? [],
-    peers: report.peers.map(({ id, reachable, roundTripMs, lag }) => ({ id, reachable, roundTripMs, lag })),
+    peers: report.peers.map(({ id, reachable, roundTripMs, lag }) => ({
+      id,
+      reachable,
+      roundTripMs,
+      lag,
+    })),
     openInstances: report.openInstances,
     atMs,
     figures,
@@ -127,7 +187,11 @@ export async function ownView(
       .stuck(STUCK_AFTER_MS)
       .slice(0, STUCK_MAX)
       .map(({ id, sinceMs, recoveries }) => ({ instance: instanceName(id), sinceMs, recoveries })),
-    unexecuted: unexecuted && { instance: instanceName(unexecuted.id), sinceMs: unexecuted.sinceMs, cause: unexecuted.cause },
+    unexecuted: unexecuted && {
+      instance: instanceName(unexecuted.id),
+      sinceMs: unexecuted.sinceMs,
+      cause: unexecuted.cause,
+    },
     frozenEpoch,
     wallMs: deps.clock.wallMs(),
     reconfiguration,

@@ -21,16 +21,28 @@ export function addDeletionsRoute(app: FastifyInstance, deps: AppDeps, admission
     querystring: Type.Object({ prefix: text, key: text, cursor: text }),
     response: { 200: DeletionsResponse },
   };
-  const options = { config: { scope: "read", checksKeys: true }, schema, serializerCompiler: () => JSON.stringify } as const;
+  const options = {
+    config: { scope: "read", checksKeys: true },
+    schema,
+    serializerCompiler: () => JSON.stringify,
+  } as const;
   app.get("/v1/deletions", options, async ({ originalUrl, permissions }, reply) => {
     const query = parseQuery(originalUrl, ["prefix", "key", "cursor"]);
-    if (query.key !== undefined && query.prefix !== undefined) throw expected("query.key", "given without query.prefix");
-    const start = query.key === undefined ? prefixOf(query.prefix) : checkKey(query.key, "query.key");
+    if (query.key !== undefined && query.prefix !== undefined)
+      throw expected("query.key", "given without query.prefix");
+    const start =
+      query.key === undefined ? prefixOf(query.prefix) : checkKey(query.key, "query.key");
     checkPermission(permissions, "read", start);
-    const isWanted = (key: string) => (query.key === undefined ? key.startsWith(start) : key === start);
-    const { deletions, ...page } = await admission.readPage(() => findDeletions(deps, isWanted, query.cursor || undefined));
+    const isWanted = (key: string) =>
+      query.key === undefined ? key.startsWith(start) : key === start;
+    const { deletions, ...page } = await admission.readPage(() =>
+      findDeletions(deps, isWanted, query.cursor || undefined),
+    );
     const body = {
-      deletions: deletions.map(({ atMs, lease, ...state }) => ({ ...entryToJson({ ...state, lease: lease ?? undefined }), atMs })),
+      deletions: deletions.map(({ atMs, lease, ...state }) => ({
+        ...entryToJson({ ...state, lease: lease ?? undefined }),
+        atMs,
+      })),
       ...page,
     };
     return jsonPayload(reply, body, valueBytesOf(deletions));

@@ -1,9 +1,15 @@
-/** `GET /docs`: the API as a page to read and try. Loaded at the first request, since that would take a tenth of a server's start. */
+/**
+ * `GET /docs`: the API as a page to read and try. Loaded at the first request, since that would
+ * take a tenth of a server's start.
+ */
 import swagger, { type StaticDocumentSpec } from "@fastify/swagger";
 import { type FastifyInstance, fastify } from "fastify";
 
 /** Its button "Execute" writes, so no other site may show the page in a frame. */
-const NO_FRAMES = { "content-security-policy": "frame-ancestors 'none'", "x-content-type-options": "nosniff" };
+const NO_FRAMES = {
+  "content-security-policy": "frame-ancestors 'none'",
+  "x-content-type-options": "nosniff",
+};
 
 export function addDocsRoutes(app: FastifyInstance): void {
   let page: Promise<FastifyInstance> | null = null;
@@ -21,9 +27,16 @@ export function addDocsRoutes(app: FastifyInstance): void {
 async function load(app: FastifyInstance): Promise<FastifyInstance> {
   const { default: swaggerUi } = await import("@fastify/swagger-ui");
   const page = fastify();
-  // All URLs are relative, so that they stay below a proxy's path prefix. The page loads this document from /docs/json.
-  const document = { ...app.swagger(), servers: [{ url: "..", description: "The datacenter that serves this page" }] };
-  page.register(swagger, { mode: "static", specification: { document: document as StaticDocumentSpec["document"] } });
+  // All URLs are relative, so that they stay below a proxy's path prefix. The page loads this
+  // document from /docs/json.
+  const document = {
+    ...app.swagger(),
+    servers: [{ url: "..", description: "The datacenter that serves this page" }],
+  };
+  page.register(swagger, {
+    mode: "static",
+    specification: { document: document as StaticDocumentSpec["document"] },
+  });
   page.register(swaggerUi, { routePrefix: "/docs", indexPrefix: "." });
   await page.ready();
   return page;

@@ -1,4 +1,7 @@
-/** `GET /v1/history`: the versions of a key. The key is a parameter, because every path below `/v1/kv/` names a key. */
+/**
+ * `GET /v1/history`: the versions of a key. The key is a parameter, because every path below
+ * `/v1/kv/` names a key.
+ */
 
 import type { FastifyInstance } from "fastify";
 import { Type } from "typebox";
@@ -7,7 +10,14 @@ import { findVersions, type Version } from "../changes/history.ts";
 import { previewOf } from "../console/value-preview.ts";
 import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
-import { booleanOf, checkKey, expected, parseQuery, positiveOf, valueToJson } from "../http/json.ts";
+import {
+  booleanOf,
+  checkKey,
+  expected,
+  parseQuery,
+  positiveOf,
+  valueToJson,
+} from "../http/json.ts";
 import { jsonPayload, valueBytesOf } from "../http/large-json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
 import { assertNoLoss } from "./active.ts";
@@ -28,11 +38,18 @@ const schema = {
   headers: TimeoutHeaders,
   querystring: Type.Object({
     key: Type.String(),
-    version: Type.Optional(Type.Integer({ minimum: 1, description: "Search only for this version." })),
-    limit: Type.Optional(
-      Type.Integer({ minimum: 1, description: `The default is ${VERSIONS.default}. A page has at most ${VERSIONS.max} versions.` }),
+    version: Type.Optional(
+      Type.Integer({ minimum: 1, description: "Search only for this version." }),
     ),
-    preview: Type.Optional(Type.Boolean({ description: "Return at most 512 bytes of each value." })),
+    limit: Type.Optional(
+      Type.Integer({
+        minimum: 1,
+        description: `The default is ${VERSIONS.default}. A page has at most ${VERSIONS.max} versions.`,
+      }),
+    ),
+    preview: Type.Optional(
+      Type.Boolean({ description: "Return at most 512 bytes of each value." }),
+    ),
     read: Type.Optional(oneOfTexts(LIST_MODES)),
     cursor: Type.Optional(Type.String()),
   }),
@@ -40,28 +57,46 @@ const schema = {
 };
 
 export function addHistoryRoute(app: FastifyInstance, deps: AppDeps, admission: Admission): void {
-  const options = { config: { scope: "read", checksKeys: true }, schema, serializerCompiler: () => JSON.stringify } as const;
+  const options = {
+    config: { scope: "read", checksKeys: true },
+    schema,
+    serializerCompiler: () => JSON.stringify,
+  } as const;
   app.get("/v1/history", options, async ({ originalUrl, headers, permissions }, reply) => {
     const query = parseQuery(originalUrl, ["key", "version", "limit", "preview", "read", "cursor"]);
     const key = checkKey(query.key ?? "", "query.key");
     checkPermission(permissions, "read", key);
-    const version = query.version === undefined ? undefined : positiveOf(query.version, "query.version");
-    const limit = query.limit === undefined ? VERSIONS.default : Math.min(positiveOf(query.limit, "query.limit"), VERSIONS.max);
+    const version =
+      query.version === undefined ? undefined : positiveOf(query.version, "query.version");
+    const limit =
+      query.limit === undefined
+        ? VERSIONS.default
+        : Math.min(positiveOf(query.limit, "query.limit"), VERSIONS.max);
     const mode = LIST_MODES.find((known) => known === (query.read ?? "linearizable"));
     if (mode === undefined) throw expected("query.read", LIST_MODES.join(" or "));
     const isPreview = booleanOf(query.preview, "query.preview");
     const timeoutMs = timeoutOf(headers);
     const cursor = query.cursor || undefined;
     assertNoLoss(deps.replica.report());
-    // A linearizable read waits until this datacenter has executed every acknowledged write of the key.
+    // A linearizable read waits until this datacenter has executed every acknowledged write of the
+    // key.
     const read = () => deps.replica.read(key, mode, timeoutMs);
-    const current = cursor === undefined ? await admission.run(read, { cost: costOf(mode) }) : undefined;
-    const page = await admission.readPage(() => findVersions(deps, { key, limit, version, cursor, current }));
+    const current =
+      cursor === undefined ? await admission.run(read, { cost: costOf(mode) }) : undefined;
+    const page = await admission.readPage(() =>
+      findVersions(deps, { key, limit, version, cursor, current }),
+    );
     const toJson = (each: Version) => ({
       ...each,
-      ...(isPreview ? previewOf(each) : { value: valueToJson(each.value), valueBytes: each.value?.length ?? null }),
+      ...(isPreview
+        ? previewOf(each)
+        : { value: valueToJson(each.value), valueBytes: each.value?.length ?? null }),
     });
-    const body = { ...page, versions: page.versions.map(toJson), earlier: page.earlier && toJson(page.earlier) };
+    const body = {
+      ...page,
+      versions: page.versions.map(toJson),
+      earlier: page.earlier && toJson(page.earlier),
+    };
     return jsonPayload(reply, body, isPreview ? 0 : valueBytesOf(page.versions));
   });
 }

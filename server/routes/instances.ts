@@ -13,11 +13,22 @@ import { TimeoutHeaders } from "./schemas/headers.ts";
 
 export function addInstanceRoutes(app: FastifyInstance, deps: AppDeps): void {
   const { replica } = deps;
-  const common = { tags: ["instances"], params: InstanceParameter, documented: { response: { 200: InstanceResponse } } };
+  const common = {
+    tags: ["instances"],
+    params: InstanceParameter,
+    documented: { response: { 200: InstanceResponse } },
+  };
   type Named = { Params: { name: string } };
   app.get<Named>(
     "/v1/instances/:name",
-    { config: { scope: "read" }, schema: { ...common, operationId: "getInstance", summary: "One instance of this replica's log" } },
+    {
+      config: { scope: "read" },
+      schema: {
+        ...common,
+        operationId: "getInstance",
+        summary: "One instance of this replica's log",
+      },
+    },
     async (request) => {
       parseQuery(request.originalUrl, []);
       return instanceHere(deps, request.params.name);
@@ -35,7 +46,9 @@ export function addInstanceRoutes(app: FastifyInstance, deps: AppDeps): void {
       },
     },
     async (request) => {
-      return instanceToJson(await replica.recover(instanceIdOf(request.params.name), timeoutOf(request.headers)));
+      return instanceToJson(
+        await replica.recover(instanceIdOf(request.params.name), timeoutOf(request.headers)),
+      );
     },
   );
 }
@@ -69,10 +82,21 @@ export function instanceToJson(record: InstanceRecord): object {
     epoch: record.epoch,
     ballot: { epoch, counter, replica },
     /** null when this replica does not know them. A Nop has none. */
-    commands: value === null ? null : value === "nop" ? [] : value.entries.flatMap((entry) => entry.commands.map(commandToJson)),
+    commands:
+      value === null
+        ? null
+        : value === "nop"
+          ? []
+          : value.entries.flatMap((entry) => entry.commands.map(commandToJson)),
     nop: value === "nop",
-    /** `floor` names the last instance of each column up to which all are included; `explicit` lists single ones. */
-    deps: { floor: frontierIds(record.deps.floor).map(instanceName), explicit: record.deps.explicit.map(instanceName) },
+    /**
+     * `floor` names the last instance of each column up to which all are included; `explicit` lists
+     * single ones.
+     */
+    deps: {
+      floor: frontierIds(record.deps.floor).map(instanceName),
+      explicit: record.deps.explicit.map(instanceName),
+    },
     seq: value === null || value === "nop" ? null : value.seq,
     path: record.path,
     ...(record.resubmittedAs === null ? {} : { resubmittedAs: instanceName(record.resubmittedAs) }),

@@ -1,4 +1,7 @@
-/** Reads with a bounded age: the parameter `maxAgeMs`, and the choice between the local store and a linearizable read. */
+/**
+ * Reads with a bounded age: the parameter `maxAgeMs`, and the choice between the local store and a
+ * linearizable read.
+ */
 import { Type } from "typebox";
 import { storeTimeout } from "../../proposals/read/read.ts";
 import { within } from "../../proposals/timers.ts";
@@ -21,18 +24,42 @@ export const MaxAgeMs = Type.Integer({
 });
 
 /** @returns null if no bound is given. @throws EpoxyError badRequest */
-export function maxAgeOf({ maxAgeMs, read }: { readonly maxAgeMs?: unknown; readonly read?: unknown }, where: string): number | null {
+export function maxAgeOf(
+  { maxAgeMs, read }: { readonly maxAgeMs?: unknown; readonly read?: unknown },
+  where: string,
+): number | null {
   if (maxAgeMs === undefined) return null;
-  if (typeof maxAgeMs !== "number" || !Number.isInteger(maxAgeMs) || maxAgeMs < 0 || maxAgeMs > fixedLimits.maxAgeMsMax)
+  if (
+    typeof maxAgeMs !== "number" ||
+    !Number.isInteger(maxAgeMs) ||
+    maxAgeMs < 0 ||
+    maxAgeMs > fixedLimits.maxAgeMsMax
+  )
     throw expected(where, `an integer from 0 to ${fixedLimits.maxAgeMsMax}`);
   if (read !== undefined)
-    throw new EpoxyError("badRequest", "maxAgeMs chooses the read mode itself: leave out either read or maxAgeMs", { where });
+    throw new EpoxyError(
+      "badRequest",
+      "maxAgeMs chooses the read mode itself: leave out either read or maxAgeMs",
+      { where },
+    );
   return maxAgeMs;
 }
 
 /** The same for the parameters of a URL. */
-export function maxAgeOfQuery({ maxAgeMs, read }: { readonly maxAgeMs?: string; readonly read?: string }): number | null {
-  return maxAgeOf({ maxAgeMs: maxAgeMs !== undefined && /^\d+$/.test(maxAgeMs) ? Number(maxAgeMs) : maxAgeMs, read }, "query.maxAgeMs");
+export function maxAgeOfQuery({
+  maxAgeMs,
+  read,
+}: {
+  readonly maxAgeMs?: string;
+  readonly read?: string;
+}): number | null {
+  return maxAgeOf(
+    {
+      maxAgeMs: maxAgeMs !== undefined && /^\d+$/.test(maxAgeMs) ? Number(maxAgeMs) : maxAgeMs,
+      read,
+    },
+    "query.maxAgeMs",
+  );
 }
 
 type BoundedRead<T> = {
@@ -46,7 +73,10 @@ type BoundedRead<T> = {
   linearizable(timeoutMs: number): Promise<T>;
 };
 
-/** Each of the two attempts is admitted at its own cost, so local reads go on while requests that need a quorum are shed. */
+/**
+ * Each of the two attempts is admitted at its own cost, so local reads go on while requests that
+ * need a quorum are shed.
+ */
 export async function readBounded<T>(
   { clock }: Pick<AppDeps, "clock">,
   admission: Admission,
@@ -57,13 +87,20 @@ export async function readBounded<T>(
   // A page may be queued behind others with later deadlines.
   const readPage = async (): Promise<T | null> => {
     let isExpired = false;
-    const reading = admission.readPage(async () => (isExpired ? null : { page: await local(leftMs()) }));
+    const reading = admission.readPage(async () =>
+      isExpired ? null : { page: await local(leftMs()) },
+    );
     const read = await within(clock, timeoutMs, reading);
     if (read !== null) return read.page;
     isExpired = true;
     throw storeTimeout();
   };
-  const result = await (isPage ? readPage() : admission.run(() => local(timeoutMs), { cost: "cheap", commands }));
+  const result = await (isPage
+    ? readPage()
+    : admission.run(() => local(timeoutMs), { cost: "cheap", commands }));
   if (result !== null) return { result, read: "local" };
-  return { result: await admission.run(() => linearizable(leftMs()), { cost: "shared", commands }), read: "linearizable" };
+  return {
+    result: await admission.run(() => linearizable(leftMs()), { cost: "shared", commands }),
+    read: "linearizable",
+  };
 }

@@ -7,8 +7,9 @@ export type ResponseStream = {
   /** Lines that are ready in the same tick are coalesced into one write. */
   add(line: string): void;
   /**
-   * Serializes a large line only once the one before it is flushed, and over several turns of the event loop. So a slow client holds one
-   * such line in memory, and other requests are served in between.
+   * Serializes a large line only once the one before it is flushed, and over several turns of the
+   * event loop. So a slow client holds one such line in memory, and other requests are served in
+   * between.
    */
   addLarge(start: string, json: () => unknown, end: string): Promise<void>;
   end(): void;

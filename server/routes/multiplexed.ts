@@ -1,4 +1,7 @@
-/** `POST /v1/joined`: multiplexed requests. Each is handled as if it came alone, and its response is streamed as soon as it is ready. */
+/**
+ * `POST /v1/joined`: multiplexed requests. Each is handled as if it came alone, and its response is
+ * streamed as soon as it is ready.
+ */
 
 import type { IncomingHttpHeaders } from "node:http";
 import type { FastifyInstance, RouteShorthandOptions } from "fastify";
@@ -24,7 +27,10 @@ import { readKeys } from "./reads.ts";
 import { MultiplexedBody, MultiplexedResponse } from "./schemas/multiplexed.ts";
 
 export const MULTIPLEXED_PATH = "/v1/joined";
-/** Advertises in every response how many requests this server accepts in one, so that clients need not probe for support. */
+/**
+ * Advertises in every response how many requests this server accepts in one, so that clients need
+ * not probe for support.
+ */
 const MULTIPLEX_HEADER = "epoxy-joins";
 const MULTIPLEXED_MAX = String(fixedLimits.multiplexedMax);
 const LINE_MAX = fixedLimits.multiplexedResponseCharsMax;
@@ -45,11 +51,19 @@ type Carrier = {
   readonly output: ResponseStream;
   readonly isGone: () => boolean;
 };
-type MultiplexDeps = { readonly admission: Admission; readonly observers: readonly RequestObserver[] };
+type MultiplexDeps = {
+  readonly admission: Admission;
+  readonly observers: readonly RequestObserver[];
+};
 
-export const advertiseMultiplexing: Guard = (_request, reply) => void reply.header(MULTIPLEX_HEADER, MULTIPLEXED_MAX);
+export const advertiseMultiplexing: Guard = (_request, reply) =>
+  void reply.header(MULTIPLEX_HEADER, MULTIPLEXED_MAX);
 
-export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admission, observers }: MultiplexDeps): void {
+export function addMultiplexedRoute(
+  app: FastifyInstance,
+  deps: AppDeps,
+  { admission, observers }: MultiplexDeps,
+): void {
   const handlers = handlersOf(deps, admission);
   const mapError = createErrorMapper(deps);
 
@@ -59,14 +73,21 @@ export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admis
     const startMs = deps.clock.monotonicMs();
     let method = "none";
     let route = "none";
-    let request: Pick<RouteRequest, "headers" | "instance"> = { headers: carrier.headers, instance: null };
+    let request: Pick<RouteRequest, "headers" | "instance"> = {
+      headers: carrier.headers,
+      instance: null,
+    };
     let response: RouteResponse;
     let wait = "";
     let audit: AuditEntry | undefined;
     try {
       const { handler, routeRequest } = parseRequest(json, `requests[${at}]`, handlers, carrier);
       ({ method, route } = handler);
-      audit = carrier.audit?.child(routeRequest, { method, route, isRead: isReadRoute(method, route) });
+      audit = carrier.audit?.child(routeRequest, {
+        method,
+        route,
+        isRead: isReadRoute(method, route),
+      });
       request = Object.assign(routeRequest, { budget, audit });
       checkCluster(request.headers, deps.replica);
       checkScope(carrier.permissions, handler.scope);
@@ -76,7 +97,8 @@ export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admis
     } catch (error) {
       const failed = { method, route, instance: request.instance };
       const refusal = mapError(error as EpoxyError, failed);
-      if (refusal.code === "tooLarge" && isReadRoute(method, route)) return output.add(aloneLine(at));
+      if (refusal.code === "tooLarge" && isReadRoute(method, route))
+        return output.add(aloneLine(at));
       request.instance = failed.instance;
       audit ??= carrier.audit?.child({ ...carrier, originalUrl: "" }, MALFORMED);
       audit?.note({ error: refusal.code });
@@ -87,17 +109,29 @@ export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admis
     }
     const written = audit?.end(response.status);
     if (written !== undefined) await written;
-    // A large response would block those behind it, and a read is safe to resend on its own. A write has been executed by now, so it
-    // gets its response whatever the size.
+    // A large response would block those behind it, and a read is safe to resend on its own. A
+    // write has been executed by now, so it gets its response whatever the size.
     const body = response.dataBytes > LINE_MAX ? null : JSON.stringify(response.body());
     const isLarge = body === null || body.length > LINE_MAX;
-    if (isLarge && (isReadRoute(method, route) || (!budget.spendBytes(response.dataBytes) && response.isRead)))
+    if (
+      isLarge &&
+      (isReadRoute(method, route) || (!budget.spendBytes(response.dataBytes) && response.isRead))
+    )
       return output.add(aloneLine(at));
     const status = carrier.isGone() ? CLIENT_CLOSED_REQUEST : response.status;
-    const ended = { method, route, status, ms: deps.clock.monotonicMs() - startMs, headers: request.headers, instance: request.instance };
+    const ended = {
+      method,
+      route,
+      status,
+      ms: deps.clock.monotonicMs() - startMs,
+      headers: request.headers,
+      instance: request.instance,
+    };
     for (const observe of observers) observe(ended);
     const start = `{"request":${at},"status":${response.status},${wait}"body":`;
-    return isLarge ? output.addLarge(start, response.body, "}\n") : output.add(`${start}${body}}\n`);
+    return isLarge
+      ? output.addLarge(start, response.body, "}\n")
+      : output.add(`${start}${body}}\n`);
   }
 
   const schema = {
@@ -117,7 +151,10 @@ export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admis
   app.post(MULTIPLEXED_PATH, options, async (request, reply) => {
     parseQuery(request.originalUrl, []);
     const requests = parseList(request.body);
-    const output = openResponse(reply, app.server.listening && deps.isDraining?.() !== true && !deps.replica.isBackingOff());
+    const output = openResponse(
+      reply,
+      app.server.listening && deps.isDraining?.() !== true && !deps.replica.isBackingOff(),
+    );
     const carrier: Carrier = {
       headers: request.headers,
       permissions: request.permissions,
@@ -143,15 +180,36 @@ function handlersOf(deps: AppDeps, admission: Admission): readonly Handler[] {
   const readOne = async (request: RouteRequest): Promise<RouteResponse> => {
     const { status, entry, read } = await readKey(deps, admission, request);
     if (status !== 200) return { status, dataBytes: 0, isRead: true, body: () => null };
-    return { status, dataBytes: entry.value.length, isRead: true, body: () => keyResponseOf(entry, read) };
+    return {
+      status,
+      dataBytes: entry.value.length,
+      isRead: true,
+      body: () => keyResponseOf(entry, read),
+    };
   };
-  const put = (request: RouteRequest) => writeKey(deps, admission, request, writtenValue(request.body));
+  const put = (request: RouteRequest) =>
+    writeKey(deps, admission, request, writtenValue(request.body));
   return [
     { method: "GET", route: ONE_KEY_ROUTE, scope: "read", run: readOne },
     { method: "PUT", route: ONE_KEY_ROUTE, scope: "write", run: put },
-    { method: "DELETE", route: ONE_KEY_ROUTE, scope: "write", run: (request) => writeKey(deps, admission, request, null) },
-    { method: "POST", route: "/v1/proposals", scope: "write", run: (request) => propose(deps, admission, request) },
-    { method: "POST", route: "/v1/reads", scope: "read", run: (request) => readKeys(deps, admission, request) },
+    {
+      method: "DELETE",
+      route: ONE_KEY_ROUTE,
+      scope: "write",
+      run: (request) => writeKey(deps, admission, request, null),
+    },
+    {
+      method: "POST",
+      route: "/v1/proposals",
+      scope: "write",
+      run: (request) => propose(deps, admission, request),
+    },
+    {
+      method: "POST",
+      route: "/v1/reads",
+      scope: "read",
+      run: (request) => readKeys(deps, admission, request),
+    },
   ];
 }
 

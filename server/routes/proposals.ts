@@ -20,7 +20,8 @@ export function addProposalRoutes(app: FastifyInstance, deps: AppDeps, admission
     "/v1/proposals",
     {
       config: { scope: "write", checksKeys: true, auditsBody: true, cost: () => "shared" },
-      // A token without the scope is denied whatever else is wrong with its request, as it is without the audit log.
+      // A token without the scope is denied whatever else is wrong with its request, as it is
+      // without the audit log.
       errorHandler(error, { permissions }) {
         if (permissions !== null) checkScope(permissions, "write");
         throw error;
@@ -45,21 +46,31 @@ export function addProposalRoutes(app: FastifyInstance, deps: AppDeps, admission
 }
 
 /** @throws EpoxyError badRequest, and what `Replica.propose` throws */
-export async function propose(deps: AppDeps, admission: Admission, request: RouteRequest): Promise<RouteResponse> {
+export async function propose(
+  deps: AppDeps,
+  admission: Admission,
+  request: RouteRequest,
+): Promise<RouteResponse> {
   checkScope(request.permissions, "write");
   const commands = parseProposal(request.body);
   request.audit?.note(describeCommands(commands));
-  if (!mayWriteAllKeys(request.permissions)) await checkCommands(deps, request.permissions, commands);
+  if (!mayWriteAllKeys(request.permissions))
+    await checkCommands(deps, request.permissions, commands);
   const input = {
     commands,
     idempotencyKey: idempotencyKeyOf(request.headers, request.permissions),
     timeoutMs: timeoutOf(request.headers),
     trace: traceOf(request.headers),
   };
-  const { instance, path, outcome } = await admission.run(() => deps.replica.propose(input), { commands: commands.length });
+  const { instance, path, outcome } = await admission.run(() => deps.replica.propose(input), {
+    commands: commands.length,
+  });
   request.instance = instance;
   const results = resultsOf(outcome, deps.limits);
-  const first = input.idempotencyKey === null ? instance : await firstInstance(deps, input.idempotencyKey, instance);
+  const first =
+    input.idempotencyKey === null
+      ? instance
+      : await firstInstance(deps, input.idempotencyKey, instance);
   request.audit?.note({ ...describeCommands(commands, results), first });
   return {
     status: 200,

@@ -2,7 +2,11 @@ import type { ReadMode } from "../../proposals/api.ts";
 import type { Cost } from "../http/admission.ts";
 import { expected } from "../http/json.ts";
 
-export const READ_MODES = ["linearizable", "local", "optimistic"] as const satisfies readonly ReadMode[];
+export const READ_MODES = [
+  "linearizable",
+  "local",
+  "optimistic",
+] as const satisfies readonly ReadMode[];
 
 /** @param given the client's choice; linearizable if undefined. @throws EpoxyError badRequest */
 export function readModeOf(given: unknown, where: string): ReadMode {

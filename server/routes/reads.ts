@@ -18,7 +18,11 @@ import { costOf, readModeOf } from "./read-mode.ts";
 import { TimeoutHeaders } from "./schemas/headers.ts";
 import { ReadsBody, ReadsResponse, readsResponses } from "./schemas/keys.ts";
 
-type Reads = { readonly keys: readonly Key[]; readonly mode: ReadMode; readonly maxAgeMs: number | null };
+type Reads = {
+  readonly keys: readonly Key[];
+  readonly mode: ReadMode;
+  readonly maxAgeMs: number | null;
+};
 type ReadKey = (key: Key, timeoutMs: number, throttle: Throttle) => Promise<KeyState | null>;
 type Entry = KeyState & { readonly key: Key };
 
@@ -26,7 +30,8 @@ export function addReadsRoute(app: FastifyInstance, deps: AppDeps, admission: Ad
   app.post(
     "/v1/reads",
     {
-      // The body, which is not read yet, says whether other datacenters are needed. `admission.run` gets the exact cost.
+      // The body, which is not read yet, says whether other datacenters are needed. `admission.run`
+      // gets the exact cost.
       config: { scope: "read", isRead: true, checksKeys: true, cost: () => "cheap" },
       schema: {
         tags: ["kv"],
@@ -50,7 +55,11 @@ export function addReadsRoute(app: FastifyInstance, deps: AppDeps, admission: Ad
 }
 
 /** @throws EpoxyError badRequest, tooLarge, and what `Replica.read` throws */
-export async function readKeys(deps: AppDeps, admission: Admission, request: RouteRequest): Promise<RouteResponse> {
+export async function readKeys(
+  deps: AppDeps,
+  admission: Admission,
+  request: RouteRequest,
+): Promise<RouteResponse> {
   const { originalUrl, headers, body, permissions, budget } = request;
   parseQuery(originalUrl, []);
   const { keys, mode, maxAgeMs } = parseReads(body);
@@ -62,13 +71,19 @@ export async function readKeys(deps: AppDeps, admission: Admission, request: Rou
   budget?.spendKeys(keys.length);
   const readEach = (leftMs: number, read: ReadKey) =>
     readAll(deps, budget ?? createReadBudget(deps.limits.resultsBytesMax), keys, leftMs, read);
-  const inMode = (leftMs: number) => readEach(leftMs, (key, ms, throttle) => replica.read(key, mode, ms, throttle));
-  if (maxAgeMs === null) return responseOf(await admission.run(() => inMode(timeoutMs), { cost: costOf(mode), commands }));
+  const inMode = (leftMs: number) =>
+    readEach(leftMs, (key, ms, throttle) => replica.read(key, mode, ms, throttle));
+  if (maxAgeMs === null)
+    return responseOf(
+      await admission.run(() => inMode(timeoutMs), { cost: costOf(mode), commands }),
+    );
   const { result, read } = await readBounded(deps, admission, {
     timeoutMs,
     commands,
     async local(leftMs) {
-      const entries = await readEach(leftMs, (key, ms, throttle) => replica.readIfFresh(key, maxAgeMs, ms, throttle));
+      const entries = await readEach(leftMs, (key, ms, throttle) =>
+        replica.readIfFresh(key, maxAgeMs, ms, throttle),
+      );
       return entries.length === keys.length ? entries : null;
     },
     linearizable: inMode,
@@ -77,8 +92,16 @@ export async function readKeys(deps: AppDeps, admission: Admission, request: Rou
 }
 
 function responseOf(entries: readonly Entry[], read?: Served): RouteResponse {
-  const dataBytes = entries.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
-  return { status: 200, dataBytes, isRead: true, body: () => ({ entries: entries.map(entryToJson), read }) };
+  const dataBytes = entries.reduce(
+    (sum, { key, value }) => sum + key.length + (value?.length ?? 0),
+    0,
+  );
+  return {
+    status: 200,
+    dataBytes,
+    isRead: true,
+    body: () => ({ entries: entries.map(entryToJson), read }),
+  };
 }
 
 /** @throws EpoxyError badRequest */
@@ -86,7 +109,10 @@ function parseReads(body: unknown): Reads {
   const fields = onlyFields(asObject(body, "the body"), ["keys", "read", "maxAgeMs"], "the body");
   const keys = asList(fields["keys"], "keys");
   if (keys.length < 1 || keys.length > fixedLimits.commandsMax)
-    throw expected("keys", `a list of 1 to ${fixedLimits.commandsMax} keys; there are ${keys.length}`);
+    throw expected(
+      "keys",
+      `a list of 1 to ${fixedLimits.commandsMax} keys; there are ${keys.length}`,
+    );
   return {
     keys: keys.map((key, i) => keyFromJson(key, `keys[${i}]`)),
     mode: readModeOf(fields["read"], "read"),
@@ -95,7 +121,8 @@ function parseReads(body: unknown): Reads {
 }
 
 /**
- * Reads in the order of `keys`, one quorum request's worth of keys at a time. It stops before the first key for which `read` returns null.
+ * Reads in the order of `keys`, one quorum request's worth of keys at a time. It stops before the
+ * first key for which `read` returns null.
  *
  * @throws EpoxyError tooLarge, and what `read` throws
  */
@@ -112,7 +139,9 @@ async function readAll(
   for (let at = 0; at < keys.length; at += fixedLimits.readKeysMax) {
     const leftMs = Math.max(1, timeoutMs - (clock.monotonicMs() - startMs));
     const page = keys.slice(at, at + fixedLimits.readKeysMax);
-    for (const [key, state] of await Promise.all(page.map(async (key) => [key, await read(key, leftMs, budget.throttle)] as const))) {
+    for (const [key, state] of await Promise.all(
+      page.map(async (key) => [key, await read(key, leftMs, budget.throttle)] as const),
+    )) {
       if (state === null) return entries;
       bytes += key.length + (state.value?.length ?? 0);
       if (bytes > budget.responseBytesMax) throw responseTooLarge(budget.responseBytesMax);

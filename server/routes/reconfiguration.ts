@@ -1,4 +1,7 @@
-/** Queries the state of a membership change: from this datacenter's Temporal first, then from the coordinator's datacenter. */
+/**
+ * Queries the state of a membership change: from this datacenter's Temporal first, then from the
+ * coordinator's datacenter.
+ */
 
 import { within } from "../../proposals/timers.ts";
 import type { Others } from "../console/others.ts";
@@ -12,7 +15,10 @@ const SHARED_MS = 200;
 
 type View = ReconfigurationView | null;
 
-/** From this datacenter's Temporal; null if the coordinator is not there, or does not respond in time. */
+/**
+ * From this datacenter's Temporal; null if the coordinator is not there, or does not respond in
+ * time.
+ */
 export function reconfigurationSoon(deps: AppDeps): Promise<View> {
   return within(deps.clock, WAIT_MS, orUnknown(deps, deps.reconfiguration()));
 }
@@ -39,5 +45,7 @@ function orUnknown({ log }: AppDeps, query: Promise<View>): Promise<View> {
 /** The first result that is not null; null if there is none. */
 function firstKnown(...queries: readonly Promise<View>[]): Promise<View> {
   // It rejects only with the errors that stand for null here.
-  return Promise.any(queries.map((each) => each.then((view) => view ?? Promise.reject(new Error("not known"))))).catch(() => null);
+  return Promise.any(
+    queries.map((each) => each.then((view) => view ?? Promise.reject(new Error("not known")))),
+  ).catch(() => null);
 }

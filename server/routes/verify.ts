@@ -1,4 +1,7 @@
-/** `GET /v1/verify` compares what the datacenters store, and `POST /v1/verify/accept-loss` gives up lost records (spec/INTEGRITY.md). */
+/**
+ * `GET /v1/verify` compares what the datacenters store, and `POST /v1/verify/accept-loss` gives up
+ * lost records (spec/INTEGRITY.md).
+ */
 import type { FastifyInstance } from "fastify";
 import { Type } from "typebox";
 import { within } from "../../proposals/timers.ts";
@@ -12,7 +15,12 @@ import { timeoutOf } from "../http/request-headers.ts";
 import { logAndReturn } from "../telemetry/dropped-errors.ts";
 import { AcceptLossResponse, VerifyResponse } from "./schemas/verify.ts";
 
-const RECORD_NAMES = { value: "key", lease: "lease", row: "idempotency", bucket: "bucket" } as const;
+const RECORD_NAMES = {
+  value: "key",
+  lease: "lease",
+  row: "idempotency",
+  bucket: "bucket",
+} as const;
 
 export function addVerifyRoute(app: FastifyInstance, { replica, store, log }: AppDeps): void {
   const schema = {
@@ -22,17 +30,29 @@ export function addVerifyRoute(app: FastifyInstance, { replica, store, log }: Ap
     description: "Repeat the request with the `cursor` of the response until that is null.",
     querystring: Type.Object({
       cursor: Type.Optional(Type.String()),
-      skip: Type.Optional(Type.String({ description: "The ids of other datacenters to leave out, separated by commas." })),
+      skip: Type.Optional(
+        Type.String({
+          description: "The ids of other datacenters to leave out, separated by commas.",
+        }),
+      ),
     }),
     response: { 200: VerifyResponse },
   };
-  const options = { config: { scope: "admin" }, schema, exposeHeadRoute: false, serializerCompiler: () => JSON.stringify } as const;
+  const options = {
+    config: { scope: "admin" },
+    schema,
+    exposeHeadRoute: false,
+    serializerCompiler: () => JSON.stringify,
+  } as const;
   app.get("/v1/verify", options, async ({ originalUrl }): Promise<VerifyResponse> => {
     const query = parseQuery(originalUrl, ["cursor", "skip"]);
     const from = nameOfCursor(query.cursor ?? "");
     const skip = query.skip ? query.skip.split(",").map((id) => positiveOf(id, "query.skip")) : [];
     const page = await replica.verifyPage({ from, skip });
-    const summary = from === "" ? await store.summary().catch(logAndReturn(log, "the records could not be counted", null)) : null;
+    const summary =
+      from === ""
+        ? await store.summary().catch(logAndReturn(log, "the records could not be counted", null))
+        : null;
     const members = replica.report().members?.members ?? [];
     return {
       differences: page.differences.map(differenceToJson),
@@ -52,21 +72,26 @@ export function addAcceptLossRoute(app: FastifyInstance, { replica, clock }: App
   const schema = {
     tags: ["cluster"],
     operationId: "acceptLoss",
-    summary: "Let this datacenter serve again without the records that it has lost, if every voter has lost some",
+    summary:
+      "Let this datacenter serve again without the records that it has lost, if every voter has lost some",
     response: { 200: AcceptLossResponse },
   };
   /** It scans the whole store, so it can outlast several requests. */
   let accepting: Promise<boolean> | null = null;
-  app.post("/v1/verify/accept-loss", { config: { scope: "admin" }, schema }, async ({ originalUrl, headers }) => {
-    parseQuery(originalUrl, []);
-    const waitMs = timeoutOf(headers) / 2;
-    accepting ??= replica.acceptLoss().finally(() => {
-      accepting = null;
-    });
-    const isAccepted = await within(clock, waitMs, accepting);
-    if (isAccepted === null) return { status: "inProgress" };
-    return { status: isAccepted ? "accepted" : "notNeeded" };
-  });
+  app.post(
+    "/v1/verify/accept-loss",
+    { config: { scope: "admin" }, schema },
+    async ({ originalUrl, headers }) => {
+      parseQuery(originalUrl, []);
+      const waitMs = timeoutOf(headers) / 2;
+      accepting ??= replica.acceptLoss().finally(() => {
+        accepting = null;
+      });
+      const isAccepted = await within(clock, waitMs, accepting);
+      if (isAccepted === null) return { status: "inProgress" };
+      return { status: isAccepted ? "accepted" : "notNeeded" };
+    },
+  );
 }
 
 function nameOfCursor(cursor: string): string {
@@ -77,7 +102,16 @@ function nameOfCursor(cursor: string): string {
   throw expected("query.cursor", "the cursor of the previous page");
 }
 
-function differenceToJson({ replica, name, kind: problem }: Difference): VerifyResponse["differences"][number] {
+function differenceToJson({
+  replica,
+  name,
+  kind: problem,
+}: Difference): VerifyResponse["differences"][number] {
   const { kind = "value", id = name } = parseStateName(name) ?? {};
-  return { replica, problem, record: id === "" ? "members" : RECORD_NAMES[kind], name: keyToJson(id as Key) };
+  return {
+    replica,
+    problem,
+    record: id === "" ? "members" : RECORD_NAMES[kind],
+    name: keyToJson(id as Key),
+  };
 }

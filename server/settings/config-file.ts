@@ -15,7 +15,9 @@ import { KINDS, Text } from "./kinds.ts";
 import { DECLARATIONS, type Setting } from "./table.ts";
 
 export type ReadFile = (path: string) => Uint8Array;
-/** A datacenter in the list `replicas`, which the coordinator's datacenter has in its config file. */
+/**
+ * A datacenter in the list `replicas`, which the coordinator's datacenter has in its config file.
+ */
 export type DesiredReplica = {
   readonly id?: number;
   readonly name: string;
@@ -47,23 +49,32 @@ const TokenEntry = Type.Object(
   closed,
 );
 const settingFields = Object.fromEntries(
-  DECLARATIONS.flatMap(([setting, { kind = "text", inFile = true }]) => (inFile ? [[setting, Type.Optional(KINDS[kind].schema)]] : [])),
+  DECLARATIONS.flatMap(([setting, { kind = "text", inFile = true }]) =>
+    inFile ? [[setting, Type.Optional(KINDS[kind].schema)]] : [],
+  ),
 );
 /** The fields that have no flag and no variable of the same form. */
 const listFields = {
   peerSecrets: Type.Optional(Type.Array(Text, { maxItems: PEER_SECRETS_MAX })),
   tokens: Type.Optional(Type.Array(TokenEntry)),
-  replicas: Type.Optional(Type.Array(ReplicaEntry, { minItems: 1, maxItems: fixedLimits.membersMax })),
+  replicas: Type.Optional(
+    Type.Array(ReplicaEntry, { minItems: 1, maxItems: fixedLimits.membersMax }),
+  ),
 };
 const FileSchema = Type.Object({ ...settingFields, ...listFields }, closed);
-export type ConfigFile = Static<typeof FileSchema> & { readonly [K in Setting]?: string | number | boolean | readonly string[] };
+export type ConfigFile = Static<typeof FileSchema> & {
+  readonly [K in Setting]?: string | number | boolean | readonly string[];
+};
 /** The fields that a config file may have. docs/configuration.md describes each. */
 export const CONFIG_FILE_FIELDS: readonly string[] = Object.keys(FileSchema.properties);
 
 /** Locating a syntax error is slow, and a reload runs on the thread that votes. */
 const LOCATED_LENGTH_MAX = 512 * 1024;
 
-/** @param problems gets a sentence for each error. None quotes a value, since a value may be a secret. */
+/**
+ * @param problems gets a sentence for each error. None quotes a value, since a value may be a
+ *   secret.
+ */
 export function readConfigFile(path: string, readFile: ReadFile, problems: string[]): ConfigFile {
   let json: unknown;
   try {
@@ -74,39 +85,58 @@ export function readConfigFile(path: string, readFile: ReadFile, problems: strin
   }
   const validator = Compile(FileSchema);
   if (validator.Check(json)) return json;
-  const errors = validator.Errors(withFewReplicas(json))[1].filter(({ keyword }) => keyword !== "additionalProperties");
+  const errors = validator
+    .Errors(withFewReplicas(json))[1]
+    .filter(({ keyword }) => keyword !== "additionalProperties");
   for (const { keyword, instancePath, message, params } of errors.slice(0, 20)) {
     const fields = instancePath.slice(1).split("/");
     const where = fields.join(".").slice(0, 80) || "the whole file";
     const { allowedValues } = params as { allowedValues?: readonly string[] };
-    const complaint = allowedValues === undefined ? message : `must be one of ${allowedValues.join(", ")}`;
-    problems.push(`config file ${path}: ${where} ${keyword === "boolean" ? notKnown(fields) : complaint}`);
+    const complaint =
+      allowedValues === undefined ? message : `must be one of ${allowedValues.join(", ")}`;
+    problems.push(
+      `config file ${path}: ${where} ${keyword === "boolean" ? notKnown(fields) : complaint}`,
+    );
   }
   return {};
 }
 
-/** Finding errors is slow, and a reload runs on the thread that votes. One replica too many gives the same error as thousands. */
+/**
+ * Finding errors is slow, and a reload runs on the thread that votes. One replica too many gives
+ * the same error as thousands.
+ */
 function withFewReplicas(json: unknown): unknown {
   const { replicas } = (json ?? {}) as { readonly replicas?: unknown };
-  return Array.isArray(replicas) ? { ...(json as object), replicas: replicas.slice(0, fixedLimits.membersMax + 1) } : json;
+  return Array.isArray(replicas)
+    ? { ...(json as object), replicas: replicas.slice(0, fixedLimits.membersMax + 1) }
+    : json;
 }
 
 function notKnown(fields: readonly string[]): string {
-  const entry: TSchema & { properties: object } = { replicas: ReplicaEntry, tokens: TokenEntry }[fields.at(-3) ?? ""] ?? FileSchema;
+  const entry: TSchema & { properties: object } =
+    { replicas: ReplicaEntry, tokens: TokenEntry }[fields.at(-3) ?? ""] ?? FileSchema;
   const near = nearestName(fields.at(-1) ?? "", Object.keys(entry.properties));
   return `is not a known field${near === null ? "" : `; did you mean ${near}?`}`;
 }
 
 /** Checks the desired set of datacenters; null when the file has no `replicas`. */
-export function desiredReplicas({ replicas }: ConfigFile, problems: string[]): readonly DesiredReplica[] | null {
+export function desiredReplicas(
+  { replicas }: ConfigFile,
+  problems: string[],
+): readonly DesiredReplica[] | null {
   const names = new Set<string>();
   for (const { name, peerUrl, apiUrl } of replicas ?? []) {
-    if (!MEMBER_NAME.test(name)) problems.push(`replicas: ${JSON.stringify(name.slice(0, 80))} is not a name`);
+    if (!MEMBER_NAME.test(name))
+      problems.push(`replicas: ${JSON.stringify(name.slice(0, 80))} is not a name`);
     if (names.has(name)) problems.push(`replicas: the name ${name} is there twice`);
     names.add(name);
-    // The coordinator also refuses a URL with a user or a query. A server with such a list starts, and logs that it was not taken.
+    // The coordinator also refuses a URL with a user or a query. A server with such a list starts,
+    // and logs that it was not taken.
     for (const url of [peerUrl, apiUrl])
-      if (!isHttpUrl(url)) problems.push(`replicas: ${name} must have URLs like http://host:port, not ${quoteUrl(url)}`);
+      if (!isHttpUrl(url))
+        problems.push(
+          `replicas: ${name} must have URLs like http://host:port, not ${quoteUrl(url)}`,
+        );
   }
   return (replicas as readonly DesiredReplica[] | undefined) ?? null;
 }

@@ -1,7 +1,18 @@
-/** Reloads the settings on SIGHUP and when one of their files changes. A reload is validated first, and applied whole or not at all. */
+/**
+ * Reloads the settings on SIGHUP and when one of their files changes. A reload is validated first,
+ * and applied whole or not at all.
+ */
 import type { Logger } from "../../proposals/ports.ts";
 import { live } from "../access/live.ts";
-import { awaitingRestart, isSame, RELOADABLE, type Reloadable, refuseBrokenTls, refuseOpening, reloaded } from "./changes.ts";
+import {
+  awaitingRestart,
+  isSame,
+  RELOADABLE,
+  type Reloadable,
+  refuseBrokenTls,
+  refuseOpening,
+  reloaded,
+} from "./changes.ts";
 import { pollFiles } from "./poll-files.ts";
 import { isKept } from "./read-file.ts";
 import type { Settings } from "./settings.ts";
@@ -9,7 +20,10 @@ import { tlsFaults } from "./tls.ts";
 import { changesNamespace } from "./token-attributes.ts";
 
 const POLL_MS = 2_000;
-/** Certificates expire while they are in use, but an open console must not cost a handshake per second. */
+/**
+ * Certificates expire while they are in use, but an open console must not cost a handshake per
+ * second.
+ */
 const RECHECK_MS = 60_000;
 const LOGGED_AS = {
   tokens: "tokens",
@@ -52,17 +66,30 @@ export function followSettings({ settings, again, log, pollMs = POLL_MS, signal 
 
   const apply = (next: Settings, after: Reloadable, isSignal: boolean) => {
     const changed = RELOADABLE.filter((name) => !isSame(running[name], after[name]));
-    if (running.tokens.length > 0 && after.tokens.length === 0) log.warn({}, "no token is left: the API is now open to every client");
+    if (running.tokens.length > 0 && after.tokens.length === 0)
+      log.warn({}, "no token is left: the API is now open to every client");
     if (changesNamespace(running.tokens, after.tokens))
-      log.warn({}, "the idempotencyNamespace of a token has changed: a retry of one of its earlier requests would execute again");
+      log.warn(
+        {},
+        "the idempotencyNamespace of a token has changed: a retry of one of its earlier requests would execute again",
+      );
     for (const name of changed) values[name].set(after[name] as never);
     if (changed.length > 0)
-      log.info({ settings: changed.map((name) => LOGGED_AS[name]) }, "these settings have changed, and count from now on");
+      log.info(
+        { settings: changed.map((name) => LOGGED_AS[name]) },
+        "these settings have changed, and count from now on",
+      );
     const waiting = awaitingRestart(settings, next);
     if (waiting.length > 0 && (isSignal || !isSame(waiting, awaitingRestart(settings, accepted))))
-      log.warn({ settings: waiting }, "these settings have changed, but take effect only after a restart");
+      log.warn(
+        { settings: waiting },
+        "these settings have changed, but take effect only after a restart",
+      );
     if (!isSignal && !isSame(accepted.replicas, next.replicas))
-      log.warn({ settings: ["replicas"] }, "the list of replicas has changed, but takes effect only when a server gets SIGHUP or restarts");
+      log.warn(
+        { settings: ["replicas"] },
+        "the list of replicas has changed, but takes effect only when a server gets SIGHUP or restarts",
+      );
     running = after;
     accepted = next;
     refusal = null;
@@ -80,18 +107,21 @@ export function followSettings({ settings, again, log, pollMs = POLL_MS, signal 
       warn([...next.warnings, ...faults]);
     } catch (error) {
       const message = error instanceof Error ? error.message : String(error);
-      if (cause !== "retry" || message !== refusal) log.error({ error: message }, "the changed settings are wrong: the earlier ones stay");
+      if (cause !== "retry" || message !== refusal)
+        log.error({ error: message }, "the changed settings are wrong: the earlier ones stay");
       refusal = message;
     }
   };
-  // Reloads run one at a time, after the startup check, so that a slow one cannot overwrite a later one.
+  // Reloads run one at a time, after the startup check, so that a slow one cannot overwrite a later
+  // one.
   let queue = tlsFaults(settings).then((faults) => warn([...settings.warnings, ...faults]));
   const enqueue = (cause: Parameters<typeof reload>[0]) => {
     queue = queue.then(() => reload(cause));
     return queue;
   };
 
-  // SIGHUP must not end a server that still waits for its store, nor a worker. So this is called before they wait for anything.
+  // SIGHUP must not end a server that still waits for its store, nor a worker. So this is called
+  // before they wait for anything.
   const onHangup = () => void enqueue("signal");
   process.on("SIGHUP", onHangup);
   signal?.addEventListener("abort", () => process.off("SIGHUP", onHangup));
@@ -104,13 +134,22 @@ export function followSettings({ settings, again, log, pollMs = POLL_MS, signal 
       signal,
     });
   }
-  let checked: { readonly of: Reloadable; readonly atMs: number; readonly faults: Promise<string[]> } | undefined;
-  /** Why the files on disk were refused, and why the certificates in use fail the handshake test now. */
+  let checked:
+    | { readonly of: Reloadable; readonly atMs: number; readonly faults: Promise<string[]> }
+    | undefined;
+  /**
+   * Why the files on disk were refused, and why the certificates in use fail the handshake test
+   * now.
+   */
   const settingsProblems = async (): Promise<string[]> => {
     await queue;
     const nowMs = performance.now();
-    if (checked?.of !== running || nowMs - checked.atMs > RECHECK_MS) checked = { of: running, atMs: nowMs, faults: tlsFaults(running) };
-    return [...(refusal === null ? [] : [`the last reload was refused: ${refusal}`]), ...(await checked.faults)];
+    if (checked?.of !== running || nowMs - checked.atMs > RECHECK_MS)
+      checked = { of: running, atMs: nowMs, faults: tlsFaults(running) };
+    return [
+      ...(refusal === null ? [] : [`the last reload was refused: ${refusal}`]),
+      ...(await checked.faults),
+    ];
   };
   return { ...values, settingsProblems };
 }

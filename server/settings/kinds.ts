@@ -8,10 +8,20 @@ import { LOG_LEVELS, type LogLevel } from "../telemetry/log.ts";
 import { parseListen } from "./listen.ts";
 import { parseOrigins } from "./origins.ts";
 import { parsePeerOverrides } from "./peer-overrides.ts";
-import { type Declaration, dashed, type Kind, SETTINGS, type SettingWith, variableOf } from "./table.ts";
+import {
+  type Declaration,
+  dashed,
+  type Kind,
+  SETTINGS,
+  type SettingWith,
+  variableOf,
+} from "./table.ts";
 
 type Diagnostics = { readonly problems: string[]; readonly warnings: string[] };
-/** `what` names the setting in messages. A parser that reports a problem still returns a value, so that all problems are found at once. */
+/**
+ * `what` names the setting in messages. A parser that reports a problem still returns a value, so
+ * that all problems are found at once.
+ */
 type Context = Diagnostics & Declaration & { readonly what: string };
 
 export const Text = Type.String({ minLength: 1, maxLength: TOKEN_CHARACTERS_MAX });
@@ -29,7 +39,10 @@ export const KINDS = {
   peers: { schema: List, parse: parsePeerOverrides },
   logLevel: { schema: Text, parse: parseLogLevel },
   auditLog: { schema: Text, parse: (text, { problems }) => parseAuditLog(text, problems) },
-} satisfies Record<Kind, { readonly schema: TSchema; readonly parse: (text: string, context: Context) => unknown }>;
+} satisfies Record<
+  Kind,
+  { readonly schema: TSchema; readonly parse: (text: string, context: Context) => unknown }
+>;
 
 /** The parsed value of each setting that has a kind. */
 export type Values = {
@@ -39,17 +52,26 @@ export type Values = {
 };
 
 /** @param given null selects the default */
-export function parseSetting<K extends keyof Values>(setting: K, given: string | null, diagnostics: Diagnostics): Values[K] {
+export function parseSetting<K extends keyof Values>(
+  setting: K,
+  given: string | null,
+  diagnostics: Diagnostics,
+): Values[K] {
   const declaration: Declaration & { readonly kind: Kind } = SETTINGS[setting];
   const text = given ?? declaration.default;
   const context = { ...diagnostics, ...declaration, what: dashed(setting) };
   return (text === undefined ? null : KINDS[declaration.kind].parse(text, context)) as Values[K];
 }
 
-/** The message names the variable, since neither the flag nor the config file can give other text. */
+/**
+ * The message names the variable, since neither the flag nor the config file can give other text.
+ */
 function parseBoolean(text: string, { what, problems }: Context): boolean {
   if (/^(1|true|yes|on)$/i.test(text)) return true;
-  if (!/^(0|false|no|off)$/i.test(text)) problems.push(`${variableOf(what)} must be true or false: ${JSON.stringify(text.slice(0, 40))}`);
+  if (!/^(0|false|no|off)$/i.test(text))
+    problems.push(
+      `${variableOf(what)} must be true or false: ${JSON.stringify(text.slice(0, 40))}`,
+    );
   return false;
 }
 
@@ -57,17 +79,24 @@ function parseBoolean(text: string, { what, problems }: Context): boolean {
 function parseMilliseconds(text: string, { what, max = 2 ** 31 - 1, problems }: Context): number {
   const ms = parseDuration(text, "ms") ?? Number.NaN;
   if (Number.isInteger(ms) && ms <= max) return ms;
-  problems.push(`${what} must be a whole number from 0 to ${max}, or a duration such as 5s: ${JSON.stringify(text.slice(0, 40))}`);
+  problems.push(
+    `${what} must be a whole number from 0 to ${max}, or a duration such as 5s: ${JSON.stringify(text.slice(0, 40))}`,
+  );
   return 0;
 }
 
-/** A number of bytes. The units are those of Kubernetes, with an optional B: G is 10^9, and Gi is 2^30. */
+/**
+ * A number of bytes. The units are those of Kubernetes, with an optional B: G is 10^9, and Gi is
+ * 2^30.
+ */
 function parseSize(text: string, { what, problems }: Context): number {
   const [, digits, prefix, binary] = /^(\d+(?:\.\d+)?) ?(?:([kmgtp])(i)?)?b?$/i.exec(text) ?? [];
   const power = prefix === undefined ? 0 : "kmgtp".indexOf(prefix.toLowerCase()) + 1;
   const bytes = Math.round(Number(digits) * (binary === undefined ? 1000 : 1024) ** power);
   if (Number.isSafeInteger(bytes) && bytes > 0) return bytes;
-  problems.push(`${what} must be a size above 0, like 50GiB, 500MB or a number of bytes: ${JSON.stringify(text.slice(0, 40))}`);
+  problems.push(
+    `${what} must be a size above 0, like 50GiB, 500MB or a number of bytes: ${JSON.stringify(text.slice(0, 40))}`,
+  );
   return 0;
 }
 
@@ -83,12 +112,17 @@ function parseHosts(text: string, { what, problems }: Context): string[] {
   const names = text.split(",").map((name) => name.trim().toLowerCase());
   for (const name of names)
     if (!/^\.?[a-z0-9_-]+(\.[a-z0-9_-]+)*$|^$/.test(name))
-      problems.push(`${what} must be names without port, with commas between: ${JSON.stringify(name.slice(0, 80))}`);
+      problems.push(
+        `${what} must be names without port, with commas between: ${JSON.stringify(name.slice(0, 80))}`,
+      );
   return names.filter((name) => name !== "");
 }
 
 function parseLogLevel(text: string, { what, problems }: Context): LogLevel {
   const level = LOG_LEVELS.find((each) => each === text);
-  if (level === undefined) problems.push(`${what} must be one of ${LOG_LEVELS.join(", ")}: ${JSON.stringify(text.slice(0, 40))}`);
+  if (level === undefined)
+    problems.push(
+      `${what} must be one of ${LOG_LEVELS.join(", ")}: ${JSON.stringify(text.slice(0, 40))}`,
+    );
   return level ?? "info";
 }

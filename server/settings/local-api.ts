@@ -1,4 +1,7 @@
-/** Where the server of the local settings listens, for `epoxy health`. It reads no secret, and other wrong settings do not fail it. */
+/**
+ * Where the server of the local settings listens, for `epoxy health`. It reads no secret, and other
+ * wrong settings do not fail it.
+ */
 import { readFileSync } from "node:fs";
 import { decodeText } from "../../input/decode.ts";
 import { InputError } from "../../input/input-error.ts";
@@ -9,14 +12,24 @@ import { parseListen } from "./listen.ts";
 import { createSources, type Environment, type Flags, variable } from "./sources.ts";
 import { SETTINGS } from "./table.ts";
 
-const LOOPBACK_OF: Readonly<Partial<Record<string, string>>> = { "0.0.0.0": "127.0.0.1", "::": "::1" };
+const LOOPBACK_OF: Readonly<Partial<Record<string, string>>> = {
+  "0.0.0.0": "127.0.0.1",
+  "::": "::1",
+};
 
 /** @throws InputError if the config file cannot be read, or the listen address is invalid */
 export function localApiUrl(flags: Flags, environment: Environment): string {
   const path = flags.config ?? variable(environment, "EPOXY_CONFIG");
-  const { settingValue } = createSources({ flags, environment, file: path === null ? {} : readUnchecked(path) }, []);
+  const { settingValue } = createSources(
+    { flags, environment, file: path === null ? {} : readUnchecked(path) },
+    [],
+  );
   const problems: string[] = [];
-  const listen = parseListen("api-listen", settingValue("apiListen") ?? SETTINGS.apiListen.default, problems);
+  const listen = parseListen(
+    "api-listen",
+    settingValue("apiListen") ?? SETTINGS.apiListen.default,
+    problems,
+  );
   if (problems.length > 0) throw new InputError(problems.join("; "));
   const host = LOOPBACK_OF[listen.host] ?? listen.host;
   return `${settingValue("apiTlsCert") === null ? "http" : "https"}://${host.includes(":") ? `[${host}]` : host}:${listen.port}`;

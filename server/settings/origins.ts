@@ -6,7 +6,8 @@ type Diagnostics = { readonly problems: string[]; readonly warnings: string[] };
 /** A wildcard directly below a top-level domain would admit sites that anyone can register. */
 const WILDCARD = /^[^*]+:\/\/\*\.(localhost|[^*.:]+(\.[^*.:]+)+)(:\d+)?$/;
 /** Apps and browser extensions have their own schemes, for which `URL` computes no origin. */
-const APP_ORIGIN = /^(?!(?:https?|wss?|ftp|file):)[a-z][a-z0-9+.-]*:\/\/[a-z0-9._-]+(?::\d+)?(?=\/?$)/;
+const APP_ORIGIN =
+  /^(?!(?:https?|wss?|ftp|file):)[a-z][a-z0-9+.-]*:\/\/[a-z0-9._-]+(?::\d+)?(?=\/?$)/;
 
 export function parseOrigins(text: string, { problems, warnings }: Diagnostics): string[] {
   const given = text.split(",").flatMap((each) => each.trim() || []);

@@ -5,7 +5,10 @@ import type { ReadFile } from "./config-file.ts";
 import { FROM_FILE } from "./sources.ts";
 import type { Setting } from "./table.ts";
 
-export type OpenedFile = { readonly path: string } & ({ readonly bytes: Uint8Array } | { readonly error: string });
+export type OpenedFile = { readonly path: string } & (
+  | { readonly bytes: Uint8Array }
+  | { readonly error: string }
+);
 
 type Input = {
   readonly configFile: string | null;
@@ -14,8 +17,14 @@ type Input = {
   readonly sources: Readonly<Partial<Record<Setting, string>>>;
 };
 
-/** A relative path in the config file is tried in the working directory, as released versions do, and then beside the config file. */
-export function createPathResolver({ configFile, readFile, settingValue, sources }: Input, warnings: string[]) {
+/**
+ * A relative path in the config file is tried in the working directory, as released versions do,
+ * and then beside the config file.
+ */
+export function createPathResolver(
+  { configFile, readFile, settingValue, sources }: Input,
+  warnings: string[],
+) {
   const open = (path: string): OpenedFile => {
     try {
       return { path, bytes: readFile(path) };
@@ -32,9 +41,16 @@ export function createPathResolver({ configFile, readFile, settingValue, sources
     if (besidePath === resolve(path)) return given;
     const beside = open(besidePath);
     if ("error" in given)
-      return "error" in beside ? { path, error: `${given.error} in the working directory, and ${beside.error} at ${besidePath}` } : beside;
+      return "error" in beside
+        ? {
+            path,
+            error: `${given.error} in the working directory, and ${beside.error} at ${besidePath}`,
+          }
+        : beside;
     if ("bytes" in beside && Buffer.compare(given.bytes, beside.bytes) !== 0)
-      warnings.push(`${setting} is read from ${resolve(path)}, and not from ${besidePath} beside the config file: give an absolute path`);
+      warnings.push(
+        `${setting} is read from ${resolve(path)}, and not from ${besidePath} beside the config file: give an absolute path`,
+      );
     return given;
   };
 }

@@ -1,4 +1,7 @@
-/** Polls the files of the settings for changes. Unlike `fs.watch`, this follows replaced files and swapped symlinks. */
+/**
+ * Polls the files of the settings for changes. Unlike `fs.watch`, this follows replaced files and
+ * swapped symlinks.
+ */
 import { type Stats, statSync } from "node:fs";
 
 const POLLS_PER_RETRY = 5;
@@ -6,7 +9,10 @@ const POLLS_PER_RETRY = 5;
 type Input = {
   /** Those that the current settings name, except pipes. */
   readonly files: () => readonly string[];
-  /** A failed reload is retried: it may have named a file that is written later, or a certificate that is not valid yet. */
+  /**
+   * A failed reload is retried: it may have named a file that is written later, or a certificate
+   * that is not valid yet.
+   */
   readonly hasFailed: () => boolean;
   readonly reload: (cause: "change" | "retry") => Promise<void>;
   readonly pollMs: number;

@@ -1,4 +1,7 @@
-/** Reads the files that settings name. A pipe yields its content only once, so this process keeps it for later reads. */
+/**
+ * Reads the files that settings name. A pipe yields its content only once, so this process keeps it
+ * for later reads.
+ */
 import { readFileSync, statSync } from "node:fs";
 
 const kept = new Map<string, Uint8Array>();

@@ -1,9 +1,18 @@
-/** Reads the peer secrets, the API's tokens, the passphrases of keys and Temporal's API key from the environment and files. */
+/**
+ * Reads the peer secrets, the API's tokens, the passphrases of keys and Temporal's API key from the
+ * environment and files.
+ */
 import { decodeText, encodingOf } from "../../input/decode.ts";
 import { whyUnreadable } from "../../input/unreadable.ts";
 import { PEER_SECRET_BYTES_MIN, PEER_SECRETS_MAX } from "../access/peer-signatures.ts";
 import { Secret } from "../access/secret.ts";
-import { type ApiToken, isWellFormedToken, SCOPES, TOKEN_CHARACTERS_MAX, TOKEN_CHARACTERS_MIN } from "../access/tokens.ts";
+import {
+  type ApiToken,
+  isWellFormedToken,
+  SCOPES,
+  TOKEN_CHARACTERS_MAX,
+  TOKEN_CHARACTERS_MIN,
+} from "../access/tokens.ts";
 import type { ConfigFile, ReadFile } from "./config-file.ts";
 import { commentsOf, lacksToken, parseTokenLine, withoutComments } from "./secret-lines.ts";
 import type { SecretVariables } from "./secret-variables.ts";
@@ -36,28 +45,46 @@ export function readSecrets(input: Input, diagnostics: Diagnostics) {
     temporalApiKey: temporal?.source,
   };
   return {
-    settings: { peerSecrets: peers.values, tokens: tokens.values, temporalApiKey: temporal && new Secret(temporal.value.trim()) },
+    settings: {
+      peerSecrets: peers.values,
+      tokens: tokens.values,
+      temporalApiKey: temporal && new Secret(temporal.value.trim()),
+    },
     passphrases: { api: api?.value ?? null, peer: peer?.value ?? null },
-    sources: Object.fromEntries(Object.entries(sources).filter(([, source]) => source !== undefined)),
+    sources: Object.fromEntries(
+      Object.entries(sources).filter(([, source]) => source !== undefined),
+    ),
   };
 }
 
-/** Keeps line ends and quotes around a secret, since older builds in other datacenters sign with them. */
-function peerSecrets({ environment, file, readFile }: Input, { problems, warnings }: Diagnostics): Found<Secret> {
+/**
+ * Keeps line ends and quotes around a secret, since older builds in other datacenters sign with
+ * them.
+ */
+function peerSecrets(
+  { environment, file, readFile }: Input,
+  { problems, warnings }: Diagnostics,
+): Found<Secret> {
   const current = asGiven(environment, "EPOXY_PEER_SECRET");
   const previous = asGiven(environment, "EPOXY_PEER_SECRET_PREVIOUS");
   let texts = [...current, ...previous];
   if (current.length < previous.length)
-    problems.push("EPOXY_PEER_SECRET_PREVIOUS needs EPOXY_PEER_SECRET beside it: when one of them is set, secrets in files are not read");
+    problems.push(
+      "EPOXY_PEER_SECRET_PREVIOUS needs EPOXY_PEER_SECRET beside it: when one of them is set, secrets in files are not read",
+    );
   const path = variable(environment, "EPOXY_PEER_SECRET_FILE");
   let source = "EPOXY_PEER_SECRET";
   // Only a warning, since released versions start with both.
   if (current.length > 0 && path !== null)
-    warnings.push("EPOXY_PEER_SECRET_FILE is ignored, because EPOXY_PEER_SECRET is set: unset one of them");
+    warnings.push(
+      "EPOXY_PEER_SECRET_FILE is ignored, because EPOXY_PEER_SECRET is set: unset one of them",
+    );
   if (texts.length === 0 && path !== null) {
     source = "EPOXY_PEER_SECRET_FILE";
     try {
-      texts = secretsIn(readFile(path), (warning) => warnings.push(`EPOXY_PEER_SECRET_FILE ${path} ${warning}`));
+      texts = secretsIn(readFile(path), (warning) =>
+        warnings.push(`EPOXY_PEER_SECRET_FILE ${path} ${warning}`),
+      );
       if (texts.length === 0) problems.push(`EPOXY_PEER_SECRET_FILE ${path} is empty`);
     } catch (error) {
       problems.push(`EPOXY_PEER_SECRET_FILE ${path}: ${whyUnreadable(error)}`);
@@ -68,14 +95,22 @@ function peerSecrets({ environment, file, readFile }: Input, { problems, warning
     source = FROM_FILE;
   }
   if (texts.length > PEER_SECRETS_MAX)
-    problems.push(`there are ${texts.length} peer secrets: give at most ${PEER_SECRETS_MAX}, first the one that signs`);
-  if (!texts.every(isLong)) problems.push(`a peer secret must have at least ${PEER_SECRET_BYTES_MIN} bytes (try: openssl rand -hex 32)`);
-  return { values: texts.map((text) => new Secret(text)), source: texts.length === 0 ? undefined : source };
+    problems.push(
+      `there are ${texts.length} peer secrets: give at most ${PEER_SECRETS_MAX}, first the one that signs`,
+    );
+  if (!texts.every(isLong))
+    problems.push(
+      `a peer secret must have at least ${PEER_SECRET_BYTES_MIN} bytes (try: openssl rand -hex 32)`,
+    );
+  return {
+    values: texts.map((text) => new Secret(text)),
+    source: texts.length === 0 ? undefined : source,
+  };
 }
 
 /**
- * The secrets of a file, one a line. Older builds also took bytes that are not UTF-8. Such bytes are read as those builds read them, or
- * this datacenter could not talk to one with an older build.
+ * The secrets of a file, one a line. Older builds also took bytes that are not UTF-8. Such bytes
+ * are read as those builds read them, or this datacenter could not talk to one with an older build.
  *
  * @throws InputError
  */
@@ -85,21 +120,28 @@ function secretsIn(bytes: Uint8Array, warn: (warning: string) => void): string[]
       .split("\n")
       .map((line) => line.trim())
       .filter((line) => line !== "");
-  const areSecrets = (lines: readonly string[]) => lines.length > 0 && lines.length <= PEER_SECRETS_MAX && lines.every(isLong);
+  const areSecrets = (lines: readonly string[]) =>
+    lines.length > 0 && lines.length <= PEER_SECRETS_MAX && lines.every(isLong);
   const raw = linesOf(Buffer.from(bytes).toString("utf8"));
   const isUtf16 = encodingOf(bytes) !== "utf-8";
-  const hasComment = commentsOf(isUtf16 ? raw.map((line) => line.replace(/[\0\ufffd]/g, "")) : raw).length > 0;
+  const hasComment =
+    commentsOf(isUtf16 ? raw.map((line) => line.replace(/[\0\ufffd]/g, "")) : raw).length > 0;
   if (hasComment && areSecrets(raw))
     warn(
       "has a line that begins with #. It is a comment here, but older builds accept it as a secret, and sign with it if it is the first line, which this build refuses. Once it is below the secret in every datacenter, delete it. If it is a secret, put it in quotes",
     );
   const lines = withoutComments(raw);
-  if (!areSecrets(lines) || (isUtf16 && hasComment)) return withoutComments(linesOf(decodeText(bytes)));
-  if (/[\0\ufffd]/.test(lines.join())) warn("is not text in UTF-8: the other datacenters need the same bytes");
+  if (!areSecrets(lines) || (isUtf16 && hasComment))
+    return withoutComments(linesOf(decodeText(bytes)));
+  if (/[\0\ufffd]/.test(lines.join()))
+    warn("is not text in UTF-8: the other datacenters need the same bytes");
   return lines;
 }
 
-/** The variable with its quotes and line ends. Empty when there is nothing inside them, as for every other variable. */
+/**
+ * The variable with its quotes and line ends. Empty when there is nothing inside them, as for every
+ * other variable.
+ */
 function asGiven(environment: Environment, name: string): string[] {
   return variable(environment, name) === null ? [] : [environment[name] as string];
 }
@@ -108,7 +150,10 @@ function isLong(text: string): boolean {
   return Buffer.byteLength(text) >= PEER_SECRET_BYTES_MIN;
 }
 
-function apiTokens({ environment, file, secrets }: Input, { problems, warnings }: Diagnostics): Found<ApiToken> {
+function apiTokens(
+  { environment, file, secrets }: Input,
+  { problems, warnings }: Diagnostics,
+): Found<ApiToken> {
   const named = SCOPES.flatMap((scope) => {
     const name = `EPOXY_${scope.toUpperCase()}_TOKEN`;
     // The variable keeps its quotes, which a client may send.
@@ -119,23 +164,44 @@ function apiTokens({ environment, file, secrets }: Input, { problems, warnings }
       source,
     }));
   });
-  const given = [...named, ...(file.tokens ?? []).map((entry) => ({ ...entry, source: FROM_FILE }))];
+  const given = [
+    ...named,
+    ...(file.tokens ?? []).map((entry) => ({ ...entry, source: FROM_FILE })),
+  ];
   const all = given.filter(({ token }) => !lacksToken(token));
-  const ignored = new Set(given.filter(({ token }) => lacksToken(token)).map(({ source }) => source));
+  const ignored = new Set(
+    given.filter(({ token }) => lacksToken(token)).map(({ source }) => source),
+  );
   // A server without any token would accept every request.
   for (const source of ignored)
-    if (all.length === 0) problems.push(`${missingTokenMessage(source)}. No other token remains, so the API would be open`);
+    if (all.length === 0)
+      problems.push(
+        `${missingTokenMessage(source)}. No other token remains, so the API would be open`,
+      );
     else warnings.push(missingTokenMessage(source));
   const values = all.map(({ scope, token, prefix = "", source, ...attributes }) => {
     const text = token.trim();
     const what = `the ${scope} token${source.endsWith("_FILE") ? ` in ${source}` : ""}`;
-    const hint = source.endsWith("_FILE") && /\s[^\s=]*=/.test(text) ? ", and only name=… and idempotencyNamespace=… may follow it" : "";
+    const hint =
+      source.endsWith("_FILE") && /\s[^\s=]*=/.test(text)
+        ? ", and only name=… and idempotencyNamespace=… may follow it"
+        : "";
     if (!isWellFormedToken(text))
-      problems.push(`${what} must have at least ${TOKEN_CHARACTERS_MIN} printable characters without spaces${hint}`);
-    if (text.length > TOKEN_CHARACTERS_MAX) problems.push(`${what} has ${text.length} characters; at most ${TOKEN_CHARACTERS_MAX}`);
+      problems.push(
+        `${what} must have at least ${TOKEN_CHARACTERS_MIN} printable characters without spaces${hint}`,
+      );
+    if (text.length > TOKEN_CHARACTERS_MAX)
+      problems.push(`${what} has ${text.length} characters; at most ${TOKEN_CHARACTERS_MAX}`);
     if (scope === "admin" && prefix !== "")
-      problems.push("a token of scope admin is for everything: leave its prefix out, or give it the scope read or write");
-    return { scope, token: new Secret(text), prefix: Buffer.from(prefix).toString("latin1"), ...attributes };
+      problems.push(
+        "a token of scope admin is for everything: leave its prefix out, or give it the scope read or write",
+      );
+    return {
+      scope,
+      token: new Secret(text),
+      prefix: Buffer.from(prefix).toString("latin1"),
+      ...attributes,
+    };
   });
   return {
     values: resolveAttributes(values, { problems, warnings }),

@@ -24,21 +24,37 @@ export function withoutComments(lines: readonly string[]): string[] {
   const comments = new Set(commentsOf(lines));
   const secrets = lines.filter((line) => !comments.has(line));
   if (secrets.length === 0 && comments.size > 0)
-    throw new InputError("every line begins with #, so it has only comments: a secret that begins with # must be the only line");
+    throw new InputError(
+      "every line begins with #, so it has only comments: a secret that begins with # must be the only line",
+    );
   return secrets;
 }
 
-/** Whether an attribute stands where the token belongs, as after a line break or an unset variable. Anyone could guess such a token. */
+/**
+ * Whether an attribute stands where the token belongs, as after a line break or an unset variable.
+ * Anyone could guess such a token.
+ */
 export function lacksToken(line: string): boolean {
   return /^[\s"']*(name|idempotencyNamespace)=/i.test(line);
 }
 
-type TokenLine = { readonly token: string; readonly name?: string; readonly idempotencyNamespace?: string };
+type TokenLine = {
+  readonly token: string;
+  readonly name?: string;
+  readonly idempotencyNamespace?: string;
+};
 
-/** Parses `TOKEN name=NAME idempotencyNamespace=NAMESPACE`. Any other line is returned whole, and its spaces make it an invalid token. */
+/**
+ * Parses `TOKEN name=NAME idempotencyNamespace=NAMESPACE`. Any other line is returned whole, and
+ * its spaces make it an invalid token.
+ */
 export function parseTokenLine(line: string): TokenLine {
   const [token = "", ...words] = line.trim().split(/[ \t]+/);
-  const pairs = words.filter((word) => /^(name|idempotencyNamespace)=[^=]*$/.test(word)).map((word) => word.split("="));
+  const pairs = words
+    .filter((word) => /^(name|idempotencyNamespace)=[^=]*$/.test(word))
+    .map((word) => word.split("="));
   const attributes = Object.fromEntries(pairs);
-  return Object.keys(attributes).length === words.length ? { token, ...attributes } : { token: line };
+  return Object.keys(attributes).length === words.length
+    ? { token, ...attributes }
+    : { token: line };
 }

@@ -11,13 +11,19 @@ export type GivenSecret = { readonly value: string; readonly source: string };
 export type SecretVariables = {
   /** The token, or each token of its file. Empty if neither variable is set, or after a problem. */
   all(name: string): GivenSecret[];
-  /** A secret whose file has a single line besides comments. Spaces and quotes in that line are kept, since a password may have them. */
+  /**
+   * A secret whose file has a single line besides comments. Spaces and quotes in that line are
+   * kept, since a password may have them.
+   */
   one(name: string): GivenSecret | null;
   /** The files that were read, or could not be. */
   readonly files: readonly string[];
 };
 
-/** @param problems gets a sentence for each error. An empty file is one, so that a failed deployment cannot turn authentication off. */
+/**
+ * @param problems gets a sentence for each error. An empty file is one, so that a failed deployment
+ *   cannot turn authentication off.
+ */
 export function createSecretVariables(
   environment: Environment,
   readFile: ReadFile,
@@ -30,7 +36,8 @@ export function createSecretVariables(
     const value = variable(environment, name);
     const path = variable(environment, source);
     // Only a warning, since an entrypoint script may set the variable from its file.
-    if (value !== null && path !== null) warnings.push(`${source} is ignored, because ${name} is set: unset one of them`);
+    if (value !== null && path !== null)
+      warnings.push(`${source} is ignored, because ${name} is set: unset one of them`);
     if (value !== null) return [{ value, source: name }];
     if (path === null) return [];
     files.push(path);
@@ -46,14 +53,25 @@ export function createSecretVariables(
         warnings.push(
           `${source} ${path} has a line that begins with # and looks like a token. It is a comment, and is not accepted: put a space after the #, or put the line in quotes if it is a token`,
         );
-      if (lines.length === 0) return refuse(`${source} ${path} is empty: write the secret into it, or unset the variable`);
-      if (lines.length > linesMax) return refuse(`${source} ${path} has ${lines.length} lines: it must have only the secret`);
+      if (lines.length === 0)
+        return refuse(
+          `${source} ${path} is empty: write the secret into it, or unset the variable`,
+        );
+      if (lines.length > linesMax)
+        return refuse(`${source} ${path} has ${lines.length} lines: it must have only the secret`);
       return lines.map((line) => ({ value: line, source }));
     } catch (error) {
-      // The secret itself is a common mistake here, so the value is quoted only if it looks like a path.
+      // The secret itself is a common mistake here, so the value is quoted only if it looks like a
+      // path.
       const isPath = /[/\\]/.test(path) && !/^\w+:\/\/|^unix:/.test(path);
-      return refuse(`${source}${isPath ? ` ${path}` : ", which must be the path of a file"}: ${whyUnreadable(error)}`);
+      return refuse(
+        `${source}${isPath ? ` ${path}` : ", which must be the path of a file"}: ${whyUnreadable(error)}`,
+      );
     }
   };
-  return { all: (name) => read(name, Number.POSITIVE_INFINITY), one: (name) => read(name, 1)[0] ?? null, files };
+  return {
+    all: (name) => read(name, Number.POSITIVE_INFINITY),
+    one: (name) => read(name, 1)[0] ?? null,
+    files,
+  };
 }

@@ -1,14 +1,23 @@
 /** Finds each setting in the flags, the environment or the config file, in this order. */
 import { unwrapped } from "../../input/unwrapped.ts";
 import type { ConfigFile } from "./config-file.ts";
-import { type Declaration, dashed, SETTINGS, type Setting, type SettingWith, variableOf } from "./table.ts";
+import {
+  type Declaration,
+  dashed,
+  SETTINGS,
+  type Setting,
+  type SettingWith,
+  variableOf,
+} from "./table.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 export const FROM_FILE = "the config file";
 
 export type Flags = {
-  readonly [K in SettingWith<{ help: string }>]?: (K extends SettingWith<{ kind: "boolean" }> ? boolean : string) | undefined;
+  readonly [K in SettingWith<{ help: string }>]?:
+    | (K extends SettingWith<{ kind: "boolean" }> ? boolean : string)
+    | undefined;
 };
 
 /** A variable's text without line ends and quotes around it; null when it is missing or empty. */
@@ -16,7 +25,11 @@ export function variable(environment: Environment, name: string): string | null 
   return unwrapped(environment[name] ?? "") || null;
 }
 
-export type Origins = { readonly flags: Flags; readonly environment: Environment; readonly file: ConfigFile };
+export type Origins = {
+  readonly flags: Flags;
+  readonly environment: Environment;
+  readonly file: ConfigFile;
+};
 
 /** A value that was given for a setting. */
 export type Candidate = {
@@ -35,16 +48,25 @@ export function candidatesOf(setting: Setting, { flags, environment, file }: Ori
   const { foreignVariable }: Declaration = SETTINGS[setting];
   const variables = [variableOf(setting), foreignVariable].filter((name) => name !== undefined);
   const all = [
-    { source: `--${dashed(setting)}`, level: 0, given: (flags as Partial<Record<Setting, string | boolean>>)[setting] },
+    {
+      source: `--${dashed(setting)}`,
+      level: 0,
+      given: (flags as Partial<Record<Setting, string | boolean>>)[setting],
+    },
     ...variables.map((name) => ({ source: name, level: 1, given: variable(environment, name) })),
     { source: FROM_FILE, level: 2, given: file[setting] },
   ];
   return all.flatMap(({ source, level, given }) =>
-    given == null ? [] : [{ setting, value: String(given), source, level, isForeign: source === foreignVariable }],
+    given == null
+      ? []
+      : [{ setting, value: String(given), source, level, isForeign: source === foreignVariable }],
   );
 }
 
-/** @param warnings gets a sentence when a variable of another program, such as TEMPORAL_ADDRESS, overrules the config file */
+/**
+ * @param warnings gets a sentence when a variable of another program, such as TEMPORAL_ADDRESS,
+ *   overrules the config file
+ */
 export function createSources(origins: Origins, warnings: string[]) {
   const sources: Partial<Record<Setting, string>> = {};
   const settingValue = (setting: Setting): string | null => {
@@ -54,7 +76,9 @@ export function createSources(origins: Origins, warnings: string[]) {
     sources[setting] = source;
     const inFile = origins.file[setting];
     if (isForeign && inFile !== undefined && inFile !== value)
-      warnings.push(`${source} overrules ${setting} of the config file; ${variableOf(setting)} would overrule both`);
+      warnings.push(
+        `${source} overrules ${setting} of the config file; ${variableOf(setting)} would overrule both`,
+      );
     return value;
   };
   return { settingValue, sources };

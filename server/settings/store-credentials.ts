@@ -1,4 +1,7 @@
-/** The user and password in the URL of a store, which can be given separately and can change while a process runs. */
+/**
+ * The user and password in the URL of a store, which can be given separately and can change while a
+ * process runs.
+ */
 import { isDeepStrictEqual } from "node:util";
 import { isPostgresUrl, parsePostgresUrl } from "../../proposals/store/postgres/url.ts";
 import { parseRedisUrl } from "../../proposals/store/redis/url.ts";
@@ -10,13 +13,17 @@ export function hasPassword(url: string): boolean {
 /** @param url is valid and has no password */
 export function withPassword(url: string, password: string): string {
   const encoded = encodeURIComponent(password);
-  if (isPostgresUrl(url)) return url.replace(/^(\w+:\/\/)(?:([^/?#]*?):?@(?=[^@/?#]*(?:[/?#]|$)))?/, `$1$2:${encoded}@`);
+  if (isPostgresUrl(url))
+    return url.replace(/^(\w+:\/\/)(?:([^/?#]*?):?@(?=[^@/?#]*(?:[/?#]|$)))?/, `$1$2:${encoded}@`);
   // A parameter, because the URL of a Unix socket has no other place for it.
   const [, base = "", query = ""] = /^([^?#]*)\??([^#]*)/.exec(url) ?? [];
   return `${base}?password=${encoded}${query === "" ? "" : `&${query}`}`;
 }
 
-/** Whether two valid URLs differ at most in their credentials, and in `failover`, which is a setting of its own. */
+/**
+ * Whether two valid URLs differ at most in their credentials, and in `failover`, which is a setting
+ * of its own.
+ */
 export function isSameStore(a: string, b: string): boolean {
   return isDeepStrictEqual(locationOf(a), locationOf(b));
 }
@@ -25,5 +32,12 @@ function locationOf(url: string): object {
   if (!isPostgresUrl(url)) return { ...parseRedisUrl(url), username: "", password: "" };
   const { server, tls, schema } = parsePostgresUrl(url);
   // PostgreSQL's default database is the one with the user's name.
-  return { ...server, user: "", password: "", database: server.database ?? server.user, tls, schema };
+  return {
+    ...server,
+    user: "",
+    password: "",
+    database: server.database ?? server.user,
+    tls,
+    schema,
+  };
 }

@@ -1,6 +1,14 @@
-/** The settings that name a datacenter's store: `store`, `redis`, which takes only Redis URLs, and `failover`. */
+/**
+ * The settings that name a datacenter's store: `store`, `redis`, which takes only Redis URLs, and
+ * `failover`.
+ */
 import type { DatabaseName } from "../../proposals/ports.ts";
-import { type Failover, isPostgresUrl, parsePostgresUrl, tlsWarning } from "../../proposals/store/postgres/url.ts";
+import {
+  type Failover,
+  isPostgresUrl,
+  parsePostgresUrl,
+  tlsWarning,
+} from "../../proposals/store/postgres/url.ts";
 import { parseRedisUrl } from "../../proposals/store/redis/url.ts";
 import { printableUrl } from "../telemetry/log.ts";
 import type { SecretVariables } from "./secret-variables.ts";
@@ -11,7 +19,10 @@ import { type Setting, variableOf } from "./table.ts";
 const FAILOVER_MODES: readonly Failover[] = ["synchronous", "storage"];
 
 export type StoreSettings = {
-  /** Includes the `failover` parameter. May contain a password: print it with `printableStoreUrl` only. */
+  /**
+   * Includes the `failover` parameter. May contain a password: print it with `printableStoreUrl`
+   * only.
+   */
   readonly storeUrl: string;
   /** Which promotion of a PostgreSQL standby is accepted. null: none. */
   readonly failover: Failover | null;
@@ -22,9 +33,17 @@ type Diagnostics = { readonly problems: string[]; readonly warnings: string[] };
 type Name = "store" | "redis";
 
 /** @param fallback the URL if none is given. Without one, the result is null in that case. */
-export function readStore(origins: StoreOrigins, diagnostics: Diagnostics, fallback: string): StoreSettings;
+export function readStore(
+  origins: StoreOrigins,
+  diagnostics: Diagnostics,
+  fallback: string,
+): StoreSettings;
 export function readStore(origins: StoreOrigins, diagnostics: Diagnostics): StoreSettings | null;
-export function readStore(origins: StoreOrigins, diagnostics: Diagnostics, fallback?: string): StoreSettings | null {
+export function readStore(
+  origins: StoreOrigins,
+  diagnostics: Diagnostics,
+  fallback?: string,
+): StoreSettings | null {
   const chosen = chooseUrl(origins, diagnostics);
   const url = chosen?.value ?? fallback;
   if (url === undefined) return null;
@@ -48,7 +67,10 @@ export function readStore(origins: StoreOrigins, diagnostics: Diagnostics, fallb
   return { ...withFailover(full, failover?.value, diagnostics.problems), sources };
 }
 
-/** The values of `store` or `redis`. A URL from a `_FILE` variable has the precedence of the plain variable. */
+/**
+ * The values of `store` or `redis`. A URL from a `_FILE` variable has the precedence of the plain
+ * variable.
+ */
 function urlsOf(setting: Name, origins: StoreOrigins): Candidate[] {
   const given = origins.secrets.one(variableOf(setting));
   const fromFile = given?.source.endsWith("_FILE")
@@ -57,23 +79,39 @@ function urlsOf(setting: Name, origins: StoreOrigins): Candidate[] {
   return [...fromFile, ...candidatesOf(setting, origins)].sort((a, b) => a.level - b.level);
 }
 
-/** Both names are one setting: a flag overrides a variable, and a variable overrides the file, under either name. */
-function chooseUrl(origins: StoreOrigins, { problems, warnings }: Diagnostics): Candidate | undefined {
+/**
+ * Both names are one setting: a flag overrides a variable, and a variable overrides the file, under
+ * either name.
+ */
+function chooseUrl(
+  origins: StoreOrigins,
+  { problems, warnings }: Diagnostics,
+): Candidate | undefined {
   const stores = urlsOf("store", origins);
   const allRedis = urlsOf("redis", origins);
   // Another program's variable must not move a datacenter to another database.
   const redises = stores.length === 0 ? allRedis : allRedis.filter(({ isForeign }) => !isForeign);
   const store = stores[0];
   const redis = redises[0];
-  const chosen = store === undefined || (redis !== undefined && redis.level < store.level) ? redis : store;
+  const chosen =
+    store === undefined || (redis !== undefined && redis.level < store.level) ? redis : store;
   if (store !== undefined && redis !== undefined && store.value !== redis.value) {
-    if (store.level === redis.level) problems.push(`${describe(store)} and ${describe(redis)} have different URLs: give only one of them`);
+    if (store.level === redis.level)
+      problems.push(
+        `${describe(store)} and ${describe(redis)} have different URLs: give only one of them`,
+      );
     else if (chosen === redis) warnings.push(`${describe(redis)} overrules ${describe(store)}`);
   }
   const foreign = allRedis.find(({ isForeign }) => isForeign);
   if (chosen === undefined || foreign === undefined) return chosen;
-  if (chosen === foreign && origins.file.redis !== undefined && origins.file.redis !== foreign.value)
-    warnings.push(`${foreign.source} overrules redis of the config file; EPOXY_REDIS would overrule both`);
+  if (
+    chosen === foreign &&
+    origins.file.redis !== undefined &&
+    origins.file.redis !== foreign.value
+  )
+    warnings.push(
+      `${foreign.source} overrules redis of the config file; EPOXY_REDIS would overrule both`,
+    );
   if (chosen.source === FROM_FILE && chosen.value !== foreign.value)
     warnings.push(`${foreign.source} is ignored, because the config file has store`);
   return chosen;
@@ -98,7 +136,11 @@ export function urlProblem(url: string, name: Name): string | null {
   }
 }
 
-function withFailover(url: string, given: string | undefined, problems: string[]): Omit<StoreSettings, "sources"> {
+function withFailover(
+  url: string,
+  given: string | undefined,
+  problems: string[],
+): Omit<StoreSettings, "sources"> {
   const inUrl = isPostgresUrl(url) ? parsePostgresUrl(url).failover : null;
   const failover = FAILOVER_MODES.find((mode) => mode === given);
   const refuse = (problem: string) => {
@@ -106,9 +148,18 @@ function withFailover(url: string, given: string | undefined, problems: string[]
     return { storeUrl: url, failover: inUrl };
   };
   if (given === undefined || given === inUrl) return { storeUrl: url, failover: inUrl };
-  if (failover === undefined) return refuse(`failover must be ${FAILOVER_MODES.join(" or ")}: ${JSON.stringify(given.slice(0, 40))}`);
-  if (!isPostgresUrl(url)) return refuse("failover is only for PostgreSQL, and the store is Redis: remove failover, or correct the store");
-  if (inUrl !== null) return refuse(`failover is ${failover}, but the URL of the store has failover=${inUrl}: give only one of them`);
+  if (failover === undefined)
+    return refuse(
+      `failover must be ${FAILOVER_MODES.join(" or ")}: ${JSON.stringify(given.slice(0, 40))}`,
+    );
+  if (!isPostgresUrl(url))
+    return refuse(
+      "failover is only for PostgreSQL, and the store is Redis: remove failover, or correct the store",
+    );
+  if (inUrl !== null)
+    return refuse(
+      `failover is ${failover}, but the URL of the store has failover=${inUrl}: give only one of them`,
+    );
   const [base = ""] = url.split("#");
   return { storeUrl: `${base}${base.includes("?") ? "&" : "?"}failover=${failover}`, failover };
 }
@@ -117,19 +168,30 @@ export function databaseOf(url: string): DatabaseName {
   return isPostgresUrl(url) ? "PostgreSQL" : "Redis";
 }
 
-/** The URL without user and password. Of its parameters it keeps those that tell PostgreSQL stores apart. */
+/**
+ * The URL without user and password. Of its parameters it keeps those that tell PostgreSQL stores
+ * apart.
+ */
 export function printableStoreUrl(url: string): string {
   // libpq allows a user without a host, which the URL class does not parse.
   const bare = isPostgresUrl(url) ? url.replace(/^(\w+:\/\/)[^/?#]*@/, "$1") : url;
   if (!isPostgresUrl(bare) || !URL.canParse(bare)) return printableUrl(bare);
-  const kept = [...new URL(bare).searchParams].filter(([name]) => name === "host" || name === "schema");
+  const kept = [...new URL(bare).searchParams].filter(
+    ([name]) => name === "host" || name === "schema",
+  );
   return `${printableUrl(bare)}${kept.map(([name, value], i) => `${i === 0 ? "?" : "&"}${name}=${value}`).join("")}`;
 }
 
-/** How messages refer to the store: `noun` is what holds one replica, and `flag` is the name under which the user gave the URL. */
+/**
+ * How messages refer to the store: `noun` is what holds one replica, and `flag` is the name under
+ * which the user gave the URL.
+ */
 export function storeTerms({ storeUrl, sources }: Pick<StoreSettings, "storeUrl" | "sources">): {
   readonly noun: string;
   readonly flag: `--${Name}`;
 } {
-  return { noun: isPostgresUrl(storeUrl) ? "PostgreSQL schema" : "Redis", flag: sources.store === undefined ? "--redis" : "--store" };
+  return {
+    noun: isPostgresUrl(storeUrl) ? "PostgreSQL schema" : "Redis",
+    flag: sources.store === undefined ? "--redis" : "--store",
+  };
 }

@@ -1,4 +1,7 @@
-/** Validates the names and idempotency namespaces of tokens. No message quotes an invalid one, since it may be a misplaced token. */
+/**
+ * Validates the names and idempotency namespaces of tokens. No message quotes an invalid one, since
+ * it may be a misplaced token.
+ */
 import { unwrapped } from "../../input/unwrapped.ts";
 import type { ApiToken } from "../access/tokens.ts";
 
@@ -8,7 +11,10 @@ const RISK = "a retry can execute twice";
 type Diagnostics = { readonly problems: string[]; readonly warnings: string[] };
 
 /** Gives all entries of a token the attributes that any of them has. */
-export function resolveAttributes(entries: readonly ApiToken[], { problems, warnings }: Diagnostics): ApiToken[] {
+export function resolveAttributes(
+  entries: readonly ApiToken[],
+  { problems, warnings }: Diagnostics,
+): ApiToken[] {
   const secrets = new Set(entries.map(secretOf));
   const collect = (field: "name" | "idempotencyNamespace"): Map<string, string> => {
     const found = new Map<string, string>();
@@ -17,9 +23,13 @@ export function resolveAttributes(entries: readonly ApiToken[], { problems, warn
       const what = `the ${field} of a token of scope ${entry.scope}`;
       if (value === undefined) continue;
       if (!ATTRIBUTE.test(value))
-        problems.push(`${what} must be 1 to 63 letters, digits, '.', '_', '@' or '-' and begin with a letter or digit`);
-      if (secrets.has(value)) problems.push(`${what} is itself a token: choose one that is no secret`);
-      if ((found.get(secretOf(entry)) ?? value) !== value) problems.push(`${what} differs between its entries: give it only one`);
+        problems.push(
+          `${what} must be 1 to 63 letters, digits, '.', '_', '@' or '-' and begin with a letter or digit`,
+        );
+      if (secrets.has(value))
+        problems.push(`${what} is itself a token: choose one that is no secret`);
+      if ((found.get(secretOf(entry)) ?? value) !== value)
+        problems.push(`${what} differs between its entries: give it only one`);
       found.set(secretOf(entry), value);
     }
     return found;
@@ -34,11 +44,23 @@ export function resolveAttributes(entries: readonly ApiToken[], { problems, warn
   }));
   // These two catch a rotation in which the new token lacks the namespace of the old one.
   const byName = new Map(tokens.map((each) => [each.name, each.idempotencyNamespace]));
-  const split = tokens.find(({ name, idempotencyNamespace }) => name !== undefined && byName.get(name) !== idempotencyNamespace)?.name;
+  const split = tokens.find(
+    ({ name, idempotencyNamespace }) =>
+      name !== undefined && byName.get(name) !== idempotencyNamespace,
+  )?.name;
   if (split !== undefined && ATTRIBUTE.test(split) && !secrets.has(split))
-    problems.push(`the tokens named ${split} must have the same idempotencyNamespace, or ${RISK} after a rotation`);
-  const isolated = new Set(tokens.filter((each) => each.idempotencyNamespace !== undefined).map(permissionOf));
-  if (tokens.some((each) => (each.name ?? each.idempotencyNamespace) === undefined && isolated.has(permissionOf(each))))
+    problems.push(
+      `the tokens named ${split} must have the same idempotencyNamespace, or ${RISK} after a rotation`,
+    );
+  const isolated = new Set(
+    tokens.filter((each) => each.idempotencyNamespace !== undefined).map(permissionOf),
+  );
+  if (
+    tokens.some(
+      (each) =>
+        (each.name ?? each.idempotencyNamespace) === undefined && isolated.has(permissionOf(each)),
+    )
+  )
     warnings.push(
       `a token has the scope and prefix of another, but not its idempotencyNamespace. If it replaces that token, give it the namespace, or ${RISK}. Otherwise give it a name`,
     );
@@ -50,7 +72,9 @@ export function changesNamespace(before: readonly ApiToken[], after: readonly Ap
   return [secretOf, ({ name }: ApiToken) => name].some((idOf) => {
     const known = new Map(before.map((each) => [idOf(each), each]));
     known.delete(undefined);
-    return after.some((each) => (known.get(idOf(each)) ?? each).idempotencyNamespace !== each.idempotencyNamespace);
+    return after.some(
+      (each) => (known.get(idOf(each)) ?? each).idempotencyNamespace !== each.idempotencyNamespace,
+    );
   });
 }
 

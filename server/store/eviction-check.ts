@@ -1,4 +1,7 @@
-/** Scans the store after Redis may have evicted records, since correcting its policy does not bring them back (INTEGRITY step 3). */
+/**
+ * Scans the store after Redis may have evicted records, since correcting its policy does not bring
+ * them back (INTEGRITY step 3).
+ */
 import type { Evictions } from "../../proposals/store/database.ts";
 
 const SCANNING =
@@ -13,7 +16,11 @@ type Dependencies = {
   onFailure(error: unknown): void;
 };
 
-export function createEvictionCheck({ scanStore, setUnsafeStore, onFailure }: Dependencies): EvictionCheck {
+export function createEvictionCheck({
+  scanStore,
+  setUnsafeStore,
+  onFailure,
+}: Dependencies): EvictionCheck {
   let count = 0;
   let unsafe: string | null = null;
   /** The latest reason for a scan. Only a scan that began after it clears it. */
@@ -38,11 +45,13 @@ export function createEvictionCheck({ scanStore, setUnsafeStore, onFailure }: De
 
   return (whyUnsafe, evictions = { count: 0, isEnabled: false }) => {
     const hasRisen = evictions.count !== count && evictions.count > 0;
-    if (evictions.isEnabled || hasRisen) due = { suspends: evictions.isEnabled || due?.suspends === true };
+    if (evictions.isEnabled || hasRisen)
+      due = { suspends: evictions.isEnabled || due?.suspends === true };
     count = evictions.count;
     unsafe = whyUnsafe;
     publish();
-    // While the policy still evicts, voting is suspended anyway, and a scan would be out of date when it ends.
+    // While the policy still evicts, voting is suspended anyway, and a scan would be out of date
+    // when it ends.
     if (due !== null && !evictions.isEnabled && !isScanning) void scan();
   };
 }

@@ -1,7 +1,7 @@
 /**
- * Tracks whether the store may lose acknowledged writes, which suspends voting, and whether it is full, which does not. `keepChecking`
- * refreshes both for as long as the process runs. A check that cannot run leaves the previous result in effect, so an error never lifts a
- * suspension.
+ * Tracks whether the store may lose acknowledged writes, which suspends voting, and whether it is
+ * full, which does not. `keepChecking` refreshes both for as long as the process runs. A check that
+ * cannot run leaves the previous result in effect, so an error never lifts a suspension.
  */
 
 import type { Advisory, DatabaseName } from "../../proposals/ports.ts";
@@ -15,13 +15,16 @@ const EVERY_MS = 5_000;
 type Subject = "durability" | "capacity" | "configuration";
 
 export type SafetyCheck = {
-  /** Why the store is unsafe and voting is suspended, with the fix for each reason; null if it is safe. */
+  /**
+   * Why the store is unsafe and voting is suspended, with the fix for each reason; null if it is
+   * safe.
+   */
   whyUnsafe(): string | null;
   /** Records the result of a durability check. */
   recordDurability(problems: readonly string[]): void;
   /**
-   * Why the store refuses writes, with the fix; null if it accepts them. The replica still votes and reads, since no acknowledged write is
-   * lost.
+   * Why the store refuses writes, with the fix; null if it accepts them. The replica still votes
+   * and reads, since no acknowledged write is lost.
    */
   full(): string | null;
   /** Records the result of a capacity check. */
@@ -30,10 +33,17 @@ export type SafetyCheck = {
   /** Logs each advisory when it appears. */
   recordAdvisories(found: readonly Advisory[]): void;
   onAdvisoriesFailed(error: unknown): void;
-  /** The checks whose last run failed although the store is reachable, each with its cause. The previous result stays in effect. */
+  /**
+   * The checks whose last run failed although the store is reachable, each with its cause. The
+   * previous result stays in effect.
+   */
   failures(): string[];
   /** Runs a check, and records whether it could run. @throws as `check` */
-  run<T>(subject: Subject, store: Pick<DatabaseStore, "reachable">, check: () => Promise<T>): Promise<T>;
+  run<T>(
+    subject: Subject,
+    store: Pick<DatabaseStore, "reachable">,
+    check: () => Promise<T>,
+  ): Promise<T>;
 };
 
 export function createSafetyCheck(
@@ -46,7 +56,11 @@ export function createSafetyCheck(
   let advisories: readonly Advisory[] = [];
   const failures = new Map<Subject, string>();
   return {
-    onAdvisoriesFailed: logAndReturn(log, "the advisories of the store could not be checked", undefined),
+    onAdvisoriesFailed: logAndReturn(
+      log,
+      "the advisories of the store could not be checked",
+      undefined,
+    ),
     whyUnsafe: () => whyUnsafe,
     recordDurability(problems) {
       const found = problems.length === 0 ? null : problems.join(" ");
@@ -67,14 +81,16 @@ export function createSafetyCheck(
     },
     advisories: () => advisories,
     recordAdvisories(found) {
-      for (const { code, message } of found) if (!advisories.some((known) => known.code === code)) log.warn({ code }, message);
+      for (const { code, message } of found)
+        if (!advisories.some((known) => known.code === code)) log.warn({ code }, message);
       advisories = found;
     },
     failures: () => [...failures.values()],
     async run(subject, store, check) {
       try {
         const result = await check();
-        if (failures.delete(subject)) log.info({}, `this process checks the ${subject} of its store again`);
+        if (failures.delete(subject))
+          log.info({}, `this process checks the ${subject} of its store again`);
         return result;
       } catch (error) {
         const text = `This process cannot check the ${subject} of its store: ${(error as Error).message}.`;
@@ -90,12 +106,26 @@ export function createSafetyCheck(
   };
 }
 
-/** Checks the database now and then every 5 s, since its settings can change while it runs. The store itself checks each new connection. */
-export async function keepChecking(safetyCheck: SafetyCheck, store: DatabaseStore, signal: AbortSignal, everyMs = EVERY_MS): Promise<void> {
+/**
+ * Checks the database now and then every 5 s, since its settings can change while it runs. The
+ * store itself checks each new connection.
+ */
+export async function keepChecking(
+  safetyCheck: SafetyCheck,
+  store: DatabaseStore,
+  signal: AbortSignal,
+  everyMs = EVERY_MS,
+): Promise<void> {
   for (; !signal.aborted; await systemClock.sleep(everyMs, signal)) {
     // `run` has reported a failure.
-    await safetyCheck.run("durability", store, store.checkDurability).then(safetyCheck.recordDurability, () => undefined);
-    await safetyCheck.run("capacity", store, store.checkCapacity).then(safetyCheck.recordCapacity, () => undefined);
-    await store.checkAdvisories?.().then(safetyCheck.recordAdvisories, safetyCheck.onAdvisoriesFailed);
+    await safetyCheck
+      .run("durability", store, store.checkDurability)
+      .then(safetyCheck.recordDurability, () => undefined);
+    await safetyCheck
+      .run("capacity", store, store.checkCapacity)
+      .then(safetyCheck.recordCapacity, () => undefined);
+    await store
+      .checkAdvisories?.()
+      .then(safetyCheck.recordAdvisories, safetyCheck.onAdvisoriesFailed);
   }
 }

@@ -1,6 +1,7 @@
 /**
- * The queue of the audit log. A response waits for its line, so the line of an acknowledged write survives a crash of the process. A
- * stalled destination causes backpressure on audited requests only.
+ * The queue of the audit log. A response waits for its line, so the line of an acknowledged write
+ * survives a crash of the process. A stalled destination causes backpressure on audited requests
+ * only.
  */
 import { accessSync, constants, statSync } from "node:fs";
 import { dirname, isAbsolute } from "node:path";
@@ -16,14 +17,18 @@ export const AUDIT_STALLED =
 /** Well below a client's timeout, so that it has time to fail over. */
 const STALLED_AFTER_MS = 2_000;
 const QUEUE_BYTES_MAX = 16 * 1024 * 1024;
-/** Format characters are invisible. The zero-width joiner and non-joiner stay as they are, because ordinary words have them. */
+/**
+ * Format characters are invisible. The zero-width joiner and non-joiner stay as they are, because
+ * ordinary words have them.
+ */
 const INVISIBLE = /(?!\p{Join_Control})\p{Cf}/gu;
 
 export type AuditLog = {
   /**
    * Writes one line. It never fails, because the request has been executed by then.
    *
-   * @param hadNoEffect such a request does not wait for a stalled log, and its line is not queued beyond the bound
+   * @param hadNoEffect such a request does not wait for a stalled log, and its line is not queued
+   *   beyond the bound
    * @returns what the response must wait for, if anything
    */
   (fields: object, hadNoEffect?: boolean): Promise<void> | undefined;
@@ -33,20 +38,30 @@ export type AuditLog = {
 
 type Line = { readonly bytes: Buffer; readonly queuedMs: number; readonly onWritten: () => void };
 
-/** @returns `STDOUT` or a path; null if the log is off. A relative path is refused, or `true` would name a file */
+/**
+ * @returns `STDOUT` or a path; null if the log is off. A relative path is refused, or `true` would
+ *   name a file
+ */
 export function parseAuditLog(text: string | null, problems: string[]): string | null {
   if (text === null || text === "off") return null;
   // The path cannot be opened if stdout is a socket, as under systemd.
   if (text === STDOUT || text === "/dev/stdout") return STDOUT;
   if (!isAbsolute(text))
-    problems.push(`audit-log must be off, stdout or the absolute path of a file: ${JSON.stringify(text.slice(0, 80))}`);
+    problems.push(
+      `audit-log must be off, stdout or the absolute path of a file: ${JSON.stringify(text.slice(0, 80))}`,
+    );
   return text;
 }
 
-/** For `epoxy config check`. It creates no file, and only warns, because it may run with other permissions than the server. */
+/**
+ * For `epoxy config check`. It creates no file, and only warns, because it may run with other
+ * permissions than the server.
+ */
 export function auditLogFaults(destination: string | null): string[] {
   if (destination === null || destination === STDOUT) return [];
-  const fault = (code: unknown) => [`the audit log ${destination} cannot be written by this user (${code}), so a server would not start`];
+  const fault = (code: unknown) => [
+    `the audit log ${destination} cannot be written by this user (${code}), so a server would not start`,
+  ];
   try {
     const found = statSync(destination, { throwIfNoEntry: false });
     accessSync(found === undefined ? dirname(destination) : destination, constants.W_OK);
@@ -57,7 +72,8 @@ export function auditLogFaults(destination: string | null): string[] {
 }
 
 /**
- * @param log gives each line its fields, such as the role, and gets the lines that cannot be written
+ * @param log gives each line its fields, such as the role, and gets the lines that cannot be
+ *   written
  * @throws EpoxyError if the file cannot be opened
  */
 export function openAuditLog(
@@ -70,7 +86,10 @@ export function openAuditLog(
   const { role, name: datacenter } = log.bindings();
   const fallback = log.child({}, { level: "error" });
   const divert = (bytes: Buffer, error: string): void =>
-    fallback.error({ audit: JSON.parse(bytes.toString()), error }, "the audit log cannot be written, so its line is here");
+    fallback.error(
+      { audit: JSON.parse(bytes.toString()), error },
+      "the audit log cannot be written, so its line is here",
+    );
   /** A line stays here until it is written, so `drain` runs exactly while the queue has any. */
   const queue: Line[] = [];
   let queuedBytes = 0;
@@ -94,11 +113,20 @@ export function openAuditLog(
   }
 
   const isFull = (): boolean => queuedBytes >= QUEUE_BYTES_MAX;
-  const isStalled = (): boolean => isFull() || clock.monotonicMs() - (queue[0]?.queuedMs ?? Infinity) >= STALLED_AFTER_MS;
+  const isStalled = (): boolean =>
+    isFull() || clock.monotonicMs() - (queue[0]?.queuedMs ?? Infinity) >= STALLED_AFTER_MS;
   const write: AuditLog = (fields, hadNoEffect = false) => {
-    const bytes = lineOf({ type: "audit", time: new Date().toISOString(), role, datacenter, ...fields });
+    const bytes = lineOf({
+      type: "audit",
+      time: new Date().toISOString(),
+      role,
+      datacenter,
+      ...fields,
+    });
     if (hadNoEffect && isFull()) return void divert(bytes, AUDIT_STALLED);
-    const written = new Promise<void>((onWritten) => queue.push({ bytes, queuedMs: clock.monotonicMs(), onWritten }));
+    const written = new Promise<void>((onWritten) =>
+      queue.push({ bytes, queuedMs: clock.monotonicMs(), onWritten }),
+    );
     queuedBytes += bytes.length;
     if (queue.length === 1) void drain();
     return hadNoEffect && isStalled() ? undefined : written;
@@ -119,8 +147,11 @@ function openSink(destination: string): AuditSink {
 }
 
 function lineOf(fields: object): Buffer {
-  const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
-  return Buffer.from(`${JSON.stringify(fields).replace(INVISIBLE, (found) => found.split("").map(escaped).join(""))}\n`);
+  const escaped = (unit: string): string =>
+    `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
+  return Buffer.from(
+    `${JSON.stringify(fields).replace(INVISIBLE, (found) => found.split("").map(escaped).join(""))}\n`,
+  );
 }
 
 /** At least one line, however long it is. */

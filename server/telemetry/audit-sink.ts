@@ -1,11 +1,17 @@
-/** Appends to the audit log's file or pipe off the event loop, which also votes and must not wait for a slow disk or reader. */
+/**
+ * Appends to the audit log's file or pipe off the event loop, which also votes and must not wait
+ * for a slow disk or reader.
+ */
 import { closeSync, constants, fstatSync, openSync, statSync, write } from "node:fs";
 import { open } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 
 const FILE_MODE = 0o640;
-/** Without O_NONBLOCK, a named pipe could block a thread for ever, and with it the exit of the process. */
+/**
+ * Without O_NONBLOCK, a named pipe could block a thread for ever, and with it the exit of the
+ * process.
+ */
 const FLAGS = constants.O_WRONLY | constants.O_APPEND | constants.O_CREAT | constants.O_NONBLOCK;
 const FULL_PIPE_WAIT_MS = 5;
 const BATCH_BYTES_MAX = 1024 * 1024;
@@ -24,10 +30,16 @@ export function stdoutSink(): AuditSink {
   const out = fstatSync(1);
   const err = fstatSync(2);
   const isSharedPipe = !out.isFile() && out.dev === err.dev && out.ino === err.ino;
-  return { batchBytesMax: isSharedPipe ? ATOMIC_BYTES_MAX : BATCH_BYTES_MAX, append: (bytes) => writeAll(1, bytes) };
+  return {
+    batchBytesMax: isSharedPipe ? ATOMIC_BYTES_MAX : BATCH_BYTES_MAX,
+    append: (bytes) => writeAll(1, bytes),
+  };
 }
 
-/** The file is opened for each batch, so that rotation needs no signal. @throws if it cannot be opened now */
+/**
+ * The file is opened for each batch, so that rotation needs no signal.
+ * @throws if it cannot be opened now
+ */
 export function fileSink(path: string): AuditSink {
   const isPipe = statSync(path, { throwIfNoEntry: false })?.isFIFO() ?? false;
   const lacksReader = (error: unknown): boolean => isPipe && codeOf(error) === "ENXIO";
@@ -49,10 +61,14 @@ const writeSome = promisify(write);
 
 async function writeAll(fd: number, bytes: Buffer): Promise<void> {
   const isFull = (error: unknown): boolean => codeOf(error) === "EAGAIN";
-  for (let at = 0; at < bytes.length; ) at += (await retryWhile(isFull, () => writeSome(fd, bytes, at))).bytesWritten;
+  for (let at = 0; at < bytes.length; )
+    at += (await retryWhile(isFull, () => writeSome(fd, bytes, at))).bytesWritten;
 }
 
-async function retryWhile<T>(isTransient: (error: unknown) => boolean, attempt: () => Promise<T>): Promise<T> {
+async function retryWhile<T>(
+  isTransient: (error: unknown) => boolean,
+  attempt: () => Promise<T>,
+): Promise<T> {
   for (; ; await sleep(FULL_PIPE_WAIT_MS)) {
     try {
       return await attempt();

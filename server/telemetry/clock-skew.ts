@@ -7,11 +7,13 @@ import { fixedLimits } from "../../protocol/limits.ts";
 const SKEW_MS_MAX = 10_000;
 
 /**
- * The lower median of the differences from the peers' clocks. It is large only if most peers disagree with this process, so it singles out
- * one wrong clock of three. Null if no peer responds.
+ * The lower median of the differences from the peers' clocks. It is large only if most peers
+ * disagree with this process, so it singles out one wrong clock of three. Null if no peer responds.
  */
 export function clockSkewSeconds(peers: readonly PeerHealth[]): number | null {
-  const seconds = peers.flatMap(({ clockAheadMs }) => (clockAheadMs == null ? [] : Math.abs(clockAheadMs) / 1_000)).sort((a, b) => a - b);
+  const seconds = peers
+    .flatMap(({ clockAheadMs }) => (clockAheadMs == null ? [] : Math.abs(clockAheadMs) / 1_000))
+    .sort((a, b) => a - b);
   return seconds[Math.ceil(seconds.length / 2) - 1] ?? null;
 }
 
@@ -25,5 +27,10 @@ export function clockAdvisories(peers: readonly PeerHealth[]): Advisory[] {
   if (differences.length === 0) return [];
   const { clocksDifferMs, clocksAgreeMs } = fixedLimits;
   const effect = `Beyond ${clocksDifferMs / 1_000} s, datacenters with a peer secret reject each other's messages. Beyond ${clocksAgreeMs / 60_000} minutes, writes with an idempotency key can fail.`;
-  return [{ code: "clockSkew", message: `Its clock is ${differences.join(" and ")}: synchronize these clocks by NTP. ${effect}` }];
+  return [
+    {
+      code: "clockSkew",
+      message: `Its clock is ${differences.join(" and ")}: synchronize these clocks by NTP. ${effect}`,
+    },
+  ];
 }

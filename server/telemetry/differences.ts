@@ -1,15 +1,24 @@
-/** Reports what the comparison of stored records has found. No text names a key, because `/readyz` needs no token. */
+/**
+ * Reports what the comparison of stored records has found. No text names a key, because `/readyz`
+ * needs no token.
+ */
 import type { ReplicaReport } from "../../proposals/api.ts";
 import type { Advisory } from "../../proposals/ports.ts";
 import type { GaugeSpec } from "./gauge.ts";
 
 export function differenceAdvisories({ verification, members }: ReplicaReport): Advisory[] {
-  const differing = members?.members.filter(({ id }) => verification?.differences.some(({ replica }) => replica === id)) ?? [];
+  const differing =
+    members?.members.filter(({ id }) =>
+      verification?.differences.some(({ replica }) => replica === id),
+    ) ?? [];
   if (differing.length === 0) return [];
   const names = differing.map(({ name }) => name).join(", ");
   const remedy = "run `epoxy verify`, which names them, and see docs/operating/lost-records.md";
   return [
-    { code: "recordsDiffer", message: `records in the store of ${names} are corrupt or differ from those of other datacenters: ${remedy}` },
+    {
+      code: "recordsDiffer",
+      message: `records in the store of ${names} are corrupt or differ from those of other datacenters: ${remedy}`,
+    },
   ];
 }
 

@@ -3,5 +3,10 @@ import type { Failpoint } from "../../proposals/ports.ts";
 
 const failpoints = channel("epoxy:failpoint");
 
-/** Defined only if a module that Node preloaded has subscribed, as the fault campaigns do. No setting or request can enable it. */
-export const failpoint: Failpoint | undefined = failpoints.hasSubscribers ? (name) => failpoints.publish(name) : undefined;
+/**
+ * Defined only if a module that Node preloaded has subscribed, as the fault campaigns do. No
+ * setting or request can enable it.
+ */
+export const failpoint: Failpoint | undefined = failpoints.hasSubscribers
+  ? (name) => failpoints.publish(name)
+  : undefined;

@@ -6,7 +6,10 @@ export type GaugeSpec = {
   readonly name: string;
   readonly help: string;
   readonly labels?: readonly string[];
-  /** Called at each scrape, so it must only read memory. Null leaves the series out, because 0 would look like a measurement. */
+  /**
+   * Called at each scrape, so it must only read memory. Null leaves the series out, because 0 would
+   * look like a measurement.
+   */
   readonly read: () => number | null | readonly Sample[];
 };
 
@@ -22,7 +25,10 @@ export function addGauges(registry: Registry, specs: readonly GaugeSpec[]): void
         // After a reset, prom-client gives a gauge without labels the value 0.
         this.remove({});
         const found = read() ?? [];
-        for (const { labels = {}, value } of typeof found === "number" ? [{ value: found } as Sample] : found) this.set(labels, value);
+        for (const { labels = {}, value } of typeof found === "number"
+          ? [{ value: found } as Sample]
+          : found)
+          this.set(labels, value);
       },
     });
   }

@@ -1,13 +1,17 @@
 /**
- * The names and certificates of a server or worker. Names are info metrics that queries join, because a label on every series would change
- * the results of existing queries.
+ * The names and certificates of a server or worker. Names are info metrics that queries join,
+ * because a label on every series would change the results of existing queries.
  */
 import type { Registry } from "prom-client";
 import type { ReplicaReport } from "../../proposals/api.ts";
 import { addGauges } from "./gauge.ts";
 
 /** `certificate` names the file: api, api-ca, peer or peer-ca. */
-export type CertificateValidity = { readonly certificate: string; readonly notBeforeMs: number; readonly notAfterMs: number };
+export type CertificateValidity = {
+  readonly certificate: string;
+  readonly notBeforeMs: number;
+  readonly notAfterMs: number;
+};
 
 export type ProcessIdentity = {
   readonly role: "server" | "worker";
@@ -17,9 +21,15 @@ export type ProcessIdentity = {
   readonly certificates: () => readonly CertificateValidity[];
 };
 
-export function addIdentityGauges(registry: Registry, { role, version, settings, report, certificates }: ProcessIdentity): void {
+export function addIdentityGauges(
+  registry: Registry,
+  { role, version, settings, report, certificates }: ProcessIdentity,
+): void {
   const validity = (field: "notBeforeMs" | "notAfterMs") => () =>
-    certificates().map((each) => ({ labels: { certificate: each.certificate }, value: each[field] / 1000 }));
+    certificates().map((each) => ({
+      labels: { certificate: each.certificate },
+      value: each[field] / 1000,
+    }));
   addGauges(registry, [
     {
       name: "epoxy_info",
@@ -39,7 +49,10 @@ export function addIdentityGauges(registry: Registry, { role, version, settings,
       read() {
         const { self, members } = report();
         const others = (members?.members ?? []).filter(({ id }) => id !== self);
-        return others.map(({ id, name }) => ({ labels: { peer: String(id), peer_name: name }, value: 1 }));
+        return others.map(({ id, name }) => ({
+          labels: { peer: String(id), peer_name: name },
+          value: 1,
+        }));
       },
     },
     {

@@ -38,10 +38,14 @@ export function createLogger(options: LogOptions, destination?: DestinationStrea
       base: { ...options.fields },
       mixin: () => {
         const found = options.self?.() ?? null;
-        return found === null || found.self === null ? {} : { replica: found.self, epoch: found.epoch };
+        return found === null || found.self === null
+          ? {}
+          : { replica: found.self, epoch: found.epoch };
       },
       // pino only knows errors in the field `err`, and would write "{}" for others.
-      serializers: { error: (error: unknown) => (error instanceof Error ? stdSerializers.err(error) : error) },
+      serializers: {
+        error: (error: unknown) => (error instanceof Error ? stdSerializers.err(error) : error),
+      },
       redact: { paths: REDACTED, censor: "[secret]" },
       timestamp: pino.stdTimeFunctions.isoTime,
     },

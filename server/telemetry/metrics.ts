@@ -1,4 +1,7 @@
-/** The table of all metrics. The `Meter` takes only these names, and counts measurements under other names. */
+/**
+ * The table of all metrics. The `Meter` takes only these names, and counts measurements under other
+ * names.
+ */
 
 import { Gauge, Registry } from "prom-client";
 import type { ReplicaReport } from "../../proposals/api.ts";
@@ -14,16 +17,39 @@ import { createCounter, createHistogram, type Labels, type Recorder } from "./se
 type MetricSpec = { readonly help: string; readonly labels: readonly string[] } & (
   | {
       readonly type: "counter";
-      /** Label values that exist from the start, at 0. Prometheus sees no increase when a series begins at 1. */
+      /**
+       * Label values that exist from the start, at 0. Prometheus sees no increase when a series
+       * begins at 1.
+       */
       readonly known?: readonly Labels[];
     }
   | { readonly type: "histogram"; readonly buckets: readonly number[] }
 );
 
 /** Bounds in seconds, from a round trip inside a rack to the longest timeout of a request. */
-const SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.15, 0.2, 0.3, 0.5, 0.75, 1, 2, 5, 10, 30, 60];
-/** Finer where the round trips between regions lie. A quantile is interpolated within a bucket, so 55 ms and 95 ms would both read 75. */
-const PROPOSAL_SECONDS = [...SECONDS, 0.015, 0.02, 0.03, 0.04, 0.06, 0.07, 0.08, 0.09, 0.125, 0.175, 0.25, 0.4].sort((a, b) => a - b);
+const SECONDS = [
+  0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.15, 0.2, 0.3, 0.5, 0.75, 1, 2, 5, 10, 30,
+  60,
+];
+/**
+ * Finer where the round trips between regions lie. A quantile is interpolated within a bucket, so
+ * 55 ms and 95 ms would both read 75.
+ */
+const PROPOSAL_SECONDS = [
+  ...SECONDS,
+  0.015,
+  0.02,
+  0.03,
+  0.04,
+  0.06,
+  0.07,
+  0.08,
+  0.09,
+  0.125,
+  0.175,
+  0.25,
+  0.4,
+].sort((a, b) => a - b);
 const COUNTS = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024];
 
 export const METRICS = {
@@ -38,7 +64,12 @@ export const METRICS = {
     help: "Keys and pages that were read with maxAgeMs, by how they were served.",
     labels: ["read"],
   },
-  epoxy_batch_entries: { type: "histogram", help: "Number of client requests that share one instance.", labels: [], buckets: COUNTS },
+  epoxy_batch_entries: {
+    type: "histogram",
+    help: "Number of client requests that share one instance.",
+    labels: [],
+    buckets: COUNTS,
+  },
   epoxy_commit_seconds: {
     type: "histogram",
     help: "Time from the durable pre-accept of an instance that this replica owns to its commit here, by path.",
@@ -62,7 +93,11 @@ export const METRICS = {
     help: "Instances committed by this process, by path. nop: the instance was abandoned and does nothing.",
     labels: ["path"],
   },
-  epoxy_recoveries_total: { type: "counter", help: "Recoveries of instances that this process began, without hedges.", labels: [] },
+  epoxy_recoveries_total: {
+    type: "counter",
+    help: "Recoveries of instances that this process began, without hedges.",
+    labels: [],
+  },
   epoxy_hedges_total: {
     type: "counter",
     help: "Fetches and recoveries that this process began because an instance blocked others and its owner was slow or unreachable.",
@@ -111,8 +146,16 @@ export const METRICS = {
     help: "Decisions from other datacenters that were refused because they contradict a decision here.",
     labels: [],
   },
-  epoxy_stale_epoch_total: { type: "counter", help: "Requests refused because they belong to an older epoch.", labels: [] },
-  epoxy_peer_requests_total: { type: "counter", help: "Requests to peers, by kind and outcome.", labels: ["kind", "outcome"] },
+  epoxy_stale_epoch_total: {
+    type: "counter",
+    help: "Requests refused because they belong to an older epoch.",
+    labels: [],
+  },
+  epoxy_peer_requests_total: {
+    type: "counter",
+    help: "Requests to peers, by kind and outcome.",
+    labels: ["kind", "outcome"],
+  },
   epoxy_short_commits_total: {
     type: "counter",
     help: "Commits sent without their payload, by outcome. After a failed one, a reachable peer is sent the whole commit.",
@@ -128,7 +171,12 @@ export const METRICS = {
     help: "Messages sent to peers, by transport. Large messages and some heartbeats are posted; the others only while no stream is open.",
     labels: ["peer", "via"],
   },
-  epoxy_peer_envelope_requests: { type: "histogram", help: "Requests in one message to a peer.", labels: [], buckets: COUNTS },
+  epoxy_peer_envelope_requests: {
+    type: "histogram",
+    help: "Requests in one message to a peer.",
+    labels: [],
+    buckets: COUNTS,
+  },
   epoxy_peer_bytes_total: {
     type: "counter",
     help: "Bytes of the messages to a peer (sent) and of its replies to them (received), without the overhead of HTTP and TLS.",
@@ -140,7 +188,11 @@ export const METRICS = {
     labels: ["peer"],
     buckets: SECONDS,
   },
-  epoxy_peer_handled_total: { type: "counter", help: "Requests from peers handled here, by kind.", labels: ["kind"] },
+  epoxy_peer_handled_total: {
+    type: "counter",
+    help: "Requests from peers handled here, by kind.",
+    labels: ["kind"],
+  },
   epoxy_peer_refused_total: {
     type: "counter",
     help: "Messages on the peer port that were refused before any of their requests was handled, by error code.",
@@ -157,7 +209,11 @@ export const METRICS = {
     help: "Responses of the public API, including one for each multiplexed request.",
     labels: ["method", "route", "status"],
   },
-  epoxy_meter_unknown_total: { type: "counter", help: "Measurements under a name or label that is not in this table.", labels: ["name"] },
+  epoxy_meter_unknown_total: {
+    type: "counter",
+    help: "Measurements under a name or label that is not in this table.",
+    labels: ["name"],
+  },
 } as const satisfies Record<string, MetricSpec>;
 
 const NO_LABELS = {};
@@ -165,8 +221,10 @@ const NO_LABELS = {};
 export type Metrics = { readonly meter: Meter; readonly registry: Registry };
 
 /**
- * @param report called when the metrics are scraped; null while there is no replica, as in a worker before its start
- * @param storeTakesWrites called then, too, since a replica's own report does not change when it loses its store or that is full
+ * @param report called when the metrics are scraped; null while there is no replica, as in a worker
+ *   before its start
+ * @param storeTakesWrites called then, too, since a replica's own report does not change when it
+ *   loses its store or that is full
  */
 export function createMetrics(
   report: () => ReplicaReport | null,
@@ -175,18 +233,26 @@ export function createMetrics(
 ): Metrics {
   const registry = new Registry();
   addRuntimeMetrics(registry);
-  const recorders = { counter: new Map<string, Recorder>(), histogram: new Map<string, Recorder>() };
-  for (const [name, spec] of Object.entries<MetricSpec>(METRICS)) recorders[spec.type].set(name, register(registry, name, spec));
+  const recorders = {
+    counter: new Map<string, Recorder>(),
+    histogram: new Map<string, Recorder>(),
+  };
+  for (const [name, spec] of Object.entries<MetricSpec>(METRICS))
+    recorders[spec.type].set(name, register(registry, name, spec));
   registerGauges(registry, report, storeTakesWrites, isAuditStalled);
 
-  /** A wrong name or label is a bug of ours, and is only counted: it must not make a proposal fail. */
+  /**
+   * A wrong name or label is a bug of ours, and is only counted: it must not make a proposal fail.
+   */
   const add = (record: Recorder | undefined, name: string, labels: Labels, value: number) => {
-    const isRecorded = record !== undefined && value >= 0 && value < Infinity && record(labels, value);
+    const isRecorded =
+      record !== undefined && value >= 0 && value < Infinity && record(labels, value);
     if (!isRecorded) recorders.counter.get("epoxy_meter_unknown_total")?.({ name }, 1);
   };
   const meter: Meter = {
     count: (name, labels = NO_LABELS, by = 1) => add(recorders.counter.get(name), name, labels, by),
-    observe: (name, value, labels = NO_LABELS) => add(recorders.histogram.get(name), name, labels, value),
+    observe: (name, value, labels = NO_LABELS) =>
+      add(recorders.histogram.get(name), name, labels, value),
   };
   return { meter, registry };
 }
@@ -211,7 +277,10 @@ export function addWorkerGauges(registry: Registry, temporalIsReachable: () => b
   });
 }
 
-export function addStoreGauges(registry: Registry, store: Pick<DatabaseStore, "database" | "oldestSnapshotAge">): void {
+export function addStoreGauges(
+  registry: Registry,
+  store: Pick<DatabaseStore, "database" | "oldestSnapshotAge">,
+): void {
   new Gauge({
     name: "epoxy_store_info",
     help: "Always 1. The label names the database of this datacenter's store.",
@@ -244,16 +313,32 @@ function registerGauges(
         if (now !== null) this.set(read(now));
       },
     });
-  gauge("epoxy_epoch", "The epoch in which this replica takes part. 0 while it is in no cluster or receives a snapshot.", (r) => r.epoch);
+  gauge(
+    "epoxy_epoch",
+    "The epoch in which this replica takes part. 0 while it is in no cluster or receives a snapshot.",
+    (r) => r.epoch,
+  );
   gauge("epoxy_voters", "Number of voters in that epoch.", (r) => r.voters.length);
   gauge("epoxy_quorum", "1 while this replica can reach a quorum.", (r) => (r.quorum ? 1 : 0));
   gauge("epoxy_ready", "1 while this replica takes proposals.", (r) =>
     r.problems.length === 0 && storeTakesWrites() && !isAuditStalled() ? 1 : 0,
   );
   const writable = () => (storeTakesWrites() ? 1 : 0);
-  gauge("epoxy_store_writable", "1 while this process can use its store, and the store accepts writes.", writable);
-  gauge("epoxy_redis_writable", "The older name of `epoxy_store_writable`. It has the same value, also with PostgreSQL.", writable);
-  gauge("epoxy_open_instances", "Instances that this replica knows and has not executed.", (r) => r.openInstances);
+  gauge(
+    "epoxy_store_writable",
+    "1 while this process can use its store, and the store accepts writes.",
+    writable,
+  );
+  gauge(
+    "epoxy_redis_writable",
+    "The older name of `epoxy_store_writable`. It has the same value, also with PostgreSQL.",
+    writable,
+  );
+  gauge(
+    "epoxy_open_instances",
+    "Instances that this replica knows and has not executed.",
+    (r) => r.openInstances,
+  );
   gauge(
     "epoxy_oldest_undecided_seconds",
     "Time since this replica first saw its oldest undecided instance. 0 without any.",
@@ -269,13 +354,21 @@ function registerGauges(
     "Time since this process saw its epoch frozen for a change of voters. The replica takes no writes meanwhile. 0 while it is not frozen.",
     (r) => (r.frozenEpoch?.sinceMs ?? 0) / 1000,
   );
-  gauge("epoxy_in_flight_instances", "Instances of this process whose clients wait for the result.", (r) => r.inFlight);
+  gauge(
+    "epoxy_in_flight_instances",
+    "Instances of this process whose clients wait for the result.",
+    (r) => r.inFlight,
+  );
   gauge(
     "epoxy_deleted_keys_bytes",
     "Approximate size of the tombstones in the store; NaN until counted. `epoxy members purge-tombstones` frees it.",
     (r) => r.deletedKeys?.bytes ?? Number.NaN,
   );
-  const perPeer = (name: string, help: string, read: (peer: ReplicaReport["peers"][number]) => number | null) =>
+  const perPeer = (
+    name: string,
+    help: string,
+    read: (peer: ReplicaReport["peers"][number]) => number | null,
+  ) =>
     new Gauge({
       name,
       help,
@@ -289,10 +382,18 @@ function registerGauges(
         }
       },
     });
-  perPeer("epoxy_peer_reachable", "1 while this replica can reach the peer.", (p) => (p.reachable ? 1 : 0));
-  perPeer("epoxy_peer_lag_instances", "Instances that this replica has executed and the peer has not.", (p) => p.lag);
-  perPeer("epoxy_peer_smoothed_round_trip_seconds", "Smoothed round trip to the peer. Missing while the peer is unreachable.", (p) =>
-    p.roundTripMs === null || !p.reachable ? null : p.roundTripMs / 1000,
+  perPeer("epoxy_peer_reachable", "1 while this replica can reach the peer.", (p) =>
+    p.reachable ? 1 : 0,
+  );
+  perPeer(
+    "epoxy_peer_lag_instances",
+    "Instances that this replica has executed and the peer has not.",
+    (p) => p.lag,
+  );
+  perPeer(
+    "epoxy_peer_smoothed_round_trip_seconds",
+    "Smoothed round trip to the peer. Missing while the peer is unreachable.",
+    (p) => (p.roundTripMs === null || !p.reachable ? null : p.roundTripMs / 1000),
   );
   addGauges(registry, [
     ...differenceGauges(report),

@@ -1,4 +1,7 @@
-/** What lets an operator see a full store or a resync coming. The metrics and the datacenter's own report have the same estimates. */
+/**
+ * What lets an operator see a full store or a resync coming. The metrics and the datacenter's own
+ * report have the same estimates.
+ */
 
 import type { Registry } from "prom-client";
 import type { SampledContents } from "../../proposals/store/database.ts";
@@ -6,14 +9,24 @@ import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { addGauges, type Sample } from "./gauge.ts";
 import type { Replication } from "./replication.ts";
 
-/** `values` is the remainder. It includes the tombstones while they have not been counted, and `tombstones` is absent then. */
-export type StoreContents = SampledContents & { readonly values: number; readonly tombstones?: number };
+/**
+ * `values` is the remainder. It includes the tombstones while they have not been counted, and
+ * `tombstones` is absent then.
+ */
+export type StoreContents = SampledContents & {
+  readonly values: number;
+  readonly tombstones?: number;
+};
 
 /** Each part is null until it has been measured. */
-export type Outlook = { readonly contents: StoreContents | null; readonly replication: Replication | null };
+export type Outlook = {
+  readonly contents: StoreContents | null;
+  readonly replication: Replication | null;
+};
 
 export function addOutlookGauges(registry: Registry, outlook: () => Outlook): void {
-  const ofLog = (field: keyof Replication["log"]) => () => outlook().replication?.log[field] ?? null;
+  const ofLog = (field: keyof Replication["log"]) => () =>
+    outlook().replication?.log[field] ?? null;
   const ofPeers = (field: "doneShare" | "secondsLeft") => (): Sample[] =>
     (outlook().replication?.lagging ?? []).flatMap(({ id, [field]: value }) =>
       value === null ? [] : [{ labels: { peer: `${id}` }, value }],
@@ -23,7 +36,11 @@ export function addOutlookGauges(registry: Registry, outlook: () => Outlook): vo
       name: "epoxy_store_content_bytes",
       help: "Estimated parts of `epoxy_store_used_bytes`, by what they hold.",
       labels: ["content"],
-      read: () => Object.entries(outlook().contents ?? {}).map(([content, value]) => ({ labels: { content }, value })),
+      read: () =>
+        Object.entries(outlook().contents ?? {}).map(([content, value]) => ({
+          labels: { content },
+          value,
+        })),
     },
     {
       name: "epoxy_store_records",
@@ -35,7 +52,11 @@ export function addOutlookGauges(registry: Registry, outlook: () => Outlook): vo
       help: "The rate at which this datacenter receives a snapshot, or deletes its old data if negative. Missing without a transfer.",
       read: () => outlook().replication?.snapshot?.recordsPerSecond ?? null,
     },
-    { name: "epoxy_log_retained_bytes", help: "Estimated size of the log that is kept for lagging members.", read: ofLog("retainedBytes") },
+    {
+      name: "epoxy_log_retained_bytes",
+      help: "Estimated size of the log that is kept for lagging members.",
+      read: ofLog("retainedBytes"),
+    },
     {
       name: "epoxy_log_bound_bytes",
       help: `The size at which that log is truncated, so that those members need a snapshot. Missing below format ${FIRST_FORMAT.boundedLog}, where it is unbounded.`,

@@ -1,4 +1,7 @@
-/** Derives the progress of lagging members, of a snapshot and of the log's growth from periodic reports of the replica. */
+/**
+ * Derives the progress of lagging members, of a snapshot and of the log's growth from periodic
+ * reports of the replica.
+ */
 
 import type { PeerHealth, ReplicaReport } from "../../proposals/api.ts";
 import type { Clock, Logger, Store } from "../../proposals/ports.ts";
@@ -17,7 +20,10 @@ export type LaggingPeer = {
   /** `leftBehind`: the log no longer has what it lacks, so it needs a snapshot. */
   readonly state: "away" | "leftBehind" | "snapshot" | "catchingUp";
   readonly instances: number;
-  /** These three are set only while it catches up. `doneShare` refers to the largest lag of this catch-up. */
+  /**
+   * These three are set only while it catches up. `doneShare` refers to the largest lag of this
+   * catch-up.
+   */
   readonly executedPerSecond: number | null;
   readonly doneShare: number | null;
   /** Also null if the lag does not shrink. */
@@ -27,10 +33,18 @@ export type LaggingPeer = {
 export type Replication = {
   readonly lagging: readonly LaggingPeer[];
   /** The growth and the time until the bound are set only while a member lags and the log grows. */
-  readonly log: ReplicaReport["log"] & { readonly bytesPerSecond: number | null; readonly secondsLeft: number | null };
-  /** The replicated records in this store, which a snapshot transfers. Null if they could not be counted. */
+  readonly log: ReplicaReport["log"] & {
+    readonly bytesPerSecond: number | null;
+    readonly secondsLeft: number | null;
+  };
+  /**
+   * The replicated records in this store, which a snapshot transfers. Null if they could not be
+   * counted.
+   */
   readonly records: number | null;
-  /** Set while this replica receives a snapshot. The rate is negative while it deletes its old data. */
+  /**
+   * Set while this replica receives a snapshot. The rate is negative while it deletes its old data.
+   */
   readonly snapshot: { readonly recordsPerSecond: number | null } | null;
 };
 
@@ -38,7 +52,10 @@ type Sample = Pick<ReplicaReport, "epoch" | "executed" | "log"> & {
   readonly atMs: number;
   readonly records: number | null;
   readonly isReceiving: boolean;
-  readonly lagging: ReadonlyMap<number, { readonly state: LaggingPeer["state"]; readonly lag: number; readonly peak: number }>;
+  readonly lagging: ReadonlyMap<
+    number,
+    { readonly state: LaggingPeer["state"]; readonly lag: number; readonly peak: number }
+  >;
 };
 type Deps = {
   readonly clock: Clock;
@@ -48,8 +65,14 @@ type Deps = {
   readonly store: Pick<Store, "summary">;
 };
 
-/** Samples until the signal is aborted. @returns a function that reads the last result, or null before the first */
-export function trackReplication({ clock, log, signal, report, store }: Deps, everyMs = EVERY_MS): () => Replication | null {
+/**
+ * Samples until the signal is aborted.
+ * @returns a function that reads the last result, or null before the first
+ */
+export function trackReplication(
+  { clock, log, signal, report, store }: Deps,
+  everyMs = EVERY_MS,
+): () => Replication | null {
   const samples: Sample[] = [];
   const repeat = async () => {
     let records: number | null = null;
@@ -60,8 +83,18 @@ export function trackReplication({ clock, log, signal, report, store }: Deps, ev
       const atMs = clock.monotonicMs();
       const previous = samples.at(-1);
       const isReceiving = receivesSnapshot(now);
-      if (round % COUNT_ROUNDS === 0 || isReceiving || previous?.isReceiving || now.peers.some(receivesSnapshot))
-        records = (await store.summary().catch(logAndReturn(log, "the records of the store could not be counted", null)))?.records ?? null;
+      if (
+        round % COUNT_ROUNDS === 0 ||
+        isReceiving ||
+        previous?.isReceiving ||
+        now.peers.some(receivesSnapshot)
+      )
+        records =
+          (
+            await store
+              .summary()
+              .catch(logAndReturn(log, "the records of the store could not be counted", null))
+          )?.records ?? null;
       samples.push({
         atMs,
         epoch: now.epoch,
@@ -82,14 +115,24 @@ function receivesSnapshot({ status, epoch }: Pick<PeerHealth, "status" | "epoch"
   return status === "learning" && epoch === 0;
 }
 
-/** Under load every peer trails by a heartbeat. So it lags only if it lacks more than this replica has executed since the last sample. */
+/**
+ * Under load every peer trails by a heartbeat. So it lags only if it lacks more than this replica
+ * has executed since the last sample.
+ */
 function laggingOf(report: ReplicaReport, previous: Sample | undefined): Sample["lagging"] {
   if (previous === undefined || receivesSnapshot(report)) return new Map();
   const entries = report.peers.flatMap((peer) => {
     const state = stateOf(peer);
-    if ((state === "away" || state === "catchingUp") && peer.lag <= Math.max(0, report.executed - previous.executed)) return [];
+    if (
+      (state === "away" || state === "catchingUp") &&
+      peer.lag <= Math.max(0, report.executed - previous.executed)
+    )
+      return [];
     const before = previous.lagging.get(peer.id);
-    const peak = Math.max(peer.lag, before?.state === state ? before.peak : before?.state === "away" ? before.lag : 0);
+    const peak = Math.max(
+      peer.lag,
+      before?.state === state ? before.peak : before?.state === "away" ? before.lag : 0,
+    );
     return [[peer.id, { state, lag: peer.lag, peak }] as const];
   });
   return new Map(entries);
@@ -104,7 +147,8 @@ function replicationOf(samples: readonly Sample[]): Replication | null {
   const now = samples.at(-1);
   if (now === undefined) return null;
   const lagging = [...now.lagging].map(([id, { state, lag, peak }]): LaggingPeer => {
-    const lagAt = (sample: Sample) => (sample.lagging.get(id)?.state === "catchingUp" ? (sample.lagging.get(id)?.lag ?? NaN) : NaN);
+    const lagAt = (sample: Sample) =>
+      sample.lagging.get(id)?.state === "catchingUp" ? (sample.lagging.get(id)?.lag ?? NaN) : NaN;
     const gained = ratePerSecond(samples, (sample) => -lagAt(sample));
     return {
       id,
@@ -120,13 +164,16 @@ function replicationOf(samples: readonly Sample[]): Replication | null {
 }
 
 function logOf(samples: readonly Sample[], { epoch, log }: Sample): Replication["log"] {
-  // A truncation begins a new epoch, and the log counts as retained only some seconds after a member began to lag.
-  const isGrowing = (sample: Sample) => sample.epoch === epoch && sample.lagging.size > 0 && sample.log.retainedBytes > 0;
+  // A truncation begins a new epoch, and the log counts as retained only some seconds after a
+  // member began to lag.
+  const isGrowing = (sample: Sample) =>
+    sample.epoch === epoch && sample.lagging.size > 0 && sample.log.retainedBytes > 0;
   const rateOf = (bytesOf: (then: Sample["log"]) => number) =>
     ratePerSecond(samples, (sample) => (isGrowing(sample) ? bytesOf(sample.log) : NaN)) ?? 0;
   const growth = rateOf(({ retainedBytes }) => retainedBytes);
   // The bound falls when the store runs short of free space.
-  const excessOf = ({ retainedBytes, boundBytes }: Sample["log"]) => retainedBytes - (boundBytes ?? NaN);
+  const excessOf = ({ retainedBytes, boundBytes }: Sample["log"]) =>
+    retainedBytes - (boundBytes ?? NaN);
   const approach = rateOf(excessOf);
   return {
     ...log,
@@ -137,13 +184,18 @@ function logOf(samples: readonly Sample[], { epoch, log }: Sample): Replication[
 
 /** A transfer begins by deleting the old records, so the rate counts from the last decrease. */
 function snapshotRate(samples: readonly Sample[]): number | null {
-  const decreased = samples.findLastIndex(({ records }, i) => (records ?? NaN) < (samples[i - 1]?.records ?? NaN));
+  const decreased = samples.findLastIndex(
+    ({ records }, i) => (records ?? NaN) < (samples[i - 1]?.records ?? NaN),
+  );
   const since = samples.slice(Math.max(0, Math.min(decreased, samples.length - 2)));
   return ratePerSecond(since, ({ isReceiving, records }) => (isReceiving ? (records ?? NaN) : NaN));
 }
 
 /** The mean rate of change since the value was last NaN. Null without two such samples. */
-function ratePerSecond(samples: readonly Sample[], read: (sample: Sample) => number): number | null {
+function ratePerSecond(
+  samples: readonly Sample[],
+  read: (sample: Sample) => number,
+): number | null {
   const first = samples[samples.findLastIndex((sample) => Number.isNaN(read(sample))) + 1];
   const last = samples.at(-1);
   if (first === undefined || last === undefined || first === last) return null;

@@ -1,12 +1,20 @@
 /**
- * Counters and histograms that are cheap to update. prom-client validates and hashes the labels of every measurement, and a write takes
- * dozens of them. Here each series is a few plain numbers, which the registry reads when it is scraped.
+ * Counters and histograms that are cheap to update. prom-client validates and hashes the labels of
+ * every measurement, and a write takes dozens of them. Here each series is a few plain numbers,
+ * which the registry reads when it is scraped.
  */
 import { Counter, Gauge, Histogram, type Registry } from "prom-client";
 
 export type Labels = Readonly<Record<string, string>>;
-export type MetricConfig = { readonly name: string; readonly help: string; readonly labelNames: readonly string[] };
-/** Records a measurement. Returns false, and records nothing, unless the labels are exactly those of the metric. */
+export type MetricConfig = {
+  readonly name: string;
+  readonly help: string;
+  readonly labelNames: readonly string[];
+};
+/**
+ * Records a measurement. Returns false, and records nothing, unless the labels are exactly those of
+ * the metric.
+ */
 export type Recorder = (labels: Labels, value: number) => boolean;
 
 /** `counts[i]` is the number of values in bucket `i` alone. A counter has no buckets. */
@@ -33,19 +41,31 @@ export function createCounter(registry: Registry, config: MetricConfig): Recorde
 }
 
 /** @param bounds the upper bounds of the buckets, ascending and without +Inf */
-export function createHistogram(registry: Registry, config: MetricConfig, bounds: readonly number[]): Recorder {
+export function createHistogram(
+  registry: Registry,
+  config: MetricConfig,
+  bounds: readonly number[],
+): Recorder {
   const { name, labelNames } = config;
   const { all, find } = createSeries(labelNames, bounds.length + 1);
   const samplesOf = ({ labels, counts, sum }: Series) => {
     let count = 0;
     const buckets = counts.map((inBucket, i) => {
       count += inBucket;
-      return { metricName: `${name}_bucket`, labels: { le: bounds[i] ?? "+Inf", ...labels }, value: count };
+      return {
+        metricName: `${name}_bucket`,
+        labels: { le: bounds[i] ?? "+Inf", ...labels },
+        value: count,
+      };
     });
-    return [...buckets, { metricName: `${name}_sum`, labels, value: sum }, { metricName: `${name}_count`, labels, value: count }];
+    return [
+      ...buckets,
+      { metricName: `${name}_sum`, labels, value: sum },
+      { metricName: `${name}_count`, labels, value: count },
+    ];
   };
-  // prom-client's Histogram takes only single values, and the registry bypasses its `get`. So a Gauge exports the samples, under the
-  // heading of an empty Histogram.
+  // prom-client's Histogram takes only single values, and the registry bypasses its `get`. So a
+  // Gauge exports the samples, under the heading of an empty Histogram.
   const empty = new Histogram({ ...config, registers: [] });
   class Exporter extends Gauge {
     override async get() {
@@ -64,7 +84,10 @@ export function createHistogram(registry: Registry, config: MetricConfig, bounds
   };
 }
 
-/** The series of one metric, in the order of their first use. A metric without labels has its only series from the start. */
+/**
+ * The series of one metric, in the order of their first use. A metric without labels has its only
+ * series from the start.
+ */
 function createSeries(labelNames: readonly string[], buckets: number) {
   const all: Series[] = [];
   const root: Node = { children: new Map(), series: null };

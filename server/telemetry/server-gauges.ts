@@ -1,4 +1,7 @@
-/** The gauges that only servers have: a worker times no leases, serves no watchers and does not measure the store. */
+/**
+ * The gauges that only servers have: a worker times no leases, serves no watchers and does not
+ * measure the store.
+ */
 import type { Registry } from "prom-client";
 import type { ReplicaReport } from "../../proposals/api.ts";
 import type { StoreUsage } from "../../proposals/store/database.ts";
@@ -47,7 +50,9 @@ export function addServerGauges(registry: Registry, state: ServerState): void {
       name: "epoxy_store_capacity_bytes",
       help: "The lower of the setting `storeCapacity` and the maxmemory of Redis. Missing if neither is set.",
       read() {
-        const known = [state.capacityBytes, usage()?.capacityBytes ?? null].filter((bytes) => bytes !== null);
+        const known = [state.capacityBytes, usage()?.capacityBytes ?? null].filter(
+          (bytes) => bytes !== null,
+        );
         return known.length === 0 ? null : Math.min(...known);
       },
     },
@@ -79,10 +84,26 @@ export function addServerGauges(registry: Registry, state: ServerState): void {
         return takenAtMs === null ? null : takenAtMs / 1_000;
       },
     },
-    { name: "epoxy_leases", help: "Live leases of the cluster with a TTL of at most an hour.", read: () => report().leases },
-    { name: "epoxy_leases_limit", help: "The number of leases at which new ones are refused.", read: () => limits.leasesMax },
-    { name: "epoxy_long_leases", help: "Live leases of the cluster with a TTL of more than an hour.", read: () => report().longLeases },
-    { name: "epoxy_long_leases_limit", help: "The number of long leases at which new ones are refused.", read: () => limits.longLeasesMax },
+    {
+      name: "epoxy_leases",
+      help: "Live leases of the cluster with a TTL of at most an hour.",
+      read: () => report().leases,
+    },
+    {
+      name: "epoxy_leases_limit",
+      help: "The number of leases at which new ones are refused.",
+      read: () => limits.leasesMax,
+    },
+    {
+      name: "epoxy_long_leases",
+      help: "Live leases of the cluster with a TTL of more than an hour.",
+      read: () => report().longLeases,
+    },
+    {
+      name: "epoxy_long_leases_limit",
+      help: "The number of long leases at which new ones are refused.",
+      read: () => limits.longLeasesMax,
+    },
     { name: "epoxy_watchers", help: "Open watch streams of this server.", read: state.watchers },
     {
       name: "epoxy_watchers_limit",
@@ -93,12 +114,18 @@ export function addServerGauges(registry: Registry, state: ServerState): void {
 }
 
 /** Null while the replica knows no voters, and after its removal. */
-function failuresTolerated({ self, status, voters, peers, quorum, problems }: ReplicaReport, storeTakesWrites: boolean): number | null {
+function failuresTolerated(
+  { self, status, voters, peers, quorum, problems }: ReplicaReport,
+  storeTakesWrites: boolean,
+): number | null {
   if (voters.length === 0 || status === "removed") return null;
   // A missing quorum is among the problems, but does not keep this replica from voting.
   const votes = storeTakesWrites && (problems.length === 0 || !quorum);
-  // A peer in epoch 0 is receiving a snapshot, and one that was left behind needs one. Both respond, but do not vote.
+  // A peer in epoch 0 is receiving a snapshot, and one that was left behind needs one. Both
+  // respond, but do not vote.
   const voting = peers.filter((peer) => peer.reachable && peer.epoch > 0 && !peer.isLeftBehind);
-  const available = voters.filter((id) => (id === self ? votes : voting.some((peer) => peer.id === id)));
+  const available = voters.filter((id) =>
+    id === self ? votes : voting.some((peer) => peer.id === id),
+  );
   return available.length - thresholds(voters.length).slow;
 }

@@ -1,17 +1,22 @@
-/** W3C trace context: propagates the client's trace from the request to our log lines and to the other datacenters. */
+/**
+ * W3C trace context: propagates the client's trace from the request to our log lines and to the
+ * other datacenters.
+ */
 import type { IncomingHttpHeaders } from "node:http";
 
 /** A message to a peer may serve many clients. It carries at most this many of their traces. */
 const TRACES_MAX = 8;
 const TRACEPARENT = /^00-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}$/;
 /** A later version. It begins with the fields of the first one. */
-const LATER = /^(?!00|ff)[0-9a-f]{2}-((?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16})-([0-9a-f]{2})(?:-.*)?$/;
+const LATER =
+  /^(?!00|ff)[0-9a-f]{2}-((?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16})-([0-9a-f]{2})(?:-.*)?$/;
 /** For a message with several traces, since `traceparent` holds only one. */
 const TRACES_HEADER = "epoxy-traces";
 
 /**
- * The request's traceparent; null when it is missing or malformed. As W3C demands, one of a later version is passed on in the version known
- * here, with its ids and the one flag that is known: whether the trace is recorded.
+ * The request's traceparent; null when it is missing or malformed. As W3C demands, one of a later
+ * version is passed on in the version known here, with its ids and the one flag that is known:
+ * whether the trace is recorded.
  */
 export function traceOf({ traceparent }: IncomingHttpHeaders): string | null {
   if (typeof traceparent !== "string") return null;

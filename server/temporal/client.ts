@@ -1,4 +1,7 @@
-/** The server's client of this datacenter's Temporal. Every call has a timeout, and reads and writes never wait for Temporal. */
+/**
+ * The server's client of this datacenter's Temporal. Every call has a timeout, and reads and writes
+ * never wait for Temporal.
+ */
 import { WorkflowNotFoundError } from "@temporalio/common";
 import type { Logger, Workflows } from "../../proposals/ports.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
@@ -8,13 +11,20 @@ import * as messages from "../../workflows/messages.ts";
 import type { replica } from "../../workflows/replica.ts";
 import type { Waiting } from "../../workflows/state.ts";
 import type { ReconfigurationView } from "../http/app-deps.ts";
-import { describeTemporalError, GRPC, grpcCode, openClient, type TemporalSettings } from "./connection.ts";
+import {
+  describeTemporalError,
+  GRPC,
+  grpcCode,
+  openClient,
+  type TemporalSettings,
+} from "./connection.ts";
 import { createCoordinatorQuery } from "./coordinator-query.ts";
 import { updateCoordinator } from "./coordinator-update.ts";
 
 /**
- * Less than a client's default timeout of ten seconds, so that the client learns why a change failed. Not much less, since a worker that
- * starts together with this server needs most of that time.
+ * Less than a client's default timeout of ten seconds, so that the client learns why a change
+ * failed. Not much less, since a worker that starts together with this server needs most of that
+ * time.
  */
 const CHANGE_MS = 8_000;
 /** How often a running coordinator's workflow is checked, since an operator may have ended it. */
@@ -22,18 +32,28 @@ const CHECK_AGAIN_MS = 10_000;
 
 type Membership = {
   readonly self: ReplicaId | null;
-  readonly members: { readonly coordinator: ReplicaId; readonly removed?: readonly ReplicaId[] } | null;
-  /** A replica that has missed its own removal is not among its `removed` members (RECONFIGURE step 16). */
+  readonly members: {
+    readonly coordinator: ReplicaId;
+    readonly removed?: readonly ReplicaId[];
+  } | null;
+  /**
+   * A replica that has missed its own removal is not among its `removed` members
+   * (RECONFIGURE step 16).
+   */
   readonly isRemoved?: boolean;
 };
 
 export type Temporal = {
   readonly workflows: Workflows;
-  /** The state of a membership change, for `/v1/cluster`; null if the coordinator's workflow cannot be queried from here. */
+  /**
+   * The state of a membership change, for `/v1/cluster`; null if the coordinator's workflow cannot
+   * be queried from here.
+   */
   reconfiguration(): Promise<ReconfigurationView | null>;
   /**
-   * Starts this datacenter's replica workflow and, if the coordinator is here, its workflow. Terminates the workflows of removed
-   * replicas. Call it repeatedly: it costs little when nothing has changed.
+   * Starts this datacenter's replica workflow and, if the coordinator is here, its workflow.
+   * Terminates the workflows of removed replicas. Call it repeatedly: it costs little when nothing
+   * has changed.
    */
   ensureWorkflows(report: Membership): Promise<void>;
   close(): Promise<void>;
@@ -42,11 +62,14 @@ export type Temporal = {
 export type TemporalDeps = {
   readonly settings: TemporalSettings;
   readonly self: () => ReplicaId | null;
-  /** Empty while it is not known. Needed because another cluster may use the same name and the same Temporal. */
+  /**
+   * Empty while it is not known. Needed because another cluster may use the same name and the same
+   * Temporal.
+   */
   readonly clusterId: () => string;
   /**
-   * The term in which this datacenter has the coordinator, by consensus; null when another one has it. Called before each change, and
-   * before the run of another datacenter is ended.
+   * The term in which this datacenter has the coordinator, by consensus; null when another one has
+   * it. Called before each change, and before the run of another datacenter is ended.
    */
   readonly ownTerm: () => Promise<number | null>;
   readonly log: Logger;
@@ -55,21 +78,35 @@ export type TemporalDeps = {
 };
 
 /** Connects at the first call, and reconnects by itself. */
-export function createTemporal({ settings, self, clusterId, ownTerm, log, timeoutMs = CHANGE_MS }: TemporalDeps): Temporal {
+export function createTemporal({
+  settings,
+  self,
+  clusterId,
+  ownTerm,
+  log,
+  timeoutMs = CHANGE_MS,
+}: TemporalDeps): Temporal {
   const open = openClient(settings, log);
   const { client, address } = open;
   const { cluster } = settings;
 
   function me(): ReplicaId {
     const id = self();
-    if (id === null) throw new EpoxyError("notReady", "this replica has no identity yet: add its datacenter to the cluster first");
+    if (id === null)
+      throw new EpoxyError(
+        "notReady",
+        "this replica has no identity yet: add its datacenter to the cluster first",
+      );
     return id;
   }
   const coordinatorStart = (id: ReplicaId, waiting?: Waiting) => ({
     workflowId: messages.coordinatorWorkflowId(cluster),
     taskQueue: messages.taskQueueName(cluster, id),
-    args: [{ cluster, datacenter: id, ...(waiting === undefined ? {} : { waiting }) }] as [messages.CoordinatorInput],
-    // The workflow writes this memo itself once it has read the cluster. It may be ended before that.
+    args: [{ cluster, datacenter: id, ...(waiting === undefined ? {} : { waiting }) }] as [
+      messages.CoordinatorInput,
+    ],
+    // The workflow writes this memo itself once it has read the cluster. It may be ended before
+    // that.
     ...(waiting === undefined ? {} : { memo: { [messages.waitingMemo]: waiting } }),
     workflowIdConflictPolicy: "USE_EXISTING" as const,
     workflowTaskTimeout: messages.STEP_MS,
@@ -90,13 +127,15 @@ export function createTemporal({ settings, self, clusterId, ownTerm, log, timeou
   let isFormerNotified = false;
   let coordinatorSeenMs: number | null = null;
   /**
-   * When datacenters share a Temporal, a run with this name may be of the datacenter that had the coordinator before. That run is about
-   * to stop, or its datacenter is lost and has no workers. If this server took it for its own, no coordinator would ever run here. The
-   * run's memo has the changes that it had accepted and not begun. The new run gets them from there, since the old one may be unable to
-   * pass them on.
+   * When datacenters share a Temporal, a run with this name may be of the datacenter that had the
+   * coordinator before. That run is about to stop, or its datacenter is lost and has no workers. If
+   * this server took it for its own, no coordinator would ever run here. The run's memo has the
+   * changes that it had accepted and not begun. The new run gets them from there, since the old one
+   * may be unable to pass them on.
    */
   async function ensureCoordinator(id: ReplicaId): Promise<void> {
-    if (coordinatorSeenMs !== null && performance.now() - coordinatorSeenMs < CHECK_AGAIN_MS) return;
+    if (coordinatorSeenMs !== null && performance.now() - coordinatorSeenMs < CHECK_AGAIN_MS)
+      return;
     const { workflowId, taskQueue } = coordinatorStart(id);
     const found = await client.workflow.getHandle(workflowId).describe().catch(unlessNotFound);
     const isRunning = found?.status.name === "RUNNING";
@@ -106,11 +145,15 @@ export function createTemporal({ settings, self, clusterId, ownTerm, log, timeou
       await stale.terminate(`datacenter ${id} has the coordinator now`).catch(unlessNotFound);
     }
     if (isRunning && found.taskQueue === taskQueue) {
-      if (coordinatorSeenMs === null) await client.workflow.getHandle(workflowId).signal(messages.lookAgain).catch(unlessEnding);
+      if (coordinatorSeenMs === null)
+        await client.workflow.getHandle(workflowId).signal(messages.lookAgain).catch(unlessEnding);
     } else {
-      // A run of this datacenter completes only when another one has got the coordinator. Then that one's run knows which changes wait.
+      // A run of this datacenter completes only when another one has got the coordinator. Then that
+      // one's run knows which changes wait.
       const isOutdated = found?.status.name === "COMPLETED" && found.taskQueue === taskQueue;
-      const waiting = isOutdated ? undefined : (found?.memo?.[messages.waitingMemo] as Waiting | undefined);
+      const waiting = isOutdated
+        ? undefined
+        : (found?.memo?.[messages.waitingMemo] as Waiting | undefined);
       await client.workflow.start<typeof coordinator>("coordinator", coordinatorStart(id, waiting));
       log.info({ cluster }, "the coordinator workflow runs here");
     }
@@ -119,8 +162,9 @@ export function createTemporal({ settings, self, clusterId, ownTerm, log, timeou
   }
 
   /**
-   * An idle run reads the cluster only every ten minutes. If the coordinator moved back here before that, the run would undo the changes
-   * that another datacenter's coordinator accepted meanwhile. So it is signalled to read the cluster at once.
+   * An idle run reads the cluster only every ten minutes. If the coordinator moved back here before
+   * that, the run would undo the changes that another datacenter's coordinator accepted meanwhile.
+   * So it is signalled to read the cluster at once.
    */
   async function notifyFormer(): Promise<void> {
     coordinatorSeenMs = null;
@@ -133,7 +177,10 @@ export function createTemporal({ settings, self, clusterId, ownTerm, log, timeou
     isFormerNotified = true;
   }
 
-  /** Wraps errors so that they name the Temporal and the cause, since the request may come from another datacenter. */
+  /**
+   * Wraps errors so that they name the Temporal and the cause, since the request may come from
+   * another datacenter.
+   */
   async function explained(call: Promise<unknown>): Promise<void> {
     await call.catch((error: unknown) => {
       if (error instanceof EpoxyError) throw error;
@@ -154,42 +201,60 @@ export function createTemporal({ settings, self, clusterId, ownTerm, log, timeou
   const workflows: Workflows = {
     async beginLearning(input) {
       const id = me();
-      const signal = { signal: messages.beginLearning, signalArgs: [input] as [messages.BeginLearning] };
+      const signal = {
+        signal: messages.beginLearning,
+        signalArgs: [input] as [messages.BeginLearning],
+      };
       await explained(
-        client.workflow.signalWithStart<typeof replica, [messages.BeginLearning]>("replica", { ...replicaStart(id), ...signal }),
+        client.workflow.signalWithStart<typeof replica, [messages.BeginLearning]>("replica", {
+          ...replicaStart(id),
+          ...signal,
+        }),
       );
     },
     async abortLearning(input) {
-      const handle = client.workflow.getHandle<typeof replica>(messages.replicaWorkflowId(cluster, me()));
+      const handle = client.workflow.getHandle<typeof replica>(
+        messages.replicaWorkflowId(cluster, me()),
+      );
       // Without a workflow nothing was begun here, so there is nothing to stop.
       await explained(handle.signal(messages.abortLearning, input).catch(unlessNotFound));
     },
     async replicaStatusChanged(input) {
-      // If the workflow has ended, this fails. `ensureWorkflows` restarts it, and the learner repeats its report until it arrives.
+      // If the workflow has ended, this fails. `ensureWorkflows` restarts it, and the learner
+      // repeats its report until it arrives.
       const handle = client.workflow.getHandle(messages.coordinatorWorkflowId(cluster));
       await explained(handle.signal(messages.replicaStatusChanged, input));
     },
     async coordinatorUpdate(name, argument) {
       const id = me();
-      // A run that does not know yet that another datacenter has the coordinator would accept the change and never make it. Without a
-      // quorum the term cannot be read, and no change can be made. But a change that was accepted before can still be cancelled.
+      // A run that does not know yet that another datacenter has the coordinator would accept the
+      // change and never make it. Without a quorum the term cannot be read, and no change can be
+      // made. But a change that was accepted before can still be cancelled.
       const term = await ownTerm().catch((error: unknown) => {
         if (name !== "cancelReconfiguration") throw error;
         return 0;
       });
-      if (term === null) throw new EpoxyError("coordinatorUnreachable", "another datacenter has the coordinator now: retry");
+      if (term === null)
+        throw new EpoxyError(
+          "coordinatorUnreachable",
+          "another datacenter has the coordinator now: retry",
+        );
       return updateCoordinator(updates, { id, name, args: [argument, term, clusterId()] });
     },
   };
 
   const terminated = new Set<ReplicaId>();
   /**
-   * A removed replica may have no worker left to complete its workflow, and retention applies only to closed workflows. Every server does
-   * this, because the coordinator cannot reach the Temporal of another datacenter.
+   * A removed replica may have no worker left to complete its workflow, and retention applies only
+   * to closed workflows. Every server does this, because the coordinator cannot reach the Temporal
+   * of another datacenter.
    */
   async function terminateReplicas(ids: readonly ReplicaId[]): Promise<void> {
     for (const id of ids.filter((each) => !terminated.has(each))) {
-      await client.workflow.getHandle(messages.replicaWorkflowId(cluster, id)).terminate(`replica ${id} was removed`).catch(unlessNotFound);
+      await client.workflow
+        .getHandle(messages.replicaWorkflowId(cluster, id))
+        .terminate(`replica ${id} was removed`)
+        .catch(unlessNotFound);
       terminated.add(id);
     }
   }
@@ -198,7 +263,8 @@ export function createTemporal({ settings, self, clusterId, ownTerm, log, timeou
   const ensureWorkflows: Temporal["ensureWorkflows"] = async ({ self: id, members, isRemoved }) => {
     if (id === null) return;
     const removed = [...(members?.removed ?? []), ...(isRemoved === true ? [id] : [])];
-    if (!hasReplicaWorkflow && !removed.includes(id)) await client.workflow.start<typeof replica>("replica", replicaStart(id));
+    if (!hasReplicaWorkflow && !removed.includes(id))
+      await client.workflow.start<typeof replica>("replica", replicaStart(id));
     hasReplicaWorkflow = true;
     if (members?.coordinator === id) await ensureCoordinator(id);
     else if (members !== null) await notifyFormer();
@@ -212,7 +278,10 @@ export function createTemporal({ settings, self, clusterId, ownTerm, log, timeou
   };
 }
 
-/** Ignores the error of a run that is ending to continue as new: the next run reads the cluster anyway. */
+/**
+ * Ignores the error of a run that is ending to continue as new: the next run reads the cluster
+ * anyway.
+ */
 function unlessEnding(error: unknown): void {
   if (grpcCode(error) !== GRPC.resourceExhausted) throw error;
 }

@@ -1,6 +1,6 @@
 /**
- * Checks the clock before a cluster is bootstrapped. There are no other voters to compare with yet, so it is compared with Temporal's
- * clock: spec/KEYS.md, "The first hour".
+ * Checks the clock before a cluster is bootstrapped. There are no other voters to compare with yet,
+ * so it is compared with Temporal's clock: spec/KEYS.md, "The first hour".
  */
 
 import { randomUUID } from "node:crypto";
@@ -14,8 +14,15 @@ import { connectionSettings, type TemporalSettings } from "./connection.ts";
 
 const TIMEOUT_MS = 2_000;
 
-/** @throws EpoxyError badRequest when this machine's clock and Temporal's differ, since one of them is wrong then */
-export async function refuseWrongClock(settings: TemporalSettings, clock: Clock, log: Logger): Promise<void> {
+/**
+ * @throws EpoxyError badRequest when this machine's clock and Temporal's differ, since one of them
+ *   is wrong then
+ */
+export async function refuseWrongClock(
+  settings: TemporalSettings,
+  clock: Clock,
+  log: Logger,
+): Promise<void> {
   const otherMs = await within(clock, TIMEOUT_MS, temporalTime(settings, log)).catch(
     logAndReturn(log, "the time of Temporal could not be read", null),
   );
@@ -33,10 +40,16 @@ export async function refuseWrongClock(settings: TemporalSettings, clock: Clock,
   );
 }
 
-/** Temporal has no call for its time, but reports when a workflow has started. So this starts one that no worker takes, and deletes it. */
+/**
+ * Temporal has no call for its time, but reports when a workflow has started. So this starts one
+ * that no worker takes, and deletes it.
+ */
 async function temporalTime(settings: TemporalSettings, log: Logger): Promise<number> {
   const { connection: options, namespace } = connectionSettings(settings);
-  const connection = Connection.lazy({ ...options, metadata: { ...options.metadata, "temporal-namespace": namespace } });
+  const connection = Connection.lazy({
+    ...options,
+    metadata: { ...options.metadata, "temporal-namespace": namespace },
+  });
   try {
     const { workflowService } = connection;
     const workflowId = `epoxy-clock-${randomUUID()}`;
@@ -49,7 +62,10 @@ async function temporalTime(settings: TemporalSettings, log: Logger): Promise<nu
       workflowExecutionTimeout: { seconds: 1 as never },
     });
     const workflowExecution = { workflowId, runId };
-    const { workflowExecutionInfo } = await workflowService.describeWorkflowExecution({ namespace, execution: workflowExecution });
+    const { workflowExecutionInfo } = await workflowService.describeWorkflowExecution({
+      namespace,
+      execution: workflowExecution,
+    });
     await workflowService
       .deleteWorkflowExecution({ namespace, workflowExecution })
       .catch(logAndReturn(log, "the workflow of the clock check could not be deleted", null));
@@ -61,8 +77,14 @@ async function temporalTime(settings: TemporalSettings, log: Logger): Promise<nu
   }
 }
 
-/** A new cluster closes every hour of idempotency keys since its first one, one hour a minute. From 1970 on that would take a year. */
+/**
+ * A new cluster closes every hour of idempotency keys since its first one, one hour a minute. From
+ * 1970 on that would take a year.
+ */
 export function refuseUnsetClock(wallMs: number): void {
   if (wallMs >= Date.UTC(2026, 0)) return;
-  throw new EpoxyError("badRequest", `this machine's clock says ${new Date(wallMs).toISOString()}: set it, then start the cluster`);
+  throw new EpoxyError(
+    "badRequest",
+    `this machine's clock says ${new Date(wallMs).toISOString()}: set it, then start the cluster`,
+  );
 }

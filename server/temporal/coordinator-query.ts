@@ -11,12 +11,16 @@ import { GRPC, grpcCode, type OpenClient, type TemporalSettings } from "./connec
 /** How long a query is retried while the coordinator's workflow is busy with other queries. */
 const BUSY_MS = 5_000;
 const QUERY_RETRY_MS = 100;
-/** Only a query shows that the coordinator has a worker, so the loss of that worker is noticed this much later at most. */
+/**
+ * Only a query shows that the coordinator has a worker, so the loss of that worker is noticed this
+ * much later at most.
+ */
 const CACHED_MS = 10_000;
 
 /**
- * Temporal Cloud bills each query, so a settled state is cached. Each use validates it against the workflow's history, which grows with
- * every accepted change. So a client reads its own change, whether it was sent through this server, another one or Temporal.
+ * Temporal Cloud bills each query, so a settled state is cached. Each use validates it against the
+ * workflow's history, which grows with every accepted change. So a client reads its own change,
+ * whether it was sent through this server, another one or Temporal.
  */
 export function createCoordinatorQuery(
   { client, namespace }: OpenClient,
@@ -25,7 +29,10 @@ export function createCoordinatorQuery(
 ): () => Promise<ReconfigurationView | null> {
   let view: ReconfigurationView | null = null;
   let expiresMs = 0;
-  /** Read before `view` was queried, so an equal version later proves that nothing happened in between. */
+  /**
+   * Read before `view` was queried, so an equal version later proves that nothing happened in
+   * between.
+   */
   let version: string | null = null;
   return singleFlight(async () => {
     if (view?.phase === "settled" && clock.monotonicMs() < expiresMs) {
@@ -39,12 +46,17 @@ export function createCoordinatorQuery(
   });
 }
 
-/** null if it is not known. That includes a workflow task in flight, during which Temporal buffers signals outside the history. */
+/**
+ * null if it is not known. That includes a workflow task in flight, during which Temporal buffers
+ * signals outside the history.
+ */
 async function historyVersion(client: Client, cluster: string): Promise<string | null> {
   const handle = client.workflow.getHandle(messages.coordinatorWorkflowId(cluster));
   // The query that follows meets the same failure, and reports it.
   const run = await handle.describe().catch(() => null);
-  return run === null || run.raw.pendingWorkflowTask != null ? null : `${run.runId}/${run.historyLength}`;
+  return run === null || run.raw.pendingWorkflowTask != null
+    ? null
+    : `${run.runId}/${run.historyLength}`;
 }
 
 async function queryReconfiguration(
@@ -57,11 +69,22 @@ async function queryReconfiguration(
   const workflowId = messages.coordinatorWorkflowId(cluster);
   const handle = client.workflow.getHandle<typeof coordinator>(workflowId);
   try {
-    const { generation, phase, since, detail, replicas, steps } = await handle.query(messages.reconfiguration);
+    const { generation, phase, since, detail, replicas, steps } = await handle.query(
+      messages.reconfiguration,
+    );
     const base = uiUrl?.replace(/(?<!\/)\/+$/, "");
     const workflowUrl =
-      base === undefined ? null : `${base}/namespaces/${encodeURIComponent(namespace)}/workflows/${encodeURIComponent(workflowId)}`;
-    const view = { generation, phase: phase === "freezing" ? await finerPhase(handle) : phase, since, detail, workflowUrl, replicas };
+      base === undefined
+        ? null
+        : `${base}/namespaces/${encodeURIComponent(namespace)}/workflows/${encodeURIComponent(workflowId)}`;
+    const view = {
+      generation,
+      phase: phase === "freezing" ? await finerPhase(handle) : phase,
+      since,
+      detail,
+      workflowUrl,
+      replicas,
+    };
     return steps === undefined ? view : { ...view, steps };
   } catch (error) {
     // Temporal refuses a query while another one waits for the next workflow task.
@@ -69,13 +92,19 @@ async function queryReconfiguration(
       await systemClock.sleep(QUERY_RETRY_MS);
       return queryReconfiguration(client, settings, namespace, endMs);
     }
-    // Temporal is down, or the workflow has not started or has no worker. The caller then shows the cluster without this state.
+    // Temporal is down, or the workflow has not started or has no worker. The caller then shows the
+    // cluster without this state.
     return null;
   }
 }
 
-/** The steps from freeze to activate are one activity, so the workflow cannot distinguish them. The activity's heartbeats name the step. */
-async function finerPhase(handle: { describe(): Promise<{ raw: { pendingActivities?: PendingActivity[] | null } }> }): Promise<string> {
+/**
+ * The steps from freeze to activate are one activity, so the workflow cannot distinguish them. The
+ * activity's heartbeats name the step.
+ */
+async function finerPhase(handle: {
+  describe(): Promise<{ raw: { pendingActivities?: PendingActivity[] | null } }>;
+}): Promise<string> {
   const { raw } = await handle.describe();
   const activity = raw.pendingActivities?.find((a) => a.activityType?.name === "changeVoters");
   const data = activity?.heartbeatDetails?.payloads?.[0]?.data;

@@ -1,6 +1,13 @@
-/** Sends a membership change to the coordinator's workflow, and diagnoses the failure if the workflow is unreachable. */
+/**
+ * Sends a membership change to the coordinator's workflow, and diagnoses the failure if the
+ * workflow is unreachable.
+ */
 import { randomUUID } from "node:crypto";
-import { QueryRejectedError, WithStartWorkflowOperation, WorkflowUpdateFailedError } from "@temporalio/client";
+import {
+  QueryRejectedError,
+  WithStartWorkflowOperation,
+  WorkflowUpdateFailedError,
+} from "@temporalio/client";
 import { ApplicationFailure, WorkflowNotFoundError } from "@temporalio/common";
 import { within } from "../../proposals/timers.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
@@ -8,7 +15,13 @@ import type { ReplicaId } from "../../protocol/types.ts";
 import type { coordinator } from "../../workflows/coordinator.ts";
 import * as messages from "../../workflows/messages.ts";
 import { systemClock } from "../clock.ts";
-import { describeTemporalError, GRPC, grpcCode, isNoResponse, type OpenClient } from "./connection.ts";
+import {
+  describeTemporalError,
+  GRPC,
+  grpcCode,
+  isNoResponse,
+  type OpenClient,
+} from "./connection.ts";
 import { lastCompletedTask, whyTaskFails, whyUnresponsive } from "./diagnose-timeout.ts";
 
 /** Longer than the connection's reconnect backoff. */
@@ -21,51 +34,73 @@ export type UpdateDeps = {
   readonly open: OpenClient;
   readonly cluster: string;
   readonly timeoutMs: number;
-  /** Starts the coordinator's workflow if it does not run. `isGone` says that the run which was seen before has ended. */
+  /**
+   * Starts the coordinator's workflow if it does not run. `isGone` says that the run which was seen
+   * before has ended.
+   */
   readonly ensureCoordinator: (id: ReplicaId, isGone: boolean) => Promise<void>;
   readonly startOptions: (id: ReplicaId) => StartOptions;
 };
 
-type Update = { readonly id: ReplicaId; readonly name: string; readonly args: [unknown, number, string] };
+type Update = {
+  readonly id: ReplicaId;
+  readonly name: string;
+  readonly args: [unknown, number, string];
+};
 
 /**
- * @throws EpoxyError the coordinator's own refusal; coordinatorUnreachable if the change did not reach it; outcomeUnknown if it may have
- * accepted the change
+ * @throws EpoxyError the coordinator's own refusal; coordinatorUnreachable if the change did not
+ *   reach it; outcomeUnknown if it may have accepted the change
  */
-export async function updateCoordinator(deps: UpdateDeps, { id, name, args }: Update): Promise<messages.Accepted> {
+export async function updateCoordinator(
+  deps: UpdateDeps,
+  { id, name, args }: Update,
+): Promise<messages.Accepted> {
   const startedMs = performance.now();
   const passedMs = () => performance.now() - startedMs;
   await untilResponsive(deps, id, passedMs);
-  // All attempts share one id, which makes retries idempotent: if an accepted update's response was lost, the next attempt gets it.
+  // All attempts share one id, which makes retries idempotent: if an accepted update's response was
+  // lost, the next attempt gets it.
   const updateId = randomUUID();
   let mayBeAccepted = false;
   for (let attempt = 1; ; attempt++) {
-    const startWorkflowOperation = new WithStartWorkflowOperation<typeof coordinator>("coordinator", deps.startOptions(id));
+    const startWorkflowOperation = new WithStartWorkflowOperation<typeof coordinator>(
+      "coordinator",
+      deps.startOptions(id),
+    );
     try {
-      return await deps.open.client.workflow.executeUpdateWithStart<typeof coordinator, messages.Accepted, [unknown, number, string]>(
-        name,
-        {
-          updateId,
-          args,
-          startWorkflowOperation,
-        },
-      );
+      return await deps.open.client.workflow.executeUpdateWithStart<
+        typeof coordinator,
+        messages.Accepted,
+        [unknown, number, string]
+      >(name, {
+        updateId,
+        args,
+        startWorkflowOperation,
+      });
     } catch (error) {
       mayBeAccepted ||= isNoResponse(error);
       if (passedMs() > deps.timeoutMs || !isTransient(error))
-        throw refusalOf(error, name) ?? (await noResponseError(deps, id, name, error, mayBeAccepted));
+        throw (
+          refusalOf(error, name) ?? (await noResponseError(deps, id, name, error, mayBeAccepted))
+        );
       await systemClock.sleep(RETRY_MS * attempt);
     }
   }
 }
 
 /**
- * Waits until a worker of the coordinator responds. Temporal would queue an update until a worker appears, perhaps an hour later, so none
- * is sent before a query has succeeded. Right after a start there may be no worker yet. While a workflow task waits for a worker, Temporal
- * accepts one query and refuses all others. A busy workflow always has such a task, and another client's query may win each time. So a task
- * that has completed since the first attempt counts as a response too.
+ * Waits until a worker of the coordinator responds. Temporal would queue an update until a worker
+ * appears, perhaps an hour later, so none is sent before a query has succeeded. Right after a start
+ * there may be no worker yet. While a workflow task waits for a worker, Temporal accepts one query
+ * and refuses all others. A busy workflow always has such a task, and another client's query may
+ * win each time. So a task that has completed since the first attempt counts as a response too.
  */
-async function untilResponsive(deps: UpdateDeps, id: ReplicaId, passedMs: () => number): Promise<void> {
+async function untilResponsive(
+  deps: UpdateDeps,
+  id: ReplicaId,
+  passedMs: () => number,
+): Promise<void> {
   let isGone = false;
   let seen: string | null | undefined;
   const hasCompletedTask = async () => {
@@ -75,10 +110,17 @@ async function untilResponsive(deps: UpdateDeps, id: ReplicaId, passedMs: () => 
   };
   for (;;) {
     try {
-      const probe: Promise<boolean | null> = deps.ensureCoordinator(id, isGone).then(() => probeWorkflow(deps, hasCompletedTask));
-      const isResponsive: boolean | null = await within(systemClock, deps.timeoutMs - passedMs(), probe);
+      const probe: Promise<boolean | null> = deps
+        .ensureCoordinator(id, isGone)
+        .then(() => probeWorkflow(deps, hasCompletedTask));
+      const isResponsive: boolean | null = await within(
+        systemClock,
+        deps.timeoutMs - passedMs(),
+        probe,
+      );
       if (isResponsive === true) return;
-      // The run has ended since it was checked. An update would start a new run that lacks the changes which this one had accepted.
+      // The run has ended since it was checked. An update would start a new run that lacks the
+      // changes which this one had accepted.
       isGone = isResponsive === false;
     } catch (error) {
       if (error instanceof EpoxyError) throw error;
@@ -86,14 +128,23 @@ async function untilResponsive(deps: UpdateDeps, id: ReplicaId, passedMs: () => 
       if (isUnreachable || !(isTransient(error) || isNoResponse(error)))
         throw unreachableError(describeTemporalError(error, deps.open.address), error);
     }
-    if (passedMs() >= deps.timeoutMs) throw unreachableError(await whyUnresponsive(deps.open, deps.cluster, id));
+    if (passedMs() >= deps.timeoutMs)
+      throw unreachableError(await whyUnresponsive(deps.open, deps.cluster, id));
     await systemClock.sleep(RETRY_MS);
   }
 }
 
-/** @returns false if the run has ended; null if it serves queries, but its workflow tasks keep failing */
-async function probeWorkflow({ open, cluster }: UpdateDeps, hasCompletedTask: () => Promise<boolean>): Promise<boolean | null> {
-  const handle = open.client.workflow.getHandle<typeof coordinator>(messages.coordinatorWorkflowId(cluster));
+/**
+ * @returns false if the run has ended; null if it serves queries, but its workflow tasks keep
+ *   failing
+ */
+async function probeWorkflow(
+  { open, cluster }: UpdateDeps,
+  hasCompletedTask: () => Promise<boolean>,
+): Promise<boolean | null> {
+  const handle = open.client.workflow.getHandle<typeof coordinator>(
+    messages.coordinatorWorkflowId(cluster),
+  );
   try {
     await handle.query(messages.reconfiguration);
     const { raw } = await handle.describe();
@@ -106,22 +157,35 @@ async function probeWorkflow({ open, cluster }: UpdateDeps, hasCompletedTask: ()
 }
 
 /**
- * Transient errors: a newer workflow task has replaced the one with the update, Temporal is restarting, or the run is about to continue as
- * new, which Temporal reports as resource exhausted.
+ * Transient errors: a newer workflow task has replaced the one with the update, Temporal is
+ * restarting, or the run is about to continue as new, which Temporal reports as resource exhausted.
  */
 function isTransient(error: unknown): boolean {
   const code = grpcCode(error);
-  return code === GRPC.failedPrecondition || code === GRPC.unavailable || code === GRPC.resourceExhausted;
+  return (
+    code === GRPC.failedPrecondition || code === GRPC.unavailable || code === GRPC.resourceExhausted
+  );
 }
 
 /** The coordinator's own refusal; null when the error is not from the coordinator. */
 function refusalOf(error: unknown, name: string): EpoxyError | null {
   if (error instanceof EpoxyError) return error;
-  if (!(error instanceof WorkflowUpdateFailedError && error.cause instanceof ApplicationFailure)) return null;
+  if (!(error instanceof WorkflowUpdateFailedError && error.cause instanceof ApplicationFailure))
+    return null;
   const { type, message } = error.cause;
-  if (type === "badRequest" || type === "notFound" || type === "generationMismatch" || type === "coordinatorUnreachable")
+  if (
+    type === "badRequest" ||
+    type === "notFound" ||
+    type === "generationMismatch" ||
+    type === "coordinatorUnreachable"
+  )
     return new EpoxyError(type, message);
-  return new EpoxyError("badRequest", `the coordinator refused ${name}: ${message}`, {}, { cause: error });
+  return new EpoxyError(
+    "badRequest",
+    `the coordinator refused ${name}: ${message}`,
+    {},
+    { cause: error },
+  );
 }
 
 /** The error for a change that got no response. @param mayBeAccepted in any of the attempts */
@@ -133,13 +197,30 @@ async function noResponseError(
   mayBeAccepted: boolean,
 ): Promise<EpoxyError> {
   const description = describeTemporalError(error, open.address);
-  if (!mayBeAccepted) return unreachableError(isTransient(error) ? await whyUnresponsive(open, cluster, id) : description, error);
+  if (!mayBeAccepted)
+    return unreachableError(
+      isTransient(error) ? await whyUnresponsive(open, cluster, id) : description,
+      error,
+    );
   // This only adds a detail to the error that is returned.
-  const why = grpcCode(error) === GRPC.unavailable ? description : await whyTaskFails(open, cluster).catch(() => null);
+  const why =
+    grpcCode(error) === GRPC.unavailable
+      ? description
+      : await whyTaskFails(open, cluster).catch(() => null);
   const message = `the coordinator did not respond, and may still make this change (${name}): check the members before you retry`;
-  return new EpoxyError("outcomeUnknown", why === null ? message : `${message}. ${why}`, {}, { cause: error });
+  return new EpoxyError(
+    "outcomeUnknown",
+    why === null ? message : `${message}. ${why}`,
+    {},
+    { cause: error },
+  );
 }
 
 function unreachableError(why: string, cause?: unknown): EpoxyError {
-  return new EpoxyError("coordinatorUnreachable", `the coordinator's workflow cannot be reached: ${why}`, {}, { cause });
+  return new EpoxyError(
+    "coordinatorUnreachable",
+    `the coordinator's workflow cannot be reached: ${why}`,
+    {},
+    { cause },
+  );
 }

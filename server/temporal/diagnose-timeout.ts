@@ -8,14 +8,25 @@ import { searchAttributesWanted } from "./search-attributes.ts";
 
 /** Short, since the client has already waited for a timeout. */
 const DIAGNOSIS_MS = 1_000;
-/** The history of a stuck workflow has only signals after its last task, so that task is among the latest events. */
+/**
+ * The history of a stuck workflow has only signals after its last task, so that task is among the
+ * latest events.
+ */
 const EVENTS_MAX = 100;
 
-export async function whyUnresponsive(open: OpenClient, cluster: string, id: ReplicaId): Promise<string> {
+export async function whyUnresponsive(
+  open: OpenClient,
+  cluster: string,
+  id: ReplicaId,
+): Promise<string> {
   const { address, namespace } = open;
   const taskQueue = taskQueueName(cluster, id);
   try {
-    const found = await within(systemClock, DIAGNOSIS_MS, Promise.all([whyTaskFails(open, cluster), lastPoll(open, taskQueue)]));
+    const found = await within(
+      systemClock,
+      DIAGNOSIS_MS,
+      Promise.all([whyTaskFails(open, cluster), lastPoll(open, taskQueue)]),
+    );
     if (found === null) return `Temporal at ${address} does not respond`;
     const [failure, poll] = found;
     if (failure !== null) return failure;
@@ -30,12 +41,17 @@ export async function whyUnresponsive(open: OpenClient, cluster: string, id: Rep
 /** The error of the last workflow task; null if that task did not fail. */
 export async function whyTaskFails(open: OpenClient, cluster: string): Promise<string | null> {
   const { address, namespace } = open;
-  const failure = (await lastTask(open, cluster))?.workflowTaskFailedEventAttributes?.failure?.message ?? null;
-  if (failure?.startsWith("BadSearchAttributes") !== true) return failure === null ? null : `its last step failed: ${failure}`;
+  const failure =
+    (await lastTask(open, cluster))?.workflowTaskFailedEventAttributes?.failure?.message ?? null;
+  if (failure?.startsWith("BadSearchAttributes") !== true)
+    return failure === null ? null : `its last step failed: ${failure}`;
   return `Temporal at ${address} lacks search attributes (${failure}): create them in namespace ${namespace}: ${searchAttributesWanted}`;
 }
 
-/** The id of the last completed workflow task; null if the last task failed, or is not among the latest events. */
+/**
+ * The id of the last completed workflow task; null if the last task failed, or is not among the
+ * latest events.
+ */
 export async function lastCompletedTask(open: OpenClient, cluster: string): Promise<string | null> {
   const last = await lastTask(open, cluster);
   return last?.workflowTaskCompletedEventAttributes ? String(last.taskId) : null;
@@ -47,13 +63,24 @@ async function lastTask({ client, namespace }: OpenClient, cluster: string) {
     execution: { workflowId: coordinatorWorkflowId(cluster) },
     maximumPageSize: EVENTS_MAX,
   });
-  return history?.events?.find((event) => event.workflowTaskCompletedEventAttributes || event.workflowTaskFailedEventAttributes);
+  return history?.events?.find(
+    (event) =>
+      event.workflowTaskCompletedEventAttributes || event.workflowTaskFailedEventAttributes,
+  );
 }
 
-/** The last worker that polled the task queue. Temporal lists pollers for some minutes, and an idle worker polls once a minute. */
+/**
+ * The last worker that polled the task queue. Temporal lists pollers for some minutes, and an idle
+ * worker polls once a minute.
+ */
 async function lastPoll({ client, namespace }: OpenClient, name: string) {
-  const { pollers } = await client.workflowService.describeTaskQueue({ namespace, taskQueue: { name }, taskQueueType: 1 });
-  const secondsOf = (poller: NonNullable<typeof pollers>[number]) => Number(poller.lastAccessTime?.seconds ?? 0);
+  const { pollers } = await client.workflowService.describeTaskQueue({
+    namespace,
+    taskQueue: { name },
+    taskQueueType: 1,
+  });
+  const secondsOf = (poller: NonNullable<typeof pollers>[number]) =>
+    Number(poller.lastAccessTime?.seconds ?? 0);
   const [latest] = [...(pollers ?? [])].sort((a, b) => secondsOf(b) - secondsOf(a));
   if (latest === undefined) return null;
   const secondsAgo = Math.max(0, Math.round(systemClock.wallMs() / 1_000 - secondsOf(latest)));

@@ -1,4 +1,7 @@
-/** Creates the search attributes that the workflows set. While Temporal lacks one, every workflow task that sets it fails. */
+/**
+ * Creates the search attributes that the workflows set. While Temporal lacks one, every workflow
+ * task that sets it fails.
+ */
 
 import { Connection, type ConnectionOptions } from "@temporalio/client";
 import type { Logger } from "../../proposals/ports.ts";
@@ -15,15 +18,22 @@ const attributes = Object.values(searchAttributes);
 export const searchAttributesWanted = searchAttributeArguments.join(", ");
 
 /**
- * The attributes that the namespace lacks; null if Temporal refuses the check. Probes each attribute with a search, since only an operator
- * may list them, and Temporal Cloud grants nobody that permission.
+ * The attributes that the namespace lacks; null if Temporal refuses the check. Probes each
+ * attribute with a search, since only an operator may list them, and Temporal Cloud grants nobody
+ * that permission.
  *
  * @throws if Temporal does not respond, or has no such namespace
  */
-export async function missingSearchAttributes(connection: Connection, namespace: string): Promise<readonly string[] | null> {
+export async function missingSearchAttributes(
+  connection: Connection,
+  namespace: string,
+): Promise<readonly string[] | null> {
   const isKnown = async (name: string) => {
     try {
-      await connection.workflowService.countWorkflowExecutions({ namespace, query: `${name} IS NULL` });
+      await connection.workflowService.countWorkflowExecutions({
+        namespace,
+        query: `${name} IS NULL`,
+      });
       return true;
     } catch (error) {
       if (grpcCode(error) === GRPC.invalidArgument) return false;
@@ -31,7 +41,9 @@ export async function missingSearchAttributes(connection: Connection, namespace:
     }
   };
   try {
-    const known = await connection.withDeadline(Date.now() + SETUP_MS, () => Promise.all(attributes.map(({ name }) => isKnown(name))));
+    const known = await connection.withDeadline(Date.now() + SETUP_MS, () =>
+      Promise.all(attributes.map(({ name }) => isKnown(name))),
+    );
     return attributes.flatMap(({ name }, index) => (known[index] === true ? [] : [name]));
   } catch (error) {
     const code = grpcCode(error);
@@ -41,11 +53,17 @@ export async function missingSearchAttributes(connection: Connection, namespace:
 }
 
 /**
- * Creates missing attributes, where Temporal lets a worker do that, as its dev server does. Otherwise logs what its operator must create.
+ * Creates missing attributes, where Temporal lets a worker do that, as its dev server does.
+ * Otherwise logs what its operator must create.
  *
- * @throws if it cannot connect, or if Temporal lacks an attribute and does not respond to its creation
+ * @throws if it cannot connect, or if Temporal lacks an attribute and does not respond to its
+ *   creation
  */
-export async function registerSearchAttributes(options: ConnectionOptions, namespace: string, log: Logger): Promise<void> {
+export async function registerSearchAttributes(
+  options: ConnectionOptions,
+  namespace: string,
+  log: Logger,
+): Promise<void> {
   const connection = Connection.lazy(options);
   try {
     // `Connection.connect` would leave the connection open when it fails.
@@ -59,14 +77,24 @@ export async function registerSearchAttributes(options: ConnectionOptions, names
   }
 }
 
-async function create(connection: Connection, namespace: string, missing: readonly string[] | null, log: Logger): Promise<void> {
+async function create(
+  connection: Connection,
+  namespace: string,
+  missing: readonly string[] | null,
+  log: Logger,
+): Promise<void> {
   const wanted = attributes.filter(({ name }) => missing === null || missing.includes(name));
-  const types = Object.fromEntries(wanted.map(({ name, type }) => [name, INDEXED_VALUE_TYPES[type]]));
+  const types = Object.fromEntries(
+    wanted.map(({ name, type }) => [name, INDEXED_VALUE_TYPES[type]]),
+  );
   try {
     await connection.withDeadline(Date.now() + SETUP_MS, () =>
       connection.operatorService.addSearchAttributes({ namespace, searchAttributes: types }),
     );
-    log.info({ searchAttributes: wanted.map(({ name }) => name) }, "search attributes were registered");
+    log.info(
+      { searchAttributes: wanted.map(({ name }) => name) },
+      "search attributes were registered",
+    );
   } catch (error) {
     // Another worker that started at the same time has created them.
     if (grpcCode(error) === GRPC.alreadyExists) return;
@@ -79,6 +107,10 @@ async function create(connection: Connection, namespace: string, missing: readon
         { error: text },
         `Temporal does not report whether it has the search attributes, without which members cannot be changed. If not, ${advice}`,
       );
-    else log.error({ error: text, missing }, `search attributes are missing, and without them members cannot be changed: ${advice}`);
+    else
+      log.error(
+        { error: text, missing },
+        `search attributes are missing, and without them members cannot be changed: ${advice}`,
+      );
   }
 }

@@ -1,9 +1,18 @@
-/** The linearizability checker. It gives one verdict for a whole history, whose format is in history.ts. */
+/**
+ * The linearizability checker. It gives one verdict for a whole history, whose format is in
+ * history.ts.
+ */
 import { compile, nanosecondsSince, type Op } from "./compile.ts";
 import { type Component, type Placed, splitIntoComponents } from "./components.ts";
 import { decide, type Subject, shrink } from "./decide.ts";
 import { Budget } from "./engine.ts";
-import { commandsOf, HistoryError, type Nanoseconds, type Operation, type Value } from "./history.ts";
+import {
+  commandsOf,
+  HistoryError,
+  type Nanoseconds,
+  type Operation,
+  type Value,
+} from "./history.ts";
 import { describeOperation, type Row, windowText } from "./report.ts";
 import { Sightings, seenIn } from "./sightings.ts";
 import type { Cell } from "./space.ts";
@@ -13,13 +22,19 @@ export type CheckOptions = {
   readonly timeoutMs?: number;
   /** A machine-independent bound on the search steps for the whole history. Default: unlimited. */
   readonly configurationsMax?: number;
-  /** The initial state. Other keys are absent. A bare value has version 1, and an absent key has version 0. */
-  readonly initial?: Readonly<Record<string, Value | { readonly value: Value; readonly version: number }>>;
   /**
-   * Also compare the versions in results. This is valid for everything that consensus ordered: a version counts the key's executed changes,
-   * and commuting adds give the same count in any order. It is not valid for a replica's local state (local reads, watches), where one
-   * version may stand for different partial sums, so local and optimistic reads are never compared. The history must begin before the key's
-   * first write, or `initial` must give its version.
+   * The initial state. Other keys are absent. A bare value has version 1, and an absent key has
+   * version 0.
+   */
+  readonly initial?: Readonly<
+    Record<string, Value | { readonly value: Value; readonly version: number }>
+  >;
+  /**
+   * Also compare the versions in results. This is valid for everything that consensus ordered: a
+   * version counts the key's executed changes, and commuting adds give the same count in any order.
+   * It is not valid for a replica's local state (local reads, watches), where one version may stand
+   * for different partial sums, so local and optimistic reads are never compared. The history must
+   * begin before the key's first write, or `initial` must give its version.
    */
   readonly versions?: boolean;
 };
@@ -40,10 +55,17 @@ export type Verdict =
   /** Undecided, which never counts as a pass. A history without any response is undecided too. */
   | { readonly verdict: "unknown"; readonly reason: string };
 
-type History = { readonly base: Nanoseconds; readonly sightings: Sightings; readonly options: CheckOptions };
+type History = {
+  readonly base: Nanoseconds;
+  readonly sightings: Sightings;
+  readonly options: CheckOptions;
+};
 
 /** @throws HistoryError if the history is malformed */
-export function checkHistory(operations: readonly Operation[], options: CheckOptions = {}): Verdict {
+export function checkHistory(
+  operations: readonly Operation[],
+  options: CheckOptions = {},
+): Verdict {
   const placed = operations.map((operation, position) => ({ operation, position }));
   if (!operations.some(({ status }) => status === "ok"))
     return { verdict: "unknown", reason: "no operation got a response: nothing was checked" };
@@ -51,9 +73,14 @@ export function checkHistory(operations: readonly Operation[], options: CheckOpt
   const history: History = { base, sightings: new Sightings(placed), options };
   const invented = checkWeakReads(placed, history);
   if (invented !== null) return invented;
-  const budget = new Budget({ timeoutMs: options.timeoutMs ?? 60_000, configurationsMax: options.configurationsMax ?? Infinity });
+  const budget = new Budget({
+    timeoutMs: options.timeoutMs ?? 60_000,
+    configurationsMax: options.configurationsMax ?? Infinity,
+  });
   let unknown: Verdict | null = null;
-  for (const component of splitIntoComponents(placed.filter(({ operation }) => saysSomething(operation)))) {
+  for (const component of splitIntoComponents(
+    placed.filter(({ operation }) => saysSomething(operation)),
+  )) {
     const subject = subjectOf(component, history);
     const outcome = decide(subject, budget);
     if (outcome.kind === "violation") return describe(component, subject, outcome.at, history);
@@ -71,12 +98,17 @@ function firstStart(operations: readonly Operation[]): Nanoseconds {
   return first;
 }
 
-/** Whether the operation constrains the order. Failed operations, weak reads and reads without a response do not. */
+/**
+ * Whether the operation constrains the order. Failed operations, weak reads and reads without a
+ * response do not.
+ */
 function saysSomething(operation: Operation): boolean {
   if (!["ok", "happened", "fail", "info"].includes(operation.status))
     throw new HistoryError(`unknown status ${JSON.stringify(operation.status)}`);
   if (operation.status === "fail" || isWeak(operation)) return false;
-  const commands = commandsOf(operation).flatMap((each) => (each.kind === "txn" ? each.commands : [each]));
+  const commands = commandsOf(operation).flatMap((each) =>
+    each.kind === "txn" ? each.commands : [each],
+  );
   return operation.status === "ok" || commands.some(({ kind }) => kind !== "get");
 }
 
@@ -96,7 +128,9 @@ function subjectOf({ keys, operations }: Component, { base, options }: History):
 
 function initialCell(key: string, { initial = {} }: CheckOptions): Cell {
   const given = Object.hasOwn(initial, key) ? (initial[key] ?? null) : null;
-  return given === null || typeof given === "string" ? { value: given, version: given === null ? 0 : 1 } : given;
+  return given === null || typeof given === "string"
+    ? { value: given, version: given === null ? 0 : 1 }
+    : given;
 }
 
 function checkWeakReads(operations: readonly Placed[], history: History): Violation | null {
@@ -122,7 +156,12 @@ function checkWeakReads(operations: readonly Placed[], history: History): Violat
 
 function whyImpossible(operation: Operation, { sightings, options }: History): string | null {
   for (const { key, value } of seenIn(operation)) {
-    const why = sightings.whyImpossible(key, value, initialCell(key, options).value, operation.endNs);
+    const why = sightings.whyImpossible(
+      key,
+      value,
+      initialCell(key, options).value,
+      operation.endNs,
+    );
     if (why !== null) return why;
   }
   return null;
@@ -141,15 +180,23 @@ function describe({ keys }: Component, subject: Subject, at: Op, history: Histor
       core.map(rowOf),
       around.map((op) => ({ ...rowOf(op), fromNs: null, toNs: null })),
     ),
-    operations: [...around, ...core].sort((a, b) => a.position - b.position).map(({ source }) => source),
+    operations: [...around, ...core]
+      .sort((a, b) => a.position - b.position)
+      .map(({ source }) => source),
   };
 }
 
 function rowOf({ source, call, ret }: Op): Row {
-  return { operation: source, fromNs: Number.isFinite(call) ? call : null, toNs: Number.isFinite(ret) ? ret : null };
+  return {
+    operation: source,
+    fromNs: Number.isFinite(call) ? call : null,
+    toNs: Number.isFinite(ret) ? ret : null,
+  };
 }
 
 function nameKeys(keys: readonly string[]): string {
   const shown = keys.slice(0, 5).map((key) => JSON.stringify(key));
-  return keys.length > shown.length ? `${shown.join(", ")} and ${keys.length - shown.length} more keys` : shown.join(", ");
+  return keys.length > shown.length
+    ? `${shown.join(", ")} and ${keys.length - shown.length} more keys`
+    : shown.join(", ");
 }

@@ -1,4 +1,7 @@
-/** Compiles the operations of one component (keys connected by transactions) into the form that the search uses. */
+/**
+ * Compiles the operations of one component (keys connected by transactions) into the form that the
+ * search uses.
+ */
 import {
   type Command,
   commandsOf,
@@ -12,14 +15,28 @@ import {
   type Value,
 } from "./history.ts";
 
-/** Either the values or the version that a condition names. With `isMet` false, any other value meets it. */
-export type Condition = { readonly values: ReadonlySet<Value>; readonly isMet: boolean } | { readonly version: number };
+/**
+ * Either the values or the version that a condition names. With `isMet` false, any other value
+ * meets it.
+ */
+export type Condition =
+  { readonly values: ReadonlySet<Value>; readonly isMet: boolean } | { readonly version: number };
 /** Keys are indices into the component's. */
 export type Simple =
   | { readonly kind: "get"; readonly key: number }
   | { readonly kind: "write"; readonly key: number; readonly value: Value }
-  | { readonly kind: "checkAndSet"; readonly key: number; readonly expect: Condition; readonly newValue: Value }
-  | { readonly kind: "add"; readonly key: number; readonly delta: bigint; readonly within: readonly [min: bigint, max: bigint] | null };
+  | {
+      readonly kind: "checkAndSet";
+      readonly key: number;
+      readonly expect: Condition;
+      readonly newValue: Value;
+    }
+  | {
+      readonly kind: "add";
+      readonly key: number;
+      readonly delta: bigint;
+      readonly within: readonly [min: bigint, max: bigint] | null;
+    };
 export type Txn = {
   readonly kind: "txn";
   readonly checks: readonly { readonly key: number; readonly expect: Condition }[];
@@ -37,7 +54,10 @@ export type Op = {
   readonly keys: readonly number[];
   /** It may happen at any time after its call, or never. */
   readonly optional: boolean;
-  /** It may even happen any number of times. Used only while shrinking a violation, where the search stays small. */
+  /**
+   * It may even happen any number of times. Used only while shrinking a violation, where the search
+   * stays small.
+   */
   readonly repeatable: boolean;
   /** The operation changed nothing, according to its commands or its response. */
   readonly readOnly: boolean;
@@ -56,11 +76,20 @@ export function nanosecondsSince(base: Nanoseconds, at: Nanoseconds): number {
   throw new HistoryError("a history has bigint times or number times, not both");
 }
 
-export function compile(source: Operation, position: number, base: Nanoseconds, keyIndex: (key: string) => number): Op {
+export function compile(
+  source: Operation,
+  position: number,
+  base: Nanoseconds,
+  keyIndex: (key: string) => number,
+): Op {
   const optional = source.status === "info";
   const commands = commandsOf(source);
-  const results = source.status === "ok" ? resultsOf(source, position, commands) : commands.map(() => null);
-  const parts = commands.map((command, i) => ({ command: compileCommand(command, keyIndex), result: results[i] ?? null }));
+  const results =
+    source.status === "ok" ? resultsOf(source, position, commands) : commands.map(() => null);
+  const parts = commands.map((command, i) => ({
+    command: compileCommand(command, keyIndex),
+    result: results[i] ?? null,
+  }));
   const call = nanosecondsSince(base, source.startNs);
   const ret = optional ? Infinity : endOf(source, position, base);
   if (ret < call) throw new HistoryError(`operation ${position} ends before it begins`);
@@ -80,53 +109,84 @@ export function compile(source: Operation, position: number, base: Nanoseconds, 
 
 /** The same operation as if it had got no response. */
 export function withUnknownOutcome(op: Op): Op {
-  return { ...op, parts: op.parts.map(({ command }) => ({ command, result: null })), optional: true, ret: Infinity };
+  return {
+    ...op,
+    parts: op.parts.map(({ command }) => ({ command, result: null })),
+    optional: true,
+    ret: Infinity,
+  };
 }
 
 /**
- * Over-approximates an operation: it may happen at any time, unconditionally, and repeatedly if `repeatable`. Each part becomes a separate
- * operation, because one part may have failed while the others took effect.
+ * Over-approximates an operation: it may happen at any time, unconditionally, and repeatedly if
+ * `repeatable`. Each part becomes a separate operation, because one part may have failed while the
+ * others took effect.
  */
 export function weaken(op: Op, repeatable: boolean): Op[] {
   const parts = op.parts.map(({ command }) => {
     if (command.kind !== "txn") return { command: unconditional(command), result: null };
-    return { command: { ...command, checks: [], commands: command.commands.map(unconditional) }, result: null };
+    return {
+      command: { ...command, checks: [], commands: command.commands.map(unconditional) },
+      result: null,
+    };
   });
-  return parts.map((part) => ({ ...op, parts: [part], optional: true, repeatable, call: -Infinity, ret: Infinity }));
+  return parts.map((part) => ({
+    ...op,
+    parts: [part],
+    optional: true,
+    repeatable,
+    call: -Infinity,
+    ret: Infinity,
+  }));
 }
 
 function unconditional(command: Simple): Simple {
   if (command.kind === "add") return { ...command, within: null };
-  return command.kind === "checkAndSet" ? { kind: "write", key: command.key, value: command.newValue } : command;
+  return command.kind === "checkAndSet"
+    ? { kind: "write", key: command.key, value: command.newValue }
+    : command;
 }
 
 function endOf({ endNs }: Operation, position: number, base: Nanoseconds): number {
-  if (endNs === undefined || endNs === null) throw new HistoryError(`operation ${position} is ok and needs endNs`);
+  if (endNs === undefined || endNs === null)
+    throw new HistoryError(`operation ${position} is ok and needs endNs`);
   return nanosecondsSince(base, endNs);
 }
 
-function resultsOf({ op, result }: Operation, position: number, commands: readonly Command[]): readonly (Result | null)[] {
+function resultsOf(
+  { op, result }: Operation,
+  position: number,
+  commands: readonly Command[],
+): readonly (Result | null)[] {
   const results = op === "proposal" ? result?.results : [result ?? {}];
-  if (results?.length !== commands.length) throw new HistoryError(`operation ${position} (${op}) needs a result for each command`);
+  if (results?.length !== commands.length)
+    throw new HistoryError(`operation ${position} (${op}) needs a result for each command`);
   for (const [i, command] of commands.entries()) checkResult(command, results[i] ?? {}, position);
   return results;
 }
 
 function checkResult(command: Command, result: Result, position: number): void {
-  const needs = (what: string) => new HistoryError(`operation ${position} (${command.kind}) is ok and needs result.${what}`);
+  const needs = (what: string) =>
+    new HistoryError(`operation ${position} (${command.kind}) is ok and needs result.${what}`);
   if (command.kind === "get" && result.value === undefined) throw needs("value");
-  const conditional = command.kind === "checkAndSet" || command.kind === "add" || command.kind === "txn";
+  const conditional =
+    command.kind === "checkAndSet" || command.kind === "add" || command.kind === "txn";
   if (conditional && result.ok === undefined) throw needs("ok");
   if (command.kind !== "txn" || result.ok !== true || result.results === undefined) return;
-  if (result.results.length !== command.commands.length) throw needs("results, one for each command");
-  for (const [i, inner] of command.commands.entries()) checkResult(inner, result.results[i] ?? {}, position);
+  if (result.results.length !== command.commands.length)
+    throw needs("results, one for each command");
+  for (const [i, inner] of command.commands.entries())
+    checkResult(inner, result.results[i] ?? {}, position);
 }
 
 function compileCommand(command: Command, keyIndex: (key: string) => number): Simple | Txn {
   if (command.kind !== "txn") return compileSimple(command, keyIndex);
   return {
     kind: "txn",
-    checks: (command.checks ?? []).map((check) => ({ key: keyIndex(check.key), expect: conditionOf(check) })),
+    checks: (command.checks ?? []).map((check) => ({
+      key: keyIndex(check.key),
+      expect: conditionOf(check),
+    })),
     commands: command.commands.map((inner) => compileSimple(inner, keyIndex)),
   };
 }
@@ -144,10 +204,17 @@ function compileSimple(command: SimpleCommand, keyIndex: (key: string) => number
       return { kind: "checkAndSet", key, expect: conditionOf(command), newValue: command.newValue };
     case "add": {
       const { delta, within } = command;
-      return { kind: "add", key, delta: deltaOf(delta), within: within === undefined ? null : [deltaOf(within[0]), deltaOf(within[1])] };
+      return {
+        kind: "add",
+        key,
+        delta: deltaOf(delta),
+        within: within === undefined ? null : [deltaOf(within[0]), deltaOf(within[1])],
+      };
     }
     default:
-      throw new HistoryError(`unknown command ${JSON.stringify((command satisfies never as { kind: unknown }).kind)}`);
+      throw new HistoryError(
+        `unknown command ${JSON.stringify((command satisfies never as { kind: unknown }).kind)}`,
+      );
   }
 }
 
@@ -166,7 +233,9 @@ function deltaOf(delta: Delta): bigint {
 }
 
 function keysOf(command: Simple | Txn): number[] {
-  return command.kind === "txn" ? [...command.checks, ...command.commands].map(({ key }) => key) : [command.key];
+  return command.kind === "txn"
+    ? [...command.checks, ...command.commands].map(({ key }) => key)
+    : [command.key];
 }
 
 function isReadOnly({ command, result }: Part): boolean {

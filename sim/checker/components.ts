@@ -1,12 +1,20 @@
-/** Splits a history into independent groups of keys. Linearizability is local: the history is linearizable if every group is. */
+/**
+ * Splits a history into independent groups of keys. Linearizability is local: the history is
+ * linearizable if every group is.
+ */
 import { commandsOf, type Operation } from "./history.ts";
 
 export type Placed = { readonly operation: Operation; readonly position: number };
-export type Component = { readonly keys: readonly string[]; readonly operations: readonly Placed[] };
+export type Component = {
+  readonly keys: readonly string[];
+  readonly operations: readonly Placed[];
+};
 
 export function keysOf(operation: Operation): string[] {
   const keys = commandsOf(operation).flatMap((command) =>
-    command.kind === "txn" ? [...(command.checks ?? []), ...command.commands].map(({ key }) => key) : [command.key],
+    command.kind === "txn"
+      ? [...(command.checks ?? []), ...command.commands].map(({ key }) => key)
+      : [command.key],
   );
   return [...new Set(keys)];
 }
@@ -16,7 +24,12 @@ export function splitIntoComponents(operations: readonly Placed[]): Component[] 
   const parents = new Map<string, string>();
   const rootOf = (key: string): string => {
     let root = key;
-    for (let parent = parents.get(root); parent !== undefined && parent !== root; parent = parents.get(root)) root = parent;
+    for (
+      let parent = parents.get(root);
+      parent !== undefined && parent !== root;
+      parent = parents.get(root)
+    )
+      root = parent;
     parents.set(key, root);
     return root;
   };

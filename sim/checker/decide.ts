@@ -1,4 +1,7 @@
-/** Decides one component: reduces it, searches for a linearization, and shrinks the counterexample if there is none. */
+/**
+ * Decides one component: reduces it, searches for a linearization, and shrinks the counterexample
+ * if there is none.
+ */
 import { type Op, weaken, withUnknownOutcome } from "./compile.ts";
 import { Budget, type Outcome, type Problem } from "./engine.ts";
 import { checkJustInTime } from "./jit.ts";
@@ -22,20 +25,28 @@ export function decide(subject: Subject, budget: Budget): Outcome {
 }
 
 /**
- * Finds a minimal set of operations that contradict each other: no linearization exists even if all other operations are unconditional and
- * may happen at any time, any number of times. `around` has one example of each kind of other operation that is relevant to this core.
+ * Finds a minimal set of operations that contradict each other: no linearization exists even if all
+ * other operations are unconditional and may happen at any time, any number of times. `around` has
+ * one example of each kind of other operation that is relevant to this core.
  */
-export function shrink(subject: Subject, at: Op): { readonly core: readonly Op[]; readonly around: readonly Op[] } {
+export function shrink(
+  subject: Subject,
+  at: Op,
+): { readonly core: readonly Op[]; readonly around: readonly Op[] } {
   const known = truncate(subject.ops, at.ret);
   const deadlineMs = performance.now() + shrinkMs;
   // If each repetition produced a new state, the search would not terminate.
   const versioned = isVersioned(subject);
   const repeatable = (op: Op) =>
     !versioned &&
-    !op.parts.some(({ command }) => (command.kind === "txn" ? command.commands : [command]).some(({ kind }) => kind === "add"));
+    !op.parts.some(({ command }) =>
+      (command.kind === "txn" ? command.commands : [command]).some(({ kind }) => kind === "add"),
+    );
   const problemAround = (core: readonly Op[]) => {
     const kept = new Set(core);
-    const ops = known.flatMap((op) => (kept.has(op) ? [op] : op.readOnly ? [] : weaken(op, repeatable(op))));
+    const ops = known.flatMap((op) =>
+      kept.has(op) ? [op] : op.readOnly ? [] : weaken(op, repeatable(op)),
+    );
     return problemOf(subject, ops);
   };
   const contradicts = (core: readonly Op[]) => {
@@ -45,7 +56,9 @@ export function shrink(subject: Subject, at: Op): { readonly core: readonly Op[]
     return checkJustInTime(problemAround(core), budget).kind === "violation";
   };
   const lastKnown = ({ ret, call }: Op) => (Number.isFinite(ret) ? ret : call);
-  const latestFirst = [...known].sort((a, b) => Number(b === at) - Number(a === at) || lastKnown(b) - lastKnown(a));
+  const latestFirst = [...known].sort(
+    (a, b) => Number(b === at) - Number(a === at) || lastKnown(b) - lastKnown(a),
+  );
   let enough = 8;
   while (enough < latestFirst.length && !contradicts(latestFirst.slice(0, enough))) enough *= 2;
   const core = smallest(latestFirst.slice(0, enough), contradicts);
@@ -55,7 +68,10 @@ export function shrink(subject: Subject, at: Op): { readonly core: readonly Op[]
       .ops.filter(({ position }) => !inCore.has(position))
       .map((op) => [effectOf(op), op]),
   );
-  return { core, around: [...new Map([...kinds.values()].map((op) => [op.position, op])).values()] };
+  return {
+    core,
+    around: [...new Map([...kinds.values()].map((op) => [op.position, op])).values()],
+  };
 }
 
 function problemOf(subject: Subject, ops: readonly Op[]): Problem {
@@ -73,11 +89,16 @@ function namesVersion({ parts }: Op): boolean {
   return parts.some(({ command }) => {
     if (command.kind === "checkAndSet") return "version" in command.expect;
     if (command.kind !== "txn") return false;
-    return [...command.checks, ...command.commands].some((each) => "expect" in each && "version" in each.expect);
+    return [...command.checks, ...command.commands].some(
+      (each) => "expect" in each && "version" in each.expect,
+    );
   });
 }
 
-/** The history as of time `at`: later calls are dropped, and operations still in flight get an unknown outcome. */
+/**
+ * The history as of time `at`: later calls are dropped, and operations still in flight get an
+ * unknown outcome.
+ */
 function truncate(ops: readonly Op[], at: number): Op[] {
   return ops.flatMap((op) => {
     if (op.call > at) return [];
@@ -86,7 +107,10 @@ function truncate(ops: readonly Op[], at: number): Op[] {
   });
 }
 
-/** QuickXplain (Junker, 2004): a minimal subset of `whole` for which `holds` is still true. Earlier elements are preferred. */
+/**
+ * QuickXplain (Junker, 2004): a minimal subset of `whole` for which `holds` is still true. Earlier
+ * elements are preferred.
+ */
 function smallest<T>(whole: readonly T[], holds: (part: readonly T[]) => boolean): T[] {
   const explain = (background: readonly T[], grown: boolean, candidates: readonly T[]): T[] => {
     if (grown && holds(background)) return [];

@@ -3,7 +3,10 @@ import type { Op } from "./compile.ts";
 import type { Space } from "./space.ts";
 
 export type Problem = {
-  /** Completed operations and open ones (outcome unknown). Operations known to have failed are excluded. */
+  /**
+   * Completed operations and open ones (outcome unknown). Operations known to have failed are
+   * excluded.
+   */
   readonly ops: readonly Op[];
   readonly space: Space;
   /** State before the first operation. */
@@ -23,7 +26,10 @@ export class Budget {
   private spent = 0;
   private lateReason: string | null = null;
 
-  constructor({ timeoutMs, configurationsMax }: { readonly timeoutMs: number; readonly configurationsMax: number }) {
+  constructor({
+    timeoutMs,
+    configurationsMax,
+  }: { readonly timeoutMs: number; readonly configurationsMax: number }) {
     this.deadlineMs = performance.now() + timeoutMs;
     this.configurationsMax = configurationsMax;
   }
@@ -31,8 +37,10 @@ export class Budget {
   /** Called for each configuration visited. @returns false when the search has to stop */
   spend(): boolean {
     this.spent += 1;
-    if (this.spent > this.configurationsMax) this.lateReason ??= `gave up after ${this.configurationsMax} configurations`;
-    else if (this.spent % 512 === 0 && performance.now() > this.deadlineMs) this.lateReason ??= "gave up after the time allowed";
+    if (this.spent > this.configurationsMax)
+      this.lateReason ??= `gave up after ${this.configurationsMax} configurations`;
+    else if (this.spent % 512 === 0 && performance.now() > this.deadlineMs)
+      this.lateReason ??= "gave up after the time allowed";
     return this.lateReason === null;
   }
 

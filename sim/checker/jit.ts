@@ -1,15 +1,18 @@
 /**
- * Just-in-time linearization (Lowe, "Testing for linearizability", 2017), depth first. The search walks the history's events, and
- * linearizes an operation only when it returns. At each return:
+ * Just-in-time linearization (Lowe, "Testing for linearizability", 2017), depth first. The search
+ * walks the history's events, and linearizes an operation only when it returns. At each return:
  *
- * - A read-only operation that matches the state is linearized at once, which never rules out a solution.
- * - Only operations connected to the returning one through a shared, modified key may have to precede it (two adds
- *   of one key commute, so they are not connected). All others can wait for their own return.
- * - Open operations (outcome unknown) are tried last, and equal ones form one class. A configuration that has used
- *   fewer of them subsumes one that has used more, so the latter is pruned.
+ * - A read-only operation that matches the state is linearized at once, which never rules out a
+ *   solution.
+ * - Only operations connected to the returning one through a shared, modified key may have to
+ *   precede it (two adds of one key commute, so they are not connected). All others can wait for
+ *   their own return.
+ * - Open operations (outcome unknown) are tried last, and equal ones form one class. A
+ *   configuration that has used fewer of them subsumes one that has used more, so the latter is
+ *   pruned.
  *
- * Every configuration is visited once. If the search fails, the furthest return that it reached is the first response that no order
- * explains.
+ * Every configuration is visited once. If the search fails, the furthest return that it reached is
+ * the first response that no order explains.
  */
 import type { Op } from "./compile.ts";
 import type { Budget, Outcome, Problem } from "./engine.ts";
@@ -23,7 +26,10 @@ type Configuration = {
   readonly state: number;
   /** How many of each class of open operations have happened. */
   readonly used: readonly number[];
-  /** What to try next: the returning operation itself, then pending operations before it, and finally open ones. */
+  /**
+   * What to try next: the returning operation itself, then pending operations before it, and
+   * finally open ones.
+   */
   readonly stage: "enter" | "pending" | "open";
 };
 type Places = Map<number | string, (readonly number[])[]>;
@@ -38,7 +44,10 @@ class Search {
   private readonly space: Space;
   private readonly budget: Budget;
   private readonly stack: Configuration[] = [];
-  /** Memoization: for each event and state, the counts of open operations with which it was already searched. */
+  /**
+   * Memoization: for each event and state, the counts of open operations with which it was already
+   * searched.
+   */
   private readonly seen: (Places | undefined)[] = [];
   private furthest = 0;
 
@@ -50,7 +59,13 @@ class Search {
 
   run(start: number): Outcome {
     const { classes } = this.timeline;
-    this.stack.push({ event: 0, done: 0n, state: start, used: classes.map(() => 0), stage: "enter" });
+    this.stack.push({
+      event: 0,
+      done: 0n,
+      state: start,
+      used: classes.map(() => 0),
+      stage: "enter",
+    });
     for (let next = this.stack.pop(); next !== undefined; next = this.stack.pop()) {
       if (!this.budget.spend()) return { kind: "unknown", reason: this.budget.reason };
       if (next.stage === "pending") this.pushPending(next);
@@ -74,7 +89,9 @@ class Search {
     return false;
   }
 
-  /** Pushes the operation that most likely precedes the returning one, so that it is tried first. */
+  /**
+   * Pushes the operation that most likely precedes the returning one, so that it is tried first.
+   */
   private pushLikely(here: Configuration, { source, readOnly }: Op): void {
     let first: Pending | null = null;
     // A read-only operation would be linearized already unless another operation has to precede it.
@@ -90,14 +107,18 @@ class Search {
     if (state !== IMPOSSIBLE) this.stack.push({ ...here, done: here.done | first.bit, state });
   }
 
-  /** Linearizes matching read-only operations, and skips the returns of linearized ones. Returns null past the last return. */
+  /**
+   * Linearizes matching read-only operations, and skips the returns of linearized ones. Returns
+   * null past the last return.
+   */
   private settle({ event: from, done: before, state, used }: Configuration): Configuration | null {
     const { returns } = this.timeline;
     let done = before;
     for (let event = from; event < returns.length; event++) {
       const { bit, pending } = this.returnAt(event);
       for (const { bit: free, op } of pending) {
-        if (op.readOnly && (done & free) === 0n && this.space.step(op, state) !== IMPOSSIBLE) done |= free;
+        if (op.readOnly && (done & free) === 0n && this.space.step(op, state) !== IMPOSSIBLE)
+          done |= free;
       }
       if ((done & bit) === 0n) return { event, done, state, used, stage: "enter" };
       done ^= bit;
@@ -109,13 +130,19 @@ class Search {
     const places: Places = this.seen[event] ?? new Map();
     this.seen[event] = places;
     // One exact number where it fits into 53 bits, since that is the faster key.
-    const place = done < 2n ** 32n && state < 2 ** 21 ? state * 2 ** 32 + Number(done) : `${state},${done.toString(36)}`;
+    const place =
+      done < 2n ** 32n && state < 2 ** 21
+        ? state * 2 ** 32 + Number(done)
+        : `${state},${done.toString(36)}`;
     const before = places.get(place);
     if (before === undefined) {
       places.set(place, [used]);
       return false;
     }
-    if (before.some((less) => less === used || less.every((count, i) => count <= (used[i] as number)))) return true;
+    if (
+      before.some((less) => less === used || less.every((count, i) => count <= (used[i] as number)))
+    )
+      return true;
     before.push(used);
     return false;
   }
@@ -141,7 +168,11 @@ class Search {
       const state = this.space.step(op, before);
       // An open operation that changes nothing may as well never have happened.
       if (state !== before && state !== IMPOSSIBLE) {
-        places.push({ done, state, used: callsBefore === Infinity ? used : used.with(index, count + 1) });
+        places.push({
+          done,
+          state,
+          used: callsBefore === Infinity ? used : used.with(index, count + 1),
+        });
       }
     }
     this.pushAll(event, places);
@@ -152,7 +183,8 @@ class Search {
     const { op } = this.returnAt(event);
     const fits = places.map(({ state }) => this.space.step(op, state) !== IMPOSSIBLE);
     for (const wanted of [false, true]) {
-      for (const [i, place] of places.entries()) if (fits[i] === wanted) this.stack.push({ ...place, event, stage: "enter" });
+      for (const [i, place] of places.entries())
+        if (fits[i] === wanted) this.stack.push({ ...place, event, stage: "enter" });
     }
   }
 

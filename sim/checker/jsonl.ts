@@ -1,6 +1,7 @@
 /**
- * Histories as text, one JSON object a line: client, op, key, args, result, status, start_ns, end_ns. Args and results are
- * those of the public API. Times are written as strings, since nanoseconds do not fit a JSON number.
+ * Histories as text, one JSON object a line: client, op, key, args, result, status, start_ns,
+ * end_ns. Args and results are those of the public API. Times are written as strings, since
+ * nanoseconds do not fit a JSON number.
  */
 import { HistoryError, type Operation, type Result, type Value } from "./history.ts";
 
@@ -13,7 +14,17 @@ const names: Readonly<Record<string, Operation["op"]>> = {
   get_weak: "getLocal",
   get_optimistic: "getOptimistic",
 };
-const own: readonly Operation["op"][] = ["get", "getLocal", "getOptimistic", "set", "delete", "checkAndSet", "add", "txn", "proposal"];
+const own: readonly Operation["op"][] = [
+  "get",
+  "getLocal",
+  "getOptimistic",
+  "set",
+  "delete",
+  "checkAndSet",
+  "add",
+  "txn",
+  "proposal",
+];
 /** Marks a JSON value that is no string, so that the number 1 and the text "1" are two values. */
 const NO_TEXT = "\0json:";
 
@@ -49,7 +60,9 @@ function readOperation(line: Line): Operation {
     client: line["client"] as string | number,
     op,
     ...(many ? {} : { key: line["key"] }),
-    args: many ? readDeep((line["args"] ?? {}) as Line) : readArgs(op, named, (line["args"] ?? {}) as Line),
+    args: many
+      ? readDeep((line["args"] ?? {}) as Line)
+      : readArgs(op, named, (line["args"] ?? {}) as Line),
     result: readResult(op, line["result"]),
     status,
     startNs,
@@ -58,13 +71,18 @@ function readOperation(line: Line): Operation {
 }
 
 function readArgs(op: Operation["op"], named: string, args: Line): object {
-  const written = () => readValue(args["value"] ?? args["newValue"] ?? args["new_value"] ?? args["new"]);
+  const written = () =>
+    readValue(args["value"] ?? args["newValue"] ?? args["new_value"] ?? args["new"]);
   if (op === "set") return { value: written() };
   if (op === "add") return { delta: args["delta"] };
   if (op !== "checkAndSet") return {};
   const version = args["expectVersion"] ?? args["expect_version"];
   if (version !== undefined) return { expectVersion: version, newValue: written() };
-  if (named === "cas") return { expectOneOf: [readValue(args["expect"] ?? args["expected"] ?? args["old"])], newValue: written() };
+  if (named === "cas")
+    return {
+      expectOneOf: [readValue(args["expect"] ?? args["expected"] ?? args["old"])],
+      newValue: written(),
+    };
   const values = args["expectOneOf"] ?? args["expect_one_of"] ?? args["expect"];
   if (!Array.isArray(values)) throw new Error(`${named} needs args.expect_one_of, a list`);
   return { expectOneOf: values.map(readValue), newValue: written() };
@@ -75,10 +93,19 @@ function readResult(op: Operation["op"], result: unknown): Result | null {
   if (result === undefined || (result === null && !op.startsWith("get"))) return null;
   if (typeof result === "boolean" && !op.startsWith("get")) return { ok: result };
   if (typeof result !== "object" || result === null) return { value: readValue(result) };
-  const { applied, success, swapped, current_value: currentValue, prev, deleted, ...rest } = result as Line;
+  const {
+    applied,
+    success,
+    swapped,
+    current_value: currentValue,
+    prev,
+    deleted,
+    ...rest
+  } = result as Line;
   const ok = rest["ok"] ?? applied ?? success ?? swapped;
   const failed = op === "checkAndSet" && ok === false;
-  const current = "current" in rest ? rest["current"] : (currentValue ?? (failed ? rest["value"] : undefined));
+  const current =
+    "current" in rest ? rest["current"] : (currentValue ?? (failed ? rest["value"] : undefined));
   const previous = "previous" in rest ? rest["previous"] : prev;
   const existed = rest["existed"] ?? deleted;
   return readDeep({
@@ -95,8 +122,12 @@ const valueFields = new Set(["value", "newValue", "current", "previous", "expect
 /** Converts the values at any depth of an API object. */
 function readDeep(shape: Line): object {
   const fields = Object.entries(shape).map(([field, content]) => {
-    if (valueFields.has(field)) return [field, Array.isArray(content) ? content.map(readValue) : readValue(content)];
-    return [field, Array.isArray(content) ? content.map((each) => readDeep(each as Line)) : content];
+    if (valueFields.has(field))
+      return [field, Array.isArray(content) ? content.map(readValue) : readValue(content)];
+    return [
+      field,
+      Array.isArray(content) ? content.map((each) => readDeep(each as Line)) : content,
+    ];
   });
   return Object.fromEntries(fields) as object;
 }
@@ -108,7 +139,8 @@ function readValue(value: unknown): Value {
 
 function readTime(time: unknown): bigint | null {
   if (time === undefined || time === null || time === "") return null;
-  if (typeof time === "string" || typeof time === "number" || typeof time === "bigint") return BigInt(time);
+  if (typeof time === "string" || typeof time === "number" || typeof time === "bigint")
+    return BigInt(time);
   throw new Error(`${JSON.stringify(time)} is no time in nanoseconds`);
 }
 
@@ -124,7 +156,9 @@ function writeOperation(operation: Operation): object {
     op: snakeCaseNames[op] ?? op,
     ...("key" in operation ? { key: operation.key } : {}),
     args: writeDeep(op === "checkAndSet" ? snakeCaseArgs(operation.args) : (operation.args ?? {})),
-    ...(result === undefined || result === null || status !== "ok" ? {} : { result: writeDeep(result) }),
+    ...(result === undefined || result === null || status !== "ok"
+      ? {}
+      : { result: writeDeep(result) }),
     status,
     start_ns: `${startNs}`,
     ...(endNs === undefined || endNs === null || status === "info" ? {} : { end_ns: `${endNs}` }),
@@ -137,13 +171,18 @@ function snakeCaseArgs(args: object): object {
     newValue: "new_value",
     expectVersion: "expect_version",
   };
-  return Object.fromEntries(Object.entries(args).map(([field, content]) => [renamed[field] ?? field, content]));
+  return Object.fromEntries(
+    Object.entries(args).map(([field, content]) => [renamed[field] ?? field, content]),
+  );
 }
 
 function writeDeep(content: unknown): unknown {
   if (typeof content === "bigint") return `${content}`;
-  if (typeof content === "string" && content.startsWith(NO_TEXT)) return JSON.parse(content.slice(NO_TEXT.length));
+  if (typeof content === "string" && content.startsWith(NO_TEXT))
+    return JSON.parse(content.slice(NO_TEXT.length));
   if (Array.isArray(content)) return content.map(writeDeep);
   if (typeof content !== "object" || content === null) return content;
-  return Object.fromEntries(Object.entries(content).map(([field, each]) => [field, writeDeep(each)]));
+  return Object.fromEntries(
+    Object.entries(content).map(([field, each]) => [field, writeDeep(each)]),
+  );
 }

@@ -1,6 +1,6 @@
 /**
- * Checks recorded histories: `node --import tsx sim/checker/main.ts [options] FILE...` (a file of `-` is stdin).
- * Exit code 0 ok, 1 violation, 2 not decided (never a pass), 3 bad input.
+ * Checks recorded histories: `node --import tsx sim/checker/main.ts [options] FILE...` (a file of
+ * `-` is stdin). Exit code 0 ok, 1 violation, 2 not decided (never a pass), 3 bad input.
  */
 import { readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
@@ -29,7 +29,9 @@ function main(): number {
   const options: CheckOptions = {
     timeoutMs: Number(values["timeout-ms"] ?? 60_000),
     versions: values.versions,
-    ...(values.initial === undefined ? {} : { initial: JSON.parse(values.initial) as NonNullable<CheckOptions["initial"]> }),
+    ...(values.initial === undefined
+      ? {}
+      : { initial: JSON.parse(values.initial) as NonNullable<CheckOptions["initial"]> }),
   };
   const codes = positionals.map((file) => checkFile(file, options, values.json));
   return codes.includes(1) ? 1 : Math.max(...codes);
@@ -48,7 +50,9 @@ function checkFile(file: string, options: CheckOptions, asJson: boolean): number
   }
   const { ok, fail, info } = counts;
   const shown = { ok: "OK", violation: "VIOLATION", unknown: "UNKNOWN" }[verdict.verdict];
-  console.log(`${shown}  ${file}: ${operations.length} operations (ok ${ok}, fail ${fail}, info ${info}) in ${seconds.toFixed(2)} s`);
+  console.log(
+    `${shown}  ${file}: ${operations.length} operations (ok ${ok}, fail ${fail}, info ${info}) in ${seconds.toFixed(2)} s`,
+  );
   if (verdict.verdict !== "ok") console.log(`  ${verdict.reason}`);
   if (verdict.verdict === "violation") console.log(verdict.window);
   return exitCodes[verdict.verdict];

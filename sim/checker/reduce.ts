@@ -1,20 +1,30 @@
 /**
- * Reduces the operations whose outcome is unknown. Each rule preserves the verdict and only makes the search smaller.
+ * Reduces the operations whose outcome is unknown. Each rule preserves the verdict and only makes
+ * the search smaller.
  *
- * - Proved: a response has a value that only this operation can have written, so it took effect before that response.
- * - Unobservable: no response after its call, and no condition of another open operation, can depend on what it writes,
- *   so it is dropped.
+ * - Proved: a response has a value that only this operation can have written, so it took effect
+ *   before that response.
+ * - Unobservable: no response after its call, and no condition of another open operation, can
+ *   depend on what it writes, so it is dropped.
  * - Otherwise it stays open: it may take effect at any time after its call, or never.
  *
- * If versions are part of the state, every change is observable. Otherwise unobservable operations are then made equal, so that only their
- * number matters.
+ * If versions are part of the state, every change is observable. Otherwise unobservable operations
+ * are then made equal, so that only their number matters.
  */
 import type { Condition, Op, Part, Simple } from "./compile.ts";
 import type { Result, Value } from "./history.ts";
 import { type Cell, counterOf } from "./space.ts";
 
-/** An observation: what a response or a condition implies about a key's state just before the operation. */
-type Sight = { readonly key: number; readonly op: Op; readonly fits: (value: Value) => boolean; readonly exact?: Value };
+/**
+ * An observation: what a response or a condition implies about a key's state just before the
+ * operation.
+ */
+type Sight = {
+  readonly key: number;
+  readonly op: Op;
+  readonly fits: (value: Value) => boolean;
+  readonly exact?: Value;
+};
 type Writing = {
   readonly key: number;
   readonly op: Op;
@@ -39,7 +49,9 @@ export function reduceOpen(ops: readonly Op[], initial: readonly Cell[], version
     if (writingsOf(op).some(({ key, value }) => sights.matters(op, key, value))) return [op];
     if (!versioned) return [];
     // The placeholder must not explain a response that the real value does not explain.
-    return [writingsOf(op).some(({ key }) => sights.matters(op, key, UNSEEN)) ? op : eraseValue(op)];
+    return [
+      writingsOf(op).some(({ key }) => sights.matters(op, key, UNSEEN)) ? op : eraseValue(op),
+    ];
   });
 }
 
@@ -65,7 +77,10 @@ class Sights {
   private addExact({ key, op }: Sight, value: Value): void {
     const ofKey = this.exact.get(key) ?? new Map<Value, { first: number; last: number }>();
     const { first, last } = ofKey.get(value) ?? { first: Infinity, last: -Infinity };
-    this.exact.set(key, ofKey.set(value, { first: Math.min(first, op.ret), last: Math.max(last, op.ret) }));
+    this.exact.set(
+      key,
+      ofKey.set(value, { first: Math.min(first, op.ret), last: Math.max(last, op.ret) }),
+    );
     this.lastExact.set(key, Math.max(this.lastExact.get(key) ?? -Infinity, op.ret));
   }
 
@@ -76,9 +91,12 @@ class Sights {
   /** Whether anything that ended after `op` was called can depend on the key having this value. */
   matters(op: Op, key: number, value: Value | undefined): boolean {
     const late = (sight: Sight) => sight.op !== op && sight.op.ret >= op.call;
-    const last = value === undefined ? this.lastExact.get(key) : this.exact.get(key)?.get(value)?.last;
+    const last =
+      value === undefined ? this.lastExact.get(key) : this.exact.get(key)?.get(value)?.last;
     if (last !== undefined && last >= op.call) return true;
-    return (this.vague.get(key) ?? []).some((sight) => late(sight) && (value === undefined || sight.fits(value)));
+    return (this.vague.get(key) ?? []).some(
+      (sight) => late(sight) && (value === undefined || sight.fits(value)),
+    );
   }
 }
 
@@ -91,7 +109,9 @@ function prove(op: Op, sights: Sights, isUnique: (writing: Writing) => boolean):
     // Seen before it was called: impossible, and the search will say so.
     if (end === null || end < op.call) continue;
     const before: Op = proved ?? { ...op, optional: false };
-    const parts = before.parts.map((each, i) => (i === part ? { ...each, result: happened(each) } : each));
+    const parts = before.parts.map((each, i) =>
+      i === part ? { ...each, result: happened(each) } : each,
+    );
     proved = { ...before, parts, ret: Math.min(before.ret, end) };
   }
   return proved;
@@ -101,7 +121,10 @@ function happened({ command }: Part): Result | null {
   return command.kind === "checkAndSet" || command.kind === "txn" ? { ok: true } : null;
 }
 
-function uniqueness(writings: readonly Writing[], initial: readonly Cell[]): (writing: Writing) => boolean {
+function uniqueness(
+  writings: readonly Writing[],
+  initial: readonly Cell[],
+): (writing: Writing) => boolean {
   const writers = new Map<string, Set<Op | null>>();
   const withAdds = new Set<number>();
   const name = (key: number, value: Value) => `${key}${value === null ? "" : `=${value}`}`;
@@ -118,12 +141,17 @@ function uniqueness(writings: readonly Writing[], initial: readonly Cell[]): (wr
   return ({ key, value, op, part }) => {
     if (value === undefined || (withAdds.has(key) && counterOf(value) !== null)) return false;
     // Two parts of one operation that write the same: it is not known which of them was seen.
-    const twice = writingsOf(op).some((other) => other.part !== part && other.key === key && other.value === value);
+    const twice = writingsOf(op).some(
+      (other) => other.part !== part && other.key === key && other.value === value,
+    );
     return !twice && writers.get(name(key, value))?.size === 1;
   };
 }
 
-/** What the operation writes if it takes effect. Commands that the response reports as failed write nothing. */
+/**
+ * What the operation writes if it takes effect. Commands that the response reports as failed write
+ * nothing.
+ */
 function writingsOf(op: Op): Writing[] {
   return op.parts.flatMap(({ command, result }, part) => {
     if (result?.ok === false) return [];
@@ -154,12 +182,16 @@ function eraseValue(op: Op): Op {
   if (part === undefined || op.parts.length > 1) return op;
   const { command } = part;
   // Whether a null changes the version depends on the state, so it stays what it is.
-  if (command.kind === "write" && command.value !== null) return { ...op, parts: [{ ...part, command: { ...command, value: UNSEEN } }] };
+  if (command.kind === "write" && command.value !== null)
+    return { ...op, parts: [{ ...part, command: { ...command, value: UNSEEN } }] };
   if (command.kind !== "checkAndSet" || command.newValue === null) return op;
   return { ...op, parts: [{ ...part, command: { ...command, newValue: UNSEEN } }] };
 }
 
-/** The operation's observations of the state before it. Once it has changed a key, it no longer observes that key. */
+/**
+ * The operation's observations of the state before it. Once it has changed a key, it no longer
+ * observes that key.
+ */
 function sightsOf(op: Op): Sight[] {
   const own = new Set<number>();
   const sights: Sight[] = [];
@@ -192,7 +224,9 @@ function sightsOf(op: Op): Sight[] {
   return sights;
 }
 
-/** Whether later reads of the key in this operation reveal nothing more about the state before it. */
+/**
+ * Whether later reads of the key in this operation reveal nothing more about the state before it.
+ */
 function isOwnFromNowOn({ kind }: Simple, result: Result | null): boolean {
   return kind === "write" || (kind !== "get" && result?.ok === true);
 }
@@ -209,19 +243,27 @@ function seenBy(command: Simple, result: Result | null): Pick<Sight, "fits" | "e
       return result?.value === undefined ? null : exactly(result.value);
     case "write":
       if (result?.previous !== undefined) return exactly(result.previous);
-      return result?.existed === undefined ? null : { fits: (value) => (value !== null) === result.existed };
+      return result?.existed === undefined
+        ? null
+        : { fits: (value) => (value !== null) === result.existed };
     case "checkAndSet":
       return seenByCondition(command.expect, result);
     case "add": {
-      if (command.within === null) return { fits: (value) => (counterOf(value) !== null) === (result?.ok ?? true) };
+      if (command.within === null)
+        return { fits: (value) => (counterOf(value) !== null) === (result?.ok ?? true) };
       if (result?.current !== undefined) return exactly(result.current);
       const sum = counterOf(result?.value ?? "");
-      return sum === null ? anything : { fits: (value) => counterOf(value) === sum - command.delta };
+      return sum === null
+        ? anything
+        : { fits: (value) => counterOf(value) === sum - command.delta };
     }
   }
 }
 
-function seenByCondition(expect: Condition, result: Result | null): Pick<Sight, "fits" | "exact"> | null {
+function seenByCondition(
+  expect: Condition,
+  result: Result | null,
+): Pick<Sight, "fits" | "exact"> | null {
   if (result?.ok === false && result.current !== undefined) return exactly(result.current);
   // Then versions are part of the state, and no value matters to it.
   if ("version" in expect) return null;
@@ -229,5 +271,7 @@ function seenByCondition(expect: Condition, result: Result | null): Pick<Sight, 
   const meets = (value: Value): boolean => expect.values.has(value) === expect.isMet;
   if (result === null) return { fits: meets };
   if (result.ok === false) return { fits: (value) => !meets(value) };
-  return expect.isMet && expect.values.size === 1 && only !== undefined ? exactly(only) : { fits: meets };
+  return expect.isMet && expect.values.size === 1 && only !== undefined
+    ? exactly(only)
+    : { fits: meets };
 }

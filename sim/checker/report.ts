@@ -1,5 +1,12 @@
 /** Formats a violation. */
-import { type Command, commandsOf, type Expectation, type Operation, type Result, type Value } from "./history.ts";
+import {
+  type Command,
+  commandsOf,
+  type Expectation,
+  type Operation,
+  type Result,
+  type Value,
+} from "./history.ts";
 
 const valueCharsMax = 40;
 const linesMax = 60;
@@ -13,7 +20,10 @@ export type Row = {
   readonly toNs: number | null;
 };
 
-/** One operation per line, sorted by call time. Operations that may have happened at any time come first. */
+/**
+ * One operation per line, sorted by call time. Operations that may have happened at any time come
+ * first.
+ */
 export function windowText(core: readonly Row[], around: readonly Row[]): string {
   const byCall = [...core].sort((a, b) => (a.fromNs ?? 0) - (b.fromNs ?? 0));
   const originNs = byCall[0]?.fromNs ?? 0;
@@ -43,7 +53,10 @@ function line({ operation, fromNs, toNs }: Row, originNs: number): string {
 
 export function describeOperation(operation: Operation): string {
   const commands = commandsOf(operation).map(describeCommand).join("; ");
-  const name = operation.op === "getLocal" || operation.op === "getOptimistic" ? commands.replace(/^get/, operation.op) : commands;
+  const name =
+    operation.op === "getLocal" || operation.op === "getOptimistic"
+      ? commands.replace(/^get/, operation.op)
+      : commands;
   switch (operation.status) {
     case "info":
       return `${name} -> unknown`;
@@ -68,7 +81,9 @@ function describeCommand(command: Command): string {
     case "checkAndSet":
       return `checkAndSet ${command.key} ${condition(command)} => ${describeValue(command.newValue)}`;
     case "txn": {
-      const checks = (command.checks ?? []).map((check) => `${check.key} ${condition(check)}`).join(", ");
+      const checks = (command.checks ?? [])
+        .map((check) => `${check.key} ${condition(check)}`)
+        .join(", ");
       return `txn [${checks}] { ${command.commands.map(describeCommand).join("; ")} }`;
     }
   }
@@ -76,7 +91,8 @@ function describeCommand(command: Command): string {
 
 function condition(expect: Expectation): string {
   if ("expectVersion" in expect) return `at version ${expect.expectVersion}`;
-  const [word, values] = "expectOneOf" in expect ? ["in", expect.expectOneOf] : ["not in", expect.expectNoneOf];
+  const [word, values] =
+    "expectOneOf" in expect ? ["in", expect.expectOneOf] : ["not in", expect.expectNoneOf];
   return `${word} {${values.map(describeValue).join(", ")}}`;
 }
 
@@ -97,5 +113,7 @@ function describeResult(result: Result): string {
 function describeValue(value: Value): string {
   if (value === null) return "absent";
   const text = JSON.stringify(value);
-  return text.length <= valueCharsMax ? text : `${text.slice(0, valueCharsMax)}... (${value.length} characters)`;
+  return text.length <= valueCharsMax
+    ? text
+    : `${text.slice(0, valueCharsMax)}... (${value.length} characters)`;
 }

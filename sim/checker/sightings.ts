@@ -3,7 +3,11 @@ import type { Placed } from "./components.ts";
 import { commandsOf, type Operation, type Result, type Value } from "./history.ts";
 import { counterOf } from "./space.ts";
 
-type Writers = { readonly begun: Map<Value, Operation["startNs"]>; readonly failed: Set<Value>; adds: boolean };
+type Writers = {
+  readonly begun: Map<Value, Operation["startNs"]>;
+  readonly failed: Set<Value>;
+  adds: boolean;
+};
 
 export class Sightings {
   private readonly byKey = new Map<string, Writers>();
@@ -24,7 +28,8 @@ export class Sightings {
         const value = command.kind === "set" ? command.value : command.newValue;
         const begun = writers.begun.get(value);
         if (operation.status === "fail") writers.failed.add(value);
-        else if (begun === undefined || operation.startNs < begun) writers.begun.set(value, operation.startNs);
+        else if (begun === undefined || operation.startNs < begun)
+          writers.begun.set(value, operation.startNs);
       }
     }
   }
@@ -37,8 +42,16 @@ export class Sightings {
     return writers;
   }
 
-  /** Why a response at that time cannot have had this value, or null if some operation may have written it. */
-  whyImpossible(key: string, value: Value, initial: Value, endNs: Operation["endNs"]): string | null {
+  /**
+   * Why a response at that time cannot have had this value, or null if some operation may have
+   * written it.
+   */
+  whyImpossible(
+    key: string,
+    value: Value,
+    initial: Value,
+    endNs: Operation["endNs"],
+  ): string | null {
     if (value === null || value === initial) return null;
     const writers = this.writersOf(key);
     if (writers.adds && counterOf(value) !== null) return null;
@@ -48,14 +61,24 @@ export class Sightings {
         ? "its only write was reported as failed (aborted read)"
         : "no request ever wrote it (invented or torn)";
     }
-    return endNs !== undefined && endNs !== null && begun > endNs ? "it was seen before its write began" : null;
+    return endNs !== undefined && endNs !== null && begun > endNs
+      ? "it was seen before its write began"
+      : null;
   }
 }
 
 /** The existing values that the response revealed. */
-export function seenIn({ op, status, result, ...operation }: Operation): { readonly key: string; readonly value: Value }[] {
+export function seenIn({
+  op,
+  status,
+  result,
+  ...operation
+}: Operation): { readonly key: string; readonly value: Value }[] {
   if (status !== "ok" || !("key" in operation)) return [];
   const reported: Result = result ?? {};
-  const value = op === "get" || op === "getLocal" || op === "getOptimistic" ? reported.value : (reported.current ?? reported.previous);
+  const value =
+    op === "get" || op === "getLocal" || op === "getOptimistic"
+      ? reported.value
+      : (reported.current ?? reported.previous);
   return value === undefined ? [] : [{ key: operation.key, value }];
 }

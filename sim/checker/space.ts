@@ -1,4 +1,7 @@
-/** The sequential specification of the store: the states of one component, interned as integers, and their transitions. */
+/**
+ * The sequential specification of the store: the states of one component, interned as integers, and
+ * their transitions.
+ */
 import type { Condition, Op, Simple, Txn } from "./compile.ts";
 import type { Result, Value } from "./history.ts";
 
@@ -28,11 +31,20 @@ export class Space {
   private readonly states: (readonly Id[])[] = [];
   private readonly stateIds = new Map<string, Id>();
   private readonly width: number;
-  /** Whether versions are part of the state, because a condition names one or those in responses are compared. */
+  /**
+   * Whether versions are part of the state, because a condition names one or those in responses are
+   * compared.
+   */
   private readonly versioned: boolean;
   private readonly comparesVersions: boolean;
 
-  constructor(width: number, { versioned, comparesVersions }: { readonly versioned: boolean; readonly comparesVersions: boolean }) {
+  constructor(
+    width: number,
+    {
+      versioned,
+      comparesVersions,
+    }: { readonly versioned: boolean; readonly comparesVersions: boolean },
+  ) {
     this.width = width;
     this.versioned = versioned || comparesVersions;
     this.comparesVersions = comparesVersions;
@@ -56,7 +68,9 @@ export class Space {
     const cells = new Map<number, Id>();
     for (const { command, result } of op.parts) {
       const fits =
-        command.kind === "txn" ? this.runTxn(command, result, state, cells) : this.run(command, result, state, cells) !== "impossible";
+        command.kind === "txn"
+          ? this.runTxn(command, result, state, cells)
+          : this.run(command, result, state, cells) !== "impossible";
       if (!fits) return IMPOSSIBLE;
     }
     let next = state;
@@ -96,7 +110,9 @@ export class Space {
     return this.cells[id] as Cell;
   }
 
-  /** What the key holds afterwards; FAILED where the condition is not met or there is no counter. */
+  /**
+   * What the key holds afterwards; FAILED where the condition is not met or there is no counter.
+   */
   private change(command: Simple, before: Id): Id {
     switch (command.kind) {
       case "get":
@@ -117,7 +133,9 @@ export class Space {
     }
   }
 
-  /** Every write raises the version, even with the same value. Only deleting an absent key does not. */
+  /**
+   * Every write raises the version, even with the same value. Only deleting an absent key does not.
+   */
   private write(before: Id, value: Value): Id {
     const cell = this.cell(before);
     if (value === null && cell.value === null) return before;
@@ -126,13 +144,19 @@ export class Space {
 
   private meets(before: Id, expect: Condition): boolean {
     const { value, version } = this.cell(before);
-    return "version" in expect ? version === expect.version : expect.values.has(value) === expect.isMet;
+    return "version" in expect
+      ? version === expect.version
+      : expect.values.has(value) === expect.isMet;
   }
 
   private agrees(command: Simple, result: Result, before: Id, after: Id): boolean {
     switch (command.kind) {
       case "get":
-        return result.ok !== false && this.cell(before).value === result.value && this.hasVersion(before, result);
+        return (
+          result.ok !== false &&
+          this.cell(before).value === result.value &&
+          this.hasVersion(before, result)
+        );
       case "write": {
         const { value } = this.cell(before);
         if (result.ok === false) return false;
@@ -142,8 +166,14 @@ export class Space {
       }
       default:
         if (result.ok !== (after !== FAILED)) return false;
-        if (!result.ok) return command.kind === "add" ? this.isFailureOf(command, result, before) : this.isWhatWasMet(before, result);
-        return (result.value === undefined || result.value === this.cell(after).value) && this.hasVersion(after, result);
+        if (!result.ok)
+          return command.kind === "add"
+            ? this.isFailureOf(command, result, before)
+            : this.isWhatWasMet(before, result);
+        return (
+          (result.value === undefined || result.value === this.cell(after).value) &&
+          this.hasVersion(after, result)
+        );
     }
   }
 
@@ -152,10 +182,18 @@ export class Space {
   }
 
   private isWhatWasMet(cell: Id, result: Result): boolean {
-    return (result.current === undefined || result.current === this.cell(cell).value) && this.hasVersion(cell, result);
+    return (
+      (result.current === undefined || result.current === this.cell(cell).value) &&
+      this.hasVersion(cell, result)
+    );
   }
 
-  private run(command: Simple, result: Result | null, state: Id, cells: Map<number, Id>): "done" | "failed" | "impossible" {
+  private run(
+    command: Simple,
+    result: Result | null,
+    state: Id,
+    cells: Map<number, Id>,
+  ): "done" | "failed" | "impossible" {
     const before = cells.get(command.key) ?? this.at(state, command.key);
     const after = this.change(command, before);
     if (result !== null && !this.agrees(command, result, before, after)) return "impossible";
@@ -165,8 +203,14 @@ export class Space {
   }
 
   /** All or nothing: `cells` changes only where the whole transaction did. */
-  private runTxn({ checks, commands }: Txn, result: Result | null, state: Id, cells: Map<number, Id>): boolean {
-    const now = (key: number, inside: ReadonlyMap<number, Id>) => inside.get(key) ?? this.at(state, key);
+  private runTxn(
+    { checks, commands }: Txn,
+    result: Result | null,
+    state: Id,
+    cells: Map<number, Id>,
+  ): boolean {
+    const now = (key: number, inside: ReadonlyMap<number, Id>) =>
+      inside.get(key) ?? this.at(state, key);
     for (const [failed, { key, expect }] of checks.entries()) {
       const met = now(key, cells);
       if (this.meets(met, expect)) continue;
@@ -190,7 +234,8 @@ export class Space {
   private isFailureOf(command: Simple, result: Result, met: Id): boolean {
     const isNoCounter = command.kind === "add" && counterOf(this.cell(met).value) === null;
     const error = isNoCounter ? "notACounter" : "expectedValueDoesNotMatch";
-    if (result.ok !== false || (result.error ?? error) !== error || result.failed !== undefined) return false;
+    if (result.ok !== false || (result.error ?? error) !== error || result.failed !== undefined)
+      return false;
     if (!isNoCounter) return this.isWhatWasMet(met, result);
     // notACounter reports no state, so a response that has one is another failure.
     return result.current === undefined && (!this.comparesVersions || result.version === undefined);

@@ -1,7 +1,10 @@
 /** The events of a component in the form that just-in-time linearization walks. */
 import type { Op, Simple, Txn } from "./compile.ts";
 
-/** A completed operation between its call and its return. Its bit is unique among the operations pending at that time. */
+/**
+ * A completed operation between its call and its return. Its bit is unique among the operations
+ * pending at that time.
+ */
 export type Pending = { readonly bit: bigint; readonly op: Op };
 /** Open operations with one effect, of which only the number that happened matters. */
 type OpenClass = { readonly op: Op; readonly calls: readonly number[] };
@@ -10,7 +13,11 @@ type OpenThen = { readonly index: number; readonly op: Op; readonly callsBefore:
 
 export type Timeline = {
   /** By time. `pending` are all that are called and not returned then, this one included. */
-  readonly returns: readonly { readonly op: Op; readonly bit: bigint; readonly pending: readonly Pending[] }[];
+  readonly returns: readonly {
+    readonly op: Op;
+    readonly bit: bigint;
+    readonly pending: readonly Pending[];
+  }[];
   readonly classes: readonly OpenClass[];
   /** The operations that may have to precede the one that returns at this event. */
   near(event: number): { readonly pending: readonly Pending[]; readonly open: readonly OpenThen[] };
@@ -19,12 +26,16 @@ export type Timeline = {
 export function buildTimeline(ops: readonly Op[]): Timeline {
   const definite = ops.filter(({ optional }) => !optional);
   const classes = openClasses(ops);
-  // Where a call and a return share a time, the call counts as the earlier one: they may have overlapped.
+  // Where a call and a return share a time, the call counts as the earlier one: they may have
+  // overlapped.
   const events = definite.flatMap((op) => [
     { at: op.call, op, isReturn: false },
     { at: op.ret, op, isReturn: true },
   ]);
-  events.sort((a, b) => a.at - b.at || Number(a.isReturn) - Number(b.isReturn) || a.op.position - b.op.position);
+  events.sort(
+    (a, b) =>
+      a.at - b.at || Number(a.isReturn) - Number(b.isReturn) || a.op.position - b.op.position,
+  );
   const returns: { op: Op; bit: bigint; pending: Pending[] }[] = [];
   const busy: (Pending | null)[] = [];
   for (const { op, isReturn } of events) {
@@ -68,7 +79,10 @@ export function effectOf({ parts }: Op): string {
 
 function describe(command: Simple | Txn): unknown {
   if (command.kind === "txn") {
-    return [command.checks.map(({ key, expect }) => [key, conditionText(expect)]), command.commands.map(describe)];
+    return [
+      command.checks.map(({ key, expect }) => [key, conditionText(expect)]),
+      command.commands.map(describe),
+    ];
   }
   switch (command.kind) {
     case "get":
@@ -86,7 +100,10 @@ function conditionText(expect: Extract<Simple, { kind: "checkAndSet" }>["expect"
   return "version" in expect ? expect.version : [expect.isMet, ...expect.values];
 }
 
-function nearTo({ op, pending }: Timeline["returns"][number], classes: readonly OpenClass[]): ReturnType<Timeline["near"]> {
+function nearTo(
+  { op, pending }: Timeline["returns"][number],
+  classes: readonly OpenClass[],
+): ReturnType<Timeline["near"]> {
   const openThen = classes.flatMap((each, index): OpenThen[] => {
     const callsBefore = each.op.repeatable ? Infinity : countAtMost(each.calls, op.ret);
     return callsBefore === 0 ? [] : [{ index, op: each.op, callsBefore }];

@@ -1,4 +1,7 @@
-/** I19, convergence: once faults stop, every instance is decided and executed everywhere, and all replicas have the same state. */
+/**
+ * I19, convergence: once faults stop, every instance is decided and executed everywhere, and all
+ * replicas have the same state.
+ */
 
 import { openMemberId } from "../../proposals/store/keys.ts";
 import { frontierSlot, sameFrontier } from "../../protocol/frontier.ts";
@@ -13,8 +16,9 @@ export type Unfinished = { readonly message: string; readonly ids: readonly Inst
 export type OpenSince = Map<string, number>;
 
 /**
- * Records the instances that are open at any member, and reports those open for longer than `maxMs`. Age is tracked per instance, so that
- * short-lived instances cannot hide one that is stuck.
+ * Records the instances that are open at any member, and reports those open for longer than
+ * `maxMs`. Age is tracked per instance, so that short-lived instances cannot hide one that is
+ * stuck.
  */
 export function overdue(
   since: OpenSince,
@@ -22,14 +26,18 @@ export function overdue(
   { nowMs, maxMs }: { nowMs: number; maxMs: number },
 ): Unfinished | null {
   const open = new Set<string>();
-  // A learner executes nothing during its snapshot transfer: the snapshot includes the executed state.
-  for (const { datacenter, progress } of members) if (progress !== null) for (const name of datacenter.disk.open) open.add(name);
+  // A learner executes nothing during its snapshot transfer: the snapshot includes the executed
+  // state.
+  for (const { datacenter, progress } of members)
+    if (progress !== null) for (const name of datacenter.disk.open) open.add(name);
   for (const name of since.keys()) if (!open.has(name)) since.delete(name);
   for (const name of open) if (!since.has(name)) since.set(name, nowMs);
   const old = [...open].filter((name) => nowMs - (since.get(name) ?? nowMs) > maxMs);
   const [first] = old;
   if (first === undefined) return null;
-  const holder = members.find(({ datacenter, progress }) => progress !== null && datacenter.disk.open.includes(first)) as Mirror;
+  const holder = members.find(
+    ({ datacenter, progress }) => progress !== null && datacenter.disk.open.includes(first),
+  ) as Mirror;
   const ids = old.map(openMemberId);
   return {
     message: `for ${maxMs / 1000} s after the last fault datacenter ${holder.datacenter.number} has not executed ${describe(holder, ids[0] as InstanceId)}`,
@@ -43,8 +51,15 @@ export function unfinished(ledger: Ledger, members: readonly Mirror[]): Unfinish
   for (const mirror of members) {
     const { replica, progress, datacenter } = mirror;
     if (replica === null || progress === null || replica.epoch !== newest?.epoch)
-      return { message: `datacenter ${datacenter.number} is in epoch ${replica?.epoch ?? 0} of ${newest?.epoch ?? 0}`, ids: [] };
-    if (replica.frozen) return { message: `datacenter ${datacenter.number} is frozen in epoch ${replica.epoch}`, ids: [] };
+      return {
+        message: `datacenter ${datacenter.number} is in epoch ${replica?.epoch ?? 0} of ${newest?.epoch ?? 0}`,
+        ids: [],
+      };
+    if (replica.frozen)
+      return {
+        message: `datacenter ${datacenter.number} is frozen in epoch ${replica.epoch}`,
+        ids: [],
+      };
     const open = datacenter.disk.open.slice(0, 8).map(openMemberId);
     if (open.length > 0)
       return {
@@ -66,7 +81,9 @@ function differences([first, ...others]: readonly Mirror[]): Unfinished | null {
     const a = first.progress?.executed ?? [];
     const b = other.progress?.executed ?? [];
     if (!sameFrontier(a, b)) {
-      const column = [...a, ...b].find(([replica]) => frontierSlot(a, replica) !== frontierSlot(b, replica))?.[0] as ReplicaId;
+      const column = [...a, ...b].find(
+        ([replica]) => frontierSlot(a, replica) !== frontierSlot(b, replica),
+      )?.[0] as ReplicaId;
       return {
         message: `datacenters ${first.datacenter.number} and ${other.datacenter.number} have executed ${short(a)} and ${short(b)}: column ${column}`,
         ids: [],

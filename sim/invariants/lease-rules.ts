@@ -26,33 +26,56 @@ export function checkTrusted(world: World, trust: Trust, holder: Holder): void {
   if (holder.validUntilMs <= nowMs || holder.hasRevoked) return;
   const leftMs = Math.round(holder.validUntilMs - nowMs);
   if (trust.ended.has(holder.lease))
-    violate(world, "L1", `lease ${holder.lease} has ended, and ${holder.name} trusts it for ${leftMs} ms more`);
+    violate(
+      world,
+      "L1",
+      `lease ${holder.lease} has ended, and ${holder.name} trusts it for ${leftMs} ms more`,
+    );
   for (const [key, claims] of trust.locks) {
     if (!claims.has(holder)) continue;
-    const other = [...claims.keys()].find((one) => one !== holder && !one.hasRevoked && one.validUntilMs > nowMs);
-    if (other !== undefined) violate(world, "L2", `${holder.name} and ${other.name} both hold ${key} with a valid lease`);
+    const other = [...claims.keys()].find(
+      (one) => one !== holder && !one.hasRevoked && one.validUntilMs > nowMs,
+    );
+    if (other !== undefined)
+      violate(world, "L2", `${holder.name} and ${other.name} both hold ${key} with a valid lease`);
   }
 }
 
-/** L2: a holder that acquires a lock with a valid lease has a higher fencing token than all earlier holders. */
-export function claim(world: World, trust: Trust, { holder, key, version }: { holder: Holder; key: Key; version: number }): void {
+/**
+ * L2: a holder that acquires a lock with a valid lease has a higher fencing token than all earlier
+ * holders.
+ */
+export function claim(
+  world: World,
+  trust: Trust,
+  { holder, key, version }: { holder: Holder; key: Key; version: number },
+): void {
   if (holder.validUntilMs <= trueMs(world)) return;
   const before = trust.tokens.get(key) ?? 0;
-  if (version <= before) violate(world, "L2", `${holder.name} has ${key} with token ${version}, after one with ${before}`);
+  if (version <= before)
+    violate(
+      world,
+      "L2",
+      `${holder.name} has ${key} with token ${version}, after one with ${before}`,
+    );
   trust.tokens.set(key, version);
   const claims = trust.locks.get(key) ?? new Map<Holder, number>();
   trust.locks.set(key, claims.set(holder, version));
   checkTrusted(world, trust, holder);
 }
 
-/** L3 and L4: describes a lease or attached key that some member still stores, or returns null if there is none. */
+/**
+ * L3 and L4: describes a lease or attached key that some member still stores, or returns null if
+ * there is none.
+ */
 export function leaseLeft(members: readonly Mirror[]): string | null {
   for (const { datacenter } of members) {
     for (const name of datacenter.disk.state) {
       const ref = parseStateName(name);
       const attachment = parseAttachmentName(name);
       if (ref?.kind === "lease") return `datacenter ${datacenter.number} still has lease ${ref.id}`;
-      if (attachment !== null) return `datacenter ${datacenter.number} still has key ${attachment.key} of a lease`;
+      if (attachment !== null)
+        return `datacenter ${datacenter.number} still has key ${attachment.key} of a lease`;
     }
   }
   return null;

@@ -1,4 +1,7 @@
-/** The global record of what all replicas have ever stored. No later write of any replica may contradict it. */
+/**
+ * The global record of what all replicas have ever stored. No later write of any replica may
+ * contradict it.
+ */
 import { footprints } from "../../protocol/conflict.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import type {
@@ -23,10 +26,23 @@ import { violate, type World } from "../world.ts";
 import { emptyTrust, type Trust } from "./trust.ts";
 
 export type Decided = { readonly value: Value; readonly deps: Deps; readonly epoch: number };
-export type Accepted = { readonly value: Value; readonly deps: Deps; readonly replicas: Set<ReplicaId> };
+export type Accepted = {
+  readonly value: Value;
+  readonly deps: Deps;
+  readonly replicas: Set<ReplicaId>;
+};
 
-/** A replica's position in the order of one footprint: the writes executed, and the reads and adds since the last write. */
-export type Position = { writes: number; reads: number; readSum: number; adds: number; addSum: number };
+/**
+ * A replica's position in the order of one footprint: the writes executed, and the reads and adds
+ * since the last write.
+ */
+export type Position = {
+  writes: number;
+  reads: number;
+  readSum: number;
+  adds: number;
+  addSum: number;
+};
 
 /** The decoded current contents of one datacenter's storage. */
 export type Mirror = {
@@ -43,7 +59,9 @@ export type Mirror = {
   progress: Progress | null;
   /** The highest epoch that it ever activated. */
   activated: number;
-  /** The highest global floor that it ever had. Records below it may be pruned, even after a resync. */
+  /**
+   * The highest global floor that it ever had. Records below it may be pruned, even after a resync.
+   */
   floor: Frontier;
   /** The highest executed frontier that it ever had, including before a resync. */
   executed: Frontier;
@@ -52,7 +70,10 @@ export type Mirror = {
   readonly keys: Map<string, KeyState>;
   /** Called after each transaction that has put one of `keys`. */
   onKeys: () => void;
-  /** The members according to the changes that it has executed, with the virtual time at which it learned of each. */
+  /**
+   * The members according to the changes that it has executed, with the virtual time at which it
+   * learned of each.
+   */
   members: ReadonlyMap<ReplicaId, number>;
 };
 
@@ -90,8 +111,14 @@ export type Ledger = {
   /** The process that sent Recover at each ballot. */
   readonly coordinators: Map<string, string>;
   readonly trust: Trust;
-  /** For each footprint, the global order of its writes, and the position of every command relative to them. */
-  readonly order: Map<Footprint, { readonly writes: InstanceId[]; readonly places: Map<InstanceId, string> }>;
+  /**
+   * For each footprint, the global order of its writes, and the position of every command relative
+   * to them.
+   */
+  readonly order: Map<
+    Footprint,
+    { readonly writes: InstanceId[]; readonly places: Map<InstanceId, string> }
+  >;
 };
 
 export function createLedger(world: World): Ledger {
@@ -145,7 +172,11 @@ export function atBallot(id: InstanceId, { epoch, counter, replica }: Ballot): s
   return `${instanceName(id)}@${epoch}.${counter}.${replica}`;
 }
 
-export function footprintsOf(ledger: Ledger, id: InstanceId, payload: Payload): ReadonlyMap<Footprint, Access> {
+export function footprintsOf(
+  ledger: Ledger,
+  id: InstanceId,
+  payload: Payload,
+): ReadonlyMap<Footprint, Access> {
   let found = ledger.footprints.get(id);
   if (found === undefined) {
     found = footprints(payload);
@@ -155,7 +186,13 @@ export function footprintsOf(ledger: Ledger, id: InstanceId, payload: Payload): 
 }
 
 /** Reports a violation at this replica, which ends the run. */
-export function broken(ledger: Ledger, mirror: Mirror, invariant: string, message: string, ids: readonly InstanceId[]): void {
+export function broken(
+  ledger: Ledger,
+  mirror: Mirror,
+  invariant: string,
+  message: string,
+  ids: readonly InstanceId[],
+): void {
   violate(ledger.world, invariant, `at datacenter ${mirror.datacenter.number}: ${message}`, ids);
 }
 

@@ -36,7 +36,15 @@ import { short } from "../trace.ts";
 import type { World } from "../world.ts";
 import { checkIndexed, checkInstance, indexed } from "./instance-rules.ts";
 import { recordLeaseEnds } from "./lease-rules.ts";
-import { atBallot, broken, createLedger, createMirror, type Ledger, type Mirror, nameOf } from "./ledger.ts";
+import {
+  atBallot,
+  broken,
+  createLedger,
+  createMirror,
+  type Ledger,
+  type Mirror,
+  nameOf,
+} from "./ledger.ts";
 import { checkExecuted, placeSnapshot } from "./order-rules.ts";
 import { checkVersions } from "./version-rules.ts";
 
@@ -48,11 +56,20 @@ export type Observer = {
 };
 type Speaker = Pick<Process, "name" | "datacenter">;
 
-/** A write that was in flight when a member became known may still have been computed without it. */
+/**
+ * A write that was in flight when a member became known may still have been computed without it.
+ */
 const MEMBER_GRACE_MS = 1_000;
 /** The time within which all replicas have exchanged messages after the faults. */
 const CONTACT_MS = 5_000;
-const KINDS: Readonly<Record<string, RecordKind>> = { i: "instance", x: "index", v: "value", r: "row", b: "bucket", l: "lease" };
+const KINDS: Readonly<Record<string, RecordKind>> = {
+  i: "instance",
+  x: "index",
+  v: "value",
+  r: "row",
+  b: "bucket",
+  l: "lease",
+};
 
 export function createObserver(world: World): Observer {
   const ledger = createLedger(world);
@@ -85,24 +102,33 @@ export function createObserver(world: World): Observer {
 
 /** I10: a replica makes its state durable before it replies. */
 function checkReply(ledger: Ledger, mirror: Mirror, reply: PeerReply): void {
-  const say = (message: string, id: InstanceId) => broken(ledger, mirror, "I10", `${short(reply)}, but ${message}`, [id]);
+  const say = (message: string, id: InstanceId) =>
+    broken(ledger, mirror, "I10", `${short(reply)}, but ${message}`, [id]);
   switch (reply.kind) {
     case "preAcceptOk": {
       const deps = mirror.preAccepted.get(reply.id);
-      if (deps === undefined || !sameDeps(deps, reply.deps)) say(`storage has ${short(deps)}`, reply.id);
+      if (deps === undefined || !sameDeps(deps, reply.deps))
+        say(`storage has ${short(deps)}`, reply.id);
       return;
     }
     case "acceptOk":
-      if (!ledger.accepted.get(reply.id)?.get(atBallot(reply.id, reply.ballot))?.replicas.has(nameOf(mirror)))
+      if (
+        !ledger.accepted
+          .get(reply.id)
+          ?.get(atBallot(reply.id, reply.ballot))
+          ?.replicas.has(nameOf(mirror))
+      )
         say("it was never written", reply.id);
       return;
     case "recoverOk": {
       const ballot = mirror.instances.get(reply.id)?.ballot;
-      if (ballot === undefined || compareBallots(ballot, reply.ballot) < 0) say(`storage has ${short(ballot)}`, reply.id);
+      if (ballot === undefined || compareBallots(ballot, reply.ballot) < 0)
+        say(`storage has ${short(ballot)}`, reply.id);
       return;
     }
     case "validateOk":
-      if ((mirror.instances.get(reply.id)?.initDeps ?? null) === null) say("the initial value is not stored", reply.id);
+      if ((mirror.instances.get(reply.id)?.initDeps ?? null) === null)
+        say("the initial value is not stored", reply.id);
       return;
     case "committed": {
       const decided = ledger.decided.get(reply.id);
@@ -114,7 +140,11 @@ function checkReply(ledger: Ledger, mirror: Mirror, reply: PeerReply): void {
   }
 }
 
-function readTransaction(ledger: Ledger, mirror: Mirror, { puts, drops, appends }: BatchTransaction): void {
+function readTransaction(
+  ledger: Ledger,
+  mirror: Mirror,
+  { puts, drops, appends }: BatchTransaction,
+): void {
   const { codec } = mirror.datacenter;
   const known: { readonly id: InstanceId; readonly payload: Payload }[] = [];
   let hasSnapshot = false;
@@ -124,18 +154,24 @@ function readTransaction(ledger: Ledger, mirror: Mirror, { puts, drops, appends 
     if (kind === "instance") {
       const payload = takeInstance(ledger, mirror, name.slice(2), record as InstanceRecord | null);
       if (payload !== null) known.push({ id: (record as InstanceRecord).id, payload });
-    } else if (kind === "index") takeIndex(ledger, mirror, name.slice(2) as Footprint, record as IndexRecord | null);
+    } else if (kind === "index")
+      takeIndex(ledger, mirror, name.slice(2) as Footprint, record as IndexRecord | null);
     else if (kind === "replica") takeReplica(ledger, mirror, record as ReplicaState);
     else if (kind === "chain") takeChain(ledger, mirror, record as ChainRecord);
-    else if (kind === "progress") hasSnapshot = takeProgress(ledger, mirror, record as Progress | null) || hasSnapshot;
+    else if (kind === "progress")
+      hasSnapshot = takeProgress(ledger, mirror, record as Progress | null) || hasSnapshot;
     else if (kind === "resync") takeResync(ledger, mirror, record as Records["resync"]);
     else if (kind === "ends") takeEnds(ledger, mirror, record as EndsRecord);
-    else if (kind === "row") takeIdempotencyRecord(ledger, mirror, name.slice(2), record as IdempotencyRecord | null);
+    else if (kind === "row")
+      takeIdempotencyRecord(ledger, mirror, name.slice(2), record as IdempotencyRecord | null);
     else if (kind === "value") takeKey(ledger, mirror, name.slice(2), record as KeyState | null);
   };
   // A record that a resync deletes leaves the index in the same transaction.
-  const dropped = mirror.progress === null ? drops.filter((name) => kindOf(name) === "instance") : [];
-  const records = dropped.flatMap((name) => mirror.instances.get(parseInstanceName(name.slice(2)) as InstanceId) ?? []);
+  const dropped =
+    mirror.progress === null ? drops.filter((name) => kindOf(name) === "instance") : [];
+  const records = dropped.flatMap(
+    (name) => mirror.instances.get(parseInstanceName(name.slice(2)) as InstanceId) ?? [],
+  );
   for (const name of dropped) take(name, null);
   // Process a page before the index whose entries moved to it.
   const ordered = [...puts].sort((a, b) => Number(isPage(b.name)) - Number(isPage(a.name)));
@@ -149,7 +185,9 @@ function readTransaction(ledger: Ledger, mirror: Mirror, { puts, drops, appends 
   for (const { id, payload } of known) checkIndexed(ledger, mirror, id, payload);
   if (hasSnapshot) placeSnapshot(ledger, mirror);
   if (hasSnapshot) mirror.versions.clear();
-  const changes = appends.filter((bytes) => bytes.length > REPLACED.length).map((bytes) => codec.decodeChange(bytes) as Change);
+  const changes = appends
+    .filter((bytes) => bytes.length > REPLACED.length)
+    .map((bytes) => codec.decodeChange(bytes) as Change);
   if (changes.length === 0) return;
   checkExecuted(
     ledger,
@@ -163,7 +201,12 @@ function readTransaction(ledger: Ledger, mirror: Mirror, { puts, drops, appends 
 }
 
 /** Returns the payload if this write made it known here. */
-function takeInstance(ledger: Ledger, mirror: Mirror, name: string, after: InstanceRecord | null): Payload | null {
+function takeInstance(
+  ledger: Ledger,
+  mirror: Mirror,
+  name: string,
+  after: InstanceRecord | null,
+): Payload | null {
   const id = parseInstanceName(name) as InstanceId;
   const before = mirror.instances.get(id) ?? null;
   checkInstance(ledger, mirror, id, before, after);
@@ -189,14 +232,25 @@ function isPage(name: string): boolean {
   return name.startsWith("x:o");
 }
 
-function takeIndex(ledger: Ledger, mirror: Mirror, footprint: Footprint, after: IndexRecord | null): void {
+function takeIndex(
+  ledger: Ledger,
+  mirror: Mirror,
+  footprint: Footprint,
+  after: IndexRecord | null,
+): void {
   const { floor } = mirror;
   const before = mirror.index.get(footprint)?.entries ?? [];
   mirror.index.set(footprint, after ?? { entries: [] });
   const left = indexed(mirror, footprint);
   for (const { id } of before) {
     if (!left.has(id) && !covers(floor, id) && mirror.instances.has(id))
-      broken(ledger, mirror, "I20", `${instanceName(id)} left the index of ${footprint} above the global floor`, [id]);
+      broken(
+        ledger,
+        mirror,
+        "I20",
+        `${instanceName(id)} left the index of ${footprint} above the global floor`,
+        [id],
+      );
   }
 }
 
@@ -206,38 +260,79 @@ function checkUnregistered(ledger: Ledger, mirror: Mirror, record: InstanceRecor
   if (payload === null || covers(mirror.floor, id)) return;
   ledger.world.coverage.count("outage", "Commit deleted by a resync");
   for (const footprint of footprints(payload).keys())
-    if (indexed(mirror, footprint).has(id)) broken(ledger, mirror, "I20", `${instanceName(id)} is in the index without a record`, [id]);
+    if (indexed(mirror, footprint).has(id))
+      broken(ledger, mirror, "I20", `${instanceName(id)} is in the index without a record`, [id]);
 }
 
-/** TRUNCATION step 6a: the floor of discarded data passes only epochs that a slow quorum has left. */
-function takeResync(ledger: Ledger, mirror: Mirror, { discarded: { globalFloor } }: Records["resync"]): void {
-  if (!frontierWithin(globalFloor, maxFrontier([mirror.floor, liveFrontier(ledger, mirror.chain.filter(boundsLog))])))
-    broken(ledger, mirror, "floor", `a resync raised the floor to ${short(globalFloor)} without a quorum in a later epoch`, []);
+/**
+ * TRUNCATION step 6a: the floor of discarded data passes only epochs that a slow quorum has left.
+ */
+function takeResync(
+  ledger: Ledger,
+  mirror: Mirror,
+  { discarded: { globalFloor } }: Records["resync"],
+): void {
+  if (
+    !frontierWithin(
+      globalFloor,
+      maxFrontier([mirror.floor, liveFrontier(ledger, mirror.chain.filter(boundsLog))]),
+    )
+  )
+    broken(
+      ledger,
+      mirror,
+      "floor",
+      `a resync raised the floor to ${short(globalFloor)} without a quorum in a later epoch`,
+      [],
+    );
   mirror.floor = maxFrontier([mirror.floor, globalFloor]);
 }
 
-/** I16: a voter keeps its promises of an epoch until everything settled in that epoch is executed somewhere. */
+/**
+ * I16: a voter keeps its promises of an epoch until everything settled in that epoch is executed
+ * somewhere.
+ */
 function takeReplica(ledger: Ledger, mirror: Mirror, after: ReplicaState): void {
   const before = mirror.replica;
   mirror.replica = after;
   mirror.activated = Math.max(mirror.activated, after.epoch);
-  if (before === null || after.epoch >= before.epoch || !isVoter(mirror.chain, before.epoch, before.self)) return;
+  if (
+    before === null ||
+    after.epoch >= before.epoch ||
+    !isVoter(mirror.chain, before.epoch, before.self)
+  )
+    return;
   if ([...ledger.mirrors.values()].some(({ replica }) => (replica?.epoch ?? 0) > before.epoch)) {
     ledger.world.coverage.count("snapshot", "left behind");
     checkLeftBehind(ledger, mirror, before.epoch);
-  } else broken(ledger, mirror, "I16", `a voter of epoch ${before.epoch} has gone back to epoch ${after.epoch}`, []);
+  } else
+    broken(
+      ledger,
+      mirror,
+      "I16",
+      `a voter of epoch ${before.epoch} has gone back to epoch ${after.epoch}`,
+      [],
+    );
 }
 
 /** I22: a replica may resync only if it lacks an instance that no surviving member still has. */
 function checkLeftBehind(ledger: Ledger, mirror: Mirror, epoch: number): void {
   const { calmSinceMs, world } = ledger;
   const link = ledger.chain[epoch];
-  if (link === undefined || calmSinceMs === null || world.schedule.nowMs() - calmSinceMs < CONTACT_MS) return;
-  const isCommitted = ({ instances }: Mirror, id: InstanceId) => instances.get(id)?.phase === "committed";
+  if (
+    link === undefined ||
+    calmSinceMs === null ||
+    world.schedule.nowMs() - calmSinceMs < CONTACT_MS
+  )
+    return;
+  const isCommitted = ({ instances }: Mirror, id: InstanceId) =>
+    instances.get(id)?.phase === "committed";
   const others = [...ledger.mirrors.values()].filter(
     (other) => other !== mirror && !other.datacenter.lost && !ledger.removed.has(nameOf(other)),
   );
-  const lacking = [...idsOf(link.settled, mirror.executed)].filter((id) => !isCommitted(mirror, id));
+  const lacking = [...idsOf(link.settled, mirror.executed)].filter(
+    (id) => !isCommitted(mirror, id),
+  );
   if (lacking.some((id) => !others.some((other) => isCommitted(other, id)))) return;
   const message = `discarded its data, although others have all that it lacked of epoch ${epoch}: ${lacking.map(instanceName).join(", ")}`;
   broken(ledger, mirror, "I22", message, lacking);
@@ -250,15 +345,31 @@ function takeChain(ledger: Ledger, mirror: Mirror, { links }: ChainRecord): void
     const known = ledger.chain[link.epoch - 1];
     if (known !== undefined) {
       if (known.hash !== link.hash)
-        broken(ledger, mirror, "I17", `epoch ${link.epoch} has two configurations: ${short(known)} and ${short(link)}`, []);
+        broken(
+          ledger,
+          mirror,
+          "I17",
+          `epoch ${link.epoch} has two configurations: ${short(known)} and ${short(link)}`,
+          [],
+        );
       continue;
     }
     ledger.chain[link.epoch - 1] = link;
-    ledger.world.trace.line([], () => `epoch ${link.epoch} is decided: ${short({ voters: link.voters, settled: link.settled })}`);
+    ledger.world.trace.line(
+      [],
+      () =>
+        `epoch ${link.epoch} is decided: ${short({ voters: link.voters, settled: link.settled })}`,
+    );
     ledger.onLink();
     for (const [id, { epoch, value }] of ledger.decided) {
       if (epoch < link.epoch && value !== "nop" && !inSettled(link.settled, id))
-        broken(ledger, mirror, "I18", `K of epoch ${link.epoch - 1} lacks ${instanceName(id)}, committed in epoch ${epoch}`, [id]);
+        broken(
+          ledger,
+          mirror,
+          "I18",
+          `K of epoch ${link.epoch - 1} lacks ${instanceName(id)}, committed in epoch ${epoch}`,
+          [id],
+        );
     }
   }
 }
@@ -274,18 +385,29 @@ function takeProgress(ledger: Ledger, mirror: Mirror, after: Progress | null): b
     ledger.world.coverage.count("snapshot", "restarted");
     return false;
   }
-  if (before !== null && !(frontierWithin(before.executed, after.executed) && frontierWithin(before.globalFloor, after.globalFloor)))
+  if (
+    before !== null &&
+    !(
+      frontierWithin(before.executed, after.executed) &&
+      frontierWithin(before.globalFloor, after.globalFloor)
+    )
+  )
     broken(ledger, mirror, "progress", `went back from ${short(before)} to ${short(after)}`, []);
-  // Check only the columns that this write raised. A floor may have passed a learner before this replica knew of it, and never goes back.
-  const raised = after.globalFloor.filter(([replica, slot]) => slot > frontierSlot(allowed, replica));
+  // Check only the columns that this write raised. A floor may have passed a learner before this
+  // replica knew of it, and never goes back.
+  const raised = after.globalFloor.filter(
+    ([replica, slot]) => slot > frontierSlot(allowed, replica),
+  );
   for (const other of ledger.mirrors.values()) {
-    if (other.progress === null || other.datacenter.lost || ledger.removed.has(nameOf(other))) continue;
-    // A learner that is unknown here, or became known only during this write, does not vote yet. It fetches what it lacks from the replicas
-    // that knew it when they served its snapshot.
+    if (other.progress === null || other.datacenter.lost || ledger.removed.has(nameOf(other)))
+      continue;
+    // A learner that is unknown here, or became known only during this write, does not vote yet. It
+    // fetches what it lacks from the replicas that knew it when they served its snapshot.
     const knownMs = mirror.members.get(nameOf(other));
     if (knownMs === undefined) continue;
     // A stall keeps the write in flight for longer.
-    const graceMs = MEMBER_GRACE_MS + (stalledUntilMs(mirror.datacenter) > knownMs ? STALL_MS_MAX : 0);
+    const graceMs =
+      MEMBER_GRACE_MS + (stalledUntilMs(mirror.datacenter) > knownMs ? STALL_MS_MAX : 0);
     if (ledger.world.schedule.nowMs() - knownMs < graceMs) continue;
     if (!frontierWithin(raised, other.progress.executed))
       broken(
@@ -311,7 +433,8 @@ function truncatable(ledger: Ledger, { chain, replica, progress }: Mirror): Fron
 function liveFrontier(ledger: Ledger, links: readonly ChainLink[]): Frontier {
   const mirrors = [...ledger.mirrors.values()];
   const isLive = ({ epoch, voters }: ChainLink) =>
-    mirrors.filter((other) => voters.includes(nameOf(other)) && other.activated >= epoch).length >= thresholds(voters.length).slow;
+    mirrors.filter((other) => voters.includes(nameOf(other)) && other.activated >= epoch).length >=
+    thresholds(voters.length).slow;
   return links.findLast(isLive)?.settled.frontier ?? [];
 }
 
@@ -331,15 +454,26 @@ function takeEnds(ledger: Ledger, mirror: Mirror, { ends }: EndsRecord): void {
   }
 }
 
-/** I13: only one instance executes an idempotency key. A run is too short for an idempotency record to be replaced. */
-function takeIdempotencyRecord(ledger: Ledger, mirror: Mirror, key: string, record: IdempotencyRecord | null): void {
+/**
+ * I13: only one instance executes an idempotency key. A run is too short for an idempotency record
+ * to be replaced.
+ */
+function takeIdempotencyRecord(
+  ledger: Ledger,
+  mirror: Mirror,
+  key: string,
+  record: IdempotencyRecord | null,
+): void {
   if (record === null) return;
   const first = ledger.idempotencyKeys.get(key) ?? record.instance;
   if (first !== record.instance)
-    broken(ledger, mirror, "I13", `idempotency key ${key} was executed by ${instanceName(first)} and ${instanceName(record.instance)}`, [
-      first,
-      record.instance,
-    ]);
+    broken(
+      ledger,
+      mirror,
+      "I13",
+      `idempotency key ${key} was executed by ${instanceName(first)} and ${instanceName(record.instance)}`,
+      [first, record.instance],
+    );
   ledger.idempotencyKeys.set(key, first);
 }
 

@@ -2,7 +2,12 @@
 import type { Key, LeaseId } from "../../protocol/types.ts";
 
 /** A client that holds a lease and has its own clock. */
-export type Holder = { readonly name: string; readonly lease: LeaseId /** By `trueMs`. */; validUntilMs: number; hasRevoked: boolean };
+export type Holder = {
+  readonly name: string;
+  readonly lease: LeaseId /** By `trueMs`. */;
+  validUntilMs: number;
+  hasRevoked: boolean;
+};
 
 export type Trust = {
   readonly holders: Map<LeaseId, Holder>;
@@ -13,4 +18,9 @@ export type Trust = {
   readonly tokens: Map<Key, number>;
 };
 
-export const emptyTrust = (): Trust => ({ holders: new Map(), ended: new Map(), locks: new Map(), tokens: new Map() });
+export const emptyTrust = (): Trust => ({
+  holders: new Map(),
+  ended: new Map(),
+  locks: new Map(),
+  tokens: new Map(),
+});

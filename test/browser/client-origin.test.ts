@@ -32,24 +32,36 @@ test("a page writes through the proxy that it came from, and at another address 
   const api = await app.listen({ host: "127.0.0.1", port: 0 });
   const port = await freePort();
   const page = "default_type text/html; return 200 '<link rel=icon href=data:,>';";
-  await startNginx(t, port, `server { listen 127.0.0.1:${port}; location / { ${page} } location /v1/ { proxy_pass ${api}; } }`);
+  await startNginx(
+    t,
+    port,
+    `server { listen 127.0.0.1:${port}; location / { ${page} } location /v1/ { proxy_pass ${api}; } }`,
+  );
   const folder = mkdtempSync(join(tmpdir(), "epoxy-page-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   installPacked(folder);
-  const made = await bundle(folder, program, { format: "iife", globalName: "program", platform: "browser" });
+  const made = await bundle(folder, program, {
+    format: "iife",
+    globalName: "program",
+    platform: "browser",
+  });
   const browser = await startBrowser();
   t.after(() => browser.close());
   const opened = await openPage(browser, `http://127.0.0.1:${port}/`);
-  const run = (call: string) => opened.page.evaluate(`${readFileSync(made, "utf8")}\nprogram.${call}`);
+  const run = (call: string) =>
+    opened.page.evaluate(`${readFileSync(made, "utf8")}\nprogram.${call}`);
   assert.equal(await run(`main("http://127.0.0.1:${port}")`), "written");
   assert.equal(await run(`main("${api}")`), "OutcomeUnknown");
 
   const token = "a-token-that-the-page-has";
   for (const tokens of [[], [{ scope: "write" as const, token: new Secret(token) }]]) {
-    const allowing = buildApp(fakeDeps({ tokens, allowedOrigins: live([`http://127.0.0.1:${port}`]) }));
+    const allowing = buildApp(
+      fakeDeps({ tokens, allowedOrigins: live([`http://127.0.0.1:${port}`]) }),
+    );
     t.after(() => allowing.close());
     const there = await allowing.listen({ host: "127.0.0.1", port: 0 });
     assert.equal(await run(`main("${there}", "${token}")`), "written");
-    if (tokens.length === 0) assert.equal(await run(`headers("${there}")`), "etag,epoxy-joins,epoxy-cluster,date");
+    if (tokens.length === 0)
+      assert.equal(await run(`headers("${there}")`), "etag,epoxy-joins,epoxy-cluster,date");
   }
 });

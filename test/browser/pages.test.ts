@@ -1,6 +1,7 @@
 /**
- * All pages over one cluster, in this order: the last tests stop processes and change the membership. Each file also runs by itself, with
- * `node --import tsx --test FILE`. That serves the console as it was last built, so run `npm run build` first.
+ * All pages over one cluster, in this order: the last tests stop processes and change the
+ * membership. Each file also runs by itself, with `node --import tsx --test FILE`. That serves the
+ * console as it was last built, so run `npm run build` first.
  */
 import "./one-cluster/client.ts";
 import "./one-cluster/temporal-ui.ts";

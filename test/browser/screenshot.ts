@@ -1,4 +1,7 @@
-/** `npm run screenshot` takes the README's picture of the console: three emulated regions under a light load. */
+/**
+ * `npm run screenshot` takes the README's picture of the console: three emulated regions under a
+ * light load.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { createClient } from "../../epoxy-client/src/client.ts";

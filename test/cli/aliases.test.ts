@@ -14,13 +14,22 @@ test("bench takes --clients or --callers, and refuses two different values", asy
     assert.equal(code, 2);
     assert.match(stderr, /--clients must be/);
   }
-  const { code, stderr } = await runCli(["bench", "throughput", "--clients", "1", "--callers", "2"]);
+  const { code, stderr } = await runCli([
+    "bench",
+    "throughput",
+    "--clients",
+    "1",
+    "--callers",
+    "2",
+  ]);
   assert.equal(code, 2);
   assert.match(stderr, /--callers is the older name of --clients/);
 });
 
 test("doctor --json has each remedy as fix and as mend", async () => {
-  const { findings } = JSON.parse((await runCli(["doctor", "--json", "--timeout", "1", "--api", await freeUrl()])).stdout);
+  const { findings } = JSON.parse(
+    (await runCli(["doctor", "--json", "--timeout", "1", "--api", await freeUrl()])).stdout,
+  );
   assert.ok(findings.some(({ ok }) => !ok));
   for (const { ok, fix, mend } of findings) {
     assert.equal(fix === null, ok);

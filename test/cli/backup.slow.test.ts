@@ -16,7 +16,8 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
     const child = spawn(process.execPath, [launcher, ...args], { stdio: "ignore" });
     const ended = once(child, "exit");
     await eventually("it writes", scaled(30_000), () => readdirSync(folder).length === 1);
-    for (const part of readdirSync(folder)) assert.equal(statSync(join(folder, part)).mode & 0o777, 0o600);
+    for (const part of readdirSync(folder))
+      assert.equal(statSync(join(folder, part)).mode & 0o777, 0o600);
     child.kill(signal);
     assert.deepEqual(await ended, [null, signal]);
     assert.deepEqual(readdirSync(folder), []);

@@ -33,8 +33,18 @@ test("a backup reports an unwritable file without waiting for a stalled datacent
 
 async function backupWith(fields: Partial<Head> = {}): Promise<string> {
   const store = openMemoryStore({ disk: createMemoryDisk(), processId: "source" });
-  await store.transact((tx) => tx.put({ kind: "value", id: "key", record: { value: Buffer.from("zürich"), version: 1 } }));
-  const head = { epoxyBackup: 2, cluster: "test", clusterId: "c", replica: 1, epoch: 1, takenAt: "2026-01-01T00:00:00.000Z", ...fields };
+  await store.transact((tx) =>
+    tx.put({ kind: "value", id: "key", record: { value: Buffer.from("zürich"), version: 1 } }),
+  );
+  const head = {
+    epoxyBackup: 2,
+    cluster: "test",
+    clusterId: "c",
+    replica: 1,
+    epoch: 1,
+    takenAt: "2026-01-01T00:00:00.000Z",
+    ...fields,
+  };
   return text(backupLines(store, head, defaultLimits));
 }
 
@@ -49,13 +59,19 @@ for (const order of [
     const runs = [];
     for (const count of [1, 2]) {
       runs.push(runCli(args));
-      await until("the run writes", () => responses.length === count && readdirSync(folder).length === count);
+      await until(
+        "the run writes",
+        () => responses.length === count && readdirSync(folder).length === count,
+      );
     }
     for (const run of order) {
       responses[run].end(backups[run].slice(1));
       assert.equal((await runs[run]).code, 0);
     }
-    assert.deepEqual([readdirSync(folder), readFileSync(join(folder, "epoxy.backup"), "utf8")], [["epoxy.backup"], backups[1]]);
+    assert.deepEqual(
+      [readdirSync(folder), readFileSync(join(folder, "epoxy.backup"), "utf8")],
+      [["epoxy.backup"], backups[1]],
+    );
   });
 }
 
@@ -78,7 +94,8 @@ for (const [status, code, why] of [
     const body = await backupWith();
     const stub = await startStub(({ url }) => {
       if (url === "/v1/backup") return { status: 200, body };
-      if (url.startsWith("/v1/kv?")) return { status, body: { error: { code, message: `it is ${code}` } } };
+      if (url.startsWith("/v1/kv?"))
+        return { status, body: { error: { code, message: `it is ${code}` } } };
       return { status: 400, body: { error: { code: "badRequest" } } };
     });
     t.after(() => stub.close());
@@ -89,13 +106,18 @@ for (const [status, code, why] of [
 }
 
 test("marking a backup works with chunks of every size, and never gives a corrupt one a valid checksum", async () => {
-  const [original, marked, fresh] = await Promise.all([{}, { stale: true }, { stale: false }].map(backupWith));
+  const [original, marked, fresh] = await Promise.all(
+    [{}, { stale: true }, { stale: false }].map(backupWith),
+  );
   const mark = (backup: string, size: number) => {
     const bytes = Buffer.from(backup);
-    const chunks = Array.from({ length: Math.ceil(bytes.length / size) }, (_, i) => bytes.subarray(i * size, (i + 1) * size));
+    const chunks = Array.from({ length: Math.ceil(bytes.length / size) }, (_, i) =>
+      bytes.subarray(i * size, (i + 1) * size),
+    );
     return text(staleByDefault(Readable.from(chunks), "the backup"));
   };
-  for (let size = 1; size <= original.length + 1; size++) assert.equal(await mark(original, size), marked);
+  for (let size = 1; size <= original.length + 1; size++)
+    assert.equal(await mark(original, size), marked);
   assert.equal(await mark(fresh, 50), fresh);
   await assert.rejects(mark(original.replace("rich", "poor"), 50), /checksum/);
 });

@@ -28,17 +28,35 @@ test("--keep-ttl keeps the lease, and has the results of a plain cas", async (t)
   await client.put("k", "a", ttl);
   await client.put("plain", "a");
   const { lease } = await client.get("k");
-  for (const words of ["--expect a --value b", "--expect a --value c", "--absent --value c", "--version 2 --value d"])
-    assert.deepEqual(await outcomeOf(`k ${words} --keep-ttl`), await outcomeOf(`plain ${words}`), words);
+  for (const words of [
+    "--expect a --value b",
+    "--expect a --value c",
+    "--absent --value c",
+    "--version 2 --value d",
+  ])
+    assert.deepEqual(
+      await outcomeOf(`k ${words} --keep-ttl`),
+      await outcomeOf(`plain ${words}`),
+      words,
+    );
   assert.deepEqual(await client.get("k"), { key: "k", value: "d", version: 3, lease });
-  assert.deepEqual(await outcomeOf("new --absent --value v --keep-ttl"), [0, [{ ok: true, version: 1 }]]);
+  assert.deepEqual(await outcomeOf("new --absent --value v --keep-ttl"), [
+    0,
+    [{ ok: true, version: 1 }],
+  ]);
   for (const words of ["--delete", "--value e --idempotency-key x"])
     assert.equal((await run(`cas k --expect d --keep-ttl ${words}`)).code, 2);
 });
 
 test("--keep-ttl keeps the TTL that another client sets or removes between its read and its write", async (t) => {
   const { client, rival, run, afterNextRead } = await virtualCli(t);
-  const cases = { replaced: [ttl, ttl], removed: [ttl, {}], added: [{}, ttl], created: [null, ttl], revoked: [ttl, {}] };
+  const cases = {
+    replaced: [ttl, ttl],
+    removed: [ttl, {}],
+    added: [{}, ttl],
+    created: [null, ttl],
+    revoked: [ttl, {}],
+  };
   for (const [key, [first, second]] of Object.entries(cases)) {
     if (first !== null) await client.put(key, "a", first);
     let theirs: string | undefined;
@@ -55,7 +73,10 @@ test("--keep-ttl keeps the TTL that another client sets or removes between its r
 
 test("--keep-ttl writes nothing if the lease is revoked after its read, or if the key keeps changing", async (t) => {
   const { rival, run, afterNextRead } = await virtualCli(t);
-  const write = async () => [(await run("cas k --expect a --value b --keep-ttl")).code, (await rival.get("k"))?.value];
+  const write = async () => [
+    (await run("cas k --expect a --value b --keep-ttl")).code,
+    (await rival.get("k"))?.value,
+  ];
   await rival.put("k", "a", ttl);
   afterNextRead(async () => rival.revokeLease((await rival.get("k")).lease));
   assert.deepEqual(await write(), [3, undefined]);

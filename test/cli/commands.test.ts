@@ -2,7 +2,10 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { freeUrl, type Reply, runCli, type Seen, startStub } from "./api-stub.ts";
 
-const proposal = (result: object, path = "fast"): Reply => ({ status: 200, body: { instance: "1.7", path, results: [result] } });
+const proposal = (result: object, path = "fast"): Reply => ({
+  status: 200,
+  body: { instance: "1.7", path, results: [result] },
+});
 const error = (status: number, code: string, details: object = {}): Reply => ({
   status,
   body: { error: { code, message: `it is ${code}`, ...details } },
@@ -70,9 +73,13 @@ const cases: Case[] = [
   {
     name: "put --json prints an error response unchanged",
     args: ["put", "k", "v", "--if-absent", "--json"],
-    reply: { status: 412, body: { error: { code: "preconditionFailed", message: "no" }, current: "w", version: 2 } },
+    reply: {
+      status: 412,
+      body: { error: { code: "preconditionFailed", message: "no" }, current: "w", version: 2 },
+    },
     code: 3,
-    stdout: /^\{"error":\{"code":"preconditionFailed","message":"no"\},"current":"w","version":2\}\n$/,
+    stdout:
+      /^\{"error":\{"code":"preconditionFailed","message":"no"\},"current":"w","version":2\}\n$/,
   },
   {
     name: "get prints the value's bytes and nothing else",
@@ -85,7 +92,10 @@ const cases: Case[] = [
   {
     name: "get reports a 404 for an unknown path as a wrong address, not as an absent key",
     args: ["get", "k"],
-    reply: { status: 404, body: { error: { code: "notFound", message: "there is nothing at this path; see /docs" } } },
+    reply: {
+      status: 404,
+      body: { error: { code: "notFound", message: "there is nothing at this path; see /docs" } },
+    },
     code: 1,
     stdout: /^$/,
     stderr:
@@ -109,7 +119,10 @@ const cases: Case[] = [
   {
     name: "get --base64 sends a binary key",
     args: ["get", "--base64", "/wA="],
-    reply: { status: 200, body: { entries: [{ key: { base64: "/wA=" }, value: null, version: 0 }] } },
+    reply: {
+      status: 200,
+      body: { entries: [{ key: { base64: "/wA=" }, value: null, version: 0 }] },
+    },
     code: 3,
     stderr: /^base64:\/wA= is absent$/m,
     sent: { url: "/v1/reads", body: '{"keys":[{"base64":"/wA="}]}' },
@@ -119,7 +132,8 @@ const cases: Case[] = [
     args: ["get", "base64:/wA="],
     reply: { status: 200, body: { entries: [{ key: "base64:/wA=", value: null, version: 0 }] } },
     code: 3,
-    stderr: /^"base64:\/wA=" is absent. If you mean the key that epoxy list shows in this form, give it as --base64 \/wA=$/m,
+    stderr:
+      /^"base64:\/wA=" is absent. If you mean the key that epoxy list shows in this form, give it as --base64 \/wA=$/m,
     sent: { url: "/v1/reads", body: '{"keys":["base64:/wA="]}' },
   },
   {
@@ -127,7 +141,9 @@ const cases: Case[] = [
     args: ["cas", "k", "--expect", "a", "--absent", "--value", "b"],
     reply: proposal({ ok: true, version: 2 }),
     code: 0,
-    sent: { body: '{"commands":[{"kind":"checkAndSet","key":"k","expectOneOf":["a",null],"newValue":"b"}]}' },
+    sent: {
+      body: '{"commands":[{"kind":"checkAndSet","key":"k","expectOneOf":["a",null],"newValue":"b"}]}',
+    },
   },
   {
     name: "cas that does not match exits with 3 and prints the current value",
@@ -190,7 +206,8 @@ const cases: Case[] = [
   {
     name: "members set takes what members --json prints, as long as nothing else was changed",
     args: ["members", "set", "-"],
-    input: '{"clusterId":"c","epoch":2,"replicas":[],"reconfiguration":{"generation":3,"phase":"settled"}}',
+    input:
+      '{"clusterId":"c","epoch":2,"replicas":[],"reconfiguration":{"generation":3,"phase":"settled"}}',
     reply: error(400, "badRequest"),
     code: 1,
     sent: { body: '{"replicas":[],"expectedGeneration":3}' },
@@ -198,7 +215,8 @@ const cases: Case[] = [
   {
     name: "txn whose check fails exits with 3 and names the check",
     args: ["txn", "-"],
-    input: '{"checks":[{"key":"a","expectOneOf":["1"]},{"key":"b c","expectOneOf":["1"]}],"commands":[]}',
+    input:
+      '{"checks":[{"key":"a","expectOneOf":["1"]},{"key":"b c","expectOneOf":["1"]}],"commands":[]}',
     reply: proposal({ ok: false, error: "checkFailed", failed: 1, current: null, version: 0 }),
     code: 3,
     stderr: /check 1 failed: the key "b c" is absent/,
@@ -206,7 +224,10 @@ const cases: Case[] = [
   {
     name: "list prints plain lines in a pipe",
     args: ["list", "a b"],
-    reply: { status: 200, body: { entries: [{ key: "a b1", value: "x", version: 2 }], cursor: null } },
+    reply: {
+      status: 200,
+      body: { entries: [{ key: "a b1", value: "x", version: 2 }], cursor: null },
+    },
     code: 0,
     stdout: /^a b1\t2\tx\n$/,
     sent: { url: "/v1/kv?prefix=a%20b&limit=1000" },
@@ -239,8 +260,18 @@ const cases: Case[] = [
     code: 5,
     stderr: /epoxy instance 1\.9/,
   },
-  { name: "a connection reset during a write exits with 5", args: ["put", "k", "v"], reply: "reset", code: 5 },
-  { name: "a connection reset during a read exits with 4", args: ["get", "k"], reply: "reset", code: 4 },
+  {
+    name: "a connection reset during a write exits with 5",
+    args: ["put", "k", "v"],
+    reply: "reset",
+    code: 5,
+  },
+  {
+    name: "a connection reset during a read exits with 4",
+    args: ["get", "k"],
+    reply: "reset",
+    code: 4,
+  },
   {
     name: "a bad request exits with 1, and --json prints the error",
     args: ["get", "k", "--json"],
@@ -273,7 +304,10 @@ describe("commands", () => {
     test(name, async (t) => {
       const stub = await startStub(() => reply);
       t.after(() => stub.close());
-      const ran = await runCli(args, { env: { EPOXY_API: stub.url }, ...(input === undefined ? {} : { input }) });
+      const ran = await runCli(args, {
+        env: { EPOXY_API: stub.url },
+        ...(input === undefined ? {} : { input }),
+      });
       assert.equal(ran.code, code, ran.stderr);
       if (stdout !== undefined) assert.match(ran.stdout, stdout);
       if (stderr !== undefined) assert.match(ran.stderr, stderr);
@@ -287,27 +321,47 @@ describe("commands", () => {
 test("txn rejects a misspelt checks field, which would make the write unconditional", async (t) => {
   const stub = await startStub(() => proposal({ ok: true, results: [] }));
   t.after(() => stub.close());
-  const input = '{"check":[{"key":"cond","expectOneOf":["something else"]}],"commands":[{"kind":"set","key":"k","value":"v"}]}';
+  const input =
+    '{"check":[{"key":"cond","expectOneOf":["something else"]}],"commands":[{"kind":"set","key":"k","value":"v"}]}';
   const ran = await runCli(["txn", "-"], { env: { EPOXY_API: stub.url }, input });
   assert.equal(ran.code, 2, ran.stderr);
-  assert.match(ran.stderr, /a field that is not known: "check" \(did you mean checks\?\); known: checks, commands, kind$/m);
+  assert.match(
+    ran.stderr,
+    /a field that is not known: "check" \(did you mean checks\?\); known: checks, commands, kind$/m,
+  );
   assert.deepEqual(stub.seen, []);
 });
 
 describe("usage", () => {
   const wrong: [string, string[], RegExp?][] = [
     ["a mistyped command", ["gte"], /Did you mean get\?[\s\S]*\(epoxy --help explains\)/],
-    ["a mistyped subcommand", ["lab", "thrify"], /Did you mean thrifty\?[\s\S]*\(epoxy lab --help explains\)/],
-    ["a mistyped option", ["get", "k", "--raed", "local"], /Did you mean --read\?[\s\S]*\(epoxy get --help explains\)/],
+    [
+      "a mistyped subcommand",
+      ["lab", "thrify"],
+      /Did you mean thrifty\?[\s\S]*\(epoxy lab --help explains\)/,
+    ],
+    [
+      "a mistyped option",
+      ["get", "k", "--raed", "local"],
+      /Did you mean --read\?[\s\S]*\(epoxy get --help explains\)/,
+    ],
     ["a missing argument", ["put", "k"]],
-    ["an unknown option before the command under a lock", ["lock", "k", "-la", "ls"], /unknown option '-la'[\s\S]*epoxy lock --help/],
+    [
+      "an unknown option before the command under a lock",
+      ["lock", "k", "-la", "ls"],
+      /unknown option '-la'[\s\S]*epoxy lock --help/,
+    ],
     ["an empty key", ["put", "", "v"], /a key has at least one byte/],
     ["an unknown read mode", ["get", "k", "--read", "stale"]],
     ["a cas that expects nothing", ["cas", "k", "--value", "v"]],
     ["a cas that writes nothing", ["cas", "k", "--absent"]],
     ["an invalid number", ["add", "k", "many"]],
     ["a key that is not valid base64", ["del", "--base64", "/wA"], /"\/wA" is not base64/],
-    ["an invalid version", ["del", "k", "--if-version", "x"], /must be a whole number of at least 0, not "x"/],
+    [
+      "an invalid version",
+      ["del", "k", "--if-version", "x"],
+      /must be a whole number of at least 0, not "x"/,
+    ],
     [
       "a token file that is not there",
       ["get", "k", "--token-file", "/none"],
@@ -335,7 +389,10 @@ describe("usage", () => {
     const ran = await runCli(["cas", "--help"]);
     assert.equal(ran.code, 0);
     assert.match(ran.stdout, /Examples:[\s\S]*epoxy cas/);
-    assert.ok(ran.stdout.indexOf("--expect") < ran.stdout.indexOf("--api"), "its own options come first");
+    assert.ok(
+      ran.stdout.indexOf("--expect") < ran.stdout.indexOf("--api"),
+      "its own options come first",
+    );
   });
 
   test("an unreachable server is exit code 4", async () => {
@@ -345,7 +402,10 @@ describe("usage", () => {
   });
 
   test("the second address is used when the first is unreachable", async (t) => {
-    const stub = await startStub(() => ({ status: 200, body: { key: "k", value: "v", version: 1 } }));
+    const stub = await startStub(() => ({
+      status: 200,
+      body: { key: "k", value: "v", version: 1 },
+    }));
     t.after(() => stub.close());
     const ran = await runCli(["get", "k", "--api", await freeUrl(), "--api", stub.url]);
     assert.equal(ran.stdout, "v");

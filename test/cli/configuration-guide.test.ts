@@ -1,4 +1,7 @@
-/** test/cluster/one-cluster/docs.ts runs the same guide with real processes, but does not check its diff. */
+/**
+ * test/cluster/one-cluster/docs.ts runs the same guide with real processes, but does not check its
+ * diff.
+ */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { test } from "node:test";
@@ -13,7 +16,8 @@ test("the configuration guide leads from a git folder through its diff to a roll
   let printed = "";
   async function runLine(line: string): Promise<void> {
     const [command, expected] = line.split(/\s+# => /);
-    if (!command.startsWith("epoxy ")) return void execFileSync("sh", ["-ec", command], { env: { PATH: process.env["PATH"] } });
+    if (!command.startsWith("epoxy "))
+      return void execFileSync("sh", ["-ec", command], { env: { PATH: process.env["PATH"] } });
     const { code, stdout, stderr } = await run(command.slice("epoxy ".length));
     assert.equal(code, 0, `${command}: ${stderr}`);
     if (expected !== undefined) assert.match(stdout.trim(), patternOf(expected));
@@ -23,5 +27,8 @@ test("the configuration guide leads from a git folder through its diff to a roll
     if (language === "diff") assert.equal(printed, text);
     else for (const line of text.trim().split(/\n(?!# => )/)) await runLine(line);
   }
-  assert.deepEqual(await stored(), { "storefront/banner": "Spring sale\n", "storefront/db.yaml": "host: db-1\npool: 10\n" });
+  assert.deepEqual(await stored(), {
+    "storefront/banner": "Spring sale\n",
+    "storefront/db.yaml": "host: db-1\npool: 10\n",
+  });
 });

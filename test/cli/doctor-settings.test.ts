@@ -14,15 +14,29 @@ test("doctor reports a refused reload with its file and cause", async (t) => {
   const issuing = intermediateCa(root, "issuing");
   const { cert, key } = issue(issuing, loopback);
   const paths = { peerTlsCert: "peer.pem", peerTlsKey: "peer.key", peerTlsCa: "ca.pem" };
-  const { config, write } = configFolder(t, paths, { "peer.pem": cert + issuing.cert, "peer.key": key, "ca.pem": root.cert });
+  const { config, write } = configFolder(t, paths, {
+    "peer.pem": cert + issuing.cert,
+    "peer.key": key,
+    "ca.pem": root.cert,
+  });
   const again = () => loadSettings({ flags: { config }, environment: {} });
   const stop = new AbortController();
   t.after(() => stop.abort());
-  const { settingsProblems } = followSettings({ settings: again(), again, log: silentLog, signal: stop.signal });
+  const { settingsProblems } = followSettings({
+    settings: again(),
+    again,
+    log: silentLog,
+    signal: stop.signal,
+  });
   const { places } = await servedCluster(t, { settingsProblems });
   write({ "ca.pem": issuing.cert });
   process.emit("SIGHUP");
-  const { stdout, code } = await runCli(["doctor", "--api", places[0].apiUrl], { env: { EPOXY_TOKEN: adminToken } });
+  const { stdout, code } = await runCli(["doctor", "--api", places[0].apiUrl], {
+    env: { EPOXY_TOKEN: adminToken },
+  });
   assert.equal(code, 1);
-  assert.match(stdout, /BAD\s+datacenter 1 \(.*\) settings\s+the last reload was refused: .*ca\.pem has the intermediate CA/);
+  assert.match(
+    stdout,
+    /BAD\s+datacenter 1 \(.*\) settings\s+the last reload was refused: .*ca\.pem has the intermediate CA/,
+  );
 });

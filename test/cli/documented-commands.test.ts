@@ -8,7 +8,13 @@ import { blocksOf, commandsOf, docPages, spansOf, textOf } from "../support/doc-
 
 /** These pages describe only the `epoxy` command. The others also mention the flags of scripts. */
 const manual = ["README.md", "SECURITY.md", ...docPages];
-const pages = [...manual, "ARCHITECTURE.md", "CONTRIBUTING.md", "examples/reservations/README.md", "test/faults/torture/README.md"];
+const pages = [
+  ...manual,
+  "ARCHITECTURE.md",
+  "CONTRIBUTING.md",
+  "examples/reservations/README.md",
+  "test/faults/torture/README.md",
+];
 const { scripts } = JSON.parse(textOf("package.json")) as { scripts: Record<string, string> };
 /** A sentence may name a command without its required arguments. */
 const mayBeLeftOut = [
@@ -32,13 +38,21 @@ describe("the documents", () => {
   }
 
   test("mention only flags that exist", () => {
-    const known = new Set(everyCommand(buildProgram()).flatMap(({ options }) => options.map(({ long }) => long as string)));
+    const known = new Set(
+      everyCommand(buildProgram()).flatMap(({ options }) =>
+        options.map(({ long }) => long as string),
+      ),
+    );
     // The manual also names flags of V8, in the form `--name=value`.
     const v8Options = spawnSync(process.execPath, ["--v8-options"], { encoding: "utf8" }).stdout;
-    const isV8Flag = (span) => span.includes("=") && v8Options.includes(`  ${span.split("=")[0]} (`);
+    const isV8Flag = (span) =>
+      span.includes("=") && v8Options.includes(`  ${span.split("=")[0]} (`);
     const unknown = manual.flatMap((page) =>
       spansOf(page)
-        .filter((span) => /^--[a-z]/.test(span) && !isV8Flag(span) && !known.has(span.split(" ", 1)[0] ?? ""))
+        .filter(
+          (span) =>
+            /^--[a-z]/.test(span) && !isV8Flag(span) && !known.has(span.split(" ", 1)[0] ?? ""),
+        )
         .map((span) => `${page}: ${span}`),
     );
     assert.deepEqual(unknown, []);
@@ -64,17 +78,28 @@ test("every command's help has a valid example", () => {
       .filter((line) => line.startsWith("  "))
       // An example's description follows it after several spaces.
       .map((line) => line.trim().split(/ {3,}/, 1)[0] as string);
-    if (command.commands.length === 0) assert.ok(/\nExamples?:/.test(help), `${command.name()} has no example`);
+    if (command.commands.length === 0)
+      assert.ok(/\nExamples?:/.test(help), `${command.name()} has no example`);
     assert.deepEqual(complaintsOf(command.name(), examples.join("\n"), []), []);
   }
 });
 
 test("the unit files and the compose file run valid commands", () => {
-  const units = ["epoxy", "epoxy-server", "epoxy-worker"].map((name) => textOf(`deploy/systemd/${name}.service`));
+  const units = ["epoxy", "epoxy-server", "epoxy-worker"].map((name) =>
+    textOf(`deploy/systemd/${name}.service`),
+  );
   const started = units.map((unit) => /^ExecStart=(.*)$/m.exec(unit)?.[1] ?? "");
-  const composed = [...textOf("deploy/compose.yaml").matchAll(/command: \["node", "cli\/epoxy\.mjs", "(.*)"\]/g)];
+  const composed = [
+    ...textOf("deploy/compose.yaml").matchAll(/command: \["node", "cli\/epoxy\.mjs", "(.*)"\]/g),
+  ];
   started.push(...composed.map(([, words]) => `epoxy ${words}`));
-  assert.deepEqual(started, ["epoxy start", "epoxy server", "epoxy worker", "epoxy server", "epoxy worker"]);
+  assert.deepEqual(started, [
+    "epoxy start",
+    "epoxy server",
+    "epoxy worker",
+    "epoxy server",
+    "epoxy worker",
+  ]);
   assert.deepEqual(complaintsOf("deploy", started.join("\n"), []), []);
 });
 
@@ -93,15 +118,23 @@ function complaintsOf(where: string, text: string, forgiven: readonly string[]):
     });
 }
 
-function complaintOf([name, ...words]: readonly string[], forgiven: readonly string[]): string | null {
-  if (name === "npm" && words[0] === "run") return words[1] !== undefined && words[1] in scripts ? null : "there is no such script";
+function complaintOf(
+  [name, ...words]: readonly string[],
+  forgiven: readonly string[],
+): string | null {
+  if (name === "npm" && words[0] === "run")
+    return words[1] !== undefined && words[1] in scripts ? null : "there is no such script";
   if (name !== "epoxy") return null;
   const program = buildProgram();
   for (const command of everyCommand(program))
-    command.exitOverride().configureOutput({ writeOut: () => undefined, writeErr: () => undefined });
+    command
+      .exitOverride()
+      .configureOutput({ writeOut: () => undefined, writeErr: () => undefined });
   program.hook("preAction", (_, { args, registeredArguments }) => {
     const takesMore = registeredArguments.at(-1)?.variadic === true;
-    throw new Understood(args.length > registeredArguments.length && !takesMore ? "too many arguments" : "");
+    throw new Understood(
+      args.length > registeredArguments.length && !takesMore ? "too many arguments" : "",
+    );
   });
   try {
     program.parse(words, { from: "user" });

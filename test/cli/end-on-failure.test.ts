@@ -7,7 +7,11 @@ test("an error without a stack is printed with its message", () => {
   const script = `
     const { endOnFailure } = await import(${JSON.stringify(new URL("../../cli/commands/end-on-failure.ts", import.meta.url))});
     await endOnFailure(() => Promise.reject(Object.assign(new Error("no such namespace"), { stack: undefined })));`;
-  const { status, stderr } = spawnSync(process.execPath, ["--import", "tsx", "--input-type=module", "-e", script], { encoding: "utf8" });
+  const { status, stderr } = spawnSync(
+    process.execPath,
+    ["--import", "tsx", "--input-type=module", "-e", script],
+    { encoding: "utf8" },
+  );
   assert.equal(status, 1);
   assert.match(stderr, /^epoxy: Error: no such namespace$/m);
 });

@@ -8,7 +8,8 @@ import { virtualCli } from "./virtual-cli.ts";
 test("commands of etcdctl and consul with the same meaning run against three replicas", async (t) => {
   const { places } = await servedCluster(t);
   const endpoints = `--endpoints=${places.map(({ apiUrl }) => apiUrl.replace("http://", "")).join(",")}`;
-  const ran = (words: string) => runCli([endpoints, ...words.split(" ")], { env: { EPOXY_TOKEN: adminToken } });
+  const ran = (words: string) =>
+    runCli([endpoints, ...words.split(" ")], { env: { EPOXY_TOKEN: adminToken } });
   const run = async (words: string) => {
     const { code, stdout, stderr } = await ran(words);
     assert.equal(code, 0, `${words}: ${stderr}`);
@@ -17,7 +18,12 @@ test("commands of etcdctl and consul with the same meaning run against three rep
   await run("kv put config/a 1");
   await run("put config/b 2");
   assert.equal(await run("kv get config/a"), "1");
-  for (const words of ["get config/ --prefix", "kv get -recurse config/", "kv get -recurse", "get  --prefix"])
+  for (const words of [
+    "get config/ --prefix",
+    "kv get -recurse config/",
+    "kv get -recurse",
+    "get  --prefix",
+  ])
     assert.equal(await run(words), "config/a\t1\t1\nconfig/b\t1\t2\n");
   assert.equal(await run("get config/ --prefix --keys-only --limit 1"), "config/a\n");
   assert.equal(await run("kv delete -recurse config/"), "ok, 2 keys deleted\n");
@@ -29,7 +35,9 @@ test("commands of etcdctl and consul with the same meaning run against three rep
   const { lease } = JSON.parse(await run("get session --json"));
   assert.equal((await ran("put session bob --ttl 900 --if-absent")).code, 3);
   const { leases } = JSON.parse(await run("lease list --json"));
-  const ttls = Object.fromEntries(leases.map((each: { id: string; ttlMs: number }) => [each.id, each.ttlMs]));
+  const ttls = Object.fromEntries(
+    leases.map((each: { id: string; ttlMs: number }) => [each.id, each.ttlMs]),
+  );
   assert.deepEqual(ttls, { [id]: 600_000, [lease]: 900_000 }, "the refused put leaves no lease");
 
   assert.match(await run("member list"), /^1\tdc-1\tactive\t/);
@@ -41,8 +49,14 @@ test("commands of etcdctl and consul with the same meaning run against three rep
 
 test("the kv commands keep a leading slash, and warn that consul strips it", async (t) => {
   const { client, run } = await virtualCli(t);
-  for (const words of ["kv put shop/a /path", "put /shop/b 1"]) assert.equal((await run(words)).stderr, "", words);
-  for (const words of ["kv put /shop/a 1", "kv get --timeout 5 /shop/a", "kv get -recurse /shop/", "kv delete -recurse /shop/"]) {
+  for (const words of ["kv put shop/a /path", "put /shop/b 1"])
+    assert.equal((await run(words)).stderr, "", words);
+  for (const words of [
+    "kv put /shop/a 1",
+    "kv get --timeout 5 /shop/a",
+    "kv get -recurse /shop/",
+    "kv delete -recurse /shop/",
+  ]) {
     const { code, stderr } = await run(words);
     assert.equal(code, 0, words);
     assert.match(stderr, /consul strips the leading slash of "\/shop\/.*leave it out/, words);
@@ -87,7 +101,8 @@ for (const [words, says] of refused) {
 test("get --prefix is linearizable unless --read says otherwise", async (t) => {
   const stub = await startStub(() => ({ status: 200, body: { entries: [], cursor: null } }));
   t.after(() => stub.close());
-  for (const more of [[], ["--read", "local"]]) await runCli(["get", "a", "--prefix", "--api", stub.url, ...more]);
+  for (const more of [[], ["--read", "local"]])
+    await runCli(["get", "a", "--prefix", "--api", stub.url, ...more]);
   assert.deepEqual(
     stub.seen.map(({ url }) => url.includes("read=linearizable")),
     [true, false],

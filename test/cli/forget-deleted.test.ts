@@ -8,9 +8,15 @@ import { until } from "../support/steady-cluster.ts";
 import { runCli, startStub } from "./api-stub.ts";
 
 test("a cluster purges tombstones only after the operator has confirmed the effects on programs", async (t) => {
-  const { cluster, places } = await servedCluster(t, {}, { limits: { purgeEveryMs: 50, countEveryMs: 50 } });
-  // The commands report the state of the queried datacenter, so the test waits at the same one: replica 1.
-  const run = (...args: string[]) => runCli([...args, "--api", places[0].apiUrl], { env: { EPOXY_TOKEN: adminToken } });
+  const { cluster, places } = await servedCluster(
+    t,
+    {},
+    { limits: { purgeEveryMs: 50, countEveryMs: 50 } },
+  );
+  // The commands report the state of the queried datacenter, so the test waits at the same one:
+  // replica 1.
+  const run = (...args: string[]) =>
+    runCli([...args, "--api", places[0].apiUrl], { env: { EPOXY_TOKEN: adminToken } });
   const { epoch } = cluster.replica(1).report();
   await cluster.propose(1, set("k", "x"));
   await cluster.propose(1, { kind: "delete", key: "k" as Key });
@@ -24,15 +30,29 @@ test("a cluster purges tombstones only after the operator has confirmed the effe
   assert.match(unconfirmed.stdout, /expectVersion 0/);
   assert.match(unconfirmed.stdout, /Nothing was changed.*--yes$/m);
   assert.deepEqual([unconfirmed.code, cluster.replica(1).report().epoch], [0, epoch]);
-  assert.deepEqual(JSON.parse((await run("members", "purge-tombstones", "--json")).stdout), { forgetsDeletedKeys: false });
+  assert.deepEqual(JSON.parse((await run("members", "purge-tombstones", "--json")).stdout), {
+    forgetsDeletedKeys: false,
+  });
 
   const begun = await run("members", "purge-tombstones", "--yes");
   assert.equal(begun.code, 0, begun.stderr);
-  assert.deepEqual([cluster.replica(1).report().forgetting, cluster.replica(1).report().epoch], [true, epoch + 1]);
-  assert.match((await run("doctor")).stdout, /^ok\tdeleted keys\t.*; each is purged after a day or two$/m);
+  assert.deepEqual(
+    [cluster.replica(1).report().forgetting, cluster.replica(1).report().epoch],
+    [true, epoch + 1],
+  );
+  assert.match(
+    (await run("doctor")).stdout,
+    /^ok\tdeleted keys\t.*; each is purged after a day or two$/m,
+  );
   for (const again of [["--yes"], []])
-    assert.match((await run("members", "purge-tombstones", ...again)).stdout, /^This cluster already purges tombstones\.$/m);
-  assert.deepEqual(await run("members", "forget-deleted", "--yes"), await run("members", "purge-tombstones", "--yes"));
+    assert.match(
+      (await run("members", "purge-tombstones", ...again)).stdout,
+      /^This cluster already purges tombstones\.$/m,
+    );
+  assert.deepEqual(
+    await run("members", "forget-deleted", "--yes"),
+    await run("members", "purge-tombstones", "--yes"),
+  );
   await cluster.propose(1, set("l", "x"));
   await cluster.propose(1, { kind: "delete", key: "l" as Key });
   await until("it is counted as well", () => cluster.replica(1).report().deletedKeys?.count === 2);
@@ -43,17 +63,31 @@ test("a cluster purges tombstones only after the operator has confirmed the effe
 for (const name of ["purge-tombstones", "forget-deleted"]) {
   test(`POST /v1/cluster/${name} starts purging, for an admin only`, async (t) => {
     const { cluster, places } = await servedCluster(t);
-    const post = (headers: Record<string, string>) => fetch(`${places[0].apiUrl}/v1/cluster/${name}`, { method: "POST", headers });
+    const post = (headers: Record<string, string>) =>
+      fetch(`${places[0].apiUrl}/v1/cluster/${name}`, { method: "POST", headers });
     assert.equal((await post({})).status, 401);
     assert.equal((await post({ authorization: `Bearer ${adminToken}` })).status, 200);
     assert.equal(cluster.replica(1).report().forgetting, true);
   });
 
   test(`members ${name} works with a server that has only the older route`, async (t) => {
-    const bodies: Record<string, object> = { "/v1/cluster": { replicas: [] }, "/v1/cluster/forget-deleted": { format: 3, epoch: 2 } };
-    const stub = await startStub(({ url }) => ({ status: url in bodies ? 200 : 404, body: bodies[url] ?? {} }));
+    const bodies: Record<string, object> = {
+      "/v1/cluster": { replicas: [] },
+      "/v1/cluster/forget-deleted": { format: 3, epoch: 2 },
+    };
+    const stub = await startStub(({ url }) => ({
+      status: url in bodies ? 200 : 404,
+      body: bodies[url] ?? {},
+    }));
     t.after(() => stub.close());
-    const { code, stdout, stderr } = await runCli(["members", name, "--yes", "--json", "--api", stub.url]);
+    const { code, stdout, stderr } = await runCli([
+      "members",
+      name,
+      "--yes",
+      "--json",
+      "--api",
+      stub.url,
+    ]);
     assert.equal(code, 0, stderr);
     assert.deepEqual(JSON.parse(stdout), { format: 3, epoch: 2 });
   });

@@ -15,31 +15,73 @@ import { configFolder } from "../support/certificates.ts";
 import { useSteadyTimeouts } from "../support/steady-server.ts";
 import { freeUrl, runCli, startStub } from "./api-stub.ts";
 
-const joining: Partial<ReplicaReport> = { status: "joining", problems: ["this replica is joining"] };
+const joining: Partial<ReplicaReport> = {
+  status: "joining",
+  problems: ["this replica is joining"],
+};
 
-async function serve(t: TestContext, report: Partial<ReplicaReport> = {}, deps: DepsChange = {}, tls: Tls | null = null) {
+async function serve(
+  t: TestContext,
+  report: Partial<ReplicaReport> = {},
+  deps: DepsChange = {},
+  tls: Tls | null = null,
+) {
   useSteadyTimeouts(t);
   const tokens = [{ scope: "admin", token: new Secret("a".repeat(16)) }] as const;
-  const app = buildApp(fakeDeps({ replica: fakeReplica({ report: () => fakeReport(report) }), tokens, ...deps }), live(tls));
+  const app = buildApp(
+    fakeDeps({ replica: fakeReplica({ report: () => fakeReport(report) }), tokens, ...deps }),
+    live(tls),
+  );
   t.after(() => app.close());
   const url = await app.listen({ host: "127.0.0.1", port: 0 });
   return { app, url, port: (app.server.address() as AddressInfo).port };
 }
 
-const states: readonly (readonly [string, Partial<ReplicaReport>, readonly string[], readonly number[]])[] = [
+const states: readonly (readonly [
+  string,
+  Partial<ReplicaReport>,
+  readonly string[],
+  readonly number[],
+])[] = [
   ["a voter", {}, [], [0, 0, 0]],
   ["a joining datacenter", joining, [], [0, 0, 1]],
-  ["a learner", { status: "learning", voters: [], problems: ["this replica is learning"] }, [], [0, 0, 1]],
-  ["a voter without its data", { status: "learning", problems: ["this replica is learning"] }, [], [0, 1, 1]],
-  ["the first voter of a forming cluster", { forming: true, problems: ["the cluster is forming"] }, [], [0, 0, 1]],
+  [
+    "a learner",
+    { status: "learning", voters: [], problems: ["this replica is learning"] },
+    [],
+    [0, 0, 1],
+  ],
+  [
+    "a voter without its data",
+    { status: "learning", problems: ["this replica is learning"] },
+    [],
+    [0, 1, 1],
+  ],
+  [
+    "the first voter of a forming cluster",
+    { forming: true, problems: ["the cluster is forming"] },
+    [],
+    [0, 0, 1],
+  ],
   ["a voter without a quorum", { problems: ["only 1 of 3 voters can be reached"] }, [], [0, 1, 1]],
-  ["a removed datacenter", { status: "removed", problems: ["this replica was removed"] }, [], [0, 1, 1]],
+  [
+    "a removed datacenter",
+    { status: "removed", problems: ["this replica was removed"] },
+    [],
+    [0, 1, 1],
+  ],
   ["a joining datacenter whose store is down", joining, ["Redis cannot be reached"], [0, 1, 1]],
 ];
 for (const [name, report, problems, codes] of states) {
   test(`--live, --allow-joining and the default exit with the expected codes for ${name}`, async (t) => {
-    const { url } = await serve(t, report, { readyProblems: () => problems.map((message) => ({ code: "storeUnreachable", message })) });
-    const ran = await Promise.all([["--live"], ["--allow-joining"], []].map((flags) => runCli(["health", "--api", url, ...flags])));
+    const { url } = await serve(t, report, {
+      readyProblems: () => problems.map((message) => ({ code: "storeUnreachable", message })),
+    });
+    const ran = await Promise.all(
+      [["--live"], ["--allow-joining"], []].map((flags) =>
+        runCli(["health", "--api", url, ...flags]),
+      ),
+    );
     assert.deepEqual(
       ran.map(({ code }) => code),
       codes,
@@ -49,8 +91,13 @@ for (const [name, report, problems, codes] of states) {
 
 test("/readyz names the store first, lists what it has excluded, and refuses only an unknown exclusion", async (t) => {
   let problems = ["Redis cannot be reached"];
-  const { app } = await serve(t, joining, { readyProblems: () => problems.map((message) => ({ code: "storeUnreachable", message })) });
-  assert.deepEqual((await app.inject("/readyz?nocache=1")).json().reasons, ["Redis cannot be reached", "this replica is joining"]);
+  const { app } = await serve(t, joining, {
+    readyProblems: () => problems.map((message) => ({ code: "storeUnreachable", message })),
+  });
+  assert.deepEqual((await app.inject("/readyz?nocache=1")).json().reasons, [
+    "Redis cannot be reached",
+    "this replica is joining",
+  ]);
   problems = [];
   const { ready, excluded } = (await app.inject("/readyz?exclude=joining")).json();
   assert.deepEqual([ready, excluded], [true, ["this replica is joining"]]);
@@ -62,11 +109,18 @@ test("/readyz tolerates a full store on request, and no other problem", async (t
   const problems = [{ code: "storeFull", message: "full" }];
   const { app } = await serve(t, {}, { readyProblems: () => problems });
   assert.equal((await app.inject("/readyz?exclude=joining")).statusCode, 503);
-  const { ready, excluded } = (await app.inject("/readyz?exclude=joining&tolerate=storeFull")).json();
+  const { ready, excluded } = (
+    await app.inject("/readyz?exclude=joining&tolerate=storeFull")
+  ).json();
   assert.deepEqual([ready, excluded], [true, ["full"]]);
   problems.push({ code: "storeUnsafe", message: "unsafe" });
-  assert.deepEqual((await app.inject("/readyz?tolerate=storeFull")).json().reasonCodes, ["storeUnsafe"]);
-  assert.deepEqual((await app.inject("/readyz?tolerate=storeUnsafe")).json().reasonCodes, ["storeFull", "storeUnsafe"]);
+  assert.deepEqual((await app.inject("/readyz?tolerate=storeFull")).json().reasonCodes, [
+    "storeUnsafe",
+  ]);
+  assert.deepEqual((await app.inject("/readyz?tolerate=storeUnsafe")).json().reasonCodes, [
+    "storeFull",
+    "storeUnsafe",
+  ]);
 });
 
 test("every given address is probed and explained", async (t) => {
@@ -75,7 +129,9 @@ test("every given address is probed and explained", async (t) => {
   const closed = await freeUrl();
   const other = await startStub(() => ({ status: 200, body: "<html>" }));
   t.after(() => other.close());
-  const { code, stdout } = await runCli(["health"], { env: { EPOXY_API: [good.url, waiting.url, other.url, closed].join(",") } });
+  const { code, stdout } = await runCli(["health"], {
+    env: { EPOXY_API: [good.url, waiting.url, other.url, closed].join(",") },
+  });
   const [first, second, third, fourth] = stdout.split("\n");
   assert.deepEqual(
     [code, first, second, third],
@@ -101,20 +157,38 @@ test("the local server is found from the settings, also with mutual TLS, and onl
     { "ca.pem": ca.cert },
   );
   const url = `https://127.0.0.1:${port}`;
-  assert.deepEqual(await runCli(["health"], { env: { EPOXY_CONFIG: config, EPOXY_TOKEN_FILE: "missing", EPOXY_CA_FILE: "missing" } }), {
-    code: 0,
-    stdout: `${url}: ready\n`,
-    stderr: "",
-  });
+  assert.deepEqual(
+    await runCli(["health"], {
+      env: { EPOXY_CONFIG: config, EPOXY_TOKEN_FILE: "missing", EPOXY_CA_FILE: "missing" },
+    }),
+    {
+      code: 0,
+      stdout: `${url}: ready\n`,
+      stderr: "",
+    },
+  );
   const untrusted = await runCli(["health", "--api", url]);
   assert.deepEqual([untrusted.code, /certificate/.test(untrusted.stdout)], [1, true]);
-  assert.equal((await runCli(["health", "--api", url, "--ca-file", join(folder, "ca.pem")])).code, 0);
+  assert.equal(
+    (await runCli(["health", "--api", url, "--ca-file", join(folder, "ca.pem")])).code,
+    0,
+  );
   const missing = await runCli(["health", "--config", join(folder, "missing.json")]);
-  assert.deepEqual([missing.code, /^epoxy: config file .*missing\.json/.test(missing.stderr)], [1, true]);
+  assert.deepEqual(
+    [missing.code, /^epoxy: config file .*missing\.json/.test(missing.stderr)],
+    [1, true],
+  );
 });
 
 test("the local server's URL is derived from its listen address", () => {
-  const urls = [undefined, "[::]:9", "*:9", "10.0.0.1:9"].map((listen) => localApiUrl({}, { EPOXY_API_LISTEN: listen }));
-  assert.deepEqual(urls, ["http://127.0.0.1:7110", "http://[::1]:9", "http://127.0.0.1:9", "http://10.0.0.1:9"]);
+  const urls = [undefined, "[::]:9", "*:9", "10.0.0.1:9"].map((listen) =>
+    localApiUrl({}, { EPOXY_API_LISTEN: listen }),
+  );
+  assert.deepEqual(urls, [
+    "http://127.0.0.1:7110",
+    "http://[::1]:9",
+    "http://127.0.0.1:9",
+    "http://10.0.0.1:9",
+  ]);
   assert.throws(() => localApiUrl({ apiListen: "9" }, {}), /api-listen must be HOST:PORT/);
 });

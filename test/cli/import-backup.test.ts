@@ -8,7 +8,8 @@ import { gzipSync } from "node:zlib";
 import { importStage } from "./import-stage.ts";
 
 const lease = { id: "1".repeat(32), ttlMs: 5_000 };
-const released = (name: string) => readFileSync(new URL(`../stored/${name}.ndjson`, import.meta.url));
+const released = (name: string) =>
+  readFileSync(new URL(`../stored/${name}.ndjson`, import.meta.url));
 
 function backupOf(format: number, entries: readonly (readonly unknown[])[]): string {
   const lines = entries.map(([key, value, lease], version) => ({ key, value, version, lease }));
@@ -22,15 +23,41 @@ function backupOf(format: number, entries: readonly (readonly unknown[])[]): str
 for (const format of [1, 2, 3])
   test(`a backup of format ${format} gives the last value of each key in the prefix, and overwrites only if told to`, async (t) => {
     const { run, save, fill, stored } = await importStage(t);
-    const first = { "é/a": "first", "é/deleted": "1", "é/revived": null, "é/kept": "old", "é/newer": null, other: "1" };
-    const input = backupOf(format, [first, { "é/a": { base64: "/w==" }, "é/deleted": null, "é/revived": "2" }].flatMap(Object.entries));
+    const first = {
+      "é/a": "first",
+      "é/deleted": "1",
+      "é/revived": null,
+      "é/kept": "old",
+      "é/newer": null,
+      other: "1",
+    };
+    const input = backupOf(
+      format,
+      [first, { "é/a": { base64: "/w==" }, "é/deleted": null, "é/revived": "2" }].flatMap(
+        Object.entries,
+      ),
+    );
     save({ gz: gzipSync(input) });
     await fill({ "é/kept": "new", "é/newer": "new" });
-    assert.match((await run("import ./gz --only é/ --dry-run")).stdout, /keep é\/kept\n.*2 keys would be written/s);
-    assert.equal((await run("import - --only é/", { input })).stdout, "2 keys written, 1 different but kept\n");
-    const expected = { "é/a": { base64: "/w==" }, "é/revived": "2", "é/kept": "new", "é/newer": "new" };
+    assert.match(
+      (await run("import ./gz --only é/ --dry-run")).stdout,
+      /keep é\/kept\n.*2 keys would be written/s,
+    );
+    assert.equal(
+      (await run("import - --only é/", { input })).stdout,
+      "2 keys written, 1 different but kept\n",
+    );
+    const expected = {
+      "é/a": { base64: "/w==" },
+      "é/revived": "2",
+      "é/kept": "new",
+      "é/newer": "new",
+    };
     assert.deepEqual(await stored(), expected);
-    assert.equal(JSON.parse((await run("import ./gz --only w6kv --base64 --overwrite --json")).stdout).written, 1);
+    assert.equal(
+      JSON.parse((await run("import ./gz --only w6kv --base64 --overwrite --json")).stdout).written,
+      1,
+    );
     await run("import ./gz --only é/kept --prefix old/");
     assert.deepEqual(await stored(), { ...expected, "é/kept": "old", "old/é/kept": "old" });
   });
@@ -50,7 +77,10 @@ test("leased keys, locks and the gateway's records stay in the backup, and flags
   for (const only of [".consul/", ".consul/ --prefix copy/", "locked"])
     assert.match((await run(`import ./consul --only ${only}`)).stderr, /left out/);
   await run("import ./consul --only flagged");
-  assert.deepEqual(await stored(), { "a/freed": "2", flagged: { base64: btoa("\xffconsul1 42 0 \na") } });
+  assert.deepEqual(await stored(), {
+    "a/freed": "2",
+    flagged: { base64: btoa("\xffconsul1 42 0 \na") },
+  });
 });
 
 test("a backup that is corrupt outside of the prefix is refused, and a stale one gets a warning", async (t) => {
@@ -108,10 +138,16 @@ test("--only names the backup's cluster and time, and warns of another cluster, 
   ]) {
     const { code, stderr } = await run(`import ${words} --overwrite --dry-run`);
     assert.match(stderr, warning);
-    assert.deepEqual([code, (await run(`import ${words} --overwrite --strict-source`)).code, await stored()], [0, 3, current]);
+    assert.deepEqual(
+      [code, (await run(`import ${words} --overwrite --strict-source`)).code, await stored()],
+      [0, 3, current],
+    );
   }
   const { cluster, clusterId, takenAt } = JSON.parse(own.split("\n")[0]);
   const { stderr } = await run("import ./own --only t/1/ --overwrite --strict-source");
-  assert.equal(stderr, `The backup is of the cluster "${cluster}" (${clusterId}), and was taken at ${takenAt}.\n`);
+  assert.equal(
+    stderr,
+    `The backup is of the cluster "${cluster}" (${clusterId}), and was taken at ${takenAt}.\n`,
+  );
   assert.deepEqual(await stored(), { ...current, "t/1/plan": "old" });
 });

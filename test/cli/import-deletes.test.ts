@@ -8,7 +8,13 @@ import { importStage } from "./import-stage.ts";
 
 const MIB = 2 ** 20;
 const steps = (count: number, action: string, storedBytes: number, value?: string) =>
-  Array.from({ length: count }, (_, i) => ({ action, name: `${action}${i}`, value, version: 1, storedBytes }));
+  Array.from({ length: count }, (_, i) => ({
+    action,
+    name: `${action}${i}`,
+    value,
+    version: 1,
+    storedBytes,
+  }));
 
 async function transactionsOf(plan) {
   const sent = [];
@@ -28,14 +34,24 @@ for (const prefix of ["/", "$é'/"])
     const refused = await run(`${words} --max-deletes 1`);
     assert.match(refused.stderr, /would delete 2 keys, but --max-deletes is 1/);
     const dry = await run(`${words} --max-deletes 0 --dry-run --json`);
-    assert.deepEqual([refused.code, dry.code, JSON.parse(dry.stdout).pruned.keys], [3, 3, Object.keys(before)]);
-    for (const wrong of [`${words} --max-deletes=`, `${words} --max-deletes --dry-run`, "import ./billing --max-deletes 1"])
+    assert.deepEqual(
+      [refused.code, dry.code, JSON.parse(dry.stdout).pruned.keys],
+      [3, 3, Object.keys(before)],
+    );
+    for (const wrong of [
+      `${words} --max-deletes=`,
+      `${words} --max-deletes --dry-run`,
+      "import ./billing --max-deletes 1",
+    ])
       assert.equal((await run(wrong)).code, 2, wrong);
     assert.deepEqual(txns, []);
 
     const { code, stdout, stderr } = await run(`${words} --max-deletes 2`);
     assert.deepEqual([code, stdout], [0, "1 key written, 2 deleted\n"]);
-    assert.match(stderr, /deletes most of .*2 of 2 keys.*2 keys were deleted:\n.*billing\/db\n.*orders\/db\n/s);
+    assert.match(
+      stderr,
+      /deletes most of .*2 of 2 keys.*2 keys were deleted:\n.*billing\/db\n.*orders\/db\n/s,
+    );
     await run(/epoxy (undelete [\w /:.=+-]*)\n/.exec(stderr)[1], { env: { XDG_STATE_HOME: root } });
     assert.deepEqual(await stored(), { ...before, [`${prefix}db`]: "1" });
   });
@@ -49,7 +65,9 @@ test("after a failover, a datacenter that has missed an import's write does not 
     { action: "delete", name: "old", version: 1, storedBytes: 1 },
   ];
   const clients = [1, 2].map((id) => virtualClient(t, { endpoints: [urlOf(id)] }));
-  cluster.intercept(({ from, to }) => (from === 3 || (from === 1 && to === 3) ? "lost" : "deliver"));
+  cluster.intercept(({ from, to }) =>
+    from === 3 || (from === 1 && to === 3) ? "lost" : "deliver",
+  );
   await applyPlan(
     { txn: (txn) => clients.shift().txn(txn) },
     plan,
@@ -63,10 +81,14 @@ test("after a failover, a datacenter that has missed an import's write does not 
 
 test("even a full transaction checks the first key of the next one", async () => {
   const last = { ...steps(1, "delete", 1)[0], name: "z".repeat(1_024) };
-  for (const writes of [steps(1_024, "update", 1, "v"), steps(4, "update", 1, "v".repeat(MIB - 400))]) {
+  for (const writes of [
+    steps(1_024, "update", 1, "v"),
+    steps(4, "update", 1, "v".repeat(MIB - 400)),
+  ]) {
     const sent = await transactionsOf([...steps(512, "same", 1), ...writes, last]);
     assert.ok(sent.length > 1);
-    for (const [at, { commands }] of sent.slice(1).entries()) assert.ok(sent[at].checks.some(({ key }) => key === commands[0].key));
+    for (const [at, { commands }] of sent.slice(1).entries())
+      assert.ok(sent[at].checks.some(({ key }) => key === commands[0].key));
   }
 });
 
@@ -76,7 +98,10 @@ test("large stored values split an import only if it is not atomic anyway, or wi
     assert.deepEqual(undoable(large), [false]);
     assert.deepEqual(undoable(large, true), Array(5).fill(true));
     assert.deepEqual(undoable(large.slice(0, 59), true), [true]);
-    assert.deepEqual(new Set(undoable([...large, ...steps(443, "create", 0, "v")])), new Set([true]));
+    assert.deepEqual(
+      new Set(undoable([...large, ...steps(443, "create", 0, "v")])),
+      new Set([true]),
+    );
   }
 });
 

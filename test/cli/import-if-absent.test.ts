@@ -8,19 +8,29 @@ import { virtualCli } from "./virtual-cli.ts";
 async function served(t) {
   const cli = await virtualCli(t);
   const run = (entries: readonly object[], ...options: string[]) =>
-    cli.run(["import", "-", ...options].join(" "), entries.map((entry) => JSON.stringify(entry)).join("\n"));
+    cli.run(
+      ["import", "-", ...options].join(" "),
+      entries.map((entry) => JSON.stringify(entry)).join("\n"),
+    );
   return { ...cli, run };
 }
 
 test("missing keys are written although the existing values exceed the results of one request", async (t) => {
   const { client, run } = await served(t);
-  const entries = (count: number, value: string) => Array.from({ length: count }, (_, i) => ({ key: `tenant/${i}`, value }));
+  const entries = (count: number, value: string) =>
+    Array.from({ length: count }, (_, i) => ({ key: `tenant/${i}`, value }));
   const large = "x ".repeat(50_000);
   assert.equal((await run(entries(40, large))).code, 0);
   const { code, stdout, stderr } = await run(entries(52, "{}"), "--if-absent");
   assert.deepEqual([code, stdout], [0, "12 keys written, 40 were there already\n"]);
-  assert.match(stderr, /^40 keys exist with another value.*\n( {2}tenant\/\d\n){10} {2}and 30 more\n$/);
-  assert.deepEqual([(await client.get("tenant/0"))?.value === large, (await client.get("tenant/51"))?.value], [true, "{}"]);
+  assert.match(
+    stderr,
+    /^40 keys exist with another value.*\n( {2}tenant\/\d\n){10} {2}and 30 more\n$/,
+  );
+  assert.deepEqual(
+    [(await client.get("tenant/0"))?.value === large, (await client.get("tenant/51"))?.value],
+    [true, "{}"],
+  );
 });
 
 test("the last value of a repeated key counts, with and without --if-absent", async (t) => {
@@ -44,12 +54,19 @@ test("the last value of a repeated key counts, with and without --if-absent", as
 
 test("a repeated import that keeps keys adds nothing to the log, while a plain one writes every key", async (t) => {
   const { client, run } = await served(t);
-  const entries = Array.from({ length: 600 }, (_, i) => ({ key: `k/${i}`, value: i % 2 ? `"é"\n${i}` : { base64: "dGV4dA==" } }));
+  const entries = Array.from({ length: 600 }, (_, i) => ({
+    key: `k/${i}`,
+    value: i % 2 ? `"é"\n${i}` : { base64: "dGV4dA==" },
+  }));
   const nextSlot = async () => Number((await client.put("probe", "")).instance.split(".")[1]);
   assert.equal((await run(entries, "--if-absent")).stdout, "600 keys written\n");
   const before = await nextSlot();
   const again = await run(entries, "--if-absent");
-  assert.deepEqual(again, { code: 0, stdout: "0 keys written, 600 were there already\n", stderr: "" });
+  assert.deepEqual(again, {
+    code: 0,
+    stdout: "0 keys written, 600 were there already\n",
+    stderr: "",
+  });
   assert.equal(await nextSlot(), before + 1);
   assert.equal((await run(entries)).stdout, "600 keys written\n");
   assert.equal((await client.get("k/599")).version, 2);
@@ -68,13 +85,19 @@ test("a key that is created between the read and the write is kept, and reported
   const { rival, run, afterNextRead } = await served(t);
   afterNextRead(() => rival.put("k", "theirs"));
   const { stdout } = await run([{ key: "k", value: "ours" }], "--if-absent", "--json");
-  assert.deepEqual(JSON.parse(stdout), { written: 0, kept: 1, different: { count: 1, keys: ["k"] }, leased: 0 });
+  assert.deepEqual(JSON.parse(stdout), {
+    written: 0,
+    kept: 1,
+    different: { count: 1, keys: ["k"] },
+    leased: 0,
+  });
   assert.equal((await rival.get("k")).value, "theirs");
 });
 
 test("kept keys with another value are named, and only --strict makes that or an empty file a failure", async (t) => {
   const { client, run } = await served(t);
-  const file = (host: string) => Object.entries({ host, port: "5432" }).map(([key, value]) => ({ key, value }));
+  const file = (host: string) =>
+    Object.entries({ host, port: "5432" }).map(([key, value]) => ({ key, value }));
   await run(file("old"), "--prefix", "shop/");
   const warned = await run(file("new"), "--prefix", "shop/");
   assert.deepEqual([warned.code, warned.stdout], [0, "0 keys written, 2 were there already\n"]);
@@ -87,9 +110,14 @@ test("kept keys with another value are named, and only --strict makes that or an
 
 test("a Consul lock on a key is no difference from its export", async (t) => {
   const { client, run } = await served(t);
-  const stored = (session) => toWire(encodeConsulValue({ value: Buffer.from("v"), flags: 7n, lockIndex: 1, session }));
+  const stored = (session) =>
+    toWire(encodeConsulValue({ value: Buffer.from("v"), flags: 7n, lockIndex: 1, session }));
   await client.put("leader", stored("00112233-4455-6677-8899-aabbccddeeff"));
-  const { code, stderr } = await run([{ key: "leader", value: stored(null) }], "--if-absent", "--strict");
+  const { code, stderr } = await run(
+    [{ key: "leader", value: stored(null) }],
+    "--if-absent",
+    "--strict",
+  );
   assert.deepEqual([code, stderr], [0, ""]);
 });
 
@@ -112,5 +140,9 @@ test("a large import into an empty prefix reads no key on its own", async (t) =>
   await client.put("other/k", "v");
   afterNextRead(async () => assert.fail("a key was read"));
   const entries = Array.from({ length: 300 }, (_, i) => ({ key: `${i}`, value: "v" }));
-  assert.deepEqual(await run(entries, "--prefix", "new/"), { code: 0, stdout: "300 keys written\n", stderr: "" });
+  assert.deepEqual(await run(entries, "--prefix", "new/"), {
+    code: 0,
+    stdout: "300 keys written\n",
+    stderr: "",
+  });
 });

@@ -7,7 +7,8 @@ test("an import warns that it cannot be undone, and with --split it can be rolle
   const { cluster, client, run, save } = await importStage(t);
   const large = "x".repeat(1_000_000);
   await client.put("site/db", "good");
-  for (let i = 10; i < 80; i++) await cluster.propose(1, { kind: "set", key: `site/${i}`, value: Buffer.from(large) });
+  for (let i = 10; i < 80; i++)
+    await cluster.propose(1, { kind: "set", key: `site/${i}`, value: Buffer.from(large) });
   const { disk } = cluster.datacenter(1);
   disk.trimmed += disk.changes.splice(0).length;
   save({ "site/db": "bad" });
@@ -17,8 +18,15 @@ test("an import warns that it cannot be undone, and with --split it can be rolle
   assert.match(atomic.stderr, /67 MiB.*cannot be undone.*--split/);
   const split = await run(`${words} --split`);
   assert.doesNotMatch(split.stderr, /cannot be undone/);
-  assert.deepEqual([JSON.parse(atomic.stdout).atomic, JSON.parse(split.stdout).atomic], [true, false]);
-  for (const [key, value] of Object.entries({ "site/db": "good", "site/10": large, "site/79": large })) {
+  assert.deepEqual(
+    [JSON.parse(atomic.stdout).atomic, JSON.parse(split.stdout).atomic],
+    [true, false],
+  );
+  for (const [key, value] of Object.entries({
+    "site/db": "good",
+    "site/10": large,
+    "site/79": large,
+  })) {
     assert.equal((await run(`rollback ${key} --to 1`)).code, 0, key);
     assert.ok((await client.get(key)).value === value, key);
   }

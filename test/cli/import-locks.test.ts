@@ -1,4 +1,7 @@
-/** An export that was taken while a semaphore was held must not affect the locks of the cluster that imports it. */
+/**
+ * An export that was taken while a semaphore was held must not affect the locks of the cluster that
+ * imports it.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { steadyClient } from "../support/clients.ts";
@@ -7,15 +10,20 @@ import { runCli } from "./api-stub.ts";
 
 test("import leaves out the marker of a semaphore, like its slots and its queue", async (t) => {
   const { apiUrl } = (await servedCluster(t)).places[0];
-  const run = (args: string[], input = "") => runCli([...args, "--api", apiUrl], { env: { EPOXY_TOKEN: adminToken }, input });
+  const run = (args: string[], input = "") =>
+    runCli([...args, "--api", apiUrl], { env: { EPOXY_TOKEN: adminToken }, input });
   const client = steadyClient({ endpoints: [apiUrl], token: adminToken });
   t.after(() => client.close());
   const ttlMs = 3_600_000;
   await client.put("note", "epoxy-semaphore:2 is a marker");
-  const { stdout: exported } = await client.lock("job", { limit: 2, ordered: true, ttlMs }, () => run(["export"]));
+  const { stdout: exported } = await client.lock("job", { limit: 2, ordered: true, ttlMs }, () =>
+    run(["export"]),
+  );
   await client.lock("job", { ttlMs, owner: "paris" }, async ({ lease }) => {
     const { code, stdout, stderr } = await run(["import", "-"], exported);
-    assert.deepEqual((await client.lockStatus("job")).holders, [{ owner: "paris", lease: lease.id, slot: 0 }]);
+    assert.deepEqual((await client.lockStatus("job")).holders, [
+      { owner: "paris", lease: lease.id, slot: 0 },
+    ]);
     assert.deepEqual([code, stdout], [0, "1 key written\n"]);
     assert.match(stderr, /^3 keys with a lease left out.*\n1 key of semaphores left out/);
   });

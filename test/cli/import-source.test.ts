@@ -1,4 +1,7 @@
-/** Sources that are incomplete, stale or the wrong ones: their warnings, `--strict-source` and `--tracked-only`. */
+/**
+ * Sources that are incomplete, stale or the wrong ones: their warnings, `--strict-source` and
+ * `--tracked-only`.
+ */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import fs, { renameSync, rmSync, symlinkSync } from "node:fs";
@@ -15,10 +18,17 @@ const git = (cwd: string, words: string) =>
     stdio: "pipe",
   });
 
-/** Asserts that a strict import changes nothing, and that a plain one succeeds with warnings. Returns their codes and paths. */
+/**
+ * Asserts that a strict import changes nothing, and that a plain one succeeds with warnings.
+ * Returns their codes and paths.
+ */
 async function problemsOf({ run, stored }, words: string, options = {}): Promise<string[]> {
   const before = await stored();
-  assert.deepEqual([(await run(`import ${words} --strict-source`, options)).code, await stored()], [3, before], words);
+  assert.deepEqual(
+    [(await run(`import ${words} --strict-source`, options)).code, await stored()],
+    [3, before],
+    words,
+  );
   const { code, stdout, stderr } = await run(`import ${words} --json`, options);
   assert.equal(code, 0, stderr);
   const { problems } = JSON.parse(stdout);
@@ -30,20 +40,35 @@ test("LFS pointers and skipped entries are problems, and a .DS_Store does not ma
   const stage = await importStage(t);
   await stage.fill({ "app/module/k": "1" });
   const pointer = `version https://git-lfs.github.com/spec/v1\noid sha256:${"ab".repeat(32)}\nsize 12\n`;
-  stage.save({ "c/geo": pointer, "c/about": `A pointer:\n${pointer}`, "c/module/.DS_Store": "", "base/db": "1" });
+  stage.save({
+    "c/geo": pointer,
+    "c/about": `A pointer:\n${pointer}`,
+    "c/module/.DS_Store": "",
+    "base/db": "1",
+  });
   symlinkSync("../base/db", `${stage.root}/c/db`);
-  assert.deepEqual(await problemsOf(stage, `./c ${PRUNE}`), ["lfsPointer geo", "skipped db", "skipped module"]);
+  assert.deepEqual(await problemsOf(stage, `./c ${PRUNE}`), [
+    "lfsPointer geo",
+    "skipped db",
+    "skipped module",
+  ]);
   assert.deepEqual(await stage.stored("app/module/"), { "app/module/k": "1" });
 });
 
 test("a decomposed name, a doubled prefix and an option in place of the prefix are problems", async (t) => {
   const stage = await importStage(t);
   await stage.fill({ "app/z\u00fcrich": "1", "two/z\u00fcrich": "1", "app/README": "1" });
-  stage.save({ "repo/app/zu\u0308rich": "1", "repo/app/README": "1", "repo/README": "all", file: '[{"key":"a","value":"1"}]' });
+  stage.save({
+    "repo/app/zu\u0308rich": "1",
+    "repo/app/README": "1",
+    "repo/README": "all",
+    file: '[{"key":"a","value":"1"}]',
+  });
   assert.deepEqual(await problemsOf(stage, `./repo/app ${PRUNE}`), ["normalization"]);
   assert.deepEqual(await problemsOf(stage, "./repo/app --prefix two/"), ["normalization"]);
   assert.deepEqual(await problemsOf(stage, `./repo ${PRUNE}`), ["doubledPrefix"]);
-  for (const name of ["repo", "file"]) assert.deepEqual(await problemsOf(stage, `./${name} --prefix --dry-run`), ["optionAsPrefix"]);
+  for (const name of ["repo", "file"])
+    assert.deepEqual(await problemsOf(stage, `./${name} --prefix --dry-run`), ["optionAsPrefix"]);
   assert.equal((await stage.run("import ./repo --prefix --strict-source")).code, 2);
 });
 
@@ -52,12 +77,19 @@ test("files that git ignores are problems, also in a submodule, and --tracked-on
   const { run, root, save, stored } = stage;
   save({ ".gitignore": "*.key\ndist\n", "c/é": "1", "c/tls.key": "x", "dist/a": "1" });
   save({ "c/sub/.gitignore": "local\n", "c/sub/b": "2", "c/sub/local": "x" });
-  for (const cwd of [`${root}/c/sub`, root]) for (const words of ["init", "add .", "commit -m a"]) git(cwd, words);
+  for (const cwd of [`${root}/c/sub`, root])
+    for (const words of ["init", "add .", "commit -m a"]) git(cwd, words);
   save({ "c/draft": "x" });
   const asInHook = { env: { GIT_DIR: ".git" } };
-  assert.deepEqual(await problemsOf(stage, `./c ${PRUNE}`, asInHook), ["ignored sub/local", "ignored tls.key"]);
+  assert.deepEqual(await problemsOf(stage, `./c ${PRUNE}`, asInHook), [
+    "ignored sub/local",
+    "ignored tls.key",
+  ]);
   const withoutGit = { env: { PATH: root } };
-  assert.deepEqual(await problemsOf(stage, `./c ${PRUNE}`, withoutGit), ["gitFailed", "gitFailed sub"]);
+  assert.deepEqual(await problemsOf(stage, `./c ${PRUNE}`, withoutGit), [
+    "gitFailed",
+    "gitFailed sub",
+  ]);
   assert.equal((await run(`import ./c ${PRUNE} --tracked-only`, withoutGit)).code, 1);
 
   symlinkSync("missing", `${root}/c/dangling`);
@@ -67,7 +99,13 @@ test("files that git ignores are problems, also in a submodule, and --tracked-on
   assert.deepEqual(await problemsOf(stage, `./c ${PRUNE} --tracked-only`), ["skipped link"]);
   assert.deepEqual(await stored(), { "app/é": "1", "app/sub/b": "2" });
 
-  assert.deepEqual([(await run("import ./dist --tracked-only")).code, (await run("import ./dist --strict-source")).code], [2, 0]);
+  assert.deepEqual(
+    [
+      (await run("import ./dist --tracked-only")).code,
+      (await run("import ./dist --strict-source")).code,
+    ],
+    [2, 0],
+  );
 });
 
 test("the keys of a sparse checkout or a missing submodule are not pruned, but those of a removed file are", async (t) => {
@@ -81,15 +119,37 @@ test("the keys of a sparse checkout or a missing submodule are not pruned, but t
   git(root, `update-index --add --cacheinfo 160000,${"1".repeat(40)},c/sub`);
   save({ "c/sub/.idea/workspace": "" });
   rmSync(`${root}/c/eu/removed`);
-  assert.deepEqual(await problemsOf(stage, `./c ${PRUNE}`), ["notCheckedOut sub", "notCheckedOut us"]);
-  assert.deepEqual(Object.keys(await stored()), ["app/eu/a", "app/sub/a", "app/us/east/a", "app/us/west/a"]);
+  assert.deepEqual(await problemsOf(stage, `./c ${PRUNE}`), [
+    "notCheckedOut sub",
+    "notCheckedOut us",
+  ]);
+  assert.deepEqual(Object.keys(await stored()), [
+    "app/eu/a",
+    "app/sub/a",
+    "app/us/east/a",
+    "app/us/west/a",
+  ]);
 });
 
 for (const removesOld of [false, true])
   test(`an import has one generation of a ConfigMap that is ${removesOld ? "replaced" : "being replaced"} meanwhile`, async (t) => {
     const { run, save, root, stored } = await importStage(t);
-    save({ "..1/crt": "1", "..1/key": "1", "..1/old": "1", "..2/crt": "2", "..2/key": "2", "..2/new": "2", mounted: "0" });
-    const links = { "..data": "..1", "..data_tmp": "..2", crt: "..data/crt", key: "..data/key", old: "..data/old" };
+    save({
+      "..1/crt": "1",
+      "..1/key": "1",
+      "..1/old": "1",
+      "..2/crt": "2",
+      "..2/key": "2",
+      "..2/new": "2",
+      mounted: "0",
+    });
+    const links = {
+      "..data": "..1",
+      "..data_tmp": "..2",
+      crt: "..data/crt",
+      key: "..data/key",
+      old: "..data/old",
+    };
     for (const [name, target] of Object.entries(links)) symlinkSync(target, `${root}/${name}`);
     const read = fs.readFileSync;
     const { mock } = t.mock.method(fs, "readFileSync", (path, ...rest) => {
@@ -117,21 +177,37 @@ test("a verifiable export is refused if it lacks any line, and a plain one canno
   assert.equal((await run("export s/ --verifiable --snapshot")).stdout, whole);
   const lines = whole.split(/(?<=\n)/);
   const cut = lines.slice(0, 2).join("");
-  const inConsole = (text: string) => readImport(new Blob([text]), { signal: t.signal, mayWrite: () => true });
-  for (const input of [...lines.map((line) => whole.replace(line, "")), cut, cut + whole, whole + lines[0]]) {
+  const inConsole = (text: string) =>
+    readImport(new Blob([text]), { signal: t.signal, mayWrite: () => true });
+  for (const input of [
+    ...lines.map((line) => whole.replace(line, "")),
+    cut,
+    cut + whole,
+    whole + lines[0],
+  ]) {
     assert.match((await run(`import - ${PRUNE}`, { input })).stderr, /it is incomplete/);
     await assert.rejects(inConsole(input), /it is incomplete/);
   }
-  assert.deepEqual([(await run("import - --prefix app/", { input: cut })).code, await stored("app/")], [2, {}]);
-  assert.equal((await run("import - --prefix app/ --allow-incomplete", { input: cut })).stdout, "1 key written\n");
+  assert.deepEqual(
+    [(await run("import - --prefix app/", { input: cut })).code, await stored("app/")],
+    [2, {}],
+  );
+  assert.equal(
+    (await run("import - --prefix app/ --allow-incomplete", { input: cut })).stdout,
+    "1 key written\n",
+  );
   for (const input of [whole, `\ufeff${whole.replaceAll("\n", "\r\n").trimEnd()}`]) {
     const { code, stderr } = await run(`import - ${PRUNE} --strict-source`, { input });
-    assert.deepEqual([code, stderr, await stored("app/")], [0, "", { "app/s/a": "MQ==", "app/s/b": "Mg==" }]);
+    assert.deepEqual(
+      [code, stderr, await stored("app/")],
+      [0, "", { "app/s/a": "MQ==", "app/s/b": "Mg==" }],
+    );
     assert.equal((await inConsole(input)).entries.length, 2);
   }
   save({ plain });
   assert.deepEqual(await problemsOf(stage, `./plain ${PRUNE}`), ["unverifiable"]);
-  for (const input of ["", plain, whole + plain]) assert.equal((await run("import - --strict-source", { input })).code, 3);
+  for (const input of ["", plain, whole + plain])
+    assert.equal((await run("import - --strict-source", { input })).code, 3);
 });
 
 test("a verifiable export records that it is stale or has failed, and then prunes nothing", async (t) => {
@@ -140,11 +216,15 @@ test("a verifiable export records that it is stale or has failed, and then prune
   await fill({ a: "1" });
   await cluster.read(3, "a");
   cluster.isolate(3);
-  const exported = async (words: string) => (await run(`export --verifiable --api ${urlOf(3)} ${words}`)).stdout;
+  const exported = async (words: string) =>
+    (await run(`export --verifiable --api ${urlOf(3)} ${words}`)).stdout;
   const input = await exported("a");
   assert.equal(await exported("a --read local"), input);
   const { code, stderr } = await run(`import - ${PRUNE}`, { input });
   assert.match(stderr, /marked as stale/);
   assert.deepEqual([code, await problemsOf(stage, "- --prefix app/", { input })], [2, ["stale"]]);
-  assert.match((await run("import -", { input: await exported("a --read linearizable") })).stderr, /trailer is missing/);
+  assert.match(
+    (await run("import -", { input: await exported("a --read linearizable") })).stderr,
+    /trailer is missing/,
+  );
 });

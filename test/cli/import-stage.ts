@@ -1,4 +1,7 @@
-/** Three datacenters in virtual time, a temporary folder, and a command line whose lists and transactions a test can intercept. */
+/**
+ * Three datacenters in virtual time, a temporary folder, and a command line whose lists and
+ * transactions a test can intercept.
+ */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -12,12 +15,20 @@ export const DAY_MS = 86_400_000;
 export async function importStage(t: TestContext, deps = {}, token?: string) {
   // The virtual clock would run on while the commands are loaded.
   await Promise.all(
-    ["run", "commands/import", "commands/del", "commands/export", "commands/history", "commands/move", "commands/undelete"].map(
-      (name) => import(`../../cli/${name}.ts`),
-    ),
+    [
+      "run",
+      "commands/import",
+      "commands/del",
+      "commands/export",
+      "commands/history",
+      "commands/move",
+      "commands/undelete",
+    ].map((name) => import(`../../cli/${name}.ts`)),
   );
   // An import must request previous values, since older servers record none by default.
-  const { cluster, servers, urlOf } = await virtualDatacenters(t, deps, undefined, { omitPreviousValues: true });
+  const { cluster, servers, urlOf } = await virtualDatacenters(t, deps, undefined, {
+    omitPreviousValues: true,
+  });
   const root = mkdtempSync(join(tmpdir(), "epoxy-import-"));
   t.after(() => rmSync(root, { recursive: true }));
   const client = virtualClient(t, { endpoints: [urlOf(2)], token });
@@ -30,10 +41,22 @@ export async function importStage(t: TestContext, deps = {}, token?: string) {
     root,
     txns,
     /** In `words`, `./` stands for the temporary folder. */
-    run(words: string, { input = "", env = {}, aroundTxn = (send) => send(), aroundList = (list, query) => list(query) } = {}) {
+    run(
+      words: string,
+      {
+        input = "",
+        env = {},
+        aroundTxn = (send) => send(),
+        aroundList = (list, query) => list(query),
+      } = {},
+    ) {
       const createClient = (options) => {
         const real = virtualClient(t, options);
-        return { ...real, list: (query) => aroundList(real.list, query), txn: (txn) => txns.push(txn) && aroundTxn(() => real.txn(txn)) };
+        return {
+          ...real,
+          list: (query) => aroundList(real.list, query),
+          txn: (txn) => txns.push(txn) && aroundTxn(() => real.txn(txn)),
+        };
       };
       const args = words.split(/ +/).map((word) => word.replace(/^\.\//, `${root}/`));
       return runCli(args, { env: { EPOXY_API: urlOf(1), ...env }, input, createClient });
@@ -44,7 +67,8 @@ export async function importStage(t: TestContext, deps = {}, token?: string) {
         writeFileSync(join(root, name), content);
       }
     },
-    fill: (keys: object) => client.propose(Object.entries(keys).map(([key, value]) => ({ kind: "set", key, value }))),
+    fill: (keys: object) =>
+      client.propose(Object.entries(keys).map(([key, value]) => ({ kind: "set", key, value }))),
     async stored(prefix = "") {
       const { entries } = await client.list({ prefix, read: "linearizable", limit: 1_000 });
       return Object.fromEntries(entries.map(({ key, value }) => [key.base64 ?? key, value]));

@@ -1,4 +1,6 @@
-/** `epoxy import` reads the output of `epoxy export`, also after an editor or shell has saved it. */
+/**
+ * `epoxy import` reads the output of `epoxy export`, also after an editor or shell has saved it.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -19,7 +21,8 @@ const stored = [
   { key: "held", value: "x", lease },
 ];
 const lines = stored.map((entry) => `${JSON.stringify(entry)}\n`).join("");
-const commandsOf = (seen: readonly Seen[]) => seen.flatMap(({ body }) => JSON.parse(body).commands as { key: unknown; value?: unknown }[]);
+const commandsOf = (seen: readonly Seen[]) =>
+  seen.flatMap(({ body }) => JSON.parse(body).commands as { key: unknown; value?: unknown }[]);
 const done = ({ body }: Seen, ok = true): Reply => {
   const results = (JSON.parse(body).commands as unknown[]).map(() =>
     ok ? { ok, version: 1 } : { ok, error: "expectedValueDoesNotMatch" },
@@ -27,7 +30,11 @@ const done = ({ body }: Seen, ok = true): Reply => {
   return { status: 200, body: { instance: "1.7", path: "fast", results } };
 };
 
-async function importing(saved: string | Uint8Array, respond: (seen: Seen, number: number) => Reply, ...more: string[]) {
+async function importing(
+  saved: string | Uint8Array,
+  respond: (seen: Seen, number: number) => Reply,
+  ...more: string[]
+) {
   const file = join(folder, "keys.jsonl");
   writeFileSync(file, saved);
   const stub = await startStub((seen) => respond(seen, stub.seen.length));
@@ -38,8 +45,13 @@ async function importing(saved: string | Uint8Array, respond: (seen: Seen, numbe
 
 test("export writes a line for each key of every page, without control characters", async (t) => {
   const pages = ({ url }: Seen): Reply => {
-    const [entries, cursor] = url.includes("cursor=6161") ? [stored.slice(2), null] : [stored.slice(0, 2), "6161"];
-    return { status: 200, body: { entries: entries.map((entry) => ({ ...entry, version: 7 })), cursor } };
+    const [entries, cursor] = url.includes("cursor=6161")
+      ? [stored.slice(2), null]
+      : [stored.slice(0, 2), "6161"];
+    return {
+      status: 200,
+      body: { entries: entries.map((entry) => ({ ...entry, version: 7 })), cursor },
+    };
   };
   const stub = await startStub(pages);
   t.after(() => stub.close());
@@ -61,10 +73,17 @@ test("export writes a line for each key of every page, without control character
 
 test("import takes the largest value, also if JSON escapes each of its characters", async () => {
   const value = "\0".repeat(fixedLimits.valueBytesMax);
-  const { code, stderr, sent } = await importing(JSON.stringify({ key: "a", value }), (seen) => done(seen));
+  const { code, stderr, sent } = await importing(JSON.stringify({ key: "a", value }), (seen) =>
+    done(seen),
+  );
   assert.equal(code, 0, stderr);
-  assert.deepEqual([sent.length, Number(sent[0]?.body.length) <= defaultLimits.requestBytesMax], [1, true]);
-  assert.deepEqual(commandsOf(sent), [{ kind: "set", key: "a", value: { base64: Buffer.from(value).toString("base64") } }]);
+  assert.deepEqual(
+    [sent.length, Number(sent[0]?.body.length) <= defaultLimits.requestBytesMax],
+    [1, true],
+  );
+  assert.deepEqual(commandsOf(sent), [
+    { kind: "set", key: "a", value: { base64: Buffer.from(value).toString("base64") } },
+  ]);
 });
 
 const saved: readonly (readonly [string, string | Uint8Array])[] = [
@@ -85,24 +104,49 @@ for (const [name, bytes] of saved)
   });
 
 const wrong: readonly (readonly [string, string | Uint8Array, RegExp])[] = [
-  ["no JSON", '{"key":"z",}', /keys\.jsonl: it is not JSON: line 5, column 11: there is a comma too many/],
+  [
+    "no JSON",
+    '{"key":"z",}',
+    /keys\.jsonl: it is not JSON: line 5, column 11: there is a comma too many/,
+  ],
   ["an unknown field", '{"key":"z","valu":"1"}', /line 5: .*valu/],
-  ["no value", '{"key":"z"}', /line 5: value must be a string \(its UTF-8 bytes\) or \{"base64":"…"\}$/m],
-  ["null", '{"key":"z","value":null}', /line 5: value must be a string \(its UTF-8 bytes\) or \{"base64":"…"\}$/m],
+  [
+    "no value",
+    '{"key":"z"}',
+    /line 5: value must be a string \(its UTF-8 bytes\) or \{"base64":"…"\}$/m,
+  ],
+  [
+    "null",
+    '{"key":"z","value":null}',
+    /line 5: value must be a string \(its UTF-8 bytes\) or \{"base64":"…"\}$/m,
+  ],
   ["an empty key", '{"key":"","value":"1"}', /line 5: key must be 1 to 1024 bytes/],
-  ["a Windows code page", Buffer.from('{"key":"café","value":"1"}', "latin1"), /line 5, column 12: it is not saved as UTF-8/],
+  [
+    "a Windows code page",
+    Buffer.from('{"key":"café","value":"1"}', "latin1"),
+    /line 5, column 12: it is not saved as UTF-8/,
+  ],
 ];
 for (const [name, line, says] of wrong)
   test(`import writes nothing of a file whose last line has ${name}`, async () => {
-    const { code, stderr, sent } = await importing(Buffer.concat([Buffer.from(lines), Buffer.from(line)]), (seen) => done(seen));
+    const { code, stderr, sent } = await importing(
+      Buffer.concat([Buffer.from(lines), Buffer.from(line)]),
+      (seen) => done(seen),
+    );
     assert.deepEqual([code, sent], [2, []]);
     assert.match(stderr, says);
   });
 
-const many = Array.from({ length: 5_000 }, (_, i) => JSON.stringify({ key: `k${i % 4_000}`, value: `${i}` })).join("\n");
+const many = Array.from({ length: 5_000 }, (_, i) =>
+  JSON.stringify({ key: `k${i % 4_000}`, value: `${i}` }),
+).join("\n");
 
 test("the last line of a key counts, and a request to a busy datacenter is retried", async () => {
-  const busy: Reply = { status: 429, body: { error: { code: "overloaded", message: "busy" } }, headers: { "retry-after": "1" } };
+  const busy: Reply = {
+    status: 429,
+    body: { error: { code: "overloaded", message: "busy" } },
+    headers: { "retry-after": "1" },
+  };
   const state = new Map<string, string>();
   const { code, stderr } = await importing(many, (seen, number) => {
     if (number === 3) return busy;
@@ -117,7 +161,9 @@ test("the last line of a key counts, and a request to a busy datacenter is retri
 test("the last line of a key counts also if the request with its previous line is retried", async () => {
   const busy: Reply = { status: 429, body: { error: { code: "overloaded", message: "busy" } } };
   const twice = '{"key":"a","value":"old"}\n{"key":"a","value":"new"}';
-  const { code, stderr, sent } = await importing(twice, (seen, number) => (number === 1 ? busy : done(seen)));
+  const { code, stderr, sent } = await importing(twice, (seen, number) =>
+    number === 1 ? busy : done(seen),
+  );
   assert.equal(code, 0, stderr);
   assert.deepEqual(
     commandsOf(sent).map(({ value }) => value),
@@ -175,7 +221,11 @@ test("import decodes Consul's export, also gzipped, and reports its flags", asyn
   const { code, stdout, stderr, sent } = await importing(gzipSync(exported), (seen) => done(seen));
   assert.deepEqual(
     [code, stdout, stderr],
-    [0, "1 key written\n", "The flags of 1 key are not kept. To keep them, run `consul kv import` through `epoxy consul-gateway`.\n"],
+    [
+      0,
+      "1 key written\n",
+      "The flags of 1 key are not kept. To keep them, run `consul kv import` through `epoxy consul-gateway`.\n",
+    ],
   );
   assert.deepEqual(commandsOf(sent), [{ kind: "set", key: "db/port", value: "5432" }]);
 });

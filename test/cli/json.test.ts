@@ -41,13 +41,33 @@ test("results and failures are one document each, with the exit code of the plai
       "lease list",
     ],
     1: ["import /none/file", "add k 1", "health --timeout never"],
-    2: ["txn -", "get k --read stale", "put k v --ttl 1", "compact", "gte", "restore f", "config check --name ?", "members set -"],
-    3: ["get none", "put k v --if-absent", "cas k --absent --value v", "mv none other", "cp k n", "undelete never"],
+    2: [
+      "txn -",
+      "get k --read stale",
+      "put k v --ttl 1",
+      "compact",
+      "gte",
+      "restore f",
+      "config check --name ?",
+      "members set -",
+    ],
+    3: [
+      "get none",
+      "put k v --if-absent",
+      "cas k --absent --value v",
+      "mv none other",
+      "cp k n",
+      "undelete never",
+    ],
   };
   for (const [expected, lines] of Object.entries(cases))
     for (const words of lines) {
       const { code, stdout, stderr } = await run(`${words} --json`);
-      assert.deepEqual([code, (await run(words)).code], [Number(expected), code], `${words}: ${stderr}`);
+      assert.deepEqual(
+        [code, (await run(words)).code],
+        [Number(expected), code],
+        `${words}: ${stderr}`,
+      );
       assert.doesNotThrow(() => JSON.parse(stdout), words);
     }
 });
@@ -75,7 +95,10 @@ test("a backup that cannot be written prints the cause as a document", async (t)
 });
 
 test("--json counts before the name of a command, but not among the arguments of another program", async () => {
-  assert.equal(JSON.parse((await runCli(["--json", "config", "check", "--name", "lima"])).stdout).name, "lima");
+  assert.equal(
+    JSON.parse((await runCli(["--json", "config", "check", "--name", "lima"])).stdout).name,
+    "lima",
+  );
   for (const words of ["lock --no-such-option k report --json", "put -- --json"]) {
     const { code, stdout } = await runCli(words.split(" "));
     assert.deepEqual([code, stdout], [2, ""], words);
@@ -83,8 +106,14 @@ test("--json counts before the name of a command, but not among the arguments of
 });
 
 test("a list that fails part way cannot be taken for complete, and ends with its error", async (t) => {
-  const page = { status: 200, body: { entries: [{ key: "a", value: "1", version: 1 }], cursor: "61" } };
-  const refusal = { status: 401, body: { error: { code: "unauthenticated", message: "the token is not known" } } };
+  const page = {
+    status: 200,
+    body: { entries: [{ key: "a", value: "1", version: 1 }], cursor: "61" },
+  };
+  const refusal = {
+    status: 401,
+    body: { error: { code: "unauthenticated", message: "the token is not known" } },
+  };
   const stub = await startStub(({ url }) => (url.includes("cursor") ? refusal : page));
   t.after(() => stub.close());
   const [list, error] = (await runCli(["list", "--json", "--api", stub.url])).stdout.split("\n");

@@ -8,7 +8,10 @@ import { until } from "../support/steady-cluster.ts";
 import { set } from "../support/virtual-cluster.ts";
 import { runCli } from "./api-stub.ts";
 
-/** All datacenters have the key `early`. The one at `behind` is partitioned, and lacks the key `late`. */
+/**
+ * All datacenters have the key `early`. The one at `behind` is partitioned, and lacks the key
+ * `late`.
+ */
 export async function laggingCluster(t: TestContext) {
   const { cluster, places } = await servedCluster(t);
   await cluster.propose(3, set("early", "1"));

@@ -25,17 +25,23 @@ test("a lease is granted, given a key, renewed, listed and revoked", async (t) =
   assert.equal((await run("revoke", id)).code, 3);
   assert.equal((await run("renew", id)).code, 3);
   const late = await at("put", "worker", "again", "--lease", id);
-  assert.deepEqual([late.code, /the lease has expired, was revoked/.test(late.stderr)], [3, true], late.stderr);
+  assert.deepEqual(
+    [late.code, /the lease has expired, was revoked/.test(late.stderr)],
+    [3, true],
+    late.stderr,
+  );
   for (const key of ["worker", "other"]) assert.equal((await at("get", key)).code, 3);
   assert.equal((await run("list")).stdout, "");
-  for (const seconds of ["1", "604801"]) assert.equal((await run("grant", "--ttl", seconds)).code, 2);
+  for (const seconds of ["1", "604801"])
+    assert.equal((await run("grant", "--ttl", seconds)).code, 2);
   assert.equal(JSON.parse((await run("grant", "604800", "--json")).stdout).ttlMs, 604_800_000);
 });
 
 test("put --ttl combines with a condition and an idempotency key", async (t) => {
   const { places } = await servedCluster(t);
   const at = (...args: string[]) => runCli([...args, "--api", places[0].apiUrl], { env });
-  const put = (idempotencyKey: string) => at("put", "k", "v", "--ttl", "600", "--if-absent", "--idempotency-key", idempotencyKey);
+  const put = (idempotencyKey: string) =>
+    at("put", "k", "v", "--ttl", "600", "--if-absent", "--idempotency-key", idempotencyKey);
   const first = await put("first");
   assert.equal(first.code, 0, first.stderr);
   assert.equal((await put("first")).stdout, first.stdout);
@@ -47,8 +53,17 @@ test("put --ttl combines with a condition and an idempotency key", async (t) => 
 
 test("a duration takes a unit, and a number without one is in seconds", async (t) => {
   const { run } = await virtualCli(t);
-  for (const words of ["lease grant 600", "lease grant 1h", "lease grant --ttl 1h30m", "put k v --ttl 24h", "get k --max-age 500ms"])
+  for (const words of [
+    "lease grant 600",
+    "lease grant 1h",
+    "lease grant --ttl 1h30m",
+    "put k v --ttl 24h",
+    "get k --max-age 500ms",
+  ])
     assert.equal((await run(`${words} --timeout 5s`)).stderr, "", words);
   const { leases } = JSON.parse((await run("lease list --json")).stdout);
-  assert.deepEqual(new Set(leases.map(({ ttlMs }) => ttlMs)), new Set([600_000, 3_600_000, 5_400_000, 86_400_000]));
+  assert.deepEqual(
+    new Set(leases.map(({ ttlMs }) => ttlMs)),
+    new Set([600_000, 3_600_000, 5_400_000, 86_400_000]),
+  );
 });

@@ -5,7 +5,10 @@ import { isDeepStrictEqual } from "node:util";
 import { type Reply, runCli, type Seen, startStub } from "./api-stub.ts";
 
 const entry = (key: unknown) => ({ key, value: "x", version: 2 });
-const page = (cursor: string | null, ...keys: unknown[]): Reply => ({ status: 200, body: { entries: keys.map(entry), cursor } });
+const page = (cursor: string | null, ...keys: unknown[]): Reply => ({
+  status: 200,
+  body: { entries: keys.map(entry), cursor },
+});
 
 /** Three pages, one of them empty. */
 const pages = ({ url }: Seen) => {
@@ -31,7 +34,10 @@ test("list follows the cursor, even after a short page", async (t) => {
 });
 
 test("an older server sends the values, and only the keys are shown", async (t) => {
-  const refused: Reply = { status: 400, body: { error: { code: "badRequest", message: "not known here", where: "query" } } };
+  const refused: Reply = {
+    status: 400,
+    body: { error: { code: "badRequest", message: "not known here", where: "query" } },
+  };
   const stub = await startStub((seen) => (seen.url.includes("keysOnly") ? refused : pages(seen)));
   t.after(() => stub.close());
   assert.equal((await runCli(["list", "--keys-only", "--api", stub.url])).stdout, "a\nb\n");
@@ -41,7 +47,10 @@ test("an older server sends the values, and only the keys are shown", async (t) 
 test("list --json prints an empty page if no key matches", async (t) => {
   const stub = await startStub(() => page(null));
   t.after(() => stub.close());
-  assert.equal((await runCli(["list", "--json", "--api", stub.url])).stdout, '{"entries":[],"cursor":null}\n');
+  assert.equal(
+    (await runCli(["list", "--json", "--api", stub.url])).stdout,
+    '{"entries":[],"cursor":null}\n',
+  );
 });
 
 test("a binary or multiline key that list prints can be passed to other commands", async (t) => {
@@ -54,17 +63,25 @@ test("a binary or multiline key that list prints can be passed to other commands
   });
   t.after(() => stub.close());
   const run = (...args: string[]) => runCli(args, { env: { EPOXY_API: stub.url } });
-  const [plain, inBase64] = await Promise.all([run("list", "--keys-only"), run("list", "--keys-only", "--base64")]);
+  const [plain, inBase64] = await Promise.all([
+    run("list", "--keys-only"),
+    run("list", "--keys-only", "--base64"),
+  ]);
   assert.equal(plain.stdout, "base64:/wA=\ntwo\\x0alines\ntext\n");
   assert.match(plain.stderr, /epoxy list --base64 shows them in the form that every command takes/);
   assert.equal(inBase64.stderr, "");
   const shown = inBase64.stdout.trimEnd().split("\n");
   await Promise.all(shown.map((key) => run("del", "--base64", key)));
   const deleted = stub.seen.flatMap(({ method, url, body }) => {
-    if (url === "/v1/proposals") return JSON.parse(body).commands as { kind: string; key: unknown }[];
+    if (url === "/v1/proposals")
+      return JSON.parse(body).commands as { kind: string; key: unknown }[];
     return method === "DELETE" ? [{ kind: "delete", key: url.slice("/v1/kv/".length) }] : [];
   });
-  for (const key of odd) assert.deepEqual(deleted.filter((one) => isDeepStrictEqual(one, { kind: "delete", key })).length, 1);
+  for (const key of odd)
+    assert.deepEqual(
+      deleted.filter((one) => isDeepStrictEqual(one, { kind: "delete", key })).length,
+      1,
+    );
   assert.equal(deleted.length, odd.length);
 });
 
@@ -80,7 +97,11 @@ test("del says that a key was absent", async (t) => {
   assert.deepEqual([absent.code, absent.stdout], [0, "ok, version 4, instance 1.7\n"]);
   assert.equal(absent.stderr, 'nothing was deleted: "k" is absent\n');
   version = 6;
-  assert.equal((await runCli(["del", "k", "--api", stub.url])).stderr, "", "it was made and deleted meanwhile");
+  assert.equal(
+    (await runCli(["del", "k", "--api", stub.url])).stderr,
+    "",
+    "it was made and deleted meanwhile",
+  );
 });
 
 test("list supports --delimiter and --count-only through the API", async (t) => {
@@ -89,13 +110,26 @@ test("list supports --delimiter and --count-only through the API", async (t) => 
   const folders = ["a/\n/", "a/b/", "a/😀/"];
   const stub = await startStub(({ url }) => {
     if (url.includes("countOnly"))
-      return { status: 200, body: { count: url.includes("cursor") ? 5 : 1_000, cursor: url.includes("cursor") ? null : "aa" } };
+      return {
+        status: 200,
+        body: {
+          count: url.includes("cursor") ? 5 : 1_000,
+          cursor: url.includes("cursor") ? null : "aa",
+        },
+      };
     return { status: 200, body: { entries, folders, cursor: null } };
   });
   t.after(() => stub.close());
-  const list = async (...more: string[]) => (await runCli(["list", "a/", "--read", "linearizable", "--api", stub.url, ...more])).stdout;
-  assert.equal(await list("--delimiter", "/"), "a/\\x0a/\t\t\na/1\t2\tx\na/b/\t\t\na/c\t2\tx\na/\uffee\t2\tx\na/😀/\t\t\n");
-  assert.equal(await list("--delimiter", "/", "--keys-only"), "a/\\x0a/\na/1\na/b/\na/c\na/\uffee\na/😀/\n");
+  const list = async (...more: string[]) =>
+    (await runCli(["list", "a/", "--read", "linearizable", "--api", stub.url, ...more])).stdout;
+  assert.equal(
+    await list("--delimiter", "/"),
+    "a/\\x0a/\t\t\na/1\t2\tx\na/b/\t\t\na/c\t2\tx\na/\uffee\t2\tx\na/😀/\t\t\n",
+  );
+  assert.equal(
+    await list("--delimiter", "/", "--keys-only"),
+    "a/\\x0a/\na/1\na/b/\na/c\na/\uffee\na/😀/\n",
+  );
   assert.deepEqual(JSON.parse(await list("--delimiter", "/", "--json")), {
     entries,
     folders,
@@ -112,11 +146,14 @@ test("list --count-only stops at --limit", async (t) => {
     const limit = Number(new URL(url, "http://x").searchParams.get("limit") ?? entries.length);
     return {
       status: 200,
-      body: url.includes("countOnly") ? { count: 4, cursor: null } : { entries: entries.slice(0, limit), cursor: null },
+      body: url.includes("countOnly")
+        ? { count: 4, cursor: null }
+        : { entries: entries.slice(0, limit), cursor: null },
     };
   });
   t.after(() => stub.close());
-  const count = async (limit: string) => (await runCli(["list", "--count-only", "--limit", limit, "--api", stub.url])).stdout;
+  const count = async (limit: string) =>
+    (await runCli(["list", "--count-only", "--limit", limit, "--api", stub.url])).stdout;
   assert.deepEqual(await Promise.all([count("2"), count("9")]), ["2\n", "4\n"]);
 });
 

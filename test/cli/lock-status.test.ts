@@ -6,7 +6,8 @@ import { runCli } from "./api-stub.ts";
 
 test("the second column has the holder's lease, a free lock has no row, and a leftover marker is reported", async (t) => {
   const { places } = await servedCluster(t);
-  const at = (...args: string[]) => runCli([...args, "--api", places[0].apiUrl], { env: { EPOXY_TOKEN: adminToken } });
+  const at = (...args: string[]) =>
+    runCli([...args, "--api", places[0].apiUrl], { env: { EPOXY_TOKEN: adminToken } });
   const lease = (await at("lease", "grant", "3600")).stdout.trim();
   await at("put", "stuck", "locked", "--lease", lease);
   const held = await at("lock-status", "stuck");
@@ -17,5 +18,8 @@ test("the second column has the holder's lease, a free lock has no row, and a le
   await at("put", "stuck", "epoxy-semaphore:2");
   const marked = await at("lock-status", "stuck");
   assert.deepEqual([marked.code, marked.stdout], [0, ""]);
-  assert.match(marked.stderr, /^"stuck" has no holder, but .* marker of a semaphore with the limit 2/);
+  assert.match(
+    marked.stderr,
+    /^"stuck" has no holder, but .* marker of a semaphore with the limit 2/,
+  );
 });

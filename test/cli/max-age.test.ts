@@ -8,12 +8,16 @@ import { runCli } from "./api-stub.ts";
 
 test("get and list take a bound in seconds, and --json says how they were served", async (t) => {
   const { places } = await servedCluster(t);
-  const at = (...args: string[]) => runCli([...args, "--api", places[0].apiUrl], { env: { EPOXY_TOKEN: adminToken } });
+  const at = (...args: string[]) =>
+    runCli([...args, "--api", places[0].apiUrl], { env: { EPOXY_TOKEN: adminToken } });
   const json = async (...args: string[]) => JSON.parse((await at(...args, "--json")).stdout);
   await at("put", "a/1", "v");
   const entry = { key: "a/1", value: "v", version: 1 };
   const page = { entries: [entry], cursor: null };
-  await until("the read is local", async () => (await json("get", "a/1", "--max-age", "3600")).read === "local");
+  await until(
+    "the read is local",
+    async () => (await json("get", "a/1", "--max-age", "3600")).read === "local",
+  );
   for (const [seconds, read] of [
     ["3600", "local"],
     ["0", "linearizable"],

@@ -1,4 +1,6 @@
-/** Commands that get several addresses, of which the first leads to a datacenter that lost its data. */
+/**
+ * Commands that get several addresses, of which the first leads to a datacenter that lost its data.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { runCli, startStub } from "./api-stub.ts";
@@ -30,10 +32,20 @@ test("status and members show the view of a member, and not that of an empty dat
     body: url === "/readyz" ? { ready: true } : inside,
   }));
   for (const stub of [empty, down, member]) t.after(() => stub.close());
-  replicas.push({ id: 1, name: "paris", status: "active", peerUrl: "http://127.0.0.1:1", apiUrl: member.url });
+  replicas.push({
+    id: 1,
+    name: "paris",
+    status: "active",
+    peerUrl: "http://127.0.0.1:1",
+    apiUrl: member.url,
+  });
 
   const clusterIdOf = async (command: string, ...urls: string[]) => {
-    const { stdout, stderr } = await runCli([command, "--json", ...urls.flatMap((url) => ["--api", url])]);
+    const { stdout, stderr } = await runCli([
+      command,
+      "--json",
+      ...urls.flatMap((url) => ["--api", url]),
+    ]);
     assert.notEqual(stdout, "", stderr);
     return JSON.parse(stdout).clusterId;
   };
@@ -41,6 +53,14 @@ test("status and members show the view of a member, and not that of an empty dat
     assert.equal(await clusterIdOf(command, empty.url, down.url, member.url), "c");
     assert.equal(await clusterIdOf(command, empty.url, down.url), null);
   }
-  const { stderr } = await runCli(["members", "remove", "lima", "--api", empty.url, "--api", member.url]);
+  const { stderr } = await runCli([
+    "members",
+    "remove",
+    "lima",
+    "--api",
+    empty.url,
+    "--api",
+    member.url,
+  ]);
   assert.match(stderr, /there is no datacenter "lima"; there are 1 \(paris, active\)/);
 });

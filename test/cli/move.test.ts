@@ -1,4 +1,7 @@
-/** What `epoxy cp`, `epoxy mv` and `epoxy import --prefix` print, and their exit codes. test/client/move.slow.test.ts has the rules of a move. */
+/**
+ * What `epoxy cp`, `epoxy mv` and `epoxy import --prefix` print, and their exit codes.
+ * test/client/move.slow.test.ts has the rules of a move.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EpoxyError } from "../../protocol/errors.ts";
@@ -12,13 +15,17 @@ async function served(t, ...keys: string[]) {
   t.after(() => client.close());
   if (keys.length > 0) await client.propose(keys.map((key) => ({ kind: "set", key, value: key })));
   const run = async (words: string, input = "") => {
-    const { code, stdout, stderr } = await runCli([...words.split(" "), "--api", places[0].apiUrl], {
-      env: { EPOXY_TOKEN: adminToken },
-      input,
-    });
+    const { code, stdout, stderr } = await runCli(
+      [...words.split(" "), "--api", places[0].apiUrl],
+      {
+        env: { EPOXY_TOKEN: adminToken },
+        input,
+      },
+    );
     return [code, stdout, stderr] as const;
   };
-  const names = async () => (await client.list({ read: "linearizable", limit: 1_000 })).entries.map(({ key }) => key);
+  const names = async () =>
+    (await client.list({ read: "linearizable", limit: 1_000 })).entries.map(({ key }) => key);
   return { client, replica: replicas[0], run, names };
 }
 
@@ -28,13 +35,20 @@ test("cp and mv take one key, and say what is in the way", async (t) => {
   assert.deepEqual(await run("cp a b"), [0, "1 key copied, 1 was there already\n", ""]);
   const [code, stdout, stderr] = await run("mv a other");
   assert.deepEqual([code, stdout], [3, ""]);
-  assert.match(stderr, /Give --overwrite .*\n {2}a\n.*no key was moved, because a destination exists/);
+  assert.match(
+    stderr,
+    /Give --overwrite .*\n {2}a\n.*no key was moved, because a destination exists/,
+  );
   assert.deepEqual((await run("mv a other --if-absent")).slice(0, 2), [0, "0 keys moved\n"]);
   assert.deepEqual(await run("mv a other --overwrite"), [0, "1 key moved, 1 overwritten\n", ""]);
   assert.match(`${await run("mv a c")}`, /^3,,.*"a" is absent. For a folder, give --prefix/);
   assert.match(`${await run("mv a ab --prefix")}`, /^2,,.*the prefixes overlap/);
   assert.match(`${await run("mv -r a c")}`, /^2,,.*Use --prefix for a folder/s);
-  assert.deepEqual(await run("mv x/ y/ --prefix"), [0, "0 keys moved\n", "No key has this prefix. Check it with epoxy list.\n"]);
+  assert.deepEqual(await run("mv x/ y/ --prefix"), [
+    0,
+    "0 keys moved\n",
+    "No key has this prefix. Check it with epoxy list.\n",
+  ]);
   assert.deepEqual(await names(), ["ab", "b", "other"]);
 });
 
@@ -51,15 +65,29 @@ test("--dry-run has a line for each key and the exit code of the move, and chang
   ];
   assert.deepEqual([code, stdout, await names()], [3, `${lines.join("\n")}\n`, before]);
   assert.match(stderr, /^1 key skipped: .* give --leased.\n {2}a\/with-lease\n$/);
-  assert.deepEqual(await run("mv a/ b/ --prefix --overwrite"), [3, "2 keys moved, 1 overwritten\n", stderr]);
+  assert.deepEqual(await run("mv a/ b/ --prefix --overwrite"), [
+    3,
+    "2 keys moved, 1 overwritten\n",
+    stderr,
+  ]);
   const [, report] = await run("mv a/ b/ --prefix --leased --json");
-  assert.deepEqual(JSON.parse(report), { done: 1, overwritten: 0, same: 0, skipped: {}, added: 0, isAtomic: true });
+  assert.deepEqual(JSON.parse(report), {
+    done: 1,
+    overwritten: 0,
+    same: 0,
+    skipped: {},
+    added: 0,
+    isAtomic: true,
+  });
 });
 
 test("--base64 takes and shows binary keys", async (t) => {
   const { run, names } = await served(t, "a/é");
   const [from, to, moved] = ["a/\xc3", "\xff", "\xff\xa9"].map(btoa);
-  assert.equal((await run(`mv ${from} ${to} --prefix --base64 --dry-run`))[1].split("\n")[0], `create\t${btoa("a/\xc3\xa9")}\t${moved}`);
+  assert.equal(
+    (await run(`mv ${from} ${to} --prefix --base64 --dry-run`))[1].split("\n")[0],
+    `create\t${btoa("a/\xc3\xa9")}\t${moved}`,
+  );
   await run(`mv ${from} ${to} --prefix --base64`);
   assert.deepEqual(await names(), [{ base64: moved }]);
 });
@@ -69,12 +97,16 @@ test("a large folder is announced, and a move with an unknown outcome is complet
   const { replica, run, names } = await served(t, ...keys);
   const { propose } = replica;
   replica.propose = async (input) => {
-    if (input.commands.length < 256) throw new EpoxyError("outcomeUnknown", "the outcome is unknown");
+    if (input.commands.length < 256)
+      throw new EpoxyError("outcomeUnknown", "the outcome is unknown");
     return propose(input);
   };
   const [code, , stderr] = await run("mv a/ b/ --prefix");
   assert.equal(code, 5);
-  assert.match(stderr, /^300 keys do not fit into one transaction.*\nAt least 256 of 300 keys were moved. Run the command again/);
+  assert.match(
+    stderr,
+    /^300 keys do not fit into one transaction.*\nAt least 256 of 300 keys were moved. Run the command again/,
+  );
   replica.propose = propose;
   assert.deepEqual(await run("mv a/ b/ --prefix"), [0, "44 keys moved\n", ""]);
   assert.deepEqual(
@@ -86,18 +118,32 @@ test("a large folder is announced, and a move with an unknown outcome is complet
 test("import --prefix puts the prefix before the keys of every format, and checks the whole key", async (t) => {
   const { run, names } = await served(t);
   const lineOf = (key: unknown) => `${JSON.stringify({ key, value: "v!" })}\n`;
-  const [, written, warning] = await run("import - --prefix é/", lineOf("a") + lineOf({ base64: "/w==" }) + lineOf(".consul/locks/a"));
-  assert.deepEqual([written, warning.slice(0, 29)], ["2 keys written\n", "1 key below .consul/ left out"]);
+  const [, written, warning] = await run(
+    "import - --prefix é/",
+    lineOf("a") + lineOf({ base64: "/w==" }) + lineOf(".consul/locks/a"),
+  );
+  assert.deepEqual(
+    [written, warning.slice(0, 29)],
+    ["2 keys written\n", "1 key below .consul/ left out"],
+  );
   assert.equal((await run("import - --prefix .consul/locks/", lineOf("a")))[1], "0 keys written\n");
   await run("import - --prefix consul/", '[{"key":"a","flags":0,"value":"dg=="}]');
-  await run("import - --prefix /w== --base64", '{"header":{},"kvs":[{"key":"YQ==","mod_revision":2,"value":"dg=="}],"count":1}');
+  await run(
+    "import - --prefix /w== --base64",
+    '{"header":{},"kvs":[{"key":"YQ==","mod_revision":2,"value":"dg=="}],"count":1}',
+  );
   assert.match(
     `${await run("import - --prefix p/", lineOf("a") + lineOf("k".repeat(1_023)))}`,
     /^2,,.*line 2: key must be 1 to 1024 bytes, it has 1025/,
   );
   assert.match(`${await run("import - --prefix p/", lineOf(""))}`, /^2,,.*it has 0/);
   assert.match(`${await run("import - --prefix ", lineOf("a"))}`, /^2,,.*--prefix is empty/);
-  assert.deepEqual(await names(), ["consul/a", "é/a", { base64: btoa("\xc3\xa9/\xff") }, { base64: btoa("\xffa") }]);
+  assert.deepEqual(await names(), [
+    "consul/a",
+    "é/a",
+    { base64: btoa("\xc3\xa9/\xff") },
+    { base64: btoa("\xffa") },
+  ]);
 });
 
 test("a key with a TTL is no lock, so it moves unasked and keeps its lease", async (t) => {
@@ -111,7 +157,10 @@ test("a key with a TTL is no lock, so it moves unasked and keeps its lease", asy
 test("import --prefix overwrites only when it is asked to", async (t) => {
   const { client, run } = await served(t, "p/a");
   const file = '{"key":"a","value":"imported"}\n';
-  assert.equal((await run("import - --prefix p/", file))[1], "0 keys written, 1 was there already\n");
+  assert.equal(
+    (await run("import - --prefix p/", file))[1],
+    "0 keys written, 1 was there already\n",
+  );
   assert.equal((await run("import - --prefix p/ --overwrite", file))[1], "1 key written\n");
   assert.equal((await client.get("p/a")).value, "imported");
 });
@@ -124,32 +173,68 @@ test("a copy warns of a missing slash and of a shared lease, and a refused one s
     /only one of the two ends with a slash.*\n1 key with a warning: the destination gets the lease of its source/is,
   );
   const [code, stdout] = await run("cp a/2 b/1 --json");
-  assert.deepEqual([code, JSON.parse(stdout).done, JSON.parse(stdout).skipped], [3, 0, { exists: { count: 1, keys: ["a/2"] } }]);
+  assert.deepEqual(
+    [code, JSON.parse(stdout).done, JSON.parse(stdout).skipped],
+    [3, 0, { exists: { count: 1, keys: ["a/2"] } }],
+  );
 });
 
 test("a likely mistake in a name gets a warning with the remedy, and the command does as it was told", async (t) => {
-  const { run, names } = await served(t, "empty/", "old/", "old/a", "a/host", "inst/9/a", "inst/99/a", "user:1");
+  const { run, names } = await served(
+    t,
+    "empty/",
+    "old/",
+    "old/a",
+    "a/host",
+    "inst/9/a",
+    "inst/99/a",
+    "user:1",
+  );
   for (const [line, expected] of [
-    ["mv old/ new/", /^0,1 key moved\n,Only the key with the folder's name is moved.* give --prefix/],
+    [
+      "mv old/ new/",
+      /^0,1 key moved\n,Only the key with the folder's name is moved.* give --prefix/,
+    ],
     ["mv empty/ void/", /^0,1 key moved\n,$/],
     ["mv a/host archive/ --overwrite", /^0,1 key moved\n,.*add its name to the destination/],
-    ["mv inst/9 nine --prefix", /^0,2 keys moved\n,1 key .*ends within a name.*slash.\n {2}inst\/99\/a to nine9\/a\n$/],
+    [
+      "mv inst/9 nine --prefix",
+      /^0,2 keys moved\n,1 key .*ends within a name.*slash.\n {2}inst\/99\/a to nine9\/a\n$/,
+    ],
     ["mv user: person: --prefix", /^0,1 key moved\n,$/],
-    ["cp old/* prod/ --prefix", /^0,0 keys copied\n,No key has this prefix. A prefix has no wildcards/],
+    [
+      "cp old/* prod/ --prefix",
+      /^0,0 keys copied\n,No key has this prefix. A prefix has no wildcards/,
+    ],
   ] as const)
     assert.match(`${await run(line)}`, expected);
-  assert.deepEqual(await names(), ["archive/", "new/", "nine/a", "nine9/a", "old/a", "person:1", "void/"]);
+  assert.deepEqual(await names(), [
+    "archive/",
+    "new/",
+    "nine/a",
+    "nine9/a",
+    "old/a",
+    "person:1",
+    "void/",
+  ]);
 });
 
 test("a copy, a move and their dry runs count the destinations that gain, lose or change a TTL", async (t) => {
   const { client, run } = await served(t, "b/gains", "a/loses");
-  for (const key of ["a/gains", "b/loses", "a/other", "b/other"]) await client.put(key, "v", { ttlMs: 3_600_000 });
+  for (const key of ["a/gains", "b/loses", "a/other", "b/other"])
+    await client.put(key, "v", { ttlMs: 3_600_000 });
   const one = (name: string) => ({ count: 1, from: `a/${name}`, to: `b/${name}` });
   for (const command of ["cp --dry-run", "mv --dry-run", "mv"]) {
     const [code, stdout, stderr] = await run(`${command} a/ b/ --prefix --overwrite --json`);
     const { warnings } = JSON.parse(stdout.trim().split("\n").at(-1));
-    assert.deepEqual([code, warnings], [0, { gainsTtl: one("gains"), losesTtl: one("loses"), sharesTtl: one("other") }]);
-    assert.match(stderr, /^1 key .*a permanent destination gets the TTL.*\n {2}a\/gains to b\/gains\n1 key .*never expires/);
+    assert.deepEqual(
+      [code, warnings],
+      [0, { gainsTtl: one("gains"), losesTtl: one("loses"), sharesTtl: one("other") }],
+    );
+    assert.match(
+      stderr,
+      /^1 key .*a permanent destination gets the TTL.*\n {2}a\/gains to b\/gains\n1 key .*never expires/,
+    );
   }
 });
 

@@ -1,6 +1,6 @@
 /**
- * What is shown of datacenters that the user did not name: all of it, and no token goes to them. Anyone who can send signals in Temporal can
- * change their addresses.
+ * What is shown of datacenters that the user did not name: all of it, and no token goes to them.
+ * Anyone who can send signals in Temporal can change their addresses.
  */
 
 import assert from "node:assert/strict";
@@ -11,7 +11,12 @@ import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { until } from "../support/steady-cluster.ts";
 import { freeUrl, runCli, startStub } from "./api-stub.ts";
 
-type Overview = { readonly datacenters: readonly { readonly own: { readonly id: number } | null; readonly error: string | null }[] };
+type Overview = {
+  readonly datacenters: readonly {
+    readonly own: { readonly id: number } | null;
+    readonly error: string | null;
+  }[];
+};
 const env = { EPOXY_TOKEN: adminToken };
 const headers = { authorization: `Bearer ${adminToken}` };
 
@@ -20,20 +25,32 @@ test("tokens and a secret: status, doctor, instance and the console show every d
   const written = await cluster.propose(1, set("k", "v"));
   const instance = instanceName(written.instance);
   // The proposal returns once replica 1 has executed it. The others get the commit later.
-  for (const id of [2, 3]) await until(`replica ${id} has executed it`, async () => (await cluster.local(id, "k")) === "v");
+  for (const id of [2, 3])
+    await until(
+      `replica ${id} has executed it`,
+      async () => (await cluster.local(id, "k")) === "v",
+    );
   const run = (...args: string[]) => runCli([...args, "--api", places[0].apiUrl], { env });
   const [status, json, doctor, found, overview] = await Promise.all([
     run("status"),
     run("status", "--json"),
     run("doctor"),
     run("instance", instance),
-    fetch(`${places[0].apiUrl}/console/overview`, { headers }).then((response) => response.json() as Promise<Overview>),
+    fetch(`${places[0].apiUrl}/console/overview`, { headers }).then(
+      (response) => response.json() as Promise<Overview>,
+    ),
   ]);
   assert.equal(status.code, 0, status.stderr);
   for (const id of [1, 2, 3]) {
     assert.match(status.stdout, new RegExp(`^${id}\tdc-${id}\tactive\tyes\t2\t`, "m"));
-    assert.match(doctor.stdout, new RegExp(`^ok\tdatacenter ${id} \\(dc-${id}\\)\tactive, ready`, "m"));
-    assert.match(doctor.stdout, new RegExp(`^ok\tdatacenter ${id} \\(dc-${id}\\) peers\treaches [123], [123]$`, "m"));
+    assert.match(
+      doctor.stdout,
+      new RegExp(`^ok\tdatacenter ${id} \\(dc-${id}\\)\tactive, ready`, "m"),
+    );
+    assert.match(
+      doctor.stdout,
+      new RegExp(`^ok\tdatacenter ${id} \\(dc-${id}\\) peers\treaches [123], [123]$`, "m"),
+    );
     assert.match(found.stdout, new RegExp(`^${id}\tdc-${id}\texecuted\t.*set "k"$`, "m"));
   }
   assert.match(doctor.stdout, /^ok\tversions\t0\.0\.0$/m);
@@ -47,23 +64,36 @@ test("tokens and a secret: status, doctor, instance and the console show every d
 
 test("no token goes to an address of the members' list: not from the commands, the console or /v1/cluster", async (t) => {
   const { places } = await servedCluster(t);
-  const liars = await Promise.all([1, 2].map(() => startStub(() => ({ status: 404, body: { error: { code: "notFound", path: "/" } } }))));
+  const liars = await Promise.all(
+    [1, 2].map(() =>
+      startStub(() => ({ status: 404, body: { error: { code: "notFound", path: "/" } } })),
+    ),
+  );
   t.after(() => Promise.all(liars.map((liar) => liar.close())));
   const queried = places[1].apiUrl;
   const { apiUrl } = places[0];
   // The first has the coordinator, which /v1/cluster queries.
-  for (const place of [places[0], places[2]]) Object.assign(place, { apiUrl: liars[0]?.url, peerUrl: liars[1]?.url });
-  await Promise.all(["status", "doctor", "instance 1.7"].map((command) => runCli([...command.split(" "), "--api", queried], { env })));
+  for (const place of [places[0], places[2]])
+    Object.assign(place, { apiUrl: liars[0]?.url, peerUrl: liars[1]?.url });
+  await Promise.all(
+    ["status", "doctor", "instance 1.7"].map((command) =>
+      runCli([...command.split(" "), "--api", queried], { env }),
+    ),
+  );
   for (const path of ["/console/overview", "/console/instances/1.7", "/v1/cluster"])
     assert.equal((await fetch(`${queried}${path}`, { headers })).status, 200, path);
   for (const { seen } of liars) {
     assert.ok(seen.length > 0);
-    for (const { headers, url, body } of seen) assert.ok(!JSON.stringify({ headers, url, body }).includes(adminToken), url);
+    for (const { headers, url, body } of seen)
+      assert.ok(!JSON.stringify({ headers, url, body }).includes(adminToken), url);
   }
 
   // An address that the user gave gets it.
   places[0].apiUrl = apiUrl;
-  const given = await startStub(({ url }) => ({ status: url === "/readyz" ? 200 : 401, body: { ready: true } }));
+  const given = await startStub(({ url }) => ({
+    status: url === "/readyz" ? 200 : 401,
+    body: { ready: true },
+  }));
   t.after(() => given.close());
   places[2].apiUrl = given.url;
   const { stdout } = await runCli(["status", "--api", queried, "--api", given.url], { env });
@@ -74,9 +104,15 @@ test("no token goes to an address of the members' list: not from the commands, t
 const noQuestions = [
   {
     name: "with an older build, which serves no peer queries,",
-    answer: { status: 404, body: { error: { code: "notFound", message: "there is nothing at this path" } } },
+    answer: {
+      status: 404,
+      body: { error: { code: "notFound", message: "there is nothing at this path" } },
+    },
   },
-  { name: "behind a proxy that passes on only the peers' messages", answer: { status: 403, body: "<html>" } },
+  {
+    name: "behind a proxy that passes on only the peers' messages",
+    answer: { status: 403, body: "<html>" },
+  },
 ];
 for (const { name, answer: response } of noQuestions) {
   test(`a datacenter ${name} is shown where it needs no token, and named elsewhere`, async (t) => {
@@ -84,7 +120,8 @@ for (const { name, answer: response } of noQuestions) {
     t.after(() => port.close());
     const [open, closed] = await Promise.all([servedCluster(t, { tokens: [] }), servedCluster(t)]);
     for (const { places } of [open, closed]) places[1].peerUrl = port.url;
-    const doctor = async ({ places }: typeof open) => (await runCli(["doctor", "--api", places[0].apiUrl], { env })).stdout;
+    const doctor = async ({ places }: typeof open) =>
+      (await runCli(["doctor", "--api", places[0].apiUrl], { env })).stdout;
     assert.match(await doctor(open), /^ok\tdatacenter 2 \(dc-2\) peers\treaches/m);
     const reported = await doctor(closed);
     assert.match(reported, /^ok\tdatacenter 2 \(dc-2\)\tactive, ready/m);
@@ -101,12 +138,23 @@ test("a server with an older build queries no peers: the command queries them, w
   const instance = instanceName(written.instance);
   const first = places[0].apiUrl;
   const older = await startStub(({ url }) => {
-    if (url !== "/v1/cluster") return { status: 404, body: { error: { code: "notFound", message: "nothing", path: url } } };
-    const replicas = places.map((place, i) => ({ ...place, id: i + 1, name: `dc-${i + 1}`, status: "active" }));
-    return { status: 200, body: { clusterId: cluster.replica(1).report().clusterId, epoch: 2, replica: {}, replicas } };
+    if (url !== "/v1/cluster")
+      return { status: 404, body: { error: { code: "notFound", message: "nothing", path: url } } };
+    const replicas = places.map((place, i) => ({
+      ...place,
+      id: i + 1,
+      name: `dc-${i + 1}`,
+      status: "active",
+    }));
+    return {
+      status: 200,
+      body: { clusterId: cluster.replica(1).report().clusterId, epoch: 2, replica: {}, replicas },
+    };
   });
   t.after(() => older.close());
-  const { stdout } = await runCli(["instance", instance, "--api", older.url, "--api", first], { env });
+  const { stdout } = await runCli(["instance", instance, "--api", older.url, "--api", first], {
+    env,
+  });
   assert.match(stdout, /^1\tdc-1\texecuted\t/m);
   assert.match(stdout, /^2\tdc-2\tit needs a token, .* add --api http:/m);
 });

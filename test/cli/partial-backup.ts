@@ -12,7 +12,9 @@ export async function begin(
   then: (response: ServerResponse) => void,
   firstBytes = "the first bytes",
 ): Promise<{ url: string; folder: string; args: string[] }> {
-  const server = createServer((_request, response) => response.writeHead(200).write(firstBytes, () => then(response)));
+  const server = createServer((_request, response) =>
+    response.writeHead(200).write(firstBytes, () => then(response)),
+  );
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
   const folder = mkdtempSync(join(tmpdir(), "epoxy-backup-"));

@@ -1,7 +1,19 @@
-/** Backups that go through links, pipes and devices: the bytes arrive, and what they went through is there as before. */
+/**
+ * Backups that go through links, pipes and devices: the bytes arrive, and what they went through is
+ * there as before.
+ */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { chmodSync, lstatSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  lstatSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { readFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -20,9 +32,27 @@ let whole = "";
 let stub: Stub;
 
 before(async () => {
-  const store = openMemoryStore({ disk: createMemoryDisk({}), processId: "p", latency: () => Promise.resolve(), outcome: () => "ok" });
-  await store.transact((tx) => tx.put({ kind: "value", id: "gr\xfc\xdfe" as Key, record: { value: Buffer.from([0, 255]), version: 1 } }));
-  const head = { epoxyBackup: FORMAT, cluster: "test", clusterId: "c", replica: 1, epoch: 1, takenAt: "2026-01-01T00:00:00Z" };
+  const store = openMemoryStore({
+    disk: createMemoryDisk({}),
+    processId: "p",
+    latency: () => Promise.resolve(),
+    outcome: () => "ok",
+  });
+  await store.transact((tx) =>
+    tx.put({
+      kind: "value",
+      id: "gr\xfc\xdfe" as Key,
+      record: { value: Buffer.from([0, 255]), version: 1 },
+    }),
+  );
+  const head = {
+    epoxyBackup: FORMAT,
+    cluster: "test",
+    clusterId: "c",
+    replica: 1,
+    epoch: 1,
+    takenAt: "2026-01-01T00:00:00Z",
+  };
   for await (const lines of backupLines(store, head, defaultLimits)) whole += lines;
   stub = await startStub(() => ({ status: 200, body: whole }));
 });
@@ -31,12 +61,16 @@ after(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-const backup = (file: string, ...more: string[]) => runCli(["backup", file, "--api", stub.url, ...more]);
+const backup = (file: string, ...more: string[]) =>
+  runCli(["backup", file, "--api", stub.url, ...more]);
 
 test("backup - writes the data to standard output and the summary to standard error", async () => {
   const [plain, json] = await Promise.all([backup("-"), backup("-", "--json")]);
   assert.deepEqual([plain.code, plain.stdout], [0, whole], plain.stderr);
-  assert.match(plain.stderr, /^standard output: 1 key, deleted ones included, of cluster test .* could not be read back/);
+  assert.match(
+    plain.stderr,
+    /^standard output: 1 key, deleted ones included, of cluster test .* could not be read back/,
+  );
   assert.deepEqual([json.stdout, JSON.parse(json.stderr).keys], [whole, 1]);
 });
 
@@ -57,14 +91,20 @@ test("backup follows a symlink, keeps an existing file's mode, and creates a new
   const [{ stdout, stderr }] = await Promise.all([backup(at("latest")), backup(at("next"))]);
   assert.match(stdout, /latest: 1 key/, stderr);
   assert.ok(lstatSync(at("latest")).isSymbolicLink() && lstatSync(at("next")).isSymbolicLink());
-  assert.deepEqual([readFileSync(at("monday"), "utf8"), readFileSync(at("tuesday"), "utf8")], [whole, whole]);
+  assert.deepEqual(
+    [readFileSync(at("monday"), "utf8"), readFileSync(at("tuesday"), "utf8")],
+    [whole, whole],
+  );
   const modes = ["monday", "tuesday"].map((name) => statSync(at(name)).mode & 0o777);
   assert.deepEqual(modes, [0o640, 0o600]);
 });
 
 test("backup writes to a named pipe without replacing it", async () => {
   execFileSync("mkfifo", [at("pipe")]);
-  const [{ code, stdout }, arrived] = await Promise.all([backup(at("pipe")), readFile(at("pipe"), "utf8")]);
+  const [{ code, stdout }, arrived] = await Promise.all([
+    backup(at("pipe")),
+    readFile(at("pipe"), "utf8"),
+  ]);
   assert.deepEqual([code, stdout, arrived], [0, "", whole]);
   assert.ok(lstatSync(at("pipe")).isFIFO());
 });
@@ -80,18 +120,32 @@ test("backup discards an invalid response, and tries the next datacenter", async
 });
 
 test("backup to a pipe fails on a truncated stream, without failover", async (t) => {
-  const cut = await startStub(() => ({ status: 200, body: whole.slice(0, whole.indexOf('{"end"')) }));
+  const cut = await startStub(() => ({
+    status: 200,
+    body: whole.slice(0, whole.indexOf('{"end"')),
+  }));
   t.after(() => cut.close());
-  const { code, stdout, stderr } = await runCli(["backup", "-", "--api", cut.url, "--api", stub.url]);
+  const { code, stdout, stderr } = await runCli([
+    "backup",
+    "-",
+    "--api",
+    cut.url,
+    "--api",
+    stub.url,
+  ]);
   assert.equal(code, 1);
   assert.ok(whole.startsWith(stdout));
   assert.match(stderr, /not a complete backup: delete it/);
 });
 
 test("backup explains that its target is a directory or a full device", async () => {
-  const [isFolder, isFull] = await Promise.all([backup(folder), process.platform === "linux" ? backup("/dev/full") : null]);
+  const [isFolder, isFull] = await Promise.all([
+    backup(folder),
+    process.platform === "linux" ? backup("/dev/full") : null,
+  ]);
   assert.match(isFolder.stderr, /is a folder/);
-  if (isFull !== null) assert.match(isFull.stderr, /^epoxy: \/dev\/full cannot be written: no space left on device$/m);
+  if (isFull !== null)
+    assert.match(isFull.stderr, /^epoxy: \/dev\/full cannot be written: no space left on device$/m);
 });
 
 test("restore reads standard input, and says how to decompress a compressed file", async (t) => {
@@ -101,7 +155,8 @@ test("restore reads standard input, and says how to decompress a compressed file
   writeFileSync(packed, gzipSync(whole));
   const isPacked = await runCli(["restore", packed, "--redis", redis.url]);
   assert.equal(isPacked.code, 1);
-  const [, command = ""] = /Decompress it: (.*) \| epoxy restore - --store URL$/m.exec(isPacked.stderr) ?? [];
+  const [, command = ""] =
+    /Decompress it: (.*) \| epoxy restore - --store URL$/m.exec(isPacked.stderr) ?? [];
   assert.equal(command, `gzip -dc ${packed}`);
   const input = execFileSync("sh", ["-c", command], { encoding: "utf8" });
   const cut = await runCli(["restore", "-", "--redis", redis.url], { input: input.slice(0, -9) });

@@ -8,7 +8,14 @@ const error = (status: number, code: string, details: object = {}): Reply => ({
   body: { error: { code, message: `it is ${code}`, ...details } },
 });
 
-const cases: { name: string; args: string[]; reply: Reply; code: number; stdout: RegExp; stderr: RegExp }[] = [
+const cases: {
+  name: string;
+  args: string[];
+  reply: Reply;
+  code: number;
+  stdout: RegExp;
+  stderr: RegExp;
+}[] = [
   {
     name: "get --json of an absent key prints the API's error",
     args: ["get", "k", "--json"],
@@ -67,5 +74,9 @@ test("restore looks for its store where a server does", async () => {
   assert.equal(ran.code, 2, ran.stderr);
   assert.match(ran.stderr, /EPOXY_REDIS/);
   for (const name of ["EPOXY_STORE", "EPOXY_REDIS", "REDIS_URL"])
-    assert.match((await runCli(["restore", "/none/file"], { env: { ...none, [name]: "redis://127.0.0.1:1" } })).stderr, /\/none\/file: /);
+    assert.match(
+      (await runCli(["restore", "/none/file"], { env: { ...none, [name]: "redis://127.0.0.1:1" } }))
+        .stderr,
+      /\/none\/file: /,
+    );
 });

@@ -1,4 +1,7 @@
-/** The options of `epoxy restore`, against a real Redis. test/server/restores.test.ts covers their effect on the new cluster. */
+/**
+ * The options of `epoxy restore`, against a real Redis. test/server/restores.test.ts covers their
+ * effect on the new cluster.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
@@ -18,21 +21,37 @@ test("--bump-versions raises keys, tombstones and the floor, --tokens-above the 
     tx.put({ kind: "value", id: "key", record: { value: bytes("value"), version: 3 } });
     tx.put({ kind: "value", id: "deleted", record: { value: null, version: 4 } });
   });
-  const head = { epoxyBackup: FORMAT, cluster: "old", clusterId: "1".repeat(32), replica: 1, epoch: 1, takenAt: "" };
+  const head = {
+    epoxyBackup: FORMAT,
+    cluster: "old",
+    clusterId: "1".repeat(32),
+    replica: 1,
+    epoch: 1,
+    takenAt: "",
+  };
   let input = "";
   for await (const lines of backupLines(source, head, defaultLimits)) input += lines;
-  const restore = (...options: string[]) => runCli(["restore", "-", "--redis", redis.url, ...options], { input });
+  const restore = (...options: string[]) =>
+    runCli(["restore", "-", "--redis", redis.url, ...options], { input });
 
   const refused = await restore("--tokens-above", String(2 ** 53 - 1));
   assert.notEqual(refused.code, 0);
   assert.match(refused.stderr, /--tokens-above/);
 
   const token = 5_000_000_000_000_001;
-  const { code, stderr } = await restore("--bump-versions", "1000000", "--tokens-above", String(token));
+  const { code, stderr } = await restore(
+    "--bump-versions",
+    "1000000",
+    "--tokens-above",
+    String(token),
+  );
   assert.equal(code, 0, stderr);
   const store = await openRedisStore({ url: redis.url, processId: "server", log: silentLog });
   t.after(() => store.close());
   const [key, deleted, members] = await store.read("value", ["key", "deleted", ""]);
-  assert.deepEqual([key?.version, deleted?.version, members?.note], [1_000_003, 1_000_004, 1_000_000]);
+  assert.deepEqual(
+    [key?.version, deleted?.version, members?.note],
+    [1_000_003, 1_000_004, 1_000_000],
+  );
   assert.ok((members?.version ?? 0) > token);
 });

@@ -1,7 +1,15 @@
 /** `epoxy secrets`: what it writes works, and it never damages what is there. */
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
@@ -20,7 +28,8 @@ function workspace(t: TestContext) {
   t.after(() => rmSync(root, { recursive: true }));
   const out = join(root, "my secrets");
   const read = (name: string) => readFileSync(join(out, name), "utf8");
-  const secrets = (line: string, env: Record<string, string> = {}) => runCli(["secrets", ...line.split(" "), "--out", out], { env });
+  const secrets = (line: string, env: Record<string, string> = {}) =>
+    runCli(["secrets", ...line.split(" "), "--out", out], { env });
   const succeeds = async (line: string, env: Record<string, string> = {}) => {
     const { code, stdout, stderr } = await secrets(line, env);
     assert.equal(code, 0, stderr);
@@ -28,8 +37,15 @@ function workspace(t: TestContext) {
   };
   /** Every folder and file, with its content. */
   const snapshot = (): Record<string, string> => {
-    const paths = readdirSync(root, { recursive: true, encoding: "utf8" }).map((name) => join(root, name));
-    return Object.fromEntries(paths.map((path) => [path.slice(out.length + 1), statSync(path).isFile() ? readFileSync(path, "utf8") : ""]));
+    const paths = readdirSync(root, { recursive: true, encoding: "utf8" }).map((name) =>
+      join(root, name),
+    );
+    return Object.fromEntries(
+      paths.map((path) => [
+        path.slice(out.length + 1),
+        statSync(path).isFile() ? readFileSync(path, "utf8") : "",
+      ]),
+    );
   };
   const refuses = async (line: string, says: RegExp, env: Record<string, string> = {}) => {
     const before = snapshot();
@@ -38,39 +54,72 @@ function workspace(t: TestContext) {
     assert.notEqual(code, 0);
     assert.deepEqual(snapshot(), before, line);
   };
-  const tlsOf = (name: string) => ({ ca: read(`${name}/ca.crt`), cert: read(`${name}/tls.crt`), key: read(`${name}/tls.key`) });
-  return { out, read, succeeds, refuses, snapshot, tlsOf, certificateOf: (name: string) => new X509Certificate(read(`${name}/tls.crt`)) };
+  const tlsOf = (name: string) => ({
+    ca: read(`${name}/ca.crt`),
+    cert: read(`${name}/tls.crt`),
+    key: read(`${name}/tls.key`),
+  });
+  return {
+    out,
+    read,
+    succeeds,
+    refuses,
+    snapshot,
+    tlsOf,
+    certificateOf: (name: string) => new X509Certificate(read(`${name}/tls.crt`)),
+  };
 }
 
 test("the commands and the table of SECURITY.md give datacenters that trust each other and their client", async (t) => {
   const { out, read, succeeds, tlsOf } = workspace(t);
-  const commands = blocksOf("SECURITY.md").flatMap(({ text }) => /^epoxy secrets (.*)/.exec(text)?.[1] ?? []);
+  const commands = blocksOf("SECURITY.md").flatMap(
+    ({ text }) => /^epoxy secrets (.*)/.exec(text)?.[1] ?? [],
+  );
   assert.equal(commands.length, 4);
   for (const command of commands) await succeeds(command.replace(" --out secrets", ""));
   const rows = [...textOf("SECURITY.md").matchAll(/^\| `([\w.-]+)` \| .* \| (`EPOXY_.*) \|$/gm)];
   assert.deepEqual(rows.map(([, file]) => file).sort(), readdirSync(join(out, "paris")).sort());
   for (const name of ["paris", "tokyo", "lima", "oslo"]) {
-    const variables = rows.flatMap(([, file = "", names = ""]) => (names.match(/\w+/g) ?? []).map((each) => [each, join(out, name, file)]));
-    const flags = { apiUrl: `https://epoxy.${name}.example`, peerUrl: `https://epoxy.${name}.example:7111`, apiTlsCa: join(out, "ca.crt") };
+    const variables = rows.flatMap(([, file = "", names = ""]) =>
+      (names.match(/\w+/g) ?? []).map((each) => [each, join(out, name, file)]),
+    );
+    const flags = {
+      apiUrl: `https://epoxy.${name}.example`,
+      peerUrl: `https://epoxy.${name}.example:7111`,
+      apiTlsCa: join(out, "ca.crt"),
+    };
     const settings = loadSettings({ flags, environment: Object.fromEntries(variables) });
     assert.deepEqual([settings.warnings, await tlsFaults(settings)], [[], []]);
     assert.deepEqual(
-      [...settings.peerSecrets, ...settings.tokens.map(({ token }) => token)].map((each) => each.reveal()),
-      ["peer-secret", "read-token", "write-token", "admin-token"].map((file) => read(`paris/${file}`)),
+      [...settings.peerSecrets, ...settings.tokens.map(({ token }) => token)].map((each) =>
+        each.reveal(),
+      ),
+      ["peer-secret", "read-token", "write-token", "admin-token"].map((file) =>
+        read(`paris/${file}`),
+      ),
     );
-    for (const client of ["paris", "clients/orders"]) assert.equal(await handshake(tlsOf(name), tlsOf(client)), null);
+    for (const client of ["paris", "clients/orders"])
+      assert.equal(await handshake(tlsOf(name), tlsOf(client)), null);
   }
-  assert.deepEqual(await handshake(tlsOf("clients/orders"), tlsOf("paris")), { of: "server", code: "INVALID_PURPOSE" });
+  assert.deepEqual(await handshake(tlsOf("clients/orders"), tlsOf("paris")), {
+    of: "server",
+    code: "INVALID_PURPOSE",
+  });
 });
 
 test("only the owner can read secrets, none repeats by accident, and none is printed", async (t) => {
   const { out, succeeds, snapshot } = workspace(t);
   const printed = (await succeeds("generate paris=a tokyo=b")) + (await succeeds("client orders"));
-  assert.ok(printed.includes(`kubectl create secret generic epoxy --from-file '${out}/tokyo'`), printed);
+  assert.ok(
+    printed.includes(`kubectl create secret generic epoxy --from-file '${out}/tokyo'`),
+    printed,
+  );
   const files = Object.entries(snapshot()).filter(([name]) => !name.endsWith(".crt"));
-  for (const [name, content] of files) assert.equal(statSync(join(out, name)).mode & 0o777, content === "" ? 0o700 : 0o600, name);
+  for (const [name, content] of files)
+    assert.equal(statSync(join(out, name)).mode & 0o777, content === "" ? 0o700 : 0o600, name);
   const secrets = new Set(files.flatMap(([, content]) => content || []));
-  // Four shared secrets, two store passwords, and the keys of the CA, two datacenters and the client.
+  // Four shared secrets, two store passwords, and the keys of the CA, two datacenters and the
+  // client.
   assert.equal(secrets.size, 10);
   for (const secret of secrets) assert.ok(!printed.includes(secret.split("\n")[1] ?? secret));
 });
@@ -81,8 +130,10 @@ test("a certificate is for its hosts in any spelling, and for the loopback", asy
     "generate paris=Paris.Example.,*.epoxy.svc,bücher.example,10.1.0.1,[2001:DB8:0::1],fd00:0:0:1:0:0:0:1,1:0:2:3:4:5:6:7,localhost --days 30";
   await succeeds(command);
   const certificate = certificateOf("paris");
-  for (const host of ["paris.example", "a.epoxy.svc", "xn--bcher-kva.example", "localhost"]) assert.ok(certificate.checkHost(host), host);
-  for (const address of ["10.1.0.1", "2001:db8::1", "fd00:0:0:1::1", "127.0.0.1"]) assert.ok(certificate.checkIP(address), address);
+  for (const host of ["paris.example", "a.epoxy.svc", "xn--bcher-kva.example", "localhost"])
+    assert.ok(certificate.checkHost(host), host);
+  for (const address of ["10.1.0.1", "2001:db8::1", "fd00:0:0:1::1", "127.0.0.1"])
+    assert.ok(certificate.checkIP(address), address);
   assert.equal(Date.parse(certificate.validTo) - Date.parse(certificate.validFrom), 31 * DAY_MS);
   assert.match(await succeeds(command), /already has paris. Nothing was changed/);
 });
@@ -95,16 +146,36 @@ test("a later run adds a datacenter with the current secrets, and changes nothin
   writeFileSync(join(out, "tokyo/admin-token"), "the-rotated-admin-token\n");
   const before = snapshot();
   assert.match(await succeeds("generate paris=a tokyo=b lima=c"), /Kept .*paris.*Created .*lima/s);
-  assert.deepEqual(Object.fromEntries(Object.entries(snapshot()).filter(([name]) => !name.startsWith("lima"))), before);
+  assert.deepEqual(
+    Object.fromEntries(Object.entries(snapshot()).filter(([name]) => !name.startsWith("lima"))),
+    before,
+  );
   assert.equal(read("lima/admin-token"), "the-rotated-admin-token");
-  await refuses("generate oslo=d paris=a,other", /is not for other: replace it with `epoxy secrets renew/);
+  await refuses(
+    "generate oslo=d paris=a,other",
+    /is not for other: replace it with `epoxy secrets renew/,
+  );
 });
 
 test("bad input is refused whole", async (t) => {
   const { refuses } = workspace(t);
-  for (const host of ["", "a,", "a:7111", "https://a", "a/b", "10.0.0.256", "10.1", "*", "a.*.b", "-a", "fe80::1%eth0", "a".repeat(64)])
+  for (const host of [
+    "",
+    "a,",
+    "a:7111",
+    "https://a",
+    "a/b",
+    "10.0.0.256",
+    "10.1",
+    "*",
+    "a.*.b",
+    "-a",
+    "fe80::1%eth0",
+    "a".repeat(64),
+  ])
     await refuses(`generate paris=a tokyo=${host}`, /is not a host name or IP address/);
-  for (const name of ["", "../a", ".a", "a/b"]) await refuses(`generate paris=a ${name}=b`, /is not a name/);
+  for (const name of ["", "../a", ".a", "a/b"])
+    await refuses(`generate paris=a ${name}=b`, /is not a name/);
   for (const name of ["ca.key", "Clients"]) await refuses(`generate ${name}=b`, /is reserved/);
   await refuses("generate paris=a tokyo", /"tokyo" has no hosts/);
   await refuses("generate paris=a Paris=b", /Paris is given twice/);
@@ -149,11 +220,18 @@ test("renew replaces only the named certificates, never beyond the CA's expiry",
   const before = snapshot();
   const { subjectAltName } = certificateOf("paris");
   await succeeds("renew paris tokyo=moved clients/orders --days 3650");
-  const changed = Object.entries(snapshot()).flatMap(([name, content]) => (before[name] === content ? [] : name));
+  const changed = Object.entries(snapshot()).flatMap(([name, content]) =>
+    before[name] === content ? [] : name,
+  );
   assert.deepEqual(changed.sort(), ["clients/orders/tls.crt", "paris/tls.crt", "tokyo/tls.crt"]);
   assert.equal(certificateOf("paris").subjectAltName, subjectAltName);
-  assert.equal(certificateOf("tokyo").subjectAltName, "DNS:moved, DNS:localhost, IP Address:127.0.0.1");
-  const marginMs = Date.parse(new X509Certificate(read("ca.crt")).validTo) - Date.parse(certificateOf("paris").validTo);
+  assert.equal(
+    certificateOf("tokyo").subjectAltName,
+    "DNS:moved, DNS:localhost, IP Address:127.0.0.1",
+  );
+  const marginMs =
+    Date.parse(new X509Certificate(read("ca.crt")).validTo) -
+    Date.parse(certificateOf("paris").validTo);
   assert.ok(marginMs >= 0 && marginMs <= 1_000, `${marginMs}`);
 });
 

@@ -1,4 +1,7 @@
-/** The summary of `status` and `doctor` for clusters of every shape. The servers are stubs, because most of these states are transient. */
+/**
+ * The summary of `status` and `doctor` for clusters of every shape. The servers are stubs, because
+ * most of these states are transient.
+ */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { problemCodesOf } from "../../input/legacy-messages.ts";
@@ -25,19 +28,41 @@ const up: Datacenter = {};
 const down: Datacenter = { isDown: true };
 const alone: Datacenter = { problems: ["only 1 of 3 voters can be reached"] };
 const spoke: Datacenter = { problems: ["only 2 of 4 voters can be reached"] };
-const learner: Datacenter = { listed: "learning", problems: ["this replica is learning: it does not vote yet"] };
+const learner: Datacenter = {
+  listed: "learning",
+  problems: ["this replica is learning: it does not vote yet"],
+};
 const misses3: Datacenter = { silent: [3] };
-const full: Datacenter = { problems: ["Redis is at its maxmemory (1 bytes) and refuses every write"] };
+const full: Datacenter = {
+  problems: ["Redis is at its maxmemory (1 bytes) and refuses every write"],
+};
 const frozen: Datacenter = { own: { frozenEpoch: { epoch: 4, sinceMs: 20_000, cause: null } } };
 const noWorker = { own: { hasWorker: false } };
-const noServices = { EPOXY_STORE: "", EPOXY_REDIS: "", REDIS_URL: "", EPOXY_TEMPORAL: "", TEMPORAL_ADDRESS: "" };
+const noServices = {
+  EPOXY_STORE: "",
+  EPOXY_REDIS: "",
+  REDIS_URL: "",
+  EPOXY_TEMPORAL: "",
+  TEMPORAL_ADDRESS: "",
+};
 const settled = { generation: 3, phase: "settled", since: 1, detail: "" };
 
 /** Returns a function that runs a command against the first datacenter. */
-async function serve(t: TestContext, datacenters: readonly Datacenter[], more: object = {}, isTerminal = false) {
+async function serve(
+  t: TestContext,
+  datacenters: readonly Datacenter[],
+  more: object = {},
+  isTerminal = false,
+) {
   const all = datacenters.map((each, i) => {
     const votes = each.votes ?? each.listed === undefined;
-    return { ...each, id: i + 1, votes, status: votes ? "active" : "learning", problems: each.problems ?? [] };
+    return {
+      ...each,
+      id: i + 1,
+      votes,
+      status: votes ? "active" : "learning",
+      problems: each.problems ?? [],
+    };
   });
   const voters = all.filter(({ votes }) => votes).map(({ id }) => id);
   const overview = all.map(({ id, isDown, status, problems, codes, silent = [], own }) => {
@@ -46,7 +71,11 @@ async function serve(t: TestContext, datacenters: readonly Datacenter[], more: o
       .map((peer) => ({ id: peer.id, reachable: !peer.isDown && !silent.includes(peer.id) }));
     return isDown
       ? { id, own: null, error: "ECONNREFUSED" }
-      : { id, own: { status, epoch: 4, problems, problemCodes: codes, peers, voters, ...own }, error: null };
+      : {
+          id,
+          own: { status, epoch: 4, problems, problemCodes: codes, peers, voters, ...own },
+          error: null,
+        };
   });
   const replicas: object[] = [];
   const cluster = {
@@ -59,22 +88,49 @@ async function serve(t: TestContext, datacenters: readonly Datacenter[], more: o
     reconfiguration: settled,
   };
   const urls: string[] = [];
-  for (const { id, listed = "active", status, problems: reasons, codes, warnings, store, isDown, apiIsDown } of all) {
+  for (const {
+    id,
+    listed = "active",
+    status,
+    problems: reasons,
+    codes,
+    warnings,
+    store,
+    isDown,
+    apiIsDown,
+  } of all) {
     const stub = await startStub(({ url }) => {
       if (isDown || apiIsDown) return "reset";
       if (url === "/console/overview") return { status: 200, body: { datacenters: overview } };
       if (url !== "/readyz") return { status: 200, body: { ...cluster, replicas, ...more } };
-      if (reasons.length === 0) return { status: 200, body: { ready: true, id, status, epoch: 4, store, warnings } };
+      if (reasons.length === 0)
+        return { status: 200, body: { ready: true, id, status, epoch: 4, store, warnings } };
       return {
         status: 503,
-        body: { error: { code: "notReady", reasons }, ready: false, reasons, reasonCodes: codes, id, status, epoch: 4, store },
+        body: {
+          error: { code: "notReady", reasons },
+          ready: false,
+          reasons,
+          reasonCodes: codes,
+          id,
+          status,
+          epoch: 4,
+          store,
+        },
       };
     });
     t.after(() => stub.close());
     urls.push(stub.url);
-    replicas.push({ id, name: `dc-${id}`, status: listed, peerUrl: `http://127.0.0.1:${id}`, apiUrl: stub.url });
+    replicas.push({
+      id,
+      name: `dc-${id}`,
+      status: listed,
+      peerUrl: `http://127.0.0.1:${id}`,
+      apiUrl: stub.url,
+    });
   }
-  return (...args: string[]) => runCli(args, { env: { ...noServices, EPOXY_API: urls[0] as string }, isTerminal });
+  return (...args: string[]) =>
+    runCli(args, { env: { ...noServices, EPOXY_API: urls[0] as string }, isTerminal });
 }
 
 const cases: readonly (readonly [readonly Datacenter[], number, string])[] = [
@@ -85,41 +141,105 @@ const cases: readonly (readonly [readonly Datacenter[], number, string])[] = [
   [[up, up, down], 3, "dc-3 is down; one more failure stops writes"],
   [[up, up, up, down], 3, "dc-4 is down; one more failure stops writes"],
   [[up, up, up, up, down], 3, "dc-5 is down; writes survive 1 more failure"],
-  [[up, up, up, { ...learner, ...down }], 3, "dc-4 (not a voter) is down; writes survive 1 failure"],
+  [
+    [up, up, up, { ...learner, ...down }],
+    3,
+    "dc-4 (not a voter) is down; writes survive 1 failure",
+  ],
   [[alone, down], 4, "dc-2 is down; writes have stopped: start dc-2"],
   [
     [alone, down, down, learner],
     4,
     "dc-2 and dc-3 are down; writes have stopped: start dc-2 or dc-3 (if this is a network partition, they may still accept writes)",
   ],
-  [[alone, alone, down, down], 4, "dc-3 and dc-4 are down; writes have stopped: start dc-3 or dc-4"],
+  [
+    [alone, alone, down, down],
+    4,
+    "dc-3 and dc-4 are down; writes have stopped: start dc-3 or dc-4",
+  ],
   [
     [alone, down, down, down],
     4,
     "dc-2, dc-3 and dc-4 are down; writes have stopped: start 2 of dc-2, dc-3 and dc-4 (if this is a network partition, they may still accept writes)",
   ],
-  [[alone, alone, alone], 4, "writes have stopped: the voters cannot reach each other, so check the network between them"],
+  [
+    [alone, alone, alone],
+    4,
+    "writes have stopped: the voters cannot reach each other, so check the network between them",
+  ],
   [[up, up, alone], 3, "dc-3 is partitioned from the other voters; one more failure stops writes"],
-  [[up, spoke, spoke, spoke], 3, "dc-2, dc-3 and dc-4 are partitioned from the other voters; dc-1 still reports a quorum"],
-  [[up, { silent: [3] }, { silent: [2] }], 3, "dc-2 and dc-3 have lost contact with a voter; writes survive 1 failure"],
-  [[up, up, { apiIsDown: true }], 3, "dc-3 is up but unreachable from here; writes survive 1 failure"],
+  [
+    [up, spoke, spoke, spoke],
+    3,
+    "dc-2, dc-3 and dc-4 are partitioned from the other voters; dc-1 still reports a quorum",
+  ],
+  [
+    [up, { silent: [3] }, { silent: [2] }],
+    3,
+    "dc-2 and dc-3 have lost contact with a voter; writes survive 1 failure",
+  ],
+  [
+    [up, up, { apiIsDown: true }],
+    3,
+    "dc-3 is up but unreachable from here; writes survive 1 failure",
+  ],
   [[misses3, misses3, up], 3, "dc-3 is not reached by its peers; one more failure stops writes"],
-  [[misses3, misses3, { apiIsDown: true }], 3, "dc-3 is not reached by its peers; one more failure stops writes"],
-  [[misses3, misses3, up, misses3, down], 3, "dc-5 is down, dc-3 is not reached by its peers; one more failure stops writes"],
+  [
+    [misses3, misses3, { apiIsDown: true }],
+    3,
+    "dc-3 is not reached by its peers; one more failure stops writes",
+  ],
+  [
+    [misses3, misses3, up, misses3, down],
+    3,
+    "dc-5 is down, dc-3 is not reached by its peers; one more failure stops writes",
+  ],
   [
     [{ ...alone, ...misses3 }, down, up],
     3,
     "dc-2 is down, dc-1 is partitioned from the other voters, dc-3 is not reached by its peers; dc-3 still reports a quorum",
   ],
-  [[up, full, down], 4, "dc-3 is down, dc-2 is not ready; writes have stopped: repair dc-2 or dc-3"],
-  [[up, up, { problems: ["it has yet to execute 9 instances"] }], 3, "dc-3 is catching up; writes survive 1 failure"],
-  [[up, up, { listed: "leaving", votes: true }], 0, "all 3 voters are ready; writes survive 1 failure"],
-  [[up, up, { ...down, listed: "leaving", votes: true }, up], 3, "dc-3 is down; one more failure stops writes"],
-  [[up, up, { ...down, listed: "leaving", votes: false }, up], 3, "dc-3 (not a voter) is down; writes survive 1 failure"],
-  [[up, { warnings: ["lacks ~l:*: add it"] }, up], 3, "dc-2 has an incomplete Redis ACL; writes survive 1 failure"],
-  [[up, noWorker, noWorker], 0, "all 3 voters are ready; writes survive 1 failure; dc-2 and dc-3 have no worker"],
+  [
+    [up, full, down],
+    4,
+    "dc-3 is down, dc-2 is not ready; writes have stopped: repair dc-2 or dc-3",
+  ],
+  [
+    [up, up, { problems: ["it has yet to execute 9 instances"] }],
+    3,
+    "dc-3 is catching up; writes survive 1 failure",
+  ],
+  [
+    [up, up, { listed: "leaving", votes: true }],
+    0,
+    "all 3 voters are ready; writes survive 1 failure",
+  ],
+  [
+    [up, up, { ...down, listed: "leaving", votes: true }, up],
+    3,
+    "dc-3 is down; one more failure stops writes",
+  ],
+  [
+    [up, up, { ...down, listed: "leaving", votes: false }, up],
+    3,
+    "dc-3 (not a voter) is down; writes survive 1 failure",
+  ],
+  [
+    [up, { warnings: ["lacks ~l:*: add it"] }, up],
+    3,
+    "dc-2 has an incomplete Redis ACL; writes survive 1 failure",
+  ],
+  [
+    [up, noWorker, noWorker],
+    0,
+    "all 3 voters are ready; writes survive 1 failure; dc-2 and dc-3 have no worker",
+  ],
   [[up, { own: { hasWorker: null } }, down], 3, "dc-3 is down; one more failure stops writes"],
-  [[frozen], 4, "dc-1 has a frozen epoch; writes have stopped: the change of voters is stuck, and `epoxy doctor` gives the cause"],
+  [
+    [frozen],
+    4,
+    "dc-1 has a frozen epoch; writes have stopped: the change of voters is stuck, and `epoxy doctor` gives the cause",
+  ],
 ];
 for (const [datacenters, code, summary] of cases) {
   test(`status --check of ${datacenters.length} datacenters: ${summary}`, async (t) => {
@@ -128,7 +248,9 @@ for (const [datacenters, code, summary] of cases) {
   });
 }
 
-for (const [datacenters, code, summary] of cases.filter(([all]) => all.some(({ problems }) => problems !== undefined))) {
+for (const [datacenters, code, summary] of cases.filter(([all]) =>
+  all.some(({ problems }) => problems !== undefined),
+)) {
   test(`codes decide, whatever the messages say: ${summary}`, async (t) => {
     const reworded = datacenters.map((each) => ({
       ...each,
@@ -146,11 +268,17 @@ test("with one voter down, status keeps its exit code and piped columns, and doc
   const summary = "dc-3 is down; one more failure stops writes";
   const status = await run("status");
   assert.equal(status.code, 0);
-  assert.match(status.stdout, /^1\tdc-1\tactive\tyes\t4\t\d+\thttp\S+\n2\t.*\n3\tdc-3\tactive\tunreachable\t-\t-\thttp\S+\n$/);
+  assert.match(
+    status.stdout,
+    /^1\tdc-1\tactive\tyes\t4\t\d+\thttp\S+\n2\t.*\n3\tdc-3\tactive\tunreachable\t-\t-\thttp\S+\n$/,
+  );
   assert.match(status.stderr, /coordinator: dc-3$/m);
   assert.ok(status.stderr.endsWith(`\n${summary}\n`), status.stderr);
   const json = JSON.parse((await run("status", "--json")).stdout);
-  assert.deepEqual([json.quorum, json.state, json.summary, json.replicas[2].health], [true, "degraded", summary, "down"]);
+  assert.deepEqual(
+    [json.quorum, json.state, json.summary, json.replicas[2].health],
+    [true, "degraded", summary, "down"],
+  );
   const doctor = await run("doctor");
   assert.equal(doctor.code, 1);
   assert.equal(doctor.stdout.match(/^BAD/gm)?.length, 1, doctor.stdout);
@@ -167,26 +295,41 @@ test("doctor does not blame the voter that waits for a majority", async (t) => {
 test("status and doctor name a joining datacenter that has no worker", async (t) => {
   const run = await serve(t, [up, up, up, { ...learner, ...noWorker }]);
   const status = await run("status");
-  assert.match(status.stderr, /^dc-4: it has no worker: run `epoxy start` or `epoxy worker` there/m);
+  assert.match(
+    status.stderr,
+    /^dc-4: it has no worker: run `epoxy start` or `epoxy worker` there/m,
+  );
   assert.match(status.stderr, /; dc-4 has no worker\n$/);
-  const { replicas } = JSON.parse((await run("status", "--json")).stdout) as { replicas: { hasWorker: boolean | null }[] };
+  const { replicas } = JSON.parse((await run("status", "--json")).stdout) as {
+    replicas: { hasWorker: boolean | null }[];
+  };
   assert.deepEqual([replicas[0]?.hasWorker, replicas[3]?.hasWorker], [null, false]);
   const doctor = await run("doctor");
-  assert.deepEqual([doctor.code, doctor.stdout.match(/^BAD.*/gm)], [1, ["BAD\tdatacenter 4 (dc-4) worker\tdc-4 has no worker"]]);
+  assert.deepEqual(
+    [doctor.code, doctor.stdout.match(/^BAD.*/gm)],
+    [1, ["BAD\tdatacenter 4 (dc-4) worker\tdc-4 has no worker"]],
+  );
 });
 
 test("doctor names the address at which the peers do not reach a datacenter, and blames no other", async (t) => {
   for (const moved of [up, { apiIsDown: true }]) {
     const { stdout } = await (await serve(t, [misses3, misses3, moved]))("doctor");
-    assert.deepEqual(stdout.match(/^BAD.*/gm), ["BAD\tdatacenter 3 (dc-3)\tits peers do not reach it at http://127.0.0.1:3"]);
+    assert.deepEqual(stdout.match(/^BAD.*/gm), [
+      "BAD\tdatacenter 3 (dc-3)\tits peers do not reach it at http://127.0.0.1:3",
+    ]);
     assert.match(stdout, /^datacenter 3 \(dc-3\): .*"Move to another address"$/m);
     assert.doesNotMatch(stdout, /its peers reach it/);
   }
 });
 
 test("doctor blames a store that is down, and not the network", async (t) => {
-  const storeDown = { problems: ["Redis cannot be reached", "only 1 of 3 voters can be reached"], silent: [1, 2] };
-  const { stdout } = await (await serve(t, [{ silent: [3] }, { silent: [3] }, storeDown]))("doctor");
+  const storeDown = {
+    problems: ["Redis cannot be reached", "only 1 of 3 voters can be reached"],
+    silent: [1, 2],
+  };
+  const { stdout } = await (await serve(t, [{ silent: [3] }, { silent: [3] }, storeDown]))(
+    "doctor",
+  );
   assert.deepEqual(stdout.match(/^BAD\t[^\t]*/gm), ["BAD\tdatacenter 3 (dc-3)"]);
   assert.match(stdout, /^datacenter 3 \(dc-3\): start or repair its Redis/m);
   assert.doesNotMatch(stdout, /peer secret|network/);
@@ -203,10 +346,15 @@ test("doctor does not round the size of tombstones to zero", async (t) => {
 });
 
 test("doctor reports Redis and Temporal from what the servers know", async (t) => {
-  const { stdout, code } = await (await serve(t, [up, up, up], { deletedKeys: { count: 0, bytes: 0 } }))("doctor");
+  const { stdout, code } = await (
+    await serve(t, [up, up, up], { deletedKeys: { count: 0, bytes: 0 } })
+  )("doctor");
   assert.equal(code, 0, stdout);
   assert.match(stdout, /^ok\tdeleted keys\t0$/m);
-  assert.match(stdout, /^ok\tRedis\tno problem reported by dc-1, dc-2, dc-3\nok\tTemporal\truns the coordinator in dc-1$/m);
+  assert.match(
+    stdout,
+    /^ok\tRedis\tno problem reported by dc-1, dc-2, dc-3\nok\tTemporal\truns the coordinator in dc-1$/m,
+  );
   assert.doesNotMatch(stdout, /not checked/);
   assert.match(stdout, /\nno problems found; all 3 voters are ready; writes survive 1 failure\n$/);
 });
@@ -214,16 +362,24 @@ test("doctor reports Redis and Temporal from what the servers know", async (t) =
 test("in a mixed cluster, status and doctor name the store of each datacenter", async (t) => {
   const onPostgres = { store: "PostgreSQL" };
   const held = { ...onPostgres, warnings: ["a snapshot is old: end its transaction"] };
-  const run = await serve(t, [onPostgres, { store: "Redis" }, up, held, down], { ...onPostgres, deletedKeys: { count: 1, bytes: 1 } });
+  const run = await serve(t, [onPostgres, { store: "Redis" }, up, held, down], {
+    ...onPostgres,
+    deletedKeys: { count: 1, bytes: 1 },
+  });
   const { stdout } = await run("doctor");
-  assert.match(stdout, /^ok\tPostgreSQL\tno problem reported by dc-1\nok\tRedis\tno problem reported by dc-2, dc-3$/m);
+  assert.match(
+    stdout,
+    /^ok\tPostgreSQL\tno problem reported by dc-1\nok\tRedis\tno problem reported by dc-2, dc-3$/m,
+  );
   assert.match(stdout, /^BAD\tdatacenter 4 \(dc-4\) PostgreSQL\ta snapshot is old$/m);
   assert.match(stdout, /^datacenter 4 \(dc-4\) PostgreSQL: end its transaction$/m);
   assert.match(stdout, /MB of tombstones in PostgreSQL\)/);
   const { stderr } = await run("status");
   assert.match(stderr, /^stores: PostgreSQL in dc-1, dc-4; Redis in dc-2, dc-3$/m);
   assert.match(stderr, /^dc-5 is down, dc-4 has a PostgreSQL warning; /m);
-  const { replicas } = JSON.parse((await run("status", "--json")).stdout) as { replicas: { store: string | null }[] };
+  const { replicas } = JSON.parse((await run("status", "--json")).stdout) as {
+    replicas: { store: string | null }[];
+  };
   assert.deepEqual(
     replicas.map(({ store }) => store),
     ["PostgreSQL", "Redis", "Redis", "PostgreSQL", null],
@@ -231,18 +387,32 @@ test("in a mixed cluster, status and doctor name the store of each datacenter", 
 });
 
 test("doctor says how to check a PostgreSQL whose server is not ready", async (t) => {
-  const run = await serve(t, [{ store: "PostgreSQL", problems: ["PostgreSQL cannot be reached"] }], { store: "PostgreSQL" });
+  const run = await serve(
+    t,
+    [{ store: "PostgreSQL", problems: ["PostgreSQL cannot be reached"] }],
+    { store: "PostgreSQL" },
+  );
   const { stdout } = await run("doctor");
   assert.match(stdout, /^PostgreSQL was not checked: .* EPOXY_STORE set \(or with --store URL/m);
   assert.doesNotMatch(stdout, /Redis/);
 });
 
 test("status shows a missing ACL rule, a stalled execution and the change in progress", async (t) => {
-  const stalled = { own: { unexecuted: { instance: "1.7", sinceMs: 12_000, cause: "Redis refuses" } } };
-  const reconfiguration = { ...settled, phase: "learning", detail: "dc-4: learning, 9 instances behind" };
-  const run = await serve(t, [stalled, { warnings: ["The Redis user epoxy lacks ~l:*: run 'ACL SETUSER'"] }, up, learner], {
-    reconfiguration,
-  });
+  const stalled = {
+    own: { unexecuted: { instance: "1.7", sinceMs: 12_000, cause: "Redis refuses" } },
+  };
+  const reconfiguration = {
+    ...settled,
+    phase: "learning",
+    detail: "dc-4: learning, 9 instances behind",
+  };
+  const run = await serve(
+    t,
+    [stalled, { warnings: ["The Redis user epoxy lacks ~l:*: run 'ACL SETUSER'"] }, up, learner],
+    {
+      reconfiguration,
+    },
+  );
   assert.deepEqual((await run("status")).stderr.trimEnd().split("\n"), [
     "dc-1: log entry 1.7 is committed, but has not executed for 12 s: Redis refuses",
     "dc-2: The Redis user epoxy lacks ~l:*: run 'ACL SETUSER'",
@@ -254,7 +424,10 @@ test("status shows a missing ACL rule, a stalled execution and the change in pro
 
 test("on a terminal, status shows each datacenter's role and health", async (t) => {
   const { stdout } = await (await serve(t, [up, up, down, learner], {}, true))("status");
-  assert.match(stdout, /^ID +NAME +ROLE +HEALTH +EPOCH +LATENCY +API\n1 +dc-1 +voter +ready +4 +\d+ ms /);
+  assert.match(
+    stdout,
+    /^ID +NAME +ROLE +HEALTH +EPOCH +LATENCY +API\n1 +dc-1 +voter +ready +4 +\d+ ms /,
+  );
   assert.match(stdout, /^3 +dc-3 +voter +down .*\n4 +dc-4 +learner +ready /m);
 });
 
@@ -265,7 +438,11 @@ test("status and doctor print advisories, and only doctor --strict fails for the
   ];
   const run = await serve(t, [up, { own: { advisories } }, up]);
   const stderr = advisories.map(({ message }) => `dc-2: ${message}\n`).join("");
-  assert.deepEqual(await run("status", "--check"), { code: 0, stdout: "all 3 voters are ready; writes survive 1 failure\n", stderr });
+  assert.deepEqual(await run("status", "--check"), {
+    code: 0,
+    stdout: "all 3 voters are ready; writes survive 1 failure\n",
+    stderr,
+  });
   assert.ok((await run("status")).stderr.startsWith(stderr));
   const { code, stdout } = await run("doctor");
   assert.equal(code, 0);
@@ -282,10 +459,35 @@ const using = (usedMiB: number, more: object = {}): Datacenter => ({
 });
 
 test("status and doctor show an absent member's lag, the time left and what fills the stores, also beside an older server", async (t) => {
-  const lagging = [{ id: 3, state: "away", instances: 90_000, executedPerSecond: null, doneShare: null, secondsLeft: null }];
-  const log = { retainedBytes: 64 * MiB, boundBytes: 256 * MiB, bytesPerSecond: 71_000, secondsLeft: 2_835 };
-  const contents = { values: 40 * MiB, tombstones: MiB, log: 66 * MiB, changeStream: 90 * MiB, idempotency: 101 * MiB, overhead: 2 * MiB };
-  const run = await serve(t, [using(300, { contents, replication: { lagging, log, records: 9, snapshot: null } }), using(310), down]);
+  const lagging = [
+    {
+      id: 3,
+      state: "away",
+      instances: 90_000,
+      executedPerSecond: null,
+      doneShare: null,
+      secondsLeft: null,
+    },
+  ];
+  const log = {
+    retainedBytes: 64 * MiB,
+    boundBytes: 256 * MiB,
+    bytesPerSecond: 71_000,
+    secondsLeft: 2_835,
+  };
+  const contents = {
+    values: 40 * MiB,
+    tombstones: MiB,
+    log: 66 * MiB,
+    changeStream: 90 * MiB,
+    idempotency: 101 * MiB,
+    overhead: 2 * MiB,
+  };
+  const run = await serve(t, [
+    using(300, { contents, replication: { lagging, log, records: 9, snapshot: null } }),
+    using(310),
+    down,
+  ]);
   const status = await run("status");
   const doctor = await run("doctor");
   for (const text of [
@@ -294,11 +496,15 @@ test("status and doctor show an absent member's lag, the time left and what fill
     "keeps about 64 MiB of log for lagging members, with a bound of 256 MiB",
     "90,000 instances behind; the log reaches its bound in about 47 min",
   ])
-    for (const output of [status.stderr, doctor.stdout]) assert.ok(output.includes(`${text}\n`), output);
+    for (const output of [status.stderr, doctor.stdout])
+      assert.ok(output.includes(`${text}\n`), output);
   assert.match(status.stdout, /^(?:(?:[^\t\n]+\t){6}http\S+\n){3}$/);
   assert.deepEqual(doctor.stdout.match(/^(BAD|warn)\t[^\t]*/gm), ["BAD\tdatacenter 3 (dc-3)"]);
   const { replicas } = JSON.parse((await run("status", "--json")).stdout);
-  assert.deepEqual([replicas[0].space.contents, replicas[0].lag, replicas[2].lag.secondsToBound], [contents, undefined, 2_835]);
+  assert.deepEqual(
+    [replicas[0].space.contents, replicas[0].lag, replicas[2].lag.secondsToBound],
+    [contents, undefined, 2_835],
+  );
 });
 
 test("with older servers, status shows an absent member's lag, and not that of a member that trails by a heartbeat", async (t) => {
@@ -310,35 +516,66 @@ test("with older servers, status shows an absent member's lag, and not that of a
   assert.deepEqual(stderr.match(/.*behind.*/g), ["dc-3: 700 instances behind"]);
 });
 
-const withBound = (boundMiB: number): Datacenter => using(100, { replication: { lagging: [], log: { boundBytes: boundMiB * MiB } } });
+const withBound = (boundMiB: number): Datacenter =>
+  using(100, { replication: { lagging: [], log: { boundBytes: boundMiB * MiB } } });
 const many = { count: 100_000, bytes: 15e6 };
 for (const [what, datacenters, cluster, warnings] of [
   ["an unbounded log", [up, up], { format: 8 }, ["log"]],
   ["the log of a server that predates formats", [up, up], { format: undefined }, ["log"]],
   ["the log of a single datacenter", [up], { format: 8 }, []],
   ["many tombstones", [up], { deletedKeys: many }, ["purging"]],
-  ["large tombstones", [using(100)], { deletedKeys: { count: 30_000, bytes: 60 * MiB } }, ["purging"]],
+  [
+    "large tombstones",
+    [using(100)],
+    { deletedKeys: { count: 30_000, bytes: 60 * MiB } },
+    ["purging"],
+  ],
   ["few tombstones", [using(100)], { deletedKeys: { count: 30_000, bytes: 4 * MiB } }, []],
   ["tombstones that are purged", [up], { deletedKeys: many, forgetsDeletedKeys: true }, []],
-  ["a bound of the log that another voter has no room for", [withBound(4_096), withBound(256)], {}, ["room for the log in dc-2"]],
+  [
+    "a bound of the log that another voter has no room for",
+    [withBound(4_096), withBound(256)],
+    {},
+    ["room for the log in dc-2"],
+  ],
   ["a filling store", [using(900)], {}, ["datacenter 1 (dc-1) space"]],
 ] as const)
   test(`doctor ${warnings.length > 0 ? "warns" : "does not warn"} of ${what}, and the exit codes stay 0`, async (t) => {
     const run = await serve(t, datacenters, cluster);
     const { code, stdout } = await run("doctor");
-    assert.deepEqual([code, (await run("status", "--check")).code, stdout.match(/(?<=^warn\t)[^\t]*/gm) ?? []], [0, 0, warnings]);
+    assert.deepEqual(
+      [code, (await run("status", "--check")).code, stdout.match(/(?<=^warn\t)[^\t]*/gm) ?? []],
+      [0, 0, warnings],
+    );
   });
 
 test("a snapshot that has all its records is shown as completing, without a percentage", async (t) => {
-  const reporting = (snapshot) => ({ own: { replication: { lagging: [], log: {}, records: 9, snapshot } } });
-  const { stderr } = await (await serve(t, [reporting(null), reporting({ recordsPerSecond: 3 })]))("status");
-  assert.match(stderr, /dc-2: completing its snapshot with the latest changes and the end of the log\n/);
+  const reporting = (snapshot) => ({
+    own: { replication: { lagging: [], log: {}, records: 9, snapshot } },
+  });
+  const { stderr } = await (await serve(t, [reporting(null), reporting({ recordsPerSecond: 3 })]))(
+    "status",
+  );
+  assert.match(
+    stderr,
+    /dc-2: completing its snapshot with the latest changes and the end of the log\n/,
+  );
 });
 
 test("a voter that was left behind adds no fault tolerance until it is in the newest epoch", async (t) => {
   const log = { retainedBytes: 0, boundBytes: MiB, bytesPerSecond: null, secondsLeft: null };
-  const witness = { own: { replication: { lagging: [{ id: 3, state: "leftBehind", instances: 9 }], log, records: 9, snapshot: null } } };
-  const statusIn = async (epoch) => (await (await serve(t, [witness, witness, { own: { epoch } }]))("status")).stderr;
+  const witness = {
+    own: {
+      replication: {
+        lagging: [{ id: 3, state: "leftBehind", instances: 9 }],
+        log,
+        records: 9,
+        snapshot: null,
+      },
+    },
+  };
+  const statusIn = async (epoch) =>
+    (await (await serve(t, [witness, witness, { own: { epoch } }]))("status")).stderr;
   assert.match(await statusIn(3), /one more failure stops writes/);
   assert.doesNotMatch(await statusIn(4), /stops writes|resync/);
 });

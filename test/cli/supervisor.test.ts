@@ -1,4 +1,7 @@
-/** The restart and shutdown policy of `epoxy start`, on a manual clock. start.slow.test.ts runs real processes. */
+/**
+ * The restart and shutdown policy of `epoxy start`, on a manual clock. start.slow.test.ts runs real
+ * processes.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Role } from "../../cli/start/messages.ts";
@@ -25,7 +28,11 @@ function setUp(shutdownDelayMs = 0) {
     spawn(role, events) {
       children.set(role, events);
       actions.push(`spawn ${role}`);
-      return { pid: 1, send: (message) => void actions.push(`${message} ${role}`), kill: () => void actions.push(`kill ${role}`) };
+      return {
+        pid: 1,
+        send: (message) => void actions.push(`${message} ${role}`),
+        kill: () => void actions.push(`kill ${role}`),
+      };
     },
   });
   assert.deepEqual(actions.splice(0), ["spawn server", "spawn worker"]);
@@ -99,7 +106,10 @@ test("the worker runs until the shutdown delay has ended", async () => {
   const service = setUp(60_000);
   service.started("server", "worker");
   service.stop();
-  assert.deepEqual([service.after(59_999), service.after(1)], [["drain server"], ["stop server", "stop worker"]]);
+  assert.deepEqual(
+    [service.after(59_999), service.after(1)],
+    [["drain server"], ["stop server", "stop worker"]],
+  );
   service.exit("server", "worker");
   assert.equal(await service.ended, null);
   assert.equal(service.timers.size, 0);
@@ -112,7 +122,11 @@ test("a second signal ends the delay, and a third kills the children", async () 
     service.stop();
     return service.after(0);
   });
-  assert.deepEqual(actions, [["drain server"], ["stop server", "stop worker"], ["kill server", "kill worker"]]);
+  assert.deepEqual(actions, [
+    ["drain server"],
+    ["stop server", "stop worker"],
+    ["kill server", "kill worker"],
+  ]);
   service.exit("server", "worker");
   assert.match((await service.ended) ?? "", /server was killed/);
 });
@@ -131,7 +145,10 @@ test("a server that has not started gets no delay, and a child that does not sto
   const service = setUp(60_000);
   service.stop();
   service.exit("server");
-  assert.deepEqual([service.after(17_999), service.after(1)], [["stop server", "stop worker"], ["kill worker"]]);
+  assert.deepEqual(
+    [service.after(17_999), service.after(1)],
+    [["stop server", "stop worker"], ["kill worker"]],
+  );
   service.exit("worker");
   assert.equal(await service.ended, "the worker was killed before it had shut down");
 });

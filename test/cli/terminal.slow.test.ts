@@ -15,16 +15,29 @@ test("prints tables and escaped values on a terminal, and plain lines and raw va
   skip: hasScript() ? false : "there is no `script` to make a terminal",
 }, async (t) => {
   const entry = { key: "k", value: "\x1b[31mv", version: 2 };
-  const stub = await startStub(() => ({ status: 200, body: { ...entry, entries: [entry], cursor: null } }));
+  const stub = await startStub(() => ({
+    status: 200,
+    body: { ...entry, entries: [entry], cursor: null },
+  }));
   t.after(() => stub.close());
   const folder = mkdtempSync(join(tmpdir(), "epoxy-terminal-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const run = join(folder, "run.sh");
-  writeFileSync(run, ["get k", "list"].map((words) => `"${process.execPath}" "${launcher}" --api ${stub.url} ${words}\n`).join(""));
-  const child = spawn(terminal, ["-qec", `sh ${run}`, "/dev/null"], { stdio: ["ignore", "pipe", "ignore"] });
+  writeFileSync(
+    run,
+    ["get k", "list"]
+      .map((words) => `"${process.execPath}" "${launcher}" --api ${stub.url} ${words}\n`)
+      .join(""),
+  );
+  const child = spawn(terminal, ["-qec", `sh ${run}`, "/dev/null"], {
+    stdio: ["ignore", "pipe", "ignore"],
+  });
   let text = "";
   for await (const chunk of child.stdout) text += chunk;
-  assert.match(text.replaceAll("\r", ""), /^\\x1b\[31mv\nKEY {2}VERSION {2}VALUE\nk {4}2 {8}\\x1b\[31mv\n$/);
+  assert.match(
+    text.replaceAll("\r", ""),
+    /^\\x1b\[31mv\nKEY {2}VERSION {2}VALUE\nk {4}2 {8}\\x1b\[31mv\n$/,
+  );
   assert.equal((await runCli(["--api", stub.url, "list"])).stdout, "k\t2\t\\x1b[31mv\n");
   assert.equal((await runCli(["--api", stub.url, "get", "k"])).stdout, "\x1b[31mv");
 });
@@ -33,7 +46,10 @@ const shortBench = ["bench", "throughput", "--callers", "1", "--warm-up", "0", "
 
 test("a benchmark uses the servers that --api names, in any position, with the token", async (t) => {
   const written = { instance: "1.1", path: "fast", results: [{ ok: true, version: 1 }] };
-  const stub = await startStub(({ method }) => ({ status: 200, body: method === "GET" ? { replicas: [] } : written }));
+  const stub = await startStub(({ method }) => ({
+    status: 200,
+    body: method === "GET" ? { replicas: [] } : written,
+  }));
   t.after(() => stub.close());
   const api = ["--api", stub.url.replace("http://", "")];
   for (const args of [
@@ -43,7 +59,10 @@ test("a benchmark uses the servers that --api names, in any position, with the t
     stub.seen.length = 0;
     const { code, stderr } = await spawnCli(args, { env: { EPOXY_TOKEN: "secret" } });
     assert.equal(code, 0, stderr);
-    assert.ok(stub.seen.length > 0 && stub.seen.every(({ headers }) => headers.authorization === "Bearer secret"));
+    assert.ok(
+      stub.seen.length > 0 &&
+        stub.seen.every(({ headers }) => headers.authorization === "Bearer secret"),
+    );
   }
 });
 
@@ -62,6 +81,7 @@ test("a benchmark with an unknown region exits with 2", async () => {
 
 function hasScript(): boolean {
   return (
-    spawnSync("script", ["--version"], { stdio: "ignore" }).status === 0 && execFileSync("uname", { encoding: "utf8" }).trim() === "Linux"
+    spawnSync("script", ["--version"], { stdio: "ignore" }).status === 0 &&
+    execFileSync("uname", { encoding: "utf8" }).trim() === "Linux"
   );
 }

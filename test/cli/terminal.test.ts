@@ -1,4 +1,7 @@
-/** Terminal output: help with examples, suggestions, tables and progress; and the plain output for a pipe. */
+/**
+ * Terminal output: help with examples, suggestions, tables and progress; and the plain output for a
+ * pipe.
+ */
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -14,7 +17,10 @@ import { quantity } from "../../input/quantity.ts";
 import { runCli, startStub } from "./api-stub.ts";
 
 /** Those that do something, with the words that call them. */
-function leaves(command: Command, words: readonly string[]): { words: readonly string[]; command: Command }[] {
+function leaves(
+  command: Command,
+  words: readonly string[],
+): { words: readonly string[]; command: Command }[] {
   const own = command.commands.flatMap((each) => leaves(each, [...words, each.name()]));
   // These have subcommands, and also run without one.
   const runsItself = ["dev", "lab"].includes(command.name());
@@ -29,27 +35,40 @@ function helpOf(command: Command): string {
 }
 
 describe("help", () => {
-  const shown = leaves(buildProgram(), ["epoxy"]).filter(({ words }) => words.at(-1) !== "demo" && words.at(-1) !== "help");
+  const shown = leaves(buildProgram(), ["epoxy"]).filter(
+    ({ words }) => words.at(-1) !== "demo" && words.at(-1) !== "help",
+  );
   for (const { words, command } of shown) {
     test(`${words.join(" ")} says what it does, and has an example of itself`, () => {
       const text = helpOf(command);
       assert.ok(command.description().length > 10);
       const called = words.join(" ").replace("members list", "members");
-      assert.match(text, new RegExp(`Examples?:\\n[\\s\\S]*\\bepoxy\\b[^\\n]*${called.slice("epoxy".length)}`), text);
+      assert.match(
+        text,
+        new RegExp(`Examples?:\\n[\\s\\S]*\\bepoxy\\b[^\\n]*${called.slice("epoxy".length)}`),
+        text,
+      );
     });
   }
   test("lists all the core commands", () => {
     const names = shown.map(({ words }) => words.slice(1).join(" "));
-    const wanted = "put,get,del,cas,add,txn,list,watch,members list,members add,members remove,members replace,members set,members cancel";
-    const more = "members takeover,status,instance,doctor,config check,backup,restore,completion,dev,server,worker,plan";
-    for (const name of `${wanted},${more}`.split(",")) assert.ok(names.includes(name), `${name} is missing`);
+    const wanted =
+      "put,get,del,cas,add,txn,list,watch,members list,members add,members remove,members replace,members set,members cancel";
+    const more =
+      "members takeover,status,instance,doctor,config check,backup,restore,completion,dev,server,worker,plan";
+    for (const name of `${wanted},${more}`.split(","))
+      assert.ok(names.includes(name), `${name} is missing`);
   });
 });
 
 describe("typing errors", () => {
   const cases = [
     { args: ["gte", "k"], suggests: /Did you mean get\?/ },
-    { args: ["set", "k", "v"], suggests: /^error: unknown command 'set'\n\(Did you mean put\?\)\n\(epoxy --help explains\)$/m },
+    {
+      args: ["set", "k", "v"],
+      suggests:
+        /^error: unknown command 'set'\n\(Did you mean put\?\)\n\(epoxy --help explains\)$/m,
+    },
     { args: ["constructor"], suggests: /^error: unknown command 'constructor'\n\(epoxy/ },
     { args: ["membres", "add"], suggests: /Did you mean members\?/ },
     { args: ["get", "k", "--jsno"], suggests: /Did you mean --json\?/ },
@@ -69,7 +88,10 @@ test("a table has headers and columns on a terminal, and one tab-separated line 
     [1, "paris", "active"],
     [12, "x\ty", "joining"],
   ];
-  assert.equal(table(["id", "name", "status"], cases, true), "ID  NAME   STATUS\n1   paris  active\n12  x\ty    joining");
+  assert.equal(
+    table(["id", "name", "status"], cases, true),
+    "ID  NAME   STATUS\n1   paris  active\n12  x\ty    joining",
+  );
   assert.equal(table(["id", "name", "status"], cases, false), "1\tparis\tactive\n12\tx y\tjoining");
 });
 
@@ -82,7 +104,10 @@ test("truncates a long value only on a terminal, and escapes its control charact
 });
 
 test("control characters in untrusted text are escaped: in a table, in JSON and in quotes", () => {
-  assert.equal(escapeControls("a\tb\r\n\x1b[31m\x9b2J\rc\x7f é"), "a\tb\r\n\\x1b[31m\\x9b2J\\x0dc\\x7f é");
+  assert.equal(
+    escapeControls("a\tb\r\n\x1b[31m\x9b2J\rc\x7f é"),
+    "a\tb\r\n\\x1b[31m\\x9b2J\\x0dc\\x7f é",
+  );
   assert.equal(table(["api"], [["http://a/\x1b[2J"]], true), "API\nhttp://a/\\x1b[2J");
   assert.equal(table(["api"], [["http://a/\x1b[2J"]], false), "http://a/\x1b[2J");
   assert.equal(quote("\x1b\x9b"), '"\\u001b\\u009b"');
@@ -90,16 +115,29 @@ test("control characters in untrusted text are escaped: in a table, in JSON and 
 });
 
 test("escapes control characters in a server's error", async (t) => {
-  const stub = await startStub(() => ({ status: 400, body: { error: { code: "badRequest", message: "no\x1b[31mred\x9b" } } }));
+  const stub = await startStub(() => ({
+    status: 400,
+    body: { error: { code: "badRequest", message: "no\x1b[31mred\x9b" } },
+  }));
   t.after(() => stub.close());
-  assert.equal((await runCli(["--api", stub.url, "get", "k"])).stderr, "epoxy: no\\x1b[31mred\\x9b\n");
+  assert.equal(
+    (await runCli(["--api", stub.url, "get", "k"])).stderr,
+    "epoxy: no\\x1b[31mred\\x9b\n",
+  );
 });
 
 test("a listing of several pages has one head, and its columns never get narrower", async (t) => {
-  const pages = [["long-key"], [], ["k"]].map((keys) => keys.map((key) => ({ key, version: 1, value: "v" })));
-  const stub = await startStub(() => ({ status: 200, body: { entries: pages.shift(), cursor: pages.length > 0 ? "next" : null } }));
+  const pages = [["long-key"], [], ["k"]].map((keys) =>
+    keys.map((key) => ({ key, version: 1, value: "v" })),
+  );
+  const stub = await startStub(() => ({
+    status: 200,
+    body: { entries: pages.shift(), cursor: pages.length > 0 ? "next" : null },
+  }));
   t.after(() => stub.close());
-  const { stdout } = await runCli(["--api", stub.url, "list", "--contains", "v"], { isTerminal: true });
+  const { stdout } = await runCli(["--api", stub.url, "list", "--contains", "v"], {
+    isTerminal: true,
+  });
   assert.equal(stdout, "KEY       VERSION  VALUE\nlong-key  1        v\nk         1        v\n");
 });
 
@@ -140,10 +178,15 @@ test("progress prints nothing before its first update", (t) => {
 
 test("a closed pipe does not hide an unmet condition", async (t) => {
   const unmet = { ok: false, error: "expectedValueDoesNotMatch", current: "x", version: 5 };
-  const stub = await startStub(() => ({ status: 200, body: { instance: "1.7", path: "fast", results: [unmet] } }));
+  const stub = await startStub(() => ({
+    status: 200,
+    body: { instance: "1.7", path: "fast", results: [unmet] },
+  }));
   t.after(() => stub.close());
   const args = ["--api", stub.url, "cas", "k", "--version", "4", "--value", "b", "--json"];
-  const child = spawn(process.execPath, [launcher, ...args], { stdio: ["ignore", "pipe", "ignore"] });
+  const child = spawn(process.execPath, [launcher, ...args], {
+    stdio: ["ignore", "pipe", "ignore"],
+  });
   child.stdout.destroy();
   assert.deepEqual(await once(child, "exit"), [3, null]);
 });

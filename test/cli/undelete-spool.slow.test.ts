@@ -1,6 +1,14 @@
 /** `epoxy undelete` of a folder whose own writes trim its deletions from the change stream. */
 import assert from "node:assert/strict";
-import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
@@ -12,15 +20,23 @@ async function setUp(t) {
   const folder = await deletedFolder(t);
   const home = mkdtempSync(join(tmpdir(), "epoxy-spool-"));
   t.after(() => rmSync(home, { recursive: true }));
-  const env = { EPOXY_TOKEN: adminToken, XDG_STATE_HOME: join(home, "state"), TMPDIR: join(home, "tmp") };
-  const run = (words = "docs/ --prefix") => runCli(["undelete", ...words.split(" "), "--api", folder.apiUrl], { env });
+  const env = {
+    EPOXY_TOKEN: adminToken,
+    XDG_STATE_HOME: join(home, "state"),
+    TMPDIR: join(home, "tmp"),
+  };
+  const run = (words = "docs/ --prefix") =>
+    runCli(["undelete", ...words.split(" "), "--api", folder.apiUrl], { env });
   const files = () =>
     readdirSync(home, { recursive: true })
       .map((name) => join(home, name))
       .filter((path) => path.includes(".json"));
   const interrupt = async () => {
     const heal = folder.failAfterOneProposal();
-    assert.match((await run()).stderr, /At least \d+ (key was|keys were) restored. Run the command again/);
+    assert.match(
+      (await run()).stderr,
+      /At least \d+ (key was|keys were) restored. Run the command again/,
+    );
     heal();
   };
   return { ...folder, env, run, files, interrupt };
@@ -37,7 +53,11 @@ test("a second run restores the trimmed values from private files, and undoes no
   const { client, run, files, stored, values, interrupt } = await setUp(t);
   await interrupt();
   assert.deepEqual(
-    [...new Set(files().flatMap((path) => [path, dirname(path)].map((each) => statSync(each).mode & 0o777)))],
+    [
+      ...new Set(
+        files().flatMap((path) => [path, dirname(path)].map((each) => statSync(each).mode & 0o777)),
+      ),
+    ],
     [0o600, 0o700],
   );
   await client.put("docs/000", "newer");
@@ -51,7 +71,11 @@ test("a second run restores the trimmed values from private files, and undoes no
 test("a value whose tombstone was purged after the interruption is reported, and stays in the spool", async (t) => {
   const { replica, run, files, interrupt } = await setUp(t);
   await interrupt();
-  await replica.propose({ commands: [{ kind: "forget", key: "docs/000", version: 2 }], idempotencyKey: null, timeoutMs: 10_000 });
+  await replica.propose({
+    commands: [{ kind: "forget", key: "docs/000", version: 2 }],
+    idempotencyKey: null,
+    timeoutMs: 10_000,
+  });
   const { code, stdout, stderr } = await run();
   assert.deepEqual([code, stdout, files().length], [3, "587 keys restored\n", 1], stderr);
   assert.match(stderr, /not restored: docs.000 has a purged tombstone/);
@@ -112,7 +136,10 @@ test("a corrupt file is named and not quoted", async (t) => {
   const [path] = files();
   writeFileSync(path, readFileSync(path, "utf8").replace('"was', "was"));
   const { code, stderr } = await run();
-  assert.ok(code === 1 && stderr.includes(`${path}: it is corrupt`) && !stderr.includes("was docs"), stderr);
+  assert.ok(
+    code === 1 && stderr.includes(`${path}: it is corrupt`) && !stderr.includes("was docs"),
+    stderr,
+  );
   rmSync(path);
   assert.deepEqual([(await run()).code, files()], [3, []]);
 });

@@ -13,7 +13,8 @@ const tokens = [
   { scope: "read", token: new Secret("reader"), prefix: "app/" },
 ];
 const TIME = /\d{4}-[\d-]+T[\d:.]+Z/g;
-const FUTURE = "--since is TIME, which is in the future. A time without a zone is local: add Z for UTC, or give a duration such as 15m.\n";
+const FUTURE =
+  "--since is TIME, which is in the future. A time without a zone is local: add Z for UTC, or give a duration such as 15m.\n";
 const REACH = "This datacenter's change stream reaches back to TIME.\n";
 
 async function served(t) {
@@ -24,7 +25,9 @@ async function served(t) {
   for (const key of ["app/a", "app/b", "secret"]) await client.put(key, `was ${key}`);
   for (const key of ["app/leased", "app/a", "app/b", "secret"]) await client.delete(key);
   const run = async (line, token = "writer") => {
-    const { code, stdout, stderr } = await runCli([...line.split(" "), "--api", apiUrl], { env: { EPOXY_TOKEN: token } });
+    const { code, stdout, stderr } = await runCli([...line.split(" "), "--api", apiUrl], {
+      env: { EPOXY_TOKEN: token },
+    });
     return [code, stdout.replace(TIME, "TIME"), stderr.replace(TIME, "TIME")];
   };
   return { client, run };
@@ -32,22 +35,44 @@ async function served(t) {
 
 test("list --deleted shows each key's time, state and value, the newest first, and how far back the stream reaches", async (t) => {
   const { run } = await served(t);
-  const rows = "app/b\tTIME\trestorable\twas app/b\napp/a\tTIME\trestorable\twas app/a\napp/leased\tTIME\tlease\tl\n";
+  const rows =
+    "app/b\tTIME\trestorable\twas app/b\napp/a\tTIME\trestorable\twas app/a\napp/leased\tTIME\tlease\tl\n";
   assert.deepEqual(await run("list app/ --deleted", "reader"), [0, rows, REACH]);
-  assert.deepEqual(await run("list app/ --deleted --keys-only --limit 2"), [0, "app/b\napp/a\n", REACH]);
+  assert.deepEqual(await run("list app/ --deleted --keys-only --limit 2"), [
+    0,
+    "app/b\napp/a\n",
+    REACH,
+  ]);
   assert.deepEqual(await run("list app/ --deleted --count-only"), [0, "3\n", ""]);
   assert.deepEqual(await run("list app/ --deleted --since 2999-01-01"), [0, "", FUTURE + REACH]);
   const { deleted, reachMs } = JSON.parse((await run("list app/ --deleted --json"))[1]);
-  assert.deepEqual(deleted[0], { key: "app/b", version: 2, atMs: deleted[0].atMs, value: "was app/b", reason: null });
+  assert.deepEqual(deleted[0], {
+    key: "app/b",
+    version: 2,
+    atMs: deleted[0].atMs,
+    value: "was app/b",
+    reason: null,
+  });
   assert.ok(deleted.length === 3 && reachMs <= deleted[2].atMs);
 });
 
 test("undelete restores a key or a prefix, and names what it did not restore", async (t) => {
   const { client, run } = await served(t);
   assert.deepEqual(await run("undelete app/a"), [0, "1 key restored\n", ""]);
-  assert.match((await run("undelete app/a")).join(), /^3,,epoxy: "app\/a" is not restored: it exists/);
-  assert.deepEqual(await run("undelete app/ --prefix --since 2999-01-01T00:00Z"), [0, "0 keys restored\n", FUTURE + REACH]);
-  assert.deepEqual(await run("undelete app/ --prefix"), [3, "1 key restored\n", `not restored: app/leased had a lease\n${REACH}`]);
+  assert.match(
+    (await run("undelete app/a")).join(),
+    /^3,,epoxy: "app\/a" is not restored: it exists/,
+  );
+  assert.deepEqual(await run("undelete app/ --prefix --since 2999-01-01T00:00Z"), [
+    0,
+    "0 keys restored\n",
+    FUTURE + REACH,
+  ]);
+  assert.deepEqual(await run("undelete app/ --prefix"), [
+    3,
+    "1 key restored\n",
+    `not restored: app/leased had a lease\n${REACH}`,
+  ]);
   const { skipped, restored } = JSON.parse((await run("undelete app/ --prefix --json"))[1]);
   assert.deepEqual([skipped, restored], [[{ key: "app/leased", reason: "lease" }], 0]);
   assert.deepEqual(
@@ -58,7 +83,12 @@ test("undelete restores a key or a prefix, and names what it did not restore", a
 
 test("a token sees and restores only what its scope and prefix allow", async (t) => {
   const { client, run } = await served(t);
-  for (const [line, token] of [["list --deleted"], ["undelete secret"], ["undelete ap --prefix"], ["undelete app/a", "reader"]]) {
+  for (const [line, token] of [
+    ["list --deleted"],
+    ["undelete secret"],
+    ["undelete ap --prefix"],
+    ["undelete app/a", "reader"],
+  ]) {
     const [code, stdout, stderr] = await run(line, token);
     assert.deepEqual([code, stdout], [1, ""], line);
     assert.match(stderr, /token/);
@@ -86,7 +116,16 @@ test("a time is a duration before now or a date, and nothing else", () => {
     "2026-02-28 14:05+01:00": Date.UTC(2026, 1, 28, 13, 5),
     "2026-02-28": new Date(2026, 1, 28).getTime(),
   };
-  for (const [text, ms] of Object.entries(valid)) assert.equal(timeOf("--since", text, nowMs), ms, text);
-  for (const text of ["", "10", "-1h", "2026-02-30", "2026-13-01", "2026-02-28T25:00", "03/01/2026"])
+  for (const [text, ms] of Object.entries(valid))
+    assert.equal(timeOf("--since", text, nowMs), ms, text);
+  for (const text of [
+    "",
+    "10",
+    "-1h",
+    "2026-02-30",
+    "2026-13-01",
+    "2026-02-28T25:00",
+    "03/01/2026",
+  ])
     assert.throws(() => timeOf("--since", text, nowMs), /--since must be a duration/, text);
 });

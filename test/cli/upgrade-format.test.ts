@@ -9,7 +9,11 @@ import { runCli, startStub } from "./api-stub.ts";
 const env = { EPOXY_TOKEN: adminToken };
 
 test("a cluster gets the newest format once every process knows it, and before that the command names those that do not", async (t) => {
-  const { cluster, places } = await servedCluster(t, {}, { newestFormat: 1, limits: { processHeartbeatMs: 3_600_000 } });
+  const { cluster, places } = await servedCluster(
+    t,
+    {},
+    { newestFormat: 1, limits: { processHeartbeatMs: 3_600_000 } },
+  );
   const run = (...args: string[]) => runCli([...args, "--api", places[0].apiUrl], { env });
   const newest = await run("members", "upgrade");
   assert.match(newest.stdout, /^the cluster has format 1, /, newest.stderr);
@@ -19,7 +23,8 @@ test("a cluster gets the newest format once every process knows it, and before t
   // Their heartbeats are those of the previous build, which knows format 1.
   const refused = await run("members", "upgrade");
   assert.equal(refused.code, 4, refused.stdout);
-  for (const id of [1, 2, 3]) assert.match(refused.stderr, new RegExp(`dc-${id} has site-${id} of build test`));
+  for (const id of [1, 2, 3])
+    assert.match(refused.stderr, new RegExp(`dc-${id} has site-${id} of build test`));
   assert.match((await run("doctor")).stdout, /^ok\tformat\t1$/m);
 
   cluster.limits.processHeartbeatMs = defaultLimits.processHeartbeatMs;
@@ -32,7 +37,10 @@ test("a cluster gets the newest format once every process knows it, and before t
     ),
   );
   const { peerUrl } = places[2];
-  const older = await startStub(() => ({ status: 404, body: { error: { code: "notFound", message: "there is nothing at this path" } } }));
+  const older = await startStub(() => ({
+    status: 404,
+    body: { error: { code: "notFound", message: "there is nothing at this path" } },
+  }));
   t.after(() => older.close());
   places[2].peerUrl = older.url;
   const without = await run("members", "upgrade");
@@ -42,9 +50,12 @@ test("a cluster gets the newest format once every process knows it, and before t
   );
   places[2].peerUrl = peerUrl;
 
-  // The queried server caches the reports of the others, so it may still have those from before the heartbeats.
+  // The queried server caches the reports of the others, so it may still have those from before the
+  // heartbeats.
   await until("doctor suggests the upgrade", async () =>
-    /^ok\tformat\t1\. All datacenters know 2: .*`epoxy members upgrade`$/m.test((await run("doctor")).stdout),
+    /^ok\tformat\t1\. All datacenters know 2: .*`epoxy members upgrade`$/m.test(
+      (await run("doctor")).stdout,
+    ),
   );
   const upgraded = await run("members", "upgrade", "--json");
   assert.deepEqual(JSON.parse(upgraded.stdout), { format: 2, epoch: 3 }, upgraded.stderr);

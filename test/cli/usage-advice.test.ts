@@ -4,9 +4,15 @@ import { test } from "node:test";
 import { runCli, startStub } from "./api-stub.ts";
 
 const cases: readonly (readonly [string, RegExp])[] = [
-  ["get k --max-age 5000", /--max-age must be a duration from 0 to 3600 seconds, not "5000". Give a shorter one, or add a unit/],
+  [
+    "get k --max-age 5000",
+    /--max-age must be a duration from 0 to 3600 seconds, not "5000". Give a shorter one, or add a unit/,
+  ],
   ["get k --timeout 5m", /--timeout must be a duration from 0.001 to 60 seconds/],
-  ["put k v --ttl 8d", /--ttl must be a duration from 2 to 604800 seconds, not "8d". Give a shorter one$/m],
+  [
+    "put k v --ttl 8d",
+    /--ttl must be a duration from 2 to 604800 seconds, not "8d". Give a shorter one$/m,
+  ],
   ["put k v --ttl 1s", /Give a longer one$/m],
   ["put k v --ttl 30m1h", /Put larger units first/],
   ["lock --wait 1M k true", /--wait must be a duration.*add a unit: ms, s, m, h, d or w/],

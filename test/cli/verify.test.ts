@@ -20,15 +20,23 @@ test("verify, doctor, backup and accept-loss, as more and more stores are damage
     return ran;
   };
   const records = (at: number) => cluster.datacenter(at).disk.records;
-  const metricsAt = (at: number) => createMetrics(cluster.replica(at).report, () => true).registry.metrics();
+  const metricsAt = (at: number) =>
+    createMetrics(cluster.replica(at).report, () => true).registry.metrics();
   await writeEverywhere(cluster, set("a", "1"), set("b", "1"), set("c", "1"));
   const good = join(folder, "good.backup");
 
   await t.test("intact stores agree, and an older build is not verified", async () => {
     await run(1, ["verify"], 0, /^\d+ records checked in dc-1, dc-2, dc-3: no differences\n$/);
     await run(3, ["backup", good], 0, /3 keys/);
-    cluster.intercept(({ to, request }) => (to === 2 && request.kind === "inspect" ? "refused" : "deliver"));
-    await run(1, ["verify"], 4, /in dc-1, dc-3: no differences\ndc-2 was not verified: it runs an older build/);
+    cluster.intercept(({ to, request }) =>
+      to === 2 && request.kind === "inspect" ? "refused" : "deliver",
+    );
+    await run(
+      1,
+      ["verify"],
+      4,
+      /in dc-1, dc-3: no differences\ndc-2 was not verified: it runs an older build/,
+    );
     cluster.intercept(null);
     for (const query of ["cursor=%%", "cursor=eg", "skip=dc-2"])
       assert.equal((await fetch(`${places[0].apiUrl}/v1/verify?${query}`)).status, 400);
@@ -40,42 +48,77 @@ test("verify, doctor, backup and accept-loss, as more and more stores are damage
     const right = records(3).get("v:a");
     records(3).set("v:a", old);
     const { stdout } = await run(1, ["verify", "--json"], 3, /"ok":false/);
-    assert.deepEqual(JSON.parse(stdout).differences, [{ datacenter: "dc-3", replica: 3, problem: "stale", record: "key", name: "a" }]);
+    assert.deepEqual(JSON.parse(stdout).differences, [
+      { datacenter: "dc-3", replica: 3, problem: "stale", record: "key", name: "a" },
+    ]);
     await run(3, ["verify"], 3, /dc-3: stale key "a"/);
     await run(3, ["backup", good], 4, /or their latest versions/);
-    await run(1, ["doctor", "--strict"], 1, /stored records\trecords in the store of dc-3 are corrupt or differ/);
+    await run(
+      1,
+      ["doctor", "--strict"],
+      1,
+      /stored records\trecords in the store of dc-3 are corrupt or differ/,
+    );
     assert.match(await metricsAt(1), /^epoxy_differing_records 1$/m);
-    assert.match(await (await fetch(`${places[0].apiUrl}/readyz`)).text(), /^(?!.*"a").*"ready":true.*recordsDiffer/);
+    assert.match(
+      await (await fetch(`${places[0].apiUrl}/readyz`)).text(),
+      /^(?!.*"a").*"ready":true.*recordsDiffer/,
+    );
     records(3).set("v:a", right);
     await run(3, ["verify"], 0, /no differences/);
   });
 
-  await t.test("a backup that would lack a record fails, unless it is marked as incomplete", async () => {
-    records(3).delete("v:b");
-    const file = join(folder, "rest.backup");
-    await run(3, ["backup", file, "--strict"], 4, /has lost records/);
-    await run(3, ["backup", file], 4, /epoxy backup --incomplete/);
-    assert.equal(existsSync(file), false);
-    await run(3, ["backup", good, "--incomplete"], 3, /an incomplete one never replaces/);
-    await run(3, ["backup", file, "--incomplete"], 0, /2 keys.*marked as incomplete/s);
-    assert.match(readFileSync(file, "utf8"), /"stale":true,"incomplete":true/);
-  });
+  await t.test(
+    "a backup that would lack a record fails, unless it is marked as incomplete",
+    async () => {
+      records(3).delete("v:b");
+      const file = join(folder, "rest.backup");
+      await run(3, ["backup", file, "--strict"], 4, /has lost records/);
+      await run(3, ["backup", file], 4, /epoxy backup --incomplete/);
+      assert.equal(existsSync(file), false);
+      await run(3, ["backup", good, "--incomplete"], 3, /an incomplete one never replaces/);
+      await run(3, ["backup", file, "--incomplete"], 0, /2 keys.*marked as incomplete/s);
+      assert.match(readFileSync(file, "utf8"), /"stale":true,"incomplete":true/);
+    },
+  );
 
   await t.test("a marked datacenter serves no data on any route", async () => {
-    const local = ["/v1/kv/c?read=local", "/v1/kv?read=local&prefix=c", "/gateway/collect?read=local&entries=none&summary=true&prefix=c"];
-    for (const path of [...local, "/v1/watch?prefix=c", "/v1/history?key=c", "/v1/deletions", "/v1/leases", "/console/keys", "/readyz"]) {
+    const local = [
+      "/v1/kv/c?read=local",
+      "/v1/kv?read=local&prefix=c",
+      "/gateway/collect?read=local&entries=none&summary=true&prefix=c",
+    ];
+    for (const path of [
+      ...local,
+      "/v1/watch?prefix=c",
+      "/v1/history?key=c",
+      "/v1/deletions",
+      "/v1/leases",
+      "/console/keys",
+      "/readyz",
+    ]) {
       const response = await fetch(places[2].apiUrl + path);
       assert.equal(response.status, 503, path);
       assert.match(await response.text(), /has lost records/, path);
     }
-    await run(3, ["verify"], 3, /dc-3: missing key "b"\n.*dc-3 has lost records, and serves no clients/s);
+    await run(
+      3,
+      ["verify"],
+      3,
+      /dc-3: missing key "b"\n.*dc-3 has lost records, and serves no clients/s,
+    );
     assert.match(await metricsAt(3), /^epoxy_store_has_lost_records 1$/m);
   });
 
   await t.test("a loss is accepted only if every voter has one", async () => {
     records(2).delete("v:c");
     await run(1, ["verify"], 3, /dc-2: missing key "c"/);
-    await run(1, ["status", "--check"], 3, /dc-2 and dc-3 have lost records; dc-1 still reports a quorum/);
+    await run(
+      1,
+      ["status", "--check"],
+      3,
+      /dc-2 and dc-3 have lost records; dc-1 still reports a quorum/,
+    );
     await run(2, ["accept-loss", "--yes"], 1, /dc-1 knows of no loss/);
     records(1).delete("v:c");
     await run(2, ["accept-loss"], 2, /save every store/);

@@ -10,14 +10,18 @@ export async function virtualCli(t: TestContext) {
   const afterReads: (() => Promise<unknown>)[] = [];
   const createClient = (options: ClientOptions): Client => {
     const client = virtualClient(t, options);
-    return { ...client, get: (...args) => client.get(...args).finally(() => afterReads.shift()?.()) };
+    return {
+      ...client,
+      get: (...args) => client.get(...args).finally(() => afterReads.shift()?.()),
+    };
   };
   return {
     cluster,
     client: virtualClient(t, { endpoints: [urlOf(1)] }),
     /** A client of another datacenter. */
     rival: virtualClient(t, { endpoints: [urlOf(2)] }),
-    run: (words: string, input = "") => runCli(words.split(" "), { env: { EPOXY_API: urlOf(1) }, input, createClient }),
+    run: (words: string, input = "") =>
+      runCli(words.split(" "), { env: { EPOXY_API: urlOf(1) }, input, createClient }),
     /** Pauses a command after its next read of a key, until `work` is done. */
     afterNextRead: (work: () => Promise<unknown>) => void afterReads.push(work),
   };

@@ -3,7 +3,11 @@ import { describe, test } from "node:test";
 import { type Goal, waitFor } from "../../cli/wait-for-change.ts";
 
 describe("waiting for a membership change", { concurrency: true }, () => {
-  const follow = async (goal: Goal, status: string | null, words: readonly (readonly [string, string])[]) => {
+  const follow = async (
+    goal: Goal,
+    status: string | null,
+    words: readonly (readonly [string, string])[],
+  ) => {
     let looks = 0;
     const client = {
       cluster: async () => {
@@ -23,7 +27,10 @@ describe("waiting for a membership change", { concurrency: true }, () => {
       ["draining", "tokyo: ready to vote"],
       ["settled", "the cluster is as desired"],
     ]);
-    assert.deepEqual(ended, { looks: 2, last: "epoch 2, settled: the cluster is as desired; tokyo is active" });
+    assert.deepEqual(ended, {
+      looks: 2,
+      last: "epoch 2, settled: the cluster is as desired; tokyo is active",
+    });
   });
 
   test("a learner is not reported as added before its snapshot is complete; another stuck change is not waited for", async () => {
@@ -32,7 +39,10 @@ describe("waiting for a membership change", { concurrency: true }, () => {
       ["checking", "reading the cluster"],
       ["checking", "osaka: health check"],
     ]);
-    assert.deepEqual(ended, { looks: 3, last: "epoch 2, checking: osaka: health check; tokyo is learning" });
+    assert.deepEqual(ended, {
+      looks: 3,
+      last: "epoch 2, checking: osaka: health check; tokyo is learning",
+    });
   });
 
   test("the last message of a removal does not say that it is in progress", async () => {

@@ -16,12 +16,27 @@ const change = (key: unknown, value: unknown) => ({
 const gap = { event: "gap", data: {} };
 
 /** Sends `signal` once the handler has printed "ready". */
-async function watch(t: TestContext, events: readonly { event: string; data: unknown }[], args: string[], signal?: NodeJS.Signals) {
-  const stream = events.map(({ event, data }, i) => `event: ${event}\nid: s:0-${i + 1}\ndata: ${JSON.stringify(data)}\n\n`).join("");
-  const server = createServer((_, response) => void response.writeHead(200, { "content-type": "text/event-stream" }).write(stream));
+async function watch(
+  t: TestContext,
+  events: readonly { event: string; data: unknown }[],
+  args: string[],
+  signal?: NodeJS.Signals,
+) {
+  const stream = events
+    .map(
+      ({ event, data }, i) =>
+        `event: ${event}\nid: s:0-${i + 1}\ndata: ${JSON.stringify(data)}\n\n`,
+    )
+    .join("");
+  const server = createServer(
+    (_, response) =>
+      void response.writeHead(200, { "content-type": "text/event-stream" }).write(stream),
+  );
   await once(server.listen(0, "127.0.0.1"), "listening");
   const api = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const child = spawn(process.execPath, [launcher, "watch", "--api", api, ...args], { env: { ...process.env, EPOXY_WATCH_KEY: "outer" } });
+  const child = spawn(process.execPath, [launcher, "watch", "--api", api, ...args], {
+    env: { ...process.env, EPOXY_WATCH_KEY: "outer" },
+  });
   t.after(() => {
     child.kill("SIGKILL");
     server.closeAllConnections();
@@ -60,20 +75,38 @@ test("the handler gets each event as data, in order, and its failure ends the wa
     "delete|e|ZQ==|unset|3|0",
   ]);
   assert.equal(code, 7);
-  assert.match(stderr, /may be missing.*\n.*exited with 7 on the delete of "e".*--after s:0-5 to skip.*--after s:0-4 to retry/);
+  assert.match(
+    stderr,
+    /may be missing.*\n.*exited with 7 on the delete of "e".*--after s:0-5 to skip.*--after s:0-4 to retry/,
+  );
 });
 
 test("a handler that fails on the first event can retry it from the opening position", async (t) => {
-  const { code, stderr } = await watch(t, [{ event: "position", data: {} }, change("a", "1")], ["", "--", "false"]);
+  const { code, stderr } = await watch(
+    t,
+    [{ event: "position", data: {} }, change("a", "1")],
+    ["", "--", "false"],
+  );
   assert.equal(code, 1);
-  assert.match(stderr, /^epoxy: false exited with 1 .*--after s:0-2 to skip this event, or with --after s:0-1 to retry it\n$/);
+  assert.match(
+    stderr,
+    /^epoxy: false exited with 1 .*--after s:0-2 to skip this event, or with --after s:0-1 to retry it\n$/,
+  );
 });
 
 test("--json passes the whole event; SIGTERM reaches the handler, which is awaited, and no other starts", async (t) => {
   const script = "trap 'echo cleaned; exit' TERM; cat; echo ready; while :; do sleep 1; done";
-  const { code, stdout } = await watch(t, [change("a", "1"), change("b", "2")], ["--json", "--", "sh", "-c", script], "SIGTERM");
+  const { code, stdout } = await watch(
+    t,
+    [change("a", "1"), change("b", "2")],
+    ["--json", "--", "sh", "-c", script],
+    "SIGTERM",
+  );
   const [event = "", ...rest] = stdout.trimEnd().split("\n");
-  assert.deepEqual([code, JSON.parse(event), rest], [0, { id: "s:0-1", ...change("a", "1") }, ["ready", "cleaned"]]);
+  assert.deepEqual(
+    [code, JSON.parse(event), rest],
+    [0, { id: "s:0-1", ...change("a", "1") }, ["ready", "cleaned"]],
+  );
 });
 
 test("-- precedes a prefix or a command", () => {
@@ -92,7 +125,11 @@ test("-- precedes a prefix or a command", () => {
   ];
   for (const [line, operands, command] of cases) {
     const parser = buildProgram().commands.find((each) => each.name() === "watch");
-    assert.deepEqual([parser?.parseOptions(line.split(" ")), parser?.opts()["command"]], [{ operands, unknown: [] }, command], line);
+    assert.deepEqual(
+      [parser?.parseOptions(line.split(" ")), parser?.opts()["command"]],
+      [{ operands, unknown: [] }, command],
+      line,
+    );
   }
 });
 

@@ -13,7 +13,8 @@ import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { virtualDatacenters } from "../support/virtual-servers.ts";
 import { runCli } from "./api-stub.ts";
 
-const HANDLER = 'echo "$EPOXY_WATCH_EVENT,$EPOXY_WATCH_INITIAL,$EPOXY_WATCH_VERSION,$(cat)"; test -n "$EPOXY_WATCH_INITIAL"';
+const HANDLER =
+  'echo "$EPOXY_WATCH_EVENT,$EPOXY_WATCH_INITIAL,$EPOXY_WATCH_VERSION,$(cat)"; test -n "$EPOXY_WATCH_INITIAL"';
 
 test("the command runs for the state at the start, and then for the next change", async (t) => {
   const tokens = [
@@ -24,7 +25,18 @@ test("the command runs for the state at the start, and then for the next change"
   const client = steadyClient({ endpoints: [apiUrl], token: adminToken });
   t.after(() => client.close());
   const watch = async (filter, key) => {
-    const args = [launcher, "watch", "--api", apiUrl, ...filter, "--initial", "--", "sh", "-c", HANDLER];
+    const args = [
+      launcher,
+      "watch",
+      "--api",
+      apiUrl,
+      ...filter,
+      "--initial",
+      "--",
+      "sh",
+      "-c",
+      HANDLER,
+    ];
     const child = spawn(process.execPath, args, { env: { ...process.env, EPOXY_TOKEN: "reader" } });
     t.after(() => child.kill("SIGKILL"));
     let stdout = "";
@@ -61,7 +73,10 @@ test("changes between the opening of the stream and the read do not take the com
   assert.deepEqual(values, ["2", "3"]);
 });
 
-/** A watch of the key `a` at datacenter 3, which has had its first event and can fail over to datacenter 1. */
+/**
+ * A watch of the key `a` at datacenter 3, which has had its first event and can fail over to
+ * datacenter 1.
+ */
 async function watching(t) {
   const { cluster, servers, urlOf } = await virtualDatacenters(t);
   const runtime = virtualRuntime(t);
@@ -70,7 +85,10 @@ async function watching(t) {
   const client = virtualClient(t, { endpoints: [urlOf(3), urlOf(1)] });
   await writer.put("a", "first");
   const options = { key: "a", signal: stop.signal };
-  const events = withInitial(client.watch({ ...options, gapFirst: true }), client, { ...options, runtime });
+  const events = withInitial(client.watch({ ...options, gapFirst: true }), client, {
+    ...options,
+    runtime,
+  });
   const next = async () => {
     const { value } = await events.next();
     return value && [value.event, value.data?.value, value.initial];
@@ -118,12 +136,18 @@ for (const ending of ["the partition heals", "it is interrupted", "no datacenter
   });
 
 test("no variable of the guide draws a warning from an epoxy that the command runs", () => {
-  const names = readFileSync(new URL("../../docs/guides/watches.md", import.meta.url), "utf8").match(/EPOXY_WATCH_\w+/g);
+  const names = readFileSync(
+    new URL("../../docs/guides/watches.md", import.meta.url),
+    "utf8",
+  ).match(/EPOXY_WATCH_\w+/g);
   assert.ok(names.includes("EPOXY_WATCH_INITIAL"));
   assert.deepEqual(unknownVariables(Object.fromEntries(names.map((name) => [name, "1"]))), []);
 });
 
 test("--initial needs a command, and excludes --after", async () => {
   for (const args of [[], ["--after", "s:0-1", "--", "cat"]])
-    assert.match((await runCli(["watch", "a", "--initial", "--api", "http://127.0.0.1:1", ...args])).stderr, /--initial/);
+    assert.match(
+      (await runCli(["watch", "a", "--initial", "--api", "http://127.0.0.1:1", ...args])).stderr,
+      /--initial/,
+    );
 });

@@ -1,4 +1,7 @@
-/** The position that `epoxy watch` prints when it fails, with the real client and routes in virtual time. */
+/**
+ * The position that `epoxy watch` prints when it fails, with the real client and routes in virtual
+ * time.
+ */
 import assert from "node:assert/strict";
 import { PassThrough, Readable } from "node:stream";
 import { type TestContext, test } from "node:test";
@@ -22,7 +25,10 @@ async function stage(t: TestContext) {
   const { url } = await virtualServer(t, { replica, store }, (app) =>
     app.addHook("onRequest", async (request, reply) => {
       if (!request.url.startsWith("/v1/watch")) return;
-      if (status !== null) return reply.code(status).send({ error: { code: status === 403 ? "forbidden" : "notReady", message: "no" } });
+      if (status !== null)
+        return reply
+          .code(status)
+          .send({ error: { code: status === 403 ? "forbidden" : "notReady", message: "no" } });
       streams.add(reply.raw);
       onOpened();
     }),
@@ -37,9 +43,19 @@ async function stage(t: TestContext) {
     async watch(...args: string[]) {
       const stdout = new PassThrough();
       const stderr = new PassThrough();
-      const io: Io = { stdin: Readable.from([]), stdout, stderr, env: {}, createClient: (given) => virtualClient(t, given) };
+      const io: Io = {
+        stdin: Readable.from([]),
+        stdout,
+        stderr,
+        env: {},
+        createClient: (given) => virtualClient(t, given),
+      };
       await withIo(io, () => run(["--api", url, "watch", "config/", ...args]));
-      return { code: io.exitCode, stdout: String(stdout.read() ?? ""), stderr: String(stderr.read() ?? "") };
+      return {
+        code: io.exitCode,
+        stdout: String(stdout.read() ?? ""),
+        stderr: String(stderr.read() ?? ""),
+      };
     },
   };
 }

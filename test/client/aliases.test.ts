@@ -13,7 +13,10 @@ async function connect(t: TestContext, options: Partial<ClientOptions> = {}) {
 
 for (const limit of [{ maxAttempts: 2 }, { triesMax: 2 }, { maxAttempts: 2, triesMax: 2 }]) {
   test(`${Object.keys(limit).join(" with ")} limits the attempts of a request`, async (t) => {
-    const stub = await startStub(() => ({ status: 503, body: { error: "noQuorum", message: "no quorum" } }));
+    const stub = await startStub(() => ({
+      status: 503,
+      body: { error: "noQuorum", message: "no quorum" },
+    }));
     const client = steadyClient({ endpoints: [stub.url], ...limit });
     t.after(() => client.close().then(() => stub.close()));
     await assert.rejects(client.get("k"), { status: 503 });
@@ -52,7 +55,10 @@ for (const [isValid, revoke, release, revokeLease] of [
     assert.equal(lease[isValid](), true);
     await lease[revoke]();
     assert.deepEqual([lease[isValid](), await client.get("k")], [false, null]);
-    assert.deepEqual([lease.signal.reason.why, lease.signal.reason.message], ["ended", `the holder called ${revoke}()`]);
+    assert.deepEqual(
+      [lease.signal.reason.why, lease.signal.reason.message],
+      ["ended", `the holder called ${revoke}()`],
+    );
   });
 
   test(`a lock and a leadership have ${isValid} and ${release}, which survive a spread`, async (t) => {
@@ -60,7 +66,10 @@ for (const [isValid, revoke, release, revokeLease] of [
     const check = async ({ ...held }) => {
       assert.equal(held[isValid](), true);
       await held[release]();
-      assert.deepEqual([held[isValid](), held.signal.reason.why, await client.get("k")], [false, "ended", null]);
+      assert.deepEqual(
+        [held[isValid](), held.signal.reason.why, await client.get("k")],
+        [false, "ended", null],
+      );
     };
     await client.lock("k", check);
     await check(await client.elect("k", "paris"));

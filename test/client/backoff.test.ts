@@ -1,4 +1,7 @@
-/** A TCP load balancer stops routing to a server that backs off (PROPOSAL 77), but leaves its connections open. */
+/**
+ * A TCP load balancer stops routing to a server that backs off (PROPOSAL 77), but leaves its
+ * connections open.
+ */
 import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import { test } from "node:test";
@@ -16,16 +19,28 @@ async function stage(t) {
   const yielding = {
     ...replica,
     isBackingOff: () => state.isBackingOff,
-    propose: (input) => (state.isBackingOff ? Promise.reject(new EpoxyError("notReady", BACKING_OFF)) : replica.propose(input)),
-    onBarrier: (listener) => replica.onBarrier((beganMs) => state.isBackingOff || listener(beganMs)),
+    propose: (input) =>
+      state.isBackingOff
+        ? Promise.reject(new EpoxyError("notReady", BACKING_OFF))
+        : replica.propose(input),
+    onBarrier: (listener) =>
+      replica.onBarrier((beganMs) => state.isBackingOff || listener(beganMs)),
   };
   const first = await virtualServer(t, { replica: yielding, store });
   const second = await virtualServer(t, { replica, store });
-  const route = (socket) => (state.isBackingOff ? second : first).app.server.emit("connection", socket);
-  return { state, first, client: virtualClient(t, { endpoints: [listen(t, new EventEmitter().on("connection", route)).url] }) };
+  const route = (socket) =>
+    (state.isBackingOff ? second : first).app.server.emit("connection", socket);
+  return {
+    state,
+    first,
+    client: virtualClient(t, {
+      endpoints: [listen(t, new EventEmitter().on("connection", route)).url],
+    }),
+  };
 }
 
-// The virtual agent never reuses a connection, so this test reads the header that makes a real one reconnect.
+// The virtual agent never reuses a connection, so this test reads the header that makes a real one
+// reconnect.
 test("a server that backs off closes the connections of single writes, multiplexed writes and watches", async (t) => {
   const { state, first } = await stage(t);
   const client = virtualClient(t, { endpoints: [first.url], maxAttempts: 1 });
@@ -33,7 +48,9 @@ test("a server that backs off closes the connections of single writes, multiplex
   const seen = new Set();
   first.app.server.prependListener("request", ({ url }, response) => {
     response.setHeader("connection", "keep-alive");
-    response.on("close", () => seen.add(`${url.split(/[/?]/)[2]} ${response.getHeader("connection")}`));
+    response.on("close", () =>
+      seen.add(`${url.split(/[/?]/)[2]} ${response.getHeader("connection")}`),
+    );
   });
   state.isBackingOff = true;
   await assert.rejects(client.put("k", "refused"), { code: "notReady" });

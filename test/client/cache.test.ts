@@ -10,9 +10,14 @@ import { virtualDatacenters, virtualServer, virtualStub } from "../support/virtu
 
 async function connect(t: TestContext) {
   const { cluster, servers } = await virtualDatacenters(t);
-  return { cluster, servers, client: virtualClient(t, { endpoints: servers.map(({ url }) => url) }) };
+  return {
+    cluster,
+    servers,
+    client: virtualClient(t, { endpoints: servers.map(({ url }) => url) }),
+  };
 }
-const valuesOf = (cache: Cache) => Object.fromEntries([...cache.entries()].map(({ key, value }) => [key, value]));
+const valuesOf = (cache: Cache) =>
+  Object.fromEntries([...cache.entries()].map(({ key, value }) => [key, value]));
 
 test("a cache has every write that was acknowledged before it was created, and then each new one", async (t) => {
   const { cluster, client } = await connect(t);
@@ -47,7 +52,9 @@ test("a cache fails over from a stopped or partitioned datacenter, and reports i
   await cluster.propose(1, set("a/gone", "1"));
   await cluster.propose(1, set("a/same", "1"));
   const changes: (readonly [unknown, unknown])[] = [];
-  const cache = await client.cache("a/", { change: (now, before) => changes.push([now?.value, before?.value]) });
+  const cache = await client.cache("a/", {
+    change: (now, before) => changes.push([now?.value, before?.value]),
+  });
   changes.length = 0;
 
   cluster.isolate(1);
@@ -81,9 +88,13 @@ test("creating a cache fails if the request is refused or aborted, or no datacen
   const unreachable = virtualClient(t, { endpoints: ["http://down-1.test", "http://down-2.test"] });
   await assert.rejects(
     refused.cache("a"),
-    (thrown) => thrown instanceof NothingHappened && /does not know progress: upgrade/.test(thrown.message),
+    (thrown) =>
+      thrown instanceof NothingHappened && /does not know progress: upgrade/.test(thrown.message),
   );
-  await assert.rejects(unreachable.cache("a", { timeoutMs: 500 }), (thrown) => thrown instanceof NothingHappened);
+  await assert.rejects(
+    unreachable.cache("a", { timeoutMs: 500 }),
+    (thrown) => thrown instanceof NothingHappened,
+  );
   await assert.rejects(refused.cache("a", { signal: AbortSignal.abort() }), NothingHappened);
 });
 
@@ -91,30 +102,46 @@ test("a running cache that is rejected reports that once, keeps its keys, and re
   const cluster = await formed(t);
   let isRevoked = false;
   let rejections = 0;
-  const server = await virtualServer(t, { replica: cluster.replica(1), store: cluster.process(1).store }, (app) =>
-    app.addHook("onRequest", async (_request, reply) => {
-      if (!isRevoked) return;
-      rejections++;
-      await reply.code(401).send({ error: { code: "unauthenticated", message: "unknown token" } });
-    }),
+  const server = await virtualServer(
+    t,
+    { replica: cluster.replica(1), store: cluster.process(1).store },
+    (app) =>
+      app.addHook("onRequest", async (_request, reply) => {
+        if (!isRevoked) return;
+        rejections++;
+        await reply
+          .code(401)
+          .send({ error: { code: "unauthenticated", message: "unknown token" } });
+      }),
   );
   const client = virtualClient(t, { endpoints: [server.url] });
   const warn = t.mock.method(console, "warn", () => undefined);
   await cluster.propose(1, set("a/1", "old"));
   const errors: Error[] = [];
-  const caches = await Promise.all([client.cache("a/", { error: (error) => errors.push(error) }), client.cache("a/")]);
+  const caches = await Promise.all([
+    client.cache("a/", { error: (error) => errors.push(error) }),
+    client.cache("a/"),
+  ]);
 
   isRevoked = true;
   server.resetConnections();
-  await until("both have been rejected repeatedly", () => rejections >= 5 && errors.length > 0 && warn.mock.callCount() > 0);
+  await until(
+    "both have been rejected repeatedly",
+    () => rejections >= 5 && errors.length > 0 && warn.mock.callCount() > 0,
+  );
   assert.deepEqual(
     errors.map((error) => error instanceof NothingHappened && error.code),
     ["unauthenticated"],
   );
-  assert.match(warn.mock.calls.map((call) => call.arguments[0]).join("\n"), /^epoxy: the cache of "a\/" is stale .*: unknown token$/);
+  assert.match(
+    warn.mock.calls.map((call) => call.arguments[0]).join("\n"),
+    /^epoxy: the cache of "a\/" is stale .*: unknown token$/,
+  );
   assert.deepEqual(caches.map(valuesOf), [{ "a/1": "old" }, { "a/1": "old" }]);
 
   isRevoked = false;
   await cluster.propose(1, set("a/1", "new"));
-  await until("both are up to date", () => caches.every((cache) => cache.get("a/1")?.value === "new"));
+  await until("both are up to date", () =>
+    caches.every((cache) => cache.get("a/1")?.value === "new"),
+  );
 });

@@ -1,4 +1,7 @@
-/** docs/client.md documents every method, option and export of the client, and docs/compatibility.md their older names. */
+/**
+ * docs/client.md documents every method, option and export of the client, and docs/compatibility.md
+ * their older names.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as exported from "../../epoxy-client/src/package.ts";
@@ -8,10 +11,14 @@ const page = "docs/client.md";
 const spans = spansOf(page);
 const [, olderNamesTable] = textOf("docs/compatibility.md").split("\n## Older names");
 const olderNames = olderNamesTable.match(/(?<=^\| `)[^`]+(?=`)/gm);
-const methodsOnPage = new Set([...spans, ...olderNames].flatMap((span) => /^client\.(\w+)\(/.exec(span)?.slice(1) ?? []));
-const isOnPage = (name: string) => spans.some((span) => span === name || span.startsWith(`${name}(`));
+const methodsOnPage = new Set(
+  [...spans, ...olderNames].flatMap((span) => /^client\.(\w+)\(/.exec(span)?.slice(1) ?? []),
+);
+const isOnPage = (name: string) =>
+  spans.some((span) => span === name || span.startsWith(`${name}(`));
 /** No test here sends a request: options are checked first. */
-const newClient = (options: object = {}) => exported.createClient({ endpoints: ["http://127.0.0.1:1"], ...options });
+const newClient = (options: object = {}) =>
+  exported.createClient({ endpoints: ["http://127.0.0.1:1"], ...options });
 
 test("the client's page documents exactly the client's methods", async (t) => {
   const client = newClient();
@@ -45,18 +52,32 @@ test("the client's page documents every option in the section of its method", as
   const text = textOf(page);
   const exempt = new Set(["timeoutMs", "signal", ...olderNames]);
   const missing: string[] = [];
-  const sections = [...text.matchAll(/^### `(?:client\.)?(\w+)\((.*)options.*\n([\s\S]*?)(?=^#)/gm)];
+  const sections = [
+    ...text.matchAll(/^### `(?:client\.)?(\w+)\((.*)options.*\n([\s\S]*?)(?=^#)/gm),
+  ];
   assert.ok(sections.length > 20);
   for (const [, method = "", before = "", section = ""] of sections) {
     const leading = before.replace(/\{.*\}/, "object").match(/\w+/g) ?? [];
     const target = method === "createClient" ? newClient : Reflect.get(client, method);
-    const names = await optionsOf((options) => target(...leading.map(argumentFor), options, () => undefined));
-    missing.push(...names.filter((name) => !exempt.has(name) && !section.includes(`\`${name}\``)).map((name) => `${method}: ${name}`));
+    const names = await optionsOf((options) =>
+      target(...leading.map(argumentFor), options, () => undefined),
+    );
+    missing.push(
+      ...names
+        .filter((name) => !exempt.has(name) && !section.includes(`\`${name}\``))
+        .map((name) => `${method}: ${name}`),
+    );
   }
   assert.deepEqual(missing, []);
 });
 
 function argumentFor(parameter: string): unknown {
-  const samples: Record<string, unknown> = { change: () => null, expect: {}, delta: 1, object: {}, commands: [] };
+  const samples: Record<string, unknown> = {
+    change: () => null,
+    expect: {},
+    delta: 1,
+    object: {},
+    commands: [],
+  };
   return samples[parameter] ?? "text";
 }

@@ -11,7 +11,16 @@ import { virtualClock } from "../support/virtual-clock.ts";
 import { virtualStub } from "../support/virtual-servers.ts";
 
 /** The response to any write, and to a request for the cluster. */
-const done: Reply = { status: 200, body: { version: 1, instance: "1.7", path: "fast", results: [{ ok: true, version: 1 }], replicas: [] } };
+const done: Reply = {
+  status: 200,
+  body: {
+    version: 1,
+    instance: "1.7",
+    path: "fast",
+    results: [{ ok: true, version: 1 }],
+    replicas: [],
+  },
+};
 const error = (status: number, code: string, details: object = {}): Reply => ({
   status,
   body: { error: { code, message: code, ...details } },
@@ -36,7 +45,9 @@ async function connect(
 }
 
 test("a refused request is retried under the same idempotency key", async (t) => {
-  const { client, seen } = await connect(t, (_, count) => (count < 2 ? error(503, "noQuorum") : done));
+  const { client, seen } = await connect(t, (_, count) =>
+    count < 2 ? error(503, "noQuorum") : done,
+  );
   await client.propose([{ kind: "set", key: "k", value: "v" }]);
   const [key, ...others] = seen.map((each) => each.headers["idempotency-key"]);
   assert.match(String(key), /^[0-9a-f-]{36}$/);
@@ -49,7 +60,8 @@ test("throttles writes to an overloaded server, but not other requests", async (
   const client = virtualClient(t, { endpoints: [url], timeoutMs: 2_000, maxAttempts: 4 });
   const results = await Promise.allSettled(Array.from({ length: 100 }, () => client.put("k", "v")));
   const again = await Promise.allSettled(Array.from({ length: 100 }, () => client.put("k", "v")));
-  for (const each of [...results, ...again]) assert.equal(each.status === "rejected" && each.reason.code, "overloaded");
+  for (const each of [...results, ...again])
+    assert.equal(each.status === "rejected" && each.reason.code, "overloaded");
   assert.ok(seen.length < 200, `${seen.length} sent`);
   await Promise.all(Array.from({ length: 20 }, () => client.cluster()));
   assert.equal(seen.filter((one) => !isWrite(one)).length, 20);
@@ -72,7 +84,10 @@ test("an outcome once unknown stays unknown when every later try is refused", as
   const { client } = await connect(t, (_, count) =>
     count === 0 ? error(504, "outcomeUnknown", { instance: "1.9" }) : error(503, "noQuorum"),
   );
-  await assert.rejects(client.put("k", "v"), (thrown) => thrown instanceof OutcomeUnknown && thrown.details["instance"] === "1.9");
+  await assert.rejects(
+    client.put("k", "v"),
+    (thrown) => thrown instanceof OutcomeUnknown && thrown.details["instance"] === "1.9",
+  );
 });
 
 test("an unknown outcome stays unknown when a later call with its key is refused, until one gets a result", async (t) => {
@@ -88,12 +103,17 @@ test("an unknown outcome stays unknown when a later call with its key is refused
   const put = () => client.put("k", "v", { idempotencyKey: "order-1" });
   await assert.rejects(put(), OutcomeUnknown);
   now = 1;
-  await assert.rejects(put(), (thrown) => thrown instanceof OutcomeUnknown && thrown.details["instance"] === "1.9");
+  await assert.rejects(
+    put(),
+    (thrown) => thrown instanceof OutcomeUnknown && thrown.details["instance"] === "1.9",
+  );
   await assert.rejects(client.put("k", "v"), NothingHappened);
   now = 4;
   await assert.rejects(
     put(),
-    (thrown) => thrown instanceof OutcomeUnknown && /^outcomeUnknown. A later attempt was refused: .*unauthenticated$/.test(thrown.message),
+    (thrown) =>
+      thrown instanceof OutcomeUnknown &&
+      /^outcomeUnknown. A later attempt was refused: .*unauthenticated$/.test(thrown.message),
     "not even where the token is not taken any more, and it says so",
   );
   now = 2;
@@ -104,7 +124,10 @@ test("an unknown outcome stays unknown when a later call with its key is refused
   await assert.rejects(put(), OutcomeUnknown);
   await client.close();
   await assert.rejects(put(), OutcomeUnknown, "not even once the client is closed");
-  await assert.rejects(client.put("k", "v"), (thrown) => thrown instanceof NothingHappened && thrown.code === "closed");
+  await assert.rejects(
+    client.put("k", "v"),
+    (thrown) => thrown instanceof NothingHappened && thrown.code === "closed",
+  );
 });
 
 test("a request that cannot be sent, or gets no connection, is known not to have happened", async (t) => {
@@ -112,12 +135,21 @@ test("a request that cannot be sent, or gets no connection, is known not to have
   const wrong = [
     { client: steadyClient({ endpoints: [url], token: "sec\nret" }), code: "badRequest" },
     { client: steadyClient({ endpoints: [url.replace("http:", "")] }), code: "badRequest" },
-    { client: steadyClient({ endpoints: [url], timeoutMs: Number.POSITIVE_INFINITY }), code: "badRequest" },
+    {
+      client: steadyClient({ endpoints: [url], timeoutMs: Number.POSITIVE_INFINITY }),
+      code: "badRequest",
+    },
     // That port does not speak TLS.
-    { client: steadyClient({ endpoints: [url.replace("http:", "https:")], maxAttempts: 1 }), code: "unreachable" },
+    {
+      client: steadyClient({ endpoints: [url.replace("http:", "https:")], maxAttempts: 1 }),
+      code: "unreachable",
+    },
   ];
   for (const { client, code } of wrong) {
-    await assert.rejects(client.put("k", "v"), (thrown) => thrown instanceof NothingHappened && thrown.code === code);
+    await assert.rejects(
+      client.put("k", "v"),
+      (thrown) => thrown instanceof NothingHappened && thrown.code === code,
+    );
     await client.close();
     await assert.rejects(client.put("k", "v"), NothingHappened);
   }
@@ -126,7 +158,10 @@ test("a request that cannot be sent, or gets no connection, is known not to have
 
 test("an unmet condition is a result, and is not retried", async (t) => {
   const { client, seen } = await connect(t, () => error(412, "preconditionFailed"));
-  await assert.rejects(client.put("k", "v", { ifAbsent: true }), (thrown) => thrown instanceof NothingHappened && thrown.status === 412);
+  await assert.rejects(
+    client.put("k", "v", { ifAbsent: true }),
+    (thrown) => thrown instanceof NothingHappened && thrown.status === 412,
+  );
   assert.equal(seen.length, 1);
 });
 
@@ -155,7 +190,10 @@ test("the client fails over at once when an endpoint is unreachable", async (t) 
 
 test("no endpoint is reachable: nothing happened, and the call ends", async () => {
   const client = steadyClient({ endpoints: [await freeUrl()], maxAttempts: 4 });
-  await assert.rejects(client.put("k", "v"), (thrown) => thrown instanceof NothingHappened && thrown.code === "unreachable");
+  await assert.rejects(
+    client.put("k", "v"),
+    (thrown) => thrown instanceof NothingHappened && thrown.code === "unreachable",
+  );
   await client.close();
 });
 
@@ -179,7 +217,9 @@ test("fails over when a load balancer without a backend responds with 404 or 503
 test("a proxy's 503 leaves the outcome unknown", async (t) => {
   const bodies = [
     "upstream connect error or disconnect/reset before headers",
-    { error: { code: 503, message: "The service is currently unavailable.", status: "UNAVAILABLE" } },
+    {
+      error: { code: 503, message: "The service is currently unavailable.", status: "UNAVAILABLE" },
+    },
     { error: { code: "UNAVAILABLE", message: "no healthy upstream" } },
   ];
   for (const body of bodies) {
@@ -249,7 +289,10 @@ test("every write gets its own idempotency key, a given key is kept, and reads h
 });
 
 test("a prefix may be any bytes", async (t) => {
-  const { client, seen } = await connect(t, () => ({ status: 200, body: { entries: [], cursor: null } }));
+  const { client, seen } = await connect(t, () => ({
+    status: 200,
+    body: { entries: [], cursor: null },
+  }));
   await client.list({ prefix: new Uint8Array([0xff, 0x26, 0x61]), limit: 5 });
   await client.list({ prefix: "a b+c" });
   assert.deepEqual(
@@ -262,7 +305,11 @@ test("a reservation writes an absent key, names the owner if it loses, and propo
   const absent = error(404, "notFound", { version: 0 });
   const lost: Reply = {
     status: 200,
-    body: { instance: "1.8", path: "slow", results: [{ ok: false, error: "expectedValueDoesNotMatch", current: "paris", version: 1 }] },
+    body: {
+      instance: "1.8",
+      path: "slow",
+      results: [{ ok: false, error: "expectedValueDoesNotMatch", current: "paris", version: 1 }],
+    },
   };
   const held: Reply = { status: 200, body: { key: "k", value: "paris", version: 1 } };
   const reserve = async (...responses: Reply[]) => {
@@ -275,32 +322,57 @@ test("a reservation writes an absent key, names the owner if it loses, and propo
     );
     return { told: reported, asked: seen.map(({ method }) => method) };
   };
-  assert.deepEqual(await reserve(absent, done), { told: { owner: "tokyo", isMine: true }, asked: ["GET", "POST"] });
-  assert.deepEqual(await reserve(absent, lost), { told: { owner: "paris", isMine: false }, asked: ["GET", "POST"] });
-  // This datacenter's data may be stale: the client's key may have been released and reserved by another since.
+  assert.deepEqual(await reserve(absent, done), {
+    told: { owner: "tokyo", isMine: true },
+    asked: ["GET", "POST"],
+  });
+  assert.deepEqual(await reserve(absent, lost), {
+    told: { owner: "paris", isMine: false },
+    asked: ["GET", "POST"],
+  });
+  // This datacenter's data may be stale: the client's key may have been released and reserved by
+  // another since.
   const his: Reply = { status: 200, body: { key: "k", value: "tokyo", version: 1 } };
-  assert.deepEqual(await reserve(his, his, lost), { told: { owner: "paris", isMine: false }, asked: ["GET", "GET", "POST"] });
-  assert.deepEqual(await reserve(held, held), { told: { owner: "paris", isMine: false }, asked: ["GET", "GET"] });
+  assert.deepEqual(await reserve(his, his, lost), {
+    told: { owner: "paris", isMine: false },
+    asked: ["GET", "GET", "POST"],
+  });
+  assert.deepEqual(await reserve(held, held), {
+    told: { owner: "paris", isMine: false },
+    asked: ["GET", "GET"],
+  });
   const { client, seen } = await connect(t, (_, count) => (count === 0 ? held : absent));
-  assert.deepEqual([await client.getReservation("k"), await client.getReservation("k")], ["paris", null]);
+  assert.deepEqual(
+    [await client.getReservation("k"), await client.getReservation("k")],
+    ["paris", null],
+  );
   assert.match(String(seen[0]?.url), /read=optimistic/);
 });
 
 test("a reservation does not trust a removed datacenter, which reports a stale holder forever", async (t) => {
   const removed = await startStub(({ url }) =>
-    url.endsWith("read=local") ? { status: 200, body: { key: "k", value: "paris", version: 1 } } : error(503, "notReady"),
+    url.endsWith("read=local")
+      ? { status: 200, body: { key: "k", value: "paris", version: 1 } }
+      : error(503, "notReady"),
   );
   t.after(() => removed.close());
-  const { client } = await connect(t, ({ method }) => (method === "GET" ? error(404, "notFound", { version: 2 }) : done), {
-    before: [removed.url],
-  });
+  const { client } = await connect(
+    t,
+    ({ method }) => (method === "GET" ? error(404, "notFound", { version: 2 }) : done),
+    {
+      before: [removed.url],
+    },
+  );
   assert.deepEqual(await client.reserve("k", "tokyo"), { owner: "tokyo", isMine: true });
 });
 
 test("a reservation's outcome stays unknown if the read of its retry fails", async (t) => {
-  const first = ({ method }: Seen) => (method === "GET" ? error(404, "notFound", { version: 0 }) : error(504, "outcomeUnknown"));
+  const first = ({ method }: Seen) =>
+    method === "GET" ? error(404, "notFound", { version: 0 }) : error(504, "outcomeUnknown");
   let isRefusing = false;
-  const { client } = await connect(t, (seen) => (isRefusing ? error(503, "noQuorum") : first(seen)));
+  const { client } = await connect(t, (seen) =>
+    isRefusing ? error(503, "noQuorum") : first(seen),
+  );
   const reserve = () => client.reserve("k", "tokyo", { idempotencyKey: "order-1" });
   await assert.rejects(reserve(), OutcomeUnknown);
   isRefusing = true;
@@ -319,7 +391,9 @@ test("a reservation that is retried under its key is settled by a write, even if
 });
 
 test("takeover is rejected on a client with several endpoints, and sends nothing", async (t) => {
-  const { client, seen } = await connect(t, () => ({ status: 202, body: { generation: 1 } }), { before: [await freeUrl()] });
+  const { client, seen } = await connect(t, () => ({ status: 202, body: { generation: 1 } }), {
+    before: [await freeUrl()],
+  });
   await assert.rejects(client.takeover(), TypeError);
   assert.equal(seen.length, 0);
 });
@@ -331,26 +405,46 @@ test("a call that cannot be sent does not mark the nearest datacenter as failed"
   t.after(() => near.close());
   const client = steadyClient({ endpoints: [near.url, far.url] });
   t.after(() => client.close());
-  await assert.rejects(client.put("k", "v", { idempotencyKey: "\u043a\u043b\u044e\u0447" }), { code: "badRequest" });
+  await assert.rejects(client.put("k", "v", { idempotencyKey: "\u043a\u043b\u044e\u0447" }), {
+    code: "badRequest",
+  });
   await client.put("k", "v");
   assert.equal(far.seen.length, 0);
 });
 
 test("the read and the write of a reservation share one timeout", async (t) => {
   const given: (number | undefined)[] = [];
-  const readKey = async (_key: unknown, { timeoutMs }: { readonly timeoutMs?: number | undefined }) => {
+  const readKey = async (
+    _key: unknown,
+    { timeoutMs }: { readonly timeoutMs?: number | undefined },
+  ) => {
     given.push(timeoutMs);
     await virtualClock.sleep(50);
     return { value: null };
   };
-  const checkAndSet = async (...[, , , { timeoutMs }]: [unknown, unknown, unknown, { readonly timeoutMs?: number | undefined }]) => {
+  const checkAndSet = async (
+    ...[, , , { timeoutMs }]: [
+      unknown,
+      unknown,
+      unknown,
+      { readonly timeoutMs?: number | undefined },
+    ]
+  ) => {
     given.push(timeoutMs);
     return { instance: "1.7", path: "fast" as const, results: [{ ok: true as const, version: 1 }] };
   };
-  const { reserve } = createReservations({ readKey, checkAndSet }, { timeoutDefaultMs: 10_000, endpoints: 1 }, virtualRuntime(t));
+  const { reserve } = createReservations(
+    { readKey, checkAndSet },
+    { timeoutDefaultMs: 10_000, endpoints: 1 },
+    virtualRuntime(t),
+  );
   await reserve("k", "tokyo");
   await reserve("k", "tokyo", { timeoutMs: 2_000 });
   const [readMs = 0, writeMs = 0, secondReadMs = 0, secondWriteMs = 0] = given;
   assert.ok(readMs > 2_000 && secondReadMs > 0 && secondReadMs <= 2_000, String(given));
-  assert.deepEqual([writeMs, secondWriteMs], [9_950, 1_950], "the write gets what the read has left");
+  assert.deepEqual(
+    [writeMs, secondWriteMs],
+    [9_950, 1_950],
+    "the write gets what the read has left",
+  );
 });

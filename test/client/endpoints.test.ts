@@ -1,4 +1,7 @@
-/** Endpoint selection: the first one given, the nearest healthy other one when that fails, and the first again when it recovers. */
+/**
+ * Endpoint selection: the first one given, the nearest healthy other one when that fails, and the
+ * first again when it recovers.
+ */
 import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import { type TestContext, test } from "node:test";
@@ -21,8 +24,8 @@ type Place = {
 };
 
 /**
- * Responds after `delayMs`. While down it responds "not ready", and as a non-voter it does so except for local reads. While it hangs it
- * never responds.
+ * Responds after `delayMs`. While down it responds "not ready", and as a non-voter it does so
+ * except for local reads. While it hangs it never responds.
  */
 function place(t: TestContext, delayMs: number): Place {
   const server = createServer(async (request, response) => {
@@ -34,7 +37,9 @@ function place(t: TestContext, delayMs: number): Place {
     const isServed = here.isUp && (here.isVoter || request.url?.endsWith("read=local"));
     response.writeHead(isServed ? 200 : 503, { "content-type": "application/json" });
     const error = { error: { code: "notReady", message: "down" } };
-    response.end(JSON.stringify(isServed ? { key: "k", value: "v", version: 1, instance: "1.7" } : error));
+    response.end(
+      JSON.stringify(isServed ? { key: "k", value: "v", version: 1, instance: "1.7" } : error),
+    );
   });
   const here = {
     url: listen(t, server).url,
@@ -69,13 +74,20 @@ test("an endpoint whose gateway is up without a backend is retried with backoff"
   first.isClosed = true;
   first.isUp = false;
   const client = virtualClient(t, { endpoints: [first.url, second.url] });
-  for (const untilMs = virtualClock.monotonicMs() + 6_000; virtualClock.monotonicMs() < untilMs; await virtualClock.sleep(20))
+  for (
+    const untilMs = virtualClock.monotonicMs() + 6_000;
+    virtualClock.monotonicMs() < untilMs;
+    await virtualClock.sleep(20)
+  )
     await client.get("k");
   assert.ok(first.asked <= 5, `asked ${first.asked} times`);
 });
 
 test("an invalid first endpoint is not retried on every call", async (t) => {
-  const other = await startStub(() => ({ status: 200, body: { key: "k", value: "v", version: 1 } }));
+  const other = await startStub(() => ({
+    status: 200,
+    body: { key: "k", value: "v", version: 1 },
+  }));
   const client = steadyClient({ endpoints: ["http://127.0.0.1:71100", other.url] });
   t.after(() => client.close().then(other.close));
   await assert.rejects(client.get("k"), { code: "badRequest" });
@@ -95,7 +107,11 @@ test("prefers the first endpoint, fails over to the nearest healthy one, and fai
   first.isUp = false;
   await client.get("k");
   await client.get("k");
-  assert.deepEqual([first.asked, far.asked, near.asked], [2, 0, 2], "the one that failed is not retried on every call");
+  assert.deepEqual(
+    [first.asked, far.asked, near.asked],
+    [2, 0, 2],
+    "the one that failed is not retried on every call",
+  );
 
   near.isUp = false;
   await client.get("k");
@@ -151,7 +167,11 @@ test("local reads stay at a first endpoint that takes no proposals, also after a
   await client.put("k", "v");
   assert.equal(await chosenEndpoint(), "learner");
   await client.put("k", "v");
-  assert.deepEqual([learner.asked, voter.asked], [2, 2], "the second write went straight to the voter");
+  assert.deepEqual(
+    [learner.asked, voter.asked],
+    [2, 2],
+    "the second write went straight to the voter",
+  );
 
   learner.isUp = false;
   await until("the voter is used", async () => (await chosenEndpoint()) === "voter");

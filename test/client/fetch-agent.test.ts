@@ -36,13 +36,23 @@ test("transmits the method, headers and binary body, and returns the response un
     { agent, runtime: systemRuntime },
     { method: "PUT", url, headers: { "x-a": "b" }, body, ...limits },
   );
-  assert.deepEqual([status, headers["epoxy-joins"], [...bytes]], [412, "64", [...Buffer.from("PUT b "), 0, 255]]);
+  assert.deepEqual(
+    [status, headers["epoxy-joins"], [...bytes]],
+    [412, "64", [...Buffer.from("PUT b "), 0, 255]],
+  );
 });
 
 test("a redirect is returned, and not followed", async (t) => {
-  const url = await serve(t, (_request, response) => response.writeHead(302, { location: "/elsewhere" }).end());
+  const url = await serve(t, (_request, response) =>
+    response.writeHead(302, { location: "/elsewhere" }).end(),
+  );
   assert.equal(
-    (await exchange({ agent: createAgent(), runtime: systemRuntime }, { method: "GET", url, headers: {}, ...limits })).status,
+    (
+      await exchange(
+        { agent: createAgent(), runtime: systemRuntime },
+        { method: "GET", url, headers: {}, ...limits },
+      )
+    ).status,
     302,
   );
 });
@@ -53,21 +63,36 @@ test("the error says why there is no response, and whether the request may have 
   });
   const agent = createAgent();
   const send = (path: string, given: object = {}) =>
-    exchange({ agent, runtime: systemRuntime }, { method: "GET", url: `${url}${path}`, headers: {}, ...limits, ...given });
+    exchange(
+      { agent, runtime: systemRuntime },
+      { method: "GET", url: `${url}${path}`, headers: {}, ...limits, ...given },
+    );
   await assert.rejects(send("/cut"), { why: "lost", isSent: true });
   await assert.rejects(send("/silent", { timeoutMs: 50 }), { why: "late", isSent: true });
-  await assert.rejects(send("/silent", { signal: AbortSignal.timeout(50) }), { why: "aborted", isSent: true });
+  await assert.rejects(send("/silent", { signal: AbortSignal.timeout(50) }), {
+    why: "aborted",
+    isSent: true,
+  });
   await assert.rejects(send("/", { url: "ftp://host/" }), { why: "unusable", isSent: false });
-  await assert.rejects(send("/", { headers: { "bad name": "" } }), { why: "unusable", isSent: false });
+  await assert.rejects(send("/", { headers: { "bad name": "" } }), {
+    why: "unusable",
+    isSent: false,
+  });
   // Cancelled requests are not waited for.
   await agent.close();
   await assert.rejects(send("/"), { why: "closed", isSent: false });
 });
 
 test("closing waits for a response in flight", async (t) => {
-  const url = await serve(t, (_request, response) => void setTimeout(() => response.end("late"), 100));
+  const url = await serve(
+    t,
+    (_request, response) => void setTimeout(() => response.end("late"), 100),
+  );
   const agent = createAgent();
-  const result = exchange({ agent, runtime: systemRuntime }, { method: "GET", url, headers: {}, ...limits });
+  const result = exchange(
+    { agent, runtime: systemRuntime },
+    { method: "GET", url, headers: {}, ...limits },
+  );
   let hasResponded = false;
   void result.then(() => {
     hasResponded = true;
@@ -82,10 +107,17 @@ test("a stream is read as it arrives, until its signal ends it", async (t) => {
     response.once("close", () => {
       isLeft = true;
     });
-    response.writeHead(200, { "content-type": "text/event-stream" }).write("event: gap\nid: 1\ndata: {}\n\n");
+    response
+      .writeHead(200, { "content-type": "text/event-stream" })
+      .write("event: gap\nid: 1\ndata: {}\n\n");
   });
   const stop = new AbortController();
-  const { status, body } = await createAgent().openStream({ url, headers: {}, headersMs: 1_000, signal: stop.signal });
+  const { status, body } = await createAgent().openStream({
+    url,
+    headers: {},
+    headersMs: 1_000,
+    signal: stop.signal,
+  });
   assert.equal(status, 200);
   const events = parseEvents(body);
   assert.deepEqual((await events.next()).value, { id: "1", event: "gap", data: null });
@@ -97,7 +129,9 @@ test("a stream is read as it arrives, until its signal ends it", async (t) => {
 test("a stream whose response does not begin times out", async (t) => {
   const url = await serve(t, () => undefined);
   const { signal } = new AbortController();
-  await assert.rejects(createAgent().openStream({ url, headers: {}, headersMs: 50, signal }), { message: "no response in 50 ms" });
+  await assert.rejects(createAgent().openStream({ url, headers: {}, headersMs: 50, signal }), {
+    message: "no response in 50 ms",
+  });
 });
 
 test("the fifth open stream to one origin warns of the browser's connection limit, once", async (t) => {

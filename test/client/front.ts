@@ -1,10 +1,17 @@
-/** The routes of a server over a map of keys, behind what may stand before them: an older version's list of paths, or a proxy. */
+/**
+ * The routes of a server over a map of keys, behind what may stand before them: an older version's
+ * list of paths, or a proxy.
+ */
 import { once } from "node:events";
 import { createServer, type IncomingHttpHeaders } from "node:http";
 import type { AddressInfo } from "node:net";
 import { type FakeReplica, fakeApp } from "../server/fake-replica.ts";
 
-export type Seen = { readonly method: string; readonly url: string; readonly headers: IncomingHttpHeaders };
+export type Seen = {
+  readonly method: string;
+  readonly url: string;
+  readonly headers: IncomingHttpHeaders;
+};
 export type Front = { readonly url: string; readonly seen: Seen[]; readonly replica: FakeReplica };
 export type FrontOptions = {
   /** How the proxy rewrites a path. */
@@ -28,9 +35,16 @@ export async function startFront(
     const { method = "", url = "", headers } = request;
     const nth = seen.push({ method, url, headers }) - 1;
     const payload = chunks.length === 0 ? {} : { payload: Buffer.concat(chunks) };
-    const result = await app.inject({ method: method as "GET", url: change(url), headers, ...payload });
+    const result = await app.inject({
+      method: method as "GET",
+      url: change(url),
+      headers,
+      ...payload,
+    });
     if (await dropsResponse(nth)) return request.socket.destroy();
-    return response.writeHead(result.statusCode, result.headers as Record<string, string>).end(result.rawPayload);
+    return response
+      .writeHead(result.statusCode, result.headers as Record<string, string>)
+      .end(result.rawPayload);
   });
   server.listen(0, "127.0.0.1");
   await once(server, "listening");

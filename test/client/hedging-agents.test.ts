@@ -1,4 +1,7 @@
-/** spec/CLIENT.md step 6 over real sockets. The servers that lose never respond, so only an abort can end their requests. */
+/**
+ * spec/CLIENT.md step 6 over real sockets. The servers that lose never respond, so only an abort
+ * can end their requests.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
@@ -12,7 +15,10 @@ import { until } from "../support/wait.ts";
 
 async function hostOf(t: TestContext, server: Server): Promise<string> {
   const sockets: Socket[] = [];
-  await once(server.on("connection", (socket) => sockets.push(socket)).listen(0, "127.0.0.1"), "listening");
+  await once(
+    server.on("connection", (socket) => sockets.push(socket)).listen(0, "127.0.0.1"),
+    "listening",
+  );
   t.after(() => {
     for (const socket of sockets) socket.destroy();
     server.close();
@@ -23,11 +29,19 @@ async function hostOf(t: TestContext, server: Server): Promise<string> {
 for (const [name, create] of Object.entries({ undici: createAgent, fetch: createFetchAgent }))
   test(`with ${name}, the connection of the losing attempt is closed`, async (t) => {
     const silent = createServer();
-    silent.once("request", (_request, response) => response.setHeader("epoxy-cluster", "ours").end('{"version":1}'));
+    silent.once("request", (_request, response) =>
+      response.setHeader("epoxy-cluster", "ours").end('{"version":1}'),
+    );
     const arrived = once(silent, "request").then(() => once(silent, "request"));
-    const healthy = createServer((_request, response) => void arrived.then(() => response.end('{"key":"k","value":"v","version":1}')));
+    const healthy = createServer(
+      (_request, response) =>
+        void arrived.then(() => response.end('{"key":"k","value":"v","version":1}')),
+    );
     const endpoints = [`http://${await hostOf(t, silent)}`, `http://${await hostOf(t, healthy)}`];
-    const client = assembleClient({ endpoints, timeoutMs: 3_600_000 }, { agent: create(), runtime: steadyRuntime });
+    const client = assembleClient(
+      { endpoints, timeoutMs: 3_600_000 },
+      { agent: create(), runtime: steadyRuntime },
+    );
     await client.put("k", "v");
     assert.equal((await client.get("k"))?.value, "v");
     const [{ socket }] = await arrived;
@@ -40,7 +54,10 @@ test("an aborted request or watch that is still connecting holds up neither its 
   const url = `https://${await hostOf(t, createTcpServer())}`;
   const agent = createAgent();
   const failed = new Promise((resolve) => {
-    const abort = agent.dispatch({ method: "GET", url, headers: {} }, { isWanted: () => false, onError: resolve });
+    const abort = agent.dispatch(
+      { method: "GET", url, headers: {} },
+      { isWanted: () => false, onError: resolve },
+    );
     abort(new Error("the hedge has won"));
   });
   const stop = new AbortController();

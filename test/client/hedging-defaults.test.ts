@@ -1,4 +1,6 @@
-/** Hedging is on by default, so it must keep what a program can rely on without it (spec/CLIENT.md). */
+/**
+ * Hedging is on by default, so it must keep what a program can rely on without it (spec/CLIENT.md).
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { virtualStub } from "../support/virtual-servers.ts";
@@ -6,7 +8,11 @@ import { hedgingStage, sleep, timeOf } from "./hedging-stage.ts";
 
 test("CLIENT 1: a late first read does not pin the client to the cluster of another endpoint", async (t) => {
   const { connect, servers, before, other } = await hedgingStage(t);
-  const old = virtualStub(t, () => ({ status: 200, headers: { "epoxy-cluster": "old" }, body: { key: "k", value: "old", version: 1 } }));
+  const old = virtualStub(t, () => ({
+    status: 200,
+    headers: { "epoxy-cluster": "old" },
+    body: { key: "k", value: "old", version: 1 },
+  }));
   const client = connect({ endpoints: [servers[0].url, old.url] });
   before[1] = () => sleep(700);
   const found = await client.get("k");
@@ -23,7 +29,10 @@ test("CLIENT 5: a call fails over to an endpoint that has recovered since its he
   assert.equal((await client.get("k", { timeoutMs: 6_000 })).value, "v");
 });
 
-for (const [name, read] of Object.entries({ get: (client) => client.get("n"), list: (client) => client.list({ read: "linearizable" }) }))
+for (const [name, read] of Object.entries({
+  get: (client) => client.get("n"),
+  list: (client) => client.list({ read: "linearizable" }),
+}))
   test(`CLIENT 7a: local reads do not go back in time after a hedged ${name}`, async (t) => {
     const { warm, faults, other } = await hedgingStage(t);
     const client = await warm();
@@ -31,10 +40,20 @@ for (const [name, read] of Object.entries({ get: (client) => client.get("n"), li
     await other.put("n", "new");
     await read(client);
     const prefix = { prefix: "n" };
-    const [found, page, count] = await Promise.all([client.get("n", { read: "local" }), client.list(prefix), client.count(prefix)]);
-    assert.deepEqual([found, page.entries, count], [{ key: "n", value: "new", version: 1 }, [found], 1]);
+    const [found, page, count] = await Promise.all([
+      client.get("n", { read: "local" }),
+      client.list(prefix),
+      client.count(prefix),
+    ]);
+    assert.deepEqual(
+      [found, page.entries, count],
+      [{ key: "n", value: "new", version: 1 }, [found], 1],
+    );
     await sleep(5_000);
-    assert.ok((await timeOf(client.list())) < 20, "they take no round trip once the datacenter has had time to catch up");
+    assert.ok(
+      (await timeOf(client.list())) < 20,
+      "they take no round trip once the datacenter has had time to catch up",
+    );
   });
 
 test("CLIENT 7a: a local read after a hedged one succeeds in time without a quorum, and obeys its signal", async (t) => {
@@ -45,7 +64,10 @@ test("CLIENT 7a: a local read after a hedged one succeeds in time without a quor
   servers[1].isPaused = true;
   assert.ok((await timeOf(client.get("k", { read: "local", timeoutMs: 100 }))) < 100);
   const stop = new AbortController();
-  const aborted = assert.rejects(client.list({ signal: stop.signal }), { name: "NothingHappened", code: "aborted" });
+  const aborted = assert.rejects(client.list({ signal: stop.signal }), {
+    name: "NothingHappened",
+    code: "aborted",
+  });
   stop.abort();
   assert.ok((await timeOf(aborted)) < 10);
   assert.equal(await client.count(), 2);
@@ -61,7 +83,9 @@ async function moveByWaiter(client, before): Promise<void> {
 test("CLIENT 7a: a client lists its own writes when a waiter moves it, and when it returns", async (t) => {
   const { cluster, warm, before, sent } = await hedgingStage(t);
   const client = await warm();
-  cluster.intercept(({ from, to, request }) => (from + to === 3 || request.kind === "downloadInstances" ? 900 : "deliver"));
+  cluster.intercept(({ from, to, request }) =>
+    from + to === 3 || request.kind === "downloadInstances" ? 900 : "deliver",
+  );
   await client.put("own/first", "v");
   await moveByWaiter(client, before);
   const writtenAt = new Set();

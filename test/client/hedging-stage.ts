@@ -18,7 +18,8 @@ export async function hedgingStage(t: TestContext) {
   const before = {};
   const { cluster, servers, urlOf } = await virtualDatacenters(t, {}, (app) =>
     app.addHook("onRequest", async (request, reply) => {
-      if (request.url.startsWith("/v1/")) return before[numberOf(`http://${request.headers.host}`)]?.(reply, request);
+      if (request.url.startsWith("/v1/"))
+        return before[numberOf(`http://${request.headers.host}`)]?.(reply, request);
     }),
   );
   const numberOf = (url: string) => 1 + servers.findIndex((server) => url.startsWith(server.url));
@@ -58,5 +59,15 @@ export async function hedgingStage(t: TestContext) {
     partitioned: () => cluster.isolate(1),
     slow: () => cluster.intercept(({ from, to }) => (from === 1 || to === 1 ? 600 : "deliver")),
   };
-  return { cluster, servers, before, sent, watched, faults, connect, warm, other: virtualClient(t, { endpoints: [urlOf(3)] }) };
+  return {
+    cluster,
+    servers,
+    before,
+    sent,
+    watched,
+    faults,
+    connect,
+    warm,
+    other: virtualClient(t, { endpoints: [urlOf(3)] }),
+  };
 }

@@ -6,9 +6,11 @@ import { until } from "../support/virtual-cluster.ts";
 import { hedgingStage, sleep, timeOf } from "./hedging-stage.ts";
 import { hold } from "./holding.ts";
 
-const refuse = (reply, status: number, code: string) => reply.code(status).send({ error: { code, message: "refused by the test" } });
+const refuse = (reply, status: number, code: string) =>
+  reply.code(status).send({ error: { code, message: "refused by the test" } });
 const keysOf = ({ entries }) => entries.map(({ key }) => key);
-const times = <T>(length: number, run: () => Promise<T>) => Promise.all(Array.from({ length }, run));
+const times = <T>(length: number, run: () => Promise<T>) =>
+  Promise.all(Array.from({ length }, run));
 
 async function assertWithin(ms: number, promise: Promise<unknown>): Promise<void> {
   const tookMs = await timeOf(promise);
@@ -105,7 +107,10 @@ test("CLIENT 1: only the requests that the mode names are hedged", async (t) => 
     await run(client);
     assert.deepEqual(sent, expected, `${JSON.stringify(options)} ${run}`);
   }
-  assert.throws(() => createClient({ endpoints: ["http://127.0.0.1:1"], hedge: true }), /hedge must be "reads", "all" or "off"/);
+  assert.throws(
+    () => createClient({ endpoints: ["http://127.0.0.1:1"], hedge: true }),
+    /hedge must be "reads", "all" or "off"/,
+  );
 });
 
 test("CLIENT 2: the delay adapts to a cluster that is always slow", async (t) => {
@@ -153,7 +158,9 @@ test("CLIENT 5: a refusal does not end the call while the other attempt may be a
   before[2] = () => sleep(500);
   assert.equal((await clients[0].put("first", "v")).version, 1);
   before[2] = () => sleep(2_500);
-  await assert.rejects(clients[1].put("second", "v", { timeoutMs: 1_000 }), { name: "OutcomeUnknown" });
+  await assert.rejects(clients[1].put("second", "v", { timeoutMs: 1_000 }), {
+    name: "OutcomeUnknown",
+  });
   before[1] = () => sleep(500);
   before[2] = (reply) => refuse(reply, 403, "forbidden");
   assert.equal((await clients[2].put("third", "v")).version, 1);
@@ -166,10 +173,14 @@ test("CLIENT 5: a refusal by consensus decides the call, though the other attemp
   const lease = await other.lease();
   await lease.revoke();
   faults.frozen();
-  const refused = (call, code: string) => assertWithin(400, assert.rejects(call, { name: "NothingHappened", code }));
+  const refused = (call, code: string) =>
+    assertWithin(400, assert.rejects(call, { name: "NothingHappened", code }));
   await refused(clients[0].put("k", "v", { ifAbsent: true }), "preconditionFailed");
   await refused(clients[1].add("k", 1, { mustApply: true }), "preconditionFailed");
-  await refused(clients[2].put("used", "otherwise", { idempotencyKey: "used" }), "idempotencyKeyReused");
+  await refused(
+    clients[2].put("used", "otherwise", { idempotencyKey: "used" }),
+    "idempotencyKeyReused",
+  );
   await refused(clients[3].put("k", "v", { lease }), "leaseNotFound");
 });
 
@@ -179,7 +190,10 @@ test("CLIENT 5: a signal aborts both attempts, and leaves the outcome unknown", 
   for (const server of servers) server.isPaused = true;
   const stop = new AbortController();
   void sleep(500).then(() => stop.abort());
-  await assert.rejects(client.put("k", "v", { signal: stop.signal }), { name: "OutcomeUnknown", code: "aborted" });
+  await assert.rejects(client.put("k", "v", { signal: stop.signal }), {
+    name: "OutcomeUnknown",
+    code: "aborted",
+  });
   await assertWithin(10, client.close());
   assert.deepEqual(sent, [1, 2]);
 });
@@ -257,7 +271,9 @@ test("CLIENT 8: a client that has stopped writing returns too", async (t) => {
 test("CLIENT 9: a watch and the lists after its gaps miss no change when the client moves in between", async (t) => {
   const { cluster, warm, before } = await hedgingStage(t);
   const client = await warm({ hedge: "all" });
-  cluster.intercept(({ from, to, request }) => (from + to === 3 || request.kind === "downloadInstances" ? "lost" : "deliver"));
+  cluster.intercept(({ from, to, request }) =>
+    from + to === 3 || request.kind === "downloadInstances" ? "lost" : "deliver",
+  );
   await client.put("w/early", "v");
   const events = client.watch({ prefix: "w/", gapFirst: true });
   await events.next();
@@ -267,7 +283,8 @@ test("CLIENT 9: a watch and the lists after its gaps miss no change when the cli
   assert.deepEqual(seen, []);
   cluster.intercept(null);
   void (async () => {
-    for await (const { data } of events) seen.push(...(data === null ? keysOf(await client.list({ prefix: "w/" })) : [data.key]));
+    for await (const { data } of events)
+      seen.push(...(data === null ? keysOf(await client.list({ prefix: "w/" })) : [data.key]));
   })();
   await until("the watcher has the key", () => seen.includes("w/early"));
 });
@@ -280,5 +297,8 @@ test("CLIENT 9: a cache, and a watch without a gap, keep their datacenter when t
   before[1] = () => sleep(500);
   for (const key of ["moves the client", "k"]) await client.put(key, "new");
   await sleep(1_500);
-  assert.deepEqual([(await next).value.data.value, cache.get("k").value, watched], ["new", "new", [1, 1]]);
+  assert.deepEqual(
+    [(await next).value.data.value, cache.get("k").value, watched],
+    ["new", "new", [1, 1]],
+  );
 });

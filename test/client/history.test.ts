@@ -11,7 +11,9 @@ import { virtualDatacenters, virtualStub } from "../support/virtual-servers.ts";
 
 async function serve(t, prepare = undefined, options = undefined) {
   const served = await virtualDatacenters(t, {}, prepare, options);
-  const [client, other] = [1, 2].map((datacenter) => virtualClient(t, { endpoints: [served.urlOf(datacenter)] }));
+  const [client, other] = [1, 2].map((datacenter) =>
+    virtualClient(t, { endpoints: [served.urlOf(datacenter)] }),
+  );
   return {
     ...served,
     client,
@@ -19,16 +21,25 @@ async function serve(t, prepare = undefined, options = undefined) {
     write: (key, ...values) => client.propose(values.map((value) => ({ kind: "set", key, value }))),
     /** Each version as `VERSION=VALUE`. */
     brief: async (key, given = {}) =>
-      (await client.history(key, given)).versions.map(({ version, value }) => `${version}=${value}`).join(" "),
+      (await client.history(key, given)).versions
+        .map(({ version, value }) => `${version}=${value}`)
+        .join(" "),
     trim() {
       const { disk } = served.cluster.datacenter(1);
       disk.trimmed += disk.changes.splice(0).length;
     },
   };
 }
-const refused = (reason) => ({ name: "NothingHappened", code: "rollbackRefused", details: { reason } });
+const refused = (reason) => ({
+  name: "NothingHappened",
+  code: "rollbackRefused",
+  details: { reason },
+});
 /** Runs `work` after each page of a search. */
-const afterPages = (client, work) => ({ ...client, raw: (...args) => client.raw(...args).then((page) => work().then(() => page)) });
+const afterPages = (client, work) => ({
+  ...client,
+  raw: (...args) => client.raw(...args).then((page) => work().then(() => page)),
+});
 
 test("a lagging datacenter waits for acknowledged writes, and lists them with the times of their origin", async (t) => {
   const { cluster, client, other, write, brief } = await serve(t);
@@ -54,8 +65,14 @@ test("a search that fails over between pages has every version once", async (t) 
   const { servers, urlOf, write, brief, client } = await serve(t);
   const values = Array.from({ length: 150 }, (_, i) => `${i + 1}`);
   await write("k", ...values);
-  assert.deepEqual([await brief("k", { limit: 2 }), (await client.history("k")).more], ["150=150 149=149", true]);
-  assert.equal((await servers[0].app.inject("/v1/history?key=k&limit=1000")).json().versions.length, 100);
+  assert.deepEqual(
+    [await brief("k", { limit: 2 }), (await client.history("k")).more],
+    ["150=150 149=149", true],
+  );
+  assert.equal(
+    (await servers[0].app.inject("/v1/history?key=k&limit=1000")).json().versions.length,
+    100,
+  );
   const failing = afterPages(virtualClient(t, { endpoints: [urlOf(1), urlOf(2)] }), async () => {
     servers[0].isListening = false;
     servers[0].resetConnections();
@@ -68,13 +85,25 @@ test("a trimmed stream still gives the current version, and the value that a kep
   const { client, write, brief, trim } = await serve(t);
   for (const key of ["deleted", "overwritten", "both"]) await write(key, "a", "b");
   trim();
-  assert.deepEqual([await brief("deleted"), (await client.history("deleted")).reachMs], ["2=b", null]);
+  assert.deepEqual(
+    [await brief("deleted"), (await client.history("deleted")).reachMs],
+    ["2=b", null],
+  );
   await write("deleted", null);
   await write("overwritten", "c");
   await write("both", "c", null);
-  assert.deepEqual([await brief("deleted"), await brief("overwritten"), await brief("both")], ["3=null 2=b", "3=c 2=b", "4=null 3=c 2=b"]);
-  await assert.rejects(client.rollback("overwritten", 1), { ...refused("version"), message: /reaches back to \d{4}-/ });
-  await assert.rejects(client.rollback("both", 2), { ...refused("permanent"), message: /may have had a lease/ });
+  assert.deepEqual(
+    [await brief("deleted"), await brief("overwritten"), await brief("both")],
+    ["3=null 2=b", "3=c 2=b", "4=null 3=c 2=b"],
+  );
+  await assert.rejects(client.rollback("overwritten", 1), {
+    ...refused("version"),
+    message: /reaches back to \d{4}-/,
+  });
+  await assert.rejects(client.rollback("both", 2), {
+    ...refused("permanent"),
+    message: /may have had a lease/,
+  });
   await client.rollback("overwritten", 2);
   assert.equal(await brief("overwritten"), "4=b 3=c 2=b");
   await client.rollback("deleted", 2);
@@ -114,7 +143,9 @@ test("a write during the search is not overwritten, even if it leaves the key as
     [null, "b"],
   ]) {
     const [{ version }] = (await write("k", "first", past, value)).results;
-    const racing = afterPages(client, () => other.propose(["c", value].map((each) => ({ kind: "set", key: "k", value: each }))));
+    const racing = afterPages(client, () =>
+      other.propose(["c", value].map((each) => ({ kind: "set", key: "k", value: each }))),
+    );
     await assert.rejects(rollBack(racing, "k", version + 1), { code: "preconditionFailed" });
     assert.equal((await client.get("k"))?.value ?? null, value);
   }
@@ -131,9 +162,18 @@ test("a rollback whose response is lost is applied once, by the client's retry a
   losses = 1;
   assert.equal((await client.rollback("k", 1)).version, 3);
   losses = 1;
-  await assert.rejects(virtualClient(t, { endpoints: [urlOf(1)], maxAttempts: 1 }).rollback("k", 2), { name: "OutcomeUnknown" });
+  await assert.rejects(
+    virtualClient(t, { endpoints: [urlOf(1)], maxAttempts: 1 }).rollback("k", 2),
+    { name: "OutcomeUnknown" },
+  );
   await assert.rejects(client.rollback("k", 2, { ifVersion: 3 }), { code: "preconditionFailed" });
-  assert.deepEqual(await client.rollback("k", 2), { key: "k", version: 4, previousVersion: 4, lease: null, deleted: false });
+  assert.deepEqual(await client.rollback("k", 2), {
+    key: "k",
+    version: 4,
+    previousVersion: 4,
+    lease: null,
+    deleted: false,
+  });
   assert.equal(await brief("k"), "4=b 3=a 2=b 1=a");
 });
 
@@ -142,10 +182,15 @@ test("locks and the gateway's records are refused, and Consul's flags return wit
   const session = "0".repeat(36);
   const stored = (text, flags, lockIndex, held = null) =>
     toWire(encodeConsulValue({ value: Buffer.from(text), flags, lockIndex, session: held }));
-  const isRefused = (key, version = 1) => assert.rejects(client.rollback(key, version, { permanent: true, leased: true }), refused("lock"));
+  const isRefused = (key, version = 1) =>
+    assert.rejects(
+      client.rollback(key, version, { permanent: true, leased: true }),
+      refused("lock"),
+    );
   await client.lock("job", () => isRefused("job"));
   await isRefused("job");
-  for (const key of ["job/.lock/tail", `.consul/sessions/${session}`]) await write(key, "a", "b").then(() => isRefused(key));
+  for (const key of ["job/.lock/tail", `.consul/sessions/${session}`])
+    await write(key, "a", "b").then(() => isRefused(key));
   await write("c", stored("a", 7n, 0), stored("b", 8n, 1, session));
   await isRefused("c");
   await write("c", stored("b", 8n, 1));
@@ -159,7 +204,8 @@ test("a search ends at its limit or version, and does not read the older changes
   for (let i = 0; i < 50; i++) await write("k", `${i}`);
   const { store } = cluster.process(1);
   const { mock } = t.mock.method(store.scans ?? store, "changesBackFrom");
-  for (const options of [{ limit: 1 }, { version: 50 }, { version: 99 }]) await client.history("k", options);
+  for (const options of [{ limit: 1 }, { version: 50 }, { version: 99 }])
+    await client.history("k", options);
   const pages = await Promise.all(mock.calls.map(({ result }) => result));
   assert.ok(pages.length >= 3 && pages.flat().length < 50);
 });
@@ -169,7 +215,10 @@ test("a cluster of format 6 takes times from idempotency keys, and rolls back", 
   await write("k", "a", null);
   await client.rollback("k", 1);
   const { versions, reachMs } = await client.history("k");
-  assert.deepEqual([await brief("k"), versions[0].atMs > 0, reachMs], ["3=a 2=null 1=a", true, null]);
+  assert.deepEqual(
+    [await brief("k"), versions[0].atMs > 0, reachMs],
+    ["3=a 2=null 1=a", true, null],
+  );
 });
 
 test("bad input is refused, and an older server is named", async (t) => {
@@ -186,8 +235,19 @@ test("bad input is refused, and an older server is named", async (t) => {
     "key=j",
     "x=1",
   ])
-    assert.equal((await servers[0].app.inject(`/v1/history?key=k&${query}`)).statusCode, 400, query);
-  for (const version of [0, 1.5, "1", undefined]) await assert.rejects(client.rollback("k", version), TypeError);
-  const { url } = virtualStub(t, () => ({ status: 404, body: { error: { code: "notFound", message: "there is no such path" } } }));
-  await assert.rejects(virtualClient(t, { endpoints: [url] }).history("k"), { endpoint: url, message: /upgrade that server/ });
+    assert.equal(
+      (await servers[0].app.inject(`/v1/history?key=k&${query}`)).statusCode,
+      400,
+      query,
+    );
+  for (const version of [0, 1.5, "1", undefined])
+    await assert.rejects(client.rollback("k", version), TypeError);
+  const { url } = virtualStub(t, () => ({
+    status: 404,
+    body: { error: { code: "notFound", message: "there is no such path" } },
+  }));
+  await assert.rejects(virtualClient(t, { endpoints: [url] }).history("k"), {
+    endpoint: url,
+    message: /upgrade that server/,
+  });
 });

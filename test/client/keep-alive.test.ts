@@ -6,7 +6,9 @@ import { steadyClient } from "../support/clients.ts";
 import { until } from "../support/wait.ts";
 
 test("the client closes an idle connection, however long the server offers to keep it", async (t) => {
-  const server = createServer({ keepAliveTimeout: 3_600_000 }, (_, response) => response.end('{"entries":[],"cursor":null}'));
+  const server = createServer({ keepAliveTimeout: 3_600_000 }, (_, response) =>
+    response.end('{"entries":[],"cursor":null}'),
+  );
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.after(() => server.close().closeAllConnections());
   const client = steadyClient({ endpoints: [`http://127.0.0.1:${server.address().port}`] });

@@ -1,4 +1,7 @@
-/** One key by the client: in a path where that is safe, in a body else, by the older paths at an older server. All give the same. */
+/**
+ * One key by the client: in a path where that is safe, in a body else, by the older paths at an
+ * older server. All give the same.
+ */
 
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
@@ -10,17 +13,28 @@ import { type FrontOptions, startFront, withoutReads } from "./front.ts";
 async function connect(t: TestContext, options: FrontOptions = {}) {
   const front = await startFront(t, options);
   const clock = { aheadMs: 0 };
-  const client = steadyClient({ endpoints: [front.url] }, { nowMs: () => steadyRuntime.nowMs() + clock.aheadMs });
+  const client = steadyClient(
+    { endpoints: [front.url] },
+    { nowMs: () => steadyRuntime.nowMs() + clock.aheadMs },
+  );
   t.after(() => client.close());
   return { client, clock, ...front };
 }
 
-const ways: readonly { readonly name: string; readonly key: string; readonly options?: FrontOptions }[] = [
+const ways: readonly {
+  readonly name: string;
+  readonly key: string;
+  readonly options?: FrontOptions;
+}[] = [
   { name: "in the path", key: "user.7" },
   { name: "in the body", key: "user/7" },
   { name: "at an older server", key: "user/7", options: { change: withoutReads } },
   { name: "that is a dot segment", key: ".." },
-  { name: "that is a dot segment, at an older server", key: "..", options: { change: withoutReads } },
+  {
+    name: "that is a dot segment, at an older server",
+    key: "..",
+    options: { change: withoutReads },
+  },
 ];
 
 const thrownBy = async (pending: Promise<unknown>): Promise<RequestError> => {
@@ -37,10 +51,17 @@ for (const { name, key, options } of ways) {
     test("is written, read and deleted", async (t) => {
       const { client, replica } = await connect(t, options);
       assert.equal(await client.get(key), null);
-      assert.deepEqual(await client.put(key, "Ada", { ifVersion: null }), { version: 1, instance: "1.7" });
+      assert.deepEqual(await client.put(key, "Ada", { ifVersion: null }), {
+        version: 1,
+        instance: "1.7",
+      });
       assert.deepEqual([...replica.state.keys()], [key]);
       assert.deepEqual(await client.get(key), { key, value: "Ada", version: 1 });
-      assert.deepEqual(await client.get(key, { read: "local", mustExist: true }), { key, value: "Ada", version: 1 });
+      assert.deepEqual(await client.get(key, { read: "local", mustExist: true }), {
+        key,
+        value: "Ada",
+        version: 1,
+      });
       assert.equal((await client.put(key, new Uint8Array([0xff, 0]), { ifVersion: 1 })).version, 2);
       assert.deepEqual((await client.get(key))?.value, { base64: "/wA=" });
       assert.equal((await client.delete(key, { ifVersion: 2 })).version, 3);
@@ -49,7 +70,10 @@ for (const { name, key, options } of ways) {
       assert.equal((await client.put(key, "there", { ifExists: true })).version, 5);
       assert.equal((await client.delete(key, { ifExists: true })).version, 6);
       const absent = await thrownBy(client.put(key, "not there", { ifExists: true }));
-      assert.deepEqual([absent.code, absent.details], ["preconditionFailed", { current: null, version: 6 }]);
+      assert.deepEqual(
+        [absent.code, absent.details],
+        ["preconditionFailed", { current: null, version: 6 }],
+      );
       assert.equal(await client.get(key), null);
     });
 
@@ -60,16 +84,25 @@ for (const { name, key, options } of ways) {
         [absent.outcome, absent.code, absent.status, absent.endpoint, absent.details],
         ["nothing", "notFound", 404, url, { version: 0 }],
       );
-      assert.deepEqual(absent.answer, { error: { code: "notFound", message: "there is no such key", version: 0 } });
+      assert.deepEqual(absent.answer, {
+        error: { code: "notFound", message: "there is no such key", version: 0 },
+      });
       await client.put(key, "Ada");
       const message = "the key does not meet the condition; nothing was written";
       for (const condition of [{ ifAbsent: true }, { ifVersion: null }, { ifVersion: 7 }]) {
         for (const write of [client.put(key, "Grace", condition), client.delete(key, condition)]) {
           const lost = await thrownBy(write);
           assert.ok(lost instanceof NothingHappened);
-          assert.deepEqual([lost.code, lost.status, lost.endpoint, lost.message], ["preconditionFailed", 412, url, message]);
+          assert.deepEqual(
+            [lost.code, lost.status, lost.endpoint, lost.message],
+            ["preconditionFailed", 412, url, message],
+          );
           assert.deepEqual(lost.details, { current: "Ada", version: 1 });
-          assert.deepEqual(lost.answer, { error: { code: "preconditionFailed", message }, current: "Ada", version: 1 });
+          assert.deepEqual(lost.answer, {
+            error: { code: "preconditionFailed", message },
+            current: "Ada",
+            version: 1,
+          });
         }
       }
       for (const both of [
@@ -83,7 +116,10 @@ for (const { name, key, options } of ways) {
     });
 
     test("keeps its idempotency key across retries, and yields the same commands as a key in the path", async (t) => {
-      const { client, seen, replica } = await connect(t, { ...options, dropsResponse: (nth) => nth % 2 === 0 });
+      const { client, seen, replica } = await connect(t, {
+        ...options,
+        dropsResponse: (nth) => nth % 2 === 0,
+      });
       await client.put(key, "Ada");
       await client.put(key, "Ada", { ifVersion: 2, idempotencyKey: "mine" }).catch(() => undefined);
       await client.delete(key);
@@ -93,7 +129,8 @@ for (const { name, key, options } of ways) {
       await asPath.client.put("k", "Ada");
       await asPath.client.put("k", "Ada", { ifVersion: 2 }).catch(() => undefined);
       await asPath.client.delete("k");
-      const commandsOf = ({ proposed }: typeof replica) => proposed.map(({ commands }) => commands.map((one) => ({ ...one, key: "" })));
+      const commandsOf = ({ proposed }: typeof replica) =>
+        proposed.map(({ commands }) => commands.map((one) => ({ ...one, key: "" })));
       assert.deepEqual(
         commandsOf(replica).filter((_, nth) => nth % 2 === 0),
         commandsOf(asPath.replica),
@@ -125,8 +162,13 @@ test("a feature that a server lacks is not probed on every call, but again later
 
 test("falls back to GET and PUT behind a gateway that blocks POST", async (t) => {
   for (const status of [401, 403, 405]) {
-    const known: Reply = { status: 200, body: { key: "user/7", value: "Ada", version: 1, instance: "1.7" } };
-    const stub = await startStub(({ method }) => (method === "POST" ? { status, body: "" } : known));
+    const known: Reply = {
+      status: 200,
+      body: { key: "user/7", value: "Ada", version: 1, instance: "1.7" },
+    };
+    const stub = await startStub(({ method }) =>
+      method === "POST" ? { status, body: "" } : known,
+    );
     t.after(() => stub.close());
     const client = steadyClient({ endpoints: [stub.url], maxAttempts: 1 });
     t.after(() => client.close());
@@ -136,7 +178,10 @@ test("falls back to GET and PUT behind a gateway that blocks POST", async (t) =>
 });
 
 const proxies: readonly { readonly name: string; readonly change: (url: string) => string }[] = [
-  { name: "rejects paths with %2F, as Apache does", change: (url) => (/%2f/i.test(url) ? "/v1/nothing-here" : url) },
+  {
+    name: "rejects paths with %2F, as Apache does",
+    change: (url) => (/%2f/i.test(url) ? "/v1/nothing-here" : url),
+  },
   {
     name: "decodes and normalizes paths, as nginx does",
     change: (url) => new URL(decodeURIComponent(url).replaceAll(/\/+/g, "/"), "http://x").pathname,
@@ -145,16 +190,36 @@ const proxies: readonly { readonly name: string; readonly change: (url: string) 
 for (const { name, change } of proxies) {
   test(`keys stay intact behind a proxy that ${name}`, async (t) => {
     const { client, replica } = await connect(t, { change });
-    const keys = ["plain", "user/7", "a//b", "a/b", "x/../plain", "100%", "a%2Fb", "ü", "..", "~._-", "a b?c#d"];
+    const keys = [
+      "plain",
+      "user/7",
+      "a//b",
+      "a/b",
+      "x/../plain",
+      "100%",
+      "a%2Fb",
+      "ü",
+      "..",
+      "~._-",
+      "a b?c#d",
+    ];
     for (const key of keys) await client.put(key, `of ${key}`);
     for (const key of keys) assert.equal((await client.get(key))?.value, `of ${key}`);
     assert.equal(replica.state.size, keys.length);
-    assert.deepEqual(await client.reserve("x/../plain", "me"), { owner: "of x/../plain", isMine: false });
+    assert.deepEqual(await client.reserve("x/../plain", "me"), {
+      owner: "of x/../plain",
+      isMine: false,
+    });
   });
 }
 
 test("an older server behind a path-rewriting proxy is not trusted when it responds for another key", async (t) => {
-  const { client } = await connect(t, { change: (url) => withoutReads(proxies[1]?.change(url) ?? "") });
+  const { client } = await connect(t, {
+    change: (url) => withoutReads(proxies[1]?.change(url) ?? ""),
+  });
   await client.put("plain", "another's");
-  await assert.rejects(client.get("x/../plain", { timeoutMs: 200 }), { name: "NothingHappened", code: "foreignAnswer" });
+  await assert.rejects(client.get("x/../plain", { timeoutMs: 200 }), {
+    name: "NothingHappened",
+    code: "foreignAnswer",
+  });
 });

@@ -1,4 +1,7 @@
-/** Leases, locks and elections of the client, at the servers of three real replicas, in virtual time. */
+/**
+ * Leases, locks and elections of the client, at the servers of three real replicas, in virtual
+ * time.
+ */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { Client, Lease } from "../../epoxy-client/src/client.ts";
@@ -13,16 +16,22 @@ const { sleep: pause, monotonicMs: nowMs } = virtualClock;
 
 async function served(t: TestContext) {
   const { servers, urlOf } = await virtualDatacenters(t);
-  const clientOf = (...datacenters: number[]): Client => virtualClient(t, { endpoints: datacenters.map(urlOf) });
+  const clientOf = (...datacenters: number[]): Client =>
+    virtualClient(t, { endpoints: datacenters.map(urlOf) });
   return { servers, clientOf };
 }
 
 /**
- * A client on a machine that can be suspended: its stopwatches count that time, and its timers do not.
+ * A client on a machine that can be suspended: its stopwatches count that time, and its timers do
+ * not.
  *
  * @param before sees each response body before the client does
  */
-async function suspendable(t: TestContext, suspendedMs: () => number, before: (response: string) => void): Promise<Client> {
+async function suspendable(
+  t: TestContext,
+  suspendedMs: () => number,
+  before: (response: string) => void,
+): Promise<Client> {
   const { urlOf } = await virtualDatacenters(t);
   const stopwatch = () => {
     const startMs = nowMs() + suspendedMs();
@@ -54,8 +63,15 @@ test("a lease renews itself, and its keys are deleted when it is revoked", async
   await lease.end();
   assert.deepEqual([lease.isSure(), lease.signal.aborted], [false, true]);
   for (const key of ["a", "a/b", "c"]) assert.equal(await client.get(key), null, key);
-  await assert.rejects(client.put("a", "1", { lease }), { name: "NothingHappened", code: "leaseNotFound", status: 412 });
-  await assert.rejects(client.reserve("a", "1", { lease }), { name: "NothingHappened", code: "leaseNotFound" });
+  await assert.rejects(client.put("a", "1", { lease }), {
+    name: "NothingHappened",
+    code: "leaseNotFound",
+    status: 412,
+  });
+  await assert.rejects(client.reserve("a", "1", { lease }), {
+    name: "NothingHappened",
+    code: "leaseNotFound",
+  });
   const [result] = (await client.checkAndSet("a", { expectOneOf: [null] }, "1", { lease })).results;
   assert.deepEqual(result, { ok: false, error: "leaseNotFound" });
 });
@@ -65,11 +81,15 @@ test("a partitioned holder's lease becomes invalid before its keys are deleted, 
   const partitioned = clientOf(1);
   const first = await partitioned.elect("primary", "paris", { ttlMs: 3_000 });
   const other = clientOf(2);
-  await assert.rejects(other.elect("primary", "tokyo", { waitMs: 0 }), { code: "held", details: { current: "paris" } });
+  await assert.rejects(other.elect("primary", "tokyo", { waitMs: 0 }), {
+    code: "held",
+    details: { current: "paris" },
+  });
   const leaders: unknown[] = [];
   const watching = new AbortController();
   const following = (async () => {
-    for await (const leader of clientOf(3).leader("primary", { signal: watching.signal })) leaders.push(leader);
+    for await (const leader of clientOf(3).leader("primary", { signal: watching.signal }))
+      leaders.push(leader);
   })();
   const partitionedMs = nowMs();
   servers[0].isPaused = true;
@@ -118,13 +138,25 @@ test("an owner that restarts moves its key to its new lease", async (t) => {
   const client = clientOf(1);
   const old = await client.lease();
   const now = await client.lease();
-  assert.deepEqual(await client.reserve("name", "ada", { lease: old }), { owner: "ada", isMine: true });
-  assert.deepEqual(await client.reserve("name", "ada", { lease: now }), { owner: "ada", isMine: true });
+  assert.deepEqual(await client.reserve("name", "ada", { lease: old }), {
+    owner: "ada",
+    isMine: true,
+  });
+  assert.deepEqual(await client.reserve("name", "ada", { lease: now }), {
+    owner: "ada",
+    isMine: true,
+  });
   await old.end();
-  assert.deepEqual(await clientOf(2).reserve("name", "grace", { lease: old }), { owner: "ada", isMine: false });
+  assert.deepEqual(await clientOf(2).reserve("name", "grace", { lease: old }), {
+    owner: "ada",
+    isMine: false,
+  });
   await now.end();
   const lease = await client.lease();
-  assert.deepEqual(await clientOf(3).reserve("name", "grace", { lease }), { owner: "grace", isMine: true });
+  assert.deepEqual(await clientOf(3).reserve("name", "grace", { lease }), {
+    owner: "grace",
+    isMine: true,
+  });
   await lease.end();
 });
 
@@ -162,14 +194,19 @@ test("a lease counts from when its request was sent, also if the machine was sus
   aheadMs += minuteMs;
   assert.equal(first.isSure(), false, "59 minutes of 60");
 
-  // Almost a third of the TTL has passed when the response arrives, so the first renewal follows soon.
+  // Almost a third of the TTL has passed when the response arrives, so the first renewal follows
+  // soon.
   suspendedMs.grant = ttlMs / 3 - 1_000;
   const second = await client.lease({ ttlMs, timeoutMs: ttlMs });
   await until("it is renewed", () => renewals > 0);
   // A later round trip, so that the client has read the response.
   await client.get("a");
   aheadMs += 30 * minuteMs;
-  assert.equal(second.isSure(), true, "40 minutes since the renewal was sent, and 60 since the grant");
+  assert.equal(
+    second.isSure(),
+    true,
+    "40 minutes since the renewal was sent, and 60 since the grant",
+  );
   aheadMs += 19 * minuteMs;
   assert.equal(second.isSure(), false, "59 minutes of 60 since the renewal was sent");
 });

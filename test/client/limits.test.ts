@@ -20,10 +20,18 @@ test("limits are sent with the add, and the sum is its result", async (t) => {
     commands: [{ kind: "add", key: "k", delta: 1, min: "-9223372036854775808", max: 5 }],
   });
   for (const max of [undefined, null, "5", 1.5, Number.NaN])
-    await assert.rejects(client.add("k", 1, { max: max as number }), { name: "TypeError", message: /^max must be a whole number/ });
+    await assert.rejects(client.add("k", 1, { max: max as number }), {
+      name: "TypeError",
+      message: /^max must be a whole number/,
+    });
   assert.equal(stub.seen.length, 1);
 
-  reply = { status: 400, body: { error: { code: "badRequest", message: "commands[0] has a field that is not known: max" } } };
+  reply = {
+    status: 400,
+    body: {
+      error: { code: "badRequest", message: "commands[0] has a field that is not known: max" },
+    },
+  };
   await assert.rejects(client.add("k", 1, { max: 5 }), (thrown) => {
     assert.ok(thrown instanceof NothingHappened);
     assert.match(thrown.message, /does not know limits of add: upgrade it$/);

@@ -1,8 +1,15 @@
-/** The client's calls for all keys with a prefix, over the server's own routes, and beside servers that do not know them. */
+/**
+ * The client's calls for all keys with a prefix, over the server's own routes, and beside servers
+ * that do not know them.
+ */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type ListAllOptions, NothingHappened, OutcomeUnknown } from "../../epoxy-client/src/client.ts";
+import {
+  type ListAllOptions,
+  NothingHappened,
+  OutcomeUnknown,
+} from "../../epoxy-client/src/client.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { startStub } from "../cli/api-stub.ts";
 import { withoutLiveIndex } from "../proposals/store-harness.ts";
@@ -14,21 +21,31 @@ import { virtualServer } from "../support/virtual-servers.ts";
 
 test("lists, counts and deletes keys by prefix across pages", async (t) => {
   const cluster = await formed(t);
-  const { app, url } = await virtualServer(t, { replica: cluster.replica(2), store: cluster.process(2).store });
+  const { app, url } = await virtualServer(t, {
+    replica: cluster.replica(2),
+    store: cluster.process(2).store,
+  });
   const client = virtualClient(t, { endpoints: [url] });
   const names = Array.from({ length: 1_203 }, (_, i) => `many/${1_000 + i}`);
   for (let at = 0; at < names.length; at += 500)
-    await cluster
-      .replica(1)
-      .propose({ commands: names.slice(at, at + 500).map((name) => set(name, "v")), idempotencyKey: null, timeoutMs: 30_000 });
+    await cluster.replica(1).propose({
+      commands: names.slice(at, at + 500).map((name) => set(name, "v")),
+      idempotencyKey: null,
+      timeoutMs: 30_000,
+    });
   for (const name of ["t", "t/a/1", "t/a/2", "t/b"]) await cluster.propose(1, set(name, name));
   const read = "linearizable";
 
   assert.equal(await client.count({ prefix: "many/", read }), 1_203);
   assert.equal(await client.count({ prefix: "t/", delimiter: "/" }), 2);
   const { entries, folders, cursor } = await client.list({ prefix: "t/", delimiter: "/", read });
-  assert.deepEqual([entries, folders, cursor], [[{ key: "t/b", value: "t/b", version: 1 }], ["t/a/"], null]);
-  assert.deepEqual((await client.list({ prefix: "t", keysOnly: true, limit: 1 })).entries, [{ key: "t", version: 1 }]);
+  assert.deepEqual(
+    [entries, folders, cursor],
+    [[{ key: "t/b", value: "t/b", version: 1 }], ["t/a/"], null],
+  );
+  assert.deepEqual((await client.list({ prefix: "t", keysOnly: true, limit: 1 })).entries, [
+    { key: "t", version: 1 },
+  ]);
 
   const all = async (options: ListAllOptions) => {
     const found: unknown[] = [];
@@ -40,7 +57,10 @@ test("lists, counts and deletes keys by prefix across pages", async (t) => {
   assert.deepEqual(await all({ prefix: "none" }), []);
 
   const reported: number[] = [];
-  assert.equal(await client.deletePrefix("many/", { progress: (deleted) => reported.push(deleted) }), 1_203);
+  assert.equal(
+    await client.deletePrefix("many/", { progress: (deleted) => reported.push(deleted) }),
+    1_203,
+  );
   assert.deepEqual(reported, [512, 1_024, 1_203]);
   assert.equal(await client.count({ read }), 4);
   assert.equal(await client.deletePrefix("many/"), 0);
@@ -58,8 +78,13 @@ test("lists, counts and deletes keys by prefix across pages", async (t) => {
   assert.equal(await client.deletePrefix(new Uint8Array([...bytes("bytes/"), 0xff])), 1);
   await assert.rejects(client.deletePrefix(""), TypeError);
   for (const query of ["", "?prefix=", "?prefix=a&limit=0", "?prefix=a&read=local"])
-    assert.equal((await app.inject({ method: "DELETE", url: `/v1/kv${query}` })).statusCode, 400, query);
-  for (const query of ["read=optimistic", "keysOnly=1"]) assert.equal((await app.inject(`/v1/kv?${query}`)).statusCode, 400, query);
+    assert.equal(
+      (await app.inject({ method: "DELETE", url: `/v1/kv${query}` })).statusCode,
+      400,
+      query,
+    );
+  for (const query of ["read=optimistic", "keysOnly=1"])
+    assert.equal((await app.inject(`/v1/kv?${query}`)).statusCode, 400, query);
 });
 
 test("a deletePrefix that fails midway reports how many keys it deleted", async (t) => {
@@ -67,7 +92,9 @@ test("a deletePrefix that fails midway reports how many keys it deleted", async 
     { status: 200, body: { deleted: 512, cursor: "aa" } },
     { status: 504, body: { error: { code: "outcomeUnknown", message: "late" } } },
   ];
-  const stub = await startStub(({ url }) => pages[url.includes("cursor=aa") ? 1 : 0] as (typeof pages)[number]);
+  const stub = await startStub(
+    ({ url }) => pages[url.includes("cursor=aa") ? 1 : 0] as (typeof pages)[number],
+  );
   const client = steadyClient({ endpoints: [stub.url], maxAttempts: 2 });
   t.after(async () => {
     await client.close();
@@ -94,11 +121,17 @@ test("a deletion whose response was lost, and which is executed much later, leav
     await client.close();
     await app.close();
   });
-  await replica.propose({ commands: [set("a/1", "old"), set("a/2", "old")], idempotencyKey: null, timeoutMs: 1_000 });
+  await replica.propose({
+    commands: [set("a/1", "old"), set("a/2", "old")],
+    idempotencyKey: null,
+    timeoutMs: 1_000,
+  });
   assert.equal(await client.deletePrefix("a/"), 2);
   await client.put("a/1", "new");
   await (executeLate as unknown as () => Promise<unknown>)();
-  assert.deepEqual((await client.list({ prefix: "a/" })).entries, [{ key: "a/1", value: "new", version: 3 }]);
+  assert.deepEqual((await client.list({ prefix: "a/" })).entries, [
+    { key: "a/1", value: "new", version: 3 },
+  ]);
 });
 
 test("a server that does not know an option refuses it, and the error names the option", async (t) => {
@@ -108,18 +141,27 @@ test("a server that does not know an option refuses it, and the error names the 
     where: "query",
   };
   const stub = await startStub(({ method, url }) => {
-    if (method === "DELETE") return { status: 405, body: { error: { code: "methodNotAllowed", message: "this path takes GET" } } };
+    if (method === "DELETE")
+      return {
+        status: 405,
+        body: { error: { code: "methodNotAllowed", message: "this path takes GET" } },
+      };
     const isKnown = [...new URL(url, "http://x").searchParams.keys()].every((name) =>
       ["prefix", "limit", "cursor", "after"].includes(name),
     );
-    return isKnown ? { status: 200, body: { entries: [], cursor: null } } : { status: 400, body: { error: unknown } };
+    return isKnown
+      ? { status: 200, body: { entries: [], cursor: null } }
+      : { status: 400, body: { error: unknown } };
   });
   const client = steadyClient({ endpoints: [stub.url] });
   t.after(async () => {
     await client.close();
     await stub.close();
   });
-  assert.deepEqual(await client.list({ prefix: "a", limit: 3, keysOnly: false }), { entries: [], cursor: null });
+  assert.deepEqual(await client.list({ prefix: "a", limit: 3, keysOnly: false }), {
+    entries: [],
+    cursor: null,
+  });
   const calls: Record<string, () => Promise<unknown>> = {
     delimiter: () => client.list({ delimiter: "/" }),
     read: () => client.list({ read: "linearizable" }),
@@ -132,7 +174,10 @@ test("a server that does not know an option refuses it, and the error names the 
   for (const [name, call] of Object.entries(calls)) {
     await assert.rejects(call(), (thrown) => {
       assert.ok(thrown instanceof NothingHappened, name);
-      assert.match(thrown.message, new RegExp(`If the server is older than this client, it does not know ${name}: upgrade it`));
+      assert.match(
+        thrown.message,
+        new RegExp(`If the server is older than this client, it does not know ${name}: upgrade it`),
+      );
       return true;
     });
   }

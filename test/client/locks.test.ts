@@ -1,9 +1,18 @@
-/** The guarantees for holders and waiters of locks, with the real client and routes over three replicas, in virtual time. */
+/**
+ * The guarantees for holders and waiters of locks, with the real client and routes over three
+ * replicas, in virtual time.
+ */
 
 import assert from "node:assert/strict";
 import { type ChildProcess, execFile } from "node:child_process";
 import { describe, type TestContext, test } from "node:test";
-import type { Client, ClientOptions, Holding, LossReason, RequestError } from "../../epoxy-client/src/client.ts";
+import type {
+  Client,
+  ClientOptions,
+  Holding,
+  LossReason,
+  RequestError,
+} from "../../epoxy-client/src/client.ts";
 import type { Key } from "../../protocol/types.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { virtualClient } from "../support/clients.ts";
@@ -27,7 +36,12 @@ async function stage(t: TestContext) {
   const { cluster, urlOf } = await virtualDatacenters(t, { tokens });
   const connect = (endpoints: readonly string[], options: Partial<ClientOptions> = {}): Client =>
     virtualClient(t, { endpoints, token: adminToken, ...options });
-  return { cluster, urlOf, connect, at: (...datacenters: number[]) => connect(datacenters.map(urlOf)) };
+  return {
+    cluster,
+    urlOf,
+    connect,
+    at: (...datacenters: number[]) => connect(datacenters.map(urlOf)),
+  };
 }
 
 async function lossOf({ signal, isSure }: Holding): Promise<LossReason> {
@@ -55,7 +69,12 @@ describe("a holder", () => {
     const leaseOf = async (name: string) => (await operator.get(`team/${name}`))?.lease as string;
     const kept = await elect("kept");
     await team.put("team/kept", "paris:7001", { lease: await leaseOf("kept") });
-    const [deleted, overwritten, retaken, revoked] = await Promise.all([elect("a"), elect("b"), elect("c"), elect("d")]);
+    const [deleted, overwritten, retaken, revoked] = await Promise.all([
+      elect("a"),
+      elect("b"),
+      elect("c"),
+      elect("d"),
+    ]);
     await operator.delete("team/a");
     await operator.put("team/b", "paris");
     await operator.put("team/c", "paris", { lease: await operator.lease(long) });
@@ -67,7 +86,11 @@ describe("a holder", () => {
     );
     assert.deepEqual([kept.isSure(), kept.signal.aborted], [true, false]);
     await retaken.end();
-    assert.notEqual(await operator.get("team/c"), null, "the former holder does not delete the key of the next one");
+    assert.notEqual(
+      await operator.get("team/c"),
+      null,
+      "the former holder does not delete the key of the next one",
+    );
     await kept.end();
     assert.equal(await operator.get("team/kept"), null);
   });
@@ -94,7 +117,9 @@ describe("a holder", () => {
     const ended = new Promise((resolve) => {
       child = execFile(process.execPath, args, { timeout: 2 * hangTimeoutMs }, resolve);
     });
-    await eventually("the holder polls its locks", hangTimeoutMs, () => proxy.seen.some((request) => request.includes("read=local")));
+    await eventually("the holder polls its locks", hangTimeoutMs, () =>
+      proxy.seen.some((request) => request.includes("read=local")),
+    );
     child?.stdin?.end();
     assert.equal(await ended, null);
     assert.ok(!proxy.seen.some((request) => request.includes("/v1/watch")));
@@ -107,14 +132,26 @@ describe("a waiter", () => {
     const leadership = await at(2).elect("primary", "paris", long);
     const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
     // Two clients, because each must find out by itself.
-    const [standby, observer] = [1, 2].map(() => connect([proxy.url, urlOf(2), urlOf(3)])) as [Client, Client];
+    const [standby, observer] = [1, 2].map(() => connect([proxy.url, urlOf(2), urlOf(3)])) as [
+      Client,
+      Client,
+    ];
     const leaders = observe(observer, "primary");
     const elected = standby.elect("primary", "tokyo", { ...long, waitMs: 60_000 });
-    await until("both watch", () => proxy.seen.filter((request) => request.includes("/v1/watch")).length >= 2 && leaders.length > 0);
+    await until(
+      "both watch",
+      () =>
+        proxy.seen.filter((request) => request.includes("/v1/watch")).length >= 2 &&
+        leaders.length > 0,
+    );
     await virtualClock.sleep(500);
     cluster.isolate(1);
     await leadership.end();
-    await until("the standby leads, and the observer knows", () => leaders.at(-1) === "tokyo", 50_000);
+    await until(
+      "the standby leads, and the observer knows",
+      () => leaders.at(-1) === "tokyo",
+      50_000,
+    );
     assert.ok((await elected).token > leadership.token);
   });
 
@@ -126,7 +163,10 @@ describe("a waiter", () => {
     const retries: RequestError[] = [];
     proxy.fault = () => 503;
     const leaders = observe(client, "primary");
-    const elected = client.elect("primary", "tokyo", { ...long, onRetry: (error) => retries.push(error) });
+    const elected = client.elect("primary", "tokyo", {
+      ...long,
+      onRetry: (error) => retries.push(error),
+    });
     await until("it retries the grant", () => retries.length >= 3);
     proxy.fault = (request) => (request.includes("/v1/watch") ? 429 : "none");
     await until("it retries the watch", () => retries.some(({ status }) => status === 429));
@@ -141,7 +181,10 @@ describe("a waiter", () => {
     const client = connect([proxy.url], { maxAttempts: 1 });
     proxy.fault = () => 429;
     const beganMs = virtualClock.monotonicMs();
-    await assert.rejects(client.elect("primary", "tokyo", { waitMs: 1_000 }), { name: "NothingHappened", status: 429 });
+    await assert.rejects(client.elect("primary", "tokyo", { waitMs: 1_000 }), {
+      name: "NothingHappened",
+      status: 429,
+    });
     const waitedMs = virtualClock.monotonicMs() - beganMs;
     assert.ok(waitedMs >= 1_000 && waitedMs < 1_100, `after ${waitedMs} ms`);
     const once = { onRetry: (error: RequestError) => assert.fail(`retried ${error.message}`) };
@@ -150,15 +193,22 @@ describe("a waiter", () => {
     const stranger = connect([urlOf(1)], { token: "a-token-that-is-not-known" });
     await assert.rejects(stranger.elect("primary", "tokyo", once), { status: 401 });
     await assert.rejects(stranger.leader("primary", once).next(), { status: 401 });
-    await assert.rejects(connect([urlOf(1)], { token: teamToken }).elect("primary", "tokyo", once), { status: 403 });
+    await assert.rejects(
+      connect([urlOf(1)], { token: teamToken }).elect("primary", "tokyo", once),
+      { status: 403 },
+    );
   });
 
   test("does not wait for itself when the response to its write is lost", async (t) => {
     const { connect, urlOf } = await stage(t);
     const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
     let writes = 0;
-    proxy.fault = (request) => (request === "POST /v1/proposals" && ++writes <= 2 ? "loseResponse" : "none");
-    const leadership = await connect([proxy.url], { maxAttempts: 1 }).elect("primary", "paris", { ...long, waitMs: 30_000 });
+    proxy.fault = (request) =>
+      request === "POST /v1/proposals" && ++writes <= 2 ? "loseResponse" : "none";
+    const leadership = await connect([proxy.url], { maxAttempts: 1 }).elect("primary", "paris", {
+      ...long,
+      waitMs: 30_000,
+    });
     assert.deepEqual([leadership.token, leadership.isSure(), writes], [1, true, 3]);
   });
 
@@ -166,7 +216,11 @@ describe("a waiter", () => {
     const { at } = await stage(t);
     const client = at(1);
     await client.put("primary", "paris");
-    const refusal = { code: "held", message: /without a lease/, details: { current: "paris", hasLease: false } };
+    const refusal = {
+      code: "held",
+      message: /without a lease/,
+      details: { current: "paris", hasLease: false },
+    };
     await assert.rejects(client.elect("primary", "tokyo", { waitMs: 0 }), refusal);
     const onRetry = (error: RequestError) => error.code === "held" && void client.delete("primary");
     assert.equal(await client.lock("primary", { onRetry }, () => "ran"), "ran");
@@ -178,7 +232,8 @@ describe("a waiter", () => {
     const proxy = await startFaultyProxy(t, urlOf(2), virtualNetwork);
     const first = await worker.elect("job", "first", long);
     const resumed = new AbortController();
-    proxy.beforeResponse = (request) => request.includes("/v1/watch") && virtualClock.sleep(60_000, resumed.signal);
+    proxy.beforeResponse = (request) =>
+      request.includes("/v1/watch") && virtualClock.sleep(60_000, resumed.signal);
     const waiter = connect([proxy.url]).elect("job", "waiter", long);
     await until("it waits", () => proxy.seen.some((request) => request.includes("/v1/watch")));
     await first.end();
@@ -190,8 +245,14 @@ describe("a waiter", () => {
 
   test("is refused a waitMs or ttlMs that is not a number", async (t) => {
     const client = (await stage(t)).at(1);
-    await assert.rejects(client.elect("job", "a", { waitMs: Number.NaN }), { name: "TypeError", message: /waitMs .* not NaN/ });
-    await assert.rejects(client.lease({ ttlMs: "15000" as never }), { name: "TypeError", message: /ttlMs .* type string/ });
+    await assert.rejects(client.elect("job", "a", { waitMs: Number.NaN }), {
+      name: "TypeError",
+      message: /waitMs .* not NaN/,
+    });
+    await assert.rejects(client.lease({ ttlMs: "15000" as never }), {
+      name: "TypeError",
+      message: /ttlMs .* type string/,
+    });
     assert.equal(await client.get("job"), null);
   });
 });
@@ -230,7 +291,10 @@ describe("close", () => {
     const leadership = await client.elect("primary", "paris", long);
     await client.put("worker", "paris", { lease: await client.lease(long) });
     await other.elect("taken", "tokyo", long);
-    const waiter = assert.rejects(client.elect("taken", "paris", long), { name: "NothingHappened", code: "closed" });
+    const waiter = assert.rejects(client.elect("taken", "paris", long), {
+      name: "NothingHappened",
+      code: "closed",
+    });
     await client.close();
     assert.equal(await other.get("primary"), null);
     assert.equal((await lossOf(leadership)).why, "closed");
@@ -272,9 +336,16 @@ describe("a lease", () => {
     const one = await client.lease(long);
     const two = await client.lease(long);
     proxy.fault = () => "loseResponse";
-    for (const call of [() => client.renewLease(one.id), () => client.endLease(one.id), () => two.end()])
+    for (const call of [
+      () => client.renewLease(one.id),
+      () => client.endLease(one.id),
+      () => two.end(),
+    ])
       await assert.rejects(call, { name: "OutcomeUnknown" }, String(call));
-    assert.deepEqual([await at(2).renewLease(one.id), await at(2).renewLease(two.id)], [false, false]);
+    assert.deepEqual(
+      [await at(2).renewLease(one.id), await at(2).renewLease(two.id)],
+      [false, false],
+    );
   });
 
   test("says why it is lost when renewals fail or find it revoked", async (t) => {

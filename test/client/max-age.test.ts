@@ -1,4 +1,6 @@
-/** The client's reads with `maxAgeMs`, against the real routes and replicas on the virtual clock. */
+/**
+ * The client's reads with `maxAgeMs`, against the real routes and replicas on the virtual clock.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { FastifyInstance } from "fastify";
@@ -30,10 +32,17 @@ test("every plain read takes maxAgeMs, and results say how they were served", as
     const options = { maxAgeMs: bound };
     const expected = keys.map((key) => ({ key, value: "v", version: 1, read }));
     for (const each of expected) assert.deepEqual(await client.get(each.key, options), each);
-    assert.deepEqual(await Promise.all(keys.map((key) => client.get(key, options))), expected, "multiplexed");
+    assert.deepEqual(
+      await Promise.all(keys.map((key) => client.get(key, options))),
+      expected,
+      "multiplexed",
+    );
     for (const key of ["absent", "absent/too"]) {
       assert.equal(await client.get(key, options), null);
-      await assert.rejects(client.get(key, { ...options, mustExist: true }), { code: "notFound", details: { version: 0, read } });
+      await assert.rejects(client.get(key, { ...options, mustExist: true }), {
+        code: "notFound",
+        details: { version: 0, read },
+      });
     }
     assert.deepEqual(await client.list({ ...options, prefix: "p" }), {
       entries: [{ key: "plain", value: "v", version: 1 }],
@@ -44,7 +53,11 @@ test("every plain read takes maxAgeMs, and results say how they were served", as
     assert.equal(await client.getReservation("in/body", options), "v");
     assert.equal((await client.listAll(options).next()).value?.key, "..");
   }
-  assert.deepEqual(await client.get("plain", { maxAgeMs: undefined }), { key: "plain", value: "v", version: 1 });
+  assert.deepEqual(await client.get("plain", { maxAgeMs: undefined }), {
+    key: "plain",
+    value: "v",
+    version: 1,
+  });
   assert.equal((await client.get("plain", { maxAgeMs: fixedLimits.maxAgeMsMax }))?.read, "local");
 });
 
@@ -73,13 +86,32 @@ test("a partitioned datacenter refuses such reads after the bound, and the clien
 test("an invalid maxAgeMs is a TypeError, and nothing is sent", async (t) => {
   const stub = virtualStub(t, () => ({ status: 500 }));
   const client = virtualClient(t, { endpoints: [stub.url] });
-  for (const wrong of [-1, 0.5, Number.NaN, Number.POSITIVE_INFINITY, fixedLimits.maxAgeMsMax + 1, "1000", true]) {
+  for (const wrong of [
+    -1,
+    0.5,
+    Number.NaN,
+    Number.POSITIVE_INFINITY,
+    fixedLimits.maxAgeMsMax + 1,
+    "1000",
+    true,
+  ]) {
     const options = { maxAgeMs: wrong as number };
-    const reads = [client.get("k", options), client.list(options), client.count(options), client.getReservation("k", options)];
-    const refused = { name: "TypeError", message: /^maxAgeMs must be a whole number of milliseconds from 0 to 3600000, not / };
+    const reads = [
+      client.get("k", options),
+      client.list(options),
+      client.count(options),
+      client.getReservation("k", options),
+    ];
+    const refused = {
+      name: "TypeError",
+      message: /^maxAgeMs must be a whole number of milliseconds from 0 to 3600000, not /,
+    };
     await Promise.all(reads.map((read) => assert.rejects(read, refused)));
   }
-  await assert.rejects(client.get("k", { maxAgeMs, read: "local" }), { name: "TypeError", message: /leave out either read or maxAgeMs/ });
+  await assert.rejects(client.get("k", { maxAgeMs, read: "local" }), {
+    name: "TypeError",
+    message: /leave out either read or maxAgeMs/,
+  });
   await assert.rejects(client.list({ maxAgeMs, read: "local" }), TypeError);
   assert.deepEqual(stub.seen, []);
 });
@@ -88,12 +120,21 @@ test("a server of 0.1.0, whose refusal does not name maxAgeMs, gets a linearizab
   const makeOld = (app: FastifyInstance) =>
     app.addHook("preHandler", async ({ originalUrl }) => {
       if (originalUrl.includes("maxAgeMs"))
-        throw new EpoxyError("badRequest", "the query has a parameter that is not known here; known: read", { where: "query" });
+        throw new EpoxyError(
+          "badRequest",
+          "the query has a parameter that is not known here; known: read",
+          { where: "query" },
+        );
     });
   const { urlOf } = await virtualDatacenters(t, {}, makeOld);
   const client = virtualClient(t, { endpoints: [urlOf(2)], maxAttempts: 1 });
   await client.put("plain", "v");
-  assert.deepEqual(await client.get("plain", { maxAgeMs }), { key: "plain", value: "v", version: 1, read: "linearizable" });
+  assert.deepEqual(await client.get("plain", { maxAgeMs }), {
+    key: "plain",
+    value: "v",
+    version: 1,
+    read: "linearizable",
+  });
 });
 
 test("a server that does not know maxAgeMs gets a linearizable read, and the option again after a minute", async (t) => {
@@ -106,7 +147,11 @@ test("a server that does not know maxAgeMs gets a linearizable read, and the opt
       refused++;
       // An older server names the option only in its message.
       const [where, what] = body === null ? ["query", "parameter"] : ["body", "field"];
-      throw new EpoxyError("badRequest", `the ${where} has a ${what} that is not known here: "maxAgeMs"; known: read`, { where });
+      throw new EpoxyError(
+        "badRequest",
+        `the ${where} has a ${what} that is not known here: "maxAgeMs"; known: read`,
+        { where },
+      );
     });
   const { cluster, urlOf } = await virtualDatacenters(t, {}, makeOld);
   const connect = () => virtualClient(t, { endpoints: [urlOf(2)], maxAttempts: 1 });
@@ -118,13 +163,21 @@ test("a server that does not know maxAgeMs gets a linearizable read, and the opt
   assert.equal((await connect().list({ maxAgeMs })).read, "linearizable");
   assert.equal(await connect().count({ maxAgeMs }), 2);
   assert.equal(refused, 4);
-  assert.deepEqual(await Promise.all(keys.map((key) => client.get(key, { maxAgeMs }))), expected, "multiplexed");
+  assert.deepEqual(
+    await Promise.all(keys.map((key) => client.get(key, { maxAgeMs }))),
+    expected,
+    "multiplexed",
+  );
   refused = 0;
   assert.deepEqual(await client.get("plain", { maxAgeMs }), expected[0]);
   assert.equal(refused, 0, "the client remembers the refusal");
 
   cluster.isolate(2);
-  await assert.rejects(client.list({ maxAgeMs }), NothingHappened, "the fallback is not a local read");
+  await assert.rejects(
+    client.list({ maxAgeMs }),
+    NothingHappened,
+    "the fallback is not a local read",
+  );
   cluster.heal();
   isOld = false;
   await sleep(60_000);

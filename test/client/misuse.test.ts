@@ -7,10 +7,14 @@ import { virtualDatacenters, virtualStub } from "../support/virtual-servers.ts";
 const BAD_TIMEOUT = { code: "badRequest", message: /timeoutMs must be a number/ };
 
 test("a cache or watch with an invalid timeout fails while the server responds with 503", async (t) => {
-  const { url } = virtualStub(t, () => ({ status: 503, body: { error: { code: "notReady", message: "starting" } } }));
+  const { url } = virtualStub(t, () => ({
+    status: 503,
+    body: { error: { code: "notReady", message: "starting" } },
+  }));
   const clientWith = (timeoutMs) => virtualClient(t, { endpoints: [url], timeoutMs });
   for (const timeoutMs of [Number.NaN, Number.POSITIVE_INFINITY, "5s"])
-    for (const options of [{}, { timeoutMs: 1_000 }]) await assert.rejects(clientWith(timeoutMs).cache("k", options), BAD_TIMEOUT);
+    for (const options of [{}, { timeoutMs: 1_000 }])
+      await assert.rejects(clientWith(timeoutMs).cache("k", options), BAD_TIMEOUT);
   for (const timeoutMs of [Number.NaN, "5s"]) {
     await assert.rejects(clientWith(timeoutMs).watch({}).next(), BAD_TIMEOUT);
     await assert.rejects(clientWith(1_000).watch({ timeoutMs }).next(), BAD_TIMEOUT);
@@ -22,7 +26,10 @@ test("a nested lock says that its own client holds the name", async (t) => {
   const { urlOf } = await virtualDatacenters(t);
   const [client, other] = [1, 2].map((at) => virtualClient(t, { endpoints: [urlOf(at)] }));
   const refuses = (by, options, message) =>
-    assert.rejects(by.lock("job", { waitMs: 100, ...options }, assert.fail), { code: "held", message });
+    assert.rejects(by.lock("job", { waitMs: 100, ...options }, assert.fail), {
+      code: "held",
+      message,
+    });
   const own = /this client already holds "job", and locks are not reentrant/;
   await client.lock("job", {}, async () => {
     for (const ordered of [false, true]) await refuses(client, { ordered }, own);

@@ -10,14 +10,23 @@ import { virtualClient } from "../support/clients.ts";
 import { virtualDatacenters, virtualServer } from "../support/virtual-servers.ts";
 
 const ttlMs = 3_600_000;
-const defaults: Move = { from: "a/", to: "b/", isPrefix: true, isCopy: false, ifExists: "refuse", includesLeased: false };
+const defaults: Move = {
+  from: "a/",
+  to: "b/",
+  isPrefix: true,
+  isCopy: false,
+  ifExists: "refuse",
+  includesLeased: false,
+};
 const tokens = [
   { scope: "admin" as const, token: new Secret("admin") },
   { scope: "read" as const, token: new Secret("team"), prefix: "a/" },
   { scope: "write" as const, token: new Secret("team"), prefix: "b/" },
 ];
-const numbered = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => `${prefix}${String(i).padStart(5, "0")}`);
-const consulValue = (flags: bigint, session: string | null) => encodeConsulValue({ value: Buffer.from("v"), flags, lockIndex: 1, session });
+const numbered = (prefix: string, count: number) =>
+  Array.from({ length: count }, (_, i) => `${prefix}${String(i).padStart(5, "0")}`);
+const consulValue = (flags: bigint, session: string | null) =>
+  encodeConsulValue({ value: Buffer.from("v"), flags, lockIndex: 1, session });
 
 async function setUp(t: TestContext, token = "admin", store = undefined) {
   const { cluster, urlOf } = await virtualDatacenters(t, { tokens });
@@ -25,7 +34,10 @@ async function setUp(t: TestContext, token = "admin", store = undefined) {
     await cluster.process(1).stop();
     await cluster.start(1, { store });
   }
-  const { url } = store === undefined ? { url: urlOf(1) } : await virtualServer(t, { tokens, replica: cluster.replica(1) });
+  const { url } =
+    store === undefined
+      ? { url: urlOf(1) }
+      : await virtualServer(t, { tokens, replica: cluster.replica(1) });
   const other = virtualClient(t, { endpoints: [urlOf(2)], token: "admin" });
   const own = virtualClient(t, { endpoints: [url], token });
   const proposals = [];
@@ -40,11 +52,14 @@ async function setUp(t: TestContext, token = "admin", store = undefined) {
   };
   const fill = async (keys: readonly string[]) => {
     for (let at = 0; at < keys.length; at += 500)
-      await other.propose(keys.slice(at, at + 500).map((key) => ({ kind: "set", key, value: key })));
+      await other.propose(
+        keys.slice(at, at + 500).map((key) => ({ kind: "set", key, value: key })),
+      );
   };
   const stored = async (prefix = "") => {
     const found = {};
-    for await (const { key, value } of other.listAll({ prefix, read: "linearizable" })) found[String(key)] = value;
+    for await (const { key, value } of other.listAll({ prefix, read: "linearizable" }))
+      found[String(key)] = value;
     return found;
   };
   return { cluster, own, other, proposals, run, fill, stored };
@@ -53,7 +68,14 @@ async function setUp(t: TestContext, token = "admin", store = undefined) {
 test("256 keys move in one transaction, and 257 in pages", async (t) => {
   const { run, fill, stored, proposals } = await setUp(t);
   await fill([...numbered("a/", 256), "a", "a0"]);
-  assert.deepEqual(await run(), { done: 256, overwritten: 0, same: 0, skipped: {}, added: 0, isAtomic: true });
+  assert.deepEqual(await run(), {
+    done: 256,
+    overwritten: 0,
+    same: 0,
+    skipped: {},
+    added: 0,
+    isAtomic: true,
+  });
   assert.deepEqual(
     proposals.splice(0).map(({ length }) => length),
     [1],
@@ -77,8 +99,13 @@ test("an existing destination refuses the whole move, unless it is skipped or ov
   await fill([...numbered("a/", 300), "b/00299"]);
   await assert.rejects(run(), /a destination exists .* nothing was changed/);
   assert.deepEqual(proposals, []);
-  assert.deepEqual((await run({ ifExists: "skip" })).skipped, { exists: { count: 1, keys: ["a/00299"] } });
-  assert.deepEqual([await stored("a/"), await stored("b/00299")], [{ "a/00299": "a/00299" }, { "b/00299": "b/00299" }]);
+  assert.deepEqual((await run({ ifExists: "skip" })).skipped, {
+    exists: { count: 1, keys: ["a/00299"] },
+  });
+  assert.deepEqual(
+    [await stored("a/"), await stored("b/00299")],
+    [{ "a/00299": "a/00299" }, { "b/00299": "b/00299" }],
+  );
   assert.equal((await run({ ifExists: "overwrite" })).overwritten, 1);
   assert.deepEqual([await stored("a/"), await stored("b/00299")], [{}, { "b/00299": "a/00299" }]);
 });
@@ -95,16 +122,23 @@ for (const count of [2, 300]) {
       ]);
     const { done, added } = await run({}, (nth) => nth === 1 && changes());
     assert.deepEqual([done, added, await stored("a/")], [count - 1, 1, { "a/0": "late" }]);
-    assert.deepEqual([await stored("b/00000"), await stored("b/00001")], [{ "b/00000": "new" }, {}]);
+    assert.deepEqual(
+      [await stored("b/00000"), await stored("b/00001")],
+      [{ "b/00000": "new" }, {}],
+    );
   });
 
   test(`a destination that is written meanwhile is not overwritten, among ${count} keys`, async (t) => {
     const { run, fill, stored, other } = await setUp(t);
     await fill(numbered("a/", count));
     const moved = run({}, (nth) => nth === 1 && other.put("b/00001", "theirs"));
-    if (count === 2) await assert.rejects(moved, /a destination was written meanwhile, so nothing was changed/);
+    if (count === 2)
+      await assert.rejects(moved, /a destination was written meanwhile, so nothing was changed/);
     else assert.deepEqual((await moved).skipped, { exists: { count: 1, keys: ["a/00001"] } });
-    assert.deepEqual(Object.keys(await stored("a/")), count === 2 ? ["a/00000", "a/00001"] : ["a/00001"]);
+    assert.deepEqual(
+      Object.keys(await stored("a/")),
+      count === 2 ? ["a/00000", "a/00001"] : ["a/00001"],
+    );
     assert.deepEqual(await stored("b/00001"), { "b/00001": "theirs" });
   });
 
@@ -112,7 +146,11 @@ for (const count of [2, 300]) {
     const { run, fill, stored, other } = await setUp(t);
     await fill(numbered("a/", count));
     const moved = run({}, (nth) => other.put("a/00001", `${nth}`));
-    if (count === 2) await assert.rejects(moved, /a key changed during each of 8 attempts, so nothing was changed/);
+    if (count === 2)
+      await assert.rejects(
+        moved,
+        /a key changed during each of 8 attempts, so nothing was changed/,
+      );
     else assert.deepEqual((await moved).skipped, { contended: { count: 1, keys: ["a/00001"] } });
     assert.equal(Object.keys(await stored("b/")).length, count === 2 ? 0 : count - 1);
   });
@@ -124,9 +162,14 @@ for (const count of [2, 300]) {
     await other.put("a/0", "v", { lease });
     // Only the first of the two steps of spec/LEASES.md step 6, so the key is still there.
     const end = () =>
-      cluster.replica(1).propose({ commands: [{ kind: "endLease", lease, renewals: null }], idempotencyKey: null, timeoutMs: 10_000 });
+      cluster.replica(1).propose({
+        commands: [{ kind: "endLease", lease, renewals: null }],
+        idempotencyKey: null,
+        timeoutMs: 10_000,
+      });
     const moved = run({ includesLeased: true }, (nth) => nth === 1 && end());
-    if (count === 2) await assert.rejects(moved, /the lease of a key has ended.* nothing was changed/);
+    if (count === 2)
+      await assert.rejects(moved, /the lease of a key has ended.* nothing was changed/);
     else assert.deepEqual((await moved).skipped, { leaseEnded: { count: 1, keys: ["a/0"] } });
     assert.equal((await stored("b/"))["b/0"], undefined);
   });
@@ -147,7 +190,9 @@ test("an atomic copy is a snapshot, and the copy of one key does not wait for a 
   await fill(["a/1", "a/2"]);
   await run({ isCopy: true }, (nth) => nth === 1 && other.put("a/2", "new"));
   assert.deepEqual(await stored("b/"), { "b/1": "a/1", "b/2": "new" });
-  await run({ isCopy: true, isPrefix: false, from: "a/1", to: "c" }, (nth) => other.put("a/1", `${nth}`));
+  await run({ isCopy: true, isPrefix: false, from: "a/1", to: "c" }, (nth) =>
+    other.put("a/1", `${nth}`),
+  );
   assert.deepEqual(await stored("c"), { c: "a/1" });
 });
 
@@ -157,7 +202,10 @@ test("a move that was announced as atomic does not go on in pages", async (t) =>
   const mover = { client: own, move: defaults };
   const preview = await previewMove(mover);
   await fill(numbered("a/", 256));
-  await assert.rejects(applyMove(mover, preview), /no longer fit into one transaction, so nothing was changed/);
+  await assert.rejects(
+    applyMove(mover, preview),
+    /no longer fit into one transaction, so nothing was changed/,
+  );
   assert.deepEqual(await stored("b/"), {});
 });
 
@@ -183,9 +231,13 @@ test("keys with a lease move only on request, and keep it", async (t) => {
   const lease = await other.lease({ ttlMs });
   for (const key of ["a/1", "b/2"]) await other.put(key, "v", { lease });
   await other.put("a/2", "v");
-  assert.deepEqual((await run({ ifExists: "overwrite" })).skipped, { leased: { count: 2, keys: ["a/1", "a/2"] } });
+  assert.deepEqual((await run({ ifExists: "overwrite" })).skipped, {
+    leased: { count: 2, keys: ["a/1", "a/2"] },
+  });
   // An equal value does not replace the source if it would expire.
-  assert.deepEqual((await run({ includesLeased: true, ifExists: "skip" })).skipped, { exists: { count: 1, keys: ["a/2"] } });
+  assert.deepEqual((await run({ includesLeased: true, ifExists: "skip" })).skipped, {
+    exists: { count: 1, keys: ["a/2"] },
+  });
   assert.equal((await other.get("b/1"))?.lease, lease.id);
   await lease.revoke();
   assert.deepEqual(await stored(), { "a/2": "v" });
@@ -197,7 +249,9 @@ test("the keys of a lease at its limit stay, and the others move", async (t) => 
   const lease = await other.lease({ ttlMs });
   await fill(["a/3"]);
   for (const key of ["a/1", "a/2"]) await own.put(key, "v", { lease });
-  assert.deepEqual((await run({ includesLeased: true })).skipped, { leaseFull: { count: 2, keys: ["a/1", "a/2"] } });
+  assert.deepEqual((await run({ includesLeased: true })).skipped, {
+    leaseFull: { count: 2, keys: ["a/1", "a/2"] },
+  });
   assert.deepEqual(Object.keys(await stored()), ["a/1", "a/2", "b/3"]);
 });
 
@@ -213,7 +267,11 @@ test("held locks, semaphores and leaders are neither moved nor overwritten", asy
       assert.deepEqual(await stored("a/"), locks);
       await leader.end();
       assert.equal((await run({ includesLeased: true })).skipped.lock?.count, 5);
-      assert.equal((await run({ from: "c/", to: "a/", includesLeased: true, ifExists: "overwrite" })).skipped.lock?.count, 2);
+      assert.equal(
+        (await run({ from: "c/", to: "a/", includesLeased: true, ifExists: "overwrite" })).skipped
+          .lock?.count,
+        2,
+      );
     }),
   );
   for (const to of ["a/semaphore/.lock/slot/000", ".consul/locks/x"])
@@ -226,7 +284,9 @@ test("the Consul gateway's locks and records stay, and flags move", async (t) =>
   await other.put("a/semaphore/.lock", consulValue(0xe0f69a2baa414de0n, null));
   await other.put("a/flags", consulValue(42n, null));
   await fill(["a/replaced", ".consul/locks/a/replaced", "a/delayed", ".consul/locks/b/delayed"]);
-  assert.deepEqual((await run()).skipped, { lock: { count: 4, keys: ["a/delayed", "a/held", "a/replaced", "a/semaphore/.lock"] } });
+  assert.deepEqual((await run()).skipped, {
+    lock: { count: 4, keys: ["a/delayed", "a/held", "a/replaced", "a/semaphore/.lock"] },
+  });
   assert.deepEqual(await stored("b/"), { "b/flags": toWire(consulValue(42n, null)) });
   assert.equal((await run({ from: "a/replaced", to: "c", isPrefix: false })).done, 0);
   assert.equal((await run({ from: ".consul/" })).done, 0);
@@ -255,7 +315,8 @@ test("values of 1 MiB move, whether they are text, control characters or binary"
   for (const [at, value] of values.entries()) await other.put(`a/${at}`, value);
   const { done, isAtomic } = await run();
   assert.deepEqual([done, isAtomic], [4, false]);
-  for (const [at, value] of values.entries()) assert.deepEqual((await other.get(`b/${at}`))?.value, toWire(value));
+  for (const [at, value] of values.entries())
+    assert.deepEqual((await other.get(`b/${at}`))?.value, toWire(value));
 });
 
 test("a token copies what it may read to where it may write, and moves only what it may write", async (t) => {
@@ -303,7 +364,13 @@ test("the cost follows the folder and not the keys around it, and one page is he
     return { ...cost, scanned };
   };
   const alone = await costOf("a/", 512);
-  assert.deepEqual(alone, { listed: 1_024, gets: 1_024, proposals: 2, heldMax: 257, scanned: 1_024 });
+  assert.deepEqual(alone, {
+    listed: 1_024,
+    gets: 1_024,
+    proposals: 2,
+    heldMax: 257,
+    scanned: 1_024,
+  });
   await fill([...numbered("b", 1_500), ...numbered("to/b/x", 1_500)]);
   assert.deepEqual(await costOf("b/", 512), alone);
   const { scanned: names, ...larger } = await costOf("c/", 2_048);
@@ -315,7 +382,10 @@ test("a copy of a key whose TTL is replaced meanwhile gets the new lease, and no
   const { run, other } = await setUp(t);
   await other.put("a/k", "old", { ttlMs });
   const replace = (nth) => nth === 1 && other.put("a/k", "locked", { ttlMs });
-  assert.equal((await run({ from: "a/k", to: "b/k", isPrefix: false, isCopy: true }, replace)).done, 1);
+  assert.equal(
+    (await run({ from: "a/k", to: "b/k", isPrefix: false, isCopy: true }, replace)).done,
+    1,
+  );
   const source = await other.get("a/k");
   const copy = await other.get("b/k");
   assert.deepEqual([copy.value, copy.lease], ["locked", source.lease]);
@@ -325,6 +395,8 @@ test("a lease that the token may not use holds up only its own keys", async (t) 
   const { run, other, stored } = await setUp(t, "team");
   await other.put("a/plain", "v");
   await other.put("a/trial", "v", { ttlMs });
-  assert.deepEqual((await run({ isCopy: true })).skipped, { leaseForbidden: { count: 1, keys: ["a/trial"] } });
+  assert.deepEqual((await run({ isCopy: true })).skipped, {
+    leaseForbidden: { count: 1, keys: ["a/trial"] },
+  });
   assert.deepEqual(Object.keys(await stored()), ["a/plain", "a/trial", "b/plain"]);
 });

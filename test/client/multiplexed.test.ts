@@ -1,4 +1,6 @@
-/** Concurrent calls are multiplexed on shared HTTP requests, which the application cannot observe. */
+/**
+ * Concurrent calls are multiplexed on shared HTTP requests, which the application cannot observe.
+ */
 
 import assert from "node:assert/strict";
 import type { AddressInfo } from "node:net";
@@ -30,7 +32,10 @@ type Server = {
 };
 
 /** A server that records its HTTP requests. */
-async function serve(t: TestContext, { before = () => undefined, gate = () => undefined, joins = true }: Server = {}) {
+async function serve(
+  t: TestContext,
+  { before = () => undefined, gate = () => undefined, joins = true }: Server = {},
+) {
   const now = { clusterId: "ours" };
   const replica = fakeReplica({ report: () => fakeReport(now) });
   const { propose } = replica;
@@ -46,11 +51,20 @@ async function serve(t: TestContext, { before = () => undefined, gate = () => un
   const { app } = fakeApp({ replica, tokens });
   const seen: string[] = [];
   app.server.prependListener("request", ({ method, url }) => seen.push(`${method} ${url}`));
-  app.addHook("onRequest", async ({ url }, reply) => (url === "/v1/joined" ? gate(reply) : undefined));
-  if (!joins) app.addHook("onSend", async (_request, reply) => void reply.removeHeader("epoxy-joins"));
+  app.addHook("onRequest", async ({ url }, reply) =>
+    url === "/v1/joined" ? gate(reply) : undefined,
+  );
+  if (!joins)
+    app.addHook("onSend", async (_request, reply) => void reply.removeHeader("epoxy-joins"));
   await app.listen({ host: "127.0.0.1", port: 0 });
   t.after(() => app.close());
-  return { app, replica, seen, now, url: `http://127.0.0.1:${(app.server.address() as AddressInfo).port}` };
+  return {
+    app,
+    replica,
+    seen,
+    now,
+    url: `http://127.0.0.1:${(app.server.address() as AddressInfo).port}`,
+  };
 }
 
 /** A client that has had a response, and so knows whether the server supports multiplexing. */
@@ -66,7 +80,8 @@ async function connect(
   return client;
 }
 
-const multiplexedOf = ({ seen }: { seen: readonly string[] }) => seen.filter((each) => each === "POST /v1/joined").length;
+const multiplexedOf = ({ seen }: { seen: readonly string[] }) =>
+  seen.filter((each) => each === "POST /v1/joined").length;
 const keys = (count: number, name = "k") => Array.from({ length: count }, (_, i) => `${name}/${i}`);
 
 function outcomeOf(url: string, settled: PromiseSettledResult<unknown>): unknown {
@@ -75,7 +90,15 @@ function outcomeOf(url: string, settled: PromiseSettledResult<unknown>): unknown
   assert.ok(reason instanceof RequestError || reason instanceof TypeError, String(reason));
   if (reason instanceof TypeError) return reason.message;
   const { name, code, status, message, details, answer: response, endpoint } = reason;
-  return { name, code, status, message: message.replace(url, "URL"), details, answer: response, isHere: endpoint === url };
+  return {
+    name,
+    code,
+    status,
+    message: message.replace(url, "URL"),
+    details,
+    answer: response,
+    isHere: endpoint === url,
+  };
 }
 
 const bytes = new Uint8Array([0xff, 0, 0x2f]);
@@ -98,7 +121,11 @@ const calls: readonly ((client: Client) => Promise<unknown>)[] = [
   (client) => client.get("held", { read: "dirty" as "local" }),
   (client) => client.get(bytes, { read: "optimistic" }),
   (client) => client.add("count", 5n),
-  (client) => client.txn({ checks: [{ key: "held", expectOneOf: [null] }], commands: [{ kind: "delete", key: "held" }] }),
+  (client) =>
+    client.txn({
+      checks: [{ key: "held", expectOneOf: [null] }],
+      commands: [{ kind: "delete", key: "held" }],
+    }),
   (client) => client.checkAndSet("held", { expectOneOf: ["another"] }, null),
   (client) => client.propose([{ kind: "get", key: "held" }]),
   (client) => client.propose([]),
@@ -171,7 +198,8 @@ test("a slow key delays neither the calls in its request nor later ones", async 
   const others = Promise.all(keys(3, "beside").map((key) => client.put(key, "v")));
   const slow = client.put("slow/0", "v");
   await others;
-  for (let round = 0; round < 3; round++) await Promise.all(keys(5, "later").map((key) => client.put(key, "v")));
+  for (let round = 0; round < 3; round++)
+    await Promise.all(keys(5, "later").map((key) => client.put(key, "v")));
   assert.equal(server.replica.state.has("slow/0" as never), false);
   release();
   assert.equal((await slow).version, 1);
@@ -227,7 +255,9 @@ test("a connection breaks in the middle of a response: completed calls keep thei
 for (const status of [401, 403, 404, 405, 413]) {
   test(`behind a gateway that responds to multiplexed requests with ${status}, no call fails, and multiplexing is tried again later`, async (t) => {
     let isOpen = false;
-    const server = await serve(t, { gate: (reply) => (isOpen ? undefined : reply.code(status).send("<html>")) });
+    const server = await serve(t, {
+      gate: (reply) => (isOpen ? undefined : reply.code(status).send("<html>")),
+    });
     let nowMs = 0;
     const client = await connect(t, server.url, { maxAttempts: 1 }, { nowMs: () => nowMs });
     const sendAll = () => Promise.all(keys(5).map((key) => client.put(key, "v")));
@@ -252,7 +282,8 @@ test("multiplexes calls while an application's test mocks the timers", async (t)
 test("a server that does not offer multiplexing gets no such request", async (t) => {
   const server = await serve(t, { joins: false });
   const client = await connect(t, server.url);
-  for (let round = 0; round < 2; round++) await Promise.all(keys(10).map((key) => client.put(key, "v")));
+  for (let round = 0; round < 2; round++)
+    await Promise.all(keys(10).map((key) => client.put(key, "v")));
   assert.equal(multiplexedOf(server), 0);
 });
 
@@ -267,7 +298,9 @@ test("a proxy that buffers the whole response only adds latency", async (t) => {
 });
 
 test("no call trusts a response that is not the server's", async (t) => {
-  const server = await serve(t, { gate: (reply) => reply.send({ version: 7, instance: "1.7", results: [{ ok: true }] }) });
+  const server = await serve(t, {
+    gate: (reply) => reply.send({ version: 7, instance: "1.7", results: [{ ok: true }] }),
+  });
   const client = await connect(t, server.url);
   const written = await Promise.all(keys(5).map((key) => client.put(key, "v")));
   assert.deepEqual(
@@ -279,7 +312,8 @@ test("no call trusts a response that is not the server's", async (t) => {
 test("a refused call backs off and is retried, and the others complete", async (t) => {
   let refusals = 0;
   const before: Held = async (_, key) => {
-    if (key === "busy/0" && refusals++ === 0) throw new EpoxyError("overloaded", "too much", { retryAfterSeconds: 1 });
+    if (key === "busy/0" && refusals++ === 0)
+      throw new EpoxyError("overloaded", "too much", { retryAfterSeconds: 1 });
   };
   const server = await serve(t, { before });
   const client = await connect(t, server.url);
@@ -352,7 +386,10 @@ test("refused writes leave no copy of their values behind", async (t) => {
     return process.memoryUsage().heapUsed;
   };
   const atFirst = heldBytes();
-  for (let i = 0; i < 20; i++) await assert.rejects(client.put("doc", `${i}`.padEnd(500_000), { ifVersion: 9 }), { status: 412 });
+  for (let i = 0; i < 20; i++)
+    await assert.rejects(client.put("doc", `${i}`.padEnd(500_000), { ifVersion: 9 }), {
+      status: 412,
+    });
   const more = heldBytes() - atFirst;
   assert.ok(more < 10_000_000, `${more} bytes more are held`);
 });
@@ -362,7 +399,10 @@ test("sends the same idempotency key with and without multiplexing", async (t) =
   const client = await connect(t, server.url);
   const given = [" order 17 ", 17 as unknown as string];
   for (const idempotencyKey of given) await client.put("a", "v", { idempotencyKey });
-  await Promise.all([client.get("none"), ...given.map((idempotencyKey) => client.put("a", "v", { idempotencyKey }))]);
+  await Promise.all([
+    client.get("none"),
+    ...given.map((idempotencyKey) => client.put("a", "v", { idempotencyKey })),
+  ]);
   assert.ok(multiplexedOf(server) > 0);
   assert.deepEqual(
     server.replica.proposed.map(({ idempotencyKey }) => idempotencyKey),
@@ -370,10 +410,16 @@ test("sends the same idempotency key with and without multiplexing", async (t) =
   );
 });
 
-const open: readonly { readonly name: string; readonly ask: (client: Client) => readonly Promise<unknown>[] }[] = [
+const open: readonly {
+  readonly name: string;
+  readonly ask: (client: Client) => readonly Promise<unknown>[];
+}[] = [
   { name: "many calls", ask: (client) => keys(10).map((key) => client.put(key, "v")) },
   { name: "two calls", ask: (client) => keys(2).map((key) => client.put(key, "v")) },
-  { name: "a large read among small ones", ask: (client) => ["none", "small", "large"].map((key) => client.get(key)) },
+  {
+    name: "a large read among small ones",
+    ask: (client) => ["none", "small", "large"].map((key) => client.get(key)),
+  },
 ];
 for (const { name, ask: send } of open) {
   test(`close waits for calls in flight: ${name}`, async (t) => {

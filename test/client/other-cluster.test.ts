@@ -1,4 +1,7 @@
-/** After a restore, servers of the old cluster may respond at addresses that a client knows. None of its requests may execute there. */
+/**
+ * After a restore, servers of the old cluster may respond at addresses that a client knows. None of
+ * its requests may execute there.
+ */
 
 import assert from "node:assert/strict";
 import type { AddressInfo } from "node:net";
@@ -9,13 +12,21 @@ import { freeUrl, startStub } from "../cli/api-stub.ts";
 import { fakeApp, fakeReplica, fakeReport } from "../server/fake-replica.ts";
 import { steadyClient } from "../support/clients.ts";
 
-/** A server of the cluster with this id. `is` gives it another id, as after a restore at the same address. */
+/**
+ * A server of the cluster with this id. `is` gives it another id, as after a restore at the same
+ * address.
+ */
 async function serverOf(t: TestContext, clusterId: string | null) {
   const now = { clusterId, problems: [] as string[] };
   const { app, replica } = fakeApp({ replica: fakeReplica({ report: () => fakeReport(now) }) });
   await app.listen({ host: "127.0.0.1", port: 0 });
   t.after(() => app.close());
-  return { app, replica, now, url: `http://127.0.0.1:${(app.server.address() as AddressInfo).port}` };
+  return {
+    app,
+    replica,
+    now,
+    url: `http://127.0.0.1:${(app.server.address() as AddressInfo).port}`,
+  };
 }
 
 function clientOf(t: TestContext, endpoints: readonly string[], timeoutMs = 10_000) {
@@ -26,7 +37,8 @@ function clientOf(t: TestContext, endpoints: readonly string[], timeoutMs = 10_0
 
 test("every response names the cluster, also an error, and a request for another cluster does nothing", async (t) => {
   const { app, replica, now } = await serverOf(t, "ours");
-  const put = (headers: Record<string, string>, url = "/v1/kv/k") => app.inject({ method: "PUT", url, headers, payload: "v" });
+  const put = (headers: Record<string, string>, url = "/v1/kv/k") =>
+    app.inject({ method: "PUT", url, headers, payload: "v" });
   for (const [response, status] of [
     [await put({}), 200],
     [await put({ "epoxy-cluster": "ours" }), 200],
@@ -34,7 +46,11 @@ test("every response names the cluster, also an error, and a request for another
     [await put({}, "/nowhere"), 404],
     [await put({ "epoxy-cluster": "theirs" }), 421],
   ] as const)
-    assert.deepEqual([response.statusCode, response.headers["epoxy-cluster"]], [status, "ours"], response.body);
+    assert.deepEqual(
+      [response.statusCode, response.headers["epoxy-cluster"]],
+      [status, "ours"],
+      response.body,
+    );
   assert.equal(replica.proposed.length, 2);
   const { error } = (await put({ "epoxy-cluster": "theirs" })).json();
   assert.deepEqual([error.code, /nothing was done/.test(error.message)], ["otherCluster", true]);
@@ -54,7 +70,12 @@ test("an existing client refuses a restored cluster, and a new client accepts it
     error.code === "otherCluster" &&
     error.message.startsWith(`${server.url} now belongs to another cluster`) &&
     /nothing was done there\. .*create a new client/.test(error.message);
-  for (const send of [() => client.put("k", "2"), () => client.get("k"), () => client.add("n", 1), () => client.removeReplica(3)])
+  for (const send of [
+    () => client.put("k", "2"),
+    () => client.get("k"),
+    () => client.add("n", 1),
+    () => client.removeReplica(3),
+  ])
     await assert.rejects(send, refused);
   assert.equal(server.replica.proposed.length, 1);
   assert.equal(server.replica.asked.length, 0);
@@ -70,7 +91,9 @@ test("a client retries its own cluster during a brief outage, and does not fail 
   let refusals = 0;
   Object.assign(ours.replica, {
     propose: (input: Parameters<typeof propose>[0]) =>
-      refusals++ < 3 ? Promise.reject(new EpoxyError("notReady", "it has just started")) : propose(input),
+      refusals++ < 3
+        ? Promise.reject(new EpoxyError("notReady", "it has just started"))
+        : propose(input),
   });
   await client.put("k", "2");
   assert.equal(refusals, 4);
@@ -93,18 +116,26 @@ test("accepts responses from older servers, which send no cluster id", async (t)
   await client.put("k", "1");
   await server.app.close();
   await client.put("k", "2");
-  assert.equal(old.seen.filter(({ method }) => method === "PUT").at(-1)?.headers["epoxy-cluster"], "ours");
+  assert.equal(
+    old.seen.filter(({ method }) => method === "PUT").at(-1)?.headers["epoxy-cluster"],
+    "ours",
+  );
 });
 
 test("a write that another cluster acknowledged has an unknown outcome", async (t) => {
   let id = "ours";
-  const stub = await startStub(() => ({ status: 200, body: { version: 1, instance: "1.7" }, headers: { "epoxy-cluster": id } }));
+  const stub = await startStub(() => ({
+    status: 200,
+    body: { version: 1, instance: "1.7" },
+    headers: { "epoxy-cluster": id },
+  }));
   t.after(() => stub.close());
   const client = clientOf(t, [stub.url, await freeUrl()], 500);
   await client.get("k");
   id = "theirs";
   await assert.rejects(
     client.put("k", "v"),
-    (error: Error) => error instanceof OutcomeUnknown && /may have been applied there/.test(error.message),
+    (error: Error) =>
+      error instanceof OutcomeUnknown && /may have been applied there/.test(error.message),
   );
 });

@@ -26,13 +26,19 @@ async function connectSlowly(t: TestContext) {
       return (cause) => abort(cause);
     },
   };
-  const client = assembleClient({ endpoints: [url], timeoutMs: 60_000 }, { agent, runtime: steadyRuntime });
+  const client = assembleClient(
+    { endpoints: [url], timeoutMs: 60_000 },
+    { agent, runtime: steadyRuntime },
+  );
   t.after(async () => {
     await client.close();
     await app.close();
   });
   await client.get("warm");
-  /** Resolves, with the function that opens the connection, when the next multiplexed request waits for one. Later ones do not wait. */
+  /**
+   * Resolves, with the function that opens the connection, when the next multiplexed request waits
+   * for one. Later ones do not wait.
+   */
   const connecting = () =>
     new Promise<() => void>((resolve) => {
       dispatched = (open) => {
@@ -49,7 +55,11 @@ for (const how of ["aborted", "timed out"]) {
     const waiting = connecting();
     const stop = new AbortController();
     const first = client.put("first", "v");
-    const ended = client.put("ended", "v", how === "aborted" ? { signal: stop.signal } : { timeoutMs: 1_000 });
+    const ended = client.put(
+      "ended",
+      "v",
+      how === "aborted" ? { signal: stop.signal } : { timeoutMs: 1_000 },
+    );
     const others = [client.put("a", "v"), client.put("b", "v")];
     const open = await waiting;
     stop.abort();
@@ -74,7 +84,10 @@ test("a write that was sent has an unknown outcome, whatever ends it", async () 
         return () => undefined;
       },
     };
-    const client = assembleClient({ endpoints: ["http://127.0.0.1:1"], maxAttempts: 1 }, { agent, runtime: steadyRuntime });
+    const client = assembleClient(
+      { endpoints: ["http://127.0.0.1:1"], maxAttempts: 1 },
+      { agent, runtime: steadyRuntime },
+    );
     await assert.rejects(client.put("k", "v"), { name: "OutcomeUnknown" }, why);
     await assert.rejects(client.recover("1.7"), { name: "OutcomeUnknown" }, why);
     await assert.rejects(client.removeReplica(2), { name: "OutcomeUnknown" }, why);
@@ -88,7 +101,9 @@ test("a proxy's timeout leaves the outcome unknown, and the server's own 408 doe
     proxy499: { status: 499, body: "" },
     own: { status: 408, body: { error: { code: "requestTimeout", message: "late" } } },
   };
-  const stub = await startStub(({ url }) => replies[url.replace("/v1/kv/", "") as keyof typeof replies]);
+  const stub = await startStub(
+    ({ url }) => replies[url.replace("/v1/kv/", "") as keyof typeof replies],
+  );
   const client = steadyClient({ endpoints: [stub.url], maxAttempts: 1 });
   t.after(() => Promise.all([client.close(), stub.close()]));
   await assert.rejects(client.put("proxy408", "v"), { name: "OutcomeUnknown" });
@@ -97,11 +112,17 @@ test("a proxy's timeout leaves the outcome unknown, and the server's own 408 doe
 });
 
 test("after a 504 the next call goes to another endpoint, unless the timeout was too short for a commit", async (t) => {
-  const partitioned = await startStub(() => ({ status: 504, body: { error: { code: "outcomeUnknown", message: "not decided" } } }));
+  const partitioned = await startStub(() => ({
+    status: 504,
+    body: { error: { code: "outcomeUnknown", message: "not decided" } },
+  }));
   const healthy = await startStub(() => ({ status: 200, body: { version: 1, instance: "2.1" } }));
   // The clock stands, so no timer fires: only the responses decide.
   const runtime = { ...steadyRuntime, nowMs: () => 0, after: () => () => undefined };
-  const client = assembleClient({ endpoints: [partitioned.url, healthy.url], maxAttempts: 1 }, { agent: createAgent(), runtime });
+  const client = assembleClient(
+    { endpoints: [partitioned.url, healthy.url], maxAttempts: 1 },
+    { agent: createAgent(), runtime },
+  );
   t.after(() => Promise.all([client.close(), partitioned.close(), healthy.close()]));
   await assert.rejects(client.put("k", "v", { timeoutMs: 20 }), { status: 504 });
   // A quarter of a lease's TTL, which is what a renewal gets.

@@ -15,7 +15,10 @@ const HOUR_MS = 3_600_000;
 const expired = () => new EpoxyError("idempotencyKeyExpired", "over");
 
 /** A server whose cluster time is this many hours after 1970. null: it does not send the time. */
-async function connect(t: TestContext, refuse: (input: ProposeInput, nth: number) => Error | null = () => null) {
+async function connect(
+  t: TestContext,
+  refuse: (input: ProposeInput, nth: number) => Error | null = () => null,
+) {
   const now = { hours: null as number | null };
   const replica = fakeReplica({ time: () => (now.hours === null ? null : now.hours * HOUR_MS) });
   const { propose, proposed } = replica;
@@ -29,7 +32,9 @@ async function connect(t: TestContext, refuse: (input: ProposeInput, nth: number
   };
   const { app } = fakeApp({ replica });
   await app.listen({ host: "127.0.0.1", port: 0 });
-  const client = steadyClient({ endpoints: [`http://127.0.0.1:${(app.server.address() as AddressInfo).port}`] });
+  const client = steadyClient({
+    endpoints: [`http://127.0.0.1:${(app.server.address() as AddressInfo).port}`],
+  });
   t.after(async () => {
     await client.close();
     await app.close();
@@ -43,7 +48,12 @@ test("a generated idempotency key has the hour once a server has sent the time, 
   assert.match(keys.pop() as string, /^[0-9a-f-]{36}$/, "a plain one");
   now.hours = 490_000.5;
   await client.get("k");
-  await Promise.all([client.put("k", "1"), client.add("n", 1), client.put("l", "1"), client.delete("l")]);
+  await Promise.all([
+    client.put("k", "1"),
+    client.add("n", 1),
+    client.put("l", "1"),
+    client.delete("l"),
+  ]);
   for (const key of keys) assert.match(key, /^490000\t[0-9a-f]{20}$/);
   assert.equal(new Set(keys.splice(0)).size, 4);
   await client.put("k", "1", { idempotencyKey: "mine" });
@@ -69,13 +79,20 @@ test("a machine that was suspended names a closed hour: the call gets a new key,
   );
   now.hours = 490_020.5;
   await client.get("k");
-  await assert.rejects(client.put("k", "1"), (error) => error instanceof NothingHappened && error.code === "idempotencyKeyExpired");
+  await assert.rejects(
+    client.put("k", "1"),
+    (error) => error instanceof NothingHappened && error.code === "idempotencyKeyExpired",
+  );
   assert.equal(keys.length, 2);
-  await assert.rejects(client.put("k", "1", { idempotencyKey: "mine" }), { code: "idempotencyKeyExpired" });
+  await assert.rejects(client.put("k", "1", { idempotencyKey: "mine" }), {
+    code: "idempotencyKeyExpired",
+  });
 });
 
 test("after an attempt with an unknown outcome there is no new key", async (t) => {
-  const { client, now, keys } = await connect(t, (_, nth) => (nth === 0 ? new EpoxyError("outcomeUnknown", "who knows") : expired()));
+  const { client, now, keys } = await connect(t, (_, nth) =>
+    nth === 0 ? new EpoxyError("outcomeUnknown", "who knows") : expired(),
+  );
   now.hours = 490_000.5;
   await client.get("k");
   await assert.rejects(client.put("k", "1"), OutcomeUnknown);
@@ -94,7 +111,8 @@ test("a cluster upgrades to the format that sends the time while calls are in fl
     const client = virtualClient(t, { endpoints });
     for (; !state.isOver; state.done++) await client.add("n", 1);
   });
-  const idempotencyRecords = () => cluster.process(1).store.stateNames({ prefix: "i", after: null, limit: 100_000 });
+  const idempotencyRecords = () =>
+    cluster.process(1).store.stateNames({ prefix: "i", after: null, limit: 100_000 });
   const namesHour = (name: string) => /^i\d{6}\t/.test(name);
   await until("some are done", () => state.done > 50);
   assert.ok(!(await idempotencyRecords()).some(namesHour));

@@ -4,7 +4,11 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import net, { type AddressInfo, type NetConnectOpts } from "node:net";
 import { test } from "node:test";
-import { type ClientOptions, NothingHappened, OutcomeUnknown } from "../../epoxy-client/src/client.ts";
+import {
+  type ClientOptions,
+  NothingHappened,
+  OutcomeUnknown,
+} from "../../epoxy-client/src/client.ts";
 import { systemRuntime } from "../../epoxy-client/src/core/runtime.ts";
 import { retryAfterMs } from "../../epoxy-client/src/transport/retry-after.ts";
 import { createRetryOrder } from "../../epoxy-client/src/transport/retry-order.ts";
@@ -17,7 +21,10 @@ import { virtualClock } from "../support/virtual-clock.ts";
 import { virtualStub } from "../support/virtual-servers.ts";
 
 type Ending = { after(run: () => unknown): void };
-const noQuorum: Reply = { status: 503, body: { error: { code: "noQuorum", message: "too few voters" } } };
+const noQuorum: Reply = {
+  status: 503,
+  body: { error: { code: "noQuorum", message: "too few voters" } },
+};
 const written: Reply = { status: 200, body: { version: 1, instance: "1.7" } };
 
 async function stubAt(t: Ending, respond: (count: number) => Reply) {
@@ -34,7 +41,11 @@ function clientOf(t: Ending, options: ClientOptions) {
 
 test("a call outlives a restart of its only server, however many attempts that takes", async (t) => {
   const { url, seen } = virtualStub(t, () => (seen.length <= 12 ? noQuorum : written));
-  const client = virtualClient(t, { endpoints: [url] }, { runtime: { ...virtualRuntime(t), random: () => 0 } });
+  const client = virtualClient(
+    t,
+    { endpoints: [url] },
+    { runtime: { ...virtualRuntime(t), random: () => 0 } },
+  );
   assert.equal((await client.put("k", "v")).version, 1);
   assert.equal(seen.length, 13);
 });
@@ -44,7 +55,10 @@ test("the backoff between rounds has random jitter", async (t) => {
     const { url, seen } = virtualStub(t, () => (seen.length <= 3 ? noQuorum : written));
     const random = t.mock.fn(() => draw);
     const startMs = virtualClock.monotonicMs();
-    await virtualClient(t, { endpoints: [url] }, { runtime: { ...virtualRuntime(t), random } }).put("k", "v");
+    await virtualClient(t, { endpoints: [url] }, { runtime: { ...virtualRuntime(t), random } }).put(
+      "k",
+      "v",
+    );
     assert.deepEqual([seen.length, random.mock.callCount()], [4, 3]);
     return virtualClock.monotonicMs() - startMs;
   };
@@ -66,7 +80,9 @@ test("an endpoint that hangs leaves time to try the next", async (t) => {
 
 test("stops retrying after maxAttempts", async (t) => {
   const { url, seen } = await stubAt(t, () => noQuorum);
-  await assert.rejects(clientOf(t, { endpoints: [url], maxAttempts: 3 }).put("k", "v"), { code: "noQuorum" });
+  await assert.rejects(clientOf(t, { endpoints: [url], maxAttempts: 3 }).put("k", "v"), {
+    code: "noQuorum",
+  });
   assert.equal(seen.length, 3);
 });
 
@@ -78,7 +94,10 @@ test("reports noQuorum in preference to the errors of unreachable datacenters", 
     [gone, url],
   ]) {
     const pending = virtualClient(t, { endpoints, timeoutMs: 1_000 }).put("k", "v");
-    await assert.rejects(pending, (thrown) => thrown instanceof NothingHappened && thrown.code === "noQuorum");
+    await assert.rejects(
+      pending,
+      (thrown) => thrown instanceof NothingHappened && thrown.code === "noQuorum",
+    );
   }
 });
 
@@ -96,9 +115,15 @@ test("another program's response is a failure: a write may have happened, a read
     const says = (kind: typeof NothingHappened | typeof OutcomeUnknown) => (thrown: unknown) =>
       thrown instanceof kind && thrown.message.startsWith(`${url} does not respond as Epoxy does`);
     for (const key of ["k", "a/b"]) {
-      const writes = [() => client.put(key, "v"), () => client.delete(key), () => client.add(key, 1), () => client.reserve(key, "me")];
+      const writes = [
+        () => client.put(key, "v"),
+        () => client.delete(key),
+        () => client.add(key, 1),
+        () => client.reserve(key, "me"),
+      ];
       for (const write of writes) await assert.rejects(write, says(OutcomeUnknown));
-      for (const read of [() => client.get(key), () => client.getReservation(key)]) await assert.rejects(read, says(NothingHappened));
+      for (const read of [() => client.get(key), () => client.getReservation(key)])
+        await assert.rejects(read, says(NothingHappened));
     }
     for (const read of [() => client.list(), () => client.cluster(), () => client.instance("1.7")])
       await assert.rejects(read, says(NothingHappened));
@@ -111,7 +136,10 @@ test("another program's response is a failure: a write may have happened, a read
 });
 
 test("the error for a redirect names its target", async (t) => {
-  const { url } = await stubAt(t, () => ({ status: 301, headers: { location: "https://epoxy.example/v1" } }));
+  const { url } = await stubAt(t, () => ({
+    status: 301,
+    headers: { location: "https://epoxy.example/v1" },
+  }));
   await assert.rejects(clientOf(t, { endpoints: [url] }).get("k"), {
     message: /responded with 301 and redirects to https:\/\/epoxy.example\/v1/,
   });
@@ -129,7 +157,8 @@ test("parses Retry-After as seconds, or as a date relative to the Date header", 
     [{ "retry-after": "-1", date }, null],
     [{ date }, null],
   ];
-  for (const [headers, ms] of cases) assert.equal(retryAfterMs(headers), ms, JSON.stringify(headers));
+  for (const [headers, ms] of cases)
+    assert.equal(retryAfterMs(headers), ms, JSON.stringify(headers));
 });
 
 test("Retry-After is honoured, as far as the timeout of the call allows", async (t) => {
@@ -142,7 +171,13 @@ test("Retry-After is honoured, as far as the timeout of the call allows", async 
     await null;
   };
   const { signal: closed } = new AbortController();
-  const turns = createRetryOrder(systemRuntime, { order: () => ["a", "b"], timeoutMs: 10_000, isOnce: false, signal: undefined, closed });
+  const turns = createRetryOrder(systemRuntime, {
+    order: () => ["a", "b"],
+    timeoutMs: 10_000,
+    isOnce: false,
+    signal: undefined,
+    closed,
+  });
   assert.equal((await turns.next())?.url, "a");
   turns.postpone("a", 4_000);
   assert.equal((await turns.next())?.url, "b");
@@ -173,10 +208,15 @@ test("a call's timeout also applies during the TLS handshake", async (t) => {
   const sockets = new Set<net.Socket>();
   server.on("connection", (socket) => sockets.add(socket.on("error", () => undefined)));
   t.after(() => sockets.forEach((socket) => void socket.destroy()));
-  const client = clientOf(t, { endpoints: [`https://127.0.0.1:${(server.address() as AddressInfo).port}`] });
+  const client = clientOf(t, {
+    endpoints: [`https://127.0.0.1:${(server.address() as AddressInfo).port}`],
+  });
   await assert.rejects(
     client.put("k", "v", { timeoutMs: 50 }),
-    (thrown) => thrown instanceof NothingHappened && thrown.code === "unreachable" && /no response in \d\d ms/.test(thrown.message),
+    (thrown) =>
+      thrown instanceof NothingHappened &&
+      thrown.code === "unreachable" &&
+      /no response in \d\d ms/.test(thrown.message),
     "the call's own timeout ends it, and not the connect timeout of 3 s",
   );
 });
@@ -196,5 +236,9 @@ test("the client, peers and the console try each address of a host for one secon
   const { peers } = await pair(t);
   await peers.request(two, health, { timeoutMs: 60_000 });
   assert.equal(made.length, 3);
-  for (const options of made) assert.deepEqual([options], [{ ...options, autoSelectFamily: true, autoSelectFamilyAttemptTimeout: 1_000 }]);
+  for (const options of made)
+    assert.deepEqual(
+      [options],
+      [{ ...options, autoSelectFamily: true, autoSelectFamilyAttemptTimeout: 1_000 }],
+    );
 });

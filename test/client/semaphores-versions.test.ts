@@ -1,4 +1,7 @@
-/** Semaphores and ordered locks where the versions of their keys fall: after a purge of tombstones, and after a restore (L7 and L8). */
+/**
+ * Semaphores and ordered locks where the versions of their keys fall: after a purge of tombstones,
+ * and after a restore (L7 and L8).
+ */
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { type TestContext, test } from "node:test";
@@ -14,16 +17,31 @@ const hourMs = 3_600_000;
 
 async function serve(t: TestContext, cluster: MemoryCluster, clock = virtualClock) {
   const { replica, store } = cluster.process(1);
-  const { app, url } = await virtualServer(t, { replica, store, clock, limits: cluster.limits, formats: cluster.formats });
+  const { app, url } = await virtualServer(t, {
+    replica,
+    store,
+    clock,
+    limits: cluster.limits,
+    formats: cluster.formats,
+  });
   return { app, client: virtualClient(t, { endpoints: [url] }) };
 }
 
-/** A cluster that purges tombstones. Only its wall clock skips the hours, so no lease expires meanwhile. */
+/**
+ * A cluster that purges tombstones. Only its wall clock skips the hours, so no lease expires
+ * meanwhile.
+ */
 async function purging(t: TestContext) {
   let skewMs = 0;
   const wallMs = () => virtualClock.wallMs() + skewMs;
-  const cluster = await formed(t, { datacenters: 1, wallMs, limits: { bucketsEveryMs: 300, purgeEveryMs: 300, purgeDayHours: 4 } });
-  await cluster.replica(1).upgradeFormat({ timeoutMs: 10_000, check: async () => {}, forgetting: true });
+  const cluster = await formed(t, {
+    datacenters: 1,
+    wallMs,
+    limits: { bucketsEveryMs: 300, purgeEveryMs: 300, purgeDayHours: 4 },
+  });
+  await cluster
+    .replica(1)
+    .upgradeFormat({ timeoutMs: 10_000, check: async () => {}, forgetting: true });
   const { client } = await serve(t, cluster, { ...virtualClock, wallMs });
   async function untilPurged(key: string): Promise<void> {
     const version = async () => (await cluster.replica(1).read(key as Key, "local", 1_000)).version;
@@ -51,7 +69,9 @@ for (const limit of [1, 2]) {
   test(`with the limit ${limit}, the queue keeps its order and tokens grow when the tombstones of the tail and the name are purged`, async (t) => {
     const { client, untilPurged } = await purging(t);
     for (let i = 0; i < 3; i++) await client.lock("job", options, () => {});
-    const holders = await Promise.all(Array.from({ length: limit }, () => hold(client, "job", options)));
+    const holders = await Promise.all(
+      Array.from({ length: limit }, () => hold(client, "job", options)),
+    );
     const first = hold(client, "job", { ...options, owner: "a" });
     await queued(client, "job", ["a"]);
     // The tail has the lease of the latest waiter, so it is deleted when this one leaves.
@@ -69,13 +89,17 @@ for (const limit of [1, 2]) {
     for (const held of [...holders, b]) await held.release();
     await untilPurged("job");
     const next = await hold(client, "job", options);
-    assert.ok(holders.every(({ token }) => token < a.token) && a.token < b.token && b.token < next.token);
+    assert.ok(
+      holders.every(({ token }) => token < a.token) && a.token < b.token && b.token < next.token,
+    );
   });
 
   test(`with the limit ${limit}, holders and waiters in a backup count for a full TTL, and later tokens are higher`, async (t) => {
     const ttlMs = 20_000;
     const old = await serve(t, await formed(t, { datacenters: 1 }));
-    const holders = await Promise.all(Array.from({ length: limit }, () => hold(old.client, "job", { ...options, ttlMs })));
+    const holders = await Promise.all(
+      Array.from({ length: limit }, () => hold(old.client, "job", { ...options, ttlMs })),
+    );
     const waiter = hold(old.client, "job", { ...options, ttlMs, owner: "old" });
     await queued(old.client, "job", ["old"]);
     const backup = (await old.app.inject("/v1/backup")).rawPayload;

@@ -1,7 +1,15 @@
-/** Semaphores and ordered locks (spec/LEASES.md steps 18 to 24), with the real client and routes over three replicas, in virtual time. */
+/**
+ * Semaphores and ordered locks (spec/LEASES.md steps 18 to 24), with the real client and routes
+ * over three replicas, in virtual time.
+ */
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
-import { type Client, type LockOptions, parseLockKey, toWire } from "../../epoxy-client/src/client.ts";
+import {
+  type Client,
+  type LockOptions,
+  parseLockKey,
+  toWire,
+} from "../../epoxy-client/src/client.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { createArrivals } from "../faults/stack/workload/arrivals.ts";
 import { createHoldings } from "../faults/stack/workload/holdings.ts";
@@ -23,17 +31,24 @@ const ordered = { ordered: true };
 
 async function stage(t: TestContext) {
   const { cluster, urlOf } = await virtualDatacenters(t, { tokens });
-  const connect = (endpoints: readonly string[], token = adminToken): Client => virtualClient(t, { endpoints, token });
+  const connect = (endpoints: readonly string[], token = adminToken): Client =>
+    virtualClient(t, { endpoints, token });
   return { cluster, urlOf, connect, client: connect([urlOf(2)]) };
 }
 
 describe("a semaphore", () => {
   test("admits as many holders as its limit, each with its own slot and token, and leaves no key", async (t) => {
     const { client, connect, urlOf } = await stage(t);
-    const holders = await Promise.all([1, 2, 3].map((at) => hold(connect([urlOf(at)]), "job", { limit: 3, waitMs: 0, owner: `at ${at}` })));
+    const holders = await Promise.all(
+      [1, 2, 3].map((at) =>
+        hold(connect([urlOf(at)]), "job", { limit: 3, waitMs: 0, owner: `at ${at}` }),
+      ),
+    );
     assert.deepEqual(holders.map(({ slot }) => slot).sort(), [0, 1, 2]);
     assert.equal(new Set(holders.map(({ token }) => token)).size, 3);
-    const expected = holders.map(({ slot, lease }, i) => ({ owner: `at ${i + 1}`, lease: lease.id, slot })).sort((a, b) => a.slot - b.slot);
+    const expected = holders
+      .map(({ slot, lease }, i) => ({ owner: `at ${i + 1}`, lease: lease.id, slot }))
+      .sort((a, b) => a.slot - b.slot);
     assert.deepEqual(await client.lockStatus("job"), { limit: 3, holders: expected, waiters: [] });
     await assert.rejects(hold(client, "job", { limit: 3, waitMs: 500 }), { code: "held" });
     const waiting = hold(client, "job", { limit: 3 });
@@ -49,9 +64,15 @@ describe("a semaphore", () => {
   test("refuses another limit and excludes a lock while it is held, and clears the marker of a dead holder", async (t) => {
     const { client } = await stage(t);
     const first = await hold(client, "job", { limit: 2 });
-    await assert.rejects(hold(client, "job", { limit: 3 }), { code: "limitMismatch", details: { limit: 2 } });
+    await assert.rejects(hold(client, "job", { limit: 3 }), {
+      code: "limitMismatch",
+      details: { limit: 2 },
+    });
     for (const options of [{}, ordered])
-      await assert.rejects(hold(client, "job", { ...options, waitMs: 0 }), { code: "held", message: /hold the semaphore/ });
+      await assert.rejects(hold(client, "job", { ...options, waitMs: 0 }), {
+        code: "held",
+        message: /hold the semaphore/,
+      });
     const locking = hold(client, "job");
     await virtualClock.sleep(2_000);
     await client.revokeLease(first.lease.id);
@@ -86,7 +107,9 @@ describe("ordered waiters", () => {
   for (const limit of [1, 2])
     test(`with the limit ${limit} are served in order, past those that time out, are aborted, close or die`, async (t) => {
       const { client, connect, urlOf } = await stage(t);
-      const holders = await Promise.all(Array.from({ length: limit }, () => hold(client, "job", { limit })));
+      const holders = await Promise.all(
+        Array.from({ length: limit }, () => hold(client, "job", { limit })),
+      );
       const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
       const closing = connect([urlOf(3)]);
       const dying = connect([proxy.url]);
@@ -102,7 +125,11 @@ describe("ordered waiters", () => {
       const served: string[] = [];
       const calls: Promise<unknown>[] = [];
       for (const [owner, own, options] of plan) {
-        const call = own.lock("job", { ...ordered, limit, owner, ttlMs: 3_600_000, ...options }, () => served.push(owner));
+        const call = own.lock(
+          "job",
+          { ...ordered, limit, owner, ttlMs: 3_600_000, ...options },
+          () => served.push(owner),
+        );
         calls.push(call.catch((error) => error.code));
         await queued(
           client,
@@ -110,7 +137,8 @@ describe("ordered waiters", () => {
           plan.slice(0, calls.length).map(([name]) => name),
         );
       }
-      for (const waitMs of [0, 1_000]) await assert.rejects(hold(client, "job", { ...ordered, limit, waitMs }), { code: "held" });
+      for (const waitMs of [0, 1_000])
+        await assert.rejects(hold(client, "job", { ...ordered, limit, waitMs }), { code: "held" });
       abort.abort();
       await closing.close();
       proxy.fault = () => 503;
@@ -126,8 +154,12 @@ describe("ordered waiters", () => {
     let last = 0;
     for (const isOrdered of [false, true, false, true]) {
       const held = await hold(client, "job", { ordered: isOrdered });
-      await assert.rejects(hold(client, "job", { ordered: !isOrdered, waitMs: 0 }), { code: "held" });
-      assert.deepEqual((await client.lockStatus("job")).holders, [{ owner: "locked", lease: held.lease.id, slot: 0 }]);
+      await assert.rejects(hold(client, "job", { ordered: !isOrdered, waitMs: 0 }), {
+        code: "held",
+      });
+      assert.deepEqual((await client.lockStatus("job")).holders, [
+        { owner: "locked", lease: held.lease.id, slot: 0 },
+      ]);
       assert.ok(held.token > last);
       last = held.token;
       await held.release();
@@ -140,7 +172,11 @@ describe("ordered waiters", () => {
     const served: string[] = [];
     const calls: Promise<unknown>[] = [];
     for (const owner of ["a", "b", "c"]) {
-      calls.push(connect([1, 2, 3].map(urlOf)).lock("job", { ...ordered, owner, ttlMs: 3_600_000 }, () => served.push(owner)));
+      calls.push(
+        connect([1, 2, 3].map(urlOf)).lock("job", { ...ordered, owner, ttlMs: 3_600_000 }, () =>
+          served.push(owner),
+        ),
+      );
       await queued(client, "job", ["a", "b", "c"].slice(0, calls.length));
     }
     await virtualClock.sleep(2_000);
@@ -173,17 +209,24 @@ describe("ordered waiters", () => {
     await client.deletePrefix("job");
     const next = await Promise.all([first, second]);
     await until("the holders are notified", () => holders.every((held) => !held.isValid()));
-    assert.ok(next.every((held) => held.isValid() && holders.every(({ token }) => token < held.token)));
+    assert.ok(
+      next.every((held) => held.isValid() && holders.every(({ token }) => token < held.token)),
+    );
   });
 
   test("take one place and one slot when the response to each write is lost once", async (t) => {
     const { client, urlOf } = await stage(t);
     const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
     let requests = 0;
-    proxy.fault = (request) => (request.startsWith("POST") && requests++ % 2 === 0 ? "loseResponse" : "none");
+    proxy.fault = (request) =>
+      request.startsWith("POST") && requests++ % 2 === 0 ? "loseResponse" : "none";
     const own = virtualClient(t, { endpoints: [proxy.url], token: adminToken, maxAttempts: 1 });
     const retries: string[] = [];
-    const held = await hold(own, "job", { ...ordered, limit: 2, onRetry: (error) => retries.push(error.name) });
+    const held = await hold(own, "job", {
+      ...ordered,
+      limit: 2,
+      onRetry: (error) => retries.push(error.name),
+    });
     proxy.fault = () => "none";
     assert.ok(retries.filter((name) => name === "OutcomeUnknown").length >= 3, retries.join());
     assert.deepEqual(await client.lockStatus("job"), {
@@ -200,8 +243,13 @@ describe("ordered waiters", () => {
     const holder = await hold(client, "job");
     const own = connect([proxy.url]);
     const count = 40;
-    const calls = Array.from({ length: count }, () => own.lock("job", { ...ordered, ttlMs: 3_600_000 }, () => {}));
-    await until("all wait", () => proxy.seen.filter((request) => request.includes("/v1/watch")).length >= count);
+    const calls = Array.from({ length: count }, () =>
+      own.lock("job", { ...ordered, ttlMs: 3_600_000 }, () => {}),
+    );
+    await until(
+      "all wait",
+      () => proxy.seen.filter((request) => request.includes("/v1/watch")).length >= count,
+    );
     await virtualClock.sleep(3_000);
     const before = proxy.seen.length;
     await holder.release();
@@ -224,7 +272,14 @@ describe("names", () => {
     const { connect, urlOf } = await stage(t);
     const team = connect([urlOf(1)], teamToken);
     const binary = Uint8Array.of(...Buffer.from("team/job"), 0, 0xff);
-    const names = ["team/job/.lock/queue/x", "team/job/.lock/slot/x", "team/job2", "team/job", binary, "team/job".padEnd(1_003, "x")];
+    const names = [
+      "team/job/.lock/queue/x",
+      "team/job/.lock/slot/x",
+      "team/job2",
+      "team/job",
+      binary,
+      "team/job".padEnd(1_003, "x"),
+    ];
     for (const name of names) {
       await hold(team, name, { ...ordered, limit: 2 });
       await hold(team, name, { ...ordered, limit: 2 });
@@ -236,7 +291,8 @@ describe("names", () => {
       entries.map(({ key }) => parseLockKey(key)),
       [null, ...kinds.map((kind) => ({ name: toWire(binary), kind }))],
     );
-    for (const key of ["/.lock/tail", "a/.lock/slot/1", "a/.lock/tail\n"]) assert.equal(parseLockKey(key), null);
+    for (const key of ["/.lock/tail", "a/.lock/slot/1", "a/.lock/tail\n"])
+      assert.equal(parseLockKey(key), null);
     const longest = "team/job".padEnd(1_024, "x");
     await assert.rejects(hold(team, longest, ordered), /1 to 1003 bytes, not 1024/);
     await hold(team, longest, { owner: "paris" });
@@ -259,7 +315,10 @@ describe("the campaign's checkers", () => {
     const violations: string[] = [];
     let nowMs = 0;
     const runtime = { nowMs: () => ++nowMs } as Parameters<typeof createHoldings>[0]["runtime"];
-    return { violations, stack: { runtime, count() {}, violation: (what: string) => void violations.push(what) } };
+    return {
+      violations,
+      stack: { runtime, count() {}, violation: (what: string) => void violations.push(what) },
+    };
   }
 
   test("report a holder too many", async (t) => {
@@ -267,7 +326,11 @@ describe("the campaign's checkers", () => {
     const { stack, violations } = recorder();
     const holdings = createHoldings(stack);
     for (let i = 0; i < 3; i++)
-      holdings.acquired("job", await hold(client, "job", { limit: 3 }), { startedMs: 0, isBroken: false, limit: 2 });
+      holdings.acquired("job", await hold(client, "job", { limit: 3 }), {
+        startedMs: 0,
+        isBroken: false,
+        limit: 2,
+      });
     assert.deepEqual(violations, ["the semaphore job has 3 valid holders, and the limit 2"]);
   });
 

@@ -1,9 +1,18 @@
-/** Invalid arguments from plain JavaScript: rejected if they would be stored as something else, and warned about if they have no effect. */
+/**
+ * Invalid arguments from plain JavaScript: rejected if they would be stored as something else, and
+ * warned about if they have no effect.
+ */
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { createContext, runInContext } from "node:vm";
-import { createClient, fromWire, NothingHappened, OutcomeUnknown, toWire } from "../../epoxy-client/src/client.ts";
+import {
+  createClient,
+  fromWire,
+  NothingHappened,
+  OutcomeUnknown,
+  toWire,
+} from "../../epoxy-client/src/client.ts";
 import { setStrictMode } from "../../epoxy-client/src/core/strict-mode.ts";
 import { startStub } from "../cli/api-stub.ts";
 import { steadyClient } from "../support/clients.ts";
@@ -19,12 +28,28 @@ async function connect(t: TestContext, options: FrontOptions = {}) {
 
 test("a value or key that is neither text nor bytes is a TypeError, and nothing is sent", async (t) => {
   const { client, seen } = await connect(t);
-  const refused = (name: string) => ({ name: "TypeError", message: new RegExp(`^${name} must be text or bytes`) });
-  for (const wrong of [undefined, null, ["a", "b"], 7, Number.NaN, {}, true, new Date()] as unknown as string[]) {
+  const refused = (name: string) => ({
+    name: "TypeError",
+    message: new RegExp(`^${name} must be text or bytes`),
+  });
+  for (const wrong of [
+    undefined,
+    null,
+    ["a", "b"],
+    7,
+    Number.NaN,
+    {},
+    true,
+    new Date(),
+  ] as unknown as string[]) {
     for (const key of ["k", "a/b"]) {
       await assert.rejects(() => client.put(key, wrong), refused("a value"));
       await assert.rejects(() => client.reserve(key, wrong), refused("the value to reserve with"));
-      if (wrong !== null) await assert.rejects(() => client.checkAndSet(key, { expectOneOf: ["v"] }, wrong), refused("the new value"));
+      if (wrong !== null)
+        await assert.rejects(
+          () => client.checkAndSet(key, { expectOneOf: ["v"] }, wrong),
+          refused("the new value"),
+        );
     }
     const calls = [
       () => client.put(wrong, "v"),
@@ -87,7 +112,12 @@ test("epoxy-client refuses text with half of a surrogate pair wherever it goes i
     async () => toWire(half),
     async () => fromWire(half),
   ];
-  for (const call of calls) await assert.rejects(call, { name: "TypeError", message: /has half of a surrogate pair/ }, call.toString());
+  for (const call of calls)
+    await assert.rejects(
+      call,
+      { name: "TypeError", message: /has half of a surrogate pair/ },
+      call.toString(),
+    );
   assert.deepEqual(seen, []);
 
   // U+FFFD itself is a character like any other.
@@ -109,7 +139,10 @@ test("epoxy/client sends a lone surrogate as 0.1.0 did, with a warning", async (
   }
   assert.deepEqual(
     warn.mock.calls
-      .map(({ arguments: [text] }) => /^epoxy: (a key|a value) has half of a surrogate pair.*U\+FFFD is sent/.exec(text)?.[1])
+      .map(
+        ({ arguments: [text] }) =>
+          /^epoxy: (a key|a value) has half of a surrogate pair.*U\+FFFD is sent/.exec(text)?.[1],
+      )
       .sort(),
     ["a key", "a value"],
   );
@@ -120,14 +153,24 @@ test("rejects NaN, which JSON would send as a delete", async (t) => {
   const none = Number.NaN as unknown as string;
   await assert.rejects(() => client.propose([{ kind: "set", key: "k", value: none }]), TypeError);
   assert.deepEqual(seen, []);
-  await assert.rejects(() => client.propose([{ kind: "set", key: "k", value: undefined as unknown as string }]), { code: "badRequest" });
+  await assert.rejects(
+    () => client.propose([{ kind: "set", key: "k", value: undefined as unknown as string }]),
+    { code: "badRequest" },
+  );
 });
 
 test("rejects a timeout of NaN in calls, watches and caches", async (t) => {
   const { client, seen } = await connect(t);
   const options = { timeoutMs: Number.NaN };
-  for (const start of [() => client.get("k", options), () => client.cache("k", options), () => client.watch(options).next()])
-    await assert.rejects(start, { code: "badRequest", message: /timeoutMs must be a number of milliseconds, not NaN/ });
+  for (const start of [
+    () => client.get("k", options),
+    () => client.cache("k", options),
+    () => client.watch(options).next(),
+  ])
+    await assert.rejects(start, {
+      code: "badRequest",
+      message: /timeoutMs must be a number of milliseconds, not NaN/,
+    });
   assert.deepEqual(seen, []);
 });
 
@@ -137,7 +180,12 @@ test("a watch ignores the client's default timeout of NaN", async (t) => {
   t.after(() => client.close());
   const stop = new AbortController();
   const next = client.watch({ signal: stop.signal }).next();
-  await Promise.race([next, until("the watch is requested", () => seen.some((request) => request.url.startsWith("/v1/watch")))]);
+  await Promise.race([
+    next,
+    until("the watch is requested", () =>
+      seen.some((request) => request.url.startsWith("/v1/watch")),
+    ),
+  ]);
   stop.abort();
   assert.equal((await next).done, true);
 });
@@ -145,9 +193,14 @@ test("a watch ignores the client's default timeout of NaN", async (t) => {
 test("undefined in expectOneOf matches an absent key", async (t) => {
   const { client } = await connect(t);
   const read = async () => (await client.get("k"))?.value as string;
-  const written = async (value: string) => (await client.checkAndSet("k", { expectOneOf: [await read()] }, value)).results[0]?.ok;
+  const written = async (value: string) =>
+    (await client.checkAndSet("k", { expectOneOf: [await read()] }, value)).results[0]?.ok;
   assert.deepEqual([await written("one"), await written("two")], [true, true]);
-  assert.equal((await client.checkAndSet("k", { expectOneOf: [undefined as unknown as string] }, "three")).results[0]?.ok, false);
+  assert.equal(
+    (await client.checkAndSet("k", { expectOneOf: [undefined as unknown as string] }, "three"))
+      .results[0]?.ok,
+    false,
+  );
 });
 
 test("treats a null option as omitted", async (t) => {
@@ -155,7 +208,10 @@ test("treats a null option as omitted", async (t) => {
   const none = { timeoutMs: null, signal: null } as object;
   await client.put("k", "v", none);
   assert.equal((await client.get("k", none))?.value, "v");
-  assert.equal((await client.update("k", (value) => `${value}!`, { ...none, triesMax: null } as object)).value, "v!");
+  assert.equal(
+    (await client.update("k", (value) => `${value}!`, { ...none, triesMax: null } as object)).value,
+    "v!",
+  );
   assert.deepEqual(await client.reserve("free", "me", none), { owner: "me", isMine: true });
 });
 
@@ -163,7 +219,9 @@ test("get and delete ignore the index that Array.map passes as their options", a
   const { client, replica } = await connect(t);
   const keys = ["k", "a/b"];
   for (const key of keys) await client.put(key, "v");
-  const found = await Promise.all(keys.map(client.get as (key: string) => ReturnType<typeof client.get>));
+  const found = await Promise.all(
+    keys.map(client.get as (key: string) => ReturnType<typeof client.get>),
+  );
   assert.deepEqual([found[0]?.value, found[1]?.value], ["v", "v"]);
   await Promise.all(keys.map(client.delete as (key: string) => ReturnType<typeof client.delete>));
   assert.deepEqual(
@@ -175,7 +233,13 @@ test("get and delete ignore the index that Array.map passes as their options", a
 test("bytes from another realm are accepted", async (t) => {
   const { client, replica } = await connect(t);
   const foreign = runInContext("new Uint8Array([1, 2])", createContext()) as Uint8Array;
-  const given = [Buffer.from([1, 2]), foreign, new Uint8Array([1, 2]).buffer, new Uint8Array([0, 1, 2]).subarray(1), { base64: "AQI=" }];
+  const given = [
+    Buffer.from([1, 2]),
+    foreign,
+    new Uint8Array([1, 2]).buffer,
+    new Uint8Array([0, 1, 2]).subarray(1),
+    { base64: "AQI=" },
+  ];
   for (const value of given as Uint8Array[]) {
     for (const key of ["k", "a/b"]) {
       await client.put(key, value);
@@ -191,10 +255,26 @@ test("bytes from another realm are accepted", async (t) => {
 test("rejects options that are not an object, since a prefix given as a string would match every key", async (t) => {
   const { client, seen, url } = await connect(t);
   const refused = (message: RegExp) => ({ name: "TypeError", message });
-  for (const wrong of ["doc/", ["doc/"], Buffer.from("doc/"), 7, null, true] as unknown as object[]) {
-    await assert.rejects(() => client.list(wrong), refused(/^list takes its options as an object, not .*: list\(\{ prefix: "doc\/" \}\)$/));
-    assert.throws(() => client.watch(wrong), refused(/^watch takes its options .*: watch\(\{ prefix: "doc\/" \}\)$/));
-    assert.throws(() => createClient(wrong as never), refused(/^createClient takes .*: createClient\(\{ endpoints: \["http:/));
+  for (const wrong of [
+    "doc/",
+    ["doc/"],
+    Buffer.from("doc/"),
+    7,
+    null,
+    true,
+  ] as unknown as object[]) {
+    await assert.rejects(
+      () => client.list(wrong),
+      refused(/^list takes its options as an object, not .*: list\(\{ prefix: "doc\/" \}\)$/),
+    );
+    assert.throws(
+      () => client.watch(wrong),
+      refused(/^watch takes its options .*: watch\(\{ prefix: "doc\/" \}\)$/),
+    );
+    assert.throws(
+      () => createClient(wrong as never),
+      refused(/^createClient takes .*: createClient\(\{ endpoints: \["http:/),
+    );
   }
   const none = createClient as unknown as (options?: object) => void;
   for (const call of [() => none(), () => none({}), () => none({ endpoints: url })])
@@ -219,13 +299,21 @@ test("rejects options that are not an object, since a prefix given as a string w
     () => client.takeover(text),
   ];
   for (const call of calls)
-    await assert.rejects(call, refused(/takes its options as an object, not a value of type string: \{ timeoutMs: … \}/));
+    await assert.rejects(
+      call,
+      refused(/takes its options as an object, not a value of type string: \{ timeoutMs: … \}/),
+    );
   assert.deepEqual(seen, []);
 });
 
 test("accepts a token as text or bytes, and strips its newline and byte order mark", async (t) => {
   const { url, seen } = await connect(t);
-  for (const token of ["secret\n", "\ufeffsecret\r\n", Buffer.from("secret\n") as unknown as string, "secret"]) {
+  for (const token of [
+    "secret\n",
+    "\ufeffsecret\r\n",
+    Buffer.from("secret\n") as unknown as string,
+    "secret",
+  ]) {
     const client = steadyClient({ endpoints: [url], token });
     t.after(() => client.close());
     await client.put("k", "v");
@@ -235,10 +323,20 @@ test("accepts a token as text or bytes, and strips its newline and byte order ma
 
 test("reports a 404 for a wrong path with its URL, and not as an absent key", async (t) => {
   const { client, url } = await connect(t, { change: (path) => path.replace("/v1/", "/v2/") });
-  const there = { code: "notFound", endpoint: url, message: `${url}: there is nothing at this path; see /docs` };
-  await assert.rejects(client.get("k", { mustExist: true }), { ...there, details: { path: "/v2/kv/k" } });
+  const there = {
+    code: "notFound",
+    endpoint: url,
+    message: `${url}: there is nothing at this path; see /docs`,
+  };
+  await assert.rejects(client.get("k", { mustExist: true }), {
+    ...there,
+    details: { path: "/v2/kv/k" },
+  });
   await assert.rejects(client.put("k", "v"), there);
-  await assert.rejects(client.watch({ prefix: "k" }).next(), { ...there, details: { path: "/v2/watch" } });
+  await assert.rejects(client.watch({ prefix: "k" }).next(), {
+    ...there,
+    details: { path: "/v2/watch" },
+  });
 });
 
 test("an unknown option causes one warning with a suggestion, and the call goes on", async (t) => {
@@ -264,9 +362,13 @@ test("of two clients that claim an absent key one gets it; an undefined conditio
   t.mock.method(console, "warn", (text: string) => void reported.push(text));
   const { client } = await connect(t);
   for (const key of ["claim", "claim/1"]) {
-    const claim = async (me: string, found: { version: number } | null) => client.put(key, me, { ifVersion: found?.version ?? null });
+    const claim = async (me: string, found: { version: number } | null) =>
+      client.put(key, me, { ifVersion: found?.version ?? null });
     const found = await client.get(key);
-    const [first, second] = await Promise.allSettled([claim("paris", found), claim("tokyo", found)]);
+    const [first, second] = await Promise.allSettled([
+      claim("paris", found),
+      claim("tokyo", found),
+    ]);
     assert.deepEqual([first.status, second.status].sort(), ["fulfilled", "rejected"]);
   }
   await client.put("claim/2", "lyon", { ifAbsent: true, ifVersion: undefined });
@@ -287,7 +389,11 @@ test("an unmet condition is a result, or with mustApply an error like that of pu
   await client.put("k", "v");
   const calls = [
     (options: object) => client.checkAndSet("k", { expectOneOf: ["w"] }, "x", options),
-    (options: object) => client.txn({ checks: [{ key: "k", expectVersion: 7 }], commands: [{ kind: "delete", key: "k" }] }, options),
+    (options: object) =>
+      client.txn(
+        { checks: [{ key: "k", expectVersion: 7 }], commands: [{ kind: "delete", key: "k" }] },
+        options,
+      ),
   ];
   const held = { current: "v", version: 1 };
   const why = [
@@ -298,12 +404,22 @@ test("an unmet condition is a result, or with mustApply an error like that of pu
     assert.deepEqual((await call({})).results, [{ ok: false, ...why[i] }]);
     await assert.rejects(call({ mustApply: true }), (thrown) => {
       assert.ok(thrown instanceof NothingHappened);
-      assert.deepEqual([thrown.code, thrown.status, thrown.details], ["preconditionFailed", 412, why[i]]);
-      assert.deepEqual(thrown.answer, { ...why[i], error: { code: thrown.code, message: thrown.message } });
+      assert.deepEqual(
+        [thrown.code, thrown.status, thrown.details],
+        ["preconditionFailed", 412, why[i]],
+      );
+      assert.deepEqual(thrown.answer, {
+        ...why[i],
+        error: { code: thrown.code, message: thrown.message },
+      });
       return true;
     });
   }
-  assert.equal((await client.checkAndSet("k", { expectOneOf: ["v"] }, "w", { mustApply: true })).results[0]?.ok, true);
+  assert.equal(
+    (await client.checkAndSet("k", { expectOneOf: ["v"] }, "w", { mustApply: true })).results[0]
+      ?.ok,
+    true,
+  );
 
   const body = { instance: "1.7", path: "fast", results: [{ ok: false, error: "notACounter" }] };
   const stub = await startStub(() => ({ status: 200, body }));
@@ -311,7 +427,9 @@ test("an unmet condition is a result, or with mustApply an error like that of pu
   const adding = steadyClient({ endpoints: [stub.url] });
   t.after(() => adding.close());
   assert.deepEqual((await adding.add("k", 1)).results, body.results);
-  await assert.rejects(adding.add("k", 1, { mustApply: true }), { message: "the key holds no number to add to; nothing was written" });
+  await assert.rejects(adding.add("k", 1, { mustApply: true }), {
+    message: "the key holds no number to add to; nothing was written",
+  });
 });
 
 test("a signal cancels any call: before it is sent, while it waits for a response, and during a backoff", async (t) => {
@@ -338,7 +456,10 @@ test("a signal cancels any call: before it is sent, while it waits for a respons
   for (const call of calls(aborted)) {
     await assert.rejects(
       call,
-      (thrown) => thrown instanceof NothingHappened && thrown.code === "aborted" && thrown.cause === aborted.reason,
+      (thrown) =>
+        thrown instanceof NothingHappened &&
+        thrown.code === "aborted" &&
+        thrown.cause === aborted.reason,
     );
   }
   assert.deepEqual(seen, []);
@@ -354,7 +475,10 @@ test("a signal cancels any call: before it is sent, while it waits for a respons
       const pending = send(stop.signal);
       await until("the request arrives", () => hanging.seen.length > length, hangTimeoutMs, 1);
       stop.abort();
-      await assert.rejects(pending, (thrown) => thrown instanceof kind && thrown.code === "aborted");
+      await assert.rejects(
+        pending,
+        (thrown) => thrown instanceof kind && thrown.code === "aborted",
+      );
     }
   }
 });

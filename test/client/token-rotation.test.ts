@@ -7,12 +7,16 @@ import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { virtualDatacenters, virtualStub } from "../support/virtual-servers.ts";
 
-const writers = (...texts: string[]) => texts.map((text) => ({ scope: "write" as const, token: new Secret(text) }));
+const writers = (...texts: string[]) =>
+  texts.map((text) => ({ scope: "write" as const, token: new Secret(text) }));
 
 async function setUp(t: TestContext) {
   const tokens = live(writers("old"));
   const { urlOf } = await virtualDatacenters(t, { tokens });
-  return { tokens, connect: (token: string | (() => string)) => virtualClient(t, { endpoints: [urlOf(1)], token }) };
+  return {
+    tokens,
+    connect: (token: string | (() => string)) => virtualClient(t, { endpoints: [urlOf(1)], token }),
+  };
 }
 
 test("a leadership and a watch outlast a rotation", async (t) => {
@@ -59,10 +63,18 @@ test("concurrent requests never borrow each other's token", async (t) => {
 
 test("a token function that fails sends nothing, and does not hide an unknown outcome", async (t) => {
   const stub = virtualStub(t, () => "reset");
-  const connect = (token: () => unknown) => virtualClient(t, { endpoints: [stub.url], token, maxAttempts: 2 });
+  const connect = (token: () => unknown) =>
+    virtualClient(t, { endpoints: [stub.url], token, maxAttempts: 2 });
   const asynchronous = connect(async () => "a-token");
-  await assert.rejects(asynchronous.put("a", "1"), { name: "NothingHappened", code: "unauthenticated", message: /synchronously/ });
+  await assert.rejects(asynchronous.put("a", "1"), {
+    name: "NothingHappened",
+    code: "unauthenticated",
+    message: /synchronously/,
+  });
   assert.deepEqual(stub.seen, []);
   const texts = ["a-token"];
-  await assert.rejects(connect(() => texts.shift() ?? assert.fail("the file is gone")).put("a", "1"), { name: "OutcomeUnknown" });
+  await assert.rejects(
+    connect(() => texts.shift() ?? assert.fail("the file is gone")).put("a", "1"),
+    { name: "OutcomeUnknown" },
+  );
 });

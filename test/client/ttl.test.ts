@@ -14,7 +14,10 @@ const ttlMs = 10_000;
 const goneMs = ttlMs + 5_000;
 const sleep = (ms: number) => new Promise<void>((resolve) => void virtualClock.after(ms, resolve));
 
-/** A request for a path in `faults` gets that status without being executed: 429 is a refusal, and 502 an unknown outcome. */
+/**
+ * A request for a path in `faults` gets that status without being executed: 429 is a refusal, and
+ * 502 an unknown outcome.
+ */
 async function start(t: TestContext, deps: DepsChange = {}) {
   const faults = new Map<string, number>();
   const delaysMs: number[] = [];
@@ -27,14 +30,16 @@ async function start(t: TestContext, deps: DepsChange = {}) {
       return status === undefined ? undefined : reply.code(status).send({});
     }),
   );
-  const connect = (datacenter: number, token?: string) => virtualClient(t, { endpoints: [urlOf(datacenter)], maxAttempts: 1, token });
+  const connect = (datacenter: number, token?: string) =>
+    virtualClient(t, { endpoints: [urlOf(datacenter)], maxAttempts: 1, token });
   const leases = async () => (await cluster.replica(1).leases(null, 100)).entries.length;
   return { client: connect(1), connect, leases, faults, delaysMs, paths };
 }
 
 test("the key outlives its TTL and then expires, unless a later put replaces the TTL", async (t) => {
   const { client, leases, paths } = await start(t);
-  for (const key of ["a/b", "permanent", "longer"]) assert.equal((await client.put(key, "v", { ttlMs })).version, 1);
+  for (const key of ["a/b", "permanent", "longer"])
+    assert.equal((await client.put(key, "v", { ttlMs })).version, 1);
   await client.put("permanent", "w", { ttlMs: undefined });
   await client.put("longer", "w", { ttlMs: 60_000, ifVersion: 1 });
   paths.length = 0;
@@ -58,19 +63,35 @@ test("a refused write leaves no lease, and invalid options grant none", async (t
       code: "preconditionFailed",
       details: { current: "old", version: 1 },
     });
-  await assert.rejects(client.put("k", "v", { ttlMs, idempotencyKey: "used" }), { code: "idempotencyKeyReused" });
-  await assert.rejects(client.put("k".repeat(100_000), "v", { ttlMs, idempotencyKey: "long" }), NothingHappened);
-  for (const wrong of [0, 1_999, 604_800_001]) await assert.rejects(client.put("k", "v", { ttlMs: wrong }), /from 2000 to 604800000/);
+  await assert.rejects(client.put("k", "v", { ttlMs, idempotencyKey: "used" }), {
+    code: "idempotencyKeyReused",
+  });
+  await assert.rejects(
+    client.put("k".repeat(100_000), "v", { ttlMs, idempotencyKey: "long" }),
+    NothingHappened,
+  );
+  for (const wrong of [0, 1_999, 604_800_001])
+    await assert.rejects(client.put("k", "v", { ttlMs: wrong }), /from 2000 to 604800000/);
   faults.set("/v1/proposals", 429);
   await assert.rejects(client.put("k", "v", { ttlMs }), NothingHappened);
   faults.set("/v1/leases", 502);
-  await assert.rejects(client.put("k", "v", { ttlMs }), NothingHappened, "an unknown grant is no unknown write");
+  await assert.rejects(
+    client.put("k", "v", { ttlMs }),
+    NothingHappened,
+    "an unknown grant is no unknown write",
+  );
   assert.equal(await leases(), 0);
 
   paths.length = 0;
-  await assert.rejects(client.put("k", "v", { ttlMs, lease: "a" }), { name: "TypeError", message: /either lease or ttlMs/ });
-  for (const wrong of ["5000", 2_000.5, Number.NaN]) await assert.rejects(client.put("k", "v", { ttlMs: wrong as number }), TypeError);
-  await assert.rejects(client.put("k", "v", { ttlMs, ifAbsent: true, ifExists: true }), { code: "badRequest" });
+  await assert.rejects(client.put("k", "v", { ttlMs, lease: "a" }), {
+    name: "TypeError",
+    message: /either lease or ttlMs/,
+  });
+  for (const wrong of ["5000", 2_000.5, Number.NaN])
+    await assert.rejects(client.put("k", "v", { ttlMs: wrong as number }), TypeError);
+  await assert.rejects(client.put("k", "v", { ttlMs, ifAbsent: true, ifExists: true }), {
+    code: "badRequest",
+  });
   assert.deepEqual(paths, []);
 });
 
@@ -81,7 +102,9 @@ test("a retry gets the first response, also from another client and after the ex
   await sleep(ttlMs - 1_000);
   assert.deepEqual(await connect(2).put("k", "v", options), first);
   await assert.rejects(client.put("k", "other", options), { code: "idempotencyKeyReused" });
-  await assert.rejects(client.put("k", "v", { ...options, ttlMs: 2 * ttlMs }), { code: "idempotencyKeyReused" });
+  await assert.rejects(client.put("k", "v", { ...options, ttlMs: 2 * ttlMs }), {
+    code: "idempotencyKeyReused",
+  });
   faults.set("/v1/proposals", 429);
   await assert.rejects(client.put("k", "v", options), NothingHappened);
   faults.clear();
@@ -120,10 +143,14 @@ test("a write that is slower than its TTL gets another lease", async (t) => {
 
 test("a token that is limited to a prefix gives its own keys a TTL, and leaves no lease for others", async (t) => {
   const token = "the-token-of-one-team";
-  const { connect, leases } = await start(t, { tokens: [{ scope: "write", token: new Secret(token), prefix: "team/" }] });
+  const { connect, leases } = await start(t, {
+    tokens: [{ scope: "write", token: new Secret(token), prefix: "team/" }],
+  });
   const client = connect(1, token);
   for (const idempotencyKey of [undefined, "a"])
-    await assert.rejects(client.put("other/k", "v", { ttlMs, idempotencyKey }), { code: "forbidden" });
+    await assert.rejects(client.put("other/k", "v", { ttlMs, idempotencyKey }), {
+      code: "forbidden",
+    });
   assert.equal(await leases(), 0);
   const put = () => client.put("team/k", "v", { ttlMs, idempotencyKey: "b" });
   assert.deepEqual(await put(), await put());
@@ -138,7 +165,9 @@ test("a put that replaces a TTL releases the previous long lease, unless that ha
   await client.put("k", "v", { ttlMs: weekMs, idempotencyKey: "once" });
   await sleep(goneMs);
   assert.equal(await leases(), 1);
-  await assert.rejects(client.put("k", "w", { ttlMs, ifAbsent: true }), { code: "preconditionFailed" });
+  await assert.rejects(client.put("k", "w", { ttlMs, ifAbsent: true }), {
+    code: "preconditionFailed",
+  });
 
   await connect(2).put("other", "v", { lease: (await client.get("k"))?.lease });
   await client.put("k", "v", { ttlMs: weekMs });
@@ -169,7 +198,8 @@ test("a put with a TTL works with a server that knows neither forKey nor the rel
     }),
   );
   const client = virtualClient(t, { endpoints: [urlOf(1)] });
-  for (const version of [1, 2]) assert.equal((await client.put("k", "v", { ttlMs })).version, version);
+  for (const version of [1, 2])
+    assert.equal((await client.put("k", "v", { ttlMs })).version, version);
   await sleep(goneMs);
   assert.equal(await client.get("k"), null);
 });

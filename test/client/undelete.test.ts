@@ -11,12 +11,20 @@ import { virtualDatacenters } from "../support/virtual-servers.ts";
 
 async function serve(t, options = {}) {
   const requests = [];
-  const record = (app) => app.addHook("onRequest", async ({ url }) => void requests.push(url.split("?")[0]));
+  const record = (app) =>
+    app.addHook("onRequest", async ({ url }) => void requests.push(url.split("?")[0]));
   const { cluster, urlOf, servers } = await virtualDatacenters(t, {}, record, options);
-  const [client, other] = [1, 2].map((datacenter) => virtualClient(t, { endpoints: [urlOf(datacenter)] }));
+  const [client, other] = [1, 2].map((datacenter) =>
+    virtualClient(t, { endpoints: [urlOf(datacenter)] }),
+  );
   const pages = async (name, more = {}, bytesMax = undefined) => {
     const all = [];
-    for await (const page of findDeleted(client, { name, isPrefix: true, read: "linearizable", ...more }, bytesMax)) all.push(page);
+    for await (const page of findDeleted(
+      client,
+      { name, isPrefix: true, read: "linearizable", ...more },
+      bytesMax,
+    ))
+      all.push(page);
     return all;
   };
   const find = async (name, more = {}) => (await pages(name, more)).flatMap(({ keys }) => keys);
@@ -28,7 +36,8 @@ async function serve(t, options = {}) {
   return { cluster, servers, client, other, pages, find, drop, searches };
 }
 const brief = (keys) => keys.map(({ key, value, obstacle }) => [key, value, obstacle]);
-const setAll = (client, keys, value) => client.propose(keys.map((key) => ({ kind: "set", key, value })));
+const setAll = (client, keys, value) =>
+  client.propose(keys.map((key) => ({ kind: "set", key, value })));
 
 /** Drops the changes that datacenter 1 has, as its limits do. */
 function trim(cluster) {
@@ -83,27 +92,36 @@ test("an undelete replaces no newer write, and does not undo a newer delete", as
     [...large, "deleted"].map((key) => `${key} changed`),
   );
   assert.deepEqual(
-    [(await other.get("1")).value.length, await other.get("deleted"), (await other.get("kept")).value],
+    [
+      (await other.get("1")).value.length,
+      await other.get("deleted"),
+      (await other.get("kept")).value,
+    ],
     [2 ** 20, null, "old"],
   );
 });
 
 test("keys that had a lease or a lock are named and not restored, whether or not a client watches for previous values", async (t) => {
   const { cluster, client, other, find, drop } = await serve(t, { omitPreviousValues: true });
-  const consul = (session) => toWire(encodeConsulValue({ value: Buffer.from("v"), flags: 7n, lockIndex: 1, session }));
+  const consul = (session) =>
+    toWire(encodeConsulValue({ value: Buffer.from("v"), flags: 7n, lockIndex: 1, session }));
   for (const prefix of ["unwatched/", "watched/"]) {
     await other.put(`${prefix}expired`, "v", { ttlMs: 2_000 });
-    await until("the key has expired", async () => (await client.get(`${prefix}expired`)) === null, 60_000);
+    await until(
+      "the key has expired",
+      async () => (await client.get(`${prefix}expired`)) === null,
+      60_000,
+    );
     await other.lock(`${prefix}semaphore`, { limit: 2 }, async () => {});
     await drop(`${prefix}held`, consul("11111111-2222-3333-4444-555555555555"));
     await drop(`${prefix}released`, consul(null));
     const left = await restore(client, await find(prefix));
-    assert.deepEqual(left.map(({ key, obstacle }) => `${key.slice(prefix.length).replace(/\d+$/, "")} ${obstacle}`).sort(), [
-      "expired lease",
-      "held lock",
-      "semaphore lock",
-      "semaphore/.lock/slot/ lock",
-    ]);
+    assert.deepEqual(
+      left
+        .map(({ key, obstacle }) => `${key.slice(prefix.length).replace(/\d+$/, "")} ${obstacle}`)
+        .sort(),
+      ["expired lease", "held lock", "semaphore lock", "semaphore/.lock/slot/ lock"],
+    );
     assert.deepEqual(
       (await other.list({ prefix, read: "linearizable" })).entries.map(({ value }) => value),
       [consul(null)],
@@ -135,19 +153,27 @@ test("a time selects by the datacenter's clock, and keys from before the oldest 
   await client.get("early");
   await virtualClock.sleep(60_000);
   await drop("late", "v");
-  const names = async (sinceMs) => (await find("", { sinceMs })).map(({ key, obstacle }) => `${key} ${obstacle}`);
+  const names = async (sinceMs) =>
+    (await find("", { sinceMs })).map(({ key, obstacle }) => `${key} ${obstacle}`);
   assert.deepEqual(await names(virtualClock.wallMs() - 30_000), ["late null"]);
   assert.deepEqual(await names(trimmedMs - 1_000), ["late null", "early null", "trimmed unknown"]);
   const { reachMs } = (await pages("")).at(-1);
-  assert.ok(reachMs >= Math.floor(trimmedMs) && reachMs < trimmedMs + 1_000, `${reachMs - trimmedMs} ms after the trim`);
+  assert.ok(
+    reachMs >= Math.floor(trimmedMs) && reachMs < trimmedMs + 1_000,
+    `${reachMs - trimmedMs} ms after the trim`,
+  );
 });
 
 test("a folder takes one search, which ends at its oldest deletion and still says how far the stream reaches", async (t) => {
-  const { client, other, pages, searches } = await serve(t, { limits: { pageBytesMax: 128 * 1024 } });
+  const { client, other, pages, searches } = await serve(t, {
+    limits: { pageBytesMax: 128 * 1024 },
+  });
   const beforeMs = virtualClock.wallMs();
   for (let i = 0; i < 100; i++) await other.put("noise", "x".repeat(30_000));
   const keys = Array.from({ length: 1_200 }, (_, i) => `f/${i}`);
-  for (const value of ["v", null]) for (let at = 0; at < keys.length; at += 400) await setAll(other, keys.slice(at, at + 400), value);
+  for (const value of ["v", null])
+    for (let at = 0; at < keys.length; at += 400)
+      await setAll(other, keys.slice(at, at + 400), value);
   searches();
   const found = await pages("f/");
   assert.deepEqual(
@@ -155,7 +181,10 @@ test("a folder takes one search, which ends at its oldest deletion and still say
     keys.toReversed(),
   );
   assert.equal(searches(), 3);
-  assert.ok(found.at(-1).reachMs <= beforeMs && found.at(-1).searchedToMs > beforeMs, "the search ends among the other changes");
+  assert.ok(
+    found.at(-1).reachMs <= beforeMs && found.at(-1).searchedToMs > beforeMs,
+    "the search ends among the other changes",
+  );
   for (const page of found) assert.deepEqual(await restore(client, page.keys), []);
   assert.equal(await other.count({ prefix: "f/", read: "linearizable" }), keys.length);
 });
@@ -183,7 +212,9 @@ test("a cursor is refused by another datacenter, whose positions differ", async 
   const keys = Array.from({ length: 512 }, (_, i) => `${i}`);
   for (const value of ["v", null]) await setAll(other, keys, value);
   const { cursor } = (await servers[1].app.inject("/v1/deletions")).json();
-  const [same, another] = await Promise.all([1, 0].map((at) => servers[at].app.inject(`/v1/deletions?cursor=${cursor}`)));
+  const [same, another] = await Promise.all(
+    [1, 0].map((at) => servers[at].app.inject(`/v1/deletions?cursor=${cursor}`)),
+  );
   assert.deepEqual([same.statusCode, another.statusCode], [200, 400]);
   assert.match(another.json().error.message, /not from this datacenter/);
 });
@@ -192,14 +223,21 @@ test("a cluster of format 6 records nothing that its builds could not read, and 
   const { cluster, servers, find, drop } = await serve(t, { newestFormat: 6 });
   cluster.formats.newest = 7;
   await drop("before", "v");
-  const { changes } = await cluster.process(2).store.changes(`0-${Number((await cluster.process(2).store.lastChange()).slice(2)) - 2}`, 2);
+  const { changes } = await cluster
+    .process(2)
+    .store.changes(`0-${Number((await cluster.process(2).store.lastChange()).slice(2)) - 2}`, 2);
   assert.deepEqual(
     changes.map(({ change }) => change.details),
     [undefined, undefined],
   );
-  assert.match((await servers[0].app.inject("/v1/deletions")).json().error.message, /run epoxy members upgrade/);
+  assert.match(
+    (await servers[0].app.inject("/v1/deletions")).json().error.message,
+    /run epoxy members upgrade/,
+  );
   await cluster.replica(1).upgradeFormat({ timeoutMs: 10_000, check: async () => {} });
-  await until("all are upgraded", () => [1, 2].every((at) => cluster.replica(at).report().format === 7));
+  await until("all are upgraded", () =>
+    [1, 2].every((at) => cluster.replica(at).report().format === 7),
+  );
   await drop("after", "v");
   assert.deepEqual(brief(await find("")), [
     ["after", "v", null],
@@ -233,5 +271,8 @@ test("a search that fails over ends, because the other datacenter may lack the d
   const { client, other, drop } = await serve(t);
   await drop("k", "v");
   const raw = (path) => (path.startsWith("/v1/kv") ? other : client).raw(path);
-  await assert.rejects(findDeleted({ raw }, { name: "k", isPrefix: true, read: "linearizable" }).next(), /failed over.*start it again/);
+  await assert.rejects(
+    findDeleted({ raw }, { name: "k", isPrefix: true, read: "linearizable" }).next(),
+    /failed over.*start it again/,
+  );
 });

@@ -1,4 +1,7 @@
-/** The release of unused leases, and the limits that it serves (spec/LEASES.md steps 29 and 30), through the client and the routes. */
+/**
+ * The release of unused leases, and the limits that it serves (spec/LEASES.md steps 29 and 30),
+ * through the client and the routes.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EpoxyError } from "../../protocol/errors.ts";
@@ -14,7 +17,9 @@ const DAY_MS = 24 * HOUR_MS;
 
 async function start(t, options = {}) {
   const { cluster, urlOf } = await virtualDatacenters(t, {}, undefined, options);
-  const [client, remote] = [1, 3].map((datacenter) => virtualClient(t, { endpoints: [urlOf(datacenter)] }));
+  const [client, remote] = [1, 3].map((datacenter) =>
+    virtualClient(t, { endpoints: [urlOf(datacenter)] }),
+  );
   const count = async () => (await cluster.replica(1).leases(null, 1_000)).entries.length;
   const putFor = async (key, ttlMs) => {
     await client.put(key, "v", { ttlMs });
@@ -31,7 +36,9 @@ for (const ttlMs of [HOUR_MS, DAY_MS])
     for (let delayMs = 0; delayMs < 300; delayMs += 12) {
       const key = `k${delayMs}`;
       const lease = await putFor(key, ttlMs);
-      const replaced = client.put(key, "extended", { ttlMs }).then(() => client.revokeLease(lease, { ifUnused: true }));
+      const replaced = client
+        .put(key, "extended", { ttlMs })
+        .then(() => client.revokeLease(lease, { ifUnused: true }));
       await sleep(delayMs);
       outcomes.add(await codeOf(remote.put(key, "edited", { lease })));
       await replaced;
@@ -50,7 +57,9 @@ test("step 29a: a replaced lease of an hour still takes keys", async (t) => {
 });
 
 test("steps 29a and 30: unused short leases take at most half of their limit, and then give way to new keys", async (t) => {
-  const { count, putFor } = await start(t, { limits: { leasesMax: 20, unusedLeaseMs: 5_000, leaseRescanMs: 2_000 } });
+  const { count, putFor } = await start(t, {
+    limits: { leasesMax: 20, unusedLeaseMs: 5_000, leaseRescanMs: 2_000 },
+  });
   for (let i = 0; i < 50; i++) await putFor("session", HOUR_MS);
   await sleep(100);
   assert.ok((await count()) <= 10);
@@ -67,14 +76,21 @@ test("step 29: nothing is released in format 7, and the upgrade releases what ha
   for (const _ of [2, 3]) await putFor("k", DAY_MS);
   assert.equal(await client.revokeLease(lease, { ifUnused: true }), false);
   await sleep(6_000);
-  await assert.rejects(putFor("k", DAY_MS), { code: "overloaded", message: /epoxy members upgrade/ });
+  await assert.rejects(putFor("k", DAY_MS), {
+    code: "overloaded",
+    message: /epoxy members upgrade/,
+  });
   await cluster.replica(1).upgradeFormat({ timeoutMs: 15_000, check: async () => {} });
   await sleep(6_000);
   assert.deepEqual([await count(), (await client.get("k")).value], [1, "v"]);
 });
 
 test("step 14: a learner gets the attachments that a lease counts during its snapshot transfer", async (t) => {
-  const { cluster, client, putFor } = await start(t, { datacenters: 4, voters: 3, limits: { snapshotPageEntries: 1 } });
+  const { cluster, client, putFor } = await start(t, {
+    datacenters: 4,
+    voters: 3,
+    limits: { snapshotPageEntries: 1 },
+  });
   const leases = [await putFor("a", DAY_MS), await putFor("b", DAY_MS)];
   cluster.disableAutoLearn();
   await cluster.join(4);
@@ -84,19 +100,33 @@ test("step 14: a learner gets the attachments that a lease counts during its sna
     assert.equal(page.problem, undefined);
     ({ cursor, done } = page);
     if (isChanged || (await recordsAt(4)).every((record) => record === null)) continue;
-    for (const lease of leases) await client.revokeLease(lease, { ifUnused: true }).then(() => client.put(lease, "v", { lease }));
+    for (const lease of leases)
+      await client
+        .revokeLease(lease, { ifUnused: true })
+        .then(() => client.put(lease, "v", { lease }));
     isChanged = true;
   }
-  assert.deepEqual(await recordsAt(4), Array(2).fill({ ttlMs: DAY_MS, renewals: 0, attachments: 1 }));
+  assert.deepEqual(
+    await recordsAt(4),
+    Array(2).fill({ ttlMs: DAY_MS, renewals: 0, attachments: 1 }),
+  );
 });
 
 test("step 2: an ordinary lease never draws the mark of a lease for one key", async (t) => {
   const rng = createRng("ids");
   const planted = [];
-  const cluster = await formed(t, { datacenters: 1, random: { ...rng, id: () => planted.pop() ?? rng.id() } });
+  const cluster = await formed(t, {
+    datacenters: 1,
+    random: { ...rng, id: () => planted.pop() ?? rng.id() },
+  });
   planted.push("f".repeat(32));
-  const { lease } = await cluster.replica(1).grantLease({ ttlMs: DAY_MS, idempotencyKey: null, timeoutMs: 1_000 });
-  assert.deepEqual([planted, await cluster.replica(1).releaseLease({ lease, timeoutMs: 1_000 })], [[], false]);
+  const { lease } = await cluster
+    .replica(1)
+    .grantLease({ ttlMs: DAY_MS, idempotencyKey: null, timeoutMs: 1_000 });
+  assert.deepEqual(
+    [planted, await cluster.replica(1).releaseLease({ lease, timeoutMs: 1_000 })],
+    [[], false],
+  );
 });
 
 for (const [limit, ttlMs] of Object.entries({ longLeasesMax: DAY_MS, leasesMax: HOUR_MS }))
@@ -107,14 +137,22 @@ for (const [limit, ttlMs] of Object.entries({ longLeasesMax: DAY_MS, leasesMax: 
     const refused = [];
     for (let round = 0; round < 10; round++) {
       const startMs = monotonicMs();
-      for (let i = 0; i < 20; i++) refused.push(client.put("new", "v", { ttlMs, timeoutMs: 1_500 }).catch((error) => error));
+      for (let i = 0; i < 20; i++)
+        refused.push(client.put("new", "v", { ttlMs, timeoutMs: 1_500 }).catch((error) => error));
       await (ttlMs === DAY_MS ? Promise.all(refused) : sleep(20));
-      await Promise.all([client.put("plain", "v"), client.get("plain"), putFor("session/0", ttlMs)]);
+      await Promise.all([
+        client.put("plain", "v"),
+        client.get("plain"),
+        putFor("session/0", ttlMs),
+      ]);
       assert.ok(monotonicMs() - startMs < 100);
       await sleep(400);
     }
     for (const { status, code, details } of await Promise.all(refused))
-      assert.deepEqual([status, code, details.reason], [429, "overloaded", ttlMs === DAY_MS ? "longLeaseLimit" : "leaseLimit"]);
+      assert.deepEqual(
+        [status, code, details.reason],
+        [429, "overloaded", ttlMs === DAY_MS ? "longLeaseLimit" : "leaseLimit"],
+      );
     assert.equal(signal.aborted, false);
   });
 
@@ -126,12 +164,20 @@ test("at leasesMax, a put waits for a short lease to expire", async (t) => {
 
 for (const reason of [undefined, "busyKeys"])
   test(`refusals ${reason === undefined ? "for overload hold back no renewal" : "for busy keys hold back nothing"}`, async (t) => {
-    const refusal = { status: 429, body: { error: { code: "overloaded", message: "refused", reason } } };
-    const stub = virtualStub(t, ({ url }) => (url.includes("leases") ? { status: 200, body: { ttlMs: 2_000, ended: true } } : refusal));
+    const refusal = {
+      status: 429,
+      body: { error: { code: "overloaded", message: "refused", reason } },
+    };
+    const stub = virtualStub(t, ({ url }) =>
+      url.includes("leases") ? { status: 200, body: { ttlMs: 2_000, ended: true } } : refusal,
+    );
     const client = virtualClient(t, { endpoints: [stub.url], maxAttempts: 1, timeoutMs: 20 });
     for (let i = 0; i < 12; i++) await codeOf(client.put("k", "v"));
     assert.equal(await client.renewLease("a"), true);
-    assert.equal(await codeOf(client.revokeLease("a")), reason === undefined ? "overloaded" : "none");
+    assert.equal(
+      await codeOf(client.revokeLease("a")),
+      reason === undefined ? "overloaded" : "none",
+    );
   });
 
 for (const newestFormat of [7, 8])
@@ -139,13 +185,18 @@ for (const newestFormat of [7, 8])
     let refuses = false;
     const limitBodies = (app) =>
       app.addHook("preHandler", async ({ url }) => {
-        if (refuses && url === "/v1/proposals") throw new EpoxyError("tooLarge", "this endpoint takes smaller bodies");
+        if (refuses && url === "/v1/proposals")
+          throw new EpoxyError("tooLarge", "this endpoint takes smaller bodies");
       });
     const { cluster, urlOf } = await virtualDatacenters(t, {}, limitBodies, { newestFormat });
     const client = virtualClient(t, { endpoints: [urlOf(1)] });
-    const put = (idempotencyKey) => codeOf(client.put("k", "v", { ttlMs: DAY_MS, ifAbsent: true, idempotencyKey }));
+    const put = (idempotencyKey) =>
+      codeOf(client.put("k", "v", { ttlMs: DAY_MS, ifAbsent: true, idempotencyKey }));
     assert.deepEqual([await put("first"), await put("second")], ["none", "preconditionFailed"]);
     refuses = true;
     assert.equal(await put("first"), "tooLarge");
-    assert.deepEqual([(await client.get("k"))?.value, (await cluster.replica(1).leases(null, 10)).entries.length], ["v", 1]);
+    assert.deepEqual(
+      [(await client.get("k"))?.value, (await cluster.replica(1).leases(null, 10)).entries.length],
+      ["v", 1],
+    );
   });

@@ -22,7 +22,9 @@ const plusOne = (value: WireBytes | null) => String(Number(value ?? 0) + 1);
 test("concurrent updates of an initially absent key lose no change", async (t) => {
   const { client } = await connect(t);
   for (const key of ["n", "count/er"]) {
-    const changed = await Promise.all(Array.from({ length: 8 }, () => client.update(key, plusOne, { timeoutMs: 60_000 })));
+    const changed = await Promise.all(
+      Array.from({ length: 8 }, () => client.update(key, plusOne, { timeoutMs: 60_000 })),
+    );
     assert.deepEqual(
       changed.map(({ value }) => Number(value)).sort((a, b) => a - b),
       Array.from({ length: 8 }, (_, n) => n + 1),
@@ -44,11 +46,31 @@ test("concurrent updates of one key back off, and all finish within the default 
 
 test("update returns the resulting value, whether it is new, deleted or unchanged", async (t) => {
   const { client, replica } = await connect(t);
-  assert.deepEqual(await client.update("k", (value) => value), { key: "k", value: null, version: 0 });
-  assert.deepEqual(await client.update("k", async () => "one"), { key: "k", value: "one", version: 1 });
-  assert.deepEqual(await client.update("k", (value) => value), { key: "k", value: "one", version: 1 });
-  assert.deepEqual(await client.update("k", () => new Uint8Array([0xff])), { key: "k", value: { base64: "/w==" }, version: 2 });
-  assert.deepEqual(await client.update("k", (value) => fromWire(value ?? "")), { key: "k", value: { base64: "/w==" }, version: 2 });
+  assert.deepEqual(await client.update("k", (value) => value), {
+    key: "k",
+    value: null,
+    version: 0,
+  });
+  assert.deepEqual(await client.update("k", async () => "one"), {
+    key: "k",
+    value: "one",
+    version: 1,
+  });
+  assert.deepEqual(await client.update("k", (value) => value), {
+    key: "k",
+    value: "one",
+    version: 1,
+  });
+  assert.deepEqual(await client.update("k", () => new Uint8Array([0xff])), {
+    key: "k",
+    value: { base64: "/w==" },
+    version: 2,
+  });
+  assert.deepEqual(await client.update("k", (value) => fromWire(value ?? "")), {
+    key: "k",
+    value: { base64: "/w==" },
+    version: 2,
+  });
   assert.deepEqual(await client.update("k", () => null), { key: "k", value: null, version: 3 });
   assert.deepEqual(await client.update("k", () => null), { key: "k", value: null, version: 3 });
   assert.equal(replica.proposed.length, 3, "nothing is written where nothing changes");
@@ -64,7 +86,10 @@ test("update fails on maxAttempts, a timeout, an abort, or an error of its funct
   };
   await assert.rejects(client.update("k", outrun, { maxAttempts: 3 }), (thrown) => {
     assert.ok(thrown instanceof NothingHappened);
-    assert.deepEqual([thrown.code, thrown.details], ["preconditionFailed", { current: "another's 3", version: 3 }]);
+    assert.deepEqual(
+      [thrown.code, thrown.details],
+      ["preconditionFailed", { current: "another's 3", version: 3 }],
+    );
     return /during each of 3 attempts/.test(thrown.message);
   });
   await assert.rejects(client.update("k", outrun, { timeoutMs: 300 }), NothingHappened);
@@ -73,7 +98,10 @@ test("update fails on maxAttempts, a timeout, an abort, or an error of its funct
     stop.abort();
     return "mine";
   };
-  await assert.rejects(client.update("k", stopped, { signal: stop.signal }), { name: "NothingHappened", code: "aborted" });
+  await assert.rejects(client.update("k", stopped, { signal: stop.signal }), {
+    name: "NothingHappened",
+    code: "aborted",
+  });
   const proposed = replica.proposed.length;
   await assert.rejects(
     client.update("k", () => JSON.parse("{")),
@@ -81,7 +109,11 @@ test("update fails on maxAttempts, a timeout, an abort, or an error of its funct
   );
   await assert.rejects(
     client.update("k", () => undefined as unknown as string),
-    { name: "TypeError", message: "the result of update's function must be text or bytes (a Uint8Array), not undefined" },
+    {
+      name: "TypeError",
+      message:
+        "the result of update's function must be text or bytes (a Uint8Array), not undefined",
+    },
   );
   assert.equal(replica.proposed.length, proposed);
 });
@@ -93,7 +125,12 @@ test("the key keeps its lease, also one that it got during the update, and can b
   const second = await client.lease({ ttlMs: 600_000 });
   const leaseOfKey = async () => (await client.get("worker"))?.lease;
   await client.put("worker", "0", { lease: first });
-  assert.deepEqual(await client.update("worker", plusOne), { key: "worker", value: "1", version: 2, lease: first.id });
+  assert.deepEqual(await client.update("worker", plusOne), {
+    key: "worker",
+    value: "1",
+    version: 2,
+    lease: first.id,
+  });
   assert.equal(await leaseOfKey(), first.id);
 
   for (const lease of [undefined, second]) {
@@ -117,12 +154,27 @@ test("a key whose lease ends during the update does not become permanent", async
   const updateWhileRevoking = async (key: string, change, namesLease = false) => {
     const lease = await client.lease({ ttlMs: 600_000 });
     await client.put(key, "0", { lease });
-    return client.update(key, (value) => lease.revoke().then(() => change(value)), namesLease ? { lease } : {});
+    return client.update(
+      key,
+      (value) => lease.revoke().then(() => change(value)),
+      namesLease ? { lease } : {},
+    );
   };
-  await assert.rejects(updateWhileRevoking("kept", plusOne), { name: "NothingHappened", code: "leaseNotFound" });
+  await assert.rejects(updateWhileRevoking("kept", plusOne), {
+    name: "NothingHappened",
+    code: "leaseNotFound",
+  });
   await assert.rejects(updateWhileRevoking("named", plusOne, true), { code: "leaseNotFound" });
-  assert.equal((await updateWhileRevoking("absent", (value) => (value === null ? null : plusOne(value)))).value, null);
-  assert.deepEqual(await Promise.all(["kept", "named", "absent"].map((key) => client.get(key))), [null, null, null]);
+  assert.equal(
+    (await updateWhileRevoking("absent", (value) => (value === null ? null : plusOne(value))))
+      .value,
+    null,
+  );
+  assert.deepEqual(await Promise.all(["kept", "named", "absent"].map((key) => client.get(key))), [
+    null,
+    null,
+    null,
+  ]);
 });
 
 test("a leased key that is deleted during the update is created again with its lease", async (t) => {
@@ -131,7 +183,12 @@ test("a leased key that is deleted during the update is created again with its l
   const lease = await client.lease({ ttlMs: 600_000 });
   await client.put("worker", "5", { lease });
   await client.update("worker", (value) => client.delete("worker").then(() => plusOne(value)));
-  assert.deepEqual(await client.get("worker"), { key: "worker", value: "1", version: 3, lease: lease.id });
+  assert.deepEqual(await client.get("worker"), {
+    key: "worker",
+    value: "1",
+    version: 3,
+    lease: lease.id,
+  });
 });
 
 test("a key keeps its lease after a restore", async (t) => {
@@ -143,7 +200,9 @@ test("a key keeps its lease after a restore", async (t) => {
   await restoreInto(cluster, { name: "the backup", read: () => Readable.from([rawPayload]) });
   await cluster.begin();
   const { replica, store } = cluster.process(1);
-  const client = virtualClient(t, { endpoints: [(await virtualServer(t, { replica, store })).url] });
+  const client = virtualClient(t, {
+    endpoints: [(await virtualServer(t, { replica, store })).url],
+  });
   const { lease } = await client.get("session", { mustExist: true });
   await Promise.all([client.update("session", plusOne), client.update("session", plusOne)]);
   assert.deepEqual(await client.get("session"), { key: "session", value: "2", version: 3, lease });
@@ -160,6 +219,11 @@ test("a key keeps a lease that has as many keys as it may have", async (t) => {
 
 test("a current server's rejection does not advise an upgrade", async (t) => {
   const { client } = await connect(t);
-  await assert.rejects(client.add("n", 1, { min: 5, max: 1 }), { message: /^commands\[0\]\.min must be at most max, which is 1$/ });
-  await assert.rejects(client.list({ keysOnly: true, cursor: "!" }), (error: Error) => !error.message.includes("upgrade"));
+  await assert.rejects(client.add("n", 1, { min: 5, max: 1 }), {
+    message: /^commands\[0\]\.min must be at most max, which is 1$/,
+  });
+  await assert.rejects(
+    client.list({ keysOnly: true, cursor: "!" }),
+    (error: Error) => !error.message.includes("upgrade"),
+  );
 });

@@ -1,4 +1,7 @@
-/** What waiting for a lock costs, and keys of semaphores that never expire. With the real client and routes, in virtual time. */
+/**
+ * What waiting for a lock costs, and keys of semaphores that never expire. With the real client and
+ * routes, in virtual time.
+ */
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
 import type { LockOptions } from "../../epoxy-client/src/client.ts";
@@ -14,14 +17,20 @@ function rethrow(error: Error): never {
 
 async function stage(t: TestContext) {
   const requests = { count: 0 };
-  const meter = { count: (name: string) => void (name === "epoxy_http_requests_total" && requests.count++), observe() {} };
+  const meter = {
+    count: (name: string) => void (name === "epoxy_http_requests_total" && requests.count++),
+    observe() {},
+  };
   const { urlOf } = await virtualDatacenters(t, { meter });
   const connect = () => virtualClient(t, { endpoints: [urlOf(1)] });
   return { requests, connect, client: connect() };
 }
 
 /** Runs the calls at once, spread over the clients, and checks that they exclude each other. */
-async function contend(t: TestContext, { calls, clients = 1, ...options }: LockOptions & { calls: number; clients?: number }) {
+async function contend(
+  t: TestContext,
+  { calls, clients = 1, ...options }: LockOptions & { calls: number; clients?: number },
+) {
   const { requests, connect } = await stage(t);
   const connected = Array.from({ length: clients }, connect);
   const tokens = new Set<number>();
@@ -34,10 +43,15 @@ async function contend(t: TestContext, { calls, clients = 1, ...options }: LockO
     holders--;
   };
   const call = (i: number) =>
-    connected[i % clients].lock("job", { ...options, ttlMs: 3_600_000 }, ({ token }) => work(token, 200 + (i % 5) * 90));
+    connected[i % clients].lock("job", { ...options, ttlMs: 3_600_000 }, ({ token }) =>
+      work(token, 200 + (i % 5) * 90),
+    );
   await Promise.all(Array.from({ length: calls }, (_, i) => call(i)));
   assert.equal(tokens.size, calls);
-  const result = { requestsPerCall: requests.count / calls, elapsedMs: virtualClock.monotonicMs() - startMs };
+  const result = {
+    requestsPerCall: requests.count / calls,
+    elapsedMs: virtualClock.monotonicMs() - startMs,
+  };
   t.diagnostic(`${calls} calls: ${JSON.stringify(result)}`);
   return result;
 }
@@ -52,7 +66,8 @@ describe("unordered waiters", () => {
 
   test("of several clients send nothing if they see another client win during their jitter", async (t) => {
     const { requestsPerCall } = await contend(t, { calls: 20, clients: 20 });
-    // A call waits through ten releases on average, and each attempt that it loses costs a write, a watch and a read.
+    // A call waits through ten releases on average, and each attempt that it loses costs a write, a
+    // watch and a read.
     assert.ok(requestsPerCall < 24, `${requestsPerCall} requests for each call`);
   });
 
@@ -65,9 +80,15 @@ describe("unordered waiters", () => {
     const startMs = virtualClock.monotonicMs();
     await Promise.all(waiting);
     const parallelMs = virtualClock.monotonicMs() - startMs;
-    for (let i = 0; i < 40; i++) await client.count({ prefix: "job", read: "linearizable" }).then(() => client.put("other", "v"));
+    for (let i = 0; i < 40; i++)
+      await client
+        .count({ prefix: "job", read: "linearizable" })
+        .then(() => client.put("other", "v"));
     const serialMs = virtualClock.monotonicMs() - startMs - parallelMs;
-    assert.ok(parallelMs < serialMs, `${parallelMs} ms, and ${serialMs} ms for a list and a write for each slot in turn`);
+    assert.ok(
+      parallelMs < serialMs,
+      `${parallelMs} ms, and ${serialMs} ms for a list and a write for each slot in turn`,
+    );
   });
 
   for (const options of [{}, { limit: 2 }])
@@ -76,7 +97,13 @@ describe("unordered waiters", () => {
       const holder = await hold(connect(), "job");
       const first = new AbortController();
       const third = new AbortController();
-      const given = [{ signal: first.signal }, { waitMs: 3_000 }, { signal: third.signal }, { onRetry: rethrow }, {}];
+      const given = [
+        { signal: first.signal },
+        { waitMs: 3_000 },
+        { signal: third.signal },
+        { onRetry: rethrow },
+        {},
+      ];
       const ended: string[] = [];
       for (const [i, each] of given.entries()) {
         const waiting = hold(client, "job", { ...options, ...each }).then(() => "acquired");
@@ -101,7 +128,9 @@ describe("unordered waiters", () => {
   test("all end when their client is closed", async (t) => {
     const { client, connect } = await stage(t);
     await hold(connect(), "job");
-    const waiting = [{}, {}, { limit: 2 }, { limit: 2 }].map((options) => hold(client, "job", options).catch(({ code }) => code));
+    const waiting = [{}, {}, { limit: 2 }, { limit: 2 }].map((options) =>
+      hold(client, "job", options).catch(({ code }) => code),
+    );
     await virtualClock.sleep(1_000);
     await client.close();
     assert.deepEqual(await Promise.all(waiting), Array(4).fill("closed"));
@@ -110,12 +139,19 @@ describe("unordered waiters", () => {
 
 test("a waiter is told when slots without a lease block it for ever", async (t) => {
   const { client } = await stage(t);
-  const undelete = (slot: number) => client.put(`job/.lock/slot/00${slot}`, JSON.stringify({ owner: "undeleted", limit: 2 }));
+  const undelete = (slot: number) =>
+    client.put(`job/.lock/slot/00${slot}`, JSON.stringify({ owner: "undeleted", limit: 2 }));
   const permanent = { code: "held", message: /slots without a lease.*"job\/\.lock\/slot\/"/ };
   await undelete(0);
   const holder = await hold(client, "job", { limit: 2 });
-  await assert.rejects(hold(client, "job", { limit: 2, waitMs: 0 }), { code: "held", message: /wait longer/ });
-  await assert.rejects(hold(client, "job", { limit: 3 }), { code: "limitMismatch", message: /without a lease/ });
+  await assert.rejects(hold(client, "job", { limit: 2, waitMs: 0 }), {
+    code: "held",
+    message: /wait longer/,
+  });
+  await assert.rejects(hold(client, "job", { limit: 3 }), {
+    code: "limitMismatch",
+    message: /without a lease/,
+  });
   await holder.release();
   await undelete(1);
   for (const options of [{}, { ordered: true }, { limit: 2 }]) {
@@ -131,7 +167,10 @@ describe("the marker of a semaphore whose last holder has died", () => {
   async function withMarker(t: TestContext) {
     const { client } = await stage(t);
     const { lease } = await hold(client, "job", { limit: 2 });
-    assert.deepEqual(await client.reserve("job", "me"), { owner: "epoxy-semaphore:2", isMine: false });
+    assert.deepEqual(await client.reserve("job", "me"), {
+      owner: "epoxy-semaphore:2",
+      isMine: false,
+    });
     await client.revokeLease(lease.id);
     return client;
   }
@@ -146,6 +185,9 @@ describe("the marker of a semaphore whose last holder has died", () => {
   });
 
   test("is removed by reserve", async (t) => {
-    assert.deepEqual(await (await withMarker(t)).reserve("job", "me"), { owner: "me", isMine: true });
+    assert.deepEqual(await (await withMarker(t)).reserve("job", "me"), {
+      owner: "me",
+      isMine: true,
+    });
   });
 });

@@ -1,4 +1,7 @@
-/** The client's watch against a server that fails, disconnects and recovers, and across two datacenters. */
+/**
+ * The client's watch against a server that fails, disconnects and recovers, and across two
+ * datacenters.
+ */
 
 import assert from "node:assert/strict";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
@@ -49,7 +52,8 @@ async function streams(t: TestContext, responses: readonly Answer[]) {
   return { asked: requests, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
 }
 
-const put = (id: string) => `event: put\nid: ${id}\ndata: {"key":"k","value":"${id}","version":1,"instance":"1.1"}\n\n`;
+const put = (id: string) =>
+  `event: put\nid: ${id}\ndata: {"key":"k","value":"${id}","version":1,"instance":"1.1"}\n\n`;
 
 /** The ids of the first `count` events. */
 async function take(watching: AsyncGenerator<WatchEvent>, count: number): Promise<string[]> {
@@ -63,7 +67,10 @@ async function take(watching: AsyncGenerator<WatchEvent>, count: number): Promis
 
 test("a broken stream resumes after the last event, or from its opening position", async (t) => {
   const { asked: requests, url } = await streams(t, [
-    (response) => response.write(": watching\nid: s:4\nevent: position\ndata: {}\n\n", () => response.destroy()),
+    (response) =>
+      response.write(": watching\nid: s:4\nevent: position\ndata: {}\n\n", () =>
+        response.destroy(),
+      ),
     (response) => response.write(put("s:5"), () => response.destroy()),
     (response) => response.end(`${put("s:6")}event: cut\nid: s:6\ndata: {"reason":"slow"}\n\n`),
     (response) => response.write(put("s:7")),
@@ -121,7 +128,10 @@ test("the age of a stream is an upper bound over a slow network and with a drift
     return () => nowMs - startMs;
   };
   const runtime = { ...systemRuntime, nowMs: () => nowMs, stopwatch };
-  const client = assembleClient({ endpoints: ["http://127.0.0.1:1"] }, { agent: { ...createAgent(), openStream }, runtime });
+  const client = assembleClient(
+    { endpoints: ["http://127.0.0.1:1"] },
+    { agent: { ...createAgent(), openStream }, runtime },
+  );
   t.after(() => client.close());
   for await (const event of client.watch({ progress: true })) {
     const { ageMs } = (event as ProgressEvent).data;
@@ -133,7 +143,9 @@ test("the age of a stream is an upper bound over a slow network and with a drift
 test("an event may have two of the largest values, each with only control characters", async (t) => {
   const value = "\0".repeat(fixedLimits.valueBytesMax);
   const data = { key: "k", value, version: 2, instance: "1.1", previous: { value, version: 1 } };
-  const { url } = await streams(t, [(response) => response.write(`event: put\nid: s:1\ndata: ${JSON.stringify(data)}\n\n`)]);
+  const { url } = await streams(t, [
+    (response) => response.write(`event: put\nid: s:1\ndata: ${JSON.stringify(data)}\n\n`),
+  ]);
   const client = steadyClient({ endpoints: [url] });
   t.after(() => client.close());
   const { value: event } = await client.watch({ previous: true }).next();
@@ -148,17 +160,25 @@ test("a watch that does not begin in time times out", async (t) => {
     timeoutsMs.push(Math.round(request.headersMs));
     return real.openStream(request);
   };
-  const client = assembleClient({ endpoints: [url] }, { agent: { ...real, openStream }, runtime: steadyRuntime });
+  const client = assembleClient(
+    { endpoints: [url] },
+    { agent: { ...real, openStream }, runtime: steadyRuntime },
+  );
   t.after(() => client.close());
   await assert.rejects(
     client.watch({ timeoutMs: 300 }).next(),
     (thrown) => thrown instanceof NothingHappened && thrown.code === "unreachable",
   );
-  assert.ok(timeoutsMs.length > 0 && timeoutsMs.every((ms) => ms <= 300), `it waited for ${timeoutsMs} ms`);
+  assert.ok(
+    timeoutsMs.length > 0 && timeoutsMs.every((ms) => ms <= 300),
+    `it waited for ${timeoutsMs} ms`,
+  );
 });
 
 test("a stream that keeps ending without progress is reopened with backoff", async (t) => {
-  const { asked: requests, url } = virtualStreams(t, [(response) => response.write(": watching\nid: s:4\n\n", () => response.destroy())]);
+  const { asked: requests, url } = virtualStreams(t, [
+    (response) => response.write(": watching\nid: s:4\n\n", () => response.destroy()),
+  ]);
   const client = virtualClient(t, { endpoints: [url] });
   const stop = new AbortController();
   virtualClock.after(3_000, () => stop.abort());
@@ -167,7 +187,9 @@ test("a stream that keeps ending without progress is reopened with backoff", asy
 });
 
 test("gapFirst requests a position that no datacenter has, so the watch begins with a gap", async (t) => {
-  const { asked: requests, url } = await streams(t, [(response) => response.write("event: gap\nid: s:9\ndata: {}\n\n")]);
+  const { asked: requests, url } = await streams(t, [
+    (response) => response.write("event: gap\nid: s:9\ndata: {}\n\n"),
+  ]);
   const client = steadyClient({ endpoints: [url] });
   t.after(() => client.close());
   assert.deepEqual(await take(client.watch({ gapFirst: true }), 1), ["gap s:9"]);
@@ -186,9 +208,12 @@ test("a watch fails over when a load balancer has no backend", async (t) => {
 });
 
 test("a watch whose datacenter stays unreachable fails over to another one, and reports a gap", async (t) => {
-  const first = virtualStreams(t, [(response) => response.write(put("a:1"), () => response.destroy())]);
+  const first = virtualStreams(t, [
+    (response) => response.write(put("a:1"), () => response.destroy()),
+  ]);
   const second = virtualStreams(t, [
-    (response, after) => response.write(after === "a:1" ? "event: gap\nid: b:9\ndata: {}\n\n" : put("b:1")),
+    (response, after) =>
+      response.write(after === "a:1" ? "event: gap\nid: b:9\ndata: {}\n\n" : put("b:1")),
   ]);
   const client = virtualClient(t, { endpoints: [first.url, second.url] });
   const watching = client.watch();
@@ -201,7 +226,10 @@ test("a watch whose datacenter stays unreachable fails over to another one, and 
 
 test("a watch waits for its datacenter before failing over, even after a long idle period", async (t) => {
   const first = virtualStreams(t, [
-    (response) => response.write(": watching\nid: a:1\n\n", () => virtualClock.after(5_500, () => response.destroy())),
+    (response) =>
+      response.write(": watching\nid: a:1\n\n", () =>
+        virtualClock.after(5_500, () => response.destroy()),
+      ),
     (response) => response.write(put("a:2")),
   ]);
   const second = virtualStreams(t, [(response) => response.write(put("b:1"))]);
@@ -228,7 +256,10 @@ test("a client that is closed ends its watches", async (t) => {
 test("a watch fails with unreachable if no server can be reached", async (t) => {
   const nobody = steadyClient({ endpoints: [await freeUrl()], timeoutMs: 300 });
   t.after(() => nobody.close());
-  await assert.rejects(take(nobody.watch(), 1), (thrown) => thrown instanceof NothingHappened && thrown.code === "unreachable");
+  await assert.rejects(
+    take(nobody.watch(), 1),
+    (thrown) => thrown instanceof NothingHappened && thrown.code === "unreachable",
+  );
 });
 
 test("an aborted watch ends without delivering its buffered events", async (t) => {

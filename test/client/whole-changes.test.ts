@@ -8,7 +8,10 @@ import { virtualDatacenters } from "../support/virtual-servers.ts";
 
 const { sleep, monotonicMs } = virtualClock;
 
-/** `faults.edit` rewrites what a watch sends, and `faults.beforePage` runs before each later page of a list. */
+/**
+ * `faults.edit` rewrites what a watch sends, and `faults.beforePage` runs before each later page of
+ * a list.
+ */
 async function stage(t) {
   const faults = { edit: (text) => text, beforePage: () => {} };
   const { cluster, servers, urlOf } = await virtualDatacenters(t, {}, (app) =>
@@ -22,7 +25,11 @@ async function stage(t) {
   const client = virtualClient(t, { endpoints: [urlOf(1), urlOf(2)] });
   const writer = virtualClient(t, { endpoints: [urlOf(3)] });
   // The last key is outside the watched prefix.
-  const write = (n) => writer.txn({ checks: [], commands: ["a/1", "a/2", "b"].map((key) => ({ kind: "set", key, value: `${n}` })) });
+  const write = (n) =>
+    writer.txn({
+      checks: [],
+      commands: ["a/1", "a/2", "b"].map((key) => ({ kind: "set", key, value: `${n}` })),
+    });
   await write(0);
   await sleep(500);
   return { cluster, servers, client, faults, write };
@@ -55,7 +62,10 @@ for (const [server, edit, delayMs] of [
     assert.deepEqual([...seen], ["1,1", "2,2"]);
   });
 
-/** Lets the stream through up to the end of its next put. @returns a function that repairs and resets the connections */
+/**
+ * Lets the stream through up to the end of its next put.
+ * @returns a function that repairs and resets the connections
+ */
 function stallInChange({ faults, servers }) {
   faults.edit = (text) => {
     if (!text.includes("event: put")) return text;
@@ -97,7 +107,10 @@ test("a cache is whole if a transaction falls between the pages of its first loa
 test("a gap discards an incomplete batch, and no position is inside one", async (t) => {
   const staged = await stage(t);
   const positions = [];
-  const events = staged.client.watchBatches({ prefix: "a/", onPosition: (position) => positions.push(position) });
+  const events = staged.client.watchBatches({
+    prefix: "a/",
+    onPosition: (position) => positions.push(position),
+  });
   const first = events.next();
   await sleep(500);
   const reset = stallInChange(staged);

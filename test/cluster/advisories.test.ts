@@ -1,4 +1,7 @@
-/** Advisories of real servers with a peer secret, in `/readyz`, the metrics, the log and the commands. */
+/**
+ * Advisories of real servers with a peer secret, in `/readyz`, the metrics, the log and the
+ * commands.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -24,10 +27,14 @@ describe("advisories", () => {
   after(() => cluster?.end());
 
   const untilResponse = (datacenter: number, path: string, status: number, pattern: RegExp) =>
-    eventually(`${path} of dc-${datacenter} returns ${status} with ${pattern}`, hangTimeoutMs, async () => {
-      const response = await cluster.api(datacenter).request("GET", path);
-      return response.status === status && pattern.test(response.text);
-    });
+    eventually(
+      `${path} of dc-${datacenter} returns ${status} with ${pattern}`,
+      hangTimeoutMs,
+      async () => {
+        const response = await cluster.api(datacenter).request("GET", path);
+        return response.status === status && pattern.test(response.text);
+      },
+    );
   const run = (...args: string[]) => runCli([...args, "--api", cluster.view.datacenters[0].api]);
 
   test("a failed AOF rewrite is reported, and the datacenter stays ready", async () => {
@@ -42,19 +49,34 @@ describe("advisories", () => {
       200,
       /^epoxy_change_stream_bytes \d.*^epoxy_redis_aof_bytes [1-9].*^epoxy_redis_aof_rewrite_failures 1$/ms,
     );
-    assert.match((await run("doctor")).stdout, /^warn\tdatacenter 2 \(dc-2\) Redis\tThe last rewrite/m);
+    assert.match(
+      (await run("doctor")).stdout,
+      /^warn\tdatacenter 2 \(dc-2\) Redis\tThe last rewrite/m,
+    );
     assert.equal(cluster.log("dc-2-server", 1_000).match(/The last rewrite/g)?.length, 1);
   });
 
   test("a wrong clock is reported by datacenters that reject each other's messages, also with only two of them up", async () => {
-    const setClock = (offsetMs: number) => writeFileSync(join(clocks, "dc-3.clock"), JSON.stringify({ offsetMs }));
+    const setClock = (offsetMs: number) =>
+      writeFileSync(join(clocks, "dc-3.clock"), JSON.stringify({ offsetMs }));
     const aboutAnHour = /^epoxy_clock_skew_seconds 3[56]\d\d/m;
     setClock(3_600_000);
-    // Open streams would work for another minute. A new process has only refusals to learn the time from.
+    // Open streams would work for another minute. A new process has only refusals to learn the time
+    // from.
     cluster.signal("SIGKILL", 3, "server");
-    await untilResponse(3, "/readyz", 503, /Its clock is \d+ s ahead of datacenter 1 and \d+ s ahead of datacenter 2:/);
+    await untilResponse(
+      3,
+      "/readyz",
+      503,
+      /Its clock is \d+ s ahead of datacenter 1 and \d+ s ahead of datacenter 2:/,
+    );
     await untilResponse(3, "/metrics", 200, aboutAnHour);
-    await untilResponse(3, "/metrics", 200, /^epoxy_peer_refused_total\{reason="unauthenticated"\}/m);
+    await untilResponse(
+      3,
+      "/metrics",
+      200,
+      /^epoxy_peer_refused_total\{reason="unauthenticated"\}/m,
+    );
     await untilResponse(1, "/readyz", 200, /Its clock is \d+ s behind datacenter 3:/);
     await untilResponse(1, "/metrics", 200, /^epoxy_clock_skew_seconds 0/m);
     assert.match((await run("status")).stderr, /^dc-3: Its clock is/m);
@@ -64,6 +86,7 @@ describe("advisories", () => {
     await untilResponse(1, "/readyz", 503, /clockSkew/);
     cluster.resume(2, "server");
     setClock(0);
-    for (const datacenter of [1, 3]) await untilResponse(datacenter, "/readyz", 200, /^(?!.*clockSkew)/);
+    for (const datacenter of [1, 3])
+      await untilResponse(datacenter, "/readyz", 200, /^(?!.*clockSkew)/);
   });
 });

@@ -22,15 +22,36 @@ for (const { signal, isUp, left } of cases) {
     const temporary = mkdtempSync(join(tmpdir(), "epoxy-test-"));
     t.after(() => rmSync(temporary, { recursive: true, force: true }));
     const port = await freeBase();
-    const args = ["bench", "throughput", "--datacenters", "1", "--callers", "1", "--seconds", "300", "--port", `${port}`];
+    const args = [
+      "bench",
+      "throughput",
+      "--datacenters",
+      "1",
+      "--callers",
+      "1",
+      "--seconds",
+      "300",
+      "--port",
+      `${port}`,
+    ];
     const env = { ...process.env, TMPDIR: temporary };
-    const child = spawn(process.execPath, [launcher, ...args], { stdio: ["ignore", "ignore", "pipe"], env });
+    const child = spawn(process.execPath, [launcher, ...args], {
+      stdio: ["ignore", "ignore", "pipe"],
+      env,
+    });
     t.after(() => child.kill("SIGKILL"));
     let said = "";
     child.stderr.on("data", (chunk) => (said += chunk));
     const ended = once(child, "exit");
-    const state = () => join(temporary, readdirSync(temporary).find((name) => name.startsWith("epoxy-bench-")) ?? "", "dev.json");
-    await eventually("the benchmark has started", scaled(100_000), () => (isUp ? said.includes("runs: 1") : existsSync(state())));
+    const state = () =>
+      join(
+        temporary,
+        readdirSync(temporary).find((name) => name.startsWith("epoxy-bench-")) ?? "",
+        "dev.json",
+      );
+    await eventually("the benchmark has started", scaled(100_000), () =>
+      isUp ? said.includes("runs: 1") : existsSync(state()),
+    );
     const { pid } = JSON.parse(readFileSync(state(), "utf8")) as { pid: number };
     child.kill(signal);
     assert.deepEqual(await ended, signal === "SIGKILL" ? [null, signal] : [1, null]);
@@ -40,7 +61,10 @@ for (const { signal, isUp, left } of cases) {
       hangTimeoutMs,
       async () => !isRunning(pid) && !(await Promise.all(ports.map(portIsTaken))).includes(true),
     );
-    assert.equal(readdirSync(temporary).filter((name) => name.startsWith("epoxy-bench-")).length, left);
+    assert.equal(
+      readdirSync(temporary).filter((name) => name.startsWith("epoxy-bench-")).length,
+      left,
+    );
     assert.doesNotMatch(said, /closed the connection|the cluster to measure/);
   });
 }

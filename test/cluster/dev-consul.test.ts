@@ -15,15 +15,24 @@ import { until } from "../support/wait.ts";
 test("each datacenter has a gateway, which is added, stopped and restarted with it, and fails over", async (t) => {
   const port = await freeBase();
   const data = temporaryFolder(t);
-  const ofAnotherCluster = { EPOXY_TOKEN_FILE: join(data, "absent"), EPOXY_CERT_FILE: join(data, "absent") };
-  const dev = runDev(t, port, ["--consul", "--datacenters", "2", "--tls", "--wan", "CA,OR", "--data", data, "--json"], ofAnotherCluster);
+  const ofAnotherCluster = {
+    EPOXY_TOKEN_FILE: join(data, "absent"),
+    EPOXY_CERT_FILE: join(data, "absent"),
+  };
+  const dev = runDev(
+    t,
+    port,
+    ["--consul", "--datacenters", "2", "--tls", "--wan", "CA,OR", "--data", data, "--json"],
+    ofAnotherCluster,
+  );
   await dev.untilPrinted(/\n/);
   const view = JSON.parse(dev.output.stdout) as ClusterView;
   const dispatcher = new Agent({ connect: { ca: readFileSync(view.ca as string) } });
   t.after(() => dispatcher.destroy());
   const portOf = (number: number) => port + 10 * number + 5;
   const urlOf = (number: number) => `https://127.0.0.1:${portOf(number)}`;
-  const send = async (number: number, init = {}) => (await fetch(`${urlOf(number)}/v1/kv/greeting?raw`, { dispatcher, ...init })).text();
+  const send = async (number: number, init = {}) =>
+    (await fetch(`${urlOf(number)}/v1/kv/greeting?raw`, { dispatcher, ...init })).text();
   const control = async (...words: string[]) => {
     const { code, stdout, stderr } = await runCli(["dev", ...words, "--port", `${port}`, "--json"]);
     assert.equal(code, 0, stderr);
@@ -49,7 +58,9 @@ test("each datacenter has a gateway, which is added, stopped and restarted with 
 
   const server = added.pids.server[0] as number;
   process.kill(server, "SIGSTOP");
-  await until("the gateway has failed over", async () => (await send(3)) === "hello").finally(() => process.kill(server, "SIGCONT"));
+  await until("the gateway has failed over", async () => (await send(3)) === "hello").finally(() =>
+    process.kill(server, "SIGCONT"),
+  );
 
   dev.child.kill("SIGINT");
   assert.equal(await dev.exited, 0);

@@ -12,7 +12,10 @@ import { runDev, temporaryFolder } from "../support/dev-process.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
 function clientAt(t: TestContext, port: number) {
-  const client = createClient({ endpoints: [`http://127.0.0.1:${port}`], timeoutMs: hangTimeoutMs });
+  const client = createClient({
+    endpoints: [`http://127.0.0.1:${port}`],
+    timeoutMs: hangTimeoutMs,
+  });
   t.after(() => client.close());
   return client;
 }
@@ -26,18 +29,32 @@ async function epoxy(...words: string[]): Promise<string> {
 test("the data outlives kill -9 of PostgreSQL and of epoxy dev, and no process does", async (t) => {
   const port = await freeBase();
   const data = join(temporaryFolder(t), "my cluster");
-  const dev = runDev(t, port, ["--datacenters", "1", "--store", "postgres", "--data", data, "--json"]);
+  const dev = runDev(t, port, [
+    "--datacenters",
+    "1",
+    "--store",
+    "postgres",
+    "--data",
+    data,
+    "--json",
+  ]);
   await dev.untilPrinted(/\n/);
-  const [{ store, pids }] = (JSON.parse(dev.output.stdout.split("\n")[0]) as ClusterView).datacenters;
+  const [{ store, pids }] = (JSON.parse(dev.output.stdout.split("\n")[0]) as ClusterView)
+    .datacenters;
   assert.equal(store, `postgres://epoxy@127.0.0.1:${port + 12}/epoxy`);
   const client = clientAt(t, port + 10);
   await client.put("first", "kept");
   const tables = "SELECT count(*) > 0 FROM pg_tables WHERE schemaname = 'epoxy'";
-  assert.equal(execFileSync(join(findPostgres(), "psql"), ["-XAtc", tables, store], { encoding: "utf8" }), "t\n");
+  assert.equal(
+    execFileSync(join(findPostgres(), "psql"), ["-XAtc", tables, store], { encoding: "utf8" }),
+    "t\n",
+  );
 
   process.kill(pids.store, "SIGKILL");
   await dev.untilPrinted(/"event":"restarted","datacenter":1,"process":"postgres"/);
-  await eventually("a write succeeds again", hangTimeoutMs, () => client.put("second", "kept").then(Boolean, () => false));
+  await eventually("a write succeeds again", hangTimeoutMs, () =>
+    client.put("second", "kept").then(Boolean, () => false),
+  );
 
   const processes = below(dev.child.pid);
   dev.child.kill("SIGKILL");
@@ -63,7 +80,10 @@ test("a cluster moves from Redis to PostgreSQL, and kill -9 leaves no folder of 
   await clientAt(t, port + 10).put("greeting", "hello");
 
   const control = (...words: string[]) => epoxy("dev", ...words, "--port", `${port}`);
-  assert.match(await control("add", "--store", "postgres"), /^Added dc-2 with PostgreSQL as a voter/);
+  assert.match(
+    await control("add", "--store", "postgres"),
+    /^Added dc-2 with PostgreSQL as a voter/,
+  );
   await epoxy("--api", `http://127.0.0.1:${port + 20}`, "members", "remove", "dc-1", "--wait");
   await control("stop", "dc-1");
   await control("stop", "dc-2");

@@ -1,4 +1,7 @@
-/** A `--data` folder with the files of the real programs, after the user has installed other versions. */
+/**
+ * A `--data` folder with the files of the real programs, after the user has installed other
+ * versions.
+ */
 import assert from "node:assert/strict";
 import { rmSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
@@ -24,7 +27,8 @@ test("a cluster keeps the programs that can read its files, and its keys outlive
   const hasKey = async () => assert.equal(await api.value("greeting"), "hello");
   await whileUp({}, async () => assert.equal((await api.put("greeting", "hello")).status, 200));
 
-  // These print a version and exit, so a start with them fails. Every supported version reads the files of Redis 7.0.
+  // These print a version and exit, so a start with them fails. Every supported version reads the
+  // files of Redis 7.0.
   const redis = outputOf(findRedis(), "--version").includes("v=7.0.") ? "6.2.6" : "7.0.15";
   for (const [name, version] of Object.entries({
     "redis-server": `Redis server v=${redis}`,
@@ -33,11 +37,17 @@ test("a cluster keeps the programs that can read its files, and its keys outlive
     writeFileSync(join(bin, name), `#!/bin/sh\necho '${version}'\n`, { mode: 0o755 });
   // Releases up to 0.3.0 did not write this file.
   rmSync(join(data, "temporal.version"));
-  assert.doesNotMatch(await whileUp({ PATH: `${bin}${delimiter}${process.env["PATH"]}` }, hasKey), /created by Temporal/);
+  assert.doesNotMatch(
+    await whileUp({ PATH: `${bin}${delimiter}${process.env["PATH"]}` }, hasKey),
+    /created by Temporal/,
+  );
 
   const failed = runDev(t, port, ["--data", data], { TEMPORAL_CLI: join(bin, "temporal") });
   assert.equal(await failed.exited, 1);
-  assert.match(failed.output.stderr, /temporal\.db was created by Temporal Server 1\.\d+.* or delete that file/);
+  assert.match(
+    failed.output.stderr,
+    /temporal\.db was created by Temporal Server 1\.\d+.* or delete that file/,
+  );
   rmSync(join(data, "temporal.db"));
   await whileUp({}, hasKey);
 });

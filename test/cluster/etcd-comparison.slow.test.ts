@@ -25,11 +25,16 @@ function whyNot(): string | false {
 }
 
 test("the load generator and the relay pass their Go tests", { skip }, () => {
-  const { status, stdout, stderr } = spawnSync(findGo() ?? "go", ["test", "."], { cwd: goModule, encoding: "utf8" });
+  const { status, stdout, stderr } = spawnSync(findGo() ?? "go", ["test", "."], {
+    cwd: goModule,
+    encoding: "utf8",
+  });
   assert.equal(status, 0, `${stdout}${stderr}`);
 });
 
-test("the comparison measures each ratio of the summary, draws the charts, and leaves nothing behind", { skip }, async (t) => {
+test("the comparison measures each ratio of the summary, draws the charts, and leaves nothing behind", {
+  skip,
+}, async (t) => {
   if (!distIsCurrent()) build();
   // In the cache, because the temporary folder may be in memory, which the comparison refuses.
   mkdirSync(cacheFolder(), { recursive: true });
@@ -37,30 +42,58 @@ test("the comparison measures each ratio of the summary, draws the charts, and l
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const out = join(folder, "results.json");
   const port = await freeBase();
-  const tiny = ["--parts=machine,three,loss", "--pairs=1", "--seconds=0.1", "--warmup-writes=100", "--warmup-single=10"];
-  const { code, output } = await runNode(["bench/etcd.ts", ...tiny, `--out=${out}`, `--port=${port}`], { TMPDIR: folder });
+  const tiny = [
+    "--parts=machine,three,loss",
+    "--pairs=1",
+    "--seconds=0.1",
+    "--warmup-writes=100",
+    "--warmup-single=10",
+  ];
+  const { code, output } = await runNode(
+    ["bench/etcd.ts", ...tiny, `--out=${out}`, `--port=${port}`],
+    { TMPDIR: folder },
+  );
   assert.equal(code, 0, output);
 
   const results = readResults(out);
   assert.ok(output.includes(reportOf(results)), output);
   assert.match(results.versions.etcd ?? "", /^etcd 3\.6\./);
   // So short a run may use less than one tick of CPU time. It has no five regions.
-  const hasSlowDisk = !results.incidents.some((text) => text.startsWith("the slow disk is skipped"));
+  const hasSlowDisk = !results.incidents.some((text) =>
+    text.startsWith("the slow disk is skipped"),
+  );
   const optional = hasSlowDisk ? /CPU|five regions/ : /CPU|five regions|slow disk/;
-  const unmeasured = summaryRows.filter((row) => row.ratios(results, "epoxy").length === 0 && !optional.test(row.title));
+  const unmeasured = summaryRows.filter(
+    (row) => row.ratios(results, "epoxy").length === 0 && !optional.test(row.title),
+  );
   assert.deepEqual(unmeasured, []);
   for (const candidate of ["etcd", "epoxy"]) {
     const runs = results.runs.filter((run) => run.candidate === candidate);
     assert.ok(runs.every(({ requests }) => requests > 0));
-    const workloads = new Set(runs.filter(({ round }) => round === 0).map(({ workload }) => workload));
+    const workloads = new Set(
+      runs.filter(({ round }) => round === 0).map(({ workload }) => workload),
+    );
     assert.equal(workloads.size, candidate === "etcd" ? 18 : 21);
-    assert.equal(runs.find(({ round, workload }) => round === "warm-up" && workload === "write-64")?.requests, 100);
+    assert.equal(
+      runs.find(({ round, workload }) => round === "warm-up" && workload === "write-64")?.requests,
+      100,
+    );
     // A quorum needs each key and its value at one other member at least.
-    assert.ok((runs.find(({ workload }) => workload === "batch-bytes")?.peerBytes ?? 0) >= batchKeys * (16 + 64));
+    assert.ok(
+      (runs.find(({ workload }) => workload === "batch-bytes")?.peerBytes ?? 0) >=
+        batchKeys * (16 + 64),
+    );
   }
-  assert.deepEqual(new Set(results.runs.map(({ leader }) => leader)), new Set([null, "CA", "VA", "EU"]));
-  assert.ok((results.roundTrips.find(({ from, to }) => from === "CA" && to === "EU")?.measuredMs ?? 0) >= 141.2);
-  for (const chart of ["results.svg", "results-loss.svg"]) assert.ok(existsSync(join(folder, chart)), chart);
+  assert.deepEqual(
+    new Set(results.runs.map(({ leader }) => leader)),
+    new Set([null, "CA", "VA", "EU"]),
+  );
+  assert.ok(
+    (results.roundTrips.find(({ from, to }) => from === "CA" && to === "EU")?.measuredMs ?? 0) >=
+      141.2,
+  );
+  for (const chart of ["results.svg", "results-loss.svg"])
+    assert.ok(existsSync(join(folder, chart)), chart);
   assert.equal(results.losses?.length, hasSlowDisk ? 12 : 9);
   assert.ok(results.runs.some(({ activity }) => (activity?.fastCommits ?? 0) > 0));
   assert.doesNotMatch(results.incidents.join(), /SIGKILL/);
@@ -73,5 +106,6 @@ test("the comparison measures each ratio of the summary, draws the charts, and l
     readdirSync(folder).filter((name) => name.startsWith("epoxy-")),
     [],
   );
-  for (let offset = 0; offset < 50; offset++) assert.equal(await portIsTaken(port + offset), false, `port ${port + offset}`);
+  for (let offset = 0; offset < 50; offset++)
+    assert.equal(await portIsTaken(port + offset), false, `port ${port + offset}`);
 });

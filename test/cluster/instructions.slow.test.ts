@@ -1,4 +1,7 @@
-/** `npm run bench -- instructions` with tiny counts. It profiles, since valgrind would take minutes only to start the servers. */
+/**
+ * `npm run bench -- instructions` with tiny counts. It profiles, since valgrind would take minutes
+ * only to start the servers.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -10,9 +13,17 @@ import { runNode } from "../support/run-node.ts";
 test("every workload runs through three datacenters in lockstep, and leaves a profile", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-profiles-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
-  const { code, output } = await runNode(["bench/instructions.ts", "--scale=0.02", `--profile=${folder}`]);
+  const { code, output } = await runNode([
+    "bench/instructions.ts",
+    "--scale=0.02",
+    `--profile=${folder}`,
+  ]);
   assert.equal(code, 0, output);
-  for (const { name } of workloads) assert.ok(JSON.parse(readFileSync(join(folder, `${name}.cpuprofile`), "utf8")).nodes.length > 0, name);
+  for (const { name } of workloads)
+    assert.ok(
+      JSON.parse(readFileSync(join(folder, `${name}.cpuprofile`), "utf8")).nodes.length > 0,
+      name,
+    );
 });
 
 test("an unknown workload and a scale out of range are refused", async () => {

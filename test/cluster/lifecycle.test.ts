@@ -1,4 +1,7 @@
-/** `epoxy dev --tls` as a process: how long it takes to be ready, what it encrypts, what it leaves behind, what survives it. */
+/**
+ * `epoxy dev --tls` as a process: how long it takes to be ready, what it encrypts, what it leaves
+ * behind, what survives it.
+ */
 
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -30,7 +33,14 @@ describe("three datacenters", () => {
     t.diagnostic(`ready after ${Math.round(cluster.startedMs)} ms`);
     const { view, port } = cluster;
     assert.deepEqual(
-      view.datacenters.map(({ id, name, status, api, peer, redis }) => ({ id, name, status, api, peer, redis })),
+      view.datacenters.map(({ id, name, status, api, peer, redis }) => ({
+        id,
+        name,
+        status,
+        api,
+        peer,
+        redis,
+      })),
       [1, 2, 3].map((i) => ({
         id: i,
         name: `dc-${i}`,
@@ -47,7 +57,9 @@ describe("three datacenters", () => {
       assert.equal(cluster.pids(i).length, 3, `dc-${i} has a server, a worker and a Redis`);
       assert.equal(await cluster.api(i).isReady(), true, `dc-${i} is ready`);
       const response: ApiResponse = await cluster.api(i).request("GET", "/v1/cluster");
-      const statuses = bodyOf<{ replicas: { status: string }[] }>(response, 200).replicas.map(({ status }) => status);
+      const statuses = bodyOf<{ replicas: { status: string }[] }>(response, 200).replicas.map(
+        ({ status }) => status,
+      );
       assert.deepEqual(statuses, ["active", "active", "active"]);
     }
     assert.equal(isRunning(view.temporal.pid as number), true);
@@ -83,11 +95,15 @@ describe("three datacenters", () => {
     t.after(() => client.close());
     assert.equal((await client.get("greeting"))?.value, "hello");
 
-    // A changed CA file is reloaded like any other change: the servers notice it, and stay connected.
+    // A changed CA file is reloaded like any other change: the servers notice it, and stay
+    // connected.
     const folder = join(running().folder, "tls");
     writeCertificates(folder, ["127.0.0.1"]);
-    await eventually("each has a certificate of the new CA, and is ready", hangTimeoutMs, async () =>
-      (await Promise.all([1, 2, 3].map((i) => running().api(i).isReady()))).every(Boolean),
+    await eventually(
+      "each has a certificate of the new CA, and is ready",
+      hangTimeoutMs,
+      async () =>
+        (await Promise.all([1, 2, 3].map((i) => running().api(i).isReady()))).every(Boolean),
     );
     assert.equal((await epoxy("put", "greeting", "again", "--api", last)).code, 0);
     assert.equal((await epoxy("get", "greeting", "--api", first)).stdout, "again");
@@ -103,7 +119,8 @@ describe("three datacenters", () => {
   test("a restart with the same --data keeps the keys", async () => {
     await again();
     for (const i of [1, 2, 3]) {
-      for (const j of [1, 2, 3]) assert.equal(await running().api(i).value(`term/${j}`), `from dc-${j}`);
+      for (const j of [1, 2, 3])
+        assert.equal(await running().api(i).value(`term/${j}`), `from dc-${j}`);
       assert.equal(await running().api(i).value("after a restart", "local"), "yes");
     }
     bodyOf(await running().api(2).put("term/1", "once more"), 200);
@@ -116,7 +133,9 @@ describe("three datacenters", () => {
     await again();
     for (const i of [1, 2, 3]) {
       await Promise.all(
-        [...acknowledged].map(async ([key, value]) => assert.equal(await running().api(i).value(key), value, `${key} at dc-${i}`)),
+        [...acknowledged].map(async ([key, value]) =>
+          assert.equal(await running().api(i).value(key), value, `${key} at dc-${i}`),
+        ),
       );
     }
     bodyOf(await running().api(3).put("after kill -9", "yes"), 200);
@@ -137,7 +156,8 @@ test("epoxy dev exits and stops its children if it cannot write a datacenter's f
   writeFileSync(join(data, "dc-2"), "a file, no folder");
   const port = await freeBase();
   await assert.rejects(startCluster({ data, port }), /ended with code 1:.*dc-2/s);
-  for (const left of [port + 1, port + 12]) assert.equal(await portIsTaken(left), false, `somebody listens on ${left}`);
+  for (const left of [port + 1, port + 12])
+    assert.equal(await portIsTaken(left), false, `somebody listens on ${left}`);
 });
 
 /** Writes from every datacenter until everything is killed. Returns the acknowledged writes. */

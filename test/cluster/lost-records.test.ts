@@ -1,4 +1,7 @@
-/** The procedures of docs/operating/lost-records.md, after a real eviction, on the shipped configuration of Redis. */
+/**
+ * The procedures of docs/operating/lost-records.md, after a real eviction, on the shipped
+ * configuration of Redis.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -14,17 +17,30 @@ test("every voter loses a record, and the cluster returns from the one that acce
 }, async (t) => {
   const temporal = await startTemporal();
   const base = await freeBase();
-  const all = await Promise.all(["lima", "paris", "tokyo"].map((name, i) => datacenterAt(t, name, base + 10 * i, temporal.address)));
+  const all = await Promise.all(
+    ["lima", "paris", "tokyo"].map((name, i) =>
+      datacenterAt(t, name, base + 10 * i, temporal.address),
+    ),
+  );
   t.after(() => temporal.teardown());
   const [lima, paris, tokyo] = all;
   const epoxy = async (at, expected: number, ...args: string[]) => {
-    const { code, stdout, stderr } = await runCli([...args, "--api", at.api.url, "--timeout", "60"]);
+    const { code, stdout, stderr } = await runCli([
+      ...args,
+      "--api",
+      at.api.url,
+      "--timeout",
+      "60",
+    ]);
     assert.equal(code, expected, stdout + stderr);
     return stdout + stderr;
   };
-  const redis = (at, ...command: string[]) => inspectRedis(at.adminUrl(), hangTimeoutMs).call(...command);
+  const redis = (at, ...command: string[]) =>
+    inspectRedis(at.adminUrl(), hangTimeoutMs).call(...command);
   const reports = (at, text: RegExp) =>
-    eventually(`/readyz has ${text}`, hangTimeoutMs, async () => text.test((await at.api.request("GET", "/readyz")).text));
+    eventually(`/readyz has ${text}`, hangTimeoutMs, async () =>
+      text.test((await at.api.request("GET", "/readyz")).text),
+    );
   for (const each of all) each.start();
   await epoxy(lima, 0, "init", ...all.map(({ listed }) => listed), "--wait");
   for (const each of all) await reports(each, /"ready":true/);
@@ -32,17 +48,24 @@ test("every voter loses a record, and the cluster returns from the one that acce
   const [good, rest] = ["good.backup", "rest.backup"].map((name) => join(paris.folder(), name));
   for (const each of all) await epoxy(each, 0, "backup", good, "--strict");
 
-  await t.test("an eviction stops the datacenter, although its policy is correct again", async () => {
-    // This policy evicts only the key that has a TTL.
-    await redis(tokyo, "EXPIRE", "v:evicted", "86400");
-    await redis(tokyo, "CONFIG", "SET", "maxmemory-policy", "volatile-lru", "maxmemory", "1");
-    await eventually("it is evicted", hangTimeoutMs, async () => (await redis(tokyo, "EXISTS", "v:evicted")) === 0);
-    await redis(tokyo, "CONFIG", "SET", "maxmemory-policy", "noeviction", "maxmemory", "1gb");
-    await reports(tokyo, /has lost records.*members rejoin/);
-    assert.match(await epoxy(paris, 3, "verify"), /^tokyo: missing key "evicted"$/m);
-    assert.match(await epoxy(paris, 1, "doctor"), /tokyo has lost records/);
-    await epoxy(tokyo, 4, "backup", rest);
-  });
+  await t.test(
+    "an eviction stops the datacenter, although its policy is correct again",
+    async () => {
+      // This policy evicts only the key that has a TTL.
+      await redis(tokyo, "EXPIRE", "v:evicted", "86400");
+      await redis(tokyo, "CONFIG", "SET", "maxmemory-policy", "volatile-lru", "maxmemory", "1");
+      await eventually(
+        "it is evicted",
+        hangTimeoutMs,
+        async () => (await redis(tokyo, "EXISTS", "v:evicted")) === 0,
+      );
+      await redis(tokyo, "CONFIG", "SET", "maxmemory-policy", "noeviction", "maxmemory", "1gb");
+      await reports(tokyo, /has lost records.*members rejoin/);
+      assert.match(await epoxy(paris, 3, "verify"), /^tokyo: missing key "evicted"$/m);
+      assert.match(await epoxy(paris, 1, "doctor"), /tokyo has lost records/);
+      await epoxy(tokyo, 4, "backup", rest);
+    },
+  );
 
   await t.test("after a loss everywhere, one voter accepts it and the others rejoin", async () => {
     for (const each of all) await redis(each, "DEL", "v:deleted/key");
@@ -57,7 +80,8 @@ test("every voter loses a record, and the cluster returns from the one that acce
       await reports(each, /"ready":true/);
     }
     await epoxy(paris, 0, "import", good, "--only", "deleted/");
-    for (const key of ["evicted", "deleted/key"]) assert.match(await epoxy(tokyo, 0, "get", key), /^first/);
+    for (const key of ["evicted", "deleted/key"])
+      assert.match(await epoxy(tokyo, 0, "get", key), /^first/);
     await epoxy(lima, 0, "verify");
   });
 });

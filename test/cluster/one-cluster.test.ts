@@ -1,6 +1,7 @@
 /**
- * To start a cluster takes longer than most of these suites, so they share one, in this order: the first finds no key, and the last
- * leaves a datacenter without its memory. One alone: `node --import tsx --test test/cluster/one-cluster/keys.ts`.
+ * To start a cluster takes longer than most of these suites, so they share one, in this order: the
+ * first finds no key, and the last leaves a datacenter without its memory. One alone:
+ * `node --import tsx --test test/cluster/one-cluster/keys.ts`.
  */
 import "./one-cluster/input.ts";
 import "./one-cluster/learner.ts";

@@ -1,4 +1,7 @@
-/** A datacenter moves from Redis to PostgreSQL and back, with the operator's commands, while clients write and watch. */
+/**
+ * A datacenter moves from Redis to PostgreSQL and back, with the operator's commands, while clients
+ * write and watch.
+ */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -56,7 +59,12 @@ describe("a datacenter moves to another store", () => {
   });
 
   /** Replaces dc-1 by `next` under load, stops the old processes, and checks all data at `next`. */
-  async function move(step: number, old: { apiUrl: string; stop(): Promise<unknown> }, next: TestNodes, storeUrl: string): Promise<void> {
+  async function move(
+    step: number,
+    old: { apiUrl: string; stop(): Promise<unknown> },
+    next: TestNodes,
+    storeUrl: string,
+  ): Promise<void> {
     const prefix = `move-${step}/`;
     const atOld = connect(old.apiUrl, ...others());
     const watchers = [await startWatcher(atOld, prefix), await startWatcher(admin, prefix)];
@@ -65,9 +73,22 @@ describe("a datacenter moves to another store", () => {
     const untilAllWrite = () => Promise.all(writers.map((writer) => writer.nextWrite()));
     await untilAllWrite();
 
-    const args = ["members", "replace", "dc-1", "dc-1", "--peer-url", next.peerUrl, "--api-url", next.apiUrl, "--wait"];
+    const args = [
+      "members",
+      "replace",
+      "dc-1",
+      "dc-1",
+      "--peer-url",
+      next.peerUrl,
+      "--api-url",
+      next.apiUrl,
+      "--wait",
+    ];
     const env = { ...process.env, EPOXY_API: others().join() };
-    await promisify(execFile)(process.execPath, [launcher, ...args], { env, timeout: hangTimeoutMs });
+    await promisify(execFile)(process.execPath, [launcher, ...args], {
+      env,
+      timeout: hangTimeoutMs,
+    });
     await eventually("the new replica is ready", hangTimeoutMs, () => next.api.isReady());
     const atNext = connect(next.apiUrl);
     writers.push(startWriter(atNext, `${prefix}2/`));
@@ -78,20 +99,32 @@ describe("a datacenter moves to another store", () => {
     const written = new Map((await Promise.all(writers.map((writer) => writer.stop()))).flat());
     assert.deepEqual(await versionsAt(atNext, prefix), written);
     for (const watcher of watchers) {
-      await eventually("the watcher has all writes", hangTimeoutMs, () => watcher.versions().size === written.size);
+      await eventually(
+        "the watcher has all writes",
+        hangTimeoutMs,
+        () => watcher.versions().size === written.size,
+      );
       await watcher.stop();
       assert.deepEqual(watcher.versions(), written);
     }
     await checkOldData(atNext, step);
     await eventually("the new replica knows that the old one is gone", hangTimeoutMs, async () => {
-      const members = (await atNext.cluster()).replicas.map(({ id, name, status }) => `${id} ${name} ${status}`);
+      const members = (await atNext.cluster()).replicas.map(
+        ({ id, name, status }) => `${id} ${name} ${status}`,
+      );
       return members.join() === `2 dc-2 active,3 dc-3 active,${4 + step} dc-1 active`;
     });
-    await untilStoresAgree([storeUrl, ...cluster.view.datacenters.slice(1).map(({ redis }) => `${redis}`)]);
+    await untilStoresAgree([
+      storeUrl,
+      ...cluster.view.datacenters.slice(1).map(({ redis }) => `${redis}`),
+    ]);
   }
 
   async function checkOldData(client: Client, step: number): Promise<void> {
-    assert.ok((await client.get(largestKey))?.value === largestValue, "the largest value has changed");
+    assert.ok(
+      (await client.get(largestKey))?.value === largestValue,
+      "the largest value has changed",
+    );
     // A tombstone keeps the version of its key.
     assert.equal((await client.put(deletedKeys[step] as string, "again")).version, 3);
     const { id } = leases[step] as LeaseHandle;
@@ -107,7 +140,11 @@ describe("a datacenter moves to another store", () => {
     cleanups.push(() => onPostgres.end());
     const stop = () => {
       cluster.signal("SIGTERM", 1, "server", "worker");
-      return eventually("the old processes have ended", hangTimeoutMs, () => cluster.pids(1, "server", "worker").length === 0);
+      return eventually(
+        "the old processes have ended",
+        hangTimeoutMs,
+        () => cluster.pids(1, "server", "worker").length === 0,
+      );
     };
     await move(0, { apiUrl: cluster.api(1).url, stop }, onPostgres, postgres.url);
   });
@@ -115,11 +152,19 @@ describe("a datacenter moves to another store", () => {
   test("and back to Redis", async () => {
     const onRedis = await startDatacenter(cluster, "dc-1");
     cleanups.push(() => onRedis.end());
-    await move(1, { apiUrl: onPostgres.apiUrl, stop: () => onPostgres.end() }, onRedis, asEpoxyUser(onRedis.redis.url));
+    await move(
+      1,
+      { apiUrl: onPostgres.apiUrl, stop: () => onPostgres.end() },
+      onRedis,
+      asEpoxyUser(onRedis.redis.url),
+    );
   });
 });
 
-/** Writes new keys one after the other. Only the client library retries. `stop` returns the keys, each with version 1. */
+/**
+ * Writes new keys one after the other. Only the client library retries. `stop` returns the keys,
+ * each with version 1.
+ */
 function startWriter(client: Client, prefix: string) {
   const written: [key: string, version: number][] = [];
   let isStopped = false;
@@ -137,7 +182,14 @@ function startWriter(client: Client, prefix: string) {
     /** Waits for a write that begins after this call. */
     async nextWrite(): Promise<void> {
       const wanted = written.length + 2;
-      await Promise.race([running, eventually(`a write below ${prefix}`, hangTimeoutMs, () => isStopped || written.length >= wanted)]);
+      await Promise.race([
+        running,
+        eventually(
+          `a write below ${prefix}`,
+          hangTimeoutMs,
+          () => isStopped || written.length >= wanted,
+        ),
+      ]);
     },
     async stop() {
       isStopped = true;
@@ -147,17 +199,27 @@ function startWriter(client: Client, prefix: string) {
   };
 }
 
-/** Follows a prefix as the guide to watches says: it lists after each gap. Resolves when the stream is open. */
+/**
+ * Follows a prefix as the guide to watches says: it lists after each gap. Resolves when the stream
+ * is open.
+ */
 async function startWatcher(client: Client, prefix: string) {
   const stopping = new AbortController();
   let versions: Map<string, number> | null = null;
   const running = (async () => {
-    for await (const { event, data } of client.watch({ prefix, gapFirst: true, signal: stopping.signal })) {
+    for await (const { event, data } of client.watch({
+      prefix,
+      gapFirst: true,
+      signal: stopping.signal,
+    })) {
       if (event === "gap") versions = await versionsAt(client, prefix);
       else versions?.set(data.key as string, data.version);
     }
   })();
-  await Promise.race([running, eventually("the watch is open", hangTimeoutMs, () => versions !== null)]);
+  await Promise.race([
+    running,
+    eventually("the watch is open", hangTimeoutMs, () => versions !== null),
+  ]);
   return {
     versions: () => new Map(versions),
     stop() {
@@ -169,6 +231,7 @@ async function startWatcher(client: Client, prefix: string) {
 
 async function versionsAt(client: Client, prefix: string): Promise<Map<string, number>> {
   const versions = new Map<string, number>();
-  for await (const { key, version } of client.listAll({ prefix, read: "linearizable" })) versions.set(key as string, version);
+  for await (const { key, version } of client.listAll({ prefix, read: "linearizable" }))
+    versions.set(key as string, version);
   return versions;
 }

@@ -1,4 +1,7 @@
-/** A cluster whose Redis ACL was installed before leases existed: what it serves, what it refuses, and the documented upgrade step. */
+/**
+ * A cluster whose Redis ACL was installed before leases existed: what it serves, what it refuses,
+ * and the documented upgrade step.
+ */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -24,19 +27,28 @@ describe("a Redis ACL without the lease prefix", () => {
   });
   after(() => cluster?.end());
 
-  const viewOf = (datacenter: number) => cluster.view.datacenters[datacenter - 1] ?? assert.fail(`no datacenter ${datacenter}`);
+  const viewOf = (datacenter: number) =>
+    cluster.view.datacenters[datacenter - 1] ?? assert.fail(`no datacenter ${datacenter}`);
   const redis = async (datacenter: number, ...command: string[]) =>
     (await queryRedis(viewOf(datacenter).redis, [command], hangTimeoutMs))[0];
   const post = (datacenter: number, path: string, body: object) =>
     cluster.api(datacenter).request("POST", path, { headers: json, body: JSON.stringify(body) });
   const grant = (datacenter: number) => post(datacenter, "/v1/leases", { ttlMs: 600_000 });
   const untilLogged = (datacenter: number, pattern: RegExp) =>
-    eventually(`${pattern} is logged`, hangTimeoutMs, async () => pattern.test(cluster.log(`dc-${datacenter}-server`, 1_000)));
+    eventually(`${pattern} is logged`, hangTimeoutMs, async () =>
+      pattern.test(cluster.log(`dc-${datacenter}-server`, 1_000)),
+    );
   const untilGranted = (datacenter: number) =>
-    eventually("a lease is granted", hangTimeoutMs, async () => (await grant(datacenter)).status === 200);
+    eventually(
+      "a lease is granted",
+      hangTimeoutMs,
+      async () => (await grant(datacenter)).status === 200,
+    );
 
   test("servers and workers connect as the shipped user, and Redis refuses none of their commands", async () => {
-    const clients = `${await redis(1, "CLIENT", "LIST")}`.split("\n").filter((line) => line.includes("user=epoxy"));
+    const clients = `${await redis(1, "CLIENT", "LIST")}`
+      .split("\n")
+      .filter((line) => line.includes("user=epoxy"));
     assert.equal(clients.length, 2);
     assert.deepEqual(await redis(1, "ACL", "LOG"), []);
   });
@@ -45,28 +57,49 @@ describe("a Redis ACL without the lease prefix", () => {
     await redis(2, "ACL", "SETUSER", "epoxy", ...OLD_KEY_RULES);
     await redis(2, "ACL", "SAVE");
     cluster.signal("SIGKILL", 2, "server");
-    await eventually("it has restarted", hangTimeoutMs, async () => cluster.restarted.length > 0 && (await cluster.api(2).isReady()));
+    await eventually(
+      "it has restarted",
+      hangTimeoutMs,
+      async () => cluster.restarted.length > 0 && (await cluster.api(2).isReady()),
+    );
     await untilLogged(2, /The Redis user epoxy lacks ~l:\*.*'ACL SETUSER epoxy ~l:\*'/);
-    assert.match((await cluster.api(2).request("GET", "/readyz")).text, /"ready":true.*"warnings":\["The Redis user epoxy lacks ~l:\*/);
+    assert.match(
+      (await cluster.api(2).request("GET", "/readyz")).text,
+      /"ready":true.*"warnings":\["The Redis user epoxy lacks ~l:\*/,
+    );
     await eventually(
       "a key is written",
       hangTimeoutMs,
-      async () => (await cluster.api(2).request("PUT", "/v1/kv/plain", { body: "1" })).status === 200,
+      async () =>
+        (await cluster.api(2).request("PUT", "/v1/kv/plain", { body: "1" })).status === 200,
     );
   });
 
   test("doctor names the permission and the command, from another datacenter and from the Redis URL", async () => {
-    const { stdout } = await runCli(["doctor", "--api", viewOf(1).api, "--redis", asEpoxyUser(viewOf(2).redis)]);
+    const { stdout } = await runCli([
+      "doctor",
+      "--api",
+      viewOf(1).api,
+      "--redis",
+      asEpoxyUser(viewOf(2).redis),
+    ]);
     assert.match(stdout, /^BAD\tdatacenter 2 \(dc-2\) Redis\tThe Redis user epoxy lacks ~l:\*/m);
     assert.match(stdout, /^BAD\tRedis\tThe Redis user epoxy lacks ~l:\*/m);
     assert.match(stdout, /run 'ACL SETUSER epoxy ~l:\*', then 'ACL SAVE'/);
     const status = await runCli(["status", "--check", "--api", viewOf(1).api]);
-    assert.deepEqual([status.code, /dc-2.* an incomplete Redis ACL/.test(status.stdout)], [3, true], status.stdout);
+    assert.deepEqual(
+      [status.code, /dc-2.* an incomplete Redis ACL/.test(status.stdout)],
+      [3, true],
+      status.stdout,
+    );
   });
 
   test("lease requests are refused before they are proposed, also at a datacenter whose own ACL is current", async (t) => {
     await untilLogged(1, /new leases are refused\. Datacenter 2 \(dc-2\)/);
-    const lease = `${JSON.parse((await cluster.api(1).request("GET", "/v1/cluster")).text).clusterId}`.slice(0, 8).padEnd(32, "0");
+    const lease =
+      `${JSON.parse((await cluster.api(1).request("GET", "/v1/cluster")).text).clusterId}`
+        .slice(0, 8)
+        .padEnd(32, "0");
     const set = { kind: "set", key: "plain", value: "2", lease };
     for (const datacenter of [1, 2]) {
       const api = cluster.api(datacenter);
@@ -89,15 +122,22 @@ describe("a Redis ACL without the lease prefix", () => {
   });
 
   test("the upgrade step of the guide enables leases without a restart, and is saved", async () => {
-    const [step, ...more] = blocksOf("docs/operating/install.md").filter(({ text }) => text.includes("ACL SETUSER epoxy"));
+    const [step, ...more] = blocksOf("docs/operating/install.md").filter(({ text }) =>
+      text.includes("ACL SETUSER epoxy"),
+    );
     assert.ok(step !== undefined && more.length === 0);
     const cli = onPath("valkey-cli") ?? onPath("redis-cli") ?? onPath("valkey-cli", cacheBin());
     const atDevPort = `redis-cli() { command "${cli}" -p ${new URL(viewOf(2).redis).port} "$@"; }`;
-    execFileSync("bash", ["-euc", `${atDevPort}\n${step.text}`], { env: { ...process.env, OPERATOR_PASSWORD: redisPasswords.operator } });
+    execFileSync("bash", ["-euc", `${atDevPort}\n${step.text}`], {
+      env: { ...process.env, OPERATOR_PASSWORD: redisPasswords.operator },
+    });
     await untilGranted(2);
     await untilGranted(1);
     assert.doesNotMatch((await cluster.api(2).request("GET", "/readyz")).text, /warnings/);
-    assert.match(readFileSync(join(cluster.folder, "dc-2", "users.acl"), "utf8"), /^user epoxy .*~l:\*/m);
+    assert.match(
+      readFileSync(join(cluster.folder, "dc-2", "users.acl"), "utf8"),
+      /^user epoxy .*~l:\*/m,
+    );
     assert.equal(cluster.restarted.length, 1);
   });
 
@@ -106,7 +146,10 @@ describe("a Redis ACL without the lease prefix", () => {
     await redis(2, "ACL", "SETUSER", "default", ...OLD_KEY_RULES);
     for (const datacenter of [1, 2]) {
       await untilLogged(datacenter, /The default Redis user may not write l:\*/);
-      assert.match((await grant(datacenter)).text, /'ACL SETUSER default ~\* &\* \+@all'.*Nothing was proposed/);
+      assert.match(
+        (await grant(datacenter)).text,
+        /'ACL SETUSER default ~\* &\* \+@all'.*Nothing was proposed/,
+      );
       assert.ok(await cluster.api(datacenter).isReady());
     }
     assert.equal((await cluster.api(1).request("POST", `/v1/leases/${id}/renew`)).status, 200);

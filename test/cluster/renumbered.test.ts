@@ -1,4 +1,7 @@
-/** docs/operating/members.md, "If all addresses have changed". Servers and workers run in this process, so that restarts are cheap. */
+/**
+ * docs/operating/members.md, "If all addresses have changed". Servers and workers run in this
+ * process, so that restarts are cheap.
+ */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -18,7 +21,10 @@ const NAMES = ["paris", "tokyo", "osaka"];
 
 test("a cluster whose addresses have all changed names them, and comes back with peerOverrides", async (t) => {
   const { folder, config, configure } = configFolder(t, {}, {});
-  const [temporal, ...stores] = await Promise.all([startTemporal(), ...NAMES.map(() => startRedis())]);
+  const [temporal, ...stores] = await Promise.all([
+    startTemporal(),
+    ...NAMES.map(() => startRedis()),
+  ]);
   t.after(() => Promise.all([temporal.teardown(), ...stores.map((store) => store.stop())]));
   // Each start adds a listener for SIGHUP.
   process.setMaxListeners(0);
@@ -32,7 +38,14 @@ test("a cluster whose addresses have all changed names them, and comes back with
     const stop = new AbortController();
     const lifecycle = () => ({ stopping: stop.signal, delay: async () => {} });
     const running = NAMES.flatMap((name, i) => {
-      const flags = { name, config, store: stores[i].url, temporal: temporal.address, apiListen: at[i], peerListen: at[3 + i] };
+      const flags = {
+        name,
+        config,
+        store: stores[i].url,
+        temporal: temporal.address,
+        apiListen: at[i],
+        peerListen: at[3 + i],
+      };
       const load = () => loadSettings({ flags, environment: { EPOXY_LOG_LEVEL: "silent" } });
       return roles.map((run) => run(load(), load, lifecycle));
     });
@@ -50,17 +63,24 @@ test("a cluster whose addresses have all changed names them, and comes back with
     eventually(`${address} reports ${text}`, hangTimeoutMs, async () =>
       (await (await fetch(`http://${address}/readyz`)).text()).includes(text),
     );
-  const untilReady = (at) => Promise.all(at.slice(0, 3).map((address) => untilReadiness(address, '"ready":true')));
+  const untilReady = (at) =>
+    Promise.all(at.slice(0, 3).map((address) => untilReadiness(address, '"ready":true')));
 
   await whileRunning(old, [runServer, runWorker], async (epoxy) => {
     await epoxy("init", ...NAMES.map((name) => `${name}=${peerUrlOf(old, name)}`), "--wait");
     await untilReady(old);
     await epoxy("put", "k", "before");
   });
-  await whileRunning(moved, [runServer], () => untilReadiness(moved[0], `tokyo (recorded at ${peerUrlOf(old, "tokyo")})`));
+  await whileRunning(moved, [runServer], () =>
+    untilReadiness(moved[0], `tokyo (recorded at ${peerUrlOf(old, "tokyo")})`),
+  );
 
-  const example = blocksOf("docs/operating/members.md").find(({ text }) => text.includes("peerOverrides")).text;
-  configure(JSON.parse(example.replace(/(\w+)=[^"]+/g, (_, name) => `${name}=${peerUrlOf(moved, name)}`)));
+  const example = blocksOf("docs/operating/members.md").find(({ text }) =>
+    text.includes("peerOverrides"),
+  ).text;
+  configure(
+    JSON.parse(example.replace(/(\w+)=[^"]+/g, (_, name) => `${name}=${peerUrlOf(moved, name)}`)),
+  );
   await whileRunning(moved, [runServer, runWorker], async (epoxy) => {
     await untilReady(moved);
     const file = join(folder, "members.json");
@@ -70,7 +90,9 @@ test("a cluster whose addresses have all changed names them, and comes back with
       members.replace(/127\.0\.0\.1:\d+/g, (address) => moved[old.indexOf(address)] ?? address),
     );
     await epoxy("members", "set", file, "--wait");
-    await eventually("the cluster is healthy", hangTimeoutMs, () => epoxy("status", "--check").then(() => true));
+    await eventually("the cluster is healthy", hangTimeoutMs, () =>
+      epoxy("status", "--check").then(() => true),
+    );
   });
 
   configure({});

@@ -19,8 +19,22 @@ export async function datacenterAt(t: TestContext, name: string, port: number, t
     adminUrl: () => redis.url,
     folder: () => redis.folder,
     start() {
-      const listen = ["--api-listen", `127.0.0.1:${port}`, "--peer-listen", `127.0.0.1:${port + 1}`];
-      const args = ["start", "--name", name, "--store", asEpoxyUser(redis.url), "--temporal", temporal, ...listen];
+      const listen = [
+        "--api-listen",
+        `127.0.0.1:${port}`,
+        "--peer-listen",
+        `127.0.0.1:${port + 1}`,
+      ];
+      const args = [
+        "start",
+        "--name",
+        name,
+        "--store",
+        asEpoxyUser(redis.url),
+        "--temporal",
+        temporal,
+        ...listen,
+      ];
       const child = spawn(process.execPath, [launcher, ...args], { stdio: "ignore" });
       const exited = once(child, "exit");
       stop = async () => {

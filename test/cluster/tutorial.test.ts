@@ -1,6 +1,7 @@
 /**
- * Follows docs/tutorial.md on a cluster of its own. Each shell block runs as one script, and its `# =>` lines are its whole output. The JSON
- * block, which a reader pastes into Temporal's UI, is sent as the same update through the Temporal CLI.
+ * Follows docs/tutorial.md on a cluster of its own. Each shell block runs as one script, and its
+ * `# =>` lines are its whole output. The JSON block, which a reader pastes into Temporal's UI, is
+ * sent as the same update through the Temporal CLI.
  */
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
@@ -31,7 +32,11 @@ test("the tutorial works as written", async (t) => {
     if (language === "json") await sendUpdate(port, "addReplica", code);
     else if (how === "stays up") startInBackground(t, code);
     else {
-      const { stdout } = await run("bash", ["-euo", "pipefail", "-c", code], { cwd: repository, env, timeout: blockTimeoutMs });
+      const { stdout } = await run("bash", ["-euo", "pipefail", "-c", code], {
+        cwd: repository,
+        env,
+        timeout: blockTimeoutMs,
+      });
       const expected = [...code.matchAll(/^# => (.*)$/gm)].map(([, output]) => output as string);
       if (expected.length > 0) assert.match(stdout.trim(), patternOf(expected), `${page}:${line}`);
     }
@@ -41,17 +46,32 @@ test("the tutorial works as written", async (t) => {
 /** Moves the page's ports from base 7100 to the test's base, and skips the start-up of npx. */
 function onPort(port: number, text: string): string {
   return text
-    .replaceAll(/(?<=127\.0\.0\.1:|--port )71(\d\d)\b/g, (_, offset: string) => `${port + Number(offset)}`)
+    .replaceAll(
+      /(?<=127\.0\.0\.1:|--port )71(\d\d)\b/g,
+      (_, offset: string) => `${port + Number(offset)}`,
+    )
     .replaceAll(/^npx epoxy dev .*$/gm, `$& --port ${port}`)
     .replaceAll("npx epoxy", "node cli/epoxy.mjs");
 }
 
 async function sendUpdate(port: number, name: string, input: string): Promise<void> {
-  const target = ["--address", `127.0.0.1:${port + 1}`, "--workflow-id", "epoxy/default/coordinator"];
-  await run(temporalCli(), ["workflow", "update", "execute", ...target, "--name", name, "--input", input], { timeout: blockTimeoutMs });
+  const target = [
+    "--address",
+    `127.0.0.1:${port + 1}`,
+    "--workflow-id",
+    "epoxy/default/coordinator",
+  ];
+  await run(
+    temporalCli(),
+    ["workflow", "update", "execute", ...target, "--name", name, "--input", input],
+    { timeout: blockTimeoutMs },
+  );
 }
 
-/** The shell kills its process group when its standard input closes, so the jobs end even if the test is killed. */
+/**
+ * The shell kills its process group when its standard input closes, so the jobs end even if the
+ * test is killed.
+ */
 function startInBackground(t: TestContext, code: string): void {
   const env = { ...process.env, TMPDIR: temporaryFolder(t) };
   const shell = spawn("bash", ["-c", `${code}\nread -r; kill -KILL 0`], {
@@ -69,5 +89,7 @@ function startInBackground(t: TestContext, code: string): void {
 
 function patternOf(lines: readonly string[]): RegExp {
   const parts = lines.join("\n").split("…");
-  return new RegExp(`^${parts.map((part) => part.replaceAll(/[.*+?^${}()|[\]\\]/g, "\\$&")).join(".*")}$`);
+  return new RegExp(
+    `^${parts.map((part) => part.replaceAll(/[.*+?^${}()|[\]\\]/g, "\\$&")).join(".*")}$`,
+  );
 }

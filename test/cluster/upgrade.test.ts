@@ -1,7 +1,8 @@
 /**
- * A rolling upgrade and its rollback. Every process of every datacenter is restarted under load, from a build that speaks wire version 1 to
- * one that speaks 1 and 2, and back. Then the cluster gets the format that only the newer build knows, which rules out a rollback. No
- * client sees an error, and no acknowledged write is lost.
+ * A rolling upgrade and its rollback. Every process of every datacenter is restarted under load,
+ * from a build that speaks wire version 1 to one that speaks 1 and 2, and back. Then the cluster
+ * gets the format that only the newer build knows, which rules out a rollback. No client sees an
+ * error, and no acknowledged write is lost.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -18,7 +19,10 @@ import { eventually, hangTimeoutMs, scaled } from "../support/wait.ts";
 const clients = 6;
 /** Between two requests of one client. */
 const restMs = 60;
-type Spoken = { readonly requests: Record<string, number>; readonly replies: Record<string, number> };
+type Spoken = {
+  readonly requests: Record<string, number>;
+  readonly replies: Record<string, number>;
+};
 
 describe("two builds side by side", () => {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-builds-"));
@@ -27,22 +31,33 @@ describe("two builds side by side", () => {
   before(async () => {
     writeFileSync(builds, "");
     const hook = new URL("../support/builds/newer.mjs", import.meta.url).href;
-    cluster = await startCluster({ env: { NODE_OPTIONS: `--import ${hook}`, EPOXY_TEST_BUILDS: builds } });
+    cluster = await startCluster({
+      env: { NODE_OPTIONS: `--import ${hook}`, EPOXY_TEST_BUILDS: builds },
+    });
   });
   after(async () => {
     await cluster.end();
     rmSync(folder, { recursive: true, force: true });
   });
 
-  /** The sum of what processes of the newer build have decoded; one that has exited counts with its last report. */
+  /**
+   * The sum of what processes of the newer build have decoded; one that has exited counts with its
+   * last report.
+   */
   const spoken = (): Spoken =>
     readdirSync(folder)
       .filter((name) => name.startsWith("builds."))
       .map((name) => JSON.parse(readFileSync(join(folder, name), "utf8")) as Spoken)
       .reduce(
         (sum, { requests, replies }) => ({
-          requests: { 1: (sum.requests[1] ?? 0) + (requests[1] ?? 0), 2: (sum.requests[2] ?? 0) + (requests[2] ?? 0) },
-          replies: { 1: (sum.replies[1] ?? 0) + (replies[1] ?? 0), 2: (sum.replies[2] ?? 0) + (replies[2] ?? 0) },
+          requests: {
+            1: (sum.requests[1] ?? 0) + (requests[1] ?? 0),
+            2: (sum.requests[2] ?? 0) + (requests[2] ?? 0),
+          },
+          replies: {
+            1: (sum.replies[1] ?? 0) + (replies[1] ?? 0),
+            2: (sum.replies[2] ?? 0) + (replies[2] ?? 0),
+          },
         }),
         { requests: {}, replies: {} },
       );
@@ -55,7 +70,9 @@ describe("two builds side by side", () => {
       const now = cluster.pids(datacenter, ...parts);
       return now.length === old.length && now.every((pid) => !old.includes(pid));
     });
-    await eventually(`dc-${datacenter} is ready`, hangTimeoutMs, () => cluster.api(datacenter).isReady());
+    await eventually(`dc-${datacenter} is ready`, hangTimeoutMs, () =>
+      cluster.api(datacenter).isReady(),
+    );
   }
 
   test("every process is restarted under load, to the newer build and back and forth again, without one failed request", {
@@ -91,11 +108,22 @@ describe("two builds side by side", () => {
 
     for (const datacenter of [1, 2, 3]) {
       writeFileSync(builds, Array.from({ length: datacenter }, (_, i) => `dc-${i + 1}`).join("\n"));
-      await restart(datacenter, "worker", "server", ...(datacenter === 3 ? (["redis"] as const) : []));
+      await restart(
+        datacenter,
+        "worker",
+        "server",
+        ...(datacenter === 3 ? (["redis"] as const) : []),
+      );
       if (datacenter === 1)
-        await speaks("old to new, new to old: version 1", () => (spoken().requests[1] ?? 0) > 0 && (spoken().replies[1] ?? 0) > 0);
+        await speaks(
+          "old to new, new to old: version 1",
+          () => (spoken().requests[1] ?? 0) > 0 && (spoken().replies[1] ?? 0) > 0,
+        );
       if (datacenter === 2)
-        await speaks("new with new: version 2", () => (spoken().requests[2] ?? 0) > 0 && (spoken().replies[2] ?? 0) > 0);
+        await speaks(
+          "new with new: version 2",
+          () => (spoken().requests[2] ?? 0) > 0 && (spoken().replies[2] ?? 0) > 0,
+        );
     }
     // A peer that first negotiated version 1 moves to 2 when the other side has it too.
     await eventually("all are new: nobody speaks version 1 any more", hangTimeoutMs, async () => {
@@ -106,7 +134,10 @@ describe("two builds side by side", () => {
 
     writeFileSync(builds, "dc-1\ndc-3");
     await restart(2, "server");
-    const upgrade = () => cluster.api(1).request("POST", "/v1/cluster/upgrade", { headers: { "epoxy-timeout-ms": "30000" } });
+    const upgrade = () =>
+      cluster
+        .api(1)
+        .request("POST", "/v1/cluster/upgrade", { headers: { "epoxy-timeout-ms": "30000" } });
     await eventually("the older server is named", hangTimeoutMs, async () => {
       const { status, text } = await upgrade();
       assert.equal(status, 503, text);
@@ -118,7 +149,10 @@ describe("two builds side by side", () => {
     // The heartbeats of processes that exited while their Redis was down expire after a while.
     await eventually("the cluster has the newer format", hangTimeoutMs, async () => {
       const upgraded = await upgrade();
-      return upgraded.status === 200 && bodyOf<{ format: number }>(upgraded, 200).format === defaultFormats.newest + 1;
+      return (
+        upgraded.status === 200 &&
+        bodyOf<{ format: number }>(upgraded, 200).format === defaultFormats.newest + 1
+      );
     });
     isOver = true;
     await Promise.all(loops);
@@ -126,13 +160,17 @@ describe("two builds side by side", () => {
     assert.deepEqual(failures, []);
     assert.ok(done > 100, `only ${done} requests`);
     for (const [key, value] of written)
-      for (const datacenter of [1, 2, 3]) assert.equal(await cluster.api(datacenter).value(key), value, `${key} at dc-${datacenter}`);
+      for (const datacenter of [1, 2, 3])
+        assert.equal(await cluster.api(datacenter).value(key), value, `${key} at dc-${datacenter}`);
 
     // An older build refuses the data, and the newer one goes on with it.
     writeFileSync(builds, "dc-1\ndc-3");
     cluster.signal("SIGTERM", 2, "server");
-    const line = /^epoxy: the cluster has format \d+, and this build knows none after \d+: start .+$/m;
-    await eventually("the older build says why it does not start", hangTimeoutMs, () => line.test(cluster.log("dc-2-server")));
+    const line =
+      /^epoxy: the cluster has format \d+, and this build knows none after \d+: start .+$/m;
+    await eventually("the older build says why it does not start", hangTimeoutMs, () =>
+      line.test(cluster.log("dc-2-server")),
+    );
     writeFileSync(builds, "dc-1\ndc-2\ndc-3");
     await eventually("dc-2 is ready again", hangTimeoutMs, () => cluster.api(2).isReady());
   });

@@ -14,14 +14,23 @@ import { adminToken, servedCluster } from "../support/served-cluster.ts";
 
 const skip = spawnSync("curl", ["--version"]).status === 0 ? false : "curl is missing";
 
-test("the commands read and write any key, and keep its lease", { skip }, (t) => checkCommands(t, async (apiUrl) => apiUrl));
+test("the commands read and write any key, and keep its lease", { skip }, (t) =>
+  checkCommands(t, async (apiUrl) => apiUrl),
+);
 
-test("the commands reach the same key through nginx with a path prefix", { skip: skip || noNginx }, (t) =>
-  checkCommands(t, async (apiUrl) => {
-    const port = await freePort();
-    await startNginx(t, port, `server { listen 127.0.0.1:${port}; location /epoxy/ { proxy_pass ${apiUrl}/; } }`);
-    return `http://127.0.0.1:${port}/epoxy`;
-  }),
+test(
+  "the commands reach the same key through nginx with a path prefix",
+  { skip: skip || noNginx },
+  (t) =>
+    checkCommands(t, async (apiUrl) => {
+      const port = await freePort();
+      await startNginx(
+        t,
+        port,
+        `server { listen 127.0.0.1:${port}; location /epoxy/ { proxy_pass ${apiUrl}/; } }`,
+      );
+      return `http://127.0.0.1:${port}/epoxy`;
+    }),
 );
 
 async function checkCommands(t, exposed: (apiUrl: string) => Promise<string>) {
@@ -34,7 +43,8 @@ async function checkCommands(t, exposed: (apiUrl: string) => Promise<string>) {
   const value = "a=b&c\r\n\0".repeat(20);
   writeFileSync(join(cwd, "value"), value);
   const env = { PATH: process.env["PATH"], EPOXY_TOKEN: adminToken };
-  const run = async (command: string) => (await promisify(execFile)("sh", ["-c", command], { cwd, env })).stdout;
+  const run = async (command: string) =>
+    (await promisify(execFile)("sh", ["-c", command], { cwd, env })).stdout;
   const { id: lease } = await client.lease({ ttlMs: 3_600_000 });
   for (const key of [
     "app/port",
@@ -55,10 +65,15 @@ async function checkCommands(t, exposed: (apiUrl: string) => Promise<string>) {
     const output = await run(read);
     assert.equal(inBody ? JSON.parse(output).entries[0].value : output, value, read);
     assert.match(await run(curlCommands({ ...target, version: 1, lease }).write), /"version":2/);
-    assert.match(await run(curlCommands({ ...target, version: 1 }).write), inBody ? /"ok":false/ : /preconditionFailed/);
+    assert.match(
+      await run(curlCommands({ ...target, version: 1 }).write),
+      inBody ? /"ok":false/ : /preconditionFailed/,
+    );
     assert.deepEqual(await client.get(key), { key, value, version: 2, lease });
   }
   rmSync(join(cwd, "value"));
-  await assert.rejects(run(curlCommands({ apiUrl: consoleUrl, key: "a//b", needsToken: true, version: 2 }).write));
+  await assert.rejects(
+    run(curlCommands({ apiUrl: consoleUrl, key: "a//b", needsToken: true, version: 2 }).write),
+  );
   assert.equal((await client.get("a//b"))?.version, 2);
 }

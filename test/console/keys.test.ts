@@ -10,14 +10,32 @@ const change = (key: string, value: string | null, previous?: string) =>
   ({
     id: "",
     event: value === null ? "delete" : "put",
-    data: { key, value, version: 2, instance: "1.1", previous: previous && { value: previous, version: 1 } },
+    data: {
+      key,
+      value,
+      version: 2,
+      instance: "1.1",
+      previous: previous && { value: previous, version: 1 },
+    },
   }) as WatchEvent;
 
 test("only an event that may change the page causes a request", () => {
   const cursorOf = (key: string) => Buffer.from(key).toString("base64url");
   const place = { prefix: "", search: "", cursor: cursorOf("b") };
-  const page = { rows: [{ kind: "folder", key: "c/" }] as const, scanned: 1, cursor: cursorOf("e~~~") };
-  const events = [gap, change("d", "1"), change("d/1", "1"), change("c/1", null), change("c/1", "1"), change("b", "1"), change("f", null)];
+  const page = {
+    rows: [{ kind: "folder", key: "c/" }] as const,
+    scanned: 1,
+    cursor: cursorOf("e~~~"),
+  };
+  const events = [
+    gap,
+    change("d", "1"),
+    change("d/1", "1"),
+    change("c/1", null),
+    change("c/1", "1"),
+    change("b", "1"),
+    change("f", null),
+  ];
   assert.deepEqual(
     events.map((event) => affects(event, place, page)),
     [true, true, true, true, false, false, false],

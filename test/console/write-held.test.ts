@@ -11,7 +11,12 @@ test("CONSUL 12a: an edit keeps a live holder, and outlasts the reaper of one th
   const session = await gateway.session({ TTL: "1h", Behavior: "delete" });
   await gateway.put(`k?acquire=${session}`, "first");
   const edit = ({ value, version }, text) =>
-    writeHeld(native, { key: "k", value: withHeader(text, 0n, value), version, idempotencyKey: text });
+    writeHeld(native, {
+      key: "k",
+      value: withHeader(text, 0n, value),
+      version,
+      idempotencyKey: text,
+    });
   const first = await native.get("k");
   const second = await edit(first, "second");
   assert.equal((await gateway.pair("k")).Session, session);

@@ -16,7 +16,9 @@ async function withTokens(t) {
   const tokens = live(PERMISSIONS);
   const { gatewayAt, native } = await consulCluster(t, { tokens }, "gateway");
   const gateway = await gatewayAt(1, { anonymous: "nobody" });
-  const [a, b, reader] = ["a", "b", "reader"].map((token) => gateway.withHeaders({ "x-consul-token": token }));
+  const [a, b, reader] = ["a", "b", "reader"].map((token) =>
+    gateway.withHeaders({ "x-consul-token": token }),
+  );
   return { tokens, native, gateway, a, b, reader };
 }
 
@@ -46,7 +48,8 @@ test("CONSUL 1a: a path that is not normalized reads only names within the token
   await b.put("b/k", "own");
   await native.put("/b/k", "foreign");
   assert.equal((await b.get("/b/k?raw")).text, "own");
-  for (const path of ["ä%2F..%2Fb/k", "ä%2F..%2F?recurse"]) assert.equal((await a.get(path)).status, 404, path);
+  for (const path of ["ä%2F..%2Fb/k", "ä%2F..%2F?recurse"])
+    assert.equal((await a.get(path)).status, 404, path);
   assert.equal((await a.get("/b/k")).status, 403);
 });
 
@@ -55,8 +58,13 @@ test("CONSUL 14: a token can neither see, use nor end the sessions of another pr
   const ofA = await a.session();
   const ofB = await b.session();
   await a.put(`ä/lock?acquire=${ofA}`);
-  const ids = async (caller, path) => (await caller.send("GET", `/v1/session/${path}`)).json.map(({ ID }) => ID);
-  assert.deepEqual(await Promise.all([a, b, reader].map((caller) => ids(caller, "list"))), [[ofA], [ofB], [ofA, ofB].sort()]);
+  const ids = async (caller, path) =>
+    (await caller.send("GET", `/v1/session/${path}`)).json.map(({ ID }) => ID);
+  assert.deepEqual(await Promise.all([a, b, reader].map((caller) => ids(caller, "list"))), [
+    [ofA],
+    [ofB],
+    [ofA, ofB].sort(),
+  ]);
   assert.deepEqual([await ids(b, "node/here"), await ids(b, `info/${ofA}`)], [[ofB], []]);
   for (const path of ["session/renew/", "session/destroy/", "kv/b/lock?acquire="])
     assert.equal((await b.send("PUT", `/v1/${path}${ofA}`)).status, 403);
@@ -77,6 +85,10 @@ test("a cluster without tokens is served neither to web pages nor to other machi
   const { gatewayAt } = await consulCluster(t, {}, "any");
   const local = await gatewayAt(1);
   const exposed = await gatewayAt(1, { anonymous: "nobody" });
-  for (const caller of [local.withHeaders({ host: "example.com" }), local.withHeaders({ "sec-fetch-site": "cross-site" }), exposed])
+  for (const caller of [
+    local.withHeaders({ host: "example.com" }),
+    local.withHeaders({ "sec-fetch-site": "cross-site" }),
+    exposed,
+  ])
     assert.equal((await caller.send("PUT", "/v1/kv/k?token=any")).status, 403);
 });

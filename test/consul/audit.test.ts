@@ -15,7 +15,13 @@ async function audited(t) {
   const routes = recordRoutes(t);
   const audit = recordAudit();
   const gateway = await gatewayAt(1, { auditLog: audit.auditLog });
-  return { ...audit, cluster, routes, gateway, caller: gateway.withHeaders({ "x-consul-token": "secret-app" }) };
+  return {
+    ...audit,
+    cluster,
+    routes,
+    gateway,
+    caller: gateway.withHeaders({ "x-consul-token": "secret-app" }),
+  };
 }
 
 test("every route of the gateway logs its denials, and every route that may write logs its caller", async (t) => {
@@ -27,7 +33,10 @@ test("every route of the gateway logs its denials, and every route that may writ
     await gateway.send(method, `${url}?token=secret-unknown`);
     assertFields(one(), { operation: name, outcome: "denied", tokenName: null });
     if (isRead) continue;
-    const { status } = await gateway.send(method, `${url.replace("/kv/", "/kv/app/")}?token=secret-app`);
+    const { status } = await gateway.send(
+      method,
+      `${url.replace("/kv/", "/kv/app/")}?token=secret-app`,
+    );
     assertFields(one(), { operation: name, status, tokenName: "app" });
   }
 });

@@ -20,8 +20,13 @@ test("shared data counts once until its last holder releases it, and small reads
 
 test("endless lists are refused, and return their share", async () => {
   const value = "v".repeat(2 ** 20);
-  const epoxy = { reserve: createBudget(), readPage: async () => ({ entries: [{ key: "k", value }], cursor: "more" }) };
-  const statuses = await Promise.all(Array.from({ length: 5 }, () => listWhole(epoxy, "", {}).catch(({ status }) => status)));
+  const epoxy = {
+    reserve: createBudget(),
+    readPage: async () => ({ entries: [{ key: "k", value }], cursor: "more" }),
+  };
+  const statuses = await Promise.all(
+    Array.from({ length: 5 }, () => listWhole(epoxy, "", {}).catch(({ status }) => status)),
+  );
   assert.ok(statuses.includes(429));
   await assert.rejects(listWhole(epoxy, "", {}), { status: 413 });
   epoxy.reserve().add({}, BUFFERED_BYTES_MAX);
@@ -31,7 +36,10 @@ test("the tombstones and the subtrees that an older server sends do not count", 
   for (const deleted of [true, undefined]) {
     const entries = [{ key: "folder/".padEnd(2 ** 20, "k"), version: 2, deleted }];
     let pages = 0;
-    const epoxy = { reserve: createBudget(), readPage: async () => ({ entries, cursor: ++pages < 70 ? "more" : null }) };
+    const epoxy = {
+      reserve: createBudget(),
+      readPage: async () => ({ entries, cursor: ++pages < 70 ? "more" : null }),
+    };
     const folders = { separator: deleted ? "" : "/", keysPerFolder: 2 };
     assert.equal((await listWhole(epoxy, "", { folders })).entries.length, deleted ? 0 : 2);
   }

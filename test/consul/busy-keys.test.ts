@@ -68,7 +68,10 @@ test("CONSUL 3c: a busy key is written although it had the same value when it wa
     () => far.put("hot", "theirs"),
   );
   const { Results } = await near.txn(op("get", "hot"), op("set", "hot", "mine"), op("set", "cold"));
-  assert.deepEqual([atob(Results[0].KV.Value), (await far.get("hot?raw")).text], ["theirs", "mine"]);
+  assert.deepEqual(
+    [atob(Results[0].KV.Value), (await far.get("hot?raw")).text],
+    ["theirs", "mine"],
+  );
 });
 
 test("CONSUL 3c: an acquire of a busy key counts a holder that came and went", async (t) => {
@@ -99,7 +102,10 @@ for (const newestFormat of [7, 8])
       () => far.put("hot", "first"),
       () => native.delete("hot").then(() => native.elect("hot", "native")),
     );
-    assert.deepEqual([await near.put(`hot?acquire=${session}`), (await native.get("hot")).value], [false, "native"]);
+    assert.deepEqual(
+      [await near.put(`hot?acquire=${session}`), (await native.get("hot")).value],
+      [false, "native"],
+    );
     const checked = native.checkAndSet("absent", { expectPermanent: true }, "v");
     if (newestFormat === 7) await assert.rejects(checked, /need format 8/);
     else assert.equal((await checked).results[0].ok, true);

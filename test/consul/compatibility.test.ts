@@ -14,10 +14,22 @@ test("CONSUL 1a: a read that finds nothing tries the normalized path", async (t)
   // Encoded slashes keep the test's HTTP client from normalizing the path itself.
   for (const key of ["shop//url", "/shop/url", "shop%2F.%2Furl", "shop/old%2F..%2Furl"])
     assert.deepEqual(await gateway.pair(key), await gateway.pair("shop/url"), key);
-  for (const path of ["kv?keys", "kv//?keys", "kv/shop//?keys&separator=/", "kv//shop/u?keys&stale"])
+  for (const path of [
+    "kv?keys",
+    "kv//?keys",
+    "kv/shop//?keys&separator=/",
+    "kv//shop/u?keys&stale",
+  ])
     assert.deepEqual((await gateway.send("GET", `/v1/${path}`)).json, ["shop/url"], path);
   const session = await gateway.session();
-  for (const path of ["/", "shop//none", "shop%2F.?keys", "..%2Fxy/shop/url", "/.consul/?keys", `/.consul/sessions/${session}`])
+  for (const path of [
+    "/",
+    "shop//none",
+    "shop%2F.?keys",
+    "..%2Fxy/shop/url",
+    "/.consul/?keys",
+    `/.consul/sessions/${session}`,
+  ])
     assert.equal((await gateway.get(path)).status, 404, path);
 });
 
@@ -52,7 +64,13 @@ test("a malformed session id holds no lock, and 36 hex digits are an unknown ses
   for (const [method, path, status, text, body] of [
     ["PUT", "kv/shop/url?release=mine", 200, /^false$/],
     ["PUT", "txn", 409, /isn't held/, [op("unlock", "shop/url", "", { Session: "mine" })]],
-    ["PUT", "txn", 409, /session check/, [op("check-session", "shop/url", "", { Session: "mine" })]],
+    [
+      "PUT",
+      "txn",
+      409,
+      /session check/,
+      [op("check-session", "shop/url", "", { Session: "mine" })],
+    ],
     ["PUT", "kv/shop/url?acquire=mine", 500, /^invalid session "mine"/],
     ["PUT", `kv/shop/url?acquire=${digits}`, 500, /^invalid session/],
     ["PUT", `session/renew/${digits}`, 404, /not found/],
@@ -68,7 +86,10 @@ test("a malformed session id holds no lock, and 36 hex digits are an unknown ses
 
 test("the leader is the only peer, in the gateway's datacenter only, and there is no catalog", async (t) => {
   const { send } = await gatewayWithKey(t);
-  assert.deepEqual((await send("GET", "/v1/status/peers?dc=dc1")).json, [(await send("GET", "/v1/status/leader")).json]);
-  for (const route of ["leader", "peers"]) assert.match((await send("GET", `/v1/status/${route}?dc=dc2`)).text, /^No path to datacenter/);
+  assert.deepEqual((await send("GET", "/v1/status/peers?dc=dc1")).json, [
+    (await send("GET", "/v1/status/leader")).json,
+  ]);
+  for (const route of ["leader", "peers"])
+    assert.match((await send("GET", `/v1/status/${route}?dc=dc2`)).text, /^No path to datacenter/);
   assert.equal((await send("GET", "/v1/catalog/services")).status, 501);
 });

@@ -1,4 +1,7 @@
-/** A session that has ended has no further effect, however late the reaper is: CONSUL 11, 12a and 12b. */
+/**
+ * A session that has ended has no further effect, however late the reaper is: CONSUL 11, 12a and
+ * 12b.
+ */
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { test } from "node:test";
@@ -6,7 +9,10 @@ import { SESSIONS } from "../../consul/rules/records.ts";
 import { until } from "../support/virtual-cluster.ts";
 import { consulCluster, nowMs, op, restoredGateway, sleep } from "./virtual-gateways.ts";
 
-/** Lets the holder of `app/k` expire, and holds the reaper's transaction until `resumeReaper` is called. */
+/**
+ * Lets the holder of `app/k` expire, and holds the reaper's transaction until `resumeReaper` is
+ * called.
+ */
 async function expireHolder(t, settings) {
   const gateway = await (await consulCluster(t)).gatewayAt(1);
   const holder = await gateway.session(settings);
@@ -28,8 +34,16 @@ for (const [name, value, write] of [
   ["a write", "later", ({ gateway }) => gateway.put("app/k", "later")],
   ["a write of the same value", "held", ({ gateway }) => gateway.put("app/k", "held")],
   ["cas=0", "later", ({ gateway }) => gateway.put("app/k?cas=0", "later")],
-  ["an acquire", "later", ({ gateway, successor }) => gateway.put(`app/k?acquire=${successor}`, "later")],
-  ["a transaction", "later", ({ gateway }) => gateway.txn(op("check-not-exists", "app/k"), op("set", "app/k", "later"))],
+  [
+    "an acquire",
+    "later",
+    ({ gateway, successor }) => gateway.put(`app/k?acquire=${successor}`, "later"),
+  ],
+  [
+    "a transaction",
+    "later",
+    ({ gateway }) => gateway.txn(op("check-not-exists", "app/k"), op("set", "app/k", "later")),
+  ],
 ]) {
   test(`CONSUL 12a: ${name} after the holder's expiry succeeds, and outlasts the reaper`, async (t) => {
     const expired = await expireHolder(t, { Behavior: "delete" });
@@ -48,7 +62,10 @@ for (const Behavior of ["delete", "release"]) {
 
 for (const method of ["put", "remove"]) {
   test(`CONSUL 12a: a ${method} after the holder's expiry keeps the lock-delay`, async (t) => {
-    const { gateway, successor, resumeReaper } = await expireHolder(t, { Behavior: "delete", LockDelay: "5s" });
+    const { gateway, successor, resumeReaper } = await expireHolder(t, {
+      Behavior: "delete",
+      LockDelay: "5s",
+    });
     const startMs = nowMs();
     await gateway[method]("app/k");
     await resumeReaper();
@@ -98,7 +115,11 @@ test("CONSUL 11: a write after a refused renewal is kept, although the session's
 test("the largest transaction is refused as usual if each key has another holder and another contender", async (t) => {
   const gateway = await (await consulCluster(t)).gatewayAt(1);
   const locks = () =>
-    Promise.all(Array.from({ length: 128 }, async (_, i) => op("lock", `${i}`, "", { Session: await gateway.session() })));
+    Promise.all(
+      Array.from({ length: 128 }, async (_, i) =>
+        op("lock", `${i}`, "", { Session: await gateway.session() }),
+      ),
+    );
   await gateway.txn(...(await locks()));
   assert.equal((await gateway.send("PUT", "/v1/txn", await locks())).json.Errors.length, 128);
 });

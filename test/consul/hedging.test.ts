@@ -13,7 +13,9 @@ for (const mode of ["consistent", "stale"])
       { kind: "delete", key: "jobs/z" },
       { kind: "set", key: "jobs/a", value: "token" },
     ];
-    gateway.before(/jobs.*&cursor[^&]*&entries=values/, () => native.txn({ checks: [], commands }).then(() => sleep(1_000)));
+    gateway.before(/jobs.*&cursor[^&]*&entries=values/, () =>
+      native.txn({ checks: [], commands }).then(() => sleep(1_000)),
+    );
     const { json } = await gateway.get(`jobs/?recurse&${mode}`);
     assert.deepEqual(
       json.map(({ Key }) => Key),

@@ -12,10 +12,16 @@ test("plain values are shared with native clients, and flags have 64 bits", asyn
   for (const key of ["a/b", "a//ä +%2F?;#/", "__proto__"]) {
     await native.put(key, "native");
     assert.equal((await gateway.get(`${encodeURIComponent(key)}?raw`)).text, "native");
-    await gateway.withHeaders({ "content-type": "no type" }).put(encodeURIComponent(key), "{consul");
+    await gateway
+      .withHeaders({ "content-type": "no type" })
+      .put(encodeURIComponent(key), "{consul");
     assert.equal((await native.get(key)).value, "{consul");
   }
-  await gateway.send("PUT", "/v1/txn", '[{"kv": {"verb": "set", "KEY": "f", "Flags": 18446744073709551615}}]');
+  await gateway.send(
+    "PUT",
+    "/v1/txn",
+    '[{"kv": {"verb": "set", "KEY": "f", "Flags": 18446744073709551615}}]',
+  );
   assert.match((await gateway.get("f")).text, /"Flags":18446744073709551615,"Value":null/);
   await gateway.session();
   assert.deepEqual((await gateway.get("?keys&separator=/")).json, ["__proto__", "a/", "f"]);
@@ -26,8 +32,12 @@ test("put, cas, acquire, get and a quiet list take one round trip each", async (
   const gateway = await gatewayAt(1);
   const session = await gateway.session();
   cluster.intercept(() => 100);
-  const writes = ["keys/a", "keys/b?cas=0", "keys/a?cas=1", `keys/c?acquire=${session}`].map((path) => () => gateway.put(path));
-  const reads = ["keys/a", "keys/c", "keys/?recurse", "keys/?keys"].map((path) => () => gateway.get(path));
+  const writes = ["keys/a", "keys/b?cas=0", "keys/a?cas=1", `keys/c?acquire=${session}`].map(
+    (path) => () => gateway.put(path),
+  );
+  const reads = ["keys/a", "keys/c", "keys/?recurse", "keys/?keys"].map(
+    (path) => () => gateway.get(path),
+  );
   for (const request of [...writes, () => gateway.put("keys/c", "locked"), ...reads]) {
     await sleep(1_000);
     const startMs = nowMs();
@@ -70,7 +80,8 @@ test("a write whose datacenter fails before it responds is applied once", async 
   const { cluster, servers, gatewayAt } = await consulCluster(t);
   const gateway = await gatewayAt([1, 2]);
   cluster.intercept(({ from, request }) => {
-    if (from === 1 && request.kind === "preAccept") Object.assign(servers[0], { isListening: false }).resetConnections();
+    if (from === 1 && request.kind === "preAccept")
+      Object.assign(servers[0], { isListening: false }).resetConnections();
     return "deliver";
   });
   assert.equal(await gateway.put("k?cas=0", "once"), true);
@@ -80,8 +91,16 @@ test("a write whose datacenter fails before it responds is applied once", async 
 test("a transaction applies all operations or none", async (t) => {
   const gateway = await (await consulCluster(t)).gatewayAt(1);
   const failed = await gateway.send("PUT", "/v1/txn", [op("set", "a", "1"), op("get", "b")]);
-  assert.deepEqual([failed.status, failed.json.Errors[0].OpIndex, await gateway.pair("a")], [409, 1, null]);
-  const { Results } = await gateway.txn(op("set", "a", "1"), op("get", "a"), op("delete", "b"), op("get-or-empty", "b"));
+  assert.deepEqual(
+    [failed.status, failed.json.Errors[0].OpIndex, await gateway.pair("a")],
+    [409, 1, null],
+  );
+  const { Results } = await gateway.txn(
+    op("set", "a", "1"),
+    op("get", "a"),
+    op("delete", "b"),
+    op("get-or-empty", "b"),
+  );
   const pair = await gateway.pair("a");
   const empty = { ...pair, Key: "b", Value: null, CreateIndex: 0, ModifyIndex: 0 };
   assert.deepEqual(Results, [{ KV: { ...pair, Value: null } }, { KV: pair }, { KV: empty }]);
@@ -90,12 +109,21 @@ test("a transaction applies all operations or none", async (t) => {
 test("the largest transaction, keys and values are served, and deleted by prefix", async (t) => {
   const gateway = await (await consulCluster(t)).gatewayAt(1);
   const Session = await gateway.session();
-  await gateway.txn(...Array.from({ length: 128 }, (_, i) => op("lock", `${i}`.padEnd(1_000, "k"), "\0".repeat(4_096), { Session })));
+  await gateway.txn(
+    ...Array.from({ length: 128 }, (_, i) =>
+      op("lock", `${i}`.padEnd(1_000, "k"), "\0".repeat(4_096), { Session }),
+    ),
+  );
   const large = Buffer.alloc(512 * 1024, 0xfe);
   for (let i = 0; i < 8; i++) await gateway.put(`large/${i}?flags=1`, large);
-  const { Results } = await gateway.txn(...Array.from({ length: 8 }, (_, i) => op("get", `large/${i}`)));
+  const { Results } = await gateway.txn(
+    ...Array.from({ length: 8 }, (_, i) => op("get", `large/${i}`)),
+  );
   assert.ok(Results[7].KV.Value === large.toString("base64"));
-  const refused = await gateway.send("PUT", "/v1/txn", [op("set", "new"), ...Array(17).fill(op("get", "large/0"))]);
+  const refused = await gateway.send("PUT", "/v1/txn", [
+    op("set", "new"),
+    ...Array(17).fill(op("get", "large/0")),
+  ]);
   assert.deepEqual([refused.status, await gateway.pair("new")], [413, null]);
   await gateway.remove("?recurse");
   assert.deepEqual((await gateway.get("?keys")).json, []);
@@ -135,7 +163,10 @@ test("what is invalid or not served is refused with the reason, and nothing is w
     assert.match(response.text, reason);
     assert.equal(response.status, status, response.text);
   }
-  await assert.rejects(virtualClient(t, { endpoints: [gateway.host.url] }).put("k", ""), /this is a Consul gateway/);
+  await assert.rejects(
+    virtualClient(t, { endpoints: [gateway.host.url] }).put("k", ""),
+    /this is a Consul gateway/,
+  );
   assert.equal(await native.count({ read: "linearizable" }), 0);
 });
 
@@ -152,6 +183,11 @@ test("CONSUL 5: a restore keeps flags and locks, and no earlier index matches", 
   await gateway.put("later", "after the restore");
   assert.equal(await gateway.put(`later?cas=${index}`), false);
   assert.equal((await gateway.pair("lock")).Session, session);
-  await until("the lock is released", async () => (await gateway.pair("lock")).Session === undefined, 30_000, 1_000);
+  await until(
+    "the lock is released",
+    async () => (await gateway.pair("lock")).Session === undefined,
+    30_000,
+    1_000,
+  );
   assert.equal((await gateway.pair("lock")).Flags, 7);
 });

@@ -9,7 +9,9 @@ const SET = [{ kind: "set", value: "" }];
 const DELETE = [...SET, { kind: "delete" }];
 
 async function fill(native, prefix, count, steps) {
-  const commands = Array.from({ length: count }, (_, i) => steps.map((step) => ({ ...step, key: prefix + i }))).flat();
+  const commands = Array.from({ length: count }, (_, i) =>
+    steps.map((step) => ({ ...step, key: prefix + i })),
+  ).flat();
   while (commands.length > 0) await native.propose(commands.splice(0, 500));
 }
 
@@ -38,11 +40,20 @@ test("a list takes one round trip, and when repeated reads neither tombstones no
     const before = records;
     assert.equal((await gateway.send("GET", `/v1/${path}`)).json.length, length, path);
     assert.equal(Math.floor((nowMs() - startMs) / ROUND_TRIP_MS), 1, path);
-    assert.ok(length <= records - before && records - before <= recordsMax, `${path} read ${records - before} records`);
+    assert.ok(
+      length <= records - before && records - before <= recordsMax,
+      `${path} read ${records - before} records`,
+    );
   };
   await gateway.get("k");
-  const lengths = { "kv/jobs/?recurse": 10, "kv/?keys&separator=/": 2, "kv/tree/?keys&separator=/": 1, "session/list": 0 };
-  for (const [path, length] of Object.entries(lengths)) for (const recordsMax of [3_000, 30]) await assertCost(path, length, recordsMax);
+  const lengths = {
+    "kv/jobs/?recurse": 10,
+    "kv/?keys&separator=/": 2,
+    "kv/tree/?keys&separator=/": 1,
+    "session/list": 0,
+  };
+  for (const [path, length] of Object.entries(lengths))
+    for (const recordsMax of [3_000, 30]) await assertCost(path, length, recordsMax);
   await gateway.remove("jobs/5");
   await assertCost("kv/jobs/?recurse", 9, 150);
   await assertCost("kv/tree/?keys", 1_100, 1_500);
@@ -67,18 +78,26 @@ test("an older server gives the same lists and indexes, at any page size", async
   const older = await gatewayAt(2);
   hideCollectRoute(older);
   await fill(native, "é/gone/", 200, DELETE);
-  for (const prefix of ["-", ".consul/other/", ".d/", "é/a/", "é/b/c/"]) await fill(native, prefix, 11, SET);
+  for (const prefix of ["-", ".consul/other/", ".d/", "é/a/", "é/b/c/"])
+    await fill(native, prefix, 11, SET);
   for (const key of ["é/", "é/b/", "z".repeat(1_024), "{"]) await native.put(key, "");
-  for (const last of ["", "1", "2"]) await native.put(Buffer.from(`binary/\xff${last}`, "latin1"), "");
+  for (const last of ["", "1", "2"])
+    await native.put(Buffer.from(`binary/\xff${last}`, "latin1"), "");
   await sleep(100);
   assert.deepEqual((await current.get("%C3%A9/?keys&separator=/")).json, ["é/", "é/a/", "é/b/"]);
   for (const pageBytesMax of [cluster.limits.pageBytesMax, 40]) {
     cluster.limits.pageBytesMax = pageBytesMax;
-    for (const path of ["?recurse", "?keys&separator=/", "?keys&separator=.", "%C3%A9/?keys&separator=/c&stale"]) {
+    for (const path of [
+      "?recurse",
+      "?keys&separator=/",
+      "?keys&separator=.",
+      "%C3%A9/?keys&separator=/c&stale",
+    ]) {
       const actual = await older.get(path);
       const expected = await current.get(path);
       assert.equal(expected.status, 200);
-      for (const field of ["status", "index", "bytes"]) assert.deepEqual(actual[field], expected[field], `${field} of ${path}`);
+      for (const field of ["status", "index", "bytes"])
+        assert.deepEqual(actual[field], expected[field], `${field} of ${path}`);
     }
   }
   assert.equal(older.sent.filter((text) => /collect.*summary/.test(text)).length, 1);
@@ -98,7 +117,10 @@ for (const [sessions, status] of [
     servers[0].isListening = false;
     servers[0].resetConnections();
     await until("the list has begun", () => resume !== null);
-    const response = await Promise.race([gateway.send("PUT", "/v1/session/create", { TTL: "10s" }), sleep(500)]);
+    const response = await Promise.race([
+      gateway.send("PUT", "/v1/session/create", { TTL: "10s" }),
+      sleep(500),
+    ]);
     resume();
     assert.equal(response?.status, status);
   });

@@ -1,4 +1,7 @@
-/** A gateway that lists all datacenters, during and after a partition of its region: CONSUL 3d, 10a and 10b. */
+/**
+ * A gateway that lists all datacenters, during and after a partition of its region: CONSUL 3d, 10a
+ * and 10b.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { listen } from "../support/virtual-network.ts";
@@ -34,14 +37,21 @@ for (const isFrozen of [false, true]) {
       return failedMs;
     };
     // The last one begins its query during the partition.
-    const monitors = [monitor("job/lock?consistent"), monitor("job/?recurse&consistent"), monitor("job/?keys", 7_500)];
+    const monitors = [
+      monitor("job/lock?consistent"),
+      monitor("job/?recurse&consistent"),
+      monitor("job/?keys", 7_500),
+    ];
     // The next renewal is due.
     await sleep(5_000);
     partition();
     hosts[0].isPaused = isFrozen;
     const startMs = nowMs();
     for (const [first, , , last] of await Promise.all(monitors))
-      assert.ok(first - startMs < 8_100 && last - startMs < 14_200, `failed after ${first - startMs} and ${last - startMs} ms`);
+      assert.ok(
+        first - startMs < 8_100 && last - startMs < 14_200,
+        `failed after ${first - startMs} and ${last - startMs} ms`,
+      );
     assert.equal((await observer.pair("job/lock")).Session, session);
 
     // A paused host would respond to the client's own health check as soon as it resumes.
@@ -52,7 +62,10 @@ for (const isFrozen of [false, true]) {
     const healedMs = nowMs();
     await gateway.put("job/next");
     assert.equal((await gateway.get("job/?recurse")).status, 200);
-    assert.ok(nowMs() - healedMs < 1_500, "it serves as soon as one datacenter with a quorum is reachable");
+    assert.ok(
+      nowMs() - healedMs < 1_500,
+      "it serves as soon as one datacenter with a quorum is reachable",
+    );
   });
 }
 
@@ -66,15 +79,27 @@ test("CONSUL 10b: stale reads and transactions are served throughout a partition
   const readAll = async (token) => {
     const caller = gateway.withHeaders({ "x-consul-token": token });
     const startMs = nowMs();
-    const reads = ["kv/app/k?stale", "kv/app/?recurse&stale", "session/list?stale"].map((path) => caller.send("GET", `/v1/${path}`));
-    const responses = await Promise.all([...reads, caller.send("PUT", "/v1/txn?stale", [op("get", "app/k")])]);
-    const summaries = responses.map(({ status, headers }) => `${status} ${headers["x-consul-knownleader"]}`);
+    const reads = ["kv/app/k?stale", "kv/app/?recurse&stale", "session/list?stale"].map((path) =>
+      caller.send("GET", `/v1/${path}`),
+    );
+    const responses = await Promise.all([
+      ...reads,
+      caller.send("PUT", "/v1/txn?stale", [op("get", "app/k")]),
+    ]);
+    const summaries = responses.map(
+      ({ status, headers }) => `${status} ${headers["x-consul-knownleader"]}`,
+    );
     return { summary: [...new Set(summaries)].join(), tookMs: nowMs() - startMs };
   };
-  const rounds = await Promise.all(Array.from({ length: 24 }, (_, i) => sleep(i * 500).then(() => readAll(`uncached-${i}`))));
+  const rounds = await Promise.all(
+    Array.from({ length: 24 }, (_, i) => sleep(i * 500).then(() => readAll(`uncached-${i}`))),
+  );
   for (const [i, { summary, tookMs }] of rounds.entries()) {
     assert.match(summary, i > 10 ? /^200 false$/ : /^(200 \w+,?)+$/, `round ${i}`);
-    assert.ok(tookMs < (i > 10 ? 100 : Math.max(4_200, 5_100 - i * 500)), `round ${i} took ${tookMs} ms`);
+    assert.ok(
+      tookMs < (i > 10 ? 100 : Math.max(4_200, 5_100 - i * 500)),
+      `round ${i} took ${tookMs} ms`,
+    );
   }
   assert.equal((await write).status, 500);
 
@@ -100,9 +125,14 @@ test("CONSUL 10a: lost and slow probes fail no read, even while the watch is sta
   const { cluster, gatewayAt } = await consulCluster(t);
   const gateway = await gatewayAt(1);
   // Progress events need the read barrier, whose request names no key.
-  cluster.intercept(({ request }) => (request.kind === "readIndex" && request.footprints.length === 0 ? "lost" : "deliver"));
+  cluster.intercept(({ request }) =>
+    request.kind === "readIndex" && request.footprints.length === 0 ? "lost" : "deliver",
+  );
   let probes = 0;
-  gateway.beforeEach((text) => text.includes(".consul/probe") && (probes++ % 2 === 0 ? new Promise(() => {}) : sleep(1_500)));
+  gateway.beforeEach(
+    (text) =>
+      text.includes(".consul/probe") && (probes++ % 2 === 0 ? new Promise(() => {}) : sleep(1_500)),
+  );
   for (let i = 0; i < 30; i++) {
     assert.equal((await gateway.get("k")).status, 404);
     await sleep(400);
@@ -112,7 +142,11 @@ test("CONSUL 10a: lost and slow probes fail no read, even while the watch is sta
 
   gateway.before(/"k"/, () => new Promise(() => {}));
   const response = await Promise.race([gateway.get("k"), sleep(3_100)]);
-  assert.equal(response?.status, 500, "a read that hangs still has the short timeout of a stale watch");
+  assert.equal(
+    response?.status,
+    500,
+    "a read that hangs still has the short timeout of a stale watch",
+  );
 });
 
 test("CONSUL 3d: a stale transaction reads a snapshot, and one that writes ignores stale", async (t) => {
@@ -133,7 +167,8 @@ test("CONSUL 3d: a stale transaction reads a snapshot, and one that writes ignor
       keys.map((key) => op("set", key, value)),
     );
   await writeAll("old");
-  // The last key is in another request. The write comes between the two requests of the second collect.
+  // The last key is in another request. The write comes between the two requests of the second
+  // collect.
   gateway.before(/reads.*third/, async () => {});
   gateway.before(/reads.*third/, () => sleep(20).then(() => writeAll("new")));
   const { json } = await gateway.send(
@@ -147,9 +182,13 @@ test("CONSUL 3d: a stale transaction reads a snapshot, and one that writes ignor
   );
 });
 
-const onAllKeys = (verb, value = "") => ["p/first", "p/second", "p/third"].map((key) => op(verb, key, value));
+const onAllKeys = (verb, value = "") =>
+  ["p/first", "p/second", "p/third"].map((key) => op(verb, key, value));
 const valuesOf = ({ json }) => json?.Results.map(({ KV }) => atob(KV.Value));
-const stalenessOf = ({ headers }) => [headers["x-consul-knownleader"], Number(headers["x-consul-lastcontact"])];
+const stalenessOf = ({ headers }) => [
+  headers["x-consul-knownleader"],
+  Number(headers["x-consul-lastcontact"]),
+];
 
 test("CONSUL 3d and 7: stale transactions and prefix reads are atomic behind a load balancer for several datacenters", async (t) => {
   const { cluster, gatewayAt, urlOf } = await consulCluster(t);
@@ -193,7 +232,8 @@ test("CONSUL 3d: a stale transaction needs a quorum if the server does not name 
   const { cluster, gatewayAt, servers } = await consulCluster(t);
   servers[0].app.server.prependListener("request", (_request, response) => {
     const writeHead = response.writeHead.bind(response);
-    response.writeHead = (status, { "epoxy-replica": _, ...older } = {}) => writeHead(status, older);
+    response.writeHead = (status, { "epoxy-replica": _, ...older } = {}) =>
+      writeHead(status, older);
   });
   const gateway = await gatewayAt(1);
   await gateway.txn(...onAllKeys("set", "v"));
@@ -201,7 +241,10 @@ test("CONSUL 3d: a stale transaction needs a quorum if the server does not name 
   assert.deepEqual(valuesOf(await read()), ["v", "v", "v"]);
   cluster.isolate(1);
   await sleep(6_000);
-  assert.deepEqual([(await read()).status, (await gateway.get("p/first?stale")).status], [500, 200]);
+  assert.deepEqual(
+    [(await read()).status, (await gateway.get("p/first?stale")).status],
+    [500, 200],
+  );
 });
 
 test("CONSUL 10b: with a quorum, stale requests report a leader, and only local ones report staleness", async (t) => {
@@ -210,13 +253,18 @@ test("CONSUL 10b: with a quorum, stale requests report a leader, and only local 
   await gateway.txn(...onAllKeys("set"));
   cluster.intercept(() => 200);
   for (let i = 0; i < 12; i++) {
-    assert.deepEqual(stalenessOf(await gateway.send("PUT", "/v1/txn?stale", onAllKeys("get"))), ["true", 0]);
+    assert.deepEqual(stalenessOf(await gateway.send("PUT", "/v1/txn?stale", onAllKeys("get"))), [
+      "true",
+      0,
+    ]);
     const [hasLeader, ageMs] = stalenessOf(await gateway.get("p/first?stale"));
     assert.ok(hasLeader === "true" && ageMs < 1_500, `${hasLeader}, ${ageMs} ms`);
   }
 
   // Only the watch's read barrier is lost.
-  cluster.intercept(({ request }) => (request.kind === "readIndex" && request.footprints.length === 0 ? "lost" : "deliver"));
+  cluster.intercept(({ request }) =>
+    request.kind === "readIndex" && request.footprints.length === 0 ? "lost" : "deliver",
+  );
   await sleep(6_000);
   const [hasLeader, ageMs] = stalenessOf(await gateway.get("p/first?stale"));
   assert.ok(hasLeader === "true" && ageMs > 5_000, `${hasLeader}, ${ageMs} ms`);

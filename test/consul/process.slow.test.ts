@@ -17,8 +17,16 @@ test("other machines are served only with both a token and TLS", async (t) => {
   const { cert, key } = issue(createCa("ca"), loopback);
   const { folder } = configFolder(t, {}, { cert, key, token: adminToken });
   const flag = (name, file) => `--${name}=${join(folder, file)}`;
-  for (const flags of [[flag("token-file", "token")], [flag("tls-cert", "cert"), flag("tls-key", "key")]]) {
-    const { code, output } = await runNode(["cli/main.ts", "consul-gateway", "--listen=0.0.0.0:0", ...flags]);
+  for (const flags of [
+    [flag("token-file", "token")],
+    [flag("tls-cert", "cert"), flag("tls-key", "key")],
+  ]) {
+    const { code, output } = await runNode([
+      "cli/main.ts",
+      "consul-gateway",
+      "--listen=0.0.0.0:0",
+      ...flags,
+    ]);
     assert.equal(code, 2);
     assert.match(output, /--insecure/);
   }
@@ -28,7 +36,12 @@ test("the gateway serves mutual TLS, reloads its certificate, and responds to bl
   const { places } = await servedCluster(t);
   const first = createCa("first");
   const second = createCa("second");
-  const filesOf = ({ cert, key }) => ({ "tls-cert": cert, "tls-key": key, "tls-ca": first.cert, "token-file": adminToken });
+  const filesOf = ({ cert, key }) => ({
+    "tls-cert": cert,
+    "tls-key": key,
+    "tls-ca": first.cert,
+    "token-file": adminToken,
+  });
   const own = issue(first, loopback);
   const { folder, write } = configFolder(t, {}, filesOf(own));
   const address = `127.0.0.1:${await freePort()}`;
@@ -38,9 +51,13 @@ test("the gateway serves mutual TLS, reloads its certificate, and responds to bl
     `--api=${places[0].apiUrl}`,
     ...Object.keys(filesOf(own)).map((name) => `--${name}=${join(folder, name)}`),
   ];
-  const child = spawn(process.execPath, ["--import", "tsx", "cli/main.ts", "consul-gateway", ...flags], {
-    stdio: ["ignore", "pipe", "ignore"],
-  });
+  const child = spawn(
+    process.execPath,
+    ["--import", "tsx", "cli/main.ts", "consul-gateway", ...flags],
+    {
+      stdio: ["ignore", "pipe", "ignore"],
+    },
+  );
   const audited = text(child.stdout);
   const exited = once(child, "exit");
   t.after(() => child.kill("SIGKILL"));
@@ -53,16 +70,24 @@ test("the gateway serves mutual TLS, reloads its certificate, and responds to bl
     });
     return { status: statusCode, index: headers["x-consul-index"], text: await body.text() };
   };
-  await eventually("the gateway is ready", hangTimeoutMs, async () => (await get("/readyz", first, {})).status === 200);
+  await eventually(
+    "the gateway is ready",
+    hangTimeoutMs,
+    async () => (await get("/readyz", first, {})).status === 200,
+  );
   assert.equal((await get("/v1/kv/k", first, {})).status, 401);
   const { index } = await get("/v1/kv/k", first);
   const blocked = get(`/v1/kv/k?index=${index}`, first);
-  const isBlocked = (ca) => async () => /^epoxy_consul_blocked_queries 1$/m.test((await get("/metrics", ca)).text);
+  const isBlocked = (ca) => async () =>
+    /^epoxy_consul_blocked_queries 1$/m.test((await get("/metrics", ca)).text);
   await eventually("the query blocks", hangTimeoutMs, isBlocked(first));
   write(filesOf(issue(second, loopback)));
   await eventually("the new certificate is served", hangTimeoutMs, isBlocked(second));
   child.kill("SIGTERM");
   assert.deepEqual(await blocked, { status: 404, index, text: "" });
   assert.deepEqual(await exited, [0, null]);
-  assert.match(await audited, /^{"type":"audit".*"role":"consul-gateway".*"outcome":"denied".*}\n$/);
+  assert.match(
+    await audited,
+    /^{"type":"audit".*"role":"consul-gateway".*"outcome":"denied".*}\n$/,
+  );
 });

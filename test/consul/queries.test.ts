@@ -32,7 +32,8 @@ test("a query returns at its deadline, when the gateway stops, and at once if it
   assert.equal(await query.within(1_700), null);
   assert.equal((await query.within(200)).index, query.index);
   const startMs = nowMs();
-  for (const mode of ["stale", "consistent"]) await gateway.get(`k?${mode}&wait=5s&index=${query.index + 5}`);
+  for (const mode of ["stale", "consistent"])
+    await gateway.get(`k?${mode}&wait=5s&index=${query.index + 5}`);
   assert.ok(nowMs() - startMs < 200);
   const last = await block(gateway, "k?");
   void gateway.app.close();
@@ -54,7 +55,9 @@ test("CONSUL 9: a stale query that reads a lagging datacenter misses no change",
   const gateway = await gatewayAt(1);
   const query = await block(gateway, "k?stale");
   cluster.isolate(3);
-  gateway.before(/reads/, async (request) => Object.assign(request, { url: request.url.replace(urlOf(1), urlOf(3)) }));
+  gateway.before(/reads/, async (request) =>
+    Object.assign(request, { url: request.url.replace(urlOf(1), urlOf(3)) }),
+  );
   await native.put("k", "");
   assert.equal((await query.within(500))?.status, 200);
 });
@@ -72,7 +75,8 @@ for (const fault of ["partitioned", "paused"]) {
     const startMs = nowMs();
     inject(all);
     assert.equal((await query.within(10_000))?.status, 500);
-    for (let retry = 0; retry < 3; retry++) assert.equal((await gateway.get("lock?consistent")).status, 500);
+    for (let retry = 0; retry < 3; retry++)
+      assert.equal((await gateway.get("lock?consistent")).status, 500);
     assert.ok(nowMs() - startMs < 20_000);
     assert.equal((await gateway.send("GET", "/readyz")).status, 503);
     assert.equal((await gateway.send("GET", "/v1/status/leader")).json, "");
@@ -90,7 +94,9 @@ for (const fault of ["partitioned", "paused"]) {
 }
 
 test("blocked queries are limited, and a client that leaves frees its place", async (t) => {
-  const gateway = await (await consulCluster(t)).gatewayAt(1, { capacity: { blockedQueries: 1, sessions: 1 } });
+  const gateway = await (await consulCluster(t)).gatewayAt(1, {
+    capacity: { blockedQueries: 1, sessions: 1 },
+  });
   await block(gateway, "a?");
   assert.equal((await (await block(gateway, "b?")).within(1)).status, 429);
   gateway.host.resetConnections();
@@ -102,7 +108,10 @@ test("CONSUL 9a: equal queries that arrive one by one share a check, and all see
   const gateway = await gatewayAt(1);
   const { index } = await gateway.get("p/?recurse");
   cluster.intercept(() => 70);
-  const arriveInTurn = () => Array.from({ length: 20 }, (_, i) => sleep(10 * i).then(() => gateway.get(`p/?recurse&index=${index}`)));
+  const arriveInTurn = () =>
+    Array.from({ length: 20 }, (_, i) =>
+      sleep(10 * i).then(() => gateway.get(`p/?recurse&index=${index}`)),
+    );
   gateway.sent.length = 0;
   const waiting = arriveInTurn();
   await sleep(1_000);

@@ -14,7 +14,11 @@ const item = { value: Buffer.from("old"), flags: 0n, lockIndex: 0, session: null
 const states = {
   absent: { item: null, index: 7, lock: null },
   free: { item, index: 7, lock: null },
-  held: { item: { ...item, lockIndex: 1, session: "a" }, index: 7, lock: { ...settings, session: "a" } },
+  held: {
+    item: { ...item, lockIndex: 1, session: "a" },
+    index: 7,
+    lock: { ...settings, session: "a" },
+  },
   delayed: { item, index: 7, lock: { ...settings, session: null } },
 };
 
@@ -53,14 +57,26 @@ for (const [state, verb, given, expected] of [
     const next = applyVerb(operation, states[state], given.session === "ended" ? null : settings);
     if (expected instanceof RegExp) return assert.match(next, expected);
     const value = next.item === null ? "absent" : `${next.item.value} ${next.item.lockIndex}`;
-    assert.equal(`${value} ${next.index} ${next.lock === null ? "none" : (next.lock.session ?? "delay")}`, expected);
+    assert.equal(
+      `${value} ${next.index} ${next.lock === null ? "none" : (next.lock.session ?? "delay")}`,
+      expected,
+    );
   });
 }
 
 test("CONSUL 12: a reaper leaves the lock of a live session, and of another holder", () => {
   const records = { ".consul/locks/k": JSON.stringify(states.held.lock) };
-  const writesOf = (values, session) => planRelease((key) => ({ key, value: values[key] ?? null, version: 1 }), "k", session).writes.length;
-  assert.deepEqual([writesOf(records, "a"), writesOf(records, "b"), writesOf({ ...records, ".consul/sessions/a": "{}" }, "a")], [1, 0, 0]);
+  const writesOf = (values, session) =>
+    planRelease((key) => ({ key, value: values[key] ?? null, version: 1 }), "k", session).writes
+      .length;
+  assert.deepEqual(
+    [
+      writesOf(records, "a"),
+      writesOf(records, "b"),
+      writesOf({ ...records, ".consul/sessions/a": "{}" }, "a"),
+    ],
+    [1, 0, 0],
+  );
 });
 
 for (const [body, leaseMs, delayMs] of [
@@ -92,11 +108,21 @@ test("CONSUL 1: every value round-trips, even one that is a header itself", () =
 });
 
 test("CONSUL 6: the hash tells equal sums apart, as after a purge or a restore", () => {
-  const indexOf = (base, prefix, key) => prefixIndex(base, prefix, summaryOf([{ key, version: 2 }]));
-  assert.equal(new Set([indexOf(0, "a", "aa"), indexOf(0, "a", "ab"), indexOf(0, "", "aa"), indexOf(2 ** 32, "a", "aa")]).size, 4);
+  const indexOf = (base, prefix, key) =>
+    prefixIndex(base, prefix, summaryOf([{ key, version: 2 }]));
+  assert.equal(
+    new Set([
+      indexOf(0, "a", "aa"),
+      indexOf(0, "a", "ab"),
+      indexOf(0, "", "aa"),
+      indexOf(2 ** 32, "a", "aa"),
+    ]).size,
+    4,
+  );
 });
 
 test("CONSUL 6: every prefix index is below every key index, and both are safe integers", () => {
-  for (const version of [1, 1e9 - 2, 1e9, 2 ** 47]) assert.ok(prefixIndex(0, "", summaryOf([{ key: "k", version }])) < keyIndex(0, 0));
+  for (const version of [1, 1e9 - 2, 1e9, 2 ** 47])
+    assert.ok(prefixIndex(0, "", summaryOf([{ key: "k", version }])) < keyIndex(0, 0));
   assert.ok(Number.isSafeInteger(keyIndex(TOKEN_BASE_MAX, 2 ** 47)));
 });

@@ -26,7 +26,10 @@ test("CONSUL 11: a lock passes on two TTLs after the last renewal, although its 
   await one.app.close();
   const two = await gatewayAt(2);
   await msToAcquire(two, "lock");
-  assert.ok(nowMs() - renewedMs >= 20_000 && nowMs() - renewedMs < 25_000, `${nowMs() - renewedMs} ms`);
+  assert.ok(
+    nowMs() - renewedMs >= 20_000 && nowMs() - renewedMs < 25_000,
+    `${nowMs() - renewedMs} ms`,
+  );
   assert.equal((await two.pair("lock")).LockIndex, 2);
   assert.equal((await two.send("PUT", `/v1/session/renew/${session}`)).status, 404);
 });
@@ -37,7 +40,10 @@ test("CONSUL 11: a session of 24 hours has a lease of 48, and a longer one is re
   const session = await gateway.session({ TTL: "24h" });
   assert.equal((await gateway.send("PUT", `/v1/session/renew/${session}`)).json[0].TTL, "24h");
   assert.equal((await cluster.replica(1).lease(session.replaceAll("-", ""))).ttlMs, 48 * 3_600_000);
-  assert.equal((await gateway.send("PUT", "/v1/session/create", JSON.stringify({ TTL: "24h1s" }))).status, 500);
+  assert.equal(
+    (await gateway.send("PUT", "/v1/session/create", JSON.stringify({ TTL: "24h1s" }))).status,
+    500,
+  );
 });
 
 test("CONSUL 12: destroy releases or deletes the keys before it responds, even those just acquired elsewhere", async (t) => {
@@ -74,7 +80,8 @@ test("CONSUL 13: a paused reaper does not shorten a later lock-delay", async (t)
     await gateway.destroy(session);
   };
   let releasedMs = null;
-  // The reaper has granted the lease of the first delay. That delay ends meanwhile, and a longer one begins.
+  // The reaper has granted the lease of the first delay. That delay ends meanwhile, and a longer
+  // one begins.
   gateway.before(/locks\/lock.*"lease"/, async () => {
     await native.delete(".consul/locks/lock");
     await endHolder("10s");
@@ -83,7 +90,10 @@ test("CONSUL 13: a paused reaper does not shorten a later lock-delay", async (t)
   await endHolder("2s");
   await until("the second delay begins", () => releasedMs !== null);
   await msToAcquire(gateway, "lock");
-  assert.ok(nowMs() - releasedMs >= 10_000 && nowMs() - releasedMs < 15_000, `${nowMs() - releasedMs} ms`);
+  assert.ok(
+    nowMs() - releasedMs >= 10_000 && nowMs() - releasedMs < 15_000,
+    `${nowMs() - releasedMs} ms`,
+  );
 });
 
 test("CONSUL 13: the lock-delay counts from a release that was slow to commit", async (t) => {
@@ -91,8 +101,14 @@ test("CONSUL 13: the lock-delay counts from a release that was slow to commit", 
   const session = await gateway.session({ LockDelay: "8s" });
   await gateway.put(`lock?acquire=${session}`);
   gateway.before(/"txn"/, () => sleep(3_000));
-  // A linearizable read may attempt the release itself. It would be held in place of the reaper, and report the release late.
-  await until("the lock is released", async () => (await gateway.pair("lock?stale")).Session === undefined, 40_000, 200);
+  // A linearizable read may attempt the release itself. It would be held in place of the reaper,
+  // and report the release late.
+  await until(
+    "the lock is released",
+    async () => (await gateway.pair("lock?stale")).Session === undefined,
+    40_000,
+    200,
+  );
   assert.ok((await msToAcquire(gateway, "lock")) >= 8_000);
 });
 
@@ -104,7 +120,10 @@ test("CONSUL 4: a native write does not free a lock, and a native copy holds non
   await gateway.put(`lock?acquire=${holder}`);
   await native.put("copy", (await native.get("lock")).value);
   await native.put("lock", "overwritten");
-  assert.deepEqual([await gateway.put(`lock?acquire=${other}`), await gateway.put(`copy?acquire=${other}`)], [false, true]);
+  assert.deepEqual(
+    [await gateway.put(`lock?acquire=${other}`), await gateway.put(`copy?acquire=${other}`)],
+    [false, true],
+  );
   await gateway.put(`lock?acquire=${holder}`, "overwritten");
   assert.equal((await gateway.pair("lock")).Session, holder);
   await native.delete("lock");
@@ -121,11 +140,22 @@ test("CONSUL 11: a native lease appears as a lock, which no Consul client can ta
   await gateway.put("k", "concurrent");
   const { Session } = await gateway.pair("k");
   assert.equal(Session, asUuid(lease.id));
-  assert.deepEqual([await gateway.put(`k?acquire=${await gateway.session()}`), await gateway.put(`k?release=${Session}`)], [false, false]);
+  assert.deepEqual(
+    [
+      await gateway.put(`k?acquire=${await gateway.session()}`),
+      await gateway.put(`k?release=${Session}`),
+    ],
+    [false, false],
+  );
   assert.equal((await gateway.send("PUT", `/v1/session/renew/${Session}`)).status, 404);
   await gateway.destroy(Session);
   await gateway.put("k", "consul");
-  assert.deepEqual(await native.get("k"), { key: "k", value: "consul", version: 3, lease: lease.id });
+  assert.deepEqual(await native.get("k"), {
+    key: "k",
+    value: "consul",
+    version: 3,
+    lease: lease.id,
+  });
 });
 
 test("the sessions of the whole cluster are limited, and listed by node", async (t) => {

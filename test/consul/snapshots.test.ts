@@ -14,7 +14,9 @@ for (const [mode, secondPage] of [
     const gateway = await gatewayAt(1);
     await gateway.txn(op("set", "jobs/m"), op("set", "jobs/z", "token"));
     cluster.limits.pageBytesMax = 1;
-    gateway.before(secondPage, () => gateway.txn(op("delete", "jobs/z"), op("set", "jobs/a", "token")));
+    gateway.before(secondPage, () =>
+      gateway.txn(op("delete", "jobs/z"), op("set", "jobs/a", "token")),
+    );
     assert.deepEqual(
       (await gateway.get(`jobs/?recurse&${mode}`)).json.map(({ Key }) => Key),
       ["jobs/a", "jobs/m"],
@@ -30,7 +32,9 @@ for (const prefix of ["", "job", "jobs", "jobs/"]) {
     await sleep(1_000);
     one.before(/linearizable.*summary/, () => two.put("jobs/a"));
     one.before(FENCE_WRITE, async () => {
-      cluster.intercept(({ from, to, request }) => (from + to === 3 || request.kind === "downloadInstances" ? "lost" : "deliver"));
+      cluster.intercept(({ from, to, request }) =>
+        from + to === 3 || request.kind === "downloadInstances" ? "lost" : "deliver",
+      );
       await two.put("jobs/b");
       void sleep(500).then(() => cluster.intercept(null));
     });
@@ -65,7 +69,10 @@ test("CONSUL 8: a busy list and writes fail over from a partitioned datacenter",
   const { index } = await gateway.get("jobs/a");
   assert.equal(await gateway.put(`jobs/a?cas=${index}`, "next"), true);
   gateway.before(/linearizable.*summary/, () => gateway.put("jobs/b"));
-  assert.deepEqual((await Promise.race([gateway.get("jobs/?keys"), sleep(1_000)]))?.json, ["jobs/a", "jobs/b"]);
+  assert.deepEqual((await Promise.race([gateway.get("jobs/?keys"), sleep(1_000)]))?.json, [
+    "jobs/a",
+    "jobs/b",
+  ]);
 });
 
 test("CONSUL 6: the index of a prefix grows with each write and delete, equally in all datacenters", async (t) => {
@@ -73,7 +80,12 @@ test("CONSUL 6: the index of a prefix grows with each write and delete, equally 
   const one = await gatewayAt(1);
   const two = await gatewayAt(2);
   let last = (await one.get("p/?recurse")).index;
-  for (const operation of [op("set", "p/a"), op("set", "p/b"), op("delete", "p/a"), op("delete", "p/b")]) {
+  for (const operation of [
+    op("set", "p/a"),
+    op("set", "p/b"),
+    op("delete", "p/a"),
+    op("delete", "p/b"),
+  ]) {
     await one.txn(operation);
     const { index } = await two.get("p/?recurse");
     assert.ok(index > last);
@@ -87,7 +99,9 @@ test("CONSUL 6: a server that refuses to list tombstones fails the read", async 
   hideCollectRoute(gateway);
   // This route refuses the parameter as unknown, as the list of an older server does.
   gateway.before(/tombstones/, async (request) =>
-    Object.assign(request, { url: request.url.replace(/\/v1\/kv.*/, "/v1/cluster?tombstones=true") }),
+    Object.assign(request, {
+      url: request.url.replace(/\/v1\/kv.*/, "/v1/cluster?tombstones=true"),
+    }),
   );
   const { status, text } = await gateway.get("p/?recurse");
   assert.equal(status, 500);
@@ -103,7 +117,9 @@ test("CONSUL 7a: a page from another datacenter waits for its own barrier", asyn
   cluster.intercept(({ from, to }) => (from === 3 || to === 3 ? 1_000 : "deliver"));
   await native.put("jobs/c", "");
   await sleep(100);
-  gateway.before(/barrierAt/, async (request) => Object.assign(request, { url: request.url.replace(urlOf(1), urlOf(3)) }));
+  gateway.before(/barrierAt/, async (request) =>
+    Object.assign(request, { url: request.url.replace(urlOf(1), urlOf(3)) }),
+  );
   assert.deepEqual((await gateway.get("jobs/?keys")).json, ["jobs/a", "jobs/b", "jobs/c"]);
 });
 
@@ -113,7 +129,8 @@ test("CONSUL 8: a deleted key does not return if the watch lags behind the colle
   gateway.before(/linearizable.*summary/, async (request) => {
     await native.put("jobs/a", "");
     await sleep(100);
-    const isWithheld = ({ from, to, request }) => from + to === 3 || (from === 1 && request.kind === "downloadInstances");
+    const isWithheld = ({ from, to, request }) =>
+      from + to === 3 || (from === 1 && request.kind === "downloadInstances");
     cluster.intercept((message) => (isWithheld(message) ? "lost" : "deliver"));
     await native.delete("jobs/a");
     void sleep(1_500).then(() => cluster.intercept(null));
@@ -131,7 +148,9 @@ for (const server of ["a current", "an older"]) {
     // The events of these writes must precede the list.
     await sleep(1_000);
     gateway.before(/jobs.*linearizable/, () => gateway.put("jobs/d/1"));
-    gateway.before(FENCE_WRITE, () => gateway.txn(...deleted.map((key) => op("delete", `jobs/${key}`))));
+    gateway.before(FENCE_WRITE, () =>
+      gateway.txn(...deleted.map((key) => op("delete", `jobs/${key}`))),
+    );
     assert.deepEqual((await gateway.get("jobs/?keys&separator=/")).json, ["jobs/a/", "jobs/d/"]);
   });
 }

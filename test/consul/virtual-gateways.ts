@@ -12,12 +12,19 @@ import { virtualDatacenters, virtualServer } from "../support/virtual-servers.ts
 export const { sleep, monotonicMs: nowMs } = virtualClock;
 
 /** An operation of `/v1/txn`. */
-export const op = (Verb, Key, value = "", more = {}) => ({ KV: { Verb, Key, Value: Buffer.from(value).toString("base64"), ...more } });
+export const op = (Verb, Key, value = "", more = {}) => ({
+  KV: { Verb, Key, Value: Buffer.from(value).toString("base64"), ...more },
+});
 
 export async function consulCluster(t, deps = {}, token = null, clusterOptions = {}) {
   const datacenters = await virtualDatacenters(t, deps, undefined, clusterOptions);
-  const gatewayAt = (numbers, options = {}) => virtualGateway(t, { endpoints: [numbers].flat().map(datacenters.urlOf), token }, options);
-  return { ...datacenters, gatewayAt, native: virtualClient(t, { endpoints: [datacenters.urlOf(2)], token }) };
+  const gatewayAt = (numbers, options = {}) =>
+    virtualGateway(t, { endpoints: [numbers].flat().map(datacenters.urlOf), token }, options);
+  return {
+    ...datacenters,
+    gatewayAt,
+    native: virtualClient(t, { endpoints: [datacenters.urlOf(2)], token }),
+  };
 }
 
 export async function restoredGateway(t, backup) {
@@ -44,13 +51,22 @@ export async function virtualGateway(t, client, options = {}) {
     void held.then(() => agent.dispatch(request, progress));
     return () => {};
   };
-  const settings = { client, log: pino({ level: "silent" }), datacenter: "dc1", node: "here", ...options };
+  const settings = {
+    client,
+    log: pino({ level: "silent" }),
+    datacenter: "dc1",
+    node: "here",
+    ...options,
+  };
   const { app } = buildGateway(settings, { runtime, agent: { ...agent, dispatch } });
   t.after(() => app.close());
   await app.ready();
   const host = listen(t, app.server);
   const caller = callerOf(host.url, {});
-  await until("the gateway is ready", async () => (await caller.send("GET", "/readyz")).status === 200);
+  await until(
+    "the gateway is ready",
+    async () => (await caller.send("GET", "/readyz")).status === 200,
+  );
   return {
     ...caller,
     app,
@@ -80,9 +96,17 @@ function callerOf(url, headers) {
         const bytes = Buffer.concat(await response.toArray());
         const json = response.headers["content-type"]?.includes("json") ? JSON.parse(bytes) : null;
         const { statusCode: status, headers } = response;
-        resolve({ status, headers, index: Number(headers["x-consul-index"]), bytes, text: String(bytes), json });
+        resolve({
+          status,
+          headers,
+          index: Number(headers["x-consul-index"]),
+          bytes,
+          text: String(bytes),
+          json,
+        });
       };
-      const content = typeof body === "string" || Buffer.isBuffer(body) ? body : JSON.stringify(body);
+      const content =
+        typeof body === "string" || Buffer.isBuffer(body) ? body : JSON.stringify(body);
       virtualNetwork
         .request(url + path, { method, headers }, respond)
         .on("error", reject)
@@ -100,7 +124,9 @@ function callerOf(url, headers) {
     put: (path, value = "") => succeed("PUT", `/v1/kv/${path}`, value),
     remove: (path) => succeed("DELETE", `/v1/kv/${path}`),
     txn: (...operations) => succeed("PUT", "/v1/txn", operations),
-    session: async (settings = {}) => (await succeed("PUT", "/v1/session/create", { TTL: "10s", LockDelay: "1ms", ...settings })).ID,
+    session: async (settings = {}) =>
+      (await succeed("PUT", "/v1/session/create", { TTL: "10s", LockDelay: "1ms", ...settings }))
+        .ID,
     destroy: (id) => succeed("PUT", `/v1/session/destroy/${id}`),
   };
 }

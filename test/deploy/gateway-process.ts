@@ -1,4 +1,7 @@
-/** Runs the Consul gateway with the arguments and variables of a deployment, in front of a cluster with tokens and TLS. */
+/**
+ * Runs the Consul gateway with the arguments and variables of a deployment, in front of a cluster
+ * with tokens and TLS.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -33,8 +36,16 @@ export async function assertGatewayServes(t: TestContext, deployed: Deployed): P
   const ca = read("ca.crt");
   const cert = read("tls.crt");
   const key = read("tls.key");
-  const tokens = (["write", "read"] as const).map((scope) => ({ scope, token: new Secret(read(`${scope}-token`)) }));
-  const { places } = await servedCluster(t, { tokens }, undefined, live({ cert, key: new Secret(key), ca: deployed.isMutual ? ca : null }));
+  const tokens = (["write", "read"] as const).map((scope) => ({
+    scope,
+    token: new Secret(read(`${scope}-token`)),
+  }));
+  const { places } = await servedCluster(
+    t,
+    { tokens },
+    undefined,
+    live({ cert, key: new Secret(key), ca: deployed.isMutual ? ca : null }),
+  );
   const port = await freePort();
   const local = JSON.stringify(deployed)
     .replaceAll(/\/etc\/epoxy\/secrets?/g, join(out, "paris"))
@@ -42,7 +53,10 @@ export async function assertGatewayServes(t: TestContext, deployed: Deployed): P
     .replaceAll(/https:\/\/[\w.]+:7110/g, places[0].apiUrl);
   const { args, env, healthCheck } = JSON.parse(local) as Deployed;
 
-  const child = spawn(process.execPath, [launcher, ...args], { env, stdio: ["ignore", "ignore", "pipe"] });
+  const child = spawn(process.execPath, [launcher, ...args], {
+    env,
+    stdio: ["ignore", "ignore", "pipe"],
+  });
   killAtExit(child);
   t.after(() => child.kill("SIGKILL"));
   let log = "";
@@ -50,17 +64,28 @@ export async function assertGatewayServes(t: TestContext, deployed: Deployed): P
   await until("the gateway listens", async () => child.exitCode !== null || portIsTaken(port));
   assert.equal(child.exitCode, null, log);
 
-  async function statusOf(path: string, token: string | null, { hasCertificate = deployed.isMutual, method = "GET" } = {}) {
+  async function statusOf(
+    path: string,
+    token: string | null,
+    { hasCertificate = deployed.isMutual, method = "GET" } = {},
+  ) {
     const dispatcher = new Agent({ connect: hasCertificate ? { ca, cert, key } : { ca } });
     const headers = token === null ? {} : { authorization: `Bearer ${read(token)}` };
-    const response = await fetch(`https://127.0.0.1:${port}${path}`, { dispatcher, method, headers });
+    const response = await fetch(`https://127.0.0.1:${port}${path}`, {
+      dispatcher,
+      method,
+      headers,
+    });
     await response.text().finally(() => dispatcher.close());
     return response.status;
   }
   assert.equal(await statusOf("/healthz", null, { hasCertificate: false }), 200);
   assert.equal(await statusOf("/v1/kv/greeting", "write-token", { method: "PUT" }), 200, log);
   assert.equal(await statusOf("/v1/kv/greeting", null), 403);
-  assert.equal(await statusOf("/v1/kv/greeting", "read-token", { hasCertificate: false }), deployed.isMutual ? 401 : 200);
+  assert.equal(
+    await statusOf("/v1/kv/greeting", "read-token", { hasCertificate: false }),
+    deployed.isMutual ? 401 : 200,
+  );
   assert.equal(await statusOf("/metrics", "read-token"), 200);
   if (healthCheck !== undefined) {
     const { code, stdout } = await runCli(healthCheck, { env });

@@ -8,14 +8,17 @@ import { Redis } from "ioredis";
 import { repository, textOf } from "../support/doc-blocks.ts";
 import { startShippedRedis } from "../support/redis.ts";
 
-const shell = (script: string, ...args: string[]) => execFileSync("sh", ["-c", script, "sh", ...args], { stdio: "pipe" });
+const shell = (script: string, ...args: string[]) =>
+  execFileSync("sh", ["-c", script, "sh", ...args], { stdio: "pipe" });
 const script = textOf("deploy/redis/trim-aof.sh");
 const zeros = (count: number) => "\0".repeat(count);
 
 test("trim-aof.sh", async (t) => {
   const redis = await startShippedRedis();
   t.after(() => redis.stop());
-  const [file, base] = ["incr.aof", "base.rdb"].map((name) => join(redis.folder, "appendonlydir", `appendonly.aof.1.${name}`));
+  const [file, base] = ["incr.aof", "base.rdb"].map((name) =>
+    join(redis.folder, "appendonlydir", `appendonly.aof.1.${name}`),
+  );
   const lastCommand = async (name: string, ...args: string[]) => {
     const client = new Redis(redis.url);
     const reply = await client.call(name, ...args).finally(() => client.disconnect());
@@ -25,7 +28,8 @@ test("trim-aof.sh", async (t) => {
   const value = zeros(70_000);
   await lastCommand("SET", "acknowledged", value);
   const synced = readFileSync(file, "latin1");
-  const assertFileIs = (expected: string) => assert.ok(readFileSync(file, "latin1") === expected, "the file has other bytes");
+  const assertFileIs = (expected: string) =>
+    assert.ok(readFileSync(file, "latin1") === expected, "the file has other bytes");
 
   await t.test("is needed, since Redis refuses a tail of zeros", async () => {
     appendFileSync(file, zeros(600));
@@ -50,33 +54,43 @@ test("trim-aof.sh", async (t) => {
     });
   }
 
-  await t.test("changes neither zeros in the middle, nor the base file, nor a file that it cannot read", () => {
-    const corrupt = synced + zeros(600) + synced;
-    writeFileSync(file, corrupt);
-    appendFileSync(base, zeros(8));
-    const before = readFileSync(base);
-    shell(script, redis.folder);
-    assert.throws(
-      () => shell(`dd() { return 1; }\n${script}`, redis.folder),
-      ({ stderr }) => stderr.includes("cannot be read"),
-    );
-    assertFileIs(corrupt);
-    assert.deepEqual(readFileSync(base), before);
-  });
+  await t.test(
+    "changes neither zeros in the middle, nor the base file, nor a file that it cannot read",
+    () => {
+      const corrupt = synced + zeros(600) + synced;
+      writeFileSync(file, corrupt);
+      appendFileSync(base, zeros(8));
+      const before = readFileSync(base);
+      shell(script, redis.folder);
+      assert.throws(
+        () => shell(`dd() { return 1; }\n${script}`, redis.folder),
+        ({ stderr }) => stderr.includes("cannot be read"),
+      );
+      assertFileIs(corrupt);
+      assert.deepEqual(readFileSync(base), before);
+    },
+  );
 
-  await t.test("runs before the start in the chart, in Compose and under systemd, also on an empty volume", () => {
-    const empty = join(redis.folder, "empty");
-    mkdirSync(empty);
-    for (const [caller, mount, source] of [
-      ["deploy/helm/epoxy/files/start-valkey.sh", "/etc/epoxy/valkey", "deploy/helm/epoxy/files"],
-      ["deploy/compose/start-valkey.sh", "/etc/epoxy/redis", "deploy/redis"],
-      ["deploy/systemd/redis-server.service.d/epoxy.conf", "/opt/epoxy", "."],
-    ]) {
-      const [command] = /\bsh \S+trim-aof\.sh \/var\/lib\/redis$/m.exec(textOf(caller));
-      writeFileSync(file, synced + zeros(600));
-      for (const data of [empty, redis.folder])
-        shell(command.replace(mount, '"$1"').replace("/var/lib/redis", '"$2"'), join(repository, source), data);
-      assertFileIs(synced);
-    }
-  });
+  await t.test(
+    "runs before the start in the chart, in Compose and under systemd, also on an empty volume",
+    () => {
+      const empty = join(redis.folder, "empty");
+      mkdirSync(empty);
+      for (const [caller, mount, source] of [
+        ["deploy/helm/epoxy/files/start-valkey.sh", "/etc/epoxy/valkey", "deploy/helm/epoxy/files"],
+        ["deploy/compose/start-valkey.sh", "/etc/epoxy/redis", "deploy/redis"],
+        ["deploy/systemd/redis-server.service.d/epoxy.conf", "/opt/epoxy", "."],
+      ]) {
+        const [command] = /\bsh \S+trim-aof\.sh \/var\/lib\/redis$/m.exec(textOf(caller));
+        writeFileSync(file, synced + zeros(600));
+        for (const data of [empty, redis.folder])
+          shell(
+            command.replace(mount, '"$1"').replace("/var/lib/redis", '"$2"'),
+            join(repository, source),
+            data,
+          );
+        assertFileIs(synced);
+      }
+    },
+  );
 });

@@ -27,7 +27,10 @@ export const calls = {
   },
   async backup(url: string) {
     const { download } = await import("../../cli/commands/backup-download.ts");
-    await download({ url, token: null, tls: {} }, { allowsStale: true, showsProgress: false, isClean: () => true });
+    await download(
+      { url, token: null, tls: {} },
+      { allowsStale: true, showsProgress: false, isClean: () => true },
+    );
   },
   async store(url: string) {
     const { inspectStore } = await import("../../server/store/open.ts");
@@ -43,7 +46,10 @@ export const calls = {
   },
   async temporal(address: string) {
     const { openClient } = await import("../../server/temporal/connection.ts");
-    await openClient({ cluster: "c", address, namespace: "default" }, console).client.connection.ensureConnected();
+    await openClient(
+      { cluster: "c", address, namespace: "default" },
+      console,
+    ).client.connection.ensureConnected();
   },
 };
 

@@ -1,4 +1,7 @@
-/** The second half of a recovery: rules f to j, on any replies that its coordinator may have received so far. */
+/**
+ * The second half of a recovery: rules f to j, on any replies that its coordinator may have
+ * received so far.
+ */
 import { getInstance } from "../../protocol/instance.ts";
 import type { ValidateConflict } from "../../protocol/messages.ts";
 import { concludeValidate, concludeWaiting } from "../../protocol/recovery.ts";
@@ -31,21 +34,45 @@ export function concludeLater(place: Place): RoundOutcome[] {
   }
 }
 
-function afterValidate(place: Place, { candidate, replies }: Extract<Round["stage"], { kind: "validating" }>): RoundOutcome[] {
+function afterValidate(
+  place: Place,
+  { candidate, replies }: Extract<Round["stage"], { kind: "validating" }>,
+): RoundOutcome[] {
   const { setup, instance, facts, local, round, at, propose } = place;
-  const given = candidate.quorum.map((voter) => (replies[voter - 1] ?? []).map((conflicts) => [voter, conflicts] as const));
+  const given = candidate.quorum.map((voter) =>
+    (replies[voter - 1] ?? []).map((conflicts) => [voter, conflicts] as const),
+  );
   return choices(given).map((some): RoundOutcome => {
     const conflicts = new Map<ReplicaId, readonly ValidateConflict[]>(some);
-    const concluded = concludeValidate({ ...candidate, thresholds: setup.need, id: instance.id, conflicts });
-    if (concluded.kind === "incomplete") throw new Error("the whole quorum replied, and it is not enough");
-    if (concluded.kind === "accept") return propose({ value: concluded.value, deps: concluded.deps }, "validated");
+    const concluded = concludeValidate({
+      ...candidate,
+      thresholds: setup.need,
+      id: instance.id,
+      conflicts,
+    });
+    if (concluded.kind === "incomplete")
+      throw new Error("the whole quorum replied, and it is not enough");
+    if (concluded.kind === "accept")
+      return propose({ value: concluded.value, deps: concluded.deps }, "validated");
     const { ids } = concluded;
-    const next: Round = { ...round, stage: { kind: "waiting", candidate, ids }, waiting: candidate.count };
-    return { label: `${at}: wait for ${ids.length} (count ${candidate.count})`, facts, round: next, local };
+    const next: Round = {
+      ...round,
+      stage: { kind: "waiting", candidate, ids },
+      waiting: candidate.count,
+    };
+    return {
+      label: `${at}: wait for ${ids.length} (count ${candidate.count})`,
+      facts,
+      round: next,
+      local,
+    };
   });
 }
 
-function afterWaiting(place: Place, { candidate, ids }: Extract<Round["stage"], { kind: "waiting" }>): RoundOutcome[] {
+function afterWaiting(
+  place: Place,
+  { candidate, ids }: Extract<Round["stage"], { kind: "waiting" }>,
+): RoundOutcome[] {
   const { setup, instance, local, round, propose } = place;
   const view = viewOf(setup, local);
   const conflicts = new Map(ids.map((id) => [id, getInstance(view, id)]));

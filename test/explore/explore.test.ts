@@ -1,4 +1,7 @@
-/** A short exploration of the shipped acceptor, owner and recovery. explore.slow.test.ts covers every bound. */
+/**
+ * A short exploration of the shipped acceptor, owner and recovery. explore.slow.test.ts covers
+ * every bound.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { seed } from "../support/seed.ts";
@@ -19,7 +22,11 @@ describe("no interleaving breaks an invariant", () => {
       const report = explore(bound, { statesMax: 3_000, secondsMax });
       assert.equal(report.violation, null, linesOf(report).join("\n"));
       assert.equal(report.exhausted, exhausted);
-      assert.equal(report.voterCommits > 0, bound.commands.length > 1, "step 24a applies once two commands conflict");
+      assert.equal(
+        report.voterCommits > 0,
+        bound.commands.length > 1,
+        "step 24a applies once two commands conflict",
+      );
     });
   }
 });

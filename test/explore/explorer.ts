@@ -1,4 +1,7 @@
-/** Breadth-first search over all states. States are stored exactly, so hash collisions cannot hide one. */
+/**
+ * Breadth-first search over all states. States are stored exactly, so hash collisions cannot hide
+ * one.
+ */
 import { Violation } from "./checks.ts";
 import { type Bound, makeSetup } from "./setup.ts";
 import { startStopwatch } from "./stopwatch.ts";
@@ -155,7 +158,9 @@ function stateTable(width: number): StateTable {
   };
 }
 
-/** Describes the steps to a state as one concrete run, and the steps that are possible at its end. */
+/**
+ * Describes the steps to a state as one concrete run, and the steps that are possible at its end.
+ */
 function scheduleTo(world: World, states: StateTable, target: number): string[] {
   const path: number[] = [];
   for (let index = target; index > 0; index = states.parent(index)) path.unshift(index);
@@ -172,11 +177,18 @@ function scheduleTo(world: World, states: StateTable, target: number): string[] 
   return lines;
 }
 
-function stepTowards(world: World, current: Tuple, goal: Tuple): { readonly label: string; readonly tuple: Tuple } {
+function stepTowards(
+  world: World,
+  current: Tuple,
+  goal: Tuple,
+): { readonly label: string; readonly tuple: Tuple } {
   const { n } = world.setup.bound;
   for (let place = 0; place < n; place++) {
     for (let at = n; at < world.width; at++) {
-      for (const { label, local, network } of world.described(current[at] as number, current[place] as number)) {
+      for (const { label, local, network } of world.described(
+        current[at] as number,
+        current[place] as number,
+      )) {
         const tuple = Int32Array.from(current);
         tuple[place] = local;
         tuple[at] = network;

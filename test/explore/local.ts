@@ -1,7 +1,16 @@
 /** One replica's stored state for the explored instances. Values of this type are immutable. */
 
 import { instanceName } from "../../protocol/ids.ts";
-import type { InstanceId, InstanceRecord, RecordKind, Records, ReplicaId, ReplicaState, View, Write } from "../../protocol/types.ts";
+import type {
+  InstanceId,
+  InstanceRecord,
+  RecordKind,
+  Records,
+  ReplicaId,
+  ReplicaState,
+  View,
+  Write,
+} from "../../protocol/types.ts";
 import { EPOCH, type Setup } from "./setup.ts";
 
 export type Local = { readonly self: ReplicaId; readonly records: ReadonlyMap<string, Write> };
@@ -43,9 +52,13 @@ export function withWrites(local: Local, writes: readonly Write[]): Local {
   return { self: local.self, records };
 }
 
-/** Drops the commit path, which is informational: a step reads it only to reply to its own repetition. */
+/**
+ * Drops the commit path, which is informational: a step reads it only to reply to its own
+ * repetition.
+ */
 function withoutPath(write: Write): Write {
-  if (write.kind !== "instance" || write.record === null || write.record.path === null) return write;
+  if (write.kind !== "instance" || write.record === null || write.record.path === null)
+    return write;
   return { ...write, record: { ...write.record, path: null } };
 }
 
@@ -56,5 +69,7 @@ export function recordOf({ records }: Local, id: InstanceId): InstanceRecord | n
 /** Is the id in the conflict index under the key? */
 export function isIndexed({ records }: Local, key: string, id: InstanceId): boolean {
   const index = records.get(`index k${key}`);
-  return index?.kind === "index" && (index.record?.entries.some((entry) => entry.id === id) ?? false);
+  return (
+    index?.kind === "index" && (index.record?.entries.some((entry) => entry.id === id) ?? false)
+  );
 }

@@ -1,7 +1,8 @@
 /**
- * `npm run explore`: exhausts the small and medium bounds, gives each large one a minute, and then takes random walks for 15 seconds each.
- * `npm run explore -- SECONDS` gives each bound so many seconds, `npm run explore -- SECONDS TEXT` only those with TEXT in their name.
- * `SEED` in the environment repeats the walks.
+ * `npm run explore`: exhausts the small and medium bounds, gives each large one a minute, and then
+ * takes random walks for 15 seconds each. `npm run explore -- SECONDS` gives each bound so many
+ * seconds, `npm run explore -- SECONDS TEXT` only those with TEXT in their name. `SEED` in the
+ * environment repeats the walks.
  */
 import { reportCounts } from "../../scripts/counts.mjs";
 import { bounds, walked } from "./bounds.ts";
@@ -15,7 +16,9 @@ const wanted = process.argv[3] ?? "";
 
 let looked = 0;
 let exhausted = 0;
-for (const { bound, isSmall, isMedium } of bounds.filter((each) => each.bound.name.includes(wanted))) {
+for (const { bound, isSmall, isMedium } of bounds.filter((each) =>
+  each.bound.name.includes(wanted),
+)) {
   let lastMs = performance.now();
   const hasTimeLimit = process.argv[2] !== undefined || !(isSmall || isMedium);
   const report = explore(
@@ -24,7 +27,9 @@ for (const { bound, isSmall, isMedium } of bounds.filter((each) => each.bound.na
     (states, depth, waiting) => {
       if (performance.now() - lastMs < progressEveryMs) return;
       lastMs = performance.now();
-      console.log(`  ${bound.name}: ${states} states, depth ${depth}, ${waiting} not looked at yet`);
+      console.log(
+        `  ${bound.name}: ${states} states, depth ${depth}, ${waiting} not looked at yet`,
+      );
     },
   );
   say(linesOf(report), report.violation !== null);

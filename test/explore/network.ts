@@ -1,8 +1,9 @@
 /**
- * All messages ever sent about one instance, and the volatile state of its owner and recovery coordinators. Messages are never removed: a
- * request may reach a replica at any later time, any number of times, or never. So delay, loss, duplication and reordering need no steps of
- * their own. Neither does a crash, which is a replica that takes no more steps, nor a restart, which is one that continues from its storage
- * and never receives the replies to its earlier requests.
+ * All messages ever sent about one instance, and the volatile state of its owner and recovery
+ * coordinators. Messages are never removed: a request may reach a replica at any later time, any
+ * number of times, or never. So delay, loss, duplication and reordering need no steps of their own.
+ * Neither does a crash, which is a replica that takes no more steps, nor a restart, which is one
+ * that continues from its storage and never receives the replies to its earlier requests.
  */
 import type { AcceptorRequest, PeerReplyOf, ValidateConflict } from "../../protocol/messages.ts";
 import type { Candidate } from "../../protocol/recovery.ts";
@@ -18,7 +19,11 @@ export type Stage =
   /** Recover was sent. */
   | { readonly kind: "recovering" }
   /** All replies that each member of the quorum ever sent. */
-  | { readonly kind: "validating"; readonly candidate: Candidate; readonly replies: readonly (readonly (readonly ValidateConflict[])[])[] }
+  | {
+      readonly kind: "validating";
+      readonly candidate: Candidate;
+      readonly replies: readonly (readonly (readonly ValidateConflict[])[])[];
+    }
   | { readonly kind: "waiting"; readonly candidate: Candidate; readonly ids: readonly InstanceId[] }
   | { readonly kind: "proposed"; readonly chosen: Chosen; readonly oks: readonly boolean[] }
   /** Committed by its coordinator. */
@@ -66,34 +71,54 @@ export function replaced<T>(list: readonly T[], at: number, value: T): readonly 
 }
 
 /** A round whose value is proposed, so that its earlier requests no longer matter. */
-export function proposed(round: Pick<Round, "ballot" | "waiting">, chosen: Chosen, oks: readonly boolean[]): Round {
-  return { ballot: round.ballot, replies: oks.map(() => null), stage: { kind: "proposed", chosen, oks }, waiting: round.waiting };
+export function proposed(
+  round: Pick<Round, "ballot" | "waiting">,
+  chosen: Chosen,
+  oks: readonly boolean[],
+): Round {
+  return {
+    ballot: round.ballot,
+    replies: oks.map(() => null),
+    stage: { kind: "proposed", chosen, oks },
+    waiting: round.waiting,
+  };
 }
 
 /** `to`: null for everyone. */
 export type Sent = { readonly request: AcceptorRequest; readonly to: readonly ReplicaId[] | null };
 
 /**
- * The requests of the owner's first round, and the commit, that may still reach somebody. A relayed PreAccept (step 28a) is one more
- * delivery of the same request, because every record has the owner's initial values (I5).
+ * The requests of the owner's first round, and the commit, that may still reach somebody. A relayed
+ * PreAccept (step 28a) is one more delivery of the same request, because every record has the
+ * owner's initial values (I5).
  */
 export function sentByOwner({ initial, commit }: Facts, { id, payload }: Instance): Sent[] {
   const sent: Sent[] = [];
-  if (initial !== null) sent.push({ request: { kind: "preAccept", epoch: EPOCH, id, payload, deps: initial }, to: null });
-  if (commit !== null) sent.push({ request: { kind: "commit", epoch: EPOCH, id, ...commit }, to: null });
+  if (initial !== null)
+    sent.push({
+      request: { kind: "preAccept", epoch: EPOCH, id, payload, deps: initial },
+      to: null,
+    });
+  if (commit !== null)
+    sent.push({ request: { kind: "commit", epoch: EPOCH, id, ...commit }, to: null });
   return sent;
 }
 
 /** The requests of one ballot that may still reach somebody. */
 export function sentInRound({ ballot, stage, waiting }: Round, { id }: Instance): Sent[] {
   const sent: Sent[] = [];
-  if (ballot.counter > 0) sent.push({ request: { kind: "recover", epoch: EPOCH, id, ballot }, to: null });
+  if (ballot.counter > 0)
+    sent.push({ request: { kind: "recover", epoch: EPOCH, id, ballot }, to: null });
   if (stage.kind === "validating") {
     const { payload, deps, quorum } = stage.candidate;
-    sent.push({ request: { kind: "validate", epoch: EPOCH, id, ballot, payload, deps }, to: quorum });
+    sent.push({
+      request: { kind: "validate", epoch: EPOCH, id, ballot, payload, deps },
+      to: quorum,
+    });
   }
   if (stage.kind === "proposed" || stage.kind === "done")
     sent.push({ request: { kind: "accept", epoch: EPOCH, id, ballot, ...stage.chosen }, to: null });
-  if (waiting !== null) sent.push({ request: { kind: "waiting", epoch: EPOCH, id, count: waiting }, to: null });
+  if (waiting !== null)
+    sent.push({ request: { kind: "waiting", epoch: EPOCH, id, count: waiting }, to: null });
   return sent;
 }

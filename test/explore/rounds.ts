@@ -1,4 +1,7 @@
-/** What may happen at one replica with one ballot of an instance: requests that reach it, and what its coordinator concludes. */
+/**
+ * What may happen at one replica with one ballot of an instance: requests that reach it, and what
+ * its coordinator concludes.
+ */
 import { ownCommit } from "../../protocol/acceptor.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import { defaultLimits as limits } from "../../protocol/limits.ts";
@@ -14,12 +17,27 @@ import { type Chosen, type Facts, proposed, type Round, replaced, sentInRound } 
 import { EPOCH, type Instance, type Setup } from "./setup.ts";
 import { pairs, subsets } from "./subsets.ts";
 
-type Place = { readonly setup: Setup; readonly instance: Instance; readonly facts: Facts; readonly round: Round; readonly local: Local };
+type Place = {
+  readonly setup: Setup;
+  readonly instance: Instance;
+  readonly facts: Facts;
+  readonly round: Round;
+  readonly local: Local;
+};
 
-export function roundOutcomes(setup: Setup, facts: Facts, round: Round, local: Local): RoundOutcome[] {
+export function roundOutcomes(
+  setup: Setup,
+  facts: Facts,
+  round: Round,
+  local: Local,
+): RoundOutcome[] {
   const instance = setup.instances[facts.instance] as Instance;
   const place = { setup, instance, facts, round, local };
-  const found = [...deliveries(place), ...voterCommits(place), ...(round.ballot.replica === local.self ? conclusions(place) : [])];
+  const found = [
+    ...deliveries(place),
+    ...voterCommits(place),
+    ...(round.ballot.replica === local.self ? conclusions(place) : []),
+  ];
   for (const outcome of found) checkStep(setup, instance, facts, local, outcome.local);
   return found;
 }
@@ -30,27 +48,35 @@ function deliveries({ setup, instance, facts, round, local }: Place): RoundOutco
     if (to !== null && !to.includes(local.self)) continue;
     const { reply, local: after, label } = deliver(setup, request, local);
     const received = absorbed(round, local.self, reply);
-    if (after !== local || received !== round) found.push({ label, facts, round: received, local: after });
+    if (after !== local || received !== round)
+      found.push({ label, facts, round: received, local: after });
   }
   return found;
 }
 
 /**
- * Step 24a, at any time after the voter's OK, so that other steps can come between its two transactions. Once the round is done, its
- * Commit has the same effect.
+ * Step 24a, at any time after the voter's OK, so that other steps can come between its two
+ * transactions. Once the round is done, its Commit has the same effect.
  */
 function voterCommits({ setup, instance, facts, round, local }: Place): RoundOutcome[] {
   const { ballot, stage } = round;
   if (stage.kind !== "proposed" || stage.oks[local.self - 1] !== true) return [];
   const { id } = instance;
   const accept = { kind: "accept", epoch: EPOCH, id, ballot, ...stage.chosen } as const;
-  const commit = impliedCommit(viewOf(setup, local), accept, { kind: "acceptOk", id, ballot }, limits);
+  const commit = impliedCommit(
+    viewOf(setup, local),
+    accept,
+    { kind: "acceptOk", id, ballot },
+    limits,
+  );
   if (commit === null) return [];
   const chosen = { value: commit.value, deps: commit.deps };
   checkCommit(facts, chosen);
   const after = deliver(setup, commit, local).local;
   const label = `${local.self} commits ${instanceName(id)}, which it accepted`;
-  return after === local ? [] : [{ label, facts: { ...facts, commit: chosen }, round, local: after, isVoterCommit: true }];
+  return after === local
+    ? []
+    : [{ label, facts: { ...facts, commit: chosen }, round, local: after, isVoterCommit: true }];
 }
 
 /** Records a reply for the coordinator. Returns the round unchanged if the reply cannot matter. */
@@ -58,14 +84,20 @@ function absorbed(round: Round, from: ReplicaId, reply: AcceptorReply): Round {
   const { stage } = round;
   const at = from - 1;
   if (reply.kind === "recoverOk") {
-    const late = (stage.kind === "validating" || stage.kind === "waiting") && !stage.candidate.quorum.includes(from);
+    const late =
+      (stage.kind === "validating" || stage.kind === "waiting") &&
+      !stage.candidate.quorum.includes(from);
     const wanted = stage.kind === "recovering" || late;
-    return wanted && !same(round.replies[at], reply) ? { ...round, replies: replaced(round.replies, at, reply) } : round;
+    return wanted && !same(round.replies[at], reply)
+      ? { ...round, replies: replaced(round.replies, at, reply) }
+      : round;
   }
   if (reply.kind === "validateOk" && stage.kind === "validating") {
     const before = stage.replies[at] ?? [];
     if (before.some((conflicts) => same(conflicts, reply.conflicts))) return round;
-    const replies = [...before, reply.conflicts].sort((a, b) => (JSON.stringify(a) < JSON.stringify(b) ? -1 : 1));
+    const replies = [...before, reply.conflicts].sort((a, b) =>
+      JSON.stringify(a) < JSON.stringify(b) ? -1 : 1,
+    );
     return { ...round, stage: { ...stage, replies: replaced(stage.replies, at, replies) } };
   }
   if (reply.kind === "acceptOk" && stage.kind === "proposed" && stage.oks[at] !== true) {
@@ -96,7 +128,9 @@ function conclusions(place: Place): RoundOutcome[] {
     case "recovering":
       return afterRecover(place, at, propose);
     case "proposed":
-      return round.stage.oks.filter(Boolean).length >= setup.need.slow ? [committed(place, round.stage.chosen, at)] : [];
+      return round.stage.oks.filter(Boolean).length >= setup.need.slow
+        ? [committed(place, round.stage.chosen, at)]
+        : [];
     case "done":
       return [];
     default:
@@ -104,36 +138,69 @@ function conclusions(place: Place): RoundOutcome[] {
   }
 }
 
-/** Recognises rules k and l by their result, unless an accepted value could explain it. Only rule l adds to D0. */
+/**
+ * Recognises rules k and l by their result, unless an accepted value could explain it. Only rule l
+ * adds to D0.
+ */
 function ruleOf({ facts, round }: Place, chosen: Chosen): string | undefined {
-  if (chosen.value === "nop" || round.replies.some((reply) => reply?.phase === "accepted")) return undefined;
+  if (chosen.value === "nop" || round.replies.some((reply) => reply?.phase === "accepted"))
+    return undefined;
   if (!same(chosen.deps, facts.initial)) return `rule l while ${round.stage.kind}`;
   return round.stage.kind === "recovering" ? "rule k" : undefined;
 }
 
-/** Rules a to e, k and l, on any quorum of the replies that the coordinator may have received so far. */
-function afterRecover({ setup, instance, facts, round, local }: Place, at: string, propose: (chosen: Chosen, why: string) => RoundOutcome) {
+/**
+ * Rules a to e, k and l, on any quorum of the replies that the coordinator may have received so
+ * far.
+ */
+function afterRecover(
+  { setup, instance, facts, round, local }: Place,
+  at: string,
+  propose: (chosen: Chosen, why: string) => RoundOutcome,
+) {
   return subsets(pairs(round.replies), setup.need.slow).map((some): RoundOutcome => {
-    const concluded = watched(() => concludeRecover({ thresholds: setup.need, id: instance.id, replies: new Map(some) }));
+    const concluded = watched(() =>
+      concludeRecover({ thresholds: setup.need, id: instance.id, replies: new Map(some) }),
+    );
     const received = some.map(([voter]) => voter).join(",");
-    if (concluded.kind === "accept") return propose({ value: concluded.value, deps: concluded.deps }, `replies of ${received}`);
-    if (concluded.kind === "wait") throw new Violation("I19", "a slow quorum of replies decides nothing");
+    if (concluded.kind === "accept")
+      return propose({ value: concluded.value, deps: concluded.deps }, `replies of ${received}`);
+    if (concluded.kind === "wait")
+      throw new Violation("I19", "a slow quorum of replies decides nothing");
     const { payload, deps, quorum, count, fallback } = concluded;
-    const replies = round.replies.map((reply, i) => (quorum.includes((i + 1) as ReplicaId) ? null : reply));
+    const replies = round.replies.map((reply, i) =>
+      quorum.includes((i + 1) as ReplicaId) ? null : reply,
+    );
     const stage = {
       kind: "validating" as const,
       candidate: { payload, deps, quorum, count, fallback },
       replies: setup.voters.map(() => []),
     };
-    return { label: `${at}: validate at ${received}, ${count} agree`, facts, round: { ...round, replies, stage }, local };
+    return {
+      label: `${at}: validate at ${received}, ${count} agree`,
+      facts,
+      round: { ...round, replies, stage },
+      local,
+    };
   });
 }
 
-function committed({ setup, instance, facts, round, local }: Place, chosen: Chosen, at: string): RoundOutcome {
+function committed(
+  { setup, instance, facts, round, local }: Place,
+  chosen: Chosen,
+  at: string,
+): RoundOutcome {
   const path = round.ballot.counter === 0 ? ("slow" as const) : ("recovered" as const);
-  const { writes } = watched(() => ownCommit(viewOf(setup, local), { id: instance.id, epoch: EPOCH, ...chosen, path }, limits));
+  const { writes } = watched(() =>
+    ownCommit(viewOf(setup, local), { id: instance.id, epoch: EPOCH, ...chosen, path }, limits),
+  );
   checkCommit(facts, chosen);
   const what = chosen.value === "nop" ? "Nop" : "the value";
   const done: Round = { ...round, stage: { kind: "done", chosen } };
-  return { label: `${at}: commit ${what}`, facts: { ...facts, commit: chosen }, round: done, local: withWrites(local, writes) };
+  return {
+    label: `${at}: commit ${what}`,
+    facts: { ...facts, commit: chosen },
+    round: done,
+    local: withWrites(local, writes),
+  };
 }

@@ -3,7 +3,9 @@ import type { ReplicaId } from "../../protocol/types.ts";
 
 /** Pairs each reply with its sender. */
 export function pairs<T>(byVoter: readonly (T | null)[]): (readonly [ReplicaId, T])[] {
-  return byVoter.flatMap((value, i) => (value === null ? [] : [[(i + 1) as ReplicaId, value] as const]));
+  return byVoter.flatMap((value, i) =>
+    value === null ? [] : [[(i + 1) as ReplicaId, value] as const],
+  );
 }
 
 /** All subsets of at least `min` elements. */
@@ -18,5 +20,8 @@ export function subsets<T>(list: readonly T[], min: number): T[][] {
 
 /** The Cartesian product of the lists. */
 export function choices<T>(lists: readonly (readonly T[])[]): T[][] {
-  return lists.reduce<T[][]>((rows, list) => rows.flatMap((row) => list.map((item) => [...row, item])), [[]]);
+  return lists.reduce<T[][]>(
+    (rows, list) => rows.flatMap((row) => list.map((item) => [...row, item])),
+    [[]],
+  );
 }

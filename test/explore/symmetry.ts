@@ -1,9 +1,17 @@
 /**
- * Symmetry reduction: states that differ only by a permutation of interchangeable replicas are merged. Replica ids matter only for the
- * order of ballots with equal counters; see `sharedCounters`.
+ * Symmetry reduction: states that differ only by a permutation of interchangeable replicas are
+ * merged. Replica ids matter only for the order of ballots with equal counters; see
+ * `sharedCounters`.
  */
 import { instanceName, slotOf } from "../../protocol/ids.ts";
-import type { Ballot, Deps, InstanceId, InstanceRecord, ReplicaId, Write } from "../../protocol/types.ts";
+import type {
+  Ballot,
+  Deps,
+  InstanceId,
+  InstanceRecord,
+  ReplicaId,
+  Write,
+} from "../../protocol/types.ts";
 import type { Local } from "./local.ts";
 import type { Facts, Oks, RecoverOk, Round, Stage } from "./network.ts";
 import type { Setup } from "./setup.ts";
@@ -35,13 +43,21 @@ export function exchanges(setup: Setup): Exchange[] {
 
 function permutations(list: readonly number[]): number[][] {
   if (list.length === 0) return [[]];
-  return list.flatMap((first) => permutations(list.filter((other) => other !== first)).map((rest) => [first, ...rest]));
+  return list.flatMap((first) =>
+    permutations(list.filter((other) => other !== first)).map((rest) => [first, ...rest]),
+  );
 }
 
-export type Relabel = { local(local: Local): Local; facts(facts: Facts): Facts; oks(oks: Oks): Oks; round(round: Round): Round };
+export type Relabel = {
+  local(local: Local): Local;
+  facts(facts: Facts): Facts;
+  oks(oks: Oks): Oks;
+  round(round: Round): Round;
+};
 
 export function relabel(setup: Setup, exchange: Exchange): Relabel {
-  const voter = (replica: ReplicaId): ReplicaId => ((exchange.voters[replica - 1] as number) + 1) as ReplicaId;
+  const voter = (replica: ReplicaId): ReplicaId =>
+    ((exchange.voters[replica - 1] as number) + 1) as ReplicaId;
   const id = (old: InstanceId): InstanceId => {
     const at = setup.instances.findIndex((instance) => instance.id === old);
     return (setup.instances[exchange.instances[at] as number] as { id: InstanceId }).id;
@@ -62,8 +78,11 @@ export function relabel(setup: Setup, exchange: Exchange): Relabel {
       const moved = record(old.record);
       return { kind: "instance", id: instanceName(moved.id), record: moved };
     }
-    if (old.kind !== "index" || old.record === null) throw new Error(`an exploration has no records of kind ${old.kind}`);
-    const entries = old.record.entries.map((entry) => ({ ...entry, id: id(entry.id) })).sort((a, b) => a.id - b.id);
+    if (old.kind !== "index" || old.record === null)
+      throw new Error(`an exploration has no records of kind ${old.kind}`);
+    const entries = old.record.entries
+      .map((entry) => ({ ...entry, id: id(entry.id) }))
+      .sort((a, b) => a.id - b.id);
     return { kind: "index", id: old.id, record: { entries } };
   };
   const byVoter = <T>(list: readonly T[], change: (item: T) => T): T[] => {
@@ -94,7 +113,9 @@ export function relabel(setup: Setup, exchange: Exchange): Relabel {
   return {
     local: ({ self, records }) => ({
       self: voter(self),
-      records: new Map([...records.values()].map(write).map((moved) => [`${moved.kind} ${moved.id}`, moved])),
+      records: new Map(
+        [...records.values()].map(write).map((moved) => [`${moved.kind} ${moved.id}`, moved]),
+      ),
     }),
     facts: (old) => ({
       ...old,
@@ -119,7 +140,9 @@ function relabelStage(old: Stage, { voter, id, ids, deps, byVoter }: Names): Sta
   if (old.kind === "recovering") return old;
   if (old.kind === "proposed" || old.kind === "done") {
     const chosen = { ...old.chosen, deps: deps(old.chosen.deps) };
-    return old.kind === "done" ? { kind: "done", chosen } : { kind: "proposed", chosen, oks: byVoter(old.oks, (ok) => ok) };
+    return old.kind === "done"
+      ? { kind: "done", chosen }
+      : { kind: "proposed", chosen, oks: byVoter(old.oks, (ok) => ok) };
   }
   const quorum = old.candidate.quorum.map(voter).sort((a, b) => a - b);
   const fallback = { ...old.candidate.fallback, deps: deps(old.candidate.fallback.deps) };
@@ -127,7 +150,9 @@ function relabelStage(old: Stage, { voter, id, ids, deps, byVoter }: Names): Sta
   if (old.kind === "waiting") return { kind: "waiting", candidate, ids: ids(old.ids) };
   const replies = byVoter(old.replies, (lists) =>
     lists
-      .map((list) => list.map((conflict) => ({ ...conflict, id: id(conflict.id) })).sort((a, b) => a.id - b.id))
+      .map((list) =>
+        list.map((conflict) => ({ ...conflict, id: id(conflict.id) })).sort((a, b) => a.id - b.id),
+      )
       .sort((a, b) => (JSON.stringify(a) < JSON.stringify(b) ? -1 : 1)),
   );
   return { kind: "validating", candidate, replies };

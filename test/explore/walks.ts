@@ -1,4 +1,7 @@
-/** Random walks through a bound that is too large to exhaust. Each step is drawn uniformly from the possible ones. */
+/**
+ * Random walks through a bound that is too large to exhaust. Each step is drawn uniformly from the
+ * possible ones.
+ */
 import { Violation } from "./checks.ts";
 import { type Bound, makeSetup } from "./setup.ts";
 import { startStopwatch } from "./stopwatch.ts";
@@ -9,15 +12,30 @@ export type Walks = {
   readonly walks: number;
   readonly steps: number;
   readonly seconds: number;
-  /** Walks at whose end some instance was committed as a value, and as Nop: proof that they get somewhere. */
+  /**
+   * Walks at whose end some instance was committed as a value, and as Nop: proof that they get
+   * somewhere.
+   */
   readonly ends: { readonly values: number; readonly nops: number };
   readonly met: readonly string[];
-  readonly violation: { readonly message: string; readonly walk: number; readonly schedule: readonly string[] } | null;
+  readonly violation: {
+    readonly message: string;
+    readonly walk: number;
+    readonly schedule: readonly string[];
+  } | null;
 };
 
-type Step = { readonly place: number; readonly at: number; readonly local: number; readonly network: number };
+type Step = {
+  readonly place: number;
+  readonly at: number;
+  readonly local: number;
+  readonly network: number;
+};
 
-export function walk(bound: Bound, { seed, walksMax, secondsMax }: { seed: number; walksMax: number; secondsMax: number }): Walks {
+export function walk(
+  bound: Bound,
+  { seed, walksMax, secondsMax }: { seed: number; walksMax: number; secondsMax: number },
+): Walks {
   const seconds = startStopwatch();
   const world = makeWorld(makeSetup(bound));
   const rng = createRandom(seed);
@@ -55,7 +73,8 @@ function advance(world: World, tuple: Tuple, rng: () => number, taken: Step[]): 
   const { n } = world.setup.bound;
   let total = 0;
   for (let place = 0; place < n; place++)
-    for (let at = n; at < world.width; at++) total += world.next(tuple[at] as number, tuple[place] as number).length / 2;
+    for (let at = n; at < world.width; at++)
+      total += world.next(tuple[at] as number, tuple[place] as number).length / 2;
   if (total === 0) return false;
   let chosen = Math.floor(rng() * total);
   for (let place = 0; place < n; place++) {
@@ -66,7 +85,12 @@ function advance(world: World, tuple: Tuple, rng: () => number, taken: Step[]): 
         chosen -= next.length / 2;
         continue;
       }
-      const step = { place, at, local: next[2 * chosen] as number, network: next[2 * chosen + 1] as number };
+      const step = {
+        place,
+        at,
+        local: next[2 * chosen] as number,
+        network: next[2 * chosen + 1] as number,
+      };
       tuple[place] = step.local;
       tuple[at] = step.network;
       taken.push(step);
@@ -83,7 +107,9 @@ function inWords(world: World, taken: readonly Step[]): string[] {
     const options = world.described(tuple[at] as number, tuple[place] as number);
     tuple[place] = local;
     tuple[at] = network;
-    return options.find((option) => option.local === local && option.network === network)?.label ?? "?";
+    return (
+      options.find((option) => option.local === local && option.network === network)?.label ?? "?"
+    );
   });
 }
 

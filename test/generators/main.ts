@@ -1,6 +1,7 @@
 /**
- * `npm run test:generators`: each of four generators, with its default settings, makes a client from /openapi.json. A program of
- * programs/ then uses it on a restored cluster. It downloads the generators, and needs Python, Go, Java and Maven.
+ * `npm run test:generators`: each of four generators, with its default settings, makes a client
+ * from /openapi.json. A program of programs/ then uses it on a restored cluster. It downloads the
+ * generators, and needs Python, Go, Java and Maven.
  */
 
 import assert from "node:assert/strict";
@@ -55,9 +56,17 @@ for (const [name, { skip, script }] of Object.entries(GENERATORS)) {
     const [url] = await restoredCluster(t);
     const output = await workFolder(t).run(`curl -fsSO ${url}/openapi.json\n${script} ${url}`);
     const [text, binary, proposal, lease = ""] = output.trim().split("\n").slice(-4);
-    assert.deepEqual([text, binary, proposal], ["text hello", "binary /wA=", "proposal hello 2"], output);
+    assert.deepEqual(
+      [text, binary, proposal],
+      ["text hello", "binary /wA=", "proposal hello 2"],
+      output,
+    );
     const { tokenBase } = (await (
-      await fetch(`${url}/v1/leases`, { method: "POST", headers: { "content-type": "application/json" }, body: '{"ttlMs":60000}' })
+      await fetch(`${url}/v1/leases`, {
+        method: "POST",
+        headers: { "content-type": "application/json" },
+        body: '{"ttlMs":60000}',
+      })
     ).json()) as { tokenBase: number };
     assert.ok(tokenBase >= 2 ** 32);
     assert.equal(lease, `lease ${tokenBase} 600000 404`);

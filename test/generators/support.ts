@@ -1,4 +1,7 @@
-/** What the tests of generated clients share: a restored cluster, a folder to run commands in, and the reasons to skip. */
+/**
+ * What the tests of generated clients share: a restored cluster, a folder to run commands in, and
+ * the reasons to skip.
+ */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -21,7 +24,9 @@ const scriptTimeoutMs = scaled(900_000);
 export const withoutPython =
   outputOf("python3", "-c", "import sys, ensurepip; assert sys.version_info >= (3, 11)") === null &&
   "Python 3.11 or newer, with the module venv, is not installed";
-export const withoutGo = Number(/go1\.(\d+)/.exec(outputOf("go", "version") ?? "")?.[1] ?? 0) < 26 && "Go 1.26 or newer is not installed";
+export const withoutGo =
+  Number(/go1\.(\d+)/.exec(outputOf("go", "version") ?? "")?.[1] ?? 0) < 26 &&
+  "Go 1.26 or newer is not installed";
 
 function serve(t: TestContext, cluster: MemoryCluster, datacenter: number) {
   const { replica, store } = cluster.process(datacenter);
@@ -30,15 +35,21 @@ function serve(t: TestContext, cluster: MemoryCluster, datacenter: number) {
   return app;
 }
 
-/** The URLs of two datacenters of a cluster that began with a backup, so that its fencing tokens need more than 32 bits. */
+/**
+ * The URLs of two datacenters of a cluster that began with a backup, so that its fencing tokens
+ * need more than 32 bits.
+ */
 export async function restoredCluster(t: TestContext): Promise<[string, string]> {
   useSteadyTimeouts(t);
-  const { rawPayload } = await serve(t, await formed(t, { datacenters: 1 }), 1).inject("/v1/backup");
+  const { rawPayload } = await serve(t, await formed(t, { datacenters: 1 }), 1).inject(
+    "/v1/backup",
+  );
   const cluster = await createMemoryCluster({ datacenters: 3 });
   t.after(() => cluster.stop());
   await restoreInto(cluster, { name: "the backup", read: () => Readable.from([rawPayload]) });
   await cluster.form(3);
-  const listen = (datacenter: number) => serve(t, cluster, datacenter).listen({ host: "127.0.0.1", port: 0 });
+  const listen = (datacenter: number) =>
+    serve(t, cluster, datacenter).listen({ host: "127.0.0.1", port: 0 });
   return [await listen(1), await listen(2)];
 }
 
@@ -47,7 +58,11 @@ export function workFolder(t: TestContext) {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-generated-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const run = (script: string): Promise<string> =>
-    promisify(execFile)("bash", ["-eo", "pipefail", "-c", script], { cwd: folder, timeout: scriptTimeoutMs, signal: t.signal }).then(
+    promisify(execFile)("bash", ["-eo", "pipefail", "-c", script], {
+      cwd: folder,
+      timeout: scriptTimeoutMs,
+      signal: t.signal,
+    }).then(
       ({ stdout }) => stdout,
       ({ message, stdout }: Error & { stdout: string }) => assert.fail(`${message}\n${stdout}`),
     );

@@ -10,7 +10,11 @@ import { fixedLimits } from "../../protocol/limits.ts";
 /** Returns the requests to a server that refuses those with more than `acceptedMax` commands. */
 async function requestsFor(count: number, value: string, acceptedMax = Number.POSITIVE_INFINITY) {
   const requests: (readonly ImportCommand[])[] = [];
-  const entries = Array.from({ length: count }, (_, i) => ({ key: `k${i}`, value, isLeased: false }));
+  const entries = Array.from({ length: count }, (_, i) => ({
+    key: `k${i}`,
+    value,
+    isLeased: false,
+  }));
   const { written } = await writeEntries([entries], {
     ifAbsent: true,
     commandsMax: fixedLimits.commandsMax,
@@ -20,7 +24,13 @@ async function requestsFor(count: number, value: string, acceptedMax = Number.PO
     async propose(commands) {
       requests.push(commands);
       if (commands.length > acceptedMax)
-        throw new NothingHappened({ code: "tooLarge", message: "", status: 413, endpoint: "", details: {} });
+        throw new NothingHappened({
+          code: "tooLarge",
+          message: "",
+          status: 413,
+          endpoint: "",
+          details: {},
+        });
       return commands.map(() => ({ ok: true }));
     },
     onProgress: () => undefined,
@@ -35,7 +45,9 @@ test("the batches of an import fit into a request", async () => {
     [512, 512, 1],
   );
   assert.deepEqual(
-    (await requestsFor(2, "\0".repeat(1024 * 1024))).map((batch) => JSON.stringify(batch).length < 2 * 1024 * 1024),
+    (await requestsFor(2, "\0".repeat(1024 * 1024))).map(
+      (batch) => JSON.stringify(batch).length < 2 * 1024 * 1024,
+    ),
     [true, true],
   );
 });
@@ -55,7 +67,9 @@ test("only repeated keys take memory, and no last entry is superseded when the m
     const names = [...distinct, ...distinct.slice(0, repeated), ...distinct.slice(0, repeated)];
     const repeats = new RepeatedKeys(10_000);
     for (const [index, name] of names.entries()) repeats.add(name, index);
-    const kept = names.flatMap((name, index) => (repeats.isSuperseded(name, index) ? [] : [[name, index] as const]));
+    const kept = names.flatMap((name, index) =>
+      repeats.isSuperseded(name, index) ? [] : [[name, index] as const],
+    );
     assert.equal(repeats.isComplete, isComplete);
     if (isComplete) assert.equal(kept.length, distinct.length);
     const lastIndexes = new Map(kept);

@@ -1,6 +1,7 @@
 /**
- * Releases up to 0.3.0 match messages with the patterns of input/legacy-messages.ts. So each message of today's servers must yield the code
- * that is sent with it, and that code must hold when the message is reworded.
+ * Releases up to 0.3.0 match messages with the patterns of input/legacy-messages.ts. So each
+ * message of today's servers must yield the code that is sent with it, and that code must hold when
+ * the message is reworded.
  */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
@@ -9,7 +10,13 @@ import { hintOf } from "../../cli/exit.ts";
 import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import { isOutage } from "../../epoxy-client/src/locks/outages.ts";
 import { describeChange } from "../../health/describe-change.ts";
-import { isUnknownField, isUnknownPath, problemCodesOf, reasonOf, stepsOf } from "../../input/legacy-messages.ts";
+import {
+  isUnknownField,
+  isUnknownPath,
+  problemCodesOf,
+  reasonOf,
+  stepsOf,
+} from "../../input/legacy-messages.ts";
 import { PROBLEM_CODES, STAGE_CODES } from "../../protocol/codes.ts";
 import { storeProblems } from "../../server/components.ts";
 import { detailLine, STAGE_TEXTS } from "../../workflows/details.ts";
@@ -47,7 +54,9 @@ test("a replica's problems have the codes that older commands derive from their 
 
 test("so does an unreachable store", () => {
   for (const database of ["Redis", "PostgreSQL"]) {
-    const [{ code, message }] = storeProblems({ store: { database, reachable: () => false, whyUnusable: () => "cannot be reached" } });
+    const [{ code, message }] = storeProblems({
+      store: { database, reachable: () => false, whyUnusable: () => "cannot be reached" },
+    });
     assert.deepEqual([code, problemCodesOf([message])], ["storeUnreachable", ["storeUnreachable"]]);
   }
 });
@@ -61,7 +70,8 @@ test("a format that is too old ends the wait for a lock, by the message or by th
   assert.match(message, /previous values need format/, "older consoles match this");
   for (const error of bothForms(503, { code, message, ...details }))
     assert.deepEqual([reasonOf(error), isOutage(error, true)], ["formatTooOld", false]);
-  for (const error of bothForms(503, { code, message: "this replica is learning" })) assert.equal(isOutage(error, true), true);
+  for (const error of bothForms(503, { code, message: "this replica is learning" }))
+    assert.equal(isOutage(error, true), true);
 });
 
 test("an unknown parameter, field or path is recognized by the message or by the details", async (t) => {
@@ -71,16 +81,33 @@ test("an unknown parameter, field or path is recognized by the message or by the
     const response = await app.inject(request);
     return bothForms(response.statusCode, response.json().error);
   };
-  const withBody = (url: string, fields: object) => ({ method: "POST", url, body: { ...fields, later: true } });
-  for (const request of ["/v1/kv/a?later=1", withBody("/v1/leases", { ttlMs: 5_000 }), withBody("/v1/cluster/rejoin", { name: "a" })])
+  const withBody = (url: string, fields: object) => ({
+    method: "POST",
+    url,
+    body: { ...fields, later: true },
+  });
+  for (const request of [
+    "/v1/kv/a?later=1",
+    withBody("/v1/leases", { ttlMs: 5_000 }),
+    withBody("/v1/cluster/rejoin", { name: "a" }),
+  ])
     for (const error of await refusals(request))
-      assert.deepEqual([isUnknownField(error, "later"), isUnknownField(error, "snapshot")], [true, false], error.message);
+      assert.deepEqual(
+        [isUnknownField(error, "later"), isUnknownField(error, "snapshot")],
+        [true, false],
+        error.message,
+      );
   for (const error of await refusals("/v2")) assert.match(hintOf(error), /^Is this the address/);
-  for (const error of await refusals("/v1/kv/absent")) assert.deepEqual([error.status, isUnknownPath(error)], [404, false]);
+  for (const error of await refusals("/v1/kv/absent"))
+    assert.deepEqual([error.status, isUnknownPath(error)], [404, false]);
 });
 
 test("a refused certificate gets its hint by the message or by the reason", () => {
-  const refusal = { code: "unauthenticated", message: "clients need a certificate from the CA in api-tls-ca", reason: "clientCertificate" };
+  const refusal = {
+    code: "unauthenticated",
+    message: "clients need a certificate from the CA in api-tls-ca",
+    reason: "clientCertificate",
+  };
   for (const error of bothForms(401, refusal)) assert.match(hintOf(error), /--cert-file/);
 });
 
@@ -89,8 +116,20 @@ test("a membership change is described alike from its detail and from its steps"
     describeChange({ replicas: [], reconfiguration: { phase: "learning", ...reconfiguration } });
   for (const code of STAGE_CODES) {
     const steps = [
-      { name: "dc-4", code, stage: STAGE_TEXTS[code], lag: 90, error: "it is unreachable (ECONNREFUSED); it is retried" },
-      { name: "dc-5", code: "waiting", stage: "waits until dc-4 has taken its place", lag: null, error: null },
+      {
+        name: "dc-4",
+        code,
+        stage: STAGE_TEXTS[code],
+        lag: 90,
+        error: "it is unreachable (ECONNREFUSED); it is retried",
+      },
+      {
+        name: "dc-5",
+        code: "waiting",
+        stage: "waits until dc-4 has taken its place",
+        lag: null,
+        error: null,
+      },
     ];
     const detail = detailLine(steps);
     assert.equal(described({ detail }), described({ detail: "…", steps }));
@@ -98,7 +137,10 @@ test("a membership change is described alike from its detail and from its steps"
     assert.deepEqual({ ...derived, code }, steps[0]);
   }
   const steps = [{ name: "dc-4", code: "learning", stage: "…", lag: 90, error: null }];
-  assert.equal(described({ detail: "…", steps }), "adding dc-4: copying data, 90 log entries behind");
+  assert.equal(
+    described({ detail: "…", steps }),
+    "adding dc-4: copying data, 90 log entries behind",
+  );
 });
 
 test("spec/ERRORS.md lists every code", () => {
@@ -118,10 +160,16 @@ test("no other module matches a message of Epoxy", () => {
     // These only lay out a message for display.
     /^(console\/ui\/notice\.tsx|health\/finding\.ts|server\/store\/open\.ts|server\/settings\/store\.ts)$/,
   ];
-  const found = "activities cli console consul dns epoxy-client/src examples health input proposals protocol server workflows"
-    .split(" ")
-    .flatMap((folder) => readdirSync(new URL(folder, root), { recursive: true }).map((name) => `${folder}/${name}`))
-    .filter((path) => /\.tsx?$/.test(path) && !/node_modules|\.test\.ts$/.test(path) && match.test(read(path)));
+  const found =
+    "activities cli console consul dns epoxy-client/src examples health input proposals protocol server workflows"
+      .split(" ")
+      .flatMap((folder) =>
+        readdirSync(new URL(folder, root), { recursive: true }).map((name) => `${folder}/${name}`),
+      )
+      .filter(
+        (path) =>
+          /\.tsx?$/.test(path) && !/node_modules|\.test\.ts$/.test(path) && match.test(read(path)),
+      );
   assert.ok(found.includes("input/legacy-messages.ts"));
   assert.deepEqual(
     found.filter((path) => !allowed.some((each) => each.test(path))),

@@ -22,11 +22,13 @@ const lines = [
 ];
 
 test("yields the same numbered lines for every chunk size", async () => {
-  for (let size = 1; size <= text.length; size++) assert.deepEqual(await read(text, size), lines, `pieces of ${size} bytes`);
+  for (let size = 1; size <= text.length; size++)
+    assert.deepEqual(await read(text, size), lines, `pieces of ${size} bytes`);
   assert.deepEqual(await read(Buffer.alloc(0), 1), []);
 });
 
 test("the first byte that is not text is named by its line and column", async () => {
   const wrong = Buffer.concat([text, Buffer.from("\nna\xefve\n", "latin1"), text]);
-  for (let size = 1; size <= wrong.length; size++) await assert.rejects(read(wrong, size), /^InputError: line 7, column 3:/, `${size}`);
+  for (let size = 1; size <= wrong.length; size++)
+    await assert.rejects(read(wrong, size), /^InputError: line 7, column 3:/, `${size}`);
 });

@@ -15,7 +15,23 @@ test("a duration has fractions, several units and their long names", () => {
     " 1w ": 604_800_000,
   };
   for (const [text, ms] of Object.entries(valid)) assert.equal(parseDuration(text), ms, text);
-  for (const text of ["", " ", "h", "-1h", "-1", "1M", "1y", "1h30", "1m30m", "30m1h", "1,5h", "1.2.3s", ".s", "Infinity", "1h ago"])
+  for (const text of [
+    "",
+    " ",
+    "h",
+    "-1h",
+    "-1",
+    "1M",
+    "1y",
+    "1h30",
+    "1m30m",
+    "30m1h",
+    "1,5h",
+    "1.2.3s",
+    ".s",
+    "Infinity",
+    "1h ago",
+  ])
     assert.equal(parseDuration(text, "s"), null, text);
 });
 
@@ -28,7 +44,9 @@ test("a number without a unit has the caller's unit, or is refused", () => {
 
 test("a time is a duration before now, a date or a time of day, in its own zone or the local one", (t) => {
   const zone = process.env["TZ"];
-  t.after(() => (zone === undefined ? delete process.env["TZ"] : Object.assign(process.env, { TZ: zone })));
+  t.after(() =>
+    zone === undefined ? delete process.env["TZ"] : Object.assign(process.env, { TZ: zone }),
+  );
   process.env["TZ"] = "America/Los_Angeles";
   // The local date is still the 8th, on which daylight saving time began.
   const nowMs = Date.parse("2026-03-09T03:00Z");
@@ -48,7 +66,19 @@ test("a time is a duration before now, a date or a time of day, in its own zone 
     "2026-02-28 14:05:00 +0530": "2026-02-28T08:35Z",
     "2026-02-28 14:05:00 UTC": "2026-02-28T14:05Z",
   };
-  for (const [text, utc] of Object.entries(valid)) assert.equal(parseTime(text, nowMs), Date.parse(utc), text);
-  for (const text of ["", "10", "-1h", "2026-02-30", "2026-13-01", "2026-02-28T25:00", "03/01/2026", "14:61", "14:05 CST", "14:05+99:00"])
+  for (const [text, utc] of Object.entries(valid))
+    assert.equal(parseTime(text, nowMs), Date.parse(utc), text);
+  for (const text of [
+    "",
+    "10",
+    "-1h",
+    "2026-02-30",
+    "2026-13-01",
+    "2026-02-28T25:00",
+    "03/01/2026",
+    "14:61",
+    "14:05 CST",
+    "14:05+99:00",
+  ])
     assert.equal(parseTime(text, nowMs), null, text);
 });

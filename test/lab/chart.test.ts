@@ -36,11 +36,14 @@ test("the legend fits twelve protocols into the chart at distinct positions", ()
   const names = Array.from({ length: 12 }, (_, i) => `protocol-${i}-with-a-name`);
   const svg = drawChart("twelve", [{ title: "first", reports: names.map(report) }]);
   const width = Number(/width="(\d+)"/.exec(svg)?.[1]);
-  const places = [...svg.matchAll(/class="legend" x="(\d+)" y="(\d+)">([^<]*)</g)].map(([, x, y, name]) => ({ x: Number(x), y, name }));
+  const places = [...svg.matchAll(/class="legend" x="(\d+)" y="(\d+)">([^<]*)</g)].map(
+    ([, x, y, name]) => ({ x: Number(x), y, name }),
+  );
   assert.deepEqual(
     places.map(({ name }) => name),
     names,
   );
   assert.equal(new Set(places.map(({ x, y }) => `${x} ${y}`)).size, names.length);
-  for (const { x, name } of places) assert.ok(x + 120 <= width, `${name} begins at ${x} of ${width}`);
+  for (const { x, name } of places)
+    assert.ok(x + 120 <= width, `${name} begins at ${x} of ${width}`);
 });

@@ -1,4 +1,7 @@
-/** What the lab puts in front of the shipped code: bounded chains, and the instant at which a pre-accept is due. */
+/**
+ * What the lab puts in front of the shipped code: bounded chains, and the instant at which a
+ * pre-accept is due.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createGate } from "../../lab/gate.ts";
@@ -47,7 +50,9 @@ test("a pre-accept is due once the farthest of the nearest fast quorum has it", 
   const placement = ["CA", "VA", "EU", "OR", "JP"];
   const due = dueMs({ ...defaults, matrix: builtIn, placement, protocol: "epaxos-star-toq" });
   placement.forEach((from, i) => {
-    const delays = placement.filter((to) => to !== from).map((to) => roundTripMs(builtIn, from, to) / 2);
+    const delays = placement
+      .filter((to) => to !== from)
+      .map((to) => roundTripMs(builtIn, from, to) / 2);
     // Three of five: the owner and the two nearest.
     assert.equal(due[i], delays.sort((a, b) => a - b)[1]);
   });

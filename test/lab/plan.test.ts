@@ -1,4 +1,7 @@
-/** The planner, against precomputed figures and against the lab; and the fast paths of `lab thrifty`. */
+/**
+ * The planner, against precomputed figures and against the lab; and the fast paths of
+ * `lab thrifty`.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { builtIn, LabInputError } from "../../lab/matrix.ts";
@@ -25,12 +28,30 @@ test("ranks CA, VA and OR first for users in California, with the loss of CA as 
 });
 
 test("the planner predicts the write latency that the lab simulates", async () => {
-  const workload = { ...defaults.workload, keys: { kind: "conflicts", share: 0 } as const, clientsPerRegion: 1 };
+  const workload = {
+    ...defaults.workload,
+    keys: { kind: "conflicts", share: 0 } as const,
+    clientsPerRegion: 1,
+  };
   const placement = ["CA", "VA", "EU"];
-  const run = await runSetting({ ...defaults, matrix: builtIn, placement, protocol: "epaxos-star", workload, seconds: 2 });
+  const run = await runSetting({
+    ...defaults,
+    matrix: builtIn,
+    placement,
+    protocol: "epaxos-star",
+    workload,
+    seconds: 2,
+  });
   for (const home of placement) {
-    const expected = latencyOf({ ...input, users: [{ region: home, weight: 1 }], conflictShare: 0 }, placement, null);
-    assert.equal(run.regions.find(({ region }) => region === home)?.write?.p50.toFixed(2), expected.writeP50.toFixed(2));
+    const expected = latencyOf(
+      { ...input, users: [{ region: home, weight: 1 }], conflictShare: 0 },
+      placement,
+      null,
+    );
+    assert.equal(
+      run.regions.find(({ region }) => region === home)?.write?.p50.toFixed(2),
+      expected.writeP50.toFixed(2),
+    );
   }
 });
 

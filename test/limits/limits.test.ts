@@ -1,6 +1,7 @@
 /**
- * Every public operation at the limits of docs/limits.md, with real sizes, through the client against real processes. Every datacenter
- * keeps previous values, and a watcher checks them. The tests build on each other.
+ * Every public operation at the limits of docs/limits.md, with real sizes, through the client
+ * against real processes. Every datacenter keeps previous values, and a watcher checks them. The
+ * tests build on each other.
  */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -26,21 +27,36 @@ const MOST_ESCAPED = "\x01".repeat(fixedLimits.valueBytesMax);
 const TOO_MANY = defaultLimits.encodedBytesMax / fixedLimits.valueBytesMax + 1;
 const tooLarge = { name: "NothingHappened", code: "tooLarge" };
 
-const keyOf = (prefix: string, i = 0): string => `${prefix}/${String(i).padStart(5, "0")}`.padEnd(fixedLimits.keyBytesMax, "k");
-const keysOf = (prefix: string, count: number): string[] => Array.from({ length: count }, (_, i) => keyOf(prefix, i));
-const isSame = (a: KeyResponse["value"] | null | undefined, b: KeyResponse["value"] | Uint8Array | null): boolean =>
-  a == null || b === null ? a === b : Buffer.compare(toBytes(a, "a value"), toBytes(b, "a value")) === 0;
+const keyOf = (prefix: string, i = 0): string =>
+  `${prefix}/${String(i).padStart(5, "0")}`.padEnd(fixedLimits.keyBytesMax, "k");
+const keysOf = (prefix: string, count: number): string[] =>
+  Array.from({ length: count }, (_, i) => keyOf(prefix, i));
+const isSame = (
+  a: KeyResponse["value"] | null | undefined,
+  b: KeyResponse["value"] | Uint8Array | null,
+): boolean =>
+  a == null || b === null
+    ? a === b
+    : Buffer.compare(toBytes(a, "a value"), toBytes(b, "a value")) === 0;
 
 let cluster: TestCluster;
 let client: Client;
 let watching: Promise<void>;
-/** The watcher's view: the present keys, the keys whose last event had no previous value, and its complaints. */
-const watched = { values: new Map<string, KeyResponse["value"]>(), omitted: new Set<string>(), problems: [] as string[] };
+/**
+ * The watcher's view: the present keys, the keys whose last event had no previous value, and its
+ * complaints.
+ */
+const watched = {
+  values: new Map<string, KeyResponse["value"]>(),
+  omitted: new Set<string>(),
+  problems: [] as string[],
+};
 
 before(async () => {
   cluster = await startCluster();
   const endpoints = cluster.view.datacenters.map(({ api }) => api);
-  for (const url of endpoints) await (await fetch(`${url}/v1/watch?key=any&previous=true`)).body?.cancel();
+  for (const url of endpoints)
+    await (await fetch(`${url}/v1/watch?key=any&previous=true`)).body?.cancel();
   client = createClient({ endpoints: endpoints.slice(0, 1), timeoutMs });
   const events = client.watch({ previous: true, gapFirst: true });
   await events.next();
@@ -49,7 +65,8 @@ before(async () => {
       if (data === null) throw new Error("the watch has a gap");
       const key = data.key as string;
       if (data.previous === undefined) watched.omitted.add(key);
-      else if (isSame(data.previous.value, watched.values.get(key) ?? null)) watched.omitted.delete(key);
+      else if (isSame(data.previous.value, watched.values.get(key) ?? null))
+        watched.omitted.delete(key);
       else watched.problems.push(`a wrong previous value of ${key.slice(0, 20)}`);
       if (data.value === null) watched.values.delete(key);
       else watched.values.set(key, data.value);
@@ -64,7 +81,10 @@ after(async () => {
 });
 
 let marks = 0;
-/** Waits until every datacenter and the watcher have caught up, and checks that no process has crashed. */
+/**
+ * Waits until every datacenter and the watcher have caught up, and checks that no process has
+ * crashed.
+ */
 async function settle(): Promise<void> {
   const mark = `${++marks}`;
   await client.put("mark", mark);
@@ -72,23 +92,35 @@ async function settle(): Promise<void> {
     await eventually(`${api} catches up`, 2 * timeoutMs, async () =>
       (await (await fetch(`${api}/v1/kv/mark?read=local`)).text()).includes(mark),
     );
-  await eventually("the watcher catches up", 2 * timeoutMs, () => watched.values.get("mark") === mark || watched.problems.length > 0);
+  await eventually(
+    "the watcher catches up",
+    2 * timeoutMs,
+    () => watched.values.get("mark") === mark || watched.problems.length > 0,
+  );
   assert.deepEqual([watched.problems, cluster.restarted], [[], []]);
 }
 
 /** Writes the keys in as few proposals as the limits allow. */
-async function fill(keys: readonly string[], value: string, lease: { readonly lease?: string } = {}): Promise<void> {
+async function fill(
+  keys: readonly string[],
+  value: string,
+  lease: { readonly lease?: string } = {},
+): Promise<void> {
   const count = Math.min(
     fixedLimits.commandsMax,
     Math.floor(defaultLimits.requestBytesMax / (fixedLimits.keyBytesMax + value.length + 100)),
   );
   for (let at = 0; at < keys.length; at += count)
-    await client.propose(keys.slice(at, at + count).map((key) => ({ kind: "set", key, value, ...lease })));
+    await client.propose(
+      keys.slice(at, at + count).map((key) => ({ kind: "set", key, value, ...lease })),
+    );
 }
 
 async function epoxy(...args: string[]): Promise<string> {
   const env = { ...process.env, EPOXY_API: cluster.api(1).url };
-  return (await promisify(execFile)(process.execPath, [launcher, ...args], { env, maxBuffer: 2 ** 28 })).stdout;
+  return (
+    await promisify(execFile)(process.execPath, [launcher, ...args], { env, maxBuffer: 2 ** 28 })
+  ).stdout;
 }
 
 test("put, get, checkAndSet and delete of the largest key and value", async () => {
@@ -96,7 +128,8 @@ test("put, get, checkAndSet and delete of the largest key and value", async () =
   const idempotencyKey = "i".repeat(fixedLimits.idempotencyKeyBytesMax);
   for (const value of [new Uint8Array(randomBytes(fixedLimits.valueBytesMax)), MOST_ESCAPED]) {
     await client.put(key, value);
-    for (const read of ["linearizable", "local", "optimistic"] as const) assert.ok(isSame((await client.get(key, { read }))?.value, value));
+    for (const read of ["linearizable", "local", "optimistic"] as const)
+      assert.ok(isSame((await client.get(key, { read }))?.value, value));
   }
   await client.put(key, MOST_ESCAPED);
   const [failed] = (await client.checkAndSet(key, { expectOneOf: [LARGEST] }, LARGEST)).results;
@@ -116,7 +149,9 @@ test("the largest body with the largest results, and multi-key reads", async () 
   const value = "w".repeat(defaultLimits.resultsBytesMax / fixedLimits.commandsMax - 16);
   await fill(keys, value);
   const gets = keys.map((key): CommandJson => ({ kind: "get", key }));
-  const { results } = await client.propose(gets, { idempotencyKey: "the largest idempotency record" });
+  const { results } = await client.propose(gets, {
+    idempotencyKey: "the largest idempotency record",
+  });
   assert.equal(results.filter((result) => result.ok && result.value === value).length, keys.length);
   const read = (names: readonly string[]) =>
     fetch(`${cluster.api(2).url}/v1/reads`, {
@@ -125,19 +160,35 @@ test("the largest body with the largest results, and multi-key reads", async () 
       body: JSON.stringify({ keys: names }),
     });
   // The limit of a multi-key read also counts the keys.
-  const present = Math.floor((defaultLimits.resultsBytesMax - keys.length * fixedLimits.keyBytesMax) / value.length);
-  const { entries } = (await (await read([...keys.slice(0, present), ...keysOf("absent", keys.length - present)])).json()) as {
+  const present = Math.floor(
+    (defaultLimits.resultsBytesMax - keys.length * fixedLimits.keyBytesMax) / value.length,
+  );
+  const { entries } = (await (
+    await read([...keys.slice(0, present), ...keysOf("absent", keys.length - present)])
+  ).json()) as {
     entries: KeyResponse[];
   };
-  assert.deepEqual([entries.length, entries.filter((entry) => entry.value === value).length], [keys.length, present]);
+  assert.deepEqual(
+    [entries.length, entries.filter((entry) => entry.value === value).length],
+    [keys.length, present],
+  );
 
   const large = keysOf("large", 4);
-  const sets = (last: string) => large.map((key, i): CommandJson => ({ kind: "set", key, value: i < 3 ? LARGEST : last }));
-  const withGets = (last: string): CommandJson[] => [...sets(last), ...large.slice(0, 3).map((key) => ({ kind: "get" as const, key }))];
-  const rest = "r".repeat(defaultLimits.requestBytesMax - JSON.stringify({ commands: withGets("") }).length);
+  const sets = (last: string) =>
+    large.map((key, i): CommandJson => ({ kind: "set", key, value: i < 3 ? LARGEST : last }));
+  const withGets = (last: string): CommandJson[] => [
+    ...sets(last),
+    ...large.slice(0, 3).map((key) => ({ kind: "get" as const, key })),
+  ];
+  const rest = "r".repeat(
+    defaultLimits.requestBytesMax - JSON.stringify({ commands: withGets("") }).length,
+  );
   assert.equal((await client.propose(withGets(rest))).results.length, 7);
   await assert.rejects(client.propose(withGets(`${rest}r`)), tooLarge);
-  await assert.rejects(client.propose(gets.map(() => ({ kind: "get", key: keyOf("large") }))), tooLarge);
+  await assert.rejects(
+    client.propose(gets.map(() => ({ kind: "get", key: keyOf("large") }))),
+    tooLarge,
+  );
   const refused = await read(large);
   assert.equal(refused.status, 413, await refused.text());
   await settle();
@@ -145,9 +196,22 @@ test("the largest body with the largest results, and multi-key reads", async () 
 
 test("a transaction with the most commands, checks and expected values, and adds at the ends of their range", async () => {
   const counters = keysOf("counter", fixedLimits.commandsMax);
-  const expectOneOf = [...Array.from({ length: fixedLimits.expectationsMax / fixedLimits.commandsMax - 2 }, (_, i) => `${i}`), null];
-  const checks = keysOf("absent", fixedLimits.keysMax - fixedLimits.commandsMax).map((key) => ({ key, expectOneOf }));
-  const commands = counters.map((key) => ({ kind: "add" as const, key, delta: `${2n ** 63n - 1n}` }));
+  const expectOneOf = [
+    ...Array.from(
+      { length: fixedLimits.expectationsMax / fixedLimits.commandsMax - 2 },
+      (_, i) => `${i}`,
+    ),
+    null,
+  ];
+  const checks = keysOf("absent", fixedLimits.keysMax - fixedLimits.commandsMax).map((key) => ({
+    key,
+    expectOneOf,
+  }));
+  const commands = counters.map((key) => ({
+    kind: "add" as const,
+    key,
+    delta: `${2n ** 63n - 1n}`,
+  }));
   await client.txn({ checks, commands }, { mustApply: true });
   const counter = keyOf("counter");
   await client.add(counter, -(2n ** 63n), { min: -(2n ** 63n), mustApply: true });
@@ -158,7 +222,10 @@ test("a transaction with the most commands, checks and expected values, and adds
 
 test("full pages of a list, and a prefix delete", async () => {
   await fill(keysOf("full", fixedLimits.listEntriesMax + 1), "f".repeat(3_000));
-  assert.equal((await client.list({ prefix: "full/", limit: fixedLimits.listEntriesMax })).entries.length, fixedLimits.listEntriesMax);
+  assert.equal(
+    (await client.list({ prefix: "full/", limit: fixedLimits.listEntriesMax })).entries.length,
+    fixedLimits.listEntriesMax,
+  );
   await settle();
   let count = 0;
   for await (const { key, value } of client.listAll({ read: "linearizable" })) {
@@ -192,14 +259,19 @@ test("a full multiplexed request, some of whose calls return or replace the larg
   await Promise.all(keys.map((key) => client.put(key, key)));
   await fill(keys.slice(0, 4), LARGEST);
   const found = await Promise.all(keys.map((key) => client.get(key)));
-  for (const [i, entry] of found.entries()) assert.ok(entry?.value === (i < 4 ? LARGEST : keys[i]), `key ${i}`);
+  for (const [i, entry] of found.entries())
+    assert.ok(entry?.value === (i < 4 ? LARGEST : keys[i]), `key ${i}`);
   await Promise.all(keys.map((key) => client.delete(key)));
   assert.equal(await client.count({ prefix: "joined/", read: "linearizable" }), 0);
   await settle();
 });
 
 test("import, export, backup and restore of the largest keys and values", async (t) => {
-  const entries = [MOST_ESCAPED, LARGEST, { base64: Buffer.alloc(fixedLimits.valueBytesMax, 255).toString("base64") }].map((value, i) => ({
+  const entries = [
+    MOST_ESCAPED,
+    LARGEST,
+    { base64: Buffer.alloc(fixedLimits.valueBytesMax, 255).toString("base64") },
+  ].map((value, i) => ({
     key: keyOf("imported", i),
     value,
   }));
@@ -209,17 +281,24 @@ test("import, export, backup and restore of the largest keys and values", async 
   await epoxy("import", lines);
   await settle();
   const exported = (await epoxy("export", "imported/")).trim().split("\n");
-  for (const [i, { value }] of entries.entries()) assert.ok(isSame((JSON.parse(exported[i] ?? "{}") as KeyResponse).value, value));
+  for (const [i, { value }] of entries.entries())
+    assert.ok(isSame((JSON.parse(exported[i] ?? "{}") as KeyResponse).value, value));
 
   await epoxy("backup", backup);
   const redis = await startRedis();
   t.after(() => redis.stop());
   await epoxy("restore", backup, "--redis", redis.url);
   const log = { debug() {}, info() {}, warn() {}, error() {} };
-  const store = await openRedisStore({ url: redis.url, processId: "test", log, commandTimeoutMs: timeoutMs });
+  const store = await openRedisStore({
+    url: redis.url,
+    processId: "test",
+    log,
+    commandTimeoutMs: timeoutMs,
+  });
   try {
     const restored = await store.read("value", [...watched.values.keys()]);
-    for (const [i, value] of [...watched.values.values()].entries()) assert.ok(isSame(value, restored[i]?.value ?? null), `key ${i}`);
+    for (const [i, value] of [...watched.values.values()].entries())
+      assert.ok(isSame(value, restored[i]?.value ?? null), `key ${i}`);
   } finally {
     await store.close();
   }

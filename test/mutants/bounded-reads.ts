@@ -8,9 +8,18 @@ function planted(name: string, file: string, from: string, to: string, test: str
   return mutant(`61c: ${name}`, file, from, to, `proposals/bounded-read: ${test}`);
 }
 
-/** spec/PROPOSAL.md steps 61c and 61d: each mutant omits a check of a read with a bounded age, or a rule of a batch of reads. */
+/**
+ * spec/PROPOSAL.md steps 61c and 61d: each mutant omits a check of a read with a bounded age, or a
+ * rule of a batch of reads.
+ */
 export const boundedReads: readonly Mutant[] = [
-  planted("the age is not checked", READER, "ageMs < maxAgeMs", "ageMs >= 0 || maxAgeMs > 0", "serves its old value"),
+  planted(
+    "the age is not checked",
+    READER,
+    "ageMs < maxAgeMs",
+    "ageMs >= 0 || maxAgeMs > 0",
+    "serves its old value",
+  ),
   planted(
     "the age counts from the end of the barrier",
     BARRIER,
@@ -18,7 +27,13 @@ export const boundedReads: readonly Mutant[] = [
     "newest = { ...barrier, began: readClocks(clock) };",
     "counts the age from the start",
   ),
-  planted("only the monotonic clock counts", BARRIER, ", now.wallMs - began.wallMs, now.uptimeMs - began.uptimeMs", "", "notices the time"),
+  planted(
+    "only the monotonic clock counts",
+    BARRIER,
+    ", now.wallMs - began.wallMs, now.uptimeMs - began.uptimeMs",
+    "",
+    "notices the time",
+  ),
   planted(
     "the value comes from the cache",
     "proposals/read/local.ts",
@@ -26,10 +41,34 @@ export const boundedReads: readonly Mutant[] = [
     'ctx.store.readCached("value"',
     "another server",
   ),
-  planted("a suspension during the read is ignored", READER, "!wasSuspendedSince(ctx, barrier) && ", "", "was rolled back"),
-  planted("a suspension that has ended is ignored", READER, "votingGuard.suspensions !== barrier.suspensions || ", "", "has already ended"),
-  planted("a resync is ignored", READER, " && newestEpoch === barrier.epoch", "", "during a resync"),
-  planted("the barriers never stop", BARRIER, "clock.monotonicMs() + DEMAND_MS", "Number.POSITIVE_INFINITY", "follow the smallest"),
+  planted(
+    "a suspension during the read is ignored",
+    READER,
+    "!wasSuspendedSince(ctx, barrier) && ",
+    "",
+    "was rolled back",
+  ),
+  planted(
+    "a suspension that has ended is ignored",
+    READER,
+    "votingGuard.suspensions !== barrier.suspensions || ",
+    "",
+    "has already ended",
+  ),
+  planted(
+    "a resync is ignored",
+    READER,
+    " && newestEpoch === barrier.epoch",
+    "",
+    "during a resync",
+  ),
+  planted(
+    "the barriers never stop",
+    BARRIER,
+    "clock.monotonicMs() + DEMAND_MS",
+    "Number.POSITIVE_INFINITY",
+    "follow the smallest",
+  ),
   {
     name: "61d: the age is checked when a batch opens, before its later reads began",
     edits: [
@@ -38,8 +77,16 @@ export const boundedReads: readonly Mutant[] = [
         from: "  const readInTurn = byTurn(",
         to: "  const readInTurn = byTurn({ afterTurn: (run) => { early = barriers.newestFor([]); clock.afterTurn(run); } } ?? ",
       },
-      { file: READER, from: "const { barrier, ageMs } = newest;", to: "const { barrier, ageMs } = early ?? newest;" },
-      { file: READER, from: "  const { store, clock, meter } = ctx;", to: "  const { store, clock, meter } = ctx;\n  let early = null;" },
+      {
+        file: READER,
+        from: "const { barrier, ageMs } = newest;",
+        to: "const { barrier, ageMs } = early ?? newest;",
+      },
+      {
+        file: READER,
+        from: "  const { store, clock, meter } = ctx;",
+        to: "  const { store, clock, meter } = ctx;\n  let early = null;",
+      },
     ],
     tests: [testRef("proposals/by-turn: its own bound")],
   },

@@ -2,7 +2,13 @@ import { type Mutant, mutant } from "./mutant.ts";
 
 /** spec/CONSUL.md: each mutant removes a safeguard of the gateway. */
 export const consul: readonly Mutant[] = [
-  mutant("Consul: a session ends after one TTL", "consul/rules/bodies.ts", "TTL_FACTOR = 2", "TTL_FACTOR = 1", "consul/sessions: two TTLs"),
+  mutant(
+    "Consul: a session ends after one TTL",
+    "consul/rules/bodies.ts",
+    "TTL_FACTOR = 2",
+    "TTL_FACTOR = 1",
+    "consul/sessions: two TTLs",
+  ),
   mutant(
     "Consul: a blocked query ignores a stale watch",
     "consul/cluster/changes.ts",
@@ -73,7 +79,13 @@ export const consul: readonly Mutant[] = [
     " + version",
     "consul/kv: a restore",
   ),
-  mutant("Consul: a prefix's index is only a sum", "consul/rules/indexes.ts", "[]) % HASH_RANGE", "[]) % 1", "consul/rules: equal sums"),
+  mutant(
+    "Consul: a prefix's index is only a sum",
+    "consul/rules/indexes.ts",
+    "[]) % HASH_RANGE",
+    "[]) % 1",
+    "consul/rules: equal sums",
+  ),
   mutant(
     "Consul: a prefix read has no tombstones",
     "server/collect/scan.ts",
@@ -221,7 +233,13 @@ export const consul: readonly Mutant[] = [
     "session: item.session",
     "consul/sessions: native copy",
   ),
-  mutant("Consul: any token may use any session", "consul/http/access.ts", "prefixes.every(", "[].every(", "consul/access: another prefix"),
+  mutant(
+    "Consul: any token may use any session",
+    "consul/http/access.ts",
+    "prefixes.every(",
+    "[].every(",
+    "consul/access: another prefix",
+  ),
   mutant(
     "Consul: permissions are cached for a minute",
     "consul/http/access.ts",
@@ -278,7 +296,13 @@ export const consul: readonly Mutant[] = [
     "",
     "consul/partitions: follow the writes",
   ),
-  mutant("Consul: stale reads ignore failed probes", "consul/cluster/quorum.ts", "rounds > 1", "false", "consul/partitions: throughout"),
+  mutant(
+    "Consul: stale reads ignore failed probes",
+    "consul/cluster/quorum.ts",
+    "rounds > 1",
+    "false",
+    "consul/partitions: throughout",
+  ),
   mutant(
     "Consul: a stale transaction is no snapshot",
     "consul/cluster/transact.ts",

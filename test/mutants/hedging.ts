@@ -48,7 +48,13 @@ export const hedging: readonly Mutant[] = [
     "for",
     "proposals/hedge: all blocking instances",
   ),
-  mutant("74c: no hedge follows a failed recovery", HEDGE, "ballot.counter > 1", "true", "proposals/hedge: a hedge takes over"),
+  mutant(
+    "74c: no hedge follows a failed recovery",
+    HEDGE,
+    "ballot.counter > 1",
+    "true",
+    "proposals/hedge: a hedge takes over",
+  ),
   mutant(
     "72a: an owner resubmits without a quorum",
     "proposals/write/submit.ts",
@@ -56,7 +62,13 @@ export const hedging: readonly Mutant[] = [
     "if (false) {",
     "proposals/hedge: an owner without a quorum",
   ),
-  mutant("75: a process hedges after its pause", GUARD, "nowMs < suspendedUntilMs || ", "", "proposals/hedge: right after a pause"),
+  mutant(
+    "75: a process hedges after its pause",
+    GUARD,
+    "nowMs < suspendedUntilMs || ",
+    "",
+    "proposals/hedge: right after a pause",
+  ),
   mutant(
     "75: a process hedges with a slow store",
     "proposals/loops.ts",
@@ -64,7 +76,13 @@ export const hedging: readonly Mutant[] = [
     "parts.advanceProgress()",
     "proposals/hedge: the writes of its store are slow",
   ),
-  mutant("75: a process hedges without a quorum", HEDGE, " || !hasRecentQuorum(ctx)", "", "proposals/hedge: without recent replies"),
+  mutant(
+    "75: a process hedges without a quorum",
+    HEDGE,
+    " || !hasRecentQuorum(ctx)",
+    "",
+    "proposals/hedge: without recent replies",
+  ),
   mutant(
     "75: a process hedges while it catches up",
     HEDGE,

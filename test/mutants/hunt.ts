@@ -9,8 +9,12 @@ export const SEEDS = { from: 1, count: 40, operations: 60 };
 const TEST_SECONDS_MAX = 120;
 /** The name of the unchanged code. */
 export const NO_MUTANT = "none";
-/** An error of the replacement text itself. The simulator and the schedules may report only its message. */
-const INVALID_CODE = /^.*(?:ReferenceError|SyntaxError|\w is not defined\b|before initialization).*$/m;
+/**
+ * An error of the replacement text itself. The simulator and the schedules may report only its
+ * message.
+ */
+const INVALID_CODE =
+  /^.*(?:ReferenceError|SyntaxError|\w is not defined\b|before initialization).*$/m;
 
 export type Hunt = {
   readonly name: string;
@@ -18,7 +22,10 @@ export type Hunt = {
   readonly test: string | null;
   /** null if the simulator did not run, or if the mutant is broken. */
   readonly seeds: SeedsResult | null;
-  /** The error of a mutant whose code is invalid. Such a mutant fails tests without planting its bug, so it is not caught. */
+  /**
+   * The error of a mutant whose code is invalid. Such a mutant fails tests without planting its
+   * bug, so it is not caught.
+   */
   readonly broken: string | null;
 };
 
@@ -48,10 +55,16 @@ async function runTest(folder: string, { file, name }: TestRef): Promise<Partial
   if (code === 0) return {};
   const invalid = INVALID_CODE.exec(output);
   if (invalid !== null) return { broken: `${file}: ${invalid[0].trim()}` };
-  const failed = [...output.matchAll(/^\s*not ok \d+ - (.*)$/gm)].map((match) => match[1] ?? "").find((each) => !each.endsWith(".ts"));
+  const failed = [...output.matchAll(/^\s*not ok \d+ - (.*)$/gm)]
+    .map((match) => match[1] ?? "")
+    .find((each) => !each.endsWith(".ts"));
   if (failed === undefined) return { broken: `${file} does not run:\n${output}` };
   // A schedule is identified by the name of its script.
-  return { test: file.includes("scenarios") ? failed.replace(/:.*/, "") : `${file.replace(/^test\/|\.test\.ts$/g, "")}: ${failed}` };
+  return {
+    test: file.includes("scenarios")
+      ? failed.replace(/:.*/, "")
+      : `${file.replace(/^test\/|\.test\.ts$/g, "")}: ${failed}`,
+  };
 }
 
 async function runSimulator(folder: string, secondsMax: number): Promise<Partial<Hunt>> {
@@ -60,14 +73,23 @@ async function runSimulator(folder: string, secondsMax: number): Promise<Partial
   if (!line.startsWith("{")) return { test: null, broken: "the simulator does not run" };
   const seeds = JSON.parse(line) as SeedsResult;
   const invalid = INVALID_CODE.exec(seeds.detail ?? "");
-  return invalid === null ? { seeds } : { test: null, broken: `the simulator: ${invalid[0].trim()}` };
+  return invalid === null
+    ? { seeds }
+    : { test: null, broken: `the simulator: ${invalid[0].trim()}` };
 }
 
-function run(folder: string, args: readonly string[]): Promise<{ readonly code: number | null; readonly output: string }> {
+function run(
+  folder: string,
+  args: readonly string[],
+): Promise<{ readonly code: number | null; readonly output: string }> {
   return new Promise((resolve, reject) => {
     // With this variable, a nested test runner would report to the outer one.
     const { NODE_TEST_CONTEXT: _, ...env } = process.env as Record<string, string | undefined>;
-    const child = spawn(process.execPath, ["--import", "tsx", ...args], { cwd: folder, stdio: ["ignore", "pipe", "ignore"], env });
+    const child = spawn(process.execPath, ["--import", "tsx", ...args], {
+      cwd: folder,
+      stdio: ["ignore", "pipe", "ignore"],
+      env,
+    });
     let output = "";
     child.stdout.on("data", (chunk: Buffer) => {
       output += chunk;

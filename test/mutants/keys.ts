@@ -1,6 +1,9 @@
 import { type Mutant, mutant } from "./mutant.ts";
 
-/** Each mutant omits a rule of spec/KEYS.md about idempotency keys or previous values, or a safeguard of `epoxy mv`. */
+/**
+ * Each mutant omits a rule of spec/KEYS.md about idempotency keys or previous values, or a
+ * safeguard of `epoxy mv`.
+ */
 export const keys: readonly Mutant[] = [
   mutant(
     "idempotency records expire an hour early",

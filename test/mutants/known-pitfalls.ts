@@ -9,7 +9,13 @@ export const knownPitfalls: readonly Mutant[] = [
     'if (agreed === oks.size) return { kind: "fast" };',
     "E1",
   ),
-  mutant("no command depends on another", "protocol/conflict-index.ts", FOUND, "conflicts: []", "E2"),
+  mutant(
+    "no command depends on another",
+    "protocol/conflict-index.ts",
+    FOUND,
+    "conflicts: []",
+    "E2",
+  ),
   mutant(
     "executed in the order of commits",
     "protocol/execution.ts",
@@ -31,7 +37,13 @@ export const knownPitfalls: readonly Mutant[] = [
     "if (replies.size - 1 < thresholds.slow)",
     "T03",
   ),
-  mutant("recovery is never called", "proposals/recovery/sweep.ts", "    void recoverer.recover(id, kind);", "", "T15"),
+  mutant(
+    "recovery is never called",
+    "proposals/recovery/sweep.ts",
+    "    void recoverer.recover(id, kind);",
+    "",
+    "T15",
+  ),
   mutant(
     "an undecided proposal restarts in another slot",
     "proposals/execution/outcome.ts",
@@ -112,7 +124,11 @@ export const knownPitfalls: readonly Mutant[] = [
   {
     name: "a commit is sent once and never repaired",
     edits: [
-      { file: "proposals/execution/commit-everywhere.ts", from: "attempt < ctx.limits.commitAttempts", to: "attempt < 1" },
+      {
+        file: "proposals/execution/commit-everywhere.ts",
+        from: "attempt < ctx.limits.commitAttempts",
+        to: "attempt < 1",
+      },
       {
         file: "proposals/sync/fetch.ts",
         from: "async function fetchFrom(ctx: Context, fetching: Fetching, peer: ReplicaId, ids: readonly InstanceId[]): Promise<Fetched> {",
@@ -216,5 +232,11 @@ export const knownPitfalls: readonly Mutant[] = [
     "const members = view.members.members.filter((m) => !m.leaving && view.voters.includes(m.id));",
     "workflows/plan",
   ),
-  mutant("a voter steps down before its successor votes", "workflows/plan.ts", "Math.max(0, shortfall)", "0", "sim/voters"),
+  mutant(
+    "a voter steps down before its successor votes",
+    "workflows/plan.ts",
+    "Math.max(0, shortfall)",
+    "0",
+    "sim/voters",
+  ),
 ];

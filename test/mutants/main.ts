@@ -1,7 +1,8 @@
 /**
- * `npm run mutants [-- --only TEXT] [--from N] [--count N] [--seconds N] [--save]` plants each mutant of list.ts in a copy of the sources
- * and reports what catches it. `--only none` checks the unchanged code. `--seconds` is the simulator's time limit for each mutant, and 0
- * skips the simulator. `--save` writes the results to the table in spec/INVARIANTS.md.
+ * `npm run mutants [-- --only TEXT] [--from N] [--count N] [--seconds N] [--save]` plants each
+ * mutant of list.ts in a copy of the sources and reports what catches it. `--only none` checks the
+ * unchanged code. `--seconds` is the simulator's time limit for each mutant, and 0 skips the
+ * simulator. `--save` writes the results to the table in spec/INVARIANTS.md.
  */
 
 import { readFileSync, writeFileSync } from "node:fs";
@@ -28,7 +29,9 @@ const values = readOptions(import.meta.url, {
 
 if (values["seeds-only"] !== undefined) {
   // Inside a copy.
-  console.log(JSON.stringify(await runSeeds({ ...SEEDS, secondsMax: Number(values["seeds-only"]) })));
+  console.log(
+    JSON.stringify(await runSeeds({ ...SEEDS, secondsMax: Number(values["seeds-only"]) })),
+  );
 } else {
   process.exitCode = (await huntAll()) ? 0 : 1;
 }
@@ -37,20 +40,28 @@ if (values["seeds-only"] !== undefined) {
 async function huntAll(): Promise<boolean> {
   const seedsSeconds = Number(values.seconds);
   const first = Number(values.from) - 1;
-  const chosen = mutants.filter(({ name }) => name.includes(values.only)).slice(first, first + Number(values.count));
+  const chosen = mutants
+    .filter(({ name }) => name.includes(values.only))
+    .slice(first, first + Number(values.count));
   let isGood = true;
   for (const mutant of chosen) {
     const found = await hunt(mutant, { tests: mutant.tests, seedsSeconds });
     const caught = found.test !== null || (found.seeds?.violation ?? null) !== null;
-    console.log(`${found.broken !== null ? "BROKEN" : caught ? "caught" : "MISSED"}  ${summary(found)}`);
+    console.log(
+      `${found.broken !== null ? "BROKEN" : caught ? "caught" : "MISSED"}  ${summary(found)}`,
+    );
     if (values.save && found.broken === null) save(found);
     isGood &&= caught;
   }
   reportCounts({ mutants: chosen.length });
   if (chosen.length < mutants.length && values.only !== NO_MUTANT) return isGood;
   // All the seeds that a mutant may run, however long they take.
-  const clean = await hunt(null, { tests: allTests(), seedsSeconds: seedsSeconds > 0 ? Number.POSITIVE_INFINITY : 0 });
-  const isClean = clean.broken === null && clean.test === null && (clean.seeds?.violation ?? null) === null;
+  const clean = await hunt(null, {
+    tests: allTests(),
+    seedsSeconds: seedsSeconds > 0 ? Number.POSITIVE_INFINITY : 0,
+  });
+  const isClean =
+    clean.broken === null && clean.test === null && (clean.seeds?.violation ?? null) === null;
   console.log(`${isClean ? "clean" : "NOT CLEAN"}  ${summary(clean)}`);
   return isGood && isClean;
 }
@@ -62,7 +73,12 @@ function allTests(): TestRef[] {
 }
 
 function cells({ name, test, seeds }: Hunt): readonly string[] {
-  const simulator = seeds === null ? "" : seeds.violation === null ? `none in ${seeds.seeds}` : `${seeds.violation} after ${seeds.seeds}`;
+  const simulator =
+    seeds === null
+      ? ""
+      : seeds.violation === null
+        ? `none in ${seeds.seeds}`
+        : `${seeds.violation} after ${seeds.seeds}`;
   return [name, test?.replaceAll("|", "\\|") ?? "", simulator];
 }
 
@@ -77,7 +93,9 @@ function save(found: Hunt): void {
   const start = lines.indexOf(HEADER) + 2;
   if (start === 1) throw new Error(`spec/INVARIANTS.md has no line "${HEADER}"`);
   const length = lines.slice(start).findIndex((line) => !line.startsWith("|"));
-  const rows = new Map(lines.slice(start, start + length).map((line) => [line.split(" | ")[0]?.slice(2), line]));
+  const rows = new Map(
+    lines.slice(start, start + length).map((line) => [line.split(" | ")[0]?.slice(2), line]),
+  );
   const [name = "", test] = cells(found);
   rows.set(name, `| ${name} | ${test} |`);
   const ordered = mutants.flatMap((each) => rows.get(each.name) ?? []);

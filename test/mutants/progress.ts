@@ -11,7 +11,13 @@ export const progress: readonly Mutant[] = [
     "ctx.clock.wallMs()",
     "proposals/progress.slow: 53b: clock offsets",
   ),
-  mutant("53c: no request is held back", BACKPRESSURE, "named.length === 0", "true", "proposals/progress.slow: within 8 round trips"),
+  mutant(
+    "53c: no request is held back",
+    BACKPRESSURE,
+    "named.length === 0",
+    "true",
+    "proposals/progress.slow: within 8 round trips",
+  ),
   mutant(
     "53c: a request waits for later instances too",
     BACKPRESSURE,
@@ -19,8 +25,20 @@ export const progress: readonly Mutant[] = [
     "Math.min(",
     "proposals/backpressure: after it arrived",
   ),
-  mutant("53c: a whole group is held back", "proposals/write/submit.ts", "passing.length === 0", "true", "proposals/unrelated-keys: 53c"),
-  mutant("60: a contended key shares each query", "proposals/read/batch.ts", " || contended.has(key)", "", "proposals/unrelated-keys: 60"),
+  mutant(
+    "53c: a whole group is held back",
+    "proposals/write/submit.ts",
+    "passing.length === 0",
+    "true",
+    "proposals/unrelated-keys: 53c",
+  ),
+  mutant(
+    "60: a contended key shares each query",
+    "proposals/read/batch.ts",
+    " || contended.has(key)",
+    "",
+    "proposals/unrelated-keys: 60",
+  ),
   mutant(
     "68: all footprints of a slow instance are contended",
     "proposals/write/contention.ts",

@@ -1,7 +1,10 @@
 import { FOUND, type Mutant, mutant, testRef } from "./mutant.ts";
 
 const ADDED = "accessesConflict(access, entry.access)) found.add(entry.id);";
-/** Omits the instances that are Nop in this phase. An instance is stored under R.SLOT, as `instanceName` formats it. */
+/**
+ * Omits the instances that are Nop in this phase. An instance is stored under R.SLOT, as
+ * `instanceName` formats it.
+ */
 const exceptNops = (phase: string) =>
   `accessesConflict(access, entry.access) && !isNop(view.get("instance", \`\${Math.floor(entry.id / 2 ** 40)}.\${entry.id % 2 ** 40}\`))) found.add(entry.id);
       function isNop(record: { readonly phase: string; readonly value: unknown } | null) { return record?.phase === "${phase}" && record.value === "nop"; }`;
@@ -72,9 +75,27 @@ export const protocolRules: readonly Mutant[] = [
     "if (records.some((record) => -(record?.waitingCount ?? 0) >",
     "T07",
   ),
-  mutant("no rule h", "protocol/recovery.ts", "if (count === quorum.length - thresholds.e && all", "if (count === -1 && all", "T03"),
-  mutant("committed Nops leave the conflicts", "protocol/conflict-index.ts", ADDED, exceptNops("committed"), "T29"),
-  mutant("accepted Nops leave the conflicts", "protocol/conflict-index.ts", ADDED, exceptNops("accepted"), "T19"),
+  mutant(
+    "no rule h",
+    "protocol/recovery.ts",
+    "if (count === quorum.length - thresholds.e && all",
+    "if (count === -1 && all",
+    "T03",
+  ),
+  mutant(
+    "committed Nops leave the conflicts",
+    "protocol/conflict-index.ts",
+    ADDED,
+    exceptNops("committed"),
+    "T29",
+  ),
+  mutant(
+    "accepted Nops leave the conflicts",
+    "protocol/conflict-index.ts",
+    ADDED,
+    exceptNops("accepted"),
+    "T19",
+  ),
   mutant(
     "deps computed again for a duplicate",
     "protocol/acceptor.ts",

@@ -8,10 +8,34 @@ const WRITERS = "sim/stack-readers.slow: imports prune";
 
 /** Each mutant shows that one check of test/faults/stack can fail. */
 export const stack: readonly Mutant[] = [
-  mutant("campaign: a snapshot is not rolled forward", LIST, "id.startsWith(prefix) && isScanned(id, cursor)", "false", READERS),
-  mutant("campaign: a snapshot keeps a moved key", "epoxy-client/src/watch/snapshot.ts", "merged.delete(name)", "continue", READERS),
-  mutant("a snapshot has no barrier", LIST, 'input.read === "linearizable"', "false", "client/snapshot: a linearizable snapshot"),
-  mutant("campaign: a snapshot's position is early", LIST, "writePosition(cursor.position)", "writePosition(cursor.position - 1)", READERS),
+  mutant(
+    "campaign: a snapshot is not rolled forward",
+    LIST,
+    "id.startsWith(prefix) && isScanned(id, cursor)",
+    "false",
+    READERS,
+  ),
+  mutant(
+    "campaign: a snapshot keeps a moved key",
+    "epoxy-client/src/watch/snapshot.ts",
+    "merged.delete(name)",
+    "continue",
+    READERS,
+  ),
+  mutant(
+    "a snapshot has no barrier",
+    LIST,
+    'input.read === "linearizable"',
+    "false",
+    "client/snapshot: a linearizable snapshot",
+  ),
+  mutant(
+    "campaign: a snapshot's position is early",
+    LIST,
+    "writePosition(cursor.position)",
+    "writePosition(cursor.position - 1)",
+    READERS,
+  ),
   mutant(
     "campaign: a cache reports each event",
     "epoxy-client/src/watch/cache.ts",
@@ -19,9 +43,27 @@ export const stack: readonly Mutant[] = [
     "notify(now, known)",
     READERS,
   ),
-  mutant("campaign: a backup is not rolled forward", "proposals/backup/take.ts", "position !== newest;", "false;", BACKUPS),
-  mutant("campaign: writes have no predecessors", "proposals/write/submit.ts", "{ id, payload, predecessors }", "{ id, payload }", ORDER),
-  mutant("campaign: an import does not prune", "cli/import/apply.ts", 'action === "delete"', "false", WRITERS),
+  mutant(
+    "campaign: a backup is not rolled forward",
+    "proposals/backup/take.ts",
+    "position !== newest;",
+    "false;",
+    BACKUPS,
+  ),
+  mutant(
+    "campaign: writes have no predecessors",
+    "proposals/write/submit.ts",
+    "{ id, payload, predecessors }",
+    "{ id, payload }",
+    ORDER,
+  ),
+  mutant(
+    "campaign: an import does not prune",
+    "cli/import/apply.ts",
+    'action === "delete"',
+    "false",
+    WRITERS,
+  ),
   mutant(
     "campaign: a history begins with its oldest version",
     "epoxy-client/src/history/history.ts",
@@ -29,7 +71,13 @@ export const stack: readonly Mutant[] = [
     ".toReversed()",
     WRITERS,
   ),
-  mutant("campaign: a rollback writes nothing", "epoxy-client/src/history/rollback.ts", "isSame ? current", "true ? current", WRITERS),
+  mutant(
+    "campaign: a rollback writes nothing",
+    "epoxy-client/src/history/rollback.ts",
+    "isSame ? current",
+    "true ? current",
+    WRITERS,
+  ),
   mutant(
     "campaign: multiplexed writes are not audited",
     "server/http/audit.ts",
@@ -37,5 +85,11 @@ export const stack: readonly Mutant[] = [
     "undefined",
     WRITERS,
   ),
-  mutant("campaign: an audit line has the request body", "server/http/audit.ts", "...client,", "...client, body: request.body,", WRITERS),
+  mutant(
+    "campaign: an audit line has the request body",
+    "server/http/audit.ts",
+    "...client,",
+    "...client, body: request.body,",
+    WRITERS,
+  ),
 ];

@@ -63,16 +63,32 @@ export const tombstones: readonly Mutant[] = [
   {
     name: "tombstones are purged on the next purge day",
     edits: [
-      { file: "proposals/tombstones/purge.ts", from: "if (day < present.day)", to: "if (day <= present.day)" },
-      { file: "proposals/tombstones/purge.ts", from: "day < present.day - 1 &&", to: "day < present.day &&" },
+      {
+        file: "proposals/tombstones/purge.ts",
+        from: "if (day < present.day)",
+        to: "if (day <= present.day)",
+      },
+      {
+        file: "proposals/tombstones/purge.ts",
+        from: "day < present.day - 1 &&",
+        to: "day < present.day &&",
+      },
     ],
     tests: [testRef("sim/purge.slow: a tombstone is purged")],
   },
   {
     name: "purge days pass as fast as hours are closed",
     edits: [
-      { file: "proposals/tombstones/purge.ts", from: "closedHour < closableHour(nowMs, ctx.limits) - count", to: "count === 0" },
-      { file: "proposals/tombstones/purge.ts", from: "Math.max(timestampHour(nowMs), closedHour)", to: "closedHour" },
+      {
+        file: "proposals/tombstones/purge.ts",
+        from: "closedHour < closableHour(nowMs, ctx.limits) - count",
+        to: "count === 0",
+      },
+      {
+        file: "proposals/tombstones/purge.ts",
+        from: "Math.max(timestampHour(nowMs), closedHour)",
+        to: "closedHour",
+      },
     ],
     tests: [testRef("sim/purge.slow: closing a backlog")],
   },

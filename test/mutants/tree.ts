@@ -1,4 +1,6 @@
-/** Plants a mutant in a temporary copy of the sources, so the shipped code needs no switch for it. */
+/**
+ * Plants a mutant in a temporary copy of the sources, so the shipped code needs no switch for it.
+ */
 import { randomUUID } from "node:crypto";
 import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,7 +9,10 @@ import { fileURLToPath } from "node:url";
 import type { Mutant } from "./mutant.ts";
 
 export const root = fileURLToPath(new URL("../..", import.meta.url));
-/** The paths of removed copies. They are used again, so that tsx finds the unchanged files in its cache. */
+/**
+ * The paths of removed copies. They are used again, so that tsx finds the unchanged files in its
+ * cache.
+ */
 const freePaths: string[] = [];
 const COPIED = [
   "dns",
@@ -31,7 +36,10 @@ const COPIED = [
   "tsconfig.json",
 ];
 
-/** Matches the code wherever the formatter breaks its lines, with the trailing commas that it then adds. */
+/**
+ * Matches the code wherever the formatter breaks its lines, with the trailing commas that it then
+ * adds.
+ */
 function anyLayoutOf(code: string): RegExp {
   const tokens = code.replaceAll(/,(?=\s*[)\]}])/g, "").match(/\w+|\S/g) ?? [];
   const patterns = tokens.map((token, index) => {
@@ -41,12 +49,18 @@ function anyLayoutOf(code: string): RegExp {
   return new RegExp(patterns.join(""));
 }
 
-/** The changed files, by name. @throws Error where a text to be replaced is not there exactly once */
+/**
+ * The changed files, by name.
+ * @throws Error where a text to be replaced is not there exactly once
+ */
 export function mutate({ name, edits }: Mutant): ReadonlyMap<string, string> {
   const texts = new Map<string, string>();
   for (const { file, from, to } of edits) {
-    const parts = (texts.get(file) ?? readFileSync(join(root, file), "utf8")).split(anyLayoutOf(from));
-    if (parts.length !== 2) throw new Error(`"${name}": ${file} has ${parts.length - 1} times: ${from}`);
+    const parts = (texts.get(file) ?? readFileSync(join(root, file), "utf8")).split(
+      anyLayoutOf(from),
+    );
+    if (parts.length !== 2)
+      throw new Error(`"${name}": ${file} has ${parts.length - 1} times: ${from}`);
     texts.set(file, parts.join(to));
   }
   return texts;

@@ -4,11 +4,20 @@ const RULE = "protocol/voter-commit.ts";
 const HANDLER = "proposals/peer-handler.ts";
 const COMMIT = "if (implied !== null) void commitAccepted(ctx, implied);";
 
-/** spec/PROPOSAL.md steps 24a and 51c: each mutant applies them where they do not hold, or omits a part of them. */
+/**
+ * spec/PROPOSAL.md steps 24a and 51c: each mutant applies them where they do not hold, or omits a
+ * part of them.
+ */
 export const voterCommits: readonly Mutant[] = [
   mutant("24a: a voter commits at any ballot", RULE, "ballot.counter !== 0 || ", "", "T43"),
   mutant("24a: a voter commits among five", RULE, ".slow === 2", ".slow <= 3", "T43"),
-  mutant("24a: the quorum of the newest link counts", RULE, "linkOf(chain, epoch)", "chain.at(-1) ?? null", "T42"),
+  mutant(
+    "24a: the quorum of the newest link counts",
+    RULE,
+    "linkOf(chain, epoch)",
+    "chain.at(-1) ?? null",
+    "T42",
+  ),
   mutant(
     "24a: a frozen voter commits what it refuses",
     RULE,

@@ -8,7 +8,15 @@ import { noCitus, startCitus, type TestCitus } from "../support/citus.ts";
 import { connectTo, sql, withParameters } from "../support/postgres-admin.ts";
 import { startPostgresProxy } from "../support/postgres-proxy.ts";
 import { until } from "../support/wait.ts";
-import { diagnosedProblems, newReplica, notReady, openStore, stopAfter, versionOf, watch } from "./stores.ts";
+import {
+  diagnosedProblems,
+  newReplica,
+  notReady,
+  openStore,
+  stopAfter,
+  versionOf,
+  watch,
+} from "./stores.ts";
 
 describe("Citus", { skip: noCitus }, () => {
   let citus: TestCitus;
@@ -22,7 +30,9 @@ describe("Citus", { skip: noCitus }, () => {
     const [store] = await Promise.all([openStore(t, url), openStore(t, url)]);
     await store.transact(putAll(...Array.from({ length: 100 }, (_, i) => put(`key ${i}`, "v", 1))));
     const rowsByNode = `SELECT nodeport, sum(result::int)::int FROM run_command_on_placements($1, 'SELECT count(*) FROM %s') GROUP BY nodeport`;
-    const rows = new Map((await sql(citus.url, rowsByNode, [`${schema}.data`])) as [number, number][]);
+    const rows = new Map(
+      (await sql(citus.url, rowsByNode, [`${schema}.data`])) as [number, number][],
+    );
     const [first = 0, second = 0] = citus.dataNodes.map(({ port }) => rows.get(port));
     assert.ok(first > 0 && second > 0 && first + second === 100, `${first} and ${second} rows`);
     assert.deepEqual(await diagnosedProblems(url), []);
@@ -36,20 +46,35 @@ describe("Citus", { skip: noCitus }, () => {
     // The lock stops the read between the changes and the head.
     await other.query(`BEGIN; LOCK TABLE ${schema}.head`);
     const reading = store.changes("", 9);
-    const waiters = "SELECT FROM pg_locks WHERE relation = $1::regclass AND NOT granted AND mode = 'AccessShareLock'";
-    await until("the read waits", async () => (await other.query(waiters, [`${schema}.head`])).rows.length > 0);
-    await other.query(`INSERT INTO ${schema}.changes VALUES (1, 0, ''); UPDATE ${schema}.head SET newest = 1; COMMIT`);
+    const waiters =
+      "SELECT FROM pg_locks WHERE relation = $1::regclass AND NOT granted AND mode = 'AccessShareLock'";
+    await until(
+      "the read waits",
+      async () => (await other.query(waiters, [`${schema}.head`])).rows.length > 0,
+    );
+    await other.query(
+      `INSERT INTO ${schema}.changes VALUES (1, 0, ''); UPDATE ${schema}.head SET newest = 1; COMMIT`,
+    );
     assert.deepEqual(await reading, { changes: [] });
   });
 
   test("bytea_output may be escape, but standard_conforming_strings may not be off", async (t) => {
     const { url } = newReplica(citus.url);
     const store = await openStore(t, withParameters(url, { options: "-c bytea_output=escape" }));
-    const unsafe = await openStore(t, withParameters(url, { options: "-c standard_conforming_strings=off" }));
-    await assert.rejects(unsafe.transact(putAll(put("a", "v", 1))), notReady(/could corrupt.*: set standard_conforming_strings = on/));
+    const unsafe = await openStore(
+      t,
+      withParameters(url, { options: "-c standard_conforming_strings=off" }),
+    );
+    await assert.rejects(
+      unsafe.transact(putAll(put("a", "v", 1))),
+      notReady(/could corrupt.*: set standard_conforming_strings = on/),
+    );
     const key = "\0\\x41\\\\101'\xff";
     await store.transact(putAll(put(key, "v", 1)));
-    assert.deepEqual([await store.recordIds("value", { after: null, limit: 9 }), await versionOf(store, key)], [[key], 1]);
+    assert.deepEqual(
+      [await store.recordIds("value", { after: null, limit: 9 }), await versionOf(store, key)],
+      [[key], 1],
+    );
   });
 
   test("a process sends no read while it holds the gate for a batch of several calls, since its timeout would end the session", async (t) => {

@@ -1,4 +1,7 @@
-/** The hazards that Citus adds: it has no snapshot across its nodes, and each node can fail or lose commits alone. */
+/**
+ * The hazards that Citus adds: it has no snapshot across its nodes, and each node can fail or lose
+ * commits alone.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import type { DatabaseStore } from "../../proposals/store/database.ts";
@@ -30,11 +33,16 @@ import {
 } from "./stores.ts";
 
 const keys = Array.from({ length: 32 }, (_, i) => `key ${i}`);
-const writeAll = (store: DatabaseStore, version: number) => store.transact(putAll(...keys.map((key) => put(key, "v", version))));
+const writeAll = (store: DatabaseStore, version: number) =>
+  store.transact(putAll(...keys.map((key) => put(key, "v", version))));
 /** The distinct versions of all keys, read by one request. */
-const versions = async (store: DatabaseStore) => [...new Set((await store.read("value", keys)).map((state) => state?.version))].sort();
+const versions = async (store: DatabaseStore) =>
+  [...new Set((await store.read("value", keys)).map((state) => state?.version))].sort();
 
-/** A cluster with a proxy in front of each data node. Citus does not recover transactions by itself, so the store has to. */
+/**
+ * A cluster with a proxy in front of each data node. Citus does not recover transactions by itself,
+ * so the store has to.
+ */
 async function setUp(t: Test) {
   const proxies = new Map<TestPostgres, PostgresProxy>();
   const portOf = async (node: TestPostgres) => {
@@ -42,12 +50,18 @@ async function setUp(t: Test) {
     proxies.set(node, proxy);
     return proxy.port;
   };
-  const citus = await stopAfter(t, startCitus({ portOf, settings: { "citus.recover_2pc_interval": -1, "citus.shard_count": 8 } }));
+  const citus = await stopAfter(
+    t,
+    startCitus({ portOf, settings: { "citus.recover_2pc_interval": -1, "citus.shard_count": 8 } }),
+  );
   return { ...citus, proxyOf: (node: TestPostgres) => proxies.get(node) as PostgresProxy };
 }
 type Cluster = Awaited<ReturnType<typeof setUp>>;
 
-/** Writes version 2 of all keys, and loses the COMMIT PREPARED for the second data node. The writer is paused before it recovers that. */
+/**
+ * Writes version 2 of all keys, and loses the COMMIT PREPARED for the second data node. The writer
+ * is paused before it recovers that.
+ */
 async function tearCommit(t: Test, { coordinator, dataNodes, proxyOf }: Cluster, url: string) {
   const writerProxy = await stopAfter(t, startPostgresProxy(coordinator.port));
   const writer = await openStore(t, writerProxy.through(url));
@@ -57,8 +71,14 @@ async function tearCommit(t: Test, { coordinator, dataNodes, proxyOf }: Cluster,
   const write = watch(writeAll(writer, 2));
   (await committing).drop();
   await Promise.race([recovering, write.promise]);
-  assert.equal(write.isSettled, false, "a commit that Citus completed with a warning was acknowledged");
-  const prepared = dataNodes.map(async ({ adminUrl }) => (await sql(adminUrl, "SELECT FROM pg_prepared_xacts")).length > 0);
+  assert.equal(
+    write.isSettled,
+    false,
+    "a commit that Citus completed with a warning was acknowledged",
+  );
+  const prepared = dataNodes.map(
+    async ({ adminUrl }) => (await sql(adminUrl, "SELECT FROM pg_prepared_xacts")).length > 0,
+  );
   assert.deepEqual(await Promise.all(prepared), [false, true]);
   return { write, recovery: await recovering };
 }
@@ -66,7 +86,11 @@ async function tearCommit(t: Test, { coordinator, dataNodes, proxyOf }: Cluster,
 /** Replaces the functions of the schema by copies that neither lock nor read the gate. */
 async function removeGate({ url }: Cluster, schema: string): Promise<void> {
   const dialect = dialectOf("citus", schema);
-  const definitions = await sql(url, "SELECT pg_get_functiondef(oid) FROM pg_proc WHERE pronamespace = to_regnamespace($1)", [schema]);
+  const definitions = await sql(
+    url,
+    "SELECT pg_get_functiondef(oid) FROM pg_proc WHERE pronamespace = to_regnamespace($1)",
+    [schema],
+  );
   const copies = definitions.map(([text]) =>
     `${text}`
       .replaceAll(lockGate(dialect, "SHARE"), "NULL;")
@@ -83,8 +107,12 @@ describe("Citus: a commit that one data node has not completed", { skip: noCitus
     const reader = await openStore(t, url);
     const { write, recovery } = await tearCommit(t, cluster, url);
     const read = watch(retried(() => versions(reader)));
-    const waiting = () => sql(cluster.dataNodes[1].adminUrl, "SELECT FROM pg_locks WHERE NOT granted");
-    await until("the reader waits at the gate", async () => read.isSettled || (await waiting()).length > 0);
+    const waiting = () =>
+      sql(cluster.dataNodes[1].adminUrl, "SELECT FROM pg_locks WHERE NOT granted");
+    await until(
+      "the reader waits at the gate",
+      async () => read.isSettled || (await waiting()).length > 0,
+    );
     await recovery.deliver();
     assert.deepEqual(await read.promise, [2]);
     await write.promise;
@@ -109,7 +137,9 @@ describe("Citus: a node that lost commits", { skip: noCitus }, () => {
       const cluster = await setUp(t);
       const node = cluster.dataNodes[at];
       // Without cached connections, no request fails merely because the node has restarted.
-      const { url, schema } = newReplica(cluster.url, { options: "-c citus.max_cached_conns_per_worker=0" });
+      const { url, schema } = newReplica(cluster.url, {
+        options: "-c citus.max_cached_conns_per_worker=0",
+      });
       const open = () => openStore(t, url, { resendMs: 0 });
       const writer = await open();
       const reader = await open();
@@ -127,11 +157,17 @@ describe("Citus: a node that lost commits", { skip: noCitus }, () => {
       await assert.rejects(absentReader.read("value", [added]), notReady(refusals.nodeOutOfStep));
       // Citus plans a query of several shards in another way.
       await assert.rejects(versions(manyReader), notReady(refusals.nodeOutOfStep));
-      await assert.rejects(lister.stateNames({ prefix: "", after: null, limit: 10 }), notReady(refusals.nodeOutOfStep));
+      await assert.rejects(
+        lister.stateNames({ prefix: "", after: null, limit: 10 }),
+        notReady(refusals.nodeOutOfStep),
+      );
       // This key is on the other node.
       const [elsewhere] = await keysOn(cluster, schema, cluster.dataNodes[1 - at] as TestPostgres);
       await assert.rejects(writer.transact(increment(elsewhere)), isUnacknowledged);
-      assert.equal(Number(await sqlValue(cluster.url, `SELECT counter FROM ${schema}.head`)), counter);
+      assert.equal(
+        Number(await sqlValue(cluster.url, `SELECT counter FROM ${schema}.head`)),
+        counter,
+      );
       await assertRefusedBy([writer, reader, absentReader, lister], refusals.nodeOutOfStep);
       await assertRefusedAtStart(t, url, refusals.nodeOutOfStep);
     });
@@ -148,7 +184,11 @@ describe("Citus: a node that lost commits", { skip: noCitus }, () => {
 });
 
 /** Two keys whose shards are on the node. */
-async function keysOn({ url, proxyOf }: Cluster, schema: string, node: TestPostgres): Promise<[string, string]> {
+async function keysOn(
+  { url, proxyOf }: Cluster,
+  schema: string,
+  node: TestPostgres,
+): Promise<[string, string]> {
   const found = await sql(
     url,
     `SELECT key FROM unnest($1::text[]) AS key JOIN pg_dist_shard_placement
@@ -167,10 +207,14 @@ describe("Citus: the checks cover the data nodes", { skip: noCitus }, () => {
       [dataNodes[0], "fsync"],
       [dataNodes[1], "synchronous_commit"],
     ] as const) {
-      const problem = new RegExp(`The Citus data node 127.0.0.1:${proxyOf(node).port} has ${name} off.*: set ${name} = on`);
+      const problem = new RegExp(
+        `The Citus data node 127.0.0.1:${proxyOf(node).port} has ${name} off.*: set ${name} = on`,
+      );
       await alterSystem(node, name, "off");
-      for (const problems of [await running.checkDurability(), await diagnosedProblems(url)]) assertOnly(problems, problem);
-      for (const store of [running, await openStore(t, url)]) await assert.rejects(writeAll(store, 1), notReady(problem));
+      for (const problems of [await running.checkDurability(), await diagnosedProblems(url)])
+        assertOnly(problems, problem);
+      for (const store of [running, await openStore(t, url)])
+        await assert.rejects(writeAll(store, 1), notReady(problem));
       await alterSystem(node, name, "on");
       await writeAll(running, 2);
     }
@@ -197,20 +241,27 @@ describe("Citus: the checks cover the data nodes", { skip: noCitus }, () => {
     assert.deepEqual(await versions(trusting), [1]);
     await writeAll(trusting, 2);
 
-    assert.match((await acceptTimeline(unset)).stdout, /^Accepted timeline 2 in place of 1 on the Citus data node of group 1\./);
+    assert.match(
+      (await acceptTimeline(unset)).stdout,
+      /^Accepted timeline 2 in place of 1 on the Citus data node of group 1\./,
+    );
     assert.deepEqual(await retried(() => versions(refusing)), [1]);
   });
 });
 
-test("Citus: kill -9 of each node under load loses no acknowledged write, and tears none", { skip: noCitus }, async (t) => {
+test("Citus: kill -9 of each node under load loses no acknowledged write, and tears none", {
+  skip: noCitus,
+}, async (t) => {
   const { url, coordinator, dataNodes, proxyOf } = await setUp(t);
-  // If a node comes back just after a handshake has recovered transactions, the gate stays locked until the timeout starts another one.
+  // If a node comes back just after a handshake has recovered transactions, the gate stays locked
+  // until the timeout starts another one.
   const open = () => openStore(t, url, { commandTimeoutMs: 15_000 });
   const load = startLoad(t, [await open(), await open()]);
   for (const node of [...dataNodes, coordinator]) {
     await load.progress();
     await node.restart();
-    // The same again between the two phases of a commit: before the coordinator's decision, and after it.
+    // The same again between the two phases of a commit: before the coordinator's decision, and
+    // after it.
     for (const phase of [/PREPARE TRANSACTION/, /COMMIT PREPARED/]) {
       await load.progress();
       const request = await proxyOf(dataNodes[0]).holdRequest(phase);

@@ -1,4 +1,7 @@
-/** A batch is applied at most once and in order, and its response is true, whatever happens to the connection or the server. */
+/**
+ * A batch is applied at most once and in order, and its response is true, whatever happens to the
+ * connection or the server.
+ */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { StoreInDoubt, type Transaction } from "../../proposals/ports.ts";
@@ -9,7 +12,16 @@ import { connectTo, withParameters } from "../support/postgres-admin.ts";
 import { startPostgresProxy } from "../support/postgres-proxy.ts";
 import { until } from "../support/wait.ts";
 import { startLoad } from "./load.ts";
-import { isNotReady, newReplica, notReady, openStore, retried, stopAfter, type Test, versionOf } from "./stores.ts";
+import {
+  isNotReady,
+  newReplica,
+  notReady,
+  openStore,
+  retried,
+  stopAfter,
+  type Test,
+  versionOf,
+} from "./stores.ts";
 
 let server: TestPostgres;
 before(async () => {
@@ -27,7 +39,9 @@ async function setUp(t: Test, options: Partial<DatabaseStoreOptions> = {}) {
 
 test("a batch whose response is lost is applied once, and acknowledged by the next session", async (t) => {
   const states: boolean[] = [];
-  const { proxy, store, other } = await setUp(t, { onStateChange: (isReachable) => states.push(isReachable) });
+  const { proxy, store, other } = await setUp(t, {
+    onStateChange: (isReachable) => states.push(isReachable),
+  });
   await store.transact(increment("n"));
   const lost = proxy.loseResponse(/commit_1/);
   const writes = [1, 2, 3].map(() => store.transact(increment("n")));
@@ -112,7 +126,9 @@ test("a commit that arrives just before the fence is acknowledged", async (t) =>
 
 test("a fence that arrives late does not end the session after it", async (t) => {
   const states: boolean[] = [];
-  const { proxy, store } = await setUp(t, { onStateChange: (isReachable) => states.push(isReachable) });
+  const { proxy, store } = await setUp(t, {
+    onStateChange: (isReachable) => states.push(isReachable),
+  });
   const fencing = proxy.holdRequest(/attach_1/);
   proxy.cut();
   const late = await fencing;
@@ -170,7 +186,10 @@ test("a batch of several calls is applied whole or not at all, and once", async 
   await lost;
   proxy.cut();
   assert.deepEqual(await write, [0, 0, 0]);
-  assert.deepEqual([await versionsAt(other), store.counter(), (await other.summary()).records], [[1, 1, 1], 1, 3]);
+  assert.deepEqual(
+    [await versionsAt(other), store.counter(), (await other.summary()).records],
+    [[1, 1, 1], 1, 3],
+  );
 });
 
 test("a statement_timeout that cancels a write is named as the cause", async (t) => {
@@ -180,5 +199,8 @@ test("a statement_timeout that cancels a write is named as the cause", async (t)
   t.after(() => blocker.end());
   await blocker.query(`BEGIN; LOCK TABLE ${schema}.head IN EXCLUSIVE MODE`);
   const limited = withParameters(url, { options: "-c statement_timeout=50" });
-  await assert.rejects(openStore(t, limited, { connectMs: 0 }), notReady(/cancels statements.*: set statement_timeout = 0/));
+  await assert.rejects(
+    openStore(t, limited, { connectMs: 0 }),
+    notReady(/cancels statements.*: set statement_timeout = 0/),
+  );
 });

@@ -33,7 +33,12 @@ describe("damage in PostgreSQL", () => {
       until,
       get: (name) => onRow("SELECT tag || body FROM TABLE", name),
       overwrite: (name, bytes) =>
-        onRow("UPDATE TABLE SET tag = $2, body = $3", name, bytes.subarray(0, TAG_BYTES), bytes.subarray(TAG_BYTES)),
+        onRow(
+          "UPDATE TABLE SET tag = $2, body = $3",
+          name,
+          bytes.subarray(0, TAG_BYTES),
+          bytes.subarray(TAG_BYTES),
+        ),
       remove: (name) => onRow("DELETE FROM TABLE", name),
     };
   }

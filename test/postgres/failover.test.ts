@@ -1,4 +1,7 @@
-/** What the setting `failover` makes of a promoted standby, at a virtual IP address and behind PgBouncer. */
+/**
+ * What the setting `failover` makes of a promoted standby, at a virtual IP address and behind
+ * PgBouncer.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { increment, putAll } from "../proposals/store-harness.ts";
@@ -34,8 +37,11 @@ describe("at a virtual IP address", () =>
     return { url: proxy.through(primary.url), repoint: ({ port }) => proxy.retarget(port) };
   }));
 
-// An idle process keeps its connections to PgBouncer, so only its next request can show it the failover.
-describe("behind PgBouncer", { skip: noPgBouncer }, () => failoverTests((t, primary) => stopAfter(t, startPgBouncer(primary))));
+// An idle process keeps its connections to PgBouncer, so only its next request can show it the
+// failover.
+describe("behind PgBouncer", { skip: noPgBouncer }, () =>
+  failoverTests((t, primary) => stopAfter(t, startPgBouncer(primary))),
+);
 
 function failoverTests(startAddress: StartAddress): void {
   test("failover=synchronous: every process notices, no acknowledged write is lost, and commits wait for a new standby", (t) =>
@@ -62,7 +68,10 @@ async function synchronousFailover(t: Test, startAddress: StartAddress): Promise
   const { url } = newReplica(address.url, { failover: "synchronous" });
   const open = async () => {
     const states: boolean[] = [];
-    return { states, store: await openStore(t, url, { onStateChange: (isReachable) => states.push(isReachable) }) };
+    return {
+      states,
+      store: await openStore(t, url, { onStateChange: (isReachable) => states.push(isReachable) }),
+    };
   };
   const busy = await open();
   const alsoBusy = await open();
@@ -109,7 +118,8 @@ async function asynchronousFailover(t: Test, startAddress: StartAddress): Promis
   await assert.rejects(writer.transact(increment("n")), isUnacknowledged);
   await assertRefusedBy([writer, reader], refusals.promoted);
   await assertRefusedAtStart(t, unset, refusals.promoted);
-  for (const failover of ["synchronous", "storage"]) await assertRefusedAtStart(t, withParameters(unset, { failover }), refusals.promoted);
+  for (const failover of ["synchronous", "storage"])
+    await assertRefusedAtStart(t, withParameters(unset, { failover }), refusals.promoted);
 
   assert.equal(await retried(() => trusting.transact(increment("n"))), 1);
   assert.equal(await (await openStore(t, storage)).transact(increment("n")), 2);

@@ -1,4 +1,7 @@
-/** Clients that write without pause while a test injects faults, and the check that each write took effect as its response said. */
+/**
+ * Clients that write without pause while a test injects faults, and the check that each write took
+ * effect as its response said.
+ */
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { StoreInDoubt, type Transaction } from "../../proposals/ports.ts";
@@ -17,12 +20,24 @@ export type Load = {
   progress(): Promise<void>;
   /** Stops the clients. @returns the number of writes that ended in doubt */
   stop(): Promise<number>;
-  /** After `stop`: every acknowledged write is there once and whole, and no refused one is. Deletes the keys, and expects no others. */
+  /**
+   * After `stop`: every acknowledged write is there once and whole, and no refused one is. Deletes
+   * the keys, and expects no others.
+   */
   verify(store: DatabaseStore): Promise<void>;
 };
 
-/** A client increments its own keys together, one transaction at a time. So it knows the range that their version must be in. */
-type Client = { readonly keys: readonly Key[]; acknowledged: number; least: number; most: number; inDoubt: number };
+/**
+ * A client increments its own keys together, one transaction at a time. So it knows the range that
+ * their version must be in.
+ */
+type Client = {
+  readonly keys: readonly Key[];
+  acknowledged: number;
+  least: number;
+  most: number;
+  inDoubt: number;
+};
 
 /** @param pauseMs after each write of a client, to leave CPU for other programs */
 export function startLoad(t: Test, stores: readonly DatabaseStore[], { pauseMs = 0 } = {}): Load {
@@ -31,7 +46,10 @@ export function startLoad(t: Test, stores: readonly DatabaseStore[], { pauseMs =
   let isOver = false;
   const runs = stores.flatMap((store) =>
     Array.from({ length: clientsPerStore }, async () => {
-      const keys = Array.from({ length: keysPerClient }, (_, i) => `client ${clients.length} key ${i}` as Key);
+      const keys = Array.from(
+        { length: keysPerClient },
+        (_, i) => `client ${clients.length} key ${i}` as Key,
+      );
       const client = { keys, acknowledged: 0, least: 0, most: 0, inDoubt: 0 };
       clients.push(client);
       while (!isOver && failures.length === 0) {
@@ -46,8 +64,12 @@ export function startLoad(t: Test, stores: readonly DatabaseStore[], { pauseMs =
   return {
     async progress() {
       const before = clients.map(({ acknowledged }) => acknowledged);
-      const hasAdvanced = ({ acknowledged }: Client, i: number) => acknowledged > (before[i] as number);
-      await until("every client makes progress", () => failures.length > 0 || clients.every(hasAdvanced));
+      const hasAdvanced = ({ acknowledged }: Client, i: number) =>
+        acknowledged > (before[i] as number);
+      await until(
+        "every client makes progress",
+        () => failures.length > 0 || clients.every(hasAdvanced),
+      );
       assert.ifError(failures[0]);
     },
     async stop() {
@@ -64,8 +86,11 @@ export function startLoad(t: Test, stores: readonly DatabaseStore[], { pauseMs =
           states.map((state) => state?.version ?? 0),
         );
       }
-      // The digest and the count are running sums. They return to zero only if they agreed with the rows.
-      const drops = clients.flatMap(({ keys }) => keys.map((id) => ({ kind: "value", id, record: null }) as const));
+      // The digest and the count are running sums. They return to zero only if they agreed with the
+      // rows.
+      const drops = clients.flatMap(({ keys }) =>
+        keys.map((id) => ({ kind: "value", id, record: null }) as const),
+      );
       await retried(() => store.transact(putAll(...drops)));
       const { digest, records } = await store.summary();
       assert.deepEqual({ digest, records }, { digest: 0n, records: 0 });
@@ -95,6 +120,12 @@ async function write(store: DatabaseStore, client: Client): Promise<void> {
 function assertInRange({ keys, least, most }: Client, versions: readonly number[]): void {
   const [version = 0] = versions;
   assert.equal(new Set(versions).size, 1, `${keys[0]} and its siblings are torn: ${versions}`);
-  assert.ok(version >= least, `${keys[0]} has lost an acknowledged write: version ${version}, not ${least}`);
-  assert.ok(version <= most, `${keys[0]} has a repeated or refused write: version ${version}, not ${most}`);
+  assert.ok(
+    version >= least,
+    `${keys[0]} has lost an acknowledged write: version ${version}, not ${least}`,
+  );
+  assert.ok(
+    version <= most,
+    `${keys[0]} has a repeated or refused write: version ${version}, not ${most}`,
+  );
 }

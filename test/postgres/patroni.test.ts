@@ -5,7 +5,14 @@ import { increment } from "../proposals/store-harness.ts";
 import { noPatroni, startPatroni } from "../support/patroni.ts";
 import { startLoad } from "./load.ts";
 import { acceptTimeline, formReplicas, retryNoQuorum } from "./replicas.ts";
-import { assertRefusedAtStart, newReplica, openStore, refusals, retried, stopAfter } from "./stores.ts";
+import {
+  assertRefusedAtStart,
+  newReplica,
+  openStore,
+  refusals,
+  retried,
+  stopAfter,
+} from "./stores.ts";
 
 // Both mostly wait for Patroni.
 describe("under Patroni", { skip: noPatroni, concurrency: true }, () => {
@@ -37,12 +44,19 @@ describe("under Patroni", { skip: noPatroni, concurrency: true }, () => {
     cluster.isolate(1);
     for (const number of [2, 3]) {
       await assertRefusedAtStart(t, urls[number], refusals.promoted);
-      assert.match((await acceptTimeline(urls[number])).stdout, /^Accepted timeline \d+ in place of 1\./);
+      assert.match(
+        (await acceptTimeline(urls[number])).stdout,
+        /^Accepted timeline \d+ in place of 1\./,
+      );
       await start(number);
     }
     assert.equal(await retryNoQuorum(() => read(3)), "before");
     await write(3, "after");
     assert.equal(await retryNoQuorum(() => read(2)), "after");
-    assert.equal(await retried(() => trusting.transact(increment("n"))), 0, "failover=storage needs no command");
+    assert.equal(
+      await retried(() => trusting.transact(increment("n"))),
+      0,
+      "failover=storage needs no command",
+    );
   });
 });

@@ -1,4 +1,7 @@
-/** The store contract through PgBouncer in transaction mode, where a client has no session of its own. */
+/**
+ * The store contract through PgBouncer in transaction mode, where a client has no session of its
+ * own.
+ */
 import { after, before, describe, test } from "node:test";
 import { storeContract } from "../proposals/store-contract.ts";
 import { postgresHarness } from "../proposals/store-postgres-harness.ts";
@@ -18,5 +21,9 @@ describe("PgBouncer", { skip: noPgBouncer }, () => {
   storeContract("postgres store behind PgBouncer", async () => postgresHarness(pool.url));
 
   test("a refused options parameter is named, with the alternative", (t) =>
-    assertRefusedAtStart(t, withParameters(pool.url, { options: "-c work_mem=8MB" }), /does not pass on options.*ALTER ROLE/));
+    assertRefusedAtStart(
+      t,
+      withParameters(pool.url, { options: "-c work_mem=8MB" }),
+      /does not pass on options.*ALTER ROLE/,
+    ));
 });

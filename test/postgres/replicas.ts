@@ -9,9 +9,11 @@ import { openStore, retried, type Test } from "./stores.ts";
 
 const env = { EPOXY_STORE: "", EPOXY_REDIS: "", REDIS_URL: "", EPOXY_FAILOVER: "" };
 
-export const acceptTimeline = (url: string, ...more: string[]) => runCli(["accept-timeline", "--store", url, ...more], { env });
+export const acceptTimeline = (url: string, ...more: string[]) =>
+  runCli(["accept-timeline", "--store", url, ...more], { env });
 /** As the guide runs it, with the store in the environment. */
-export const acceptTimelineFromEnv = (url: string) => runCli(["accept-timeline"], { env: { ...env, EPOXY_STORE: url } });
+export const acceptTimelineFromEnv = (url: string) =>
+  runCli(["accept-timeline"], { env: { ...env, EPOXY_STORE: url } });
 
 /** @param urls the stores by datacenter. The other datacenters have theirs in memory */
 export async function formReplicas(t: Test, urls: Readonly<Record<number, string>>) {
@@ -24,7 +26,9 @@ export async function formReplicas(t: Test, urls: Readonly<Record<number, string
   };
   const start = async (number: number) => {
     let replica: Replica | null = null;
-    const store = await openStore(t, urls[number], { onStateChange: (isReachable) => void (isReachable && replica?.verifyStorage()) });
+    const store = await openStore(t, urls[number], {
+      onStateChange: (isReachable) => void (isReachable && replica?.verifyStorage()),
+    });
     stores.set(number, store);
     replica = (await cluster.start(number, { store: () => store })).replica;
   };
@@ -37,14 +41,20 @@ export async function formReplicas(t: Test, urls: Readonly<Record<number, string
     cluster,
     stop,
     start,
-    write: (number: number, value: string) => retried(() => cluster.propose(number, set("k", value))),
+    write: (number: number, value: string) =>
+      retried(() => cluster.propose(number, set("k", value))),
     read: (number: number) => retried(() => cluster.read(number, "k")),
   };
 }
 
-/** Retries a request that gets `noQuorum`, and so had no effect. Only for a test that has taken a majority down. */
+/**
+ * Retries a request that gets `noQuorum`, and so had no effect. Only for a test that has taken a
+ * majority down.
+ */
 export function retryNoQuorum<T>(request: () => Promise<T>): Promise<T> {
   return retried(() =>
-    request().catch((error) => Promise.reject(error.code === "noQuorum" ? new EpoxyError("notReady", error.message) : error)),
+    request().catch((error) =>
+      Promise.reject(error.code === "noQuorum" ? new EpoxyError("notReady", error.message) : error),
+    ),
   );
 }

@@ -1,4 +1,7 @@
-/** A database that has lost acknowledged commits is refused by every process, once one of them has noticed. */
+/**
+ * A database that has lost acknowledged commits is refused by every process, once one of them has
+ * noticed.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DatabaseStore } from "../../proposals/store/database.ts";
@@ -22,7 +25,10 @@ import {
   versionOf,
 } from "./stores.ts";
 
-/** Keeps the present state. @returns a function that loses all later commits, and returns the server that lacks them */
+/**
+ * Keeps the present state.
+ * @returns a function that loses all later commits, and returns the server that lacks them
+ */
 type KeepState = (t: Test, server: TestPostgres) => Promise<() => Promise<TestPostgres>>;
 
 const restoredFiles: KeepState = async (_, server) => {
@@ -41,7 +47,8 @@ const laggingStandby: KeepState = async (t, server) => {
   };
 };
 
-const noticed = (store: DatabaseStore) => until("the process notices the loss", () => refusals.rolledBack.test(store.whyUnusable()));
+const noticed = (store: DatabaseStore) =>
+  until("the process notices the loss", () => refusals.rolledBack.test(store.whyUnusable()));
 
 test("restored files are refused by a process that wrote or read what they lack, and then by every process", async (t) => {
   const server = await stopAfter(t, startPostgres());
@@ -63,8 +70,12 @@ test("restored files are refused by a process that wrote or read what they lack,
   for (const url of [written, read]) await assertRefusedAtStart(t, url, refusals.rolledBack);
 });
 
-// The setting `storage` makes the store accept the new timeline, so that only the lost batch can show the loss.
-for (const [name, keepState] of Object.entries({ "restored files lack": restoredFiles, "a promoted standby lacks": laggingStandby }))
+// The setting `storage` makes the store accept the new timeline, so that only the lost batch can
+// show the loss.
+for (const [name, keepState] of Object.entries({
+  "restored files lack": restoredFiles,
+  "a promoted standby lacks": laggingStandby,
+}))
   test(`counter overtaken: ${name} one batch, and another process has one in doubt`, async (t) => {
     const server = await stopAfter(t, startPostgres());
     const { url, schema } = newReplica(server.url, { failover: "storage" });
@@ -84,7 +95,8 @@ for (const [name, keepState] of Object.entries({ "restored files lack": restored
     for (const proxy of [knowingProxy, unawareProxy]) proxy.partition();
     const lacking = await loseCommits();
     for (const proxy of [knowingProxy, unawareProxy]) proxy.retarget(lacking.port);
-    const counter = async () => Number(await sqlValue(lacking.url, `SELECT counter FROM ${schema}.head`));
+    const counter = async () =>
+      Number(await sqlValue(lacking.url, `SELECT counter FROM ${schema}.head`));
 
     unawareProxy.heal();
     await refused;
@@ -121,7 +133,10 @@ test("a transaction that was queued before a failover does not hide the lost bat
   proxy.heal();
 
   await Promise.all([sent, queued]);
-  assert.equal(Number(await sqlValue(promoted.url, `SELECT counter FROM ${schema}.head`)), voter.counter() - 1);
+  assert.equal(
+    Number(await sqlValue(promoted.url, `SELECT counter FROM ${schema}.head`)),
+    voter.counter() - 1,
+  );
 });
 
 testSessions(1, async (t, options) => {
@@ -130,7 +145,8 @@ testSessions(1, async (t, options) => {
   const proxy = await stopAfter(t, startPostgresProxy(server.port));
   const store = await openStore(t, proxy.through(url), options);
   const other = await openStore(t, url);
-  // A call with a failed check writes nothing, and is repeated without that transaction. This matches the Bind of the call that writes.
+  // A call with a failed check writes nothing, and is repeated without that transaction. This
+  // matches the Bind of the call that writes.
   const withholdResponses = () => void proxy.loseResponse(/^B(?!.*raced).*sent/s);
   return { store, other, withholdResponses, cut: proxy.cut };
 });

@@ -6,7 +6,15 @@ import { startPostgres, type TestPostgres } from "../support/postgres.ts";
 import { sql, sqlValue } from "../support/postgres-admin.ts";
 import { startPostgresProxy } from "../support/postgres-proxy.ts";
 import { until } from "../support/wait.ts";
-import { assertRefusedAtStart, assertRefusedBy, newReplica, openStore, refusals, stopAfter, versionOf } from "./stores.ts";
+import {
+  assertRefusedAtStart,
+  assertRefusedBy,
+  newReplica,
+  openStore,
+  refusals,
+  stopAfter,
+  versionOf,
+} from "./stores.ts";
 
 let server: TestPostgres;
 before(async () => {
@@ -40,9 +48,17 @@ test("a schema of a newer version is refused and left unchanged", async (t) => {
   const { url, schema } = newReplica(server.url);
   await (await openStore(t, url)).close();
   await sql(server.url, `UPDATE ${schema}.head SET version = 2`);
-  const contents = () => sql(server.url, `SELECT head::text, (SELECT count(*) FROM ${schema}.processes) FROM ${schema}.head`);
+  const contents = () =>
+    sql(
+      server.url,
+      `SELECT head::text, (SELECT count(*) FROM ${schema}.processes) FROM ${schema}.head`,
+    );
   const before = await contents();
-  await assertRefusedAtStart(t, url, /has schema version 2.*knows only version 1: run the newer build/);
+  await assertRefusedAtStart(
+    t,
+    url,
+    /has schema version 2.*knows only version 1: run the newer build/,
+  );
   assert.deepEqual(await contents(), before);
 });
 
@@ -65,5 +81,8 @@ test("idle processes do not use a new schema of the same name, although its coun
   for (let i = 0; i < 3; i++) await successor.transact(increment("m"));
   await assert.rejects(writer.transact(increment("n")), { code: "notReady" });
   await assertRefusedBy([writer, reader], refusals.replaced);
-  assert.deepEqual([await versionOf(successor, "n"), await successor.transact(increment("m"))], [0, 3]);
+  assert.deepEqual(
+    [await versionOf(successor, "n"), await successor.transact(increment("m"))],
+    [0, 3],
+  );
 });

@@ -10,7 +10,16 @@ import { startPostgres, type TestPostgres } from "../support/postgres.ts";
 import { alterSystem, connectTo, sql, sqlValue } from "../support/postgres-admin.ts";
 import { startPostgresProxy } from "../support/postgres-proxy.ts";
 import { until } from "../support/wait.ts";
-import { assertOnly, diagnosedProblems, newReplica, notReady, openStore, retried, stopAfter, versionOf } from "./stores.ts";
+import {
+  assertOnly,
+  diagnosedProblems,
+  newReplica,
+  notReady,
+  openStore,
+  retried,
+  stopAfter,
+  versionOf,
+} from "./stores.ts";
 
 let server: TestPostgres;
 before(async () => {
@@ -19,10 +28,30 @@ before(async () => {
 after(() => server.stop());
 
 for (const { name, unsafe, safe, problem } of [
-  { name: "fsync", unsafe: "off", safe: "on", problem: /has fsync off.*lose acknowledged writes: set fsync = on/ },
-  { name: "full_page_writes", unsafe: "off", safe: "on", problem: /has full_page_writes off.*corrupt.*: set full_page_writes = on/ },
-  { name: "synchronous_commit", unsafe: "off", safe: "on", problem: /has synchronous_commit off.*lose.*: set synchronous_commit = on/ },
-  { name: "client_min_messages", unsafe: "error", safe: "notice", problem: /suppresses warnings.*: set client_min_messages = notice/ },
+  {
+    name: "fsync",
+    unsafe: "off",
+    safe: "on",
+    problem: /has fsync off.*lose acknowledged writes: set fsync = on/,
+  },
+  {
+    name: "full_page_writes",
+    unsafe: "off",
+    safe: "on",
+    problem: /has full_page_writes off.*corrupt.*: set full_page_writes = on/,
+  },
+  {
+    name: "synchronous_commit",
+    unsafe: "off",
+    safe: "on",
+    problem: /has synchronous_commit off.*lose.*: set synchronous_commit = on/,
+  },
+  {
+    name: "client_min_messages",
+    unsafe: "error",
+    safe: "notice",
+    problem: /suppresses warnings.*: set client_min_messages = notice/,
+  },
 ])
   test(`${name} = ${unsafe} refuses the next commit of a running and of a starting process, until it is ${safe} again`, async (t) => {
     const { url } = newReplica(server.url);
@@ -33,13 +62,23 @@ for (const { name, unsafe, safe, problem } of [
     await assert.rejects(running.transact(increment("n")), notReady(problem));
 
     const reported: string[] = [];
-    const starting = await openStore(t, url, { onStateChange: (_, problems) => reported.push(...problems) });
+    const starting = await openStore(t, url, {
+      onStateChange: (_, problems) => reported.push(...problems),
+    });
     await assert.rejects(starting.transact(increment("n")), notReady(problem));
-    for (const problems of [reported, await running.checkDurability(), await diagnosedProblems(url)]) assertOnly(problems, problem);
+    for (const problems of [
+      reported,
+      await running.checkDurability(),
+      await diagnosedProblems(url),
+    ])
+      assertOnly(problems, problem);
     assert.equal(await versionOf(starting), 1);
 
     await alterSystem(server, name, safe);
-    assert.deepEqual([await running.transact(increment("n")), await starting.transact(increment("n"))], [1, 2]);
+    assert.deepEqual(
+      [await running.transact(increment("n")), await starting.transact(increment("n"))],
+      [1, 2],
+    );
     assert.deepEqual([await running.checkDurability(), await diagnosedProblems(url)], [[], []]);
   });
 
@@ -66,11 +105,15 @@ test("without a synchronous standby, synchronous_commit = local is durable", asy
 
 test("an unlogged table refuses commits from the next check on, until it is logged again", async (t) => {
   const { url, schema } = newReplica(server.url);
-  const problem = new RegExp(`has an unlogged table in the schema "?${schema}.*a crash would empty: run ALTER TABLE … SET LOGGED`);
+  const problem = new RegExp(
+    `has an unlogged table in the schema "?${schema}.*a crash would empty: run ALTER TABLE … SET LOGGED`,
+  );
   const running = await openStore(t, url);
   await sql(server.url, `ALTER TABLE ${schema}.data SET UNLOGGED`);
-  for (const problems of [await running.checkDurability(), await diagnosedProblems(url)]) assertOnly(problems, problem);
-  for (const store of [running, await openStore(t, url)]) await assert.rejects(store.transact(increment("n")), notReady(problem));
+  for (const problems of [await running.checkDurability(), await diagnosedProblems(url)])
+    assertOnly(problems, problem);
+  for (const store of [running, await openStore(t, url)])
+    await assert.rejects(store.transact(increment("n")), notReady(problem));
   await sql(server.url, `ALTER TABLE ${schema}.data SET LOGGED`);
   assert.equal(await running.transact(increment("n")), 0);
 });
@@ -85,8 +128,13 @@ test("a long-held snapshot is reported with its holder, and does not stop commit
   const [{ pid }] = (await holder.query("SELECT pg_backend_pid() AS pid")).rows;
   assert.deepEqual(await warnings(), []);
 
-  await sql(server.url, "DO $$ BEGIN FOR i IN 1..10001 LOOP PERFORM pg_current_xact_id(); COMMIT; END LOOP; END $$");
-  const warning = new RegExp(`long-held snapshot.*slows every commit.*process ${pid} of user postgres.*pg_terminate_backend\\(${pid}\\)`);
+  await sql(
+    server.url,
+    "DO $$ BEGIN FOR i IN 1..10001 LOOP PERFORM pg_current_xact_id(); COMMIT; END LOOP; END $$",
+  );
+  const warning = new RegExp(
+    `long-held snapshot.*slows every commit.*process ${pid} of user postgres.*pg_terminate_backend\\(${pid}\\)`,
+  );
   for (const texts of [await warnings(), await diagnosedProblems(url)]) assertOnly(texts, warning);
   assert.ok((store.oldestSnapshotAge?.() ?? 0) > 10_000);
   assert.deepEqual([await store.checkDurability(), await store.transact(increment("n"))], [[], 0]);
@@ -99,10 +147,15 @@ test("a long-held snapshot is reported with its holder, and does not stop commit
 
 const noFullDevice = !existsSync("/dev/full") && "this system has no /dev/full";
 
-test("a full disk refuses a batch whole as storageFull, and reads go on", { skip: noFullDevice }, async (t) => {
+test("a full disk refuses a batch whole as storageFull, and reads go on", {
+  skip: noFullDevice,
+}, async (t) => {
   const full = await stopAfter(t, startPostgres());
   const store = await openStore(t, full.url);
-  const file = join(full.data, `${await sqlValue(full.url, "SELECT pg_relation_filepath('epoxy.data')")}`);
+  const file = join(
+    full.data,
+    `${await sqlValue(full.url, "SELECT pg_relation_filepath('epoxy.data')")}`,
+  );
   const replaceFile = async (create: () => Promise<void>) => {
     await full.shutDown();
     await rm(file);
@@ -120,15 +173,25 @@ test("a full disk refuses a batch whole as storageFull, and reads go on", { skip
   const noSpace = /PostgreSQL has no disk space left: enlarge its disk/;
   await assert.rejects(write(), { code: "storageFull", message: noSpace });
   assert.match(`${await store.checkCapacity()}`, noSpace);
-  assert.deepEqual([await versionOf(store), await store.read("progress", [""]), store.counter()], [0, [null], 0]);
+  assert.deepEqual(
+    [await versionOf(store), await store.read("progress", [""]), store.counter()],
+    [0, [null], 0],
+  );
 
   await replaceFile(() => writeFile(file, ""));
   assert.equal(await write(), 0);
   assert.equal(await store.checkCapacity(), null);
 });
 
-/** Runs `statement` for each row that a commit writes to `head`, at once or when the transaction commits. */
-async function onCommits(schema: string, when: "IMMEDIATE" | "DEFERRED", statement: string): Promise<void> {
+/**
+ * Runs `statement` for each row that a commit writes to `head`, at once or when the transaction
+ * commits.
+ */
+async function onCommits(
+  schema: string,
+  when: "IMMEDIATE" | "DEFERRED",
+  statement: string,
+): Promise<void> {
   await sql(
     server.url,
     `CREATE FUNCTION ${schema}.injected() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN ${statement}; RETURN NULL; END $$;
@@ -142,13 +205,21 @@ for (const callBytesMax of [undefined, 1])
     const proxy = await stopAfter(t, startPostgresProxy(server.port));
     proxy.translateErrors();
     const states: boolean[] = [];
-    const store = await openStore(t, proxy.through(url), { callBytesMax, onStateChange: (isReachable) => states.push(isReachable) });
-    await onCommits(schema, "IMMEDIATE", "IF NEW.counter > OLD.counter THEN RAISE disk_full; END IF");
+    const store = await openStore(t, proxy.through(url), {
+      callBytesMax,
+      onStateChange: (isReachable) => states.push(isReachable),
+    });
+    await onCommits(
+      schema,
+      "IMMEDIATE",
+      "IF NEW.counter > OLD.counter THEN RAISE disk_full; END IF",
+    );
     const write = () => store.transact((tx) => ["a", "b"].map((key) => increment(key)(tx)));
     await assert.rejects(write(), { code: "storageFull" });
     assert.deepEqual(states, [true]);
 
-    // If the connection ends after the error, that may have been a PANIC during the commit. The next session finds the outcome.
+    // If the connection ends after the error, that may have been a PANIC during the commit. The
+    // next session finds the outcome.
     void proxy.holdRequest(/^Q.{4}\0$/s).then(({ drop }) => drop());
     await assert.rejects(write(), { code: "notReady" });
     assert.deepEqual(states, [true, false, true]);

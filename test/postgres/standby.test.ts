@@ -1,4 +1,6 @@
-/** With `failover=synchronous`, no process reveals a write before the synchronous standby has it. */
+/**
+ * With `failover=synchronous`, no process reveals a write before the synchronous standby has it.
+ */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
@@ -33,7 +35,9 @@ before(async () => {
 });
 after(() => Promise.all([standby.stop(), primary.stop()]));
 
-/** Opens processes by name on a replica whose key `n` has version 1, which each of them has read. */
+/**
+ * Opens processes by name on a replica whose key `n` has version 1, which each of them has read.
+ */
 async function setUp(t: Test) {
   const { url, schema } = newReplica(primary.url, { failover: "synchronous" });
   t.after(() => standby.link.heal());
@@ -44,15 +48,27 @@ async function setUp(t: Test) {
   // Until the checkpointer has reloaded the setting, commits are refused.
   await retried(() => writer.transact(increment("n")));
   for (const store of [reader, checker]) await store.checkDurability();
-  for (const store of [reader, checker]) assert.equal(await store.transact((tx) => tx.get("value", "n")?.version), 1);
-  const counterAt = async ({ url }: TestPostgres) => Number(await sqlValue(url, `SELECT counter FROM ${schema}.head`));
+  for (const store of [reader, checker])
+    assert.equal(await store.transact((tx) => tx.get("value", "n")?.version), 1);
+  const counterAt = async ({ url }: TestPostgres) =>
+    Number(await sqlValue(url, `SELECT counter FROM ${schema}.head`));
   return { url, open, writer, reader, checker, counterAt };
 }
 
-/** Resolves when the process waits in the database for the standby, or for a lock of one that does. Its request must still be in flight. */
-async function assertWaits(name: string, call: string, request: { readonly isSettled: boolean }): Promise<void> {
+/**
+ * Resolves when the process waits in the database for the standby, or for a lock of one that does.
+ * Its request must still be in flight.
+ */
+async function assertWaits(
+  name: string,
+  call: string,
+  request: { readonly isSettled: boolean },
+): Promise<void> {
   const text = `SELECT FROM pg_stat_activity WHERE application_name = $1 AND query ~ $2 AND (wait_event = 'SyncRep' OR wait_event_type = 'Lock')`;
-  await until(`${name} waits in ${call}`, async () => request.isSettled || (await sql(primary.adminUrl, text, [name, call])).length > 0);
+  await until(
+    `${name} waits in ${call}`,
+    async () => request.isSettled || (await sql(primary.adminUrl, text, [name, call])).length > 0,
+  );
   assert.equal(request.isSettled, false, `${name} got a response without the standby`);
 }
 
@@ -60,7 +76,11 @@ async function assertWaits(name: string, call: string, request: { readonly isSet
 const NEW_SESSION = "pg_logical_emit_message|attach_1";
 
 const interruptions = {
-  "its wait is cancelled": () => sql(primary.adminUrl, "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"),
+  "its wait is cancelled": () =>
+    sql(
+      primary.adminUrl,
+      "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'",
+    ),
   "the primary crashes": () => primary.restart(),
 };
 
@@ -82,12 +102,16 @@ for (const [name, interrupt] of Object.entries(interruptions))
     assert.equal(write.isSettled, false);
 
     standby.link.heal();
-    assert.deepEqual(await Promise.all([write, read, check, start].map(({ promise }) => promise)), [1, 2, 2, 2]);
+    assert.deepEqual(
+      await Promise.all([write, read, check, start].map(({ promise }) => promise)),
+      [1, 2, 2, 2],
+    );
     await standby.catchUp();
     assert.equal(await counterAt(standby), 2);
   });
 
-// PostgreSQL releases the waiting commits without a warning when synchronous_standby_names is emptied.
+// PostgreSQL releases the waiting commits without a warning when synchronous_standby_names is
+// emptied.
 test("a commit that waits while the synchronous standby is removed is not acknowledged, and later ones are refused", async (t) => {
   const { url, writer, reader } = await setUp(t);
   standby.link.partition();
@@ -110,7 +134,8 @@ test("a commit that waits while the synchronous standby is removed is not acknow
 for (const level of ["local", "remote_write"])
   test(`synchronous_commit = ${level} refuses commits where there is a synchronous standby`, async (t) => {
     const { url, writer } = await setUp(t);
-    const problem = /does not wait until its synchronous standby has flushed a commit.*: set synchronous_commit = on/;
+    const problem =
+      /does not wait until its synchronous standby has flushed a commit.*: set synchronous_commit = on/;
     t.after(() => alterSystem(primary, "synchronous_commit", "on"));
     await alterSystem(primary, "synchronous_commit", level);
     await assert.rejects(writer.transact(increment("n")), notReady(problem));
@@ -135,8 +160,13 @@ test("a read does not overtake an earlier one that waits for its confirmation", 
   const commit = proxy.holdRequest(/commit_1/);
   await read();
   await confirmation;
-  // This commit queues behind the first read's confirmation, and the second read's confirmation behind the commit.
-  pending.push(store.transact((tx) => tx.put({ kind: "disk", id: "", record: { incarnation: "0".repeat(32) } })));
+  // This commit queues behind the first read's confirmation, and the second read's confirmation
+  // behind the commit.
+  pending.push(
+    store.transact((tx) =>
+      tx.put({ kind: "disk", id: "", record: { incarnation: "0".repeat(32) } }),
+    ),
+  );
   await nextTurn();
   await read();
   await writer.transact(increment("n"));
@@ -150,7 +180,9 @@ test("a read does not overtake an earlier one that waits for its confirmation", 
 
 test("a batch of several calls is not acknowledged if the synchronous standby is removed during its commit", async (t) => {
   const { url } = await setUp(t);
-  const store = await openStore(t, withParameters(url, { application_name: "large" }), { callBytesMax: 1 });
+  const store = await openStore(t, withParameters(url, { application_name: "large" }), {
+    callBytesMax: 1,
+  });
   standby.link.partition();
   const write = watch(store.transact(putAll(put("a", "v", 1), put("b", "v", 1))));
   await assertWaits("large", "COMMIT", write);
@@ -168,5 +200,8 @@ test("processes with different failover settings are reported", async (t) => {
   assert.deepEqual(await writer.checkWarnings(), []);
   await openStore(t, withParameters(url, { failover: "storage" }));
   const warnings = (await writer.checkWarnings()).map(({ text }) => text);
-  assertOnly(warnings, /failover storage from the process that started last, but it is synchronous here: give every .* the same setting/);
+  assertOnly(
+    warnings,
+    /failover storage from the process that started last, but it is synchronous here: give every .* the same setting/,
+  );
 });

@@ -1,4 +1,7 @@
-/** Opens stores for the hazard tests, and asserts that a database is refused. Each store stands for one process. */
+/**
+ * Opens stores for the hazard tests, and asserts that a database is refused. Each store stands for
+ * one process.
+ */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { StoreInDoubt } from "../../proposals/ports.ts";
@@ -18,30 +21,52 @@ const rejoin = "this datacenter must join again with an empty schema";
 /** The cause and the cure of each refusal. */
 export const refusals = {
   standby: /is a standby: give the address of the primary/,
-  rolledBack: new RegExp(`holds less than it has acknowledged, because it was restored to an older state.*: ${rejoin}`),
-  promoted: new RegExp(`is a promoted standby.*may lack acknowledged commits.*failover.*: .*run epoxy accept-timeline.*${rejoin}`),
+  rolledBack: new RegExp(
+    `holds less than it has acknowledged, because it was restored to an older state.*: ${rejoin}`,
+  ),
+  promoted: new RegExp(
+    `is a promoted standby.*may lack acknowledged commits.*failover.*: .*run epoxy accept-timeline.*${rejoin}`,
+  ),
   replaced: new RegExp(`no longer has this replica's schema, because it was dropped.*: ${rejoin}`),
-  nodeOutOfStep: new RegExp(`has a Citus data node that is out of step.*restored to an older state.*: ${rejoin}`),
-  noWait: /does not wait for the standby in synchronous_standby_names yet.*: wait until its checkpointer has reloaded/,
-  noStandby: /has no synchronous standby although failover is synchronous.*: attach a standby and set synchronous_standby_names/,
+  nodeOutOfStep: new RegExp(
+    `has a Citus data node that is out of step.*restored to an older state.*: ${rejoin}`,
+  ),
+  noWait:
+    /does not wait for the standby in synchronous_standby_names yet.*: wait until its checkpointer has reloaded/,
+  noStandby:
+    /has no synchronous standby although failover is synchronous.*: attach a standby and set synchronous_standby_names/,
 };
 
 /** Stops the server or proxy when the test ends. */
-export async function stopAfter<T extends { stop(): Promise<void> }>(t: Test, starting: Promise<T>): Promise<T> {
+export async function stopAfter<T extends { stop(): Promise<void> }>(
+  t: Test,
+  starting: Promise<T>,
+): Promise<T> {
   const started = await starting;
   t.after(() => started.stop());
   return started;
 }
 
 /** The URL of a replica that no other test uses, and the name of its schema. */
-export function newReplica(url: string, parameters: Readonly<Record<string, string>> = {}): { url: string; schema: string } {
+export function newReplica(
+  url: string,
+  parameters: Readonly<Record<string, string>> = {},
+): { url: string; schema: string } {
   const schema = `t${randomBytes(6).toString("hex")}`;
   return { url: withParameters(url, { schema, ...parameters }), schema };
 }
 
 /** No timeout of the store expires unless the test shortens it. */
-export async function openStore(t: Test, url: string, options: Partial<DatabaseStoreOptions> = {}): Promise<DatabaseStore> {
-  const timeouts = { commandTimeoutMs: hangTimeoutMs, resendMs: hangTimeoutMs, connectMs: hangTimeoutMs };
+export async function openStore(
+  t: Test,
+  url: string,
+  options: Partial<DatabaseStoreOptions> = {},
+): Promise<DatabaseStore> {
+  const timeouts = {
+    commandTimeoutMs: hangTimeoutMs,
+    resendMs: hangTimeoutMs,
+    connectMs: hangTimeoutMs,
+  };
   const store = await openPostgresStore({ url, processId: "p", log, ...timeouts, ...options });
   t.after(() => store.close());
   return store;
@@ -78,13 +103,18 @@ export async function retried<T>(request: () => Promise<T>): Promise<T> {
     }
     return results.length > 0;
   }).catch((error: Error) => {
-    throw last === undefined ? error : new Error(`${error.message} (the last refusal: ${last})`, { cause: error });
+    throw last === undefined
+      ? error
+      : new Error(`${error.message} (the last refusal: ${last})`, { cause: error });
   });
   return results[0] as T;
 }
 
 /** Tells whether a request has been settled, without waiting for it. */
-export function watch<T>(promise: Promise<T>): { readonly promise: Promise<T>; isSettled: boolean } {
+export function watch<T>(promise: Promise<T>): {
+  readonly promise: Promise<T>;
+  isSettled: boolean;
+} {
   const watched = { promise, isSettled: false };
   const settle = () => {
     watched.isSettled = true;
@@ -93,11 +123,19 @@ export function watch<T>(promise: Promise<T>): { readonly promise: Promise<T>; i
   return watched;
 }
 
-/** The running processes refuse the database. The first read must fail already, even if only the next handshake finds the cause. */
-export async function assertRefusedBy(stores: readonly DatabaseStore[], refusal: RegExp): Promise<void> {
+/**
+ * The running processes refuse the database. The first read must fail already, even if only the
+ * next handshake finds the cause.
+ */
+export async function assertRefusedBy(
+  stores: readonly DatabaseStore[],
+  refusal: RegExp,
+): Promise<void> {
   for (const store of stores) {
     await assert.rejects(versionOf(store), isNotReady);
-    await until(`the store says ${refusal}`, () => refusal.test(store.whyUnusable())).catch(() => undefined);
+    await until(`the store says ${refusal}`, () => refusal.test(store.whyUnusable())).catch(
+      () => undefined,
+    );
     assert.match(store.whyUnusable(), refusal);
     assert.equal(store.reachable(), false);
     await assert.rejects(versionOf(store), notReady(refusal));

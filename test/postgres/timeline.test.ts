@@ -28,7 +28,10 @@ import {
   versionOf,
 } from "./stores.ts";
 
-/** A replica without a failover setting, whose key `n` has version 1 on the primary and on its asynchronous standby. */
+/**
+ * A replica without a failover setting, whose key `n` has version 1 on the primary and on its
+ * asynchronous standby.
+ */
 async function setUp(t: Test) {
   const primary = await stopAfter(t, startPostgres());
   const standby = await stopAfter(t, startStandby(primary));
@@ -56,25 +59,61 @@ test("after accept-timeline, running and starting processes continue, also after
   assert.equal(await retried(() => versionOf(store)), 1);
   assert.equal(store.counter(), 1, "the counter that the voters compare has moved");
   assert.equal(await (await openStore(t, url)).transact(increment("n")), 1);
-  assert.deepEqual([await diagnosedProblems(url), JSON.parse((await acceptTimeline(url, "--json")).stdout)], [[], { accepted: [] }]);
+  assert.deepEqual(
+    [await diagnosedProblems(url), JSON.parse((await acceptTimeline(url, "--json")).stdout)],
+    [[], { accepted: [] }],
+  );
 
-  await t.test("pg_upgrade", { skip: !existsSync(join(standby.bin, "pg_upgrade")) && "pg_upgrade is missing" }, async () => {
-    await store.close();
-    await standby.shutDown();
-    const { bin, data, folder } = standby;
-    const run = (program: string, ...args: string[]) => promisify(execFile)(join(bin, program), args, { ...postgresUser(), cwd: folder });
-    const old = join(folder, "old");
-    await rename(data, old);
-    await run("initdb", "-D", data, "-U", "postgres", "--data-checksums", "--encoding=UTF8", "--locale=C", "--auth=trust", "--no-sync");
-    const hba = `-c hba_file=${join(data, "pg_hba.conf")}`;
-    await run("pg_upgrade", "-b", bin, "-B", bin, "-d", old, "-D", data, "-U", "postgres", "--old-options", hba, "--no-sync");
-    await rename(join(old, "postgresql.conf"), join(data, "postgresql.conf"));
-    await standby.restart();
+  await t.test(
+    "pg_upgrade",
+    { skip: !existsSync(join(standby.bin, "pg_upgrade")) && "pg_upgrade is missing" },
+    async () => {
+      await store.close();
+      await standby.shutDown();
+      const { bin, data, folder } = standby;
+      const run = (program: string, ...args: string[]) =>
+        promisify(execFile)(join(bin, program), args, { ...postgresUser(), cwd: folder });
+      const old = join(folder, "old");
+      await rename(data, old);
+      await run(
+        "initdb",
+        "-D",
+        data,
+        "-U",
+        "postgres",
+        "--data-checksums",
+        "--encoding=UTF8",
+        "--locale=C",
+        "--auth=trust",
+        "--no-sync",
+      );
+      const hba = `-c hba_file=${join(data, "pg_hba.conf")}`;
+      await run(
+        "pg_upgrade",
+        "-b",
+        bin,
+        "-B",
+        bin,
+        "-d",
+        old,
+        "-D",
+        data,
+        "-U",
+        "postgres",
+        "--old-options",
+        hba,
+        "--no-sync",
+      );
+      await rename(join(old, "postgresql.conf"), join(data, "postgresql.conf"));
+      await standby.restart();
 
-    await assertRefusedAtStart(t, url, refusals.promoted);
-    assert.deepEqual(JSON.parse((await acceptTimeline(url, "--json")).stdout), { accepted: [{ group: 0, from: 2, to: 1 }] });
-    assert.equal(await (await openStore(t, url)).transact(increment("n")), 2);
-  });
+      await assertRefusedAtStart(t, url, refusals.promoted);
+      assert.deepEqual(JSON.parse((await acceptTimeline(url, "--json")).stdout), {
+        accepted: [{ group: 0, from: 2, to: 1 }],
+      });
+      assert.equal(await (await openStore(t, url)).transact(increment("n")), 2);
+    },
+  );
 });
 
 test("accept-timeline refuses a database that is known to have lost commits", async (t) => {
@@ -90,8 +129,18 @@ test("accept-timeline refuses a database that is known to have lost commits", as
   await assertRefusedAtStart(t, url, refusals.rolledBack);
 
   const elsewhere = await acceptTimeline(withParameters(url, { schema: "other" }));
-  assert.match(elsewhere.stderr, /has no replica in the schema other: give the URL that the servers have/);
-  assert.deepEqual([elsewhere.code, (await acceptTimeline("redis://127.0.0.1:1")).code, (await acceptTimeline("")).code], [1, 2, 2]);
+  assert.match(
+    elsewhere.stderr,
+    /has no replica in the schema other: give the URL that the servers have/,
+  );
+  assert.deepEqual(
+    [
+      elsewhere.code,
+      (await acceptTimeline("redis://127.0.0.1:1")).code,
+      (await acceptTimeline("")).code,
+    ],
+    [1, 2, 2],
+  );
 });
 
 test("the voters refuse an accepted timeline that lacks commits which they have seen", async (t) => {
@@ -107,7 +156,8 @@ test("the voters refuse an accepted timeline that lacks commits which they have 
 
   assert.equal((await acceptTimeline(url)).code, 0);
   await start(3);
-  const isRefusal = (error: string) => /this PostgreSQL is older than what replica \d has seen of it/.test(error);
+  const isRefusal = (error: string) =>
+    /this PostgreSQL is older than what replica \d has seen of it/.test(error);
   await until("the replica reports the loss", () => cluster.process(3).errors.some(isRefusal));
   await assert.rejects(cluster.propose(3, set("k", "c")), { code: "notReady" });
 });
@@ -121,8 +171,17 @@ test("only failover=storage works without the timeline, and only if no timeline 
 
   for (const url of [storage, newReplica(server.url, { failover: "storage" }).url]) {
     const store = await openStore(t, url, { connectMs: 0 });
-    assert.deepEqual([await store.transact(increment("n")), await store.checkDurability(), await diagnosedProblems(url)], [0, [], []]);
+    assert.deepEqual(
+      [
+        await store.transact(increment("n")),
+        await store.checkDurability(),
+        await diagnosedProblems(url),
+      ],
+      [0, [], []],
+    );
   }
-  const refusal = /does not report its timeline \(.*pg_current_wal_lsn\): let the user execute .* set failover to storage/;
-  for (const url of [unset, withParameters(unset, { failover: "storage" })]) await assertRefusedAtStart(t, url, refusal);
+  const refusal =
+    /does not report its timeline \(.*pg_current_wal_lsn\): let the user execute .* set failover to storage/;
+  for (const url of [unset, withParameters(unset, { failover: "storage" })])
+    await assertRefusedAtStart(t, url, refusal);
 });

@@ -1,4 +1,7 @@
-/** An instance that a removed datacenter began alone, and that a learner got in its snapshot: RECONFIGURE 9a. */
+/**
+ * An instance that a removed datacenter began alone, and that a learner got in its snapshot:
+ * RECONFIGURE 9a.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { frontierSlot } from "../../protocol/frontier.ts";
@@ -7,15 +10,30 @@ import type { PeerRequest } from "../../protocol/messages.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import { codeOf, createMemoryCluster, set, until } from "../support/virtual-cluster.ts";
 
-const [one, two, three, four] = [1, 2, 3, 4] as ReplicaId[] as [ReplicaId, ReplicaId, ReplicaId, ReplicaId];
+const [one, two, three, four] = [1, 2, 3, 4] as ReplicaId[] as [
+  ReplicaId,
+  ReplicaId,
+  ReplicaId,
+  ReplicaId,
+];
 /** The messages that would reveal it to the others, or request the report of replica 3. */
-const kept: readonly PeerRequest["kind"][] = ["preAccept", "accept", "commit", "recover", "sync", "freeze", "closePrepare", "closeAccept"];
+const kept: readonly PeerRequest["kind"][] = [
+  "preAccept",
+  "accept",
+  "commit",
+  "recover",
+  "sync",
+  "freeze",
+  "closePrepare",
+  "closeAccept",
+];
 
 test("an abandoned instance becomes a Nop at the other replicas once its owner is removed", async (t) => {
   const cluster = await createMemoryCluster({ datacenters: 4, learns: false });
   t.after(() => cluster.stop());
   const transferFrom = async (datacenter: number, source: ReplicaId) => {
-    for (let cursor = "", done = false; !done; ) ({ cursor, done } = await cluster.replica(datacenter).learnPage({ source, cursor }));
+    for (let cursor = "", done = false; !done; )
+      ({ cursor, done } = await cluster.replica(datacenter).learnPage({ source, cursor }));
   };
   const join = async (datacenter: number, source: ReplicaId) => {
     const id = await cluster.join(datacenter);
@@ -36,11 +54,16 @@ test("an abandoned instance becomes a Nop at the other replicas once its owner i
   // Only 3 has it, and its report is not among those that the epoch is closed by.
   cluster.intercept(({ from, to, request }) => {
     const passes = (from === one && request.kind === "commit") || from === four || to === four;
-    return (from === three || to === three) && !passes && kept.includes(request.kind) ? "lost" : "deliver";
+    return (from === three || to === three) && !passes && kept.includes(request.kind)
+      ? "lost"
+      : "deliver";
   });
   assert.equal(await codeOf(cluster.propose(3, set("a", "1"), 300)), "outcomeUnknown");
   await cluster.replica(1).changeVoters([one, two], { timeoutMs: 15_000 });
-  await until("3 knows that its epoch is over", () => cluster.replica(3).report().epoch === cluster.replica(1).report().epoch);
+  await until(
+    "3 knows that its epoch is over",
+    () => cluster.replica(3).report().epoch === cluster.replica(1).report().epoch,
+  );
   const slotAt = async (datacenter: number) => {
     const [progress] = await cluster.process(datacenter).store.read("progress", [""]);
     return frontierSlot(progress?.executed ?? [], three);
@@ -54,5 +77,8 @@ test("an abandoned instance becomes a Nop at the other replicas once its owner i
     return changed.kind === "ok" ? changed.members : null;
   }, 10_000);
   cluster.isolate(3);
-  await until("1 and 2 have done with it", async () => (await slotAt(1)) === (await slotAt(4)) && (await slotAt(2)) === (await slotAt(4)));
+  await until(
+    "1 and 2 have done with it",
+    async () => (await slotAt(1)) === (await slotAt(4)) && (await slotAt(2)) === (await slotAt(4)),
+  );
 });

@@ -13,7 +13,11 @@ test("PROPOSAL 61b: no caller joins a scan that has begun, or gets its failure",
     if (number === 1) throw new Error("lost");
     return number;
   });
-  assert.deepEqual(await Promise.all([scan().catch(() => "failed"), scan(), scan()]), ["failed", 2, 2]);
+  assert.deepEqual(await Promise.all([scan().catch(() => "failed"), scan(), scan()]), [
+    "failed",
+    2,
+    2,
+  ]);
   assert.equal(await scan(), 3);
 });
 
@@ -37,9 +41,23 @@ test("concurrent reads and lists share their scans of a backlog", async (t) => {
   const together = (request) => Promise.allSettled(Array.from({ length: 50 }, request));
 
   await together(() => cluster.read(3, "k", 100));
-  const loaded = reads.mock.calls.flatMap(({ arguments: [kind, ids] }) => (kind === "instance" ? ids : [])).length;
+  const loaded = reads.mock.calls.flatMap(({ arguments: [kind, ids] }) =>
+    kind === "instance" ? ids : [],
+  ).length;
   assert.ok(loaded >= 40 && loaded < 10 * 40, `${loaded} instances were loaded`);
 
-  await together(() => cluster.replica(3).list({ prefix: "", after: null, limit: 1, delimiter: "", read: "linearizable", timeoutMs: 100 }));
-  assert.ok(scans.mock.callCount() >= 2 && scans.mock.callCount() < 10, `${scans.mock.callCount()} scans`);
+  await together(() =>
+    cluster.replica(3).list({
+      prefix: "",
+      after: null,
+      limit: 1,
+      delimiter: "",
+      read: "linearizable",
+      timeoutMs: 100,
+    }),
+  );
+  assert.ok(
+    scans.mock.callCount() >= 2 && scans.mock.callCount() < 10,
+    `${scans.mock.callCount()} scans`,
+  );
 });

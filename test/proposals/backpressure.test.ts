@@ -16,7 +16,10 @@ const add = (key) => ({ kind: "add", key, delta: 1n });
 /** Above the base of step 63 in this cluster. */
 const OVERDUE_MS = 400;
 
-/** A cluster in which `stall` leaves an instance of datacenter 2 undecided at datacenter 1 until it is released. */
+/**
+ * A cluster in which `stall` leaves an instance of datacenter 2 undecided at datacenter 1 until it
+ * is released.
+ */
 async function stalling(t) {
   const { cluster, urlOf } = await virtualDatacenters(t);
   // A hedge would fetch the stalled instance from datacenter 3.
@@ -47,7 +50,8 @@ test("a held-back write is proposed once the overdue instance is executed, and n
   const patient = cluster.propose(1, set("hot", "patient"));
   await assert.rejects(cluster.propose(1, set("hot", "impatient"), 200), {
     code: "notReady",
-    message: /^instance 2\.\d+, an earlier proposal on these keys, did not finish in time.*nothing was proposed$/,
+    message:
+      /^instance 2\.\d+, an earlier proposal on these keys, did not finish in time.*nothing was proposed$/,
   });
   assert.equal(await cluster.read(3, "hot"), "first");
   release();
@@ -63,7 +67,10 @@ test("requests that do not conflict with the overdue instance pass, also from th
   const first = cluster.propose(1, { kind: "get", key: "counter" });
   await sleep(OVERDUE_MS);
   const commands = [set("counter", "0"), set("cold", "v"), set("other", "v")];
-  assert.deepEqual(await Promise.all(commands.map((command) => codeOf(cluster.propose(1, command, 100)))), ["notReady", "none", "none"]);
+  assert.deepEqual(
+    await Promise.all(commands.map((command) => codeOf(cluster.propose(1, command, 100)))),
+    ["notReady", "none", "none"],
+  );
   release();
   await first;
 });
@@ -73,7 +80,13 @@ test("a request is not held back by an instance that became a dependency after i
   const releaseA = await stall(set("a", "stalled"));
   const writes = [cluster.propose(1, set("a", "first"))];
   await sleep(OVERDUE_MS);
-  writes.push(cluster.replica(1).propose({ commands: [set("a", "both"), set("b", "both")], idempotencyKey: null, timeoutMs: 30_000 }));
+  writes.push(
+    cluster.replica(1).propose({
+      commands: [set("a", "both"), set("b", "both")],
+      idempotencyKey: null,
+      timeoutMs: 30_000,
+    }),
+  );
   await sleep(10);
   const releaseB = await stall(set("b", "stalled"));
   writes.push(cluster.propose(1, set("b", "first")));
@@ -92,7 +105,10 @@ test("a client whose write was held back until its timeout fails over to a datac
   const first = cluster.propose(1, set("hot", "first"));
   await sleep(OVERDUE_MS);
   const client = virtualClient(t, { endpoints: [urlOf(1), urlOf(3)], timeoutMs: 2_000 });
-  const codes = [await codeOf(client.put("hot", "held")), await codeOf(client.put("hot", "elsewhere"))];
+  const codes = [
+    await codeOf(client.put("hot", "held")),
+    await codeOf(client.put("hot", "elsewhere")),
+  ];
   release();
   await first;
   assert.deepEqual(codes, ["notReady", "none"]);
@@ -104,7 +120,8 @@ test("writes that are held back do not make their client throttle its writes to 
   const first = cluster.propose(1, set("hot", "first"));
   await sleep(OVERDUE_MS);
   const client = virtualClient(t, { endpoints: [urlOf(1)], timeoutMs: 1_000 });
-  const writeHot = () => Promise.all(Array.from({ length: 20 }, () => codeOf(client.put("hot", "held"))));
+  const writeHot = () =>
+    Promise.all(Array.from({ length: 20 }, () => codeOf(client.put("hot", "held"))));
   await writeHot();
   const held = writeHot();
   await sleep(10);
@@ -131,7 +148,8 @@ test("a held-back write fails at once when its server stops", async (t) => {
 test("a submit needs one rerun, however many of its overdue dependencies another server has executed", async (t) => {
   const cluster = await formed(t);
   const ids = [];
-  for (let i = 0; i <= cluster.limits.transactionAttempts; i++) ids.push((await cluster.propose(1, set("hot", "v"))).instance);
+  for (let i = 0; i <= cluster.limits.transactionAttempts; i++)
+    ids.push((await cluster.propose(1, set("hot", "v"))).instance);
   const records = await cluster.process(1).store.read("instance", ids.map(instanceName));
   const disk = createMemoryDisk();
   const [own, other] = ["own", "other"].map((processId) => openMemoryStore({ disk, processId }));
@@ -151,6 +169,11 @@ test("a submit needs one rerun, however many of its overdue dependencies another
   });
   backpressure.submitted({ explicit: ids });
   await sleep(OVERDUE_MS);
-  assert.equal(await own.transact((tx) => backpressure.overdue(tx, { explicit: ids }, virtualClock.monotonicMs())), null);
+  assert.equal(
+    await own.transact((tx) =>
+      backpressure.overdue(tx, { explicit: ids }, virtualClock.monotonicMs()),
+    ),
+    null,
+  );
   assert.equal(own.stats().lostRaces, 1);
 });

@@ -1,4 +1,7 @@
-/** The adaptive batching delay: how long a busy process waits for more requests to share an instance. PROPOSAL 66. */
+/**
+ * The adaptive batching delay: how long a busy process waits for more requests to share an
+ * instance. PROPOSAL 66.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import {
@@ -28,16 +31,44 @@ function clientsOf({ everyMs, staysMs }: { everyMs: number; staysMs: number }) {
 
 describe("the next batch waits", () => {
   for (const { name, share, load, expected } of [
-    { name: "for many clients, while the process is busy", share: 1, load: { everyMs: 2, staysMs: 40 }, expected: 60 },
-    { name: "less while the process is less busy", share: 0.65, load: { everyMs: 2, staysMs: 40 }, expected: 30 },
-    { name: "not while the process has time to spare", share: 0.3, load: { everyMs: 2, staysMs: 40 }, expected: 0 },
-    { name: "not for a single client in a closed loop", share: 1, load: { everyMs: 5, staysMs: 5 }, expected: 0 },
-    { name: "not when new requests are rare", share: 0.5, load: { everyMs: 15, staysMs: 200 }, expected: 0 },
+    {
+      name: "for many clients, while the process is busy",
+      share: 1,
+      load: { everyMs: 2, staysMs: 40 },
+      expected: 60,
+    },
+    {
+      name: "less while the process is less busy",
+      share: 0.65,
+      load: { everyMs: 2, staysMs: 40 },
+      expected: 30,
+    },
+    {
+      name: "not while the process has time to spare",
+      share: 0.3,
+      load: { everyMs: 2, staysMs: 40 },
+      expected: 0,
+    },
+    {
+      name: "not for a single client in a closed loop",
+      share: 1,
+      load: { everyMs: 5, staysMs: 5 },
+      expected: 0,
+    },
+    {
+      name: "not when new requests are rare",
+      share: 0.5,
+      load: { everyMs: 15, staysMs: 200 },
+      expected: 0,
+    },
   ]) {
-    test(name, () => assert.equal(Math.round(delayMs(busy(share), clientsOf(load), 60, limits)), expected));
+    test(name, () =>
+      assert.equal(Math.round(delayMs(busy(share), clientsOf(load), 60, limits)), expected),
+    );
   }
 
-  test("not before the request rate is known", () => assert.equal(delayMs(busy(1), noLoad(), 60, limits), 0));
+  test("not before the request rate is known", () =>
+    assert.equal(delayMs(busy(1), noLoad(), 60, limits), 0));
 });
 
 test("the delay of a commit message grows with the CPU load", () => {
@@ -54,7 +85,12 @@ describe("the batch delay of a busy process", () => {
   async function isOver(sent: number, waiting: number, inFlight = 40): Promise<boolean> {
     const clients = { ...clientsOf({ everyMs: 2, staysMs: 80 }), inFlight };
     const stop = createStop();
-    const pausing = batchDelay(busy(1), clients, { sent, waiting: 0, maxMs, signal: stop.signal }, limits).then(() => true);
+    const pausing = batchDelay(
+      busy(1),
+      clients,
+      { sent, waiting: 0, maxMs, signal: stop.signal },
+      limits,
+    ).then(() => true);
     endDelayIfComplete(clients, waiting, limits);
     const over = await Promise.race([pausing, virtualClock.sleep(0).then(() => false)]);
     stop.abort();
@@ -76,7 +112,12 @@ describe("the batch delay of a busy process", () => {
     const stops = Array.from({ length: 16 }, createStop);
     const ended = [];
     for (const { signal, abort } of stops) {
-      const pausing = batchDelay(busy(1), clients, { sent: 30, waiting: 0, maxMs, signal }, limits).then(() => true);
+      const pausing = batchDelay(
+        busy(1),
+        clients,
+        { sent: 30, waiting: 0, maxMs, signal },
+        limits,
+      ).then(() => true);
       endDelayIfComplete(clients, 30, limits);
       ended.push(await Promise.race([pausing, virtualClock.sleep(0).then(() => false)]));
       abort();
@@ -84,5 +125,10 @@ describe("the batch delay of a busy process", () => {
     assert.deepEqual(ended, [...Array.from({ length: 15 }, () => true), false]);
   });
   test("is skipped if enough requests are already waiting", () =>
-    batchDelay(busy(1), clientsOf({ everyMs: 2, staysMs: 80 }), { sent: 30, waiting: 30, maxMs, signal }, limits));
+    batchDelay(
+      busy(1),
+      clientsOf({ everyMs: 2, staysMs: 80 }),
+      { sent: 30, waiting: 30, maxMs, signal },
+      limits,
+    ));
 });

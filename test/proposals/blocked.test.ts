@@ -1,4 +1,7 @@
-/** Which instances block the execution of which (PROPOSAL 52), and how a process with an empty cache handles them. */
+/**
+ * Which instances block the execution of which (PROPOSAL 52), and how a process with an empty cache
+ * handles them.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { createBlocked } from "../../proposals/core/blocked.ts";
@@ -8,7 +11,12 @@ import type { InstanceId, ReplicaId, ReplicaState, Slot } from "../../protocol/t
 import { standaloneContext } from "../support/standalone-context.ts";
 import { formed, set, until } from "../support/virtual-cluster.ts";
 
-const [a, b, c, d] = [1, 2, 3, 4] as InstanceId[] as [InstanceId, InstanceId, InstanceId, InstanceId];
+const [a, b, c, d] = [1, 2, 3, 4] as InstanceId[] as [
+  InstanceId,
+  InstanceId,
+  InstanceId,
+  InstanceId,
+];
 
 describe("a blocked instance", () => {
   test("is released once, by its blocker", () => {
@@ -65,37 +73,51 @@ test("a backlog behind one write is executed in transactions that Redis can take
   // Datacenter 3 has all of them but the first, and its fetches of that one fail.
   let first: InstanceId | null = null;
   cluster.intercept(({ from, to, request }) => {
-    if (from === 3 && (request.kind === "downloadInstances" || request.kind === "recover")) return "lost";
+    if (from === 3 && (request.kind === "downloadInstances" || request.kind === "recover"))
+      return "lost";
     if (to !== 3 || request.kind !== "commit") return "deliver";
     first ??= request.id;
     return request.id === first ? "lost" : "deliver";
   });
-  for (let i = 0; i < 60; i++) await cluster.propose(1 + (i % 2), set("hot", `${i}`.padEnd(5_000, ".")), 10_000);
+  for (let i = 0; i < 60; i++)
+    await cluster.propose(1 + (i % 2), set("hot", `${i}`.padEnd(5_000, ".")), 10_000);
   let most = 0;
   cluster.datacenter(3).disk.watch = ({ appends }) => {
     most = Math.max(most, appends.length);
   };
   cluster.intercept(null);
-  await until("it has caught up", async () => (await cluster.local(3, "hot"))?.startsWith("59.") === true, 20_000);
+  await until(
+    "it has caught up",
+    async () => (await cluster.local(3, "hot"))?.startsWith("59.") === true,
+    20_000,
+  );
   assert.ok(most > 1 && most <= 20, `${most} of 5,000 bytes each were executed in one transaction`);
 });
 
 test("a process that starts with hundreds of instances missing runs a few steps for each of them", async (t) => {
   const cluster = await formed(t);
   const write = async (datacenter: number, count: number) => {
-    for (let i = 0; i < count; i++) await cluster.propose(datacenter, set(`hot-${i % 3}`, `${datacenter}.${i}`), 10_000);
+    for (let i = 0; i < count; i++)
+      await cluster.propose(datacenter, set(`hot-${i % 3}`, `${datacenter}.${i}`), 10_000);
   };
   await write(1, 1);
   await cluster.process(1).kill();
   await Promise.all([write(2, 150), write(3, 150)]);
   // The missed instances arrive late, so that new writes have something to wait for.
-  cluster.intercept(({ from, request }) => (from === 1 && request.kind === "downloadInstances" ? 300 : "deliver"));
+  cluster.intercept(({ from, request }) =>
+    from === 1 && request.kind === "downloadInstances" ? 300 : "deliver",
+  );
   const runs = { count: 0 };
   await cluster.start(1, { store: counting(runs) });
   await Promise.all([write(2, 100), write(3, 100)]);
-  await until("it has caught up", async () => (await cluster.local(1, "hot-0")) === (await cluster.local(2, "hot-0")), 20_000);
+  await until(
+    "it has caught up",
+    async () => (await cluster.local(1, "hot-0")) === (await cluster.local(2, "hot-0")),
+    20_000,
+  );
   await cluster.read(1, "hot-0", 10_000);
-  // Replanning for each uncached record, and for all blocked instances at each scan, took tens of thousands.
+  // Replanning for each uncached record, and for all blocked instances at each scan, took tens of
+  // thousands.
   assert.ok(runs.count < 5_000, `${runs.count} steps were run for 500 instances`);
 });
 
@@ -108,7 +130,10 @@ test("commits that lose races leave the execution to one transaction for all of 
   const allStored = new Promise<void>((resolve) => {
     goOn = resolve;
   });
-  /** Each transaction loses five races, then wins. The first one that executes anything is held until all commits are stored. */
+  /**
+   * Each transaction loses five races, then wins. The first one that executes anything is held
+   * until all commits are stored.
+   */
   const losing = (store: Store): Store => ({
     ...store,
     async transact<T>(step: (tx: Transaction) => T, options?: TransactOptions) {
@@ -120,7 +145,12 @@ test("commits that lose races leave the execution to one transaction for all of 
         return step({
           ...tx,
           put(write) {
-            if (write.kind === "instance" && write.record?.phase === "committed" && !write.record.executed) commits++;
+            if (
+              write.kind === "instance" &&
+              write.record?.phase === "committed" &&
+              !write.record.executed
+            )
+              commits++;
             tx.put(write);
           },
           append(change) {
@@ -147,6 +177,13 @@ test("commits that lose races leave the execution to one transaction for all of 
   for (let i = 0; i < 40; i++) await cluster.propose(1, set(`key-${i}`, `${i}`), 10_000);
   await until("datacenter 3 has stored all commits", () => stored >= 40, 20_000);
   goOn();
-  await until("datacenter 3 has executed the last one", async () => (await cluster.local(3, "key-39")) === "39", 20_000);
-  assert.ok(executions.length < 10, `${executions.length} transactions executed 40 instances: ${executions}`);
+  await until(
+    "datacenter 3 has executed the last one",
+    async () => (await cluster.local(3, "key-39")) === "39",
+    20_000,
+  );
+  assert.ok(
+    executions.length < 10,
+    `${executions.length} transactions executed 40 instances: ${executions}`,
+  );
 });

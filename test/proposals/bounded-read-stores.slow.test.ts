@@ -1,4 +1,7 @@
-/** Reads with a bounded age on the real stores. PROPOSAL 61c relies on a store reporting a new connection before it reads from it. */
+/**
+ * Reads with a bounded age on the real stores. PROPOSAL 61c relies on a store reporting a new
+ * connection before it reads from it.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Replica } from "../../proposals/api.ts";
@@ -23,7 +26,9 @@ for (const [name, startDatabase] of [
     const onStateChange = (isReachable: boolean) => void (isReachable && reader?.verifyStorage());
     const opening = openStore({ ...quietOptions, url: database.url, onStateChange });
     t.after(async () => {
-      await cluster.stop().finally(() => opening.then((store) => store.close()).finally(() => database.stop()));
+      await cluster
+        .stop()
+        .finally(() => opening.then((store) => store.close()).finally(() => database.stop()));
     });
     const store = await opening;
     await cluster.process(3).stop();
@@ -31,7 +36,13 @@ for (const [name, startDatabase] of [
     reader = replica;
     await cluster.form(3);
     const read = async () => {
-      const input = { prefix: "k", after: null, limit: 10, delimiter: "", timeoutMs: hangTimeoutMs };
+      const input = {
+        prefix: "k",
+        after: null,
+        limit: 10,
+        delimiter: "",
+        timeoutMs: hangTimeoutMs,
+      };
       const [state, page] = await Promise.all([
         replica.readIfFresh("k" as Key, fixedLimits.maxAgeMsMax, hangTimeoutMs),
         replica.listIfFresh(input, fixedLimits.maxAgeMsMax),
@@ -39,15 +50,26 @@ for (const [name, startDatabase] of [
       return [state && textOf(state), page?.entries.map(textOf).join() ?? null];
     };
     const untilLocal = (value: string) =>
-      until(`${value} is read locally`, async () => (await read()).every((found) => found === value), hangTimeoutMs);
+      until(
+        `${value} is read locally`,
+        async () => (await read()).every((found) => found === value),
+        hangTimeoutMs,
+      );
     await cluster.propose(1, set("k", "old"));
     await untilLocal("old");
 
-    // PROPOSAL 61d: in batches of several modes, which span several commands, each read gets its own key.
+    // PROPOSAL 61d: in batches of several modes, which span several commands, each read gets its
+    // own key.
     const keys = Array.from({ length: 250 }, (_, i) => `batched/${i}` as Key);
-    await replica.propose({ commands: keys.map((key) => set(key, key)), idempotencyKey: null, timeoutMs: hangTimeoutMs });
+    await replica.propose({
+      commands: keys.map((key) => set(key, key)),
+      idempotencyKey: null,
+      timeoutMs: hangTimeoutMs,
+    });
     const readEachWay = (key: Key) => [
-      ...(["local", "optimistic", "linearizable"] as const).map((mode) => replica.read(key, mode, hangTimeoutMs)),
+      ...(["local", "optimistic", "linearizable"] as const).map((mode) =>
+        replica.read(key, mode, hangTimeoutMs),
+      ),
       replica.readIfFresh(key, fixedLimits.maxAgeMsMax, hangTimeoutMs),
     ];
     assert.deepEqual(
@@ -60,7 +82,11 @@ for (const [name, startDatabase] of [
     assert.deepEqual(await read(), ["old", "old"]);
     await database.kill();
     await database.restart();
-    await until("the store has reconnected", () => store.read("value", ["k"]).then(Boolean, () => false), hangTimeoutMs);
+    await until(
+      "the store has reconnected",
+      () => store.read("value", ["k"]).then(Boolean, () => false),
+      hangTimeoutMs,
+    );
     assert.deepEqual(await read(), [null, null]);
     cluster.heal();
     await untilLocal("new");

@@ -1,4 +1,6 @@
-/** Reads with a bounded age: PROPOSAL 61c. The simulator checks the bound under random faults (I25). */
+/**
+ * Reads with a bounded age: PROPOSAL 61c. The simulator checks the bound under random faults (I25).
+ */
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
 import { builtIn, roundTripMs } from "../../lab/matrix.ts";
@@ -25,16 +27,24 @@ const readers = {
     return state === null ? NOT_FRESH : textOf(state);
   },
   async list(replica: Replica, maxAgeMs: number): Promise<string | null> {
-    const page = await replica.listIfFresh({ prefix: "k", after: null, limit: 10, delimiter: "", timeoutMs: TIMEOUT_MS }, maxAgeMs);
+    const page = await replica.listIfFresh(
+      { prefix: "k", after: null, limit: 10, delimiter: "", timeoutMs: TIMEOUT_MS },
+      maxAgeMs,
+    );
     return page === null ? NOT_FRESH : (page.entries.map(textOf)[0] ?? null);
   },
 };
-const readBoth = (replica: Replica, maxAgeMs: number) => Promise.all([readers.key(replica, maxAgeMs), readers.list(replica, maxAgeMs)]);
+const readBoth = (replica: Replica, maxAgeMs: number) =>
+  Promise.all([readers.key(replica, maxAgeMs), readers.list(replica, maxAgeMs)]);
 const untilLocal = (replica: Replica, maxAgeMs: number, value: string) =>
   until(`${value} is read locally`, async () => (await readers.key(replica, maxAgeMs)) === value);
 
 /** Restarts datacenter 3 with these options, and waits until it reads "old" locally. */
-async function startReader(cluster: MemoryCluster, maxAgeMs: number, options?: Parameters<MemoryCluster["start"]>[1]): Promise<Replica> {
+async function startReader(
+  cluster: MemoryCluster,
+  maxAgeMs: number,
+  options?: Parameters<MemoryCluster["start"]>[1],
+): Promise<Replica> {
   await cluster.process(3).stop();
   const { replica } = await cluster.start(3, options);
   await until("3 votes", () => replica.report().problems.length === 0);
@@ -44,7 +54,11 @@ async function startReader(cluster: MemoryCluster, maxAgeMs: number, options?: P
 }
 
 /** Delays the replies of a datacenter after it has handled the request. */
-function delayReplies(cluster: MemoryCluster, datacenter: number, delayMs: (envelope: RequestEnvelope) => number): void {
+function delayReplies(
+  cluster: MemoryCluster,
+  datacenter: number,
+  delayMs: (envelope: RequestEnvelope) => number,
+): void {
   const replica = cluster.replica(datacenter);
   const { handle } = replica;
   replica.handle = async (envelope) => {
@@ -71,13 +85,19 @@ describe("a partitioned reader", () => {
 
   test("counts the age from the start of a barrier whose replies are late", async (t) => {
     const cluster = await formed(t);
-    for (const datacenter of [1, 2]) delayReplies(cluster, datacenter, ({ requests }) => (requests[0]?.kind === "readIndex" ? 350 : 0));
+    for (const datacenter of [1, 2])
+      delayReplies(cluster, datacenter, ({ requests }) =>
+        requests[0]?.kind === "readIndex" ? 350 : 0,
+      );
     const reader = await startReader(cluster, 900);
     await sleep(1_000);
-    cluster.intercept(({ from, to, request }) => ((from === 3 || to === 3) && request.kind !== "readIndex" ? "lost" : "deliver"));
+    cluster.intercept(({ from, to, request }) =>
+      (from === 3 || to === 3) && request.kind !== "readIndex" ? "lost" : "deliver",
+    );
     await cluster.propose(1, set("k", "new"));
     await sleep(201);
-    for (let i = 0; i < 50; i++, await sleep(10)) assert.equal(await readers.key(reader, 200), NOT_FRESH);
+    for (let i = 0; i < 50; i++, await sleep(10))
+      assert.equal(await readers.key(reader, 200), NOT_FRESH);
     assert.equal(await readers.key(reader, 10_000), "old");
   });
 
@@ -91,7 +111,11 @@ describe("a partitioned reader", () => {
       let stoppedMs = Number.POSITIVE_INFINITY;
       const clockOf = (name: typeof running) => () =>
         virtualClock[name]() - Math.max(0, nowMs() - stoppedMs) * (name === running ? 1 - rate : 1);
-      const clocks: Partial<Clock> = { uptimeMs: clockOf("uptimeMs"), wallMs: clockOf("wallMs"), monotonicMs: clockOf("monotonicMs") };
+      const clocks: Partial<Clock> = {
+        uptimeMs: clockOf("uptimeMs"),
+        wallMs: clockOf("wallMs"),
+        monotonicMs: clockOf("monotonicMs"),
+      };
       const reader = await startReader(cluster, 3_000, { clocks });
       cluster.isolate(3);
       stoppedMs = nowMs();
@@ -115,7 +139,9 @@ test("a write that another server of the datacenter executed is read from the st
 });
 
 describe("a read that is paused after its check of the age", () => {
-  /** `pause` starts both reads and holds back their requests to the store. Its result resumes them. */
+  /**
+   * `pause` starts both reads and holds back their requests to the store. Its result resumes them.
+   */
   async function pausableReader(cluster: MemoryCluster) {
     let gate: Promise<void> | null = null;
     const held = <T>(read: () => Promise<T>) => (gate === null ? read() : gate.then(read));
@@ -174,7 +200,8 @@ describe("a read that is paused after its check of the age", () => {
     const resume = await pause();
     cluster.isolate(3);
     await cluster.propose(1, set("k", "new"));
-    // The new members must have the write only in their snapshots. Otherwise 3 could fetch its instance from them.
+    // The new members must have the write only in their snapshots. Otherwise 3 could fetch its
+    // instance from them.
     await sleep(2_000);
     for (const datacenter of [4, 5]) await cluster.join(datacenter);
     await cluster.replica(1).changeVoters([1, 2, 3, 4, 5] as ReplicaId[], { timeoutMs: 15_000 });
@@ -235,23 +262,36 @@ for (const regions of [
   test(`under write load in ${regions.length} regions, at least 98 % of the reads with a bound of one second are local`, async (t) => {
     const cluster = await formed(t, { datacenters: regions.length });
     const datacenters = regions.map((_, i) => i + 1);
-    const oneWayMs = (from: number, to: number) => roundTripMs(builtIn, regions[from - 1] as string, regions[to - 1] as string) / 2;
+    const oneWayMs = (from: number, to: number) =>
+      roundTripMs(builtIn, regions[from - 1] as string, regions[to - 1] as string) / 2;
     cluster.intercept(({ from, to }) => oneWayMs(from, to));
-    for (const to of datacenters) delayReplies(cluster, to, ({ header }) => oneWayMs(header.from, to));
+    for (const to of datacenters)
+      delayReplies(cluster, to, ({ header }) => oneWayMs(header.from, to));
     await cluster.propose(1, set("k", "old"));
-    await Promise.all(datacenters.map((datacenter) => untilLocal(cluster.replica(datacenter), 1_000, "old")));
+    await Promise.all(
+      datacenters.map((datacenter) => untilLocal(cluster.replica(datacenter), 1_000, "old")),
+    );
     const endMs = nowMs() + 6_000;
     const counts = { reads: 0, local: 0, writes: 0 };
     const write = async (datacenter: number, client: number) => {
       const rng = createRng(`${seed}/writer ${datacenter}.${client}`);
       for (; nowMs() < endMs; counts.writes++)
-        await cluster.propose(datacenter, set(rng.chance(0.25) ? "k" : `own/${datacenter}/${client}`, "new"));
+        await cluster.propose(
+          datacenter,
+          set(rng.chance(0.25) ? "k" : `own/${datacenter}/${client}`, "new"),
+        );
     };
     const read = async (datacenter: number) => {
       for (; nowMs() < endMs; await sleep(20), counts.reads++)
         if ((await readers.key(cluster.replica(datacenter), 1_000)) !== NOT_FRESH) counts.local++;
     };
-    await Promise.all(datacenters.flatMap((datacenter) => [write(datacenter, 1), write(datacenter, 2), read(datacenter)]));
+    await Promise.all(
+      datacenters.flatMap((datacenter) => [
+        write(datacenter, 1),
+        write(datacenter, 2),
+        read(datacenter),
+      ]),
+    );
     t.diagnostic(JSON.stringify(counts));
     assert.ok(counts.local >= 0.98 * counts.reads, JSON.stringify(counts));
   });

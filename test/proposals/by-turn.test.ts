@@ -15,16 +15,30 @@ const TIMEOUT_MS = 10_000;
 const MAX_AGE_MS = 2_000;
 
 const modes = {
-  local: (replica: Replica, key: string, timeoutMs = TIMEOUT_MS) => replica.read(key as Key, "local", timeoutMs),
-  optimistic: (replica: Replica, key: string, timeoutMs = TIMEOUT_MS) => replica.read(key as Key, "optimistic", timeoutMs),
-  bounded: (replica: Replica, key: string, timeoutMs = TIMEOUT_MS) => replica.readIfFresh(key as Key, MAX_AGE_MS, timeoutMs),
-  linearizable: (replica: Replica, key: string, timeoutMs = TIMEOUT_MS) => replica.read(key as Key, "linearizable", timeoutMs),
+  local: (replica: Replica, key: string, timeoutMs = TIMEOUT_MS) =>
+    replica.read(key as Key, "local", timeoutMs),
+  optimistic: (replica: Replica, key: string, timeoutMs = TIMEOUT_MS) =>
+    replica.read(key as Key, "optimistic", timeoutMs),
+  bounded: (replica: Replica, key: string, timeoutMs = TIMEOUT_MS) =>
+    replica.readIfFresh(key as Key, MAX_AGE_MS, timeoutMs),
+  linearizable: (replica: Replica, key: string, timeoutMs = TIMEOUT_MS) =>
+    replica.read(key as Key, "linearizable", timeoutMs),
 };
 
-/** Datacenter 3, whose turns take `turnMs` and whose store replies to a read of keys after `replyMs`. Each key has its name as its value. */
+/**
+ * Datacenter 3, whose turns take `turnMs` and whose store replies to a read of keys after
+ * `replyMs`. Each key has its name as its value.
+ */
 async function startReader(t: TestContext, keys: readonly string[]) {
   const cluster = await formed(t);
-  const probe = { turnMs: 0, replyMs: 0, reads: [] as (readonly string[])[], uptimeReadings: 0, readIndexes: 0, isResyncing: false };
+  const probe = {
+    turnMs: 0,
+    replyMs: 0,
+    reads: [] as (readonly string[])[],
+    uptimeReadings: 0,
+    readIndexes: 0,
+    isResyncing: false,
+  };
   const store = (real: Store): Store => ({
     ...real,
     async read(kind, ids) {
@@ -49,21 +63,27 @@ async function startReader(t: TestContext, keys: readonly string[]) {
   await Promise.all(keys.map((key) => cluster.propose(3, set(key, key))));
   await until("reads are local", async () => (await modes.bounded(replica, keys[0])) !== null);
   cluster.intercept(({ from, to, request }) => {
-    if (from === 3 && to === 1 && request.kind === "readIndex" && request.footprints.length > 0) probe.readIndexes++;
+    if (from === 3 && to === 1 && request.kind === "readIndex" && request.footprints.length > 0)
+      probe.readIndexes++;
     return "deliver";
   });
   Object.assign(probe, { reads: [], uptimeReadings: 0 });
   return { cluster, replica, probe };
 }
 
-/** Starts each read after the microtasks of the one before, as Node does for the requests of one turn. */
+/**
+ * Starts each read after the microtasks of the one before, as Node does for the requests of one
+ * turn.
+ */
 async function inOneTurn(keys: readonly string[], read: (key: string) => Promise<unknown>) {
   const reads: Promise<unknown>[] = [];
   for (const key of keys) {
     reads.push(read(key));
     await new Promise((resolve) => process.nextTick(resolve));
   }
-  return Promise.allSettled(reads).then((all) => all.map(({ value, reason }) => (reason === undefined ? textOf(value) : reason.code)));
+  return Promise.allSettled(reads).then((all) =>
+    all.map(({ value, reason }) => (reason === undefined ? textOf(value) : reason.code)),
+  );
 }
 
 for (const [mode, read] of Object.entries(modes)) {
@@ -97,7 +117,9 @@ for (const [mode, read] of Object.entries(modes)) {
     test("in one batch each have their own timeout", async (t) => {
       const { replica, probe } = await startReader(t, ["a", "b"]);
       probe.replyMs = 1_000;
-      const results = await inOneTurn(["a", "b"], (key) => read(replica, key, key === "a" ? 100 : TIMEOUT_MS));
+      const results = await inOneTurn(["a", "b"], (key) =>
+        read(replica, key, key === "a" ? 100 : TIMEOUT_MS),
+      );
       assert.deepEqual(results, [mode === "linearizable" ? "noQuorum" : "notReady", "b"]);
     });
   });
@@ -116,7 +138,9 @@ for (const mode of ["local", "optimistic", "linearizable"] as const) {
 test("the bounded reads of one turn read the machine's uptime once", async (t) => {
   const { replica, probe } = await startReader(t, ["a"]);
   const bounds = [1_000, 2_000, 3_000, 4_000];
-  await inOneTurn(bounds.map(String), (bound) => replica.readIfFresh("a" as Key, Number(bound), TIMEOUT_MS));
+  await inOneTurn(bounds.map(String), (bound) =>
+    replica.readIfFresh("a" as Key, Number(bound), TIMEOUT_MS),
+  );
   assert.equal(probe.uptimeReadings, 1);
 });
 
@@ -137,7 +161,11 @@ test("values that a bounded read loads and then discards count against the read 
   await cluster.propose(3, set("a", "x".repeat(2 ** 20)));
   const { throttle, spendBytes } = createReadBudget(2 ** 20);
   probe.isResyncing = true;
-  const results = await Promise.all(Array.from({ length: 5 }, () => replica.readIfFresh("a" as Key, MAX_AGE_MS, TIMEOUT_MS, throttle)));
+  const results = await Promise.all(
+    Array.from({ length: 5 }, () =>
+      replica.readIfFresh("a" as Key, MAX_AGE_MS, TIMEOUT_MS, throttle),
+    ),
+  );
   probe.isResyncing = false;
   assert.deepEqual([new Set(results), spendBytes(0)], [new Set([null]), false]);
 });

@@ -1,10 +1,20 @@
-/** Which time a quorum of clocks agrees on, and what a wrong clock does to requests with idempotency keys: spec/KEYS.md. */
+/**
+ * Which time a quorum of clocks agrees on, and what a wrong clock does to requests with idempotency
+ * keys: spec/KEYS.md.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { agreedTime, clocksDisagree } from "../../proposals/idempotency/clocks.ts";
 import { BUCKET_MS, BUCKETS_PER_HOUR, timestampHour } from "../../protocol/conflict.ts";
 import type { Limits } from "../../protocol/limits.ts";
-import type { ChainLink, Command, Epoch, Key, ReplicaId, ReplicaState } from "../../protocol/types.ts";
+import type {
+  ChainLink,
+  Command,
+  Epoch,
+  Key,
+  ReplicaId,
+  ReplicaState,
+} from "../../protocol/types.ts";
 import { overrideLimits } from "../support/limits.ts";
 import { standaloneContext } from "../support/standalone-context.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
@@ -14,7 +24,8 @@ const NOW_MS = Date.UTC(2026, 5, 1, 12);
 const MINUTE_MS = 60_000;
 
 /**
- * A voter that has just reached its peers. Each number is the minutes that a clock is ahead, its own first; null is an unreachable peer.
+ * A voter that has just reached its peers. Each number is the minutes that a clock is ahead, its
+ * own first; null is an unreachable peer.
  */
 function voterWith(aheadMinutes: readonly (number | null)[]) {
   const { ctx } = standaloneContext();
@@ -37,20 +48,56 @@ describe("the cluster time", () => {
     { name: "is the own clock among those that are right", clocks: [0.5, 0, -0.5], expected: 0.5 },
     { name: "is a minute before all others at the earliest", clocks: [-10, 0, 3], expected: -1 },
     { name: "is a minute after all others at the latest", clocks: [10, 0, 3], expected: 4 },
-    { name: "is that of the others, for a clock two days behind", clocks: [-2 * DAY, 0, 0], expected: -1 },
-    { name: "is that of the others, for a clock two days ahead", clocks: [2 * DAY, 0, 0], expected: 1 },
-    { name: "is that of the others, for a clock in 1970", clocks: [-NOW_MS / MINUTE_MS, 0, 0], expected: -1 },
+    {
+      name: "is that of the others, for a clock two days behind",
+      clocks: [-2 * DAY, 0, 0],
+      expected: -1,
+    },
+    {
+      name: "is that of the others, for a clock two days ahead",
+      clocks: [2 * DAY, 0, 0],
+      expected: 1,
+    },
+    {
+      name: "is that of the others, for a clock in 1970",
+      clocks: [-NOW_MS / MINUTE_MS, 0, 0],
+      expected: -1,
+    },
     { name: "is not moved by another one's wrong clock", clocks: [0, 2 * DAY, 0], expected: 0 },
-    { name: "is the own clock where the only other one differs by minutes", clocks: [15, 0, null], expected: 15 },
-    { name: "is unknown where the only other one differs by hours", clocks: [5 * 60, 0, null], expected: null },
-    { name: "is unknown where the only other one is hours ahead", clocks: [0, 5 * 60, null], expected: null },
+    {
+      name: "is the own clock where the only other one differs by minutes",
+      clocks: [15, 0, null],
+      expected: 15,
+    },
+    {
+      name: "is unknown where the only other one differs by hours",
+      clocks: [5 * 60, 0, null],
+      expected: null,
+    },
+    {
+      name: "is unknown where the only other one is hours ahead",
+      clocks: [0, 5 * 60, null],
+      expected: null,
+    },
     { name: "is unknown to one of two that differ", clocks: [0, DAY], expected: null },
     { name: "is unknown where all three differ", clocks: [0, DAY, 2 * DAY], expected: null },
     { name: "is unknown while no peer is reachable", clocks: [0, null, null], expected: null },
     { name: "is that of three of five", clocks: [-DAY, -DAY, 0, 0, 0], expected: -1 },
-    { name: "is that of three of five, with wrong ones on both sides", clocks: [-DAY, DAY, 0, 0, 0], expected: -1 },
-    { name: "is that of three where one of five is unreachable", clocks: [DAY, 0, 0, 0, null], expected: 1 },
-    { name: "is unknown where two of five agree and two are unreachable", clocks: [DAY, DAY, 0, null, null], expected: null },
+    {
+      name: "is that of three of five, with wrong ones on both sides",
+      clocks: [-DAY, DAY, 0, 0, 0],
+      expected: -1,
+    },
+    {
+      name: "is that of three where one of five is unreachable",
+      clocks: [DAY, 0, 0, 0, null],
+      expected: 1,
+    },
+    {
+      name: "is unknown where two of five agree and two are unreachable",
+      clocks: [DAY, DAY, 0, null, null],
+      expected: null,
+    },
     { name: "is unknown if four voters split evenly", clocks: [DAY, DAY, 0, 0], expected: null },
   ];
   for (const { name, clocks, expected } of cases)
@@ -68,7 +115,10 @@ describe("the cluster time", () => {
   test("if it is unknown, the message lists each clock's time", () => {
     const { code, message } = clocksDisagree(voterWith([0, DAY, null]));
     assert.equal(code, "notReady");
-    assert.match(message, /replica 1 2026-06-01T12:00:00.000Z, replica 2 2026-06-02T12:00:00.000Z\. Correct the clock that is wrong/);
+    assert.match(
+      message,
+      /replica 1 2026-06-01T12:00:00.000Z, replica 2 2026-06-02T12:00:00.000Z\. Correct the clock that is wrong/,
+    );
   });
 });
 
@@ -84,16 +134,26 @@ const newestClosed = (cluster: MemoryCluster) =>
       .map((name) => Number.parseInt(name.slice(2), 10)),
   );
 
-/** Time passes for all at once by `passed.hours`. Datacenters learn each other's time within half a second. */
-async function withWrongClock(t: Parameters<typeof formed>[0], wrong: { datacenter: number; hours: number }, limits: Partial<Limits> = {}) {
+/**
+ * Time passes for all at once by `passed.hours`. Datacenters learn each other's time within half a
+ * second.
+ */
+async function withWrongClock(
+  t: Parameters<typeof formed>[0],
+  wrong: { datacenter: number; hours: number },
+  limits: Partial<Limits> = {},
+) {
   const passed = { hours: 0 };
   const cluster = await formed(t, {
     limits,
-    wallMs: (datacenter) => virtualClock.wallMs() + (passed.hours + (datacenter === wrong.datacenter ? wrong.hours : 0)) * BUCKET_MS,
+    wallMs: (datacenter) =>
+      virtualClock.wallMs() +
+      (passed.hours + (datacenter === wrong.datacenter ? wrong.hours : 0)) * BUCKET_MS,
   });
   const pass = async (hours: number) => {
     passed.hours += hours;
-    const allHealthy = () => [1, 2, 3].every((datacenter) => cluster.replica(datacenter).report().problems.length === 0);
+    const allHealthy = () =>
+      [1, 2, 3].every((datacenter) => cluster.replica(datacenter).report().problems.length === 0);
     await virtualClock.sleep(1_200);
     await until("all are reachable", allHealthy);
   };
@@ -123,9 +183,14 @@ describe("a request is executed once within 24 hours", () => {
     await send(cluster, 2, "key");
     cluster.isolate(2);
     wrong.hours = 30;
-    const refusedAt = (datacenter: number) => async () => (await codeOf(send(cluster, datacenter, "key"))) === "notReady";
-    for (const datacenter of [1, 3]) await until(`datacenter ${datacenter} refuses`, refusedAt(datacenter));
-    await assert.rejects(send(cluster, 1, "key"), /dc-1 2\S+Z, dc-3 2\S+Z\. Correct the clock that is wrong; nothing was proposed/);
+    const refusedAt = (datacenter: number) => async () =>
+      (await codeOf(send(cluster, datacenter, "key"))) === "notReady";
+    for (const datacenter of [1, 3])
+      await until(`datacenter ${datacenter} refuses`, refusedAt(datacenter));
+    await assert.rejects(
+      send(cluster, 1, "key"),
+      /dc-1 2\S+Z, dc-3 2\S+Z\. Correct the clock that is wrong; nothing was proposed/,
+    );
     await send(cluster, 1, null);
     assert.equal(await cluster.read(3, "n"), "2");
     wrong.hours = 0;
@@ -136,23 +201,39 @@ describe("a request is executed once within 24 hours", () => {
 
 describe("hours are closed", () => {
   test("an hour after their end, and no new request is refused for it where a clock is five hours behind", async (t) => {
-    const { cluster, pass } = await withWrongClock(t, { datacenter: 2, hours: -5 }, { bucketsEveryMs: 100 });
+    const { cluster, pass } = await withWrongClock(
+      t,
+      { datacenter: 2, hours: -5 },
+      { bucketsEveryMs: 100 },
+    );
     // Nothing was closed for half a day, and now one hour after the other is.
     await pass(12);
     const hour = () => timestampHour(virtualClock.wallMs()) + 12;
     for (let i = 0; newestClosed(cluster) < hour() - 7; i++) {
       assert.ok(i < 1_000, "hours are closed meanwhile");
       for (const datacenter of [1, 2, 3]) {
-        assert.equal(kindOf((await send(cluster, datacenter, `${datacenter}.${i}`)).outcome), "added");
+        assert.equal(
+          kindOf((await send(cluster, datacenter, `${datacenter}.${i}`)).outcome),
+          "added",
+        );
         // The same with the hour that another datacenter reports.
-        const reported = timestampHour(cluster.replica((datacenter % 3) + 1).time() ?? assert.fail("the time is not sent"));
-        assert.equal(kindOf((await send(cluster, datacenter, `${reported}\t${datacenter}.${i}`)).outcome), "added");
+        const reported = timestampHour(
+          cluster.replica((datacenter % 3) + 1).time() ?? assert.fail("the time is not sent"),
+        );
+        assert.equal(
+          kindOf((await send(cluster, datacenter, `${reported}\t${datacenter}.${i}`)).outcome),
+          "added",
+        );
       }
     }
   });
 
   test("not before they are over by the clock of a voter that may take timestamps from it alone, as older builds do", async (t) => {
-    const { cluster, pass } = await withWrongClock(t, { datacenter: 2, hours: -5 }, { bucketsEveryMs: 20 });
+    const { cluster, pass } = await withWrongClock(
+      t,
+      { datacenter: 2, hours: -5 },
+      { bucketsEveryMs: 20 },
+    );
     await pass(10);
     const hour = timestampHour(virtualClock.wallMs()) + 10;
     await until("what may be closed is", () => newestClosed(cluster) >= hour - 7);

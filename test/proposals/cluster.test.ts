@@ -6,6 +6,7 @@ test("three replicas form a cluster, and each sees what the others wrote", async
   const cluster = await formed(t);
   for (const datacenter of [1, 2, 3]) {
     await cluster.propose(datacenter, set(`k${datacenter}`, `v${datacenter}`));
-    for (const other of [1, 2, 3]) assert.equal(await cluster.read(other, `k${datacenter}`), `v${datacenter}`);
+    for (const other of [1, 2, 3])
+      assert.equal(await cluster.read(other, `k${datacenter}`), `v${datacenter}`);
   }
 });

@@ -1,4 +1,7 @@
-/** Redis loads a flipped bit without an error, so the store must detect the corruption, and the replica must not vote on it. */
+/**
+ * Redis loads a flipped bit without an error, so the store must detect the corruption, and the
+ * replica must not vote on it.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { Redis } from "ioredis";
@@ -11,7 +14,13 @@ import type { RecordKind, ReplicaId, Write } from "../../protocol/types.ts";
 import { startRedis } from "../support/redis.ts";
 import { seed } from "../support/seed.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { codeOf, createMemoryCluster, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
+import {
+  codeOf,
+  createMemoryCluster,
+  type MemoryCluster,
+  set,
+  until,
+} from "../support/virtual-cluster.ts";
 import { recordExamples } from "../support/wire-examples.ts";
 
 /** Mulberry32. */
@@ -42,7 +51,10 @@ test(`every kind of record with one bit flipped in Redis is detected, and repair
   const store = await open();
   t.after(() => store.close());
   const writes = Object.entries(recordExamples).flatMap(([kind, records]) => {
-    const id = { instance: "1.7", value: "key", row: "row", bucket: "4.2", index: "k:key" }[kind as string] ?? "";
+    const id =
+      { instance: "1.7", value: "key", row: "row", bucket: "4.2", index: "k:key" }[
+        kind as string
+      ] ?? "";
     return [{ kind, id, record: records[0] } as Write];
   });
   await store.transact((tx) => {
@@ -54,7 +66,8 @@ test(`every kind of record with one bit flipped in Redis is detected, and repair
     const whole = (await raw.getBuffer(name)) as Buffer;
     for (let i = 0; i < 20; i++) {
       await raw.set(name, Buffer.from(flip(whole)));
-      const isCorruption = (error: unknown) => error instanceof CorruptRecord && error.record === name;
+      const isCorruption = (error: unknown) =>
+        error instanceof CorruptRecord && error.record === name;
       await assert.rejects(store.read(kind, [id]), isCorruption, `${name} is read`);
       store.dropCache();
       await assert.rejects(
@@ -64,8 +77,16 @@ test(`every kind of record with one bit flipped in Redis is detected, and repair
       );
     }
     if (kind !== "value") continue;
-    assert.equal(await store.repair({ kind, id }, { value: Buffer.from("another"), version: 1 }), false, "another record is not taken");
-    assert.equal(await store.repair({ kind, id }, { ...recordExamples.value[0], version: 1_000_000 } as never), false, "nor a newer one");
+    assert.equal(
+      await store.repair({ kind, id }, { value: Buffer.from("another"), version: 1 }),
+      false,
+      "another record is not taken",
+    );
+    assert.equal(
+      await store.repair({ kind, id }, { ...recordExamples.value[0], version: 1_000_000 } as never),
+      false,
+      "nor a newer one",
+    );
     assert.equal(await store.repair({ kind, id }, record as never), true);
     assert.deepEqual((await store.read(kind, [id]))[0]?.version, record?.version);
   }
@@ -92,7 +113,11 @@ describe("a replica with a corrupt record", () => {
   test("a value is never served, and is repaired from a peer that has the same one", async () => {
     await corrupt("v:key1");
     const refused = await cluster.local(3, "key1").catch((error: Error) => error);
-    assert.ok(refused instanceof EpoxyError && refused.code === "notReady" && refused.cause instanceof CorruptRecord);
+    assert.ok(
+      refused instanceof EpoxyError &&
+        refused.code === "notReady" &&
+        refused.cause instanceof CorruptRecord,
+    );
     // Temporal keeps the messages of failed activities, with their causes.
     assert.doesNotMatch(`${refused.stack}${refused.cause.stack}`, /key1/);
     await until("it is repaired", () => cluster.replica(3).report().problems.length === 0);
@@ -107,7 +132,12 @@ describe("a replica with a corrupt record", () => {
   });
 
   test("uses the last known members until the repair, not those of the last change of voters", async () => {
-    const fourth = { id: 4 as ReplicaId, name: "dc-4", peerUrl: "http://four", apiUrl: "http://four" };
+    const fourth = {
+      id: 4 as ReplicaId,
+      name: "dc-4",
+      peerUrl: "http://four",
+      apiUrl: "http://four",
+    };
     await cluster.replica(1).changeMembers((members) => {
       const member = { ...fourth, voter: false, incarnation: null, leaving: false };
       return { ...members, nextId: 5 as ReplicaId, members: [...members.members, member] };
@@ -117,7 +147,9 @@ describe("a replica with a corrupt record", () => {
     cluster.isolate(3);
     const { disk: storage } = cluster.datacenter(3);
     storage.records.set("v:", flip(storage.records.get("v:") as Uint8Array));
-    await until("the corruption is found", () => /damaged/.test(cluster.replica(3).report().problems.join()));
+    await until("the corruption is found", () =>
+      /damaged/.test(cluster.replica(3).report().problems.join()),
+    );
     await virtualClock.sleep(100);
     assert.equal(known(), 4);
     cluster.heal();
@@ -127,7 +159,9 @@ describe("a replica with a corrupt record", () => {
   test("stops reporting the record once it is rewritten from the cache", async () => {
     const { disk: storage } = cluster.datacenter(3);
     storage.records.set("m:progress", flip(storage.records.get("m:progress") as Uint8Array));
-    await until("the corruption is found", () => /damaged/.test(cluster.replica(3).report().problems.join()));
+    await until("the corruption is found", () =>
+      /damaged/.test(cluster.replica(3).report().problems.join()),
+    );
     await cluster.propose(1, set("key3", "more"));
     await until("it is whole", () => cluster.replica(3).report().problems.length === 0);
   });

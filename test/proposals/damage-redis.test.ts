@@ -12,7 +12,12 @@ import { damageSuite, isMarked } from "./damage-suite.ts";
 async function start(t) {
   const server = await startShippedRedis();
   const admin = new Redis(server.url);
-  const store = await openRedisStore({ url: asEpoxyUser(server.url), processId: "p", log: noLog, commandTimeoutMs: hangTimeoutMs });
+  const store = await openRedisStore({
+    url: asEpoxyUser(server.url),
+    processId: "p",
+    log: noLog,
+    commandTimeoutMs: hangTimeoutMs,
+  });
   const cluster = await createMemoryCluster({ datacenters: 4 });
   t.after(async () => {
     admin.disconnect();

@@ -1,4 +1,7 @@
-/** Races between the processes of a learner when a snapshot is discarded, abandoned or completed twice. RECONFIGURE steps 3 and 10b. */
+/**
+ * Races between the processes of a learner when a snapshot is discarded, abandoned or completed
+ * twice. RECONFIGURE steps 3 and 10b.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Store } from "../../proposals/ports.ts";
@@ -6,7 +9,16 @@ import type { Command, Key, ReplicaId, Slot, Write } from "../../protocol/types.
 import { overrideLimits } from "../support/limits.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { codeOf, set, textOf, until } from "../support/virtual-cluster.ts";
-import { altered, faulty, holding, isKey, transferAlmostAll, transferSnapshot, unaware, withLearner } from "./learner.ts";
+import {
+  altered,
+  faulty,
+  holding,
+  isKey,
+  transferAlmostAll,
+  transferSnapshot,
+  unaware,
+  withLearner,
+} from "./learner.ts";
 
 const one = 1 as ReplicaId;
 const voters = (...ids: number[]) => ids as ReplicaId[];
@@ -15,7 +27,11 @@ const add = (key: string): Command => ({ kind: "add", key: key as Key, delta: 1n
 test("10b: a late completion does not bring back a discarded snapshot", async (t) => {
   const end = holding(({ kind, record }) => kind === "progress" && record !== null);
   const fault = faulty(isKey("late"), altered);
-  const { cluster, newcomer: learner, beside } = await withLearner(t, { voters: 1, fault, learns: false, worker: end.wrap });
+  const {
+    cluster,
+    newcomer: learner,
+    beside,
+  } = await withLearner(t, { voters: 1, fault, learns: false, worker: end.wrap });
   await cluster.join(2);
   const cursor = await transferAlmostAll(learner);
   await until("the worker knows who it is", () => beside.replica.report().self === 2);
@@ -42,27 +58,39 @@ test("3: two calls that complete one snapshot at two positions do not execute tw
   const early = holding(isEnd);
   const late = holding(isEnd);
   const fault = faulty(isKey("none"), altered);
-  const { cluster, newcomer: learner, beside } = await withLearner(t, { voters: 1, fault, learns: false, worker: early.wrap });
+  const {
+    cluster,
+    newcomer: learner,
+    beside,
+  } = await withLearner(t, { voters: 1, fault, learns: false, worker: early.wrap });
   const third = await cluster.start(2, { loops: "sync", store: late.wrap });
   await cluster.join(2);
   const cursor = await transferAlmostAll(learner);
-  for (const { replica } of [beside, third]) await until("it knows who it is", () => replica.report().self === 2);
+  for (const { replica } of [beside, third])
+    await until("it knows who it is", () => replica.report().self === 2);
   const first = codeOf(beside.replica.learnPage({ source: one, cursor }));
   await until("the first call is about to complete the snapshot", () => early.state.isHeld);
   for (let i = 0; i < 3; i++) await cluster.propose(1, add("n"));
   const second = codeOf(third.replica.learnPage({ source: one, cursor }));
-  await until("the second has stored what came since, and is about to end it too", () => late.state.isHeld);
+  await until(
+    "the second has stored what came since, and is about to end it too",
+    () => late.state.isHeld,
+  );
   early.state.release();
   assert.equal(await first, "notReady");
   late.state.release();
   assert.equal(await second, "none");
   await cluster.propose(1, add("n"));
-  await until("both are the same", async () => (await cluster.local(2, "n").catch(() => null)) === "4");
+  await until(
+    "both are the same",
+    async () => (await cluster.local(2, "n").catch(() => null)) === "4",
+  );
   assert.equal(await learner.store.digest(), await cluster.process(1).store.digest());
 });
 
 test("10b: a mismatch in one snapshot does not discard the next", async (t) => {
-  const throws = (write: Write) => write.kind === "ends" && (write.record?.differed ?? null) !== null;
+  const throws = (write: Write) =>
+    write.kind === "ends" && (write.record?.differed ?? null) !== null;
   const soon = holding(throws);
   const late = holding(throws);
   const on = holding((write) => write.kind === "replica" && write.record?.epoch === 2);
@@ -89,7 +117,10 @@ test("10b: a mismatch in one snapshot does not discard the next", async (t) => {
   await virtualClock.sleep(200);
   on.state.release();
   await changed;
-  assert.deepEqual([...beside.learnings, ...learner.learnings], ["learn-2", "copy anew: since the end of epoch 1, from 1"]);
+  assert.deepEqual(
+    [...beside.learnings, ...learner.learnings],
+    ["learn-2", "copy anew: since the end of epoch 1, from 1"],
+  );
   assert.equal(await cluster.local(2, "late"), "right");
 });
 
@@ -103,24 +134,32 @@ test("10b: the instances executed in an abandoned snapshot are in the next one",
   } = await withLearner(t, { voters: 3, fault, learns: false, worker: stale.wrap, loops: "all" });
   await cluster.join(4);
   await transferSnapshot(learner);
-  await until("both processes take part", () => [learner, beside].every(({ replica }) => replica.report().epoch > 0));
+  await until("both processes take part", () =>
+    [learner, beside].every(({ replica }) => replica.report().epoch > 0),
+  );
   fault.state.isArmed = true;
   await cluster.propose(1, set("late", "right"));
   await until("it has executed something else", () => fault.state.times === 1);
   stale.begin();
   const epoch = await cluster.replica(1).changeVoters(voters(1, 2), { timeoutMs: 30_000 });
   await until("its snapshot is discarded", () => learner.learnings.length === 2);
-  await until("datacenter 3 is in the new epoch", () => cluster.replica(3).report().epoch === epoch);
+  await until(
+    "datacenter 3 is in the new epoch",
+    () => cluster.replica(3).report().epoch === epoch,
+  );
 
-  // Datacenter 3 receives nothing more. The transfer from datacenter 1 breaks off between two instances above the executed prefix.
+  // Datacenter 3 receives nothing more. The transfer from datacenter 1 breaks off between two
+  // instances above the executed prefix.
   const restore = overrideLimits(cluster.limits, { catchUpBatch: 1 });
   await cluster.process(1).store.transact((tx) => {
     const slots = tx.get("slots", "");
-    if (slots !== null) tx.put({ kind: "slots", id: "", record: { ...slots, next: (slots.next + 1) as Slot } });
+    if (slots !== null)
+      tx.put({ kind: "slots", id: "", record: { ...slots, next: (slots.next + 1) as Slot } });
   });
   let downloads = 0;
   cluster.intercept(({ from, to, request }) => {
-    if (from === 4 && to === 1 && request.kind === "downloadInstances" && ++downloads > 1) return "refused";
+    if (from === 4 && to === 1 && request.kind === "downloadInstances" && ++downloads > 1)
+      return "refused";
     if (from === 4 && request.kind.startsWith("snapshot")) return "deliver";
     return from === 3 || to === 3 || (to === 4 && request.kind === "commit") ? "lost" : "deliver";
   });
@@ -134,7 +173,10 @@ test("10b: the instances executed in an abandoned snapshot are in the next one",
   cluster.intercept(null);
   await learner.stop();
   stale.end();
-  await until("all hold the same", async () => (await beside.store.digest()) === (await cluster.process(1).store.digest()));
+  await until(
+    "all hold the same",
+    async () => (await beside.store.digest()) === (await cluster.process(1).store.digest()),
+  );
 });
 
 test("10b: a read that a voter began is not served from an incomplete snapshot", async (t) => {
@@ -174,12 +216,16 @@ test("10b: a read that a voter began is not served from an incomplete snapshot",
   let requests = 0;
   // It checks once whether the source is reachable, and stops after it has deleted its data.
   cluster.intercept(({ from, request }) =>
-    from === 3 && request.kind === "snapshotChanges" && request.after === "" && ++requests > 1 ? "lost" : "deliver",
+    from === 3 && request.kind === "snapshotChanges" && request.after === "" && ++requests > 1
+      ? "lost"
+      : "deliver",
   );
   await cluster.replica(1).changeVoters(voters(1), { timeoutMs: 20_000 });
   await until(
     "a new transfer has begun",
-    () => learner.learnings.length + beside.learnings.length === 2 && cluster.datacenter(3).disk.state.length === 0,
+    () =>
+      learner.learnings.length + beside.learnings.length === 2 &&
+      cluster.datacenter(3).disk.state.length === 0,
   );
   gate.release();
   assert.match(await reading, /^(notReady|noQuorum)$/);
@@ -188,10 +234,16 @@ test("10b: a read that a voter began is not served from an incomplete snapshot",
 test("10b: a resyncing replica is no snapshot source, even if one of its processes does not know yet", async (t) => {
   const fault = faulty(isKey("late"), altered);
   const stale = unaware(t);
-  const { cluster, newcomer: learner, beside } = await withLearner(t, { voters: 1, fault, learns: false, worker: stale.wrap });
+  const {
+    cluster,
+    newcomer: learner,
+    beside,
+  } = await withLearner(t, { voters: 1, fault, learns: false, worker: stale.wrap });
   await cluster.join(2);
   await transferSnapshot(learner);
-  await until("both processes take part", () => [learner, beside].every(({ replica }) => replica.report().epoch > 0));
+  await until("both processes take part", () =>
+    [learner, beside].every(({ replica }) => replica.report().epoch > 0),
+  );
   fault.state.isArmed = true;
   await cluster.propose(1, set("late", "right"));
   await until("it has executed something else", () => fault.state.times === 1);
@@ -200,7 +252,9 @@ test("10b: a resyncing replica is no snapshot source, even if one of its process
   await until("its snapshot is discarded", () => learner.learnings.length === 2);
   const send = async (after: string) => {
     const requests = [{ kind: "snapshotChanges", after }] as const;
-    return (await beside.replica.handle({ header: cluster.replica(1).header(2 as ReplicaId), requests })).replies[0];
+    return (
+      await beside.replica.handle({ header: cluster.replica(1).header(2 as ReplicaId), requests })
+    ).replies[0];
   };
   const before = await send("");
   assert.ok(before?.kind === "snapshotChangesOk");

@@ -1,4 +1,7 @@
-/** Instances left undecided at the end of an epoch, and which process continues: PROPOSAL 16a, 64 and 65a, RECONFIGURE 10 and 12a. */
+/**
+ * Instances left undecided at the end of an epoch, and which process continues: PROPOSAL 16a, 64
+ * and 65a, RECONFIGURE 10 and 12a.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { createDrainStep } from "../../proposals/membership/drain.ts";
@@ -7,14 +10,24 @@ import type { Recovery } from "../../proposals/recovery/sweep.ts";
 import { instanceId, ownerOf, slotOf } from "../../protocol/ids.ts";
 import { blankInstance } from "../../protocol/instance.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
-import type { ChainLink, Epoch, InstanceId, ReplicaId, ReplicaState, Slot } from "../../protocol/types.ts";
+import type {
+  ChainLink,
+  Epoch,
+  InstanceId,
+  ReplicaId,
+  ReplicaState,
+  Slot,
+} from "../../protocol/types.ts";
 import { setPeer, standaloneContext } from "../support/standalone-context.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { codeOf, formed, type Process, set, until } from "../support/virtual-cluster.ts";
 
 const ids = (...numbers: number[]): ReplicaId[] => numbers as ReplicaId[];
 
-/** Replica 1 of 1, 2, 3, whose epoch is over. A new replica with very slow responses votes in the next one. */
+/**
+ * Replica 1 of 1, 2, 3, whose epoch is over. A new replica with very slow responses votes in the
+ * next one.
+ */
 function drainingReplica() {
   const { ctx, parts, at } = standaloneContext();
   const link = (epoch: number, voters: ReplicaId[]) => ({ epoch, voters }) as unknown as ChainLink;
@@ -52,7 +65,12 @@ describe("65a, 65b: in an epoch that is over", () => {
   test("the recovery delay depends on the nearest quorum, not on slower voters or the new replica", () => {
     const { recovery, at } = drainingReplica();
     const turnMs = recoveredAt(recovery, at, others);
-    assert.ok(turnMs !== null && turnMs >= defaultLimits.drainTurnMs && turnMs <= 3 * defaultLimits.drainTurnMs, `${turnMs}`);
+    assert.ok(
+      turnMs !== null &&
+        turnMs >= defaultLimits.drainTurnMs &&
+        turnMs <= 3 * defaultLimits.drainTurnMs,
+      `${turnMs}`,
+    );
   });
 
   test("a recovery that has begun elsewhere has its turn first", () => {
@@ -62,7 +80,10 @@ describe("65a, 65b: in an epoch that is over", () => {
     second.recoverDue([others]);
     clock.ms = 90;
     const blank = blankInstance(2 as Epoch, others);
-    second.schedule.recordUndecided(others, { ...blank, ballot: { ...blank.ballot, counter: 1, replica: 3 as ReplicaId } });
+    second.schedule.recordUndecided(others, {
+      ...blank,
+      ballot: { ...blank.ballot, counter: 1, replica: 3 as ReplicaId },
+    });
     assert.equal(recoveredAt(second, clock, others), (alone ?? 0) + 90 + defaultLimits.drainTurnMs);
   });
 });
@@ -74,7 +95,9 @@ test("a peer that had nothing gets a backoff, and is free for other requests mea
     requested.push(to);
     return { header, reply: { kind: "instances", instances: [] } };
   };
-  const { ctx, parts, at } = standaloneContext({ peers: { request, setAddresses() {} } as unknown as Peers });
+  const { ctx, parts, at } = standaloneContext({
+    peers: { request, setAddresses() {} } as unknown as Peers,
+  });
   setPeer(ctx, 2, { lastSeenMs: 0, syncMs: 0, roundTripMs: 10, epoch: 2 as Epoch });
   const drainStep = createDrainStep(ctx, parts);
   const look = async (ms: number) => {
@@ -94,8 +117,8 @@ test("a peer that had nothing gets a backoff, and is free for other requests mea
 });
 
 /**
- * The store of a process whose syncs can be paused, after which it learns only what it is sent. Created before the cluster, whose shutdown
- * waits for its loops.
+ * The store of a process whose syncs can be paused, after which it learns only what it is sent.
+ * Created before the cluster, whose shutdown waits for its loops.
  */
 function withoutSync(t: { after(fn: () => unknown): void }) {
   let isStalled = false;
@@ -105,7 +128,10 @@ function withoutSync(t: { after(fn: () => unknown): void }) {
   });
   t.after(() => release());
   return {
-    store: (store: Store): Store => ({ ...store, digest: () => (isStalled ? released : store.digest()) }),
+    store: (store: Store): Store => ({
+      ...store,
+      digest: () => (isStalled ? released : store.digest()),
+    }),
     async stall() {
       isStalled = true;
       await virtualClock.sleep(2 * defaultLimits.syncEveryMs);
@@ -140,13 +166,17 @@ test("16a: an instance begun before the others reach the epoch is not abandoned"
   await changed;
 });
 
-/** A second process of datacenter 1, both serving. The syncs of the second one are paused from here on. */
+/**
+ * A second process of datacenter 1, both serving. The syncs of the second one are paused from here
+ * on.
+ */
 async function siblings(t: { after(fn: () => unknown): void }) {
   const syncs = withoutSync(t);
   const cluster = await formed(t);
   const [first] = cluster.datacenter(1).processes as [Process];
   const second = await cluster.start(1, { store: syncs.store });
-  for (const { replica } of [second, first]) await until("both serve", () => replica.report().problems.length === 0);
+  for (const { replica } of [second, first])
+    await until("both serve", () => replica.report().problems.length === 0);
   await syncs.stall();
   return { cluster, first, second };
 }
@@ -164,7 +194,12 @@ test("12a: requests go on when another process of their replica has activated th
   });
   const changed = cluster.replica(2).changeVoters(ids(1, 2), { timeoutMs: 10_000 });
   await until("the server's process is frozen", () => server.replica.report().frozen || turned);
-  assert.equal(await codeOf(server.replica.propose({ commands: [set("a", "1")], idempotencyKey: null, timeoutMs: 4_000 })), "none");
+  assert.equal(
+    await codeOf(
+      server.replica.propose({ commands: [set("a", "1")], idempotencyKey: null, timeoutMs: 4_000 }),
+    ),
+    "none",
+  );
   assert.equal(turned, true);
   await changed;
 });
@@ -185,7 +220,10 @@ test("10: instances blocked by a missing one are not reread at each scan", async
     replica === ownerOf(first) && from <= slotOf(first) && slotOf(first) <= to;
   cluster.intercept(({ from, request }) => {
     if (from !== 3) return request.kind === "commit" ? "lost" : "deliver";
-    return request.kind === "recover" || (request.kind === "downloadInstances" && request.ranges.some(isFirst)) ? "lost" : "deliver";
+    return request.kind === "recover" ||
+      (request.kind === "downloadInstances" && request.ranges.some(isFirst))
+      ? "lost"
+      : "deliver";
   });
   cluster.heal();
   const { store, replica } = cluster.process(3);
@@ -195,7 +233,8 @@ test("10: instances blocked by a missing one are not reread at each scan", async
     if (kind === "instance") looked += names.length;
     return read.call(store, kind, names) as never;
   };
-  const committed = () => [...cluster.datacenter(3).disk.records.keys()].filter((name) => name.startsWith("i:")).length;
+  const committed = () =>
+    [...cluster.datacenter(3).disk.records.keys()].filter((name) => name.startsWith("i:")).length;
   await until("it has most of the others", () => committed() > 40, 20_000);
   looked = 0;
   await virtualClock.sleep(2_000);
@@ -208,10 +247,17 @@ test("10: instances blocked by a missing one are not reread at each scan", async
 test("9: instances left open at the end of an epoch are read few at a time", async (t) => {
   const cluster = await formed(t);
   cluster.limits.batchEntriesMax = 1;
-  cluster.intercept(({ from, request }) => (from === 1 && request.kind === "preAccept" ? "lost" : "deliver"));
-  const values = Array.from({ length: 40 }, (_, i) => codeOf(cluster.propose(1, set(`k${i}`, "v"), 20_000)));
+  cluster.intercept(({ from, request }) =>
+    from === 1 && request.kind === "preAccept" ? "lost" : "deliver",
+  );
+  const values = Array.from({ length: 40 }, (_, i) =>
+    codeOf(cluster.propose(1, set(`k${i}`, "v"), 20_000)),
+  );
   const { store } = cluster.process(1);
-  await until("all are open", async () => (await store.openInstances(null, 100)).length >= values.length);
+  await until(
+    "all are open",
+    async () => (await store.openInstances(null, 100)).length >= values.length,
+  );
   const { read } = store;
   const together: number[] = [];
   store.read = (kind, names) => {

@@ -1,5 +1,6 @@
 /**
- * A joining replica whose data differs from the old voters' is detected and resynced before it votes. RECONFIGURE steps 3b, 10a and 10b.
+ * A joining replica whose data differs from the old voters' is detected and resynced before it
+ * votes. RECONFIGURE steps 3b, 10a and 10b.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -7,16 +8,26 @@ import { instanceName } from "../../protocol/ids.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import type { ReplicaId, Write } from "../../protocol/types.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { codeOf, createMemoryCluster, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
+import {
+  codeOf,
+  createMemoryCluster,
+  type MemoryCluster,
+  set,
+  until,
+} from "../support/virtual-cluster.ts";
 import { altered, faulty, isKey, lost, transferSnapshot, withLearner } from "./learner.ts";
 
 const ids = (...numbers: number[]) => numbers as ReplicaId[];
 
 const older = (write: Write): Write =>
-  write.kind === "value" && write.record !== null ? { ...write, record: { ...write.record, version: write.record.version - 1 } } : write;
+  write.kind === "value" && write.record !== null
+    ? { ...write, record: { ...write.record, version: write.record.version - 1 } }
+    : write;
 
 async function allAlike(cluster: MemoryCluster, datacenters: readonly number[]): Promise<boolean> {
-  const digests = await Promise.all(datacenters.map((datacenter) => cluster.process(datacenter).store.digest()));
+  const digests = await Promise.all(
+    datacenters.map((datacenter) => cluster.process(datacenter).store.digest()),
+  );
   return new Set(digests).size === 1;
 }
 
@@ -27,7 +38,11 @@ for (const [name, instead] of [
 ] as const) {
   test(`3b: a snapshot with one record ${name} is discarded and fetched again, and nothing was frozen for it`, async (t) => {
     const fault = faulty(isKey("k3"), instead);
-    const { cluster, newcomer: learner } = await withLearner(t, { voters: 1, fault, learns: false });
+    const { cluster, newcomer: learner } = await withLearner(t, {
+      voters: 1,
+      fault,
+      learns: false,
+    });
     await cluster.join(2);
     fault.state.isArmed = true;
     const problems = await transferSnapshot(learner);
@@ -43,7 +58,9 @@ for (const [name, instead] of [
 test("3b: a lost idempotency record is detected too, though no digest has it", async (t) => {
   const fault = faulty((write) => write.kind === "row", lost);
   const { cluster, newcomer: learner } = await withLearner(t, { voters: 1, fault, learns: false });
-  await cluster.replica(1).propose({ commands: [set("a", "1")], idempotencyKey: "once", timeoutMs: 5_000 });
+  await cluster
+    .replica(1)
+    .propose({ commands: [set("a", "1")], idempotencyKey: "once", timeoutMs: 5_000 });
   await cluster.join(2);
   fault.state.isArmed = true;
   const [problem = ""] = await transferSnapshot(learner);
@@ -95,13 +112,18 @@ test("3a: while a new voter resyncs no voter steps down for it, and writes go on
   const { cluster, newcomer: learner } = await withLearner(t, { voters: 2, fault });
   cluster.limits.resyncEveryMs = 500;
   await cluster.join(3);
-  cluster.intercept(({ from, request }) => (from === 3 && request.kind === "snapshotPage" ? "refused" : "deliver"));
+  cluster.intercept(({ from, request }) =>
+    from === 3 && request.kind === "snapshotPage" ? "refused" : "deliver",
+  );
   fault.state.isArmed = true;
   await cluster.propose(1, set("late", "right"));
   await until("it has executed something else", () => fault.state.times === 1);
   await cluster.replica(1).changeVoters(ids(1, 2, 3), { timeoutMs: 20_000 });
   await until("its snapshot is discarded", () => learner.learnings.length > 1);
-  assert.equal(await codeOf(cluster.replica(1).changeVoters(ids(1, 3), { timeoutMs: 20_000 })), "noQuorum");
+  assert.equal(
+    await codeOf(cluster.replica(1).changeVoters(ids(1, 3), { timeoutMs: 20_000 })),
+    "noQuorum",
+  );
   await cluster.propose(1, set("goes", "on"));
   cluster.intercept(null);
   await until("it votes", () => learner.replica.report().problems.length === 0);
@@ -113,10 +135,15 @@ test("10b: a new snapshot is not taken from a source that has yet to execute wha
   const fault = faulty(isKey("late"), altered);
   const { cluster, newcomer: learner } = await withLearner(t, { voters: 3, fault });
   await cluster.join(4);
-  await until("datacenter 3 knows the joining replica", () => cluster.replica(3).report().members?.members.length === 4);
+  await until(
+    "datacenter 3 knows the joining replica",
+    () => cluster.replica(3).report().members?.members.length === 4,
+  );
   // Datacenter 3 receives nothing more, and is the only snapshot source.
   cluster.intercept(({ from, to, request }) => {
-    const isSnapshotRequest = request.kind === "snapshotPage" || (request.kind === "snapshotChanges" && !request.after.startsWith("end"));
+    const isSnapshotRequest =
+      request.kind === "snapshotPage" ||
+      (request.kind === "snapshotChanges" && !request.after.startsWith("end"));
     if (isSnapshotRequest && from === 4) return to === 3 ? "deliver" : "refused";
     return from === 3 || to === 3 ? "lost" : "deliver";
   });
@@ -128,7 +155,8 @@ test("10b: a new snapshot is not taken from a source that has yet to execute wha
 
   let cursor = "";
   const copy = async () => {
-    for (let done = false; !done; ) ({ cursor, done } = await learner.replica.learnPage({ source: 3 as ReplicaId, cursor }));
+    for (let done = false; !done; )
+      ({ cursor, done } = await learner.replica.learnPage({ source: 3 as ReplicaId, cursor }));
   };
   assert.equal(await codeOf(copy()), "notReady");
   cluster.intercept(null);
@@ -142,7 +170,9 @@ test("10b: a new snapshot is not taken from a source that has yet to execute wha
 test("10a: old voters of an older build, which have no digest to send, delay nothing", async (t) => {
   const fault = faulty(isKey("late"), altered);
   const { cluster, newcomer: learner } = await withLearner(t, { voters: 1, fault });
-  cluster.intercept(({ request }) => (request.kind === "snapshotChanges" && request.after.startsWith("end") ? "refused" : "deliver"));
+  cluster.intercept(({ request }) =>
+    request.kind === "snapshotChanges" && request.after.startsWith("end") ? "refused" : "deliver",
+  );
   await cluster.join(2);
   const startMs = virtualClock.monotonicMs();
   await cluster.replica(1).changeVoters(ids(1, 2), { timeoutMs: 20_000 });
@@ -160,27 +190,40 @@ test("10a: old voters that differ among themselves raise an alert, and go on", a
   await until("it has executed something else", () => fault.state.times === 1);
   await cluster.replica(1).changeVoters(ids(1, 2), { timeoutMs: 20_000 });
   await until("the replica that differs reports it", () =>
-    third.errors.some((text) => /datacenter \(3\) and datacenter 1, 2 have executed the same/.test(text)),
+    third.errors.some((text) =>
+      /datacenter \(3\) and datacenter 1, 2 have executed the same/.test(text),
+    ),
   );
-  await until("so is everybody else", () => cluster.process(1).errors.some((text) => /datacenter \(1\) and datacenter 3 /.test(text)));
+  await until("so is everybody else", () =>
+    cluster.process(1).errors.some((text) => /datacenter \(1\) and datacenter 3 /.test(text)),
+  );
   assert.equal((await cluster.propose(1, set("more", "x"))).outcome.kind, "results");
 });
 
 test("10b: instances that all had executed are known to be pruned after a resync too, while a datacenter is unreachable", async (t) => {
   const fault = faulty(isKey("late"), altered);
-  const cluster = await createMemoryCluster({ datacenters: 3, limits: { keepDecidedMs: 100, pruneEveryMs: 50, peerTimeoutMs: 300 } });
+  const cluster = await createMemoryCluster({
+    datacenters: 3,
+    limits: { keepDecidedMs: 100, pruneEveryMs: 50, peerTimeoutMs: 300 },
+  });
   t.after(() => cluster.stop());
   await cluster.begin();
   await cluster.join(2);
   await cluster.join(3);
   const first = await cluster.propose(1, set("k", "1"));
-  await until("all have it", async () => (await cluster.local(2, "k")) === "1" && (await cluster.local(3, "k")) === "1");
-  // Datacenter 3 has the first write of the key and never the second, so the index keeps both while only the first is dropped.
+  await until(
+    "all have it",
+    async () => (await cluster.local(2, "k")) === "1" && (await cluster.local(3, "k")) === "1",
+  );
+  // Datacenter 3 has the first write of the key and never the second, so the index keeps both while
+  // only the first is dropped.
   cluster.intercept(({ from, to }) => (from === 3 || to === 3 ? "lost" : "deliver"));
   await cluster.propose(1, set("k", "2"));
   await until("datacenter 2 has the second", async () => (await cluster.local(2, "k")) === "2");
   cluster.intercept(({ from, to, request }) =>
-    (to === 3 && request.kind === "commit") || (from === 3 && request.kind === "downloadInstances") ? "lost" : "deliver",
+    (to === 3 && request.kind === "commit") || (from === 3 && request.kind === "downloadInstances")
+      ? "lost"
+      : "deliver",
   );
   const record = `i:${instanceName(first.instance)}`;
   await until("the first is dropped", () => !cluster.datacenter(2).disk.records.has(record));

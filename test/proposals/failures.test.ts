@@ -11,12 +11,14 @@ test("an outage is logged at debug level, and a bug as a warning once a minute, 
   const at = (level: string) => () => void levels.push(level);
   const log = { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
   const logFailure = createFailureLog(log, { monotonicMs: () => nowMs });
-  for (const outage of [new PeerUnreachable(), new StoreInDoubt(), new EpoxyError("noQuorum", "")]) logFailure("a step failed", outage);
+  for (const outage of [new PeerUnreachable(), new StoreInDoubt(), new EpoxyError("noQuorum", "")])
+    logFailure("a step failed", outage);
   assert.deepEqual(levels.splice(0), ["debug", "debug", "debug"]);
   for (nowMs of [0, 59_999, 60_000]) logFailure("a step failed", new TypeError());
   logFailure("no reply", new PeerUnreachable("", { cause: new TypeError() }));
   assert.deepEqual(levels.splice(0), ["warn", "debug", "warn", "warn"]);
-  for (const loop of ["sync", "prune", "sync"]) logFailure("a loop failed", new TypeError(), {}, { loop });
+  for (const loop of ["sync", "prune", "sync"])
+    logFailure("a loop failed", new TypeError(), {}, { loop });
   assert.deepEqual(levels, ["warn", "warn", "debug"]);
 });
 
@@ -27,10 +29,13 @@ test("a TypeError in a background step of a replica reaches the log as a warning
     name: "second",
     store: (store) => ({
       ...store,
-      transact: (...given) => (isBroken ? Promise.reject(new TypeError("a bug")) : store.transact(...given)),
+      transact: (...given) =>
+        isBroken ? Promise.reject(new TypeError("a bug")) : store.transact(...given),
     }),
   });
   isBroken = true;
-  await until("the failure is logged", () => warnings.some((message) => /a background step failed/.test(message)));
+  await until("the failure is logged", () =>
+    warnings.some((message) => /a background step failed/.test(message)),
+  );
   isBroken = false;
 });

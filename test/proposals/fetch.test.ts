@@ -1,4 +1,6 @@
-/** Which peer an instance is fetched from, and when it counts as lost: PROPOSAL 69, RECONFIGURE 10c. */
+/**
+ * Which peer an instance is fetched from, and when it counts as lost: PROPOSAL 69, RECONFIGURE 10c.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Peers } from "../../proposals/ports.ts";
@@ -14,7 +16,8 @@ test("10c: an instance of a briefly unreachable peer is not lost, whatever a new
   const { ctx, parts, at } = standaloneContext({ peers: { request } as unknown as Peers });
   const [old, learner] = [1, 4] as ReplicaId[] as [ReplicaId, ReplicaId];
   const id = instanceId(old, 7 as Slot);
-  const seenAt = (peer: ReplicaId, lastSeenMs: number) => setPeer(ctx, peer, { epoch: 3, lastSeenMs });
+  const seenAt = (peer: ReplicaId, lastSeenMs: number) =>
+    setPeer(ctx, peer, { epoch: 3, lastSeenMs });
   const isGoneNow = () => parts.fetcher.isGone(2 as Epoch, [id]);
   at.ms = 60_000;
   seenAt(learner, at.ms);

@@ -1,4 +1,7 @@
-/** Five datacenters want the same keys: each key has one winner, and three datacenters decide without the other two. */
+/**
+ * Five datacenters want the same keys: each key has one winner, and three datacenters decide
+ * without the other two.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command, Key } from "../../protocol/types.ts";
@@ -6,7 +9,11 @@ import { bytes, formed, kindOf, type MemoryCluster } from "../support/virtual-cl
 
 const keysEach = 30;
 
-async function race(cluster: MemoryCluster, name: string, datacenters: readonly number[]): Promise<void> {
+async function race(
+  cluster: MemoryCluster,
+  name: string,
+  datacenters: readonly number[],
+): Promise<void> {
   await Promise.all(
     Array.from({ length: keysEach }, async (_, i) => {
       const key = `${name}/${i}`;
@@ -17,9 +24,14 @@ async function race(cluster: MemoryCluster, name: string, datacenters: readonly 
         newValue: bytes(`datacenter ${datacenter}`),
       });
       const claims = await Promise.all(
-        datacenters.map(async (datacenter) => ({ datacenter, outcome: (await cluster.propose(datacenter, claim(datacenter))).outcome })),
+        datacenters.map(async (datacenter) => ({
+          datacenter,
+          outcome: (await cluster.propose(datacenter, claim(datacenter))).outcome,
+        })),
       );
-      const winners = claims.filter(({ outcome }) => kindOf(outcome) === "written").map(({ datacenter }) => `datacenter ${datacenter}`);
+      const winners = claims
+        .filter(({ outcome }) => kindOf(outcome) === "written")
+        .map(({ datacenter }) => `datacenter ${datacenter}`);
       assert.equal(winners.length, 1, `${key} has ${winners.length} winners`);
       assert.deepEqual(
         await Promise.all(datacenters.map((datacenter) => cluster.read(datacenter, key))),

@@ -18,9 +18,17 @@ test("after FLUSHALL, reads and writes get the store's message, and do not blame
   await cluster.start(2, { store: () => store });
   await cluster.form(2);
   await queryRedis(redis.url, [["FLUSHALL"]]);
-  // A write finds the loss. If a background read comes first, the replica takes the store for a new one, and says that it is joining.
+  // A write finds the loss. If a background read comes first, the replica takes the store for a new
+  // one, and says that it is joining.
   await assert.rejects(store.transact(increment("n")));
   await until("its heartbeats have stopped", () => !cluster.replica(2).report().quorum);
-  for (const call of [() => cluster.local(2, "k"), () => cluster.read(2, "k"), () => cluster.propose(2, set("k", "v"))])
-    await assert.rejects(call, { code: "notReady", message: cluster.replica(2).report().self === null ? /joining/ : /Redis.*emptied/ });
+  for (const call of [
+    () => cluster.local(2, "k"),
+    () => cluster.read(2, "k"),
+    () => cluster.propose(2, set("k", "v")),
+  ])
+    await assert.rejects(call, {
+      code: "notReady",
+      message: cluster.replica(2).report().self === null ? /joining/ : /Redis.*emptied/,
+    });
 });

@@ -8,7 +8,8 @@ import { defaultFormats } from "../../protocol/format.ts";
 import { formed, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 
 const check = async () => {};
-const reports = (cluster: MemoryCluster, ...datacenters: number[]) => datacenters.map((datacenter) => cluster.replica(datacenter).report());
+const reports = (cluster: MemoryCluster, ...datacenters: number[]) =>
+  datacenters.map((datacenter) => cluster.replica(datacenter).report());
 
 test("the voters go on as before in an epoch of the newer format, and learners follow", async (t) => {
   const cluster = await formed(t, { datacenters: 4, voters: 3, newestFormat: 1 });
@@ -16,11 +17,17 @@ test("the voters go on as before in an epoch of the newer format, and learners f
   const { epoch } = cluster.replica(1).report();
   cluster.formats.newest = 2;
   assert.equal(await cluster.replica(2).upgradeFormat({ timeoutMs: 10_000, check }), epoch + 1);
-  await until("all are there", () => reports(cluster, 1, 2, 3, 4).every(({ format }) => format === 2));
+  await until("all are there", () =>
+    reports(cluster, 1, 2, 3, 4).every(({ format }) => format === 2),
+  );
   assert.deepEqual(reports(cluster, 1)[0]?.voters, [1, 2, 3]);
   await cluster.propose(3, set("a", "1"));
   assert.equal(await cluster.read(1, "a"), "1");
-  assert.equal(await cluster.replica(3).upgradeFormat({ timeoutMs: 10_000, check }), epoch + 1, "once is enough");
+  assert.equal(
+    await cluster.replica(3).upgradeFormat({ timeoutMs: 10_000, check }),
+    epoch + 1,
+    "once is enough",
+  );
 });
 
 test("a later change of the voters keeps the format", async (t) => {
@@ -39,7 +46,8 @@ test("an upgrade does not undo a change of voters that ends before it begins, an
   cluster.formats.newest = 2;
   let requests = 0;
   const change = async () => {
-    if (++requests === 1) await cluster.replica(1).changeVoters([1, 2] as never, { timeoutMs: 10_000 });
+    if (++requests === 1)
+      await cluster.replica(1).changeVoters([1, 2] as never, { timeoutMs: 10_000 });
   };
   await cluster.replica(1).upgradeFormat({ timeoutMs: 10_000, check: change });
   const { format, voters } = cluster.replica(1).report();
@@ -52,7 +60,10 @@ test("nothing changes where a process does not know the format", async (t) => {
   cluster.formats.newest = 2;
   const refusal = new EpoxyError("notReady", "dc-3 does not know it");
   const refuse = () => Promise.reject(refusal);
-  await assert.rejects(cluster.replica(1).upgradeFormat({ timeoutMs: 10_000, check: refuse }), refusal);
+  await assert.rejects(
+    cluster.replica(1).upgradeFormat({ timeoutMs: 10_000, check: refuse }),
+    refusal,
+  );
   assert.deepEqual(
     reports(cluster, 1, 2, 3).map(({ epoch, format }) => [epoch, format]),
     before,
@@ -62,7 +73,10 @@ test("nothing changes where a process does not know the format", async (t) => {
 
 test("a replica refuses to upgrade the cluster before it has joined", async (t) => {
   const cluster = await formed(t, { datacenters: 2, voters: 1 });
-  await assert.rejects(cluster.replica(2).upgradeFormat({ timeoutMs: 10_000, check }), { code: "notReady", message: /is joining/ });
+  await assert.rejects(cluster.replica(2).upgradeFormat({ timeoutMs: 10_000, check }), {
+    code: "notReady",
+    message: /is joining/,
+  });
 });
 
 test("a new cluster begins with the newest format", async (t) => {
@@ -81,7 +95,11 @@ describe("a process of an older build", () => {
     await until("datacenter 3 is there", () => reports(cluster, 3)[0]?.format === 2);
     await cluster.process(3).stop();
     cluster.formats.newest = 1;
-    await assert.rejects(cluster.start(3), { name: "EpoxyError", code: "notReady", message: /^the cluster has format 2, and this build/ });
+    await assert.rejects(cluster.start(3), {
+      name: "EpoxyError",
+      code: "notReady",
+      message: /^the cluster has format 2, and this build/,
+    });
     cluster.formats.newest = 2;
     await cluster.process(3).stop();
     await cluster.start(3);
@@ -90,16 +108,25 @@ describe("a process of an older build", () => {
 
   test("stops participating if it was started before the upgrade", async (t) => {
     const cluster = await formed(t, { newestFormat: 1 });
-    const older = openMemoryStore({ disk: cluster.datacenter(3).disk, processId: "older", formats: { newest: 1 } });
+    const older = openMemoryStore({
+      disk: cluster.datacenter(3).disk,
+      processId: "older",
+      formats: { newest: 1 },
+    });
     assert.equal(await older.transact((tx) => voterStateOf(tx)?.voter), true);
     cluster.formats.newest = 2;
     await cluster.replica(1).upgradeFormat({ timeoutMs: 10_000, check });
     await until("datacenter 3 is there", () => reports(cluster, 3)[0]?.format === 2);
-    // Each vote begins with this step. What the store had in memory from before is no longer enough.
+    // Each vote begins with this step. What the store had in memory from before is no longer
+    // enough.
     await assert.rejects(
       older.transact((tx) => {
         const standing = voterStateOf(tx);
-        tx.put({ kind: "slots", id: "", record: { next: 1 as never, epoch: standing?.replica.epoch as never } });
+        tx.put({
+          kind: "slots",
+          id: "",
+          record: { next: 1 as never, epoch: standing?.replica.epoch as never },
+        });
       }),
       { name: "MalformedError" },
     );

@@ -4,7 +4,15 @@ import { type TestContext, test } from "node:test";
 import { BARRIER_RENEWALS } from "../../protocol/leases.ts";
 import type { Command, Key } from "../../protocol/types.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { bytes, codeOf, formed, kindOf, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
+import {
+  bytes,
+  codeOf,
+  formed,
+  kindOf,
+  type MemoryCluster,
+  set,
+  until,
+} from "../support/virtual-cluster.ts";
 
 const CAPACITY_BYTES = 200_000;
 const VALUE = "x".repeat(4_000);
@@ -17,7 +25,8 @@ const logOnly = (key: string): Command => ({
   expect: { kind: "version", version: 99 },
   newValue: bytes(VALUE),
 });
-const usedBytes = async (cluster: MemoryCluster, at: number) => (await cluster.process(at).store.space()).usedBytes;
+const usedBytes = async (cluster: MemoryCluster, at: number) =>
+  (await cluster.process(at).store.space()).usedBytes;
 
 async function firstFailure(call: (i: number) => Promise<unknown>): Promise<string> {
   let code = "none";
@@ -28,23 +37,39 @@ async function firstFailure(call: (i: number) => Promise<unknown>): Promise<stri
 /** Fills the stores of 1 and 2 with the log that 3 misses. */
 async function filled(t: TestContext) {
   const cluster = await formed(t, { newestFormat: 8, limits: { keepDecidedMs: 1_000 } });
-  const { lease } = await cluster.replica(1).grantLease({ ttlMs: 60_000, idempotencyKey: null, timeoutMs });
+  const { lease } = await cluster
+    .replica(1)
+    .grantLease({ ttlMs: 60_000, idempotencyKey: null, timeoutMs });
   for (const key of "abcd") await cluster.propose(1, set(key, key));
   cluster.isolate(3);
   for (const at of [1, 2]) cluster.datacenter(at).disk.capacityBytes = CAPACITY_BYTES;
-  const codes = await Promise.all([..."abcd"].map((key, i) => firstFailure(() => cluster.propose(1 + (i % 2), logOnly(key)))));
-  assert.deepEqual(new Set(codes), new Set(["storageFull"]), "no write in flight has an unknown outcome");
+  const codes = await Promise.all(
+    [..."abcd"].map((key, i) => firstFailure(() => cluster.propose(1 + (i % 2), logOnly(key)))),
+  );
+  assert.deepEqual(
+    new Set(codes),
+    new Set(["storageFull"]),
+    "no write in flight has an unknown outcome",
+  );
   return { cluster, lease };
 }
 
 async function untilWritable(cluster: MemoryCluster, ...datacenters: number[]): Promise<void> {
   for (const at of datacenters)
-    await until(`${at} accepts writes`, async () => (await codeOf(cluster.propose(at, logOnly("a")))) === "none");
+    await until(
+      `${at} accepts writes`,
+      async () => (await codeOf(cluster.propose(at, logOnly("a")))) === "none",
+    );
 }
 
 async function removeThird(cluster: MemoryCluster): Promise<void> {
   await cluster.replica(1).changeVoters([1, 2], { timeoutMs: 30_000 });
-  await cluster.replica(1).changeMembers((now) => ({ ...now, members: now.members.slice(0, 2), removed: [3] }), timeoutMs);
+  await cluster
+    .replica(1)
+    .changeMembers(
+      (now) => ({ ...now, members: now.members.slice(0, 2), removed: [3] }),
+      timeoutMs,
+    );
 }
 
 test("a full store serves reads, deletes and renewals, also in a batch with a write that it refuses", async (t) => {
@@ -58,7 +83,10 @@ test("a full store serves reads, deletes and renewals, also in a batch with a wr
   assert.deepEqual([await cluster.read(2, "a"), await cluster.read(2, "b")], ["a", null]);
   assert.deepEqual(await cluster.replica(2).renewLease({ lease, timeoutMs }), { ttlMs: 60_000 });
   assert.equal(await cluster.replica(2).endLease({ lease, timeoutMs }), true);
-  assert.equal(await codeOf(cluster.replica(1).grantLease({ ttlMs: 60_000, idempotencyKey: null, timeoutMs })), "storageFull");
+  assert.equal(
+    await codeOf(cluster.replica(1).grantLease({ ttlMs: 60_000, idempotencyKey: null, timeoutMs })),
+    "storageFull",
+  );
 });
 
 for (const [remedy, apply] of [
@@ -72,14 +100,20 @@ for (const [remedy, apply] of [
       cluster.datacenter(at).disk.capacityBytes = CAPACITY_BYTES / 4;
       await cluster.start(at);
     }
-    await until("a delete succeeds", async () => (await codeOf(cluster.propose(1, { kind: "delete", key: "b" }))) === "none");
+    await until(
+      "a delete succeeds",
+      async () => (await codeOf(cluster.propose(1, { kind: "delete", key: "b" }))) === "none",
+    );
     await apply(cluster);
     await untilWritable(cluster, 1, 2);
   });
 
   test(`deletes cannot use up the reserve: reads continue, and writes resume when the absent member ${remedy}`, async (t) => {
     const { cluster } = await filled(t);
-    assert.equal(await firstFailure(() => cluster.propose(1, { kind: "delete", key: "k".repeat(1_000) })), "storageFull");
+    assert.equal(
+      await firstFailure(() => cluster.propose(1, { kind: "delete", key: "k".repeat(1_000) })),
+      "storageFull",
+    );
     assert.equal(await cluster.read(2, "k".repeat(1_000)), null);
     await apply(cluster);
     await untilWritable(cluster, 1, 2);
@@ -88,7 +122,10 @@ for (const [remedy, apply] of [
   test(`a survivor whose reserve was used up by a larger peer frees its store when the absent member ${remedy}`, async (t) => {
     const { cluster } = await filled(t);
     cluster.datacenter(1).disk.capacityBytes = null;
-    assert.equal(await firstFailure(() => cluster.propose(1, logOnly("a"), 2_000)), "outcomeUnknown");
+    assert.equal(
+      await firstFailure(() => cluster.propose(1, logOnly("a"), 2_000)),
+      "outcomeUnknown",
+    );
     await apply(cluster);
     await untilWritable(cluster, 1, 2);
   });
@@ -118,21 +155,32 @@ test("with a bounded log, no write is refused although a minute of log exceeds t
 test("once deletes have used their reserve, a renewed lease stays, and an abandoned one expires with its key", async (t) => {
   const cluster = await formed(t);
   const grant = async (key: string) => {
-    const { lease } = await cluster.replica(1).grantLease({ ttlMs: 3_000, idempotencyKey: null, timeoutMs });
+    const { lease } = await cluster
+      .replica(1)
+      .grantLease({ ttlMs: 3_000, idempotencyKey: null, timeoutMs });
     await cluster.propose(1, { kind: "attach", key, lease, expect: null, value: bytes("1") });
     return lease;
   };
   const [held] = [await grant("held"), await grant("abandoned")];
   for (const at of [1, 2, 3]) cluster.datacenter(at).disk.capacityBytes = 1_000;
   for (const at of [1, 2, 3])
-    assert.equal(await firstFailure(() => cluster.propose(at, { kind: "delete", key: "k".repeat(1_000) })), "storageFull");
+    assert.equal(
+      await firstFailure(() => cluster.propose(at, { kind: "delete", key: "k".repeat(1_000) })),
+      "storageFull",
+    );
   for (const renewals of [null, BARRIER_RENEWALS])
-    assert.equal(await codeOf(cluster.propose(1, { kind: "endLease", lease: held, renewals })), "storageFull");
+    assert.equal(
+      await codeOf(cluster.propose(1, { kind: "endLease", lease: held, renewals })),
+      "storageFull",
+    );
   for (let i = 0; i < 7; i++) {
     await cluster.replica(1).renewLease({ lease: held, timeoutMs });
     await virtualClock.sleep(1_000);
   }
-  assert.deepEqual([await cluster.local(2, "held"), await cluster.local(2, "abandoned")], ["1", null]);
+  assert.deepEqual(
+    [await cluster.local(2, "held"), await cluster.local(2, "abandoned")],
+    ["1", null],
+  );
 });
 
 test("idempotency records that have used up the reserve of clients expire when they are due, and not before", async (t) => {
@@ -142,16 +190,28 @@ test("idempotency records that have used up the reserve of clients expire when t
   const cluster = await formed(t, { wallMs: () => virtualClock.wallMs() + skippedMs, limits });
   await cluster.propose(1, set("large", VALUE.repeat(10)));
   await virtualClock.sleep(2_000);
-  for (const at of [1, 2, 3]) Object.assign(cluster.datacenter(at).disk, { capacityBytes: CAPACITY_BYTES, changesBytesMax: 1_000 });
-  const records = () => [...cluster.datacenter(1).disk.records.keys()].filter((name) => name.startsWith("r:")).length;
+  for (const at of [1, 2, 3])
+    Object.assign(cluster.datacenter(at).disk, {
+      capacityBytes: CAPACITY_BYTES,
+      changesBytesMax: 1_000,
+    });
+  const records = () =>
+    [...cluster.datacenter(1).disk.records.keys()].filter((name) => name.startsWith("r:")).length;
   const hour = Math.floor(cluster.replica(1).time() / HOUR_MS);
   // Each record has the value that was read, whose size is not known when the read is admitted.
   const read = (i: number) =>
-    cluster.replica(1).propose({ commands: [{ kind: "get", key: "large" }], idempotencyKey: `${hour}\t${i}`, timeoutMs });
+    cluster.replica(1).propose({
+      commands: [{ kind: "get", key: "large" }],
+      idempotencyKey: `${hour}\t${i}`,
+      timeoutMs,
+    });
   let count = 0;
   // The pause lets the log be pruned, so that only the records fill the store.
   while ((await codeOf(read(count))) === "none" && ++count < 20) await virtualClock.sleep(3_000);
-  assert.deepEqual([await codeOf(cluster.propose(1, { kind: "delete", key: "a" })), records()], ["storageFull", count]);
+  assert.deepEqual(
+    [await codeOf(cluster.propose(1, { kind: "delete", key: "a" })), records()],
+    ["storageFull", count],
+  );
   skippedMs += 3 * HOUR_MS;
   await until("the records expire", () => records() === 0);
   await untilWritable(cluster, 1);

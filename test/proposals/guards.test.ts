@@ -10,7 +10,8 @@ test("an optimistic read prefers a slow voter that has the key to faster ones th
   const cluster = await formed(t);
   cluster.intercept(({ from, to, request }) => {
     if (from === 1 && (request.kind === "commit" || request.kind === "sync")) return "lost";
-    if (to === 1 && (request.kind === "downloadInstances" || request.kind === "sync")) return "lost";
+    if (to === 1 && (request.kind === "downloadInstances" || request.kind === "sync"))
+      return "lost";
     return to === 1 && request.kind === "kvGet" ? 150 : "deliver";
   });
   await cluster.propose(1, set("a", "1"));
@@ -24,7 +25,8 @@ test("idempotency records expire by timestamps and closed hours, never by a cloc
     limits: { bucketsEveryMs: 30, pruneEveryMs: 30 },
   });
   const add: Command = { kind: "add", key: "n" as Key, delta: 1n };
-  const once = () => cluster.replica(1).propose({ commands: [add], idempotencyKey: "key", timeoutMs: 5_000 });
+  const once = () =>
+    cluster.replica(1).propose({ commands: [add], idempotencyKey: "key", timeoutMs: 5_000 });
   await once();
   await until("3 has executed it", async () => (await cluster.local(3, "n")) === "1");
   await virtualClock.sleep(400);

@@ -1,4 +1,7 @@
-/** PROPOSAL 72 to 76: when a process stops waiting for the owner of an instance, and when it must not. */
+/**
+ * PROPOSAL 72 to 76: when a process stops waiting for the owner of an instance, and when it must
+ * not.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { instanceName } from "../../protocol/ids.ts";
@@ -12,13 +15,19 @@ const FETCHES = "epoxy_hedges_total fetch";
 const HEDGED_MS = 130;
 const TOO_LARGE = "x".repeat(300_000);
 
-/** A cluster in which datacenter 2 is observed. `faults` has the rules of the network, and the first one that matches applies. */
+/**
+ * A cluster in which datacenter 2 is observed. `faults` has the rules of the network, and the first
+ * one that matches applies.
+ */
 async function observed(t, { server = {}, ...options } = {}) {
   const cluster = await formed(t, options);
   const counted = [];
   const sent = [];
   const faults = [];
-  const meter = { count: (name, { kind = "" } = {}, by = 1) => by > 0 && counted.push(`${name} ${kind}`.trim()), observe() {} };
+  const meter = {
+    count: (name, { kind = "" } = {}, by = 1) => by > 0 && counted.push(`${name} ${kind}`.trim()),
+    observe() {},
+  };
   async function restart() {
     await cluster.process(2).stop();
     await cluster.start(2, { meter, ...server });
@@ -63,7 +72,10 @@ function cut(cluster, a, b) {
 test("74: a hedge finishes a stalled write, sends its owner only the Commit, and moves no metric that alerts", async (t) => {
   const { cluster, counted, sent, stall } = await observed(t);
   const { write } = await stall();
-  assert.deepEqual(await takesAtMost(HEDGED_MS, Promise.all([cluster.read(2, "k"), write])), ["stalled", "none"]);
+  assert.deepEqual(await takesAtMost(HEDGED_MS, Promise.all([cluster.read(2, "k"), write])), [
+    "stalled",
+    "none",
+  ]);
   assert.deepEqual(
     sent.filter(({ to, id }) => to === 1 && id !== undefined).map(({ kind }) => kind),
     ["commit"],
@@ -74,7 +86,10 @@ test("74: a hedge finishes a stalled write, sends its owner only the Commit, and
 
 test("74: an instance is hedged although its failed owner has reported it as executed", async (t) => {
   const { cluster, faults } = await observed(t);
-  faults.push(({ from, to, kind }) => ((from === 1 && kind === "commit") || (to === 1 && kind === "downloadInstances")) && "lost");
+  faults.push(
+    ({ from, to, kind }) =>
+      ((from === 1 && kind === "commit") || (to === 1 && kind === "downloadInstances")) && "lost",
+  );
   await cluster.propose(1, set("k", "v"));
   await sleep(700);
   await cluster.process(1).kill();
@@ -95,7 +110,14 @@ test("74a: a list does not wait for the sweep if a failed recovery has left a pr
   faults.push(({ from, kind }) => from === 1 && kind === "recover" && "lost");
   void codeOf(cluster.replica(1).recover(instance - 1, 1_000));
   await sleep(5);
-  const page = { prefix: "", after: null, limit: 9, delimiter: "", read: "linearizable", timeoutMs: 5_000 };
+  const page = {
+    prefix: "",
+    after: null,
+    limit: 9,
+    delimiter: "",
+    read: "linearizable",
+    timeoutMs: 5_000,
+  };
   await takesAtMost(2 * HEDGED_MS, cluster.replica(2).list(page));
   assert.equal((await cluster.replica(2).instance(instance - 1)).value, "nop");
 });
@@ -115,11 +137,16 @@ test("72a: an owner without a quorum resubmits a write only when it has one agai
   faults.push(({ from }) => from === 1 && "lost");
   const write = codeOf(cluster.propose(1, set("k", "v"), 20_000));
   await sleep(cluster.limits.quorumLostMs + 100);
-  const proposed = () => [...new Set(sent.filter(({ kind }) => kind === "preAccept").map(({ id }) => id))];
+  const proposed = () => [
+    ...new Set(sent.filter(({ kind }) => kind === "preAccept").map(({ id }) => id)),
+  ];
   const [first] = proposed();
   await cluster.replica(2).recover(first, 1_000);
   await sleep(1_000);
-  assert.deepEqual([(await cluster.replica(1).instance(first)).value, proposed()], ["nop", [first]]);
+  assert.deepEqual(
+    [(await cluster.replica(1).instance(first)).value, proposed()],
+    ["nop", [first]],
+  );
   faults.length = 0;
   assert.deepEqual([await write, await cluster.read(2, "k")], ["none", "v"]);
 });
@@ -174,8 +201,12 @@ test("73: a learner fetches around a cut link too", async (t) => {
 
 test("72: an owner fetches its own instance if the Commit of a hedge does not reach it", async (t) => {
   const { cluster, faults, hedgesAfterRead } = await observed(t);
-  faults.push(({ from, to, kind }) => from === 1 && kind === "preAccept" && (to === 3 ? 130 : "replyLost"));
-  faults.push(({ from, kind }) => from === 2 && ((kind === "accept" && 50) || (kind === "commit" && "lost")));
+  faults.push(
+    ({ from, to, kind }) => from === 1 && kind === "preAccept" && (to === 3 ? 130 : "replyLost"),
+  );
+  faults.push(
+    ({ from, kind }) => from === 2 && ((kind === "accept" && 50) || (kind === "commit" && "lost")),
+  );
   const write = cluster.propose(1, set("k", "v"));
   await sleep(5);
   await Promise.all([takesAtMost(2 * HEDGED_MS, write), hedgesAfterRead(0)]);
@@ -183,18 +214,26 @@ test("72: an owner fetches its own instance if the Commit of a hedge does not re
 
 test("72: an owner also fetches a preempted instance that began to block while it was leading it", async (t) => {
   const { cluster, faults } = await observed(t);
-  faults.push(({ from, to, kind }) => from === 1 && kind === "preAccept" && (to === 3 ? 130 : "replyLost"));
+  faults.push(
+    ({ from, to, kind }) => from === 1 && kind === "preAccept" && (to === 3 ? 130 : "replyLost"),
+  );
   const write = cluster.propose(1, set("k", "v"));
   await sleep(5);
   void codeOf(cluster.propose(2, set("k", "dependent")));
   await sleep(20);
-  faults.push(({ from, to, kind }) => from === 2 && ((kind === "accept" && 50) || (kind === "commit" && to === 1 && "lost")));
+  faults.push(
+    ({ from, to, kind }) =>
+      from === 2 && ((kind === "accept" && 50) || (kind === "commit" && to === 1 && "lost")),
+  );
   await takesAtMost(2 * HEDGED_MS, write);
 });
 
 test("74: two servers of a datacenter take one ballot between them", async (t) => {
   let writeMs = 0;
-  const store = (real) => ({ ...real, transact: (...given) => sleep(writeMs).then(() => real.transact(...given)) });
+  const store = (real) => ({
+    ...real,
+    transact: (...given) => sleep(writeMs).then(() => real.transact(...given)),
+  });
   const { cluster, sent, faults, stall } = await observed(t, { server: { store } });
   const second = await cluster.start(2, { store });
   await sleep(1_200);
@@ -202,7 +241,10 @@ test("74: two servers of a datacenter take one ballot between them", async (t) =
   // Both read the record before either has written its ballot.
   writeMs = 30;
   faults.push(({ kind }) => kind === "recover" && 20);
-  const reads = [cluster.read(2, "k"), second.replica.read("k", "linearizable", 5_000).then(textOf)];
+  const reads = [
+    cluster.read(2, "k"),
+    second.replica.read("k", "linearizable", 5_000).then(textOf),
+  ];
   assert.deepEqual(await takesAtMost(500, Promise.all(reads)), ["stalled", "stalled"]);
   assert.deepEqual(
     sent.filter(({ kind }) => kind === "recover").map(({ ballot }) => ballot.counter),
@@ -211,7 +253,9 @@ test("74: two servers of a datacenter take one ballot between them", async (t) =
 });
 
 test("72: a Commit that arrives at the other server causes no hedge", async (t) => {
-  const { cluster, faults, count, hedgesAfterRead } = await observed(t, { limits: { outcomePollMs: 400, sweepEveryMs: 5_000 } });
+  const { cluster, faults, count, hedgesAfterRead } = await observed(t, {
+    limits: { outcomePollMs: 400, sweepEveryMs: 5_000 },
+  });
   await cluster.start(2);
   await sleep(1_200);
   faults.push(({ kind }) => kind === "commit" && 50);
@@ -258,8 +302,14 @@ test("74a: a large payload is neither fetched nor recovered until its owner is s
 
 test("74a: only the sweep keeps loading a large payload that is left to its owner", async (t) => {
   const loads = [];
-  const store = (real) => ({ ...real, read: (kind, names) => real.read(kind, names).finally(() => loads.push(...names)) });
-  const { cluster, sent, stall } = await observed(t, { server: { store }, limits: { progressEveryMs: 5_000 } });
+  const store = (real) => ({
+    ...real,
+    read: (kind, names) => real.read(kind, names).finally(() => loads.push(...names)),
+  });
+  const { cluster, sent, stall } = await observed(t, {
+    server: { store },
+    limits: { progressEveryMs: 5_000 },
+  });
   await stall("k", TOO_LARGE);
   const large = instanceName(sent.find(({ kind }) => kind === "preAccept").id);
   void codeOf(cluster.propose(3, set("k", "v")));
@@ -280,14 +330,19 @@ test("74a: an unknown payload is left to a responding owner, also by a server th
   assert.deepEqual([await hedgesAfterRead(1_300), (await write).path], [0, "fast"]);
 });
 
-for (const cause of ["a distant voter delays each round of heartbeats", "the other server gets most of its requests"])
+for (const cause of [
+  "a distant voter delays each round of heartbeats",
+  "the other server gets most of its requests",
+])
   test(`72a: a payload in transit is left to its owner although ${cause}`, async (t) => {
     const { cluster, faults, hedgesAfterRead } = await observed(t);
     faults.push(({ from, kind }) => from === 1 && kind === "preAccept" && 1_700);
     if (cause.includes("distant")) faults.push(({ from, to }) => [from, to].includes(3) && 300);
     else await cluster.start(2);
     await sleep(4_000);
-    await cluster.replica(2).handle({ header: cluster.replica(1).header(2), requests: [{ kind: "healthCheck" }] });
+    await cluster
+      .replica(2)
+      .handle({ header: cluster.replica(1).header(2), requests: [{ kind: "healthCheck" }] });
     const write = codeOf(cluster.propose(1, set("k", "v"), 8_000));
     await sleep(5);
     assert.deepEqual([await hedgesAfterRead(1_800), await write], [0, "none"]);
@@ -317,7 +372,9 @@ for (const [when, pauseMs] of [
 ])
   test(`75: a process does not hedge right after a pause ${when} the wait`, async (t) => {
     let pausedMs = 0;
-    const { stall, hedgesAfterRead } = await observed(t, { server: { clocks: { monotonicMs: () => monotonicMs() + pausedMs } } });
+    const { stall, hedgesAfterRead } = await observed(t, {
+      server: { clocks: { monotonicMs: () => monotonicMs() + pausedMs } },
+    });
     await stall();
     if (when === "during") await hedgesAfterRead(20);
     pausedMs = pauseMs;
@@ -326,7 +383,10 @@ for (const [when, pauseMs] of [
 
 test("75: a process does not hedge while the writes of its store are slow", async (t) => {
   let writeMs = 0;
-  const store = (real) => ({ ...real, transact: (...given) => sleep(writeMs).then(() => real.transact(...given)) });
+  const store = (real) => ({
+    ...real,
+    transact: (...given) => sleep(writeMs).then(() => real.transact(...given)),
+  });
   const { cluster, stall, hedgesAfterRead } = await observed(t, { server: { store } });
   writeMs = 300;
   await cluster.propose(1, set("other", "v"));
@@ -346,7 +406,8 @@ test("75: a process does not hedge without recent replies from a quorum", async 
   assert.deepEqual([count(FETCHES) > 0, count(RECOVERIES)], [true, 0]);
 });
 
-const missesCommits = ({ from, to, kind }) => ((to === 2 && kind === "commit") || (from === 2 && kind === "downloadInstances")) && "lost";
+const missesCommits = ({ from, to, kind }) =>
+  ((to === 2 && kind === "commit") || (from === 2 && kind === "downloadInstances")) && "lost";
 
 for (const state of ["is more than a page behind", "catches up after a restart"])
   test(`75: a process does not hedge while it ${state}`, async (t) => {

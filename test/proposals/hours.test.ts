@@ -9,7 +9,8 @@ import { codeOf, formed, kindOf, type MemoryCluster, until } from "../support/vi
 const add: Command = { kind: "add", key: "n" as Key, delta: 1n };
 const send = (cluster: MemoryCluster, datacenter: number, idempotencyKey: string) =>
   cluster.replica(datacenter).propose({ commands: [add], idempotencyKey, timeoutMs: 60_000 });
-const resultOf = async (...requested: Parameters<typeof send>) => kindOf((await send(...requested)).outcome);
+const resultOf = async (...requested: Parameters<typeof send>) =>
+  kindOf((await send(...requested)).outcome);
 const idempotencyRecords = (cluster: MemoryCluster, datacenter: number) =>
   [...cluster.datacenter(datacenter).disk.records.keys()].filter((name) => name.startsWith("r:"));
 
@@ -20,8 +21,11 @@ async function open(t: Parameters<typeof formed>[0]) {
     wallMs: () => virtualClock.wallMs() + passed.hours * BUCKET_MS,
     limits: { bucketsEveryMs: 30, pruneEveryMs: 50 },
   });
-  await until("all send the time", () => [1, 2, 3].every((datacenter) => cluster.replica(datacenter).time() !== null));
-  const named = (rest: string, hours = 0) => `${timestampHour(cluster.replica(1).time() as number) + hours}\t${rest}`;
+  await until("all send the time", () =>
+    [1, 2, 3].every((datacenter) => cluster.replica(datacenter).time() !== null),
+  );
+  const named = (rest: string, hours = 0) =>
+    `${timestampHour(cluster.replica(1).time() as number) + hours}\t${rest}`;
   return { cluster, passed, named };
 }
 
@@ -51,21 +55,28 @@ test("a request executes once, also at a server that was paused with it for thre
     goOn();
   });
   assert.equal(kindOf((await held).outcome), "idempotencyKeyExpired");
-  // A server that does not know yet that the hour is closed proposes the request, and the others refuse it.
+  // A server that does not know yet that the hour is closed proposes the request, and the others
+  // refuse it.
   const refusal = (datacenter: number) =>
     send(cluster, datacenter, key).then(
       ({ outcome }) => kindOf(outcome),
       ({ code }) => code,
     );
-  for (const datacenter of [1, 2, 3]) assert.equal(await refusal(datacenter), "idempotencyKeyExpired");
+  for (const datacenter of [1, 2, 3])
+    assert.equal(await refusal(datacenter), "idempotencyKeyExpired");
   assert.equal(await cluster.read(3, "n"), "1");
 });
 
 test("rejects an idempotency key whose hour is too far in the past or the future", async (t) => {
   const { cluster, named } = await open(t);
   for (const hours of [-100, -3, 2, 100])
-    assert.equal(await codeOf(send(cluster, 1, named("key", hours))), "idempotencyKeyExpired", `${hours}`);
-  for (const hours of [0, 1]) assert.equal(await resultOf(cluster, 1, named("key", hours)), "added");
+    assert.equal(
+      await codeOf(send(cluster, 1, named("key", hours))),
+      "idempotencyKeyExpired",
+      `${hours}`,
+    );
+  for (const hours of [0, 1])
+    assert.equal(await resultOf(cluster, 1, named("key", hours)), "added");
   assert.equal(await cluster.read(1, "n"), "2");
 });
 
@@ -77,5 +88,7 @@ test("no client is sent the time before every server supports keys that name the
   for (const datacenter of [1, 2, 3]) await send(cluster, datacenter, "key");
   assert.deepEqual(times(), [null, null, null]);
   await cluster.replica(1).upgradeFormat({ timeoutMs: 10_000, check: async () => {} });
-  await until("all send it", () => times().every((ms) => Math.abs((ms ?? 0) - virtualClock.wallMs()) < 60_000));
+  await until("all send it", () =>
+    times().every((ms) => Math.abs((ms ?? 0) - virtualClock.wallMs()) < 60_000),
+  );
 });

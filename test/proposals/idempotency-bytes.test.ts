@@ -32,7 +32,16 @@ test("the idempotency records of 100 client writes a second take less than 300 M
         const outcome = { kind: "results", results: [{ kind: "written", version: 1 }] } as const;
         const instance = instanceId(1 as ReplicaId, ++slot as Slot);
         tx.get("row", id);
-        tx.put({ kind: "row", id, record: { fingerprint: randomBytes(32).toString("hex"), stampMs: Date.now(), instance, outcome } });
+        tx.put({
+          kind: "row",
+          id,
+          record: {
+            fingerprint: randomBytes(32).toString("hex"),
+            stampMs: Date.now(),
+            instance,
+            outcome,
+          },
+        });
       }
     });
   const bytesOf = async (make: () => string) => {
@@ -47,7 +56,10 @@ test("the idempotency records of 100 client writes a second take less than 300 M
   keys.syncTime({ "epoxy-time": `${Math.floor(Date.now() / 1_000)}` });
   const named = await bytesOf(keys.make);
   const plain = await bytesOf(randomUUID);
-  t.diagnostic(`${Math.round(named)} bytes for a key that names its hour, ${Math.round(plain)} for a plain one`);
-  // An hour is closed an hour after its end, and its idempotency records are gone some minutes later.
+  t.diagnostic(
+    `${Math.round(named)} bytes for a key that names its hour, ${Math.round(plain)} for a plain one`,
+  );
+  // An hour is closed an hour after its end, and its idempotency records are gone some minutes
+  // later.
   assert.ok(named * 100 * 2.1 * HOUR_S < 300e6, `${named} bytes each`);
 });

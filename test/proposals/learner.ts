@@ -1,4 +1,7 @@
-/** A datacenter that joins on a store with injected faults: corrupted writes, or a process pause at the worst moment. */
+/**
+ * A datacenter that joins on a store with injected faults: corrupted writes, or a process pause at
+ * the worst moment.
+ */
 import type { Store, Transaction } from "../../proposals/ports.ts";
 import type { ReplicaId, Write } from "../../protocol/types.ts";
 import { bytes, createMemoryCluster, type Process, set } from "../support/virtual-cluster.ts";
@@ -30,12 +33,18 @@ export function faulty(pick: (write: Write) => boolean, instead: (write: Write) 
   return { state, wrap };
 }
 
-export const isKey = (key: string) => (write: Write) => write.kind === "value" && write.id === key && write.record !== null;
+export const isKey = (key: string) => (write: Write) =>
+  write.kind === "value" && write.id === key && write.record !== null;
 export const lost = () => null;
 export const altered = (write: Write): Write =>
-  write.kind === "value" && write.record !== null ? { ...write, record: { ...write.record, value: bytes("wrong") } } : write;
+  write.kind === "value" && write.record !== null
+    ? { ...write, record: { ...write.record, value: bytes("wrong") } }
+    : write;
 
-/** A store on which the first transaction that is about to write what `pick` names waits until it is released. */
+/**
+ * A store on which the first transaction that is about to write what `pick` names waits until it is
+ * released.
+ */
 export function holding(pick: (write: Write) => boolean) {
   let release = (): void => undefined;
   const released = new Promise<void>((resolve) => {
@@ -63,7 +72,10 @@ export function holding(pick: (write: Write) => boolean) {
   return { state, wrap };
 }
 
-/** From `begin` on, a process's reads of its identity hang, as in a process pause. It does everything else with its stale state. */
+/**
+ * From `begin` on, a process's reads of its identity hang, as in a process pause. It does
+ * everything else with its stale state.
+ */
 export function unaware(t: Test) {
   let end = (): void => undefined;
   let looking = Promise.resolve();
@@ -94,8 +106,13 @@ type Learner = {
   readonly loops?: "all" | "sync";
 };
 
-/** Datacenters 1 to `voters` vote; the one after them runs on a faulty store and has yet to join. */
-export async function withLearner(t: Test, { voters, fault, learns = true, worker, loops = "sync" }: Learner) {
+/**
+ * Datacenters 1 to `voters` vote; the one after them runs on a faulty store and has yet to join.
+ */
+export async function withLearner(
+  t: Test,
+  { voters, fault, learns = true, worker, loops = "sync" }: Learner,
+) {
   const cluster = await createMemoryCluster({ datacenters: voters + 1 });
   t.after(() => cluster.stop());
   if (voters > 1) await cluster.form(voters);
@@ -103,13 +120,21 @@ export async function withLearner(t: Test, { voters, fault, learns = true, worke
   if (!learns) cluster.disableAutoLearn();
   for (let i = 0; i < 6; i++) await cluster.propose(1, set(`k${i}`, `${i}`));
   await cluster.process(voters + 1).stop();
-  const beside = worker === undefined ? null : await cluster.start(voters + 1, { loops, store: worker });
+  const beside =
+    worker === undefined ? null : await cluster.start(voters + 1, { loops, store: worker });
   const learner = await cluster.start(voters + 1, { store: fault.wrap });
   return { cluster, newcomer: learner, beside: beside as Process };
 }
 
-/** Transfers a snapshot from `source`, from `cursor` on, as often as it takes. Returns the reasons of the restarts. */
-export async function transferSnapshot({ replica }: Process, cursor = "", source = 1): Promise<string[]> {
+/**
+ * Transfers a snapshot from `source`, from `cursor` on, as often as it takes. Returns the reasons
+ * of the restarts.
+ */
+export async function transferSnapshot(
+  { replica }: Process,
+  cursor = "",
+  source = 1,
+): Promise<string[]> {
   const problems: string[] = [];
   for (let at = cursor, done = false; !done; ) {
     const page = await replica.learnPage({ source: source as ReplicaId, cursor: at });
@@ -119,7 +144,10 @@ export async function transferSnapshot({ replica }: Process, cursor = "", source
   return problems;
 }
 
-/** Transfers all of a snapshot from datacenter 1 except its end. Returns the cursor that completes it. */
+/**
+ * Transfers all of a snapshot from datacenter 1 except its end. Returns the cursor that completes
+ * it.
+ */
 export async function transferAlmostAll({ replica }: Process): Promise<string> {
   for (let cursor = ""; ; ) {
     ({ cursor } = await replica.learnPage({ source: 1 as ReplicaId, cursor }));

@@ -1,4 +1,7 @@
-/** A learner's snapshot transfer: interrupted, restarted from another source, and run twice at once. RECONFIGURE step 3. */
+/**
+ * A learner's snapshot transfer: interrupted, restarted from another source, and run twice at once.
+ * RECONFIGURE step 3.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Store } from "../../proposals/ports.ts";
@@ -9,13 +12,23 @@ import type { Command, Key, Members, ReplicaId, TransferRecord } from "../../pro
 import { encodeReply, LATEST_VERSION } from "../../protocol/wire/versioned.ts";
 import { overrideLimits } from "../support/limits.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { codeOf, createMemoryCluster, type MemoryCluster, type Process, set, until } from "../support/virtual-cluster.ts";
+import {
+  codeOf,
+  createMemoryCluster,
+  type MemoryCluster,
+  type Process,
+  set,
+  until,
+} from "../support/virtual-cluster.ts";
 
 const one = 1 as ReplicaId;
 const two = 2 as ReplicaId;
 const add = (key: string): Command => ({ kind: "add", key: key as Key, delta: 1n });
 
-/** Datacenter 1 has written `keys` keys, datacenter 2 is a learner, and the test drives its snapshot transfer. */
+/**
+ * Datacenter 1 has written `keys` keys, datacenter 2 is a learner, and the test drives its snapshot
+ * transfer.
+ */
 async function sourceAndLearner(
   t: { after(fn: () => unknown): void },
   { keys = 6, changesMax }: { readonly keys?: number; readonly changesMax?: number } = {},
@@ -37,7 +50,12 @@ test("a learner finds voters that have moved since they began to vote", async (t
   const cluster = await createMemoryCluster({ datacenters: 2 });
   t.after(() => cluster.stop());
   const first = cluster.replica(1);
-  await first.bootstrap({ clusterName: "test", name: "dc-1", peerUrl: "http://127.0.0.1:7111", apiUrl: "" });
+  await first.bootstrap({
+    clusterName: "test",
+    name: "dc-1",
+    peerUrl: "http://127.0.0.1:7111",
+    apiUrl: "",
+  });
   await until("datacenter 1 serves", () => first.report().problems.length === 0);
   const moved = (members: Members) => ({
     ...members,
@@ -55,7 +73,8 @@ test("a transfer that restarts at another source discards the earlier data, and 
   await cluster.begin();
   const learner = () => cluster.replica(2);
   await cluster.join(2);
-  for (let cursor = "", done = false; !done; ) ({ cursor, done } = await learner().learnPage({ source: one, cursor }));
+  for (let cursor = "", done = false; !done; )
+    ({ cursor, done } = await learner().learnPage({ source: one, cursor }));
   await cluster.replica(1).changeVoters([one, two], { timeoutMs: 10_000 });
   await until("datacenter 2 serves", () => cluster.replica(2).report().problems.length === 0);
 
@@ -67,7 +86,8 @@ test("a transfer that restarts at another source discards the earlier data, and 
   const names = () => cluster.datacenter(3).disk.state.length;
 
   let first = await joining.learnPage({ source: one, cursor: "" });
-  for (let i = 0; i < 200 && names() < 4; i++) first = await joining.learnPage({ source: one, cursor: first.cursor });
+  for (let i = 0; i < 200 && names() < 4; i++)
+    first = await joining.learnPage({ source: one, cursor: first.cursor });
   assert.ok(names() >= 4);
   let second = await joining.learnPage({ source: two, cursor: "" });
   assert.equal(names(), 0);
@@ -81,7 +101,9 @@ test("a transfer that restarts at another source discards the earlier data, and 
   await cluster.replica(1).changeVoters([one, two, 3 as ReplicaId], { timeoutMs: 10_000 });
   await cluster.propose(1, add("n"));
   await until("all are the same", async () => {
-    const digests = await Promise.all([1, 2, 3].map((datacenter) => cluster.process(datacenter).store.digest()));
+    const digests = await Promise.all(
+      [1, 2, 3].map((datacenter) => cluster.process(datacenter).store.digest()),
+    );
     return new Set(digests).size === 1;
   });
   await until("datacenter 3 serves", () => joining.report().problems.length === 0);
@@ -95,15 +117,20 @@ test("RECONFIGURE 3: a page that an older transfer prefetched is not used by a n
   const { replica } = await cluster.start(2, { loops: "sync" });
   // Two pages: all but the last names, and the last.
   cluster.limits.snapshotPageEntries = cluster.datacenter(1).disk.state.length - 3;
-  const step = async (from: typeof replica, cursor: string) => (await from.learnPage({ source: one, cursor })).cursor;
+  const step = async (from: typeof replica, cursor: string) =>
+    (await from.learnPage({ source: one, cursor })).cursor;
 
   await step(replica, await step(replica, ""));
   // The prefetched page is read at datacenter 1 meanwhile.
   await virtualClock.sleep(300);
   for (let i = 0; i < 6; i++) await cluster.propose(1, set(`k${i}`, "new"));
   const second = await step(sibling, await step(sibling, ""));
-  for (let cursor = second, done = false; !done; ) ({ cursor, done } = await replica.learnPage({ source: one, cursor }));
-  await until("its other process knows that the snapshot is complete", () => sibling.report().epoch > 0);
+  for (let cursor = second, done = false; !done; )
+    ({ cursor, done } = await replica.learnPage({ source: one, cursor }));
+  await until(
+    "its other process knows that the snapshot is complete",
+    () => sibling.report().epoch > 0,
+  );
   for (let i = 0; i < 6; i++) assert.equal(await cluster.local(2, `k${i}`), "new");
 });
 
@@ -125,12 +152,20 @@ test("RECONFIGURE 3: a transfer completes even if more changes happen during it 
     if (pages < 20) await cluster.propose(1, set(`k${(pages * 7) % 40}`, `new ${pages}`));
   }
   assert.ok(pages > 14);
-  await until("both are the same", async () => (await cluster.process(1).store.digest()) === (await cluster.process(2).store.digest()));
+  await until(
+    "both are the same",
+    async () =>
+      (await cluster.process(1).store.digest()) === (await cluster.process(2).store.digest()),
+  );
 });
 
 test("RECONFIGURE 3: a transfer does not restart when the changes take more pages than the records", async (t) => {
   const cluster = await sourceAndLearner(t, { keys: 160, changesMax: 6 });
-  Object.assign(cluster.limits, { snapshotPageEntries: 4, snapshotPagesTogether: 2, snapshotChangesEntries: 1 });
+  Object.assign(cluster.limits, {
+    snapshotPageEntries: 4,
+    snapshotPagesTogether: 2,
+    snapshotChangesEntries: 1,
+  });
   let pages = 0;
   for (let cursor = "", done = false; !done; pages++) {
     ({ cursor, done } = await cluster.replica(2).learnPage({ source: one, cursor }));
@@ -154,7 +189,10 @@ async function finish({ replica }: Process, from: string): Promise<number> {
   return records;
 }
 
-/** Datacenter 1 has 40 keys that name a person, and datacenter 2 has received about half of them. `cursors`: after each step. */
+/**
+ * Datacenter 1 has 40 keys that name a person, and datacenter 2 has received about half of them.
+ * `cursors`: after each step.
+ */
 async function halfTransferred(t: { after(fn: () => unknown): void }) {
   const cluster = await sourceAndLearner(t, { keys: 0 });
   for (let i = 10; i < 50; i++) await cluster.propose(1, set(`jane/${i}`, "x"));
@@ -163,42 +201,81 @@ async function halfTransferred(t: { after(fn: () => unknown): void }) {
   const cursors = [""];
   let transferred: TransferRecord | null = null;
   while (transferred === null || transferred.upTo < "kjane/30") {
-    const { cursor } = await learner.replica.learnPage({ source: one, cursor: cursors.at(-1) as string });
+    const { cursor } = await learner.replica.learnPage({
+      source: one,
+      cursor: cursors.at(-1) as string,
+    });
     assert.doesNotMatch(textOf(cursor), /jane/);
     cursors.push(cursor);
     [transferred = null] = await learner.store.read("copied", [""]);
   }
-  const put = (record: TransferRecord | null) => learner.store.transact((tx) => tx.put({ kind: "copied", id: "", record }));
-  const assertSame = async () => assert.equal(await cluster.process(1).store.digest(), await cluster.process(2).store.digest());
+  const put = (record: TransferRecord | null) =>
+    learner.store.transact((tx) => tx.put({ kind: "copied", id: "", record }));
+  const assertSame = async () =>
+    assert.equal(await cluster.process(1).store.digest(), await cluster.process(2).store.digest());
   const names = cluster.datacenter(1).disk.state.length;
-  return { cluster, newcomer: learner, cursors, last: cursors.at(-1) as string, copied: transferred, names, put, assertSame };
+  return {
+    cluster,
+    newcomer: learner,
+    cursors,
+    last: cursors.at(-1) as string,
+    copied: transferred,
+    names,
+    put,
+    assertSame,
+  };
 }
 
 test("RECONFIGURE 3: cursors contain no key name, and another process resumes from the stored position", async (t) => {
   const { cluster, newcomer: learner, cursors, names, assertSame } = await halfTransferred(t);
   await learner.kill();
   const next = await cluster.start(2);
-  for (const key of ["jane/10", "jane/49", "jane/50"]) await cluster.propose(1, set(key, "changed"));
+  for (const key of ["jane/10", "jane/49", "jane/50"])
+    await cluster.propose(1, set(key, "changed"));
   const records = await finish(next, cursors[1] as string);
-  assert.ok(records < names - 15, `${records} of ${names} records were transferred, though half of them were there`);
+  assert.ok(
+    records < names - 15,
+    `${records} of ${names} records were transferred, though half of them were there`,
+  );
   await assertSame();
-  assert.deepEqual(await next.store.read("copied", [""]), [null], "nothing needs the name any more");
+  assert.deepEqual(
+    await next.store.read("copied", [""]),
+    [null],
+    "nothing needs the name any more",
+  );
 });
 
 for (const pages of [0, 3])
   test(`RECONFIGURE 3: a transfer resumes from the cursor of an older build, which has the name: after ${pages} pages`, async (t) => {
-    const { newcomer: learner, last, copied: transferred, names, put, assertSame } = await halfTransferred(t);
+    const {
+      newcomer: learner,
+      last,
+      copied: transferred,
+      names,
+      put,
+      assertSame,
+    } = await halfTransferred(t);
     // That build writes no such record.
     await put(null);
     const older = JSON.stringify({ ...JSON.parse(textOf(last)), after: transferred.upTo, pages });
     const records = await finish(learner, Buffer.from(older, "latin1").toString("base64"));
-    assert.ok(records < names - 15, `${records} of ${names} records were transferred, though half of them were there`);
+    assert.ok(
+      records < names - 15,
+      `${records} of ${names} records were transferred, though half of them were there`,
+    );
     await assertSame();
   });
 
 for (const whose of ["no snapshot", "another snapshot"])
   test(`RECONFIGURE 3: with the stored position of ${whose}, the transfer starts from the first page`, async (t) => {
-    const { newcomer: learner, last, copied: transferred, names, put, assertSame } = await halfTransferred(t);
+    const {
+      newcomer: learner,
+      last,
+      copied: transferred,
+      names,
+      put,
+      assertSame,
+    } = await halfTransferred(t);
     await put(whose === "no snapshot" ? null : { copy: transferred.copy - 1, upTo: "kz" });
     assert.ok((await finish(learner, last)) >= names);
     await assertSame();
@@ -206,8 +283,13 @@ for (const whose of ["no snapshot", "another snapshot"])
 
 test("RECONFIGURE 3: a page that is stored late puts no older value or idempotency record back", async (t) => {
   const cluster = await sourceAndLearner(t);
-  await cluster.replica(1).propose({ commands: [set("k0", "old")], idempotencyKey: "0", timeoutMs: 5_000 });
-  Object.assign(cluster.limits, { snapshotPageEntries: cluster.datacenter(1).disk.state.length - 1, snapshotPagesTogether: 1 });
+  await cluster
+    .replica(1)
+    .propose({ commands: [set("k0", "old")], idempotencyKey: "0", timeoutMs: 5_000 });
+  Object.assign(cluster.limits, {
+    snapshotPageEntries: cluster.datacenter(1).disk.state.length - 1,
+    snapshotPagesTogether: 1,
+  });
   const sibling = cluster.replica(2);
   let resolve = (): void => undefined;
   const release = new Promise<void>((done) => {
@@ -216,7 +298,8 @@ test("RECONFIGURE 3: a page that is stored late puts no older value or idempoten
   let isHeld = false;
   const held = (store: Store): Store => ({
     ...store,
-    transact: async (step) => (isHeld ? release : Promise.resolve()).then(() => store.transact(step)),
+    transact: async (step) =>
+      (isHeld ? release : Promise.resolve()).then(() => store.transact(step)),
   });
   const { replica: slow } = await cluster.start(2, { loops: "sync", store: held });
   const { cursor: begun } = await sibling.learnPage({ source: one, cursor: "" });
@@ -250,11 +333,23 @@ test("RECONFIGURE 3: pages of large idempotency records fit into a message, and 
   const cluster = await sourceAndLearner(t);
   const source = cluster.replica(1);
   await cluster.propose(1, set("large", "v".repeat(fixedLimits.valueBytesMax)));
-  const refused: Command = { kind: "checkAndSet", key: "large" as Key, expect: { kind: "version", version: 9 }, newValue: null };
-  for (let i = 0; i < 12; i++) await source.propose({ commands: [refused], idempotencyKey: `${i}`, timeoutMs: 5_000 });
+  const refused: Command = {
+    kind: "checkAndSet",
+    key: "large" as Key,
+    expect: { kind: "version", version: 9 },
+    newValue: null,
+  };
+  for (let i = 0; i < 12; i++)
+    await source.propose({ commands: [refused], idempotencyKey: `${i}`, timeoutMs: 5_000 });
   const send = async (request: PeerRequest) => {
-    const response = await source.handle({ header: cluster.replica(2).header(one), requests: [request] });
-    assert.ok(encodeReply(LATEST_VERSION, response).length < fixedLimits.peerMessageBytesMax, request.kind);
+    const response = await source.handle({
+      header: cluster.replica(2).header(one),
+      requests: [request],
+    });
+    assert.ok(
+      encodeReply(LATEST_VERSION, response).length < fixedLimits.peerMessageBytesMax,
+      request.kind,
+    );
     return response.replies[0];
   };
   let recordCount = 0;
@@ -332,24 +427,39 @@ test("RECONFIGURE 3: a page is traversed a few times at most, not once for each 
 test("RECONFIGURE 2: all processes of a joining replica report one incarnation, from their first response on", async (t) => {
   const cluster = await createMemoryCluster({ datacenters: 2 });
   t.after(() => cluster.stop());
-  await cluster.replica(1).bootstrap({ clusterName: "test", name: "dc-1", peerUrl: "http://site-1.test", apiUrl: "http://site-1.test" });
+  await cluster.replica(1).bootstrap({
+    clusterName: "test",
+    name: "dc-1",
+    peerUrl: "http://site-1.test",
+    apiUrl: "http://site-1.test",
+  });
   await cluster.process(2).stop();
   const datacenter = cluster.datacenter(2);
   datacenter.disk = createMemoryDisk();
   datacenter.hooks = { latency: () => virtualClock.sleep(100) };
   const starting = [cluster.start(2), cluster.start(2)];
-  // The first process to reach the store chooses the incarnation, and the last one started responds.
+  // The first process to reach the store chooses the incarnation, and the last one started
+  // responds.
   const reported = await cluster.replica(1).healthCheck("http://site-2.test");
   datacenter.hooks = {};
-  for (const { replica } of await Promise.all(starting)) assert.equal(replica.report().incarnation, reported.incarnation);
+  for (const { replica } of await Promise.all(starting))
+    assert.equal(replica.report().incarnation, reported.incarnation);
 });
 
 test("RECONFIGURE 3: a voter starts no snapshot transfer, whatever a member sends it", async (t) => {
   const cluster = await createMemoryCluster({ datacenters: 2 });
   t.after(() => cluster.stop());
   await cluster.form(2);
-  const request = { kind: "beginLearning", learnId: "another", clusterName: "test", links: [], sources: [9 as ReplicaId] } as const;
-  const { replies } = await cluster.replica(2).handle({ header: cluster.replica(1).header(two), requests: [request] });
+  const request = {
+    kind: "beginLearning",
+    learnId: "another",
+    clusterName: "test",
+    links: [],
+    sources: [9 as ReplicaId],
+  } as const;
+  const { replies } = await cluster
+    .replica(2)
+    .handle({ header: cluster.replica(1).header(two), requests: [request] });
   assert.deepEqual(replies, [{ kind: "ok" }]);
   assert.deepEqual(cluster.process(2).learnings, ["learn-2"]);
 });

@@ -1,4 +1,7 @@
-/** Leases in a cluster of real replicas: spec/LEASES.md. test/sim/leases.slow.test.ts has the schedules with faults. */
+/**
+ * Leases in a cluster of real replicas: spec/LEASES.md. test/sim/leases.slow.test.ts has the
+ * schedules with faults.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { genesisLink } from "../../protocol/chain.ts";
@@ -15,9 +18,21 @@ const timeoutMs = 5_000;
 test("a key is deleted with its lease, when that is revoked or expires", async (t) => {
   const cluster = await formed(t);
   const attach = async (datacenter: number, key: string, lease: LeaseId) =>
-    kindOf((await cluster.propose(datacenter, { kind: "attach", key: key as Key, lease, expect: null, value: bytes(key) })).outcome);
+    kindOf(
+      (
+        await cluster.propose(datacenter, {
+          kind: "attach",
+          key: key as Key,
+          lease,
+          expect: null,
+          value: bytes(key),
+        })
+      ).outcome,
+    );
 
-  const first = await cluster.replica(1).grantLease({ ttlMs: 2_000, idempotencyKey: "grant", timeoutMs });
+  const first = await cluster
+    .replica(1)
+    .grantLease({ ttlMs: 2_000, idempotencyKey: "grant", timeoutMs });
   assert.deepEqual(
     await cluster.replica(2).grantLease({ ttlMs: 2_000, idempotencyKey: "grant", timeoutMs }),
     first,
@@ -25,7 +40,10 @@ test("a key is deleted with its lease, when that is revoked or expires", async (
   );
   assert.equal(await attach(2, "a", first.lease), "written");
   assert.equal(await attach(3, "b", first.lease), "written");
-  assert.equal((await cluster.replica(2).read("a" as Key, "linearizable", timeoutMs)).lease, first.lease);
+  assert.equal(
+    (await cluster.replica(2).read("a" as Key, "linearizable", timeoutMs)).lease,
+    first.lease,
+  );
   assert.deepEqual((await cluster.replica(3).leaseKeys(first.lease, null, 10)).keys, ["a", "b"]);
 
   assert.equal(await cluster.replica(3).endLease({ lease: first.lease, timeoutMs }), true);
@@ -35,17 +53,24 @@ test("a key is deleted with its lease, when that is revoked or expires", async (
   assert.equal(await cluster.replica(1).renewLease({ lease: first.lease, timeoutMs }), null);
   assert.equal(await cluster.replica(1).endLease({ lease: first.lease, timeoutMs }), false);
 
-  const { lease } = await cluster.replica(1).grantLease({ ttlMs: 2_000, idempotencyKey: null, timeoutMs });
+  const { lease } = await cluster
+    .replica(1)
+    .grantLease({ ttlMs: 2_000, idempotencyKey: null, timeoutMs });
   await attach(1, "c", lease);
   for (let i = 0; i < 4; i++) {
     await virtualClock.sleep(1_000);
-    assert.deepEqual(await cluster.replica(1 + (i % 3)).renewLease({ lease, timeoutMs }), { ttlMs: 2_000 });
+    assert.deepEqual(await cluster.replica(1 + (i % 3)).renewLease({ lease, timeoutMs }), {
+      ttlMs: 2_000,
+    });
   }
   assert.equal(await cluster.read(3, "c"), "c");
   const silentMs = virtualClock.monotonicMs();
   await until("the key is gone", async () => (await cluster.read(3, "c")) === null);
   const passedMs = virtualClock.monotonicMs() - silentMs;
-  assert.ok(passedMs > 2_000 && passedMs < 2_000 + defaultLimits.leaseGraceMs + 1_500, `after ${passedMs} ms`);
+  assert.ok(
+    passedMs > 2_000 && passedMs < 2_000 + defaultLimits.leaseGraceMs + 1_500,
+    `after ${passedMs} ms`,
+  );
   assert.equal(await cluster.replica(2).lease(lease), null);
 });
 
@@ -55,11 +80,21 @@ test("H11: a page that was read before a lease ended does not bring it back to a
   await cluster.begin();
   const source = cluster.replica(1);
   const { lease } = await source.grantLease({ ttlMs: 60_000, idempotencyKey: null, timeoutMs });
-  await cluster.propose(1, { kind: "attach", key: "k" as Key, lease, expect: null, value: bytes("v") });
+  await cluster.propose(1, {
+    kind: "attach",
+    key: "k" as Key,
+    lease,
+    expect: null,
+    value: bytes("v"),
+  });
   await cluster.join(2);
-  // Two pages: the second one has the lease, and is read while the first one is stored. The changes come before it.
+  // Two pages: the second one has the lease, and is read while the first one is stored. The changes
+  // come before it.
   const names = cluster.datacenter(1).disk.state;
-  Object.assign(cluster.limits, { snapshotPageEntries: names.indexOf(`l${lease}`), snapshotPagesTogether: 1 });
+  Object.assign(cluster.limits, {
+    snapshotPageEntries: names.indexOf(`l${lease}`),
+    snapshotPagesTogether: 1,
+  });
   const learner = cluster.replica(2);
   const first = await learner.learnPage({ source: one, cursor: "" });
   let { cursor, done } = await learner.learnPage({ source: one, cursor: first.cursor });
@@ -67,7 +102,8 @@ test("H11: a page that was read before a lease ended does not bring it back to a
   await virtualClock.sleep(200);
   assert.equal(await source.endLease({ lease, timeoutMs }), true);
   let problem: string | undefined;
-  while (!done && problem === undefined) ({ cursor, done, problem } = await learner.learnPage({ source: one, cursor }));
+  while (!done && problem === undefined)
+    ({ cursor, done, problem } = await learner.learnPage({ source: one, cursor }));
   assert.equal(problem, undefined);
   assert.equal(cluster.datacenter(2).disk.records.has(`l:${lease}`), false);
   assert.equal(await cluster.process(2).store.digest(), await cluster.process(1).store.digest());
@@ -77,12 +113,24 @@ test("in a cluster of format 1 leases are refused, and all else goes on", async 
   const cluster = await formed(t, { datacenters: 1, newestFormat: 1 });
   const replica = cluster.replica(1);
   const lease = "1".repeat(32) as LeaseId;
-  const attach = { kind: "attach", key: "k" as Key, lease, expect: null, value: bytes("v") } as const;
+  const attach = {
+    kind: "attach",
+    key: "k" as Key,
+    lease,
+    expect: null,
+    value: bytes("v"),
+  } as const;
   const refused = { code: "notReady", message: /epoxy members upgrade/ };
-  await assert.rejects(replica.grantLease({ ttlMs: 5_000, idempotencyKey: null, timeoutMs }), refused);
+  await assert.rejects(
+    replica.grantLease({ ttlMs: 5_000, idempotencyKey: null, timeoutMs }),
+    refused,
+  );
   await assert.rejects(replica.renewLease({ lease, timeoutMs }), refused);
   await assert.rejects(cluster.propose(1, attach), refused);
-  await assert.rejects(cluster.propose(1, { kind: "txn", checks: [], commands: [attach] }), refused);
+  await assert.rejects(
+    cluster.propose(1, { kind: "txn", checks: [], commands: [attach] }),
+    refused,
+  );
   assert.equal(await cluster.read(1, "k"), null);
 });
 
@@ -90,9 +138,12 @@ test("a lease has a bounded TTL and a limited number of keys", async (t) => {
   const cluster = await formed(t, { datacenters: 1 });
   cluster.limits.leaseKeysMax = 3;
   const replica = cluster.replica(1);
-  await assert.rejects(replica.grantLease({ ttlMs: 1, idempotencyKey: null, timeoutMs }), { code: "badRequest" });
+  await assert.rejects(replica.grantLease({ ttlMs: 1, idempotencyKey: null, timeoutMs }), {
+    code: "badRequest",
+  });
   const { lease } = await replica.grantLease({ ttlMs: 60_000, idempotencyKey: null, timeoutMs });
-  const attach = (key: string) => cluster.propose(1, { kind: "attach", key: key as Key, lease, expect: null, value: bytes("v") });
+  const attach = (key: string) =>
+    cluster.propose(1, { kind: "attach", key: key as Key, lease, expect: null, value: bytes("v") });
   for (const key of ["a", "a", "a", "a", "b", "c"]) await attach(key);
   await assert.rejects(attach("d"), { code: "tooLarge" });
 });
@@ -112,7 +163,10 @@ test("step 3a: the keys of a full lease can be rewritten without a recount, and 
   await until("it serves", () => replica.report().problems.length === 0);
   const { lease } = await replica.grantLease({ ttlMs: 60_000, idempotencyKey: null, timeoutMs });
   const attach = (keys: string) => {
-    const commands = [...keys].map((key) => ({ kind: "attach", key: key as Key, lease, expect: null, value: bytes(keys) }) as const);
+    const commands = [...keys].map(
+      (key) =>
+        ({ kind: "attach", key: key as Key, lease, expect: null, value: bytes(keys) }) as const,
+    );
     return replica.propose({ commands, idempotencyKey: null, timeoutMs });
   };
   await attach("abc");
@@ -128,7 +182,10 @@ test("a recount of a lease's keys does not lose the keys of the request that cau
   const replica = cluster.replica(1);
   const { lease } = await replica.grantLease({ ttlMs: 60_000, idempotencyKey: null, timeoutMs });
   const attach = (keys: string) => {
-    const commands = [...keys].map((key) => ({ kind: "attach", key: key as Key, lease, expect: null, value: bytes("v") }) as const);
+    const commands = [...keys].map(
+      (key) =>
+        ({ kind: "attach", key: key as Key, lease, expect: null, value: bytes("v") }) as const,
+    );
     return replica.propose({ commands, idempotencyKey: null, timeoutMs });
   };
   // The repeated key is counted twice, as after a retry.
@@ -142,10 +199,22 @@ test("step 8: time before a renewal was seen never counts toward its expiry, how
   const self = one;
   const epoch = 1 as Epoch;
   const link = genesisLink(
-    { format: defaultFormats.newest, voter: self, members: { coordinator: self, nextId: 4 as ReplicaId, members: [], removed: [] } },
+    {
+      format: defaultFormats.newest,
+      voter: self,
+      members: { coordinator: self, nextId: 4 as ReplicaId, members: [], removed: [] },
+    },
     () => "",
   );
-  ctx.identity.replica = { clusterId: "", clusterName: "", self, incarnation: "", epoch, frozen: false, reported: null };
+  ctx.identity.replica = {
+    clusterId: "",
+    clusterName: "",
+    self,
+    incarnation: "",
+    epoch,
+    frozen: false,
+    reported: null,
+  };
   ctx.identity.chain = [{ ...link, voters: [1, 2, 3] as ReplicaId[] }];
   ctx.votingGuard.setUnverifiedStorage(null);
   const markReachable = () => {
@@ -161,7 +230,10 @@ test("step 8: time before a renewal was seen never counts toward its expiry, how
     pass(1_500);
   }
   assert.ok(expiryClock.elapsedMs() > 3_000, `${expiryClock.elapsedMs()} ms`);
-  ctx.onExecuted({ instance: 1 as InstanceId, writes: [{ kind: "lease", id: lease, record: { ttlMs: 2_000, renewals: 1 } }] });
+  ctx.onExecuted({
+    instance: 1 as InstanceId,
+    writes: [{ kind: "lease", id: lease, record: { ttlMs: 2_000, renewals: 1 } }],
+  });
   const seenMs = at.ms;
   markReachable();
   pass(1_500);
@@ -172,10 +244,16 @@ test("step 8: time before a renewal was seen never counts toward its expiry, how
 
   // The machine was suspended for an hour, and sees a renewal before it reads the clock.
   at.ms += 3_600_000;
-  ctx.onExecuted({ instance: 2 as InstanceId, writes: [{ kind: "lease", id: lease, record: { ttlMs: 2_000, renewals: 2 } }] });
+  ctx.onExecuted({
+    instance: 2 as InstanceId,
+    writes: [{ kind: "lease", id: lease, record: { ttlMs: 2_000, renewals: 2 } }],
+  });
   for (let i = 0; i < 5; i++) {
     markReachable();
     pass(1_000);
   }
-  assert.ok(expiryClock.elapsedMs() - (watch.live.get(lease)?.sinceMs ?? 0) > 2_000, "the lease ends in time");
+  assert.ok(
+    expiryClock.elapsedMs() - (watch.live.get(lease)?.sinceMs ?? 0) > 2_000,
+    "the lease ends in time",
+  );
 });

@@ -1,5 +1,6 @@
 /**
- * A voter that was unreachable while the members changed must become a working voter again, whichever members remain. RECONFIGURE step 10c.
+ * A voter that was unreachable while the members changed must become a working voter again,
+ * whichever members remain. RECONFIGURE step 10c.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -20,14 +21,20 @@ test("a lagging replica resyncs if the remaining members joined later and lack i
   await cluster.start(3);
   // 3 learns of the new epoch from 1 and receives nothing else, until 1 is lost for good.
   const news = ["sync", "updateConfig", "fetchConfig"];
-  cluster.intercept(({ from, to, request }) => (from + to === 4 && from !== to && !news.includes(request.kind) ? "lost" : "deliver"));
+  cluster.intercept(({ from, to, request }) =>
+    from + to === 4 && from !== to && !news.includes(request.kind) ? "lost" : "deliver",
+  );
   cluster.heal();
   await until("3 knows the new epoch", async () => (await cluster.replica(3).chain()).length === 3);
   await cluster.process(1).stop();
   cluster.intercept(null);
 
   await until("3 votes", () => cluster.replica(3).report().problems.length === 0, 30_000);
-  await until("a heartbeat has told 4", () => cluster.replica(4).report().quorum, 2 * cluster.limits.syncEveryMs);
+  await until(
+    "a heartbeat has told 4",
+    () => cluster.replica(4).report().quorum,
+    2 * cluster.limits.syncEveryMs,
+  );
   await cluster.propose(4, set("goes", "on"));
   assert.deepEqual([await cluster.read(3, "k"), await cluster.read(3, "goes")], ["1", "on"]);
   assert.equal(await cluster.process(3).store.digest(), await cluster.process(4).store.digest());
@@ -41,7 +48,8 @@ test("a lagging replica keeps its data until the peers confirm that they lack an
   await cluster.replica(1).changeVoters(voters(1, 2), { timeoutMs: 15_000 });
   let requests = 0;
   cluster.intercept(({ from, request }) => {
-    if (from !== 3 || request.kind !== "downloadInstances") return from === 3 && request.kind === "recover" ? "lost" : "deliver";
+    if (from !== 3 || request.kind !== "downloadInstances")
+      return from === 3 && request.kind === "recover" ? "lost" : "deliver";
     requests++;
     return "replyLost";
   });

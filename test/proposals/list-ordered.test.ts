@@ -6,12 +6,32 @@ import { createStop } from "../../proposals/stop.ts";
 import type { PeerRequest } from "../../protocol/messages.ts";
 import type { Command, Key } from "../../protocol/types.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { codeOf, formed, type MemoryCluster, set, textOf, until } from "../support/virtual-cluster.ts";
+import {
+  codeOf,
+  formed,
+  type MemoryCluster,
+  set,
+  textOf,
+  until,
+} from "../support/virtual-cluster.ts";
 
-const input: ListInput = { prefix: "a/", after: null, limit: 1_000, delimiter: "", read: "linearizable", timeoutMs: 20_000 };
+const input: ListInput = {
+  prefix: "a/",
+  after: null,
+  limit: 1_000,
+  delimiter: "",
+  read: "linearizable",
+  timeoutMs: 20_000,
+};
 const listed = async (cluster: MemoryCluster, datacenter: number, more: Partial<ListInput> = {}) =>
-  Object.fromEntries((await cluster.replica(datacenter).list({ ...input, ...more })).entries.map((entry) => [entry.key, textOf(entry)]));
-const isQuery = ({ kind }: PeerRequest) => kind === "readIndex" || kind === "sync" || kind === "downloadInstances";
+  Object.fromEntries(
+    (await cluster.replica(datacenter).list({ ...input, ...more })).entries.map((entry) => [
+      entry.key,
+      textOf(entry),
+    ]),
+  );
+const isQuery = ({ kind }: PeerRequest) =>
+  kind === "readIndex" || kind === "sync" || kind === "downloadInstances";
 
 describe("a linearizable list", () => {
   test("has each write that was acknowledged before, also of keys that are new here", async (t) => {
@@ -20,7 +40,9 @@ describe("a linearizable list", () => {
     assert.deepEqual(await listed(cluster, 3), { "a/old": "1" });
     // Datacenter 3 receives no commit for half a second.
     const late = createStop();
-    cluster.intercept(({ to, request }) => (to === 3 && request.kind === "commit" && !late.signal.aborted ? 500 : "deliver"));
+    cluster.intercept(({ to, request }) =>
+      to === 3 && request.kind === "commit" && !late.signal.aborted ? 500 : "deliver",
+    );
     for (let i = 0; i < 5; i++) {
       await cluster.propose(1 + (i % 2), set(`a/${i}`, `${i}`));
       await cluster.propose(1 + (i % 2), set("a/old", `${i}`));
@@ -32,10 +54,16 @@ describe("a linearizable list", () => {
 
   test("has writes that this datacenter never received, and that the others have already executed", async (t) => {
     const cluster = await formed(t);
-    cluster.intercept(({ to, request }) => (to === 3 && (request.kind === "preAccept" || request.kind === "commit") ? "lost" : "deliver"));
+    cluster.intercept(({ to, request }) =>
+      to === 3 && (request.kind === "preAccept" || request.kind === "commit") ? "lost" : "deliver",
+    );
     await cluster.propose(1, set("a/1", "1"));
-    const isOpen = async (datacenter: number) => (await cluster.process(datacenter).store.openInstances(null, 1)).length > 0;
-    await until("1 and 2 have only its effect", async () => !(await isOpen(1)) && !(await isOpen(2)));
+    const isOpen = async (datacenter: number) =>
+      (await cluster.process(datacenter).store.openInstances(null, 1)).length > 0;
+    await until(
+      "1 and 2 have only its effect",
+      async () => !(await isOpen(1)) && !(await isOpen(2)),
+    );
     assert.deepEqual(await listed(cluster, 3), { "a/1": "1" });
   });
 
@@ -44,9 +72,14 @@ describe("a linearizable list", () => {
     await cluster.propose(1, set("a/1", "before"));
     await cluster.propose(1, set("b/1", "before"));
     await listed(cluster, 1);
-    cluster.intercept(({ request }) => (isQuery(request) ? "deliver" : request.kind === "preAccept" ? "replyLost" : "lost"));
+    cluster.intercept(({ request }) =>
+      isQuery(request) ? "deliver" : request.kind === "preAccept" ? "replyLost" : "lost",
+    );
     const writing = cluster.propose(2, set("b/1", "after"));
-    await until("the write is known", async () => (await cluster.process(1).store.openInstances(null, 10)).length > 0);
+    await until(
+      "the write is known",
+      async () => (await cluster.process(1).store.openInstances(null, 10)).length > 0,
+    );
     assert.deepEqual(await listed(cluster, 1), { "a/1": "before" });
     let hasResponded = false;
     const waiting = listed(cluster, 1, { prefix: "b/" }).finally(() => {
@@ -96,24 +129,30 @@ describe("a linearizable list", () => {
     const cluster = await formed(t);
     const server = cluster.replica(1);
     const { hooks } = cluster.datacenter(1);
-    // After these writes the server predicts that new records are absent, so it takes a slot without reading the store.
-    for (let i = 0; i < 40; i++, await virtualClock.sleep(150)) await cluster.propose(1, set(`b/${i}`, "1"));
+    // After these writes the server predicts that new records are absent, so it takes a slot
+    // without reading the store.
+    for (let i = 0; i < 40; i++, await virtualClock.sleep(150))
+      await cluster.propose(1, set(`b/${i}`, "1"));
     await cluster.propose(1, set("a/1", "old"));
     const second = await cluster.start(1, { name: "second server" });
     await until("the second server is ready", () => second.replica.report().problems.length === 0);
     await virtualClock.sleep(1_000);
 
-    // A conflict puts the second server's write on the slow path. It dies after sending Accept, and only datacenter 2 commits (step 24a).
+    // A conflict puts the second server's write on the slow path. It dies after sending Accept, and
+    // only datacenter 2 commits (step 24a).
     cluster.intercept(({ from, to, request }) => {
       if (from === 1 && request.kind === "accept") void second.kill();
       return to === 1 && (from === 2 || request.kind === "preAccept") ? "lost" : "deliver";
     });
     await cluster.propose(3, set("a/1", "old"));
-    void second.replica.propose({ commands: [set("a/1", "new")], idempotencyKey: null, timeoutMs: 1_000 }).catch(() => undefined);
+    void second.replica
+      .propose({ commands: [set("a/1", "new")], idempotencyKey: null, timeoutMs: 1_000 })
+      .catch(() => undefined);
     await virtualClock.sleep(40);
     assert.equal(await cluster.read(2, "a/1"), "new");
 
-    // An unrelated write tries the dead server's slot. It is in flight to the store when the voters' replies name that instance.
+    // An unrelated write tries the dead server's slot. It is in flight to the store when the
+    // voters' replies name that instance.
     cluster.intercept(() => 30);
     hooks.latency = () => virtualClock.sleep(2);
     const listing = server.list(input);

@@ -44,7 +44,10 @@ describe("a log line", () => {
 
   test("of a request has its instance where there is one", () => {
     assert.deepEqual(instanceOf({ kind: "downloadInstances", ranges: [] }), {});
-    assert.equal(instanceOf({ kind: "waiting", id } as Parameters<typeof instanceOf>[0]).instance, id);
+    assert.equal(
+      instanceOf({ kind: "waiting", id } as Parameters<typeof instanceOf>[0]).instance,
+      id,
+    );
   });
 
   test("serializes an error given as error or as err", () => {
@@ -52,7 +55,10 @@ describe("a log line", () => {
     log.error({ error: new TypeError("no such thing") }, "one");
     log.error({ err: new TypeError("no such thing") }, "other");
     log.error({ error: "in words" }, "words");
-    const [one, other, words] = said() as { error?: { message: string; stack: string }; err?: { message: string } }[];
+    const [one, other, words] = said() as {
+      error?: { message: string; stack: string };
+      err?: { message: string };
+    }[];
     assert.equal(one?.error?.message, "no such thing");
     assert.match(one?.error?.stack ?? "", /TypeError/);
     assert.equal(other?.err?.message, "no such thing");
@@ -66,7 +72,9 @@ test("gets its instance, epoch and peer only through about(), in all source file
       .map((file) => `${folder}/${file}`)
       .filter((file) => file.endsWith(".ts"))
       .filter((file) =>
-        /\blog\s*\.(debug|info|warn|error)\(\s*\{[^}]*\b(instance|epoch|peer)\b/.test(readFileSync(new URL(file, root), "utf8")),
+        /\blog\s*\.(debug|info|warn|error)\(\s*\{[^}]*\b(instance|epoch|peer)\b/.test(
+          readFileSync(new URL(file, root), "utf8"),
+        ),
       ),
   );
   assert.deepEqual(found, []);

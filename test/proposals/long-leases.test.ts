@@ -1,4 +1,7 @@
-/** The stored counts of long leases, and their limit: spec/LEASES.md steps 25 to 29. Here a lease is long from 10 s on. */
+/**
+ * The stored counts of long leases, and their limit: spec/LEASES.md steps 25 to 29. Here a lease is
+ * long from 10 s on.
+ */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { Replica } from "../../proposals/api.ts";
@@ -17,7 +20,8 @@ const start = (t: TestContext, { limits = {}, ...options } = {}) =>
   formed(t, { datacenters: 1, ...options, limits: { ...LIMITS, ...limits } });
 const grant = async (replica: Replica, ttlMs = TTL_MS, forKey = false) =>
   (await replica.grantLease({ ttlMs, forKey, idempotencyKey: null, timeoutMs })).lease;
-const countedMs = async (replica: Replica, lease: LeaseId) => TTL_MS - ((await replica.lease(lease))?.leftMs ?? 0);
+const countedMs = async (replica: Replica, lease: LeaseId) =>
+  TTL_MS - ((await replica.lease(lease))?.leftMs ?? 0);
 
 async function restart(cluster: MemoryCluster, datacenter = 1, downMs = 0): Promise<void> {
   await cluster.process(datacenter).kill();
@@ -25,9 +29,20 @@ async function restart(cluster: MemoryCluster, datacenter = 1, downMs = 0): Prom
   await cluster.start(datacenter);
 }
 
-/** Asserts that the lease ends after its TTL, counted from `sinceMs`, and at most `lateMs` later. */
-async function assertEnds(cluster: MemoryCluster, lease: LeaseId, sinceMs: number, lateMs: number): Promise<void> {
-  await until("the lease has ended", async () => (await cluster.replica(1).lease(lease)) === null, 3 * TTL_MS);
+/**
+ * Asserts that the lease ends after its TTL, counted from `sinceMs`, and at most `lateMs` later.
+ */
+async function assertEnds(
+  cluster: MemoryCluster,
+  lease: LeaseId,
+  sinceMs: number,
+  lateMs: number,
+): Promise<void> {
+  await until(
+    "the lease has ended",
+    async () => (await cluster.replica(1).lease(lease)) === null,
+    3 * TTL_MS,
+  );
   const livedMs = monotonicMs() - sinceMs;
   assert.ok(livedMs >= TTL_MS && livedMs < TTL_MS + lateMs, `it lived for ${livedMs} ms`);
 }
@@ -117,12 +132,20 @@ for (const isRestarted of [false, true])
     if (isRestarted) await restart(cluster, 3);
     const healedMs = monotonicMs();
     const news = ["sync", "updateConfig", "fetchConfig"];
-    cluster.intercept(({ from, request }) => ((from === 1 || from === 3) && !news.includes(request.kind) ? "lost" : "deliver"));
+    cluster.intercept(({ from, request }) =>
+      (from === 1 || from === 3) && !news.includes(request.kind) ? "lost" : "deliver",
+    );
     cluster.heal();
-    await until("3 knows the new epoch", async () => (await cluster.replica(3).chain()).length === 3);
+    await until(
+      "3 knows the new epoch",
+      async () => (await cluster.replica(3).chain()).length === 3,
+    );
     await cluster.process(1).stop();
     cluster.intercept(null);
-    await until("3 has resynced", async () => (await cluster.local(3, "k").catch(() => null)) === "1");
+    await until(
+      "3 has resynced",
+      async () => (await cluster.local(3, "k").catch(() => null)) === "1",
+    );
     assert.equal((await cluster.process(3).store.read("ends", [""]))[0].copiedIn, 3);
     await sleep(6_000);
     const counted = await countedMs(cluster.replica(3), lease);
@@ -134,7 +157,11 @@ test("step 28: a server that sees nothing of a resync but its result counts from
   const lease = await grant(cluster.replica(1));
   await sleep(30_000);
   const copiedMs = monotonicMs();
-  await cluster.process(1).store.transact((tx) => tx.put({ kind: "ends", id: "", record: { copiedIn: 1, differed: null, ends: [] } }));
+  await cluster
+    .process(1)
+    .store.transact((tx) =>
+      tx.put({ kind: "ends", id: "", record: { copiedIn: 1, differed: null, ends: [] } }),
+    );
   await assertEnds(cluster, lease, copiedMs, 6_000);
 });
 
@@ -143,7 +170,9 @@ test("step 26: a corrupt record of counts is deleted, and its voter serves again
   const lease = await grant(cluster.replica(1));
   await sleep(20_000);
   await cluster.process(1).stop();
-  const stored = cluster.datacenter(1).disk.records.get(recordName("counts", lease.slice(-2))) ?? assert.fail("the record exists");
+  const stored =
+    cluster.datacenter(1).disk.records.get(recordName("counts", lease.slice(-2))) ??
+    assert.fail("the record exists");
   stored[stored.length - 1] ^= 1;
   const restartedMs = monotonicMs();
   const { errors } = await cluster.start(1);
@@ -155,7 +184,10 @@ test("step 25: long leases and the others each have their own limit", async (t) 
   const cluster = await start(t, { limits: { leasesMax: 2, longLeasesMax: 3 } });
   const replica = cluster.replica(1);
   const [lease] = [await grant(replica), await grant(replica), await grant(replica)];
-  await assert.rejects(grant(replica), { code: "overloaded", message: /3 leases of more than an hour/ });
+  await assert.rejects(grant(replica), {
+    code: "overloaded",
+    message: /3 leases of more than an hour/,
+  });
   for (let i = 0; i < 2; i++) await grant(replica, 10_000);
   await assert.rejects(grant(replica, 10_000), { code: "overloaded", message: /2 leases already/ });
   await replica.endLease({ lease, timeoutMs });
@@ -167,7 +199,10 @@ test("step 25: a cluster of format 6 refuses a long lease until it is upgraded",
   const cluster = await start(t, { newestFormat: 6 });
   cluster.formats.newest = 7;
   await grant(cluster.replica(1), 10_000);
-  await assert.rejects(grant(cluster.replica(1)), { code: "notReady", message: /need format 7.*epoxy members upgrade/ });
+  await assert.rejects(grant(cluster.replica(1)), {
+    code: "notReady",
+    message: /need format 7.*epoxy members upgrade/,
+  });
   await cluster.replica(1).upgradeFormat({ timeoutMs, check: async () => {} });
   await grant(cluster.replica(1));
 });
@@ -176,7 +211,13 @@ test("step 29: a release spares a lease whose key was attached at another datace
   const cluster = await start(t, { datacenters: 3 });
   const lease = await grant(cluster.replica(1), TTL_MS, true);
   cluster.partition(1, 3);
-  await cluster.propose(1, { kind: "attach", key: "k" as Key, lease, expect: null, value: bytes("v") });
+  await cluster.propose(1, {
+    kind: "attach",
+    key: "k" as Key,
+    lease,
+    expect: null,
+    value: bytes("v"),
+  });
   assert.equal(await cluster.local(3, "k"), null);
   cluster.heal();
   assert.equal(await cluster.replica(3).releaseLease({ lease, timeoutMs }), false);
@@ -184,13 +225,28 @@ test("step 29: a release spares a lease whose key was attached at another datace
 });
 
 test("step 30: voters release a long lease for one key that has no key, but no other lease, and none that is new", async (t) => {
-  const cluster = await start(t, { datacenters: 3, limits: { unusedLeaseMs: 15_000, leaseRescanMs: 2_000 } });
+  const cluster = await start(t, {
+    datacenters: 3,
+    limits: { unusedLeaseMs: 15_000, leaseRescanMs: 2_000 },
+  });
   const replica = cluster.replica(1);
   const leases = { held: await grant(replica) };
-  for (const name of ["attached", "late", "deleted", "renewed"]) leases[name] = await grant(replica, TTL_MS, true);
-  const attach = (key) => cluster.propose(1, { kind: "attach", key, lease: leases[key], expect: null, value: bytes("v") });
+  for (const name of ["attached", "late", "deleted", "renewed"])
+    leases[name] = await grant(replica, TTL_MS, true);
+  const attach = (key) =>
+    cluster.propose(1, {
+      kind: "attach",
+      key,
+      lease: leases[key],
+      expect: null,
+      value: bytes("v"),
+    });
   const live = async () =>
-    (await Promise.all(Object.entries(leases).map(async ([name, id]) => ((await replica.lease(id)) ? name : [])))).flat();
+    (
+      await Promise.all(
+        Object.entries(leases).map(async ([name, id]) => ((await replica.lease(id)) ? name : [])),
+      )
+    ).flat();
   for (const key of ["attached", "deleted"]) await attach(key);
   await cluster.propose(2, { kind: "delete", key: "deleted" });
   await sleep(12_000);
@@ -199,7 +255,10 @@ test("step 30: voters release a long lease for one key that has no key, but no o
   await sleep(10_000);
   assert.deepEqual(await live(), ["held", "attached", "late", "renewed"]);
   await sleep(12_000);
-  assert.deepEqual([await live(), await cluster.read(3, "late")], [["held", "attached", "late"], "v"]);
+  assert.deepEqual(
+    [await live(), await cluster.read(3, "late")],
+    [["held", "attached", "late"], "v"],
+  );
 });
 
 test("each of the 256 records has one checkpoint per interval, however many leases there are, and short leases cost none", async (t) => {

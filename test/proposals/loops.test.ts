@@ -3,7 +3,10 @@ import { test } from "node:test";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { formed, set } from "../support/virtual-cluster.ts";
 
-/** One server that has become idle. `calls` has the time of each timer that fired, and of some calls of its store. */
+/**
+ * One server that has become idle. `calls` has the time of each timer that fired, and of some calls
+ * of its store.
+ */
 async function idleServer(t, moveNames = async () => false) {
   const calls = { timers: [], digest: [], moveNames: [] };
   const note = (name) => void calls[name].push(Math.round(virtualClock.monotonicMs()));
@@ -26,7 +29,10 @@ test("an idle server wakes four times a second, and syncs as often as a busy one
   const { calls } = await idleServer(t);
   await virtualClock.sleep(10_000);
   assert.deepEqual([calls.timers.length, calls.digest.length], [40, 20]);
-  assert.ok(calls.moveNames.length >= 4 && calls.moveNames.length <= 6, `${calls.moveNames.length} compactions`);
+  assert.ok(
+    calls.moveNames.length >= 4 && calls.moveNames.length <= 6,
+    `${calls.moveNames.length} compactions`,
+  );
 });
 
 test("the loops of a busy server wake together, twenty times a second", async (t) => {

@@ -3,7 +3,14 @@ import { describe, test } from "node:test";
 import { createMemoryDisk } from "../../proposals/store/memory.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { bytes, codeOf, formed, set, until } from "../support/virtual-cluster.ts";
-import { damageSuite, differences, isMarked, LOST, takeLock, writeEverywhere } from "./damage-suite.ts";
+import {
+  damageSuite,
+  differences,
+  isMarked,
+  LOST,
+  takeLock,
+  writeEverywhere,
+} from "./damage-suite.ts";
 
 async function start(t) {
   const cluster = await formed(t, { datacenters: 4, voters: 3 });
@@ -59,7 +66,9 @@ test("INTEGRITY 5: marked voters pass on no data, but give an intact voter its q
     { kind: "snapshotChanges", after: "" },
     { kind: "snapshotChanges", after: "end of epoch 1" },
   ];
-  const { replies } = await cluster.replica(3).handle({ header: cluster.replica(1).header(3), requests });
+  const { replies } = await cluster
+    .replica(3)
+    .handle({ header: cluster.replica(1).header(3), requests });
   for (const { message } of replies) assert.match(message, LOST.message);
 });
 
@@ -67,7 +76,8 @@ test("INTEGRITY 5a: emptying the store is advised only while an intact majority 
   const cluster = await formed(t);
   await loseKey(cluster, 3);
   await assert.rejects(cluster.local(3, "lost"), LOST);
-  const advises = (advice: RegExp) => until(`${advice}`, () => advice.test(cluster.replica(3).report().problems[0]));
+  const advises = (advice: RegExp) =>
+    until(`${advice}`, () => advice.test(cluster.replica(3).report().problems[0]));
   await advises(/with an empty Redis, then run epoxy members rejoin/);
   await cluster.process(2).kill();
   await advises(/save the store of every datacenter first/);
@@ -85,7 +95,10 @@ for (const withName of [false, true])
       await virtualClock.sleep(1_000);
     }
     assert.equal(await cluster.read(1, "lock"), "holder");
-    await until("the lock expires without renewals", async () => (await cluster.read(1, "lock")) === null);
+    await until(
+      "the lock expires without renewals",
+      async () => (await cluster.read(1, "lock")) === null,
+    );
   });
 
 test("INTEGRITY 10: lag, adds and expiry raise no alarm, and hide no damage, also at a learner", async (t) => {
@@ -119,7 +132,9 @@ test("INTEGRITY 10: an older build, an unreachable member and one that stays beh
     ["lost", /did not reply/],
     ["deliver", /has yet to execute/],
   ]) {
-    cluster.intercept(({ from, to, request }) => (from !== 3 && to !== 3 ? "deliver" : request.kind === "inspect" ? transit : "lost"));
+    cluster.intercept(({ from, to, request }) =>
+      from !== 3 && to !== 3 ? "deliver" : request.kind === "inspect" ? transit : "lost",
+    );
     await cluster.propose(1, set(transit, "v"));
     const page = await cluster.replica(1).verifyPage({ from: "" });
     assert.deepEqual(page.differences, []);
@@ -133,13 +148,20 @@ test("INTEGRITY 9: more differences than one request can name are each reported 
   await cluster.process(2).store.transact((tx) => {
     for (const id of keys) tx.put({ kind: "value", id, record: { value: null, version: 1 } });
   });
-  assert.deepEqual(await differences(cluster.replica(1)), keys.map((key) => `2 extra k${key}`).sort());
+  assert.deepEqual(
+    await differences(cluster.replica(1)),
+    keys.map((key) => `2 extra k${key}`).sort(),
+  );
   assert.equal(cluster.replica(1).report().verification.differences.length, 100);
 });
 
 test("INTEGRITY 11: the background comparison pages through all keys, and reports a difference until it ends", async (t) => {
   const cluster = await formed(t);
-  for (const part of ["a", "b", "c"]) await writeEverywhere(cluster, ...Array.from({ length: 400 }, (_, i) => set(`${part}${i}`, "v")));
+  for (const part of ["a", "b", "c"])
+    await writeEverywhere(
+      cluster,
+      ...Array.from({ length: 400 }, (_, i) => set(`${part}${i}`, "v")),
+    );
   const { records } = cluster.datacenter(3).disk;
   const old = records.get("v:c99");
   await writeEverywhere(cluster, set("c99", "w"));
@@ -147,8 +169,14 @@ test("INTEGRITY 11: the background comparison pages through all keys, and report
   records.set("v:c99", old);
   const { replica } = await cluster.start(1, { name: "comparing", verifyIntervalMs: 1_000 });
   await until("a pass is complete", () => replica.report().verification.completedAtMs !== null);
-  assert.deepEqual(replica.report().verification.differences, [{ replica: 3, name: "kc99", kind: "stale" }]);
-  assert.deepEqual(cluster.replica(2).report().verification, { differences: [], completedAtMs: null }, "it is off there");
+  assert.deepEqual(replica.report().verification.differences, [
+    { replica: 3, name: "kc99", kind: "stale" },
+  ]);
+  assert.deepEqual(
+    cluster.replica(2).report().verification,
+    { differences: [], completedAtMs: null },
+    "it is off there",
+  );
   records.set("v:c99", right);
   await until("the report has ended", () => replica.report().verification.differences.length === 0);
 });
@@ -157,8 +185,15 @@ test("INTEGRITY 4: another server's mark is obeyed before the next heartbeat", a
   const cluster = await formed(t);
   const { store } = await cluster.start(3, { name: "worker", loops: "sync", hasPeerPort: false });
   const setMark = (record) => store.transact((tx) => tx.put({ kind: "loss", id: "", record }));
-  const list = () => cluster.replica(3).list({ prefix: "", after: null, limit: 1, delimiter: "", read: "local", timeoutMs: 1_000 });
-  for (const request of [() => cluster.local(3, "k"), list, () => cluster.propose(3, set("k", "v"))]) {
+  const list = () =>
+    cluster
+      .replica(3)
+      .list({ prefix: "", after: null, limit: 1, delimiter: "", read: "local", timeoutMs: 1_000 });
+  for (const request of [
+    () => cluster.local(3, "k"),
+    list,
+    () => cluster.propose(3, set("k", "v")),
+  ]) {
     await setMark({ suspendsVoting: false, names: [] });
     assert.match(await codeOf(request()), /notReady|outcomeUnknown/);
     await setMark(null);
@@ -185,7 +220,12 @@ test("INTEGRITY 10: marked members do not outvote an intact one", async (t) => {
   const cluster = await formed(t);
   await loseKey(cluster, 2, 3);
   for (const at of [2, 3]) removeWithName(cluster.datacenter(at), "v:kept", "kkept");
-  assert.deepEqual(await differences(cluster.replica(1)), ["2 missing kkept", "2 missing klost", "3 missing kkept", "3 missing klost"]);
+  assert.deepEqual(await differences(cluster.replica(1)), [
+    "2 missing kkept",
+    "2 missing klost",
+    "3 missing kkept",
+    "3 missing klost",
+  ]);
 });
 
 test("INTEGRITY 5: no change of voters relies on one that has stopped voting", async (t) => {
@@ -194,14 +234,23 @@ test("INTEGRITY 5: no change of voters relies on one that has stopped voting", a
   await virtualClock.sleep(1_500);
   const change = codeOf(cluster.replica(1).changeVoters([1, 3], { timeoutMs: 15_000 }));
   // It still acknowledges these commits.
-  for (let i = 0; i < 20; i++) await Promise.all([cluster.propose(1, set("k", "v")), virtualClock.sleep(100)]);
+  for (let i = 0; i < 20; i++)
+    await Promise.all([cluster.propose(1, set("k", "v")), virtualClock.sleep(100)]);
   assert.equal(await change, "noQuorum");
 });
 
 test("LEASES 11b: a lease whose attachment one voter has lost is not released", async (t) => {
   const cluster = await formed(t, { limits: { unusedLeaseMs: 2_000, leaseRescanMs: 1_000 } });
-  const { lease } = await cluster.replica(1).grantLease({ ttlMs: 86_400_000, forKey: true, idempotencyKey: null, timeoutMs: 5_000 });
-  await writeEverywhere(cluster, { kind: "attach", key: "session", value: bytes("v"), lease, expect: null });
+  const { lease } = await cluster
+    .replica(1)
+    .grantLease({ ttlMs: 86_400_000, forKey: true, idempotencyKey: null, timeoutMs: 5_000 });
+  await writeEverywhere(cluster, {
+    kind: "attach",
+    key: "session",
+    value: bytes("v"),
+    lease,
+    expect: null,
+  });
   removeWithName(cluster.datacenter(3), "", `x${lease}session`);
   await virtualClock.sleep(12_000);
   assert.equal(await cluster.read(1, "session"), "v");
@@ -210,7 +259,12 @@ test("LEASES 11b: a lease whose attachment one voter has lost is not released", 
 test("a corrupt record of the members' reports is replaced", async (t) => {
   const cluster = await formed(t);
   await cluster.process(3).kill();
-  cluster.datacenter(3).disk.records.set("m:reports", Buffer.from("written by another application"));
+  cluster
+    .datacenter(3)
+    .disk.records.set("m:reports", Buffer.from("written by another application"));
   const { replica, errors } = await cluster.start(3);
-  await until("it has found the record, and serves", () => errors.length > 0 && replica.report().problems.length === 0);
+  await until(
+    "it has found the record, and serves",
+    () => errors.length > 0 && replica.report().problems.length === 0,
+  );
 });

@@ -1,4 +1,7 @@
-/** Names of records are moved only where no older build can write any more: RECONFIGURE steps 18 and 19. */
+/**
+ * Names of records are moved only where no older build can write any more: RECONFIGURE steps 18 and
+ * 19.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { notYetVerified } from "../../proposals/core/voting-guard.ts";
@@ -13,7 +16,8 @@ test("names are moved in a cluster of format 4, in several steps on an idle serv
   const moved: unknown[] = [];
   const store = {
     ...openMemoryStore({ disk: createMemoryDisk(), processId: "p" }),
-    moveNames: async (count: number, waitingShare?: number) => moved.push([count, waitingShare]) < 3,
+    moveNames: async (count: number, waitingShare?: number) =>
+      moved.push([count, waitingShare]) < 3,
   };
   const { ctx } = standaloneContext({ store });
   ctx.votingGuard.setUnverifiedStorage(null);
@@ -27,5 +31,8 @@ test("names are moved in a cluster of format 4, in several steps on an idle serv
   assert.deepEqual(moved, [], "nothing is written while voting is suspended");
   ctx.votingGuard.setUnverifiedStorage(null);
   await moveNames(ctx);
-  assert.deepEqual(moved, Array(3).fill([defaultLimits.namesMovedAtOnce, defaultLimits.namesWaitingShare]));
+  assert.deepEqual(
+    moved,
+    Array(3).fill([defaultLimits.namesMovedAtOnce, defaultLimits.namesWaitingShare]),
+  );
 });

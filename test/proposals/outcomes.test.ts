@@ -1,4 +1,7 @@
-/** 503 means that nothing was proposed, 504 that the outcome is unknown (spec/ERRORS.md). Both arrive within the timeout. */
+/**
+ * 503 means that nothing was proposed, 504 that the outcome is unknown (spec/ERRORS.md). Both
+ * arrive within the timeout.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { StoreInDoubt } from "../../proposals/ports.ts";
@@ -9,7 +12,9 @@ import { virtualClock } from "../support/virtual-clock.ts";
 import { codeOf, createMemoryCluster, formed, set, until } from "../support/virtual-cluster.ts";
 
 /** `ms` is virtual time, so it is exact. */
-async function timed<T>(run: () => Promise<T>): Promise<{ readonly result: T; readonly ms: number }> {
+async function timed<T>(
+  run: () => Promise<T>,
+): Promise<{ readonly result: T; readonly ms: number }> {
   const startMs = virtualClock.monotonicMs();
   const result = await run();
   return { result, ms: virtualClock.monotonicMs() - startMs };
@@ -23,7 +28,8 @@ describe("a store that becomes unreachable", () => {
     await cluster.start(1, {
       store: (store) => ({
         ...store,
-        transact: (step) => (isBroken ? Promise.reject(new StoreInDoubt("went away")) : store.transact(step)),
+        transact: (step) =>
+          isBroken ? Promise.reject(new StoreInDoubt("went away")) : store.transact(step),
       }),
     });
     await until("datacenter 1 serves", () => cluster.replica(1).report().problems.length === 0);
@@ -42,7 +48,8 @@ describe("a store that becomes unreachable", () => {
         ...store,
         transact: async (step) => {
           const result = await store.transact(step);
-          if (result?.kind === "submitted" && calls >= 0 && calls++ === 0) throw new StoreInDoubt("went away");
+          if (result?.kind === "submitted" && calls >= 0 && calls++ === 0)
+            throw new StoreInDoubt("went away");
           return result;
         },
       }),
@@ -92,13 +99,20 @@ describe("a lost quorum", () => {
     assert.deepEqual([read.result, read.ms], ["noQuorum", 0]);
     assert.equal(await cluster.local(1, "a"), null);
     cluster.heal();
-    await until("writes go on", async () => (await codeOf(cluster.propose(1, set("a", "3"), 5_000))) === "none");
+    await until(
+      "writes go on",
+      async () => (await codeOf(cluster.propose(1, set("a", "3"), 5_000))) === "none",
+    );
   });
 
   test("peers that have lost their stores count as lost", async (t) => {
     const cluster = await formed(t);
     for (const other of [2, 3]) cluster.datacenter(other).hooks = { outcome: () => "unreachable" };
-    await until("the loss is known", () => !cluster.replica(1).report().quorum, defaultLimits.quorumLostMs + 2_000);
+    await until(
+      "the loss is known",
+      () => !cluster.replica(1).report().quorum,
+      defaultLimits.quorumLostMs + 2_000,
+    );
     const refused = await timed(() => codeOf(cluster.propose(1, set("a", "2"), 10_000)));
     assert.deepEqual([refused.result, refused.ms], ["noQuorum", 0]);
     for (const other of [2, 3]) cluster.datacenter(other).hooks = {};
@@ -109,7 +123,11 @@ describe("a lost quorum", () => {
   test("peers whose voting is suspended count as lost", async (t) => {
     const cluster = await formed(t);
     for (const other of [2, 3]) cluster.replica(other).setUnsafeStore("this Redis forgets");
-    await until("the loss is known", () => !cluster.replica(1).report().quorum, defaultLimits.quorumLostMs + 2_000);
+    await until(
+      "the loss is known",
+      () => !cluster.replica(1).report().quorum,
+      defaultLimits.quorumLostMs + 2_000,
+    );
     assert.equal(await codeOf(cluster.propose(1, set("a", "2"), 1_000)), "noQuorum");
     for (const other of [2, 3]) cluster.replica(other).setUnsafeStore(null);
     await until("they are back", () => cluster.replica(1).report().quorum);
@@ -127,7 +145,10 @@ describe("after a Nop", () => {
     });
     const responded = cluster.propose(1, set("a", "1"), 10_000);
     await until("it was sent", () => first !== null);
-    const [before] = await Promise.all([cluster.replica(2).recover(first as unknown as InstanceId, 5_000), responded]);
+    const [before] = await Promise.all([
+      cluster.replica(2).recover(first as unknown as InstanceId, 5_000),
+      responded,
+    ]);
     assert.equal(before.value, "nop");
     const old = await cluster.replica(1).instance(before.id);
     assert.deepEqual([old?.value, old?.resubmittedAs], ["nop", (await responded).instance]);
@@ -162,7 +183,10 @@ test("a datacenter that has not joined refuses a change of members, and says why
   const cluster = await createMemoryCluster({ datacenters: 2 });
   t.after(() => cluster.stop());
   await cluster.begin();
-  await assert.rejects(cluster.replica(2).coordinatorRequest("removeReplica", { id: 1 }), { code: "notReady", message: /is joining/ });
+  await assert.rejects(cluster.replica(2).coordinatorRequest("removeReplica", { id: 1 }), {
+    code: "notReady",
+    message: /is joining/,
+  });
 });
 
 test("a change of members: 503 if the coordinator's datacenter did not receive it, 504 if it may have taken it", async (t) => {

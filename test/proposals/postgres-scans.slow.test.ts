@@ -1,4 +1,7 @@
-/** A replica on PostgreSQL reads no more than it needs in the background, and long scans stay off the connection of its clients' reads. */
+/**
+ * A replica on PostgreSQL reads no more than it needs in the background, and long scans stay off
+ * the connection of its clients' reads.
+ */
 import assert from "node:assert/strict";
 import { after, before, type TestContext, test } from "node:test";
 import { handleSnapshotPage } from "../../proposals/membership/snapshot.ts";
@@ -27,7 +30,9 @@ async function filledStore(t: TestContext) {
   const harness = postgresHarness(server.url);
   t.after(harness.stop);
   const store = await harness.open();
-  await store.transact(putAll(...KEYS.map((key) => put(key, DELETED.includes(key) ? null : "v", 2))));
+  await store.transact(
+    putAll(...KEYS.map((key) => put(key, DELETED.includes(key) ? null : "v", 2))),
+  );
   return { store, damage: harness.damage };
 }
 
@@ -45,8 +50,18 @@ function traced<T extends ScanStore>(store: T, label: string, calls: string[]): 
 
 function tracedContext(store: Store) {
   const calls: string[] = [];
-  const both = { ...traced(store, "main", calls), scans: traced(store.scans as ScanStore, "scans", calls) };
-  return { calls, ...standaloneContext({ store: both, clock: systemClock, limits: createLimits({ pageEntriesMax: 4 }) }) };
+  const both = {
+    ...traced(store, "main", calls),
+    scans: traced(store.scans as ScanStore, "scans", calls),
+  };
+  return {
+    calls,
+    ...standaloneContext({
+      store: both,
+      clock: systemClock,
+      limits: createLimits({ pageEntriesMax: 4 }),
+    }),
+  };
 }
 
 test("a purge reads the tombstones alone, from their index", async (t) => {
@@ -70,14 +85,21 @@ test("a snapshot page is read on the connection for scans, which reports a corru
 
 test("a learner discards its data in one pass, and then counts tombstones without a scan", async (t) => {
   const { store } = await filledStore(t);
-  const cluster = await createMemoryCluster({ datacenters: 2, learns: false, limits: { pageEntriesMax: 4, purgeEveryMs: 20 } });
+  const cluster = await createMemoryCluster({
+    datacenters: 2,
+    learns: false,
+    limits: { pageEntriesMax: 4, purgeEveryMs: 20 },
+  });
   try {
-    await store.transact((tx) => tx.put({ kind: "disk", id: "", record: { incarnation: "0".repeat(32) } }));
+    await store.transact((tx) =>
+      tx.put({ kind: "disk", id: "", record: { incarnation: "0".repeat(32) } }),
+    );
     const starts: (string | null)[] = [];
     const watched: Store = {
       ...store,
       scanState: (page) => store.scanState(page).finally(() => starts.push(page.after)),
-      recordIds: (kind, page) => (kind === "value" ? assert.fail("all keys are scanned") : store.recordIds(kind, page)),
+      recordIds: (kind, page) =>
+        kind === "value" ? assert.fail("all keys are scanned") : store.recordIds(kind, page),
     };
     await cluster.process(2).stop();
     const { replica, fatal } = await cluster.start(2, { store: () => watched });
@@ -85,9 +107,14 @@ test("a learner discards its data in one pass, and then counts tombstones withou
     await cluster.propose(1, set("gone", "x"));
     await cluster.propose(1, { kind: "delete", key: "gone" as Key });
     await cluster.join(2);
-    for (let cursor = "", done = false; !done; ) ({ cursor, done } = await replica.learnPage({ source: 1 as ReplicaId, cursor }));
+    for (let cursor = "", done = false; !done; )
+      ({ cursor, done } = await replica.learnPage({ source: 1 as ReplicaId, cursor }));
     assert.deepEqual(await store.recordIds("value", { after: "", limit: 9 }), ["gone"]);
-    assert.equal(starts.filter((start) => start === null).length, 2, "one pass, and one scan that finds nothing left");
+    assert.equal(
+      starts.filter((start) => start === null).length,
+      2,
+      "one pass, and one scan that finds nothing left",
+    );
     await until("it is counted", () => replica.report().deletedKeys?.count === 1, 60_000);
     assert.deepEqual(fatal, []);
   } finally {

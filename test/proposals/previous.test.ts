@@ -1,4 +1,7 @@
-/** What format 3 of the cluster began: changes with the states that they replaced, and conditions on whether a key exists. */
+/**
+ * What format 3 of the cluster began: changes with the states that they replaced, and conditions on
+ * whether a key exists.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command, Key, PreviousState } from "../../protocol/types.ts";
@@ -25,10 +28,15 @@ test("a watcher's request for previous values overrides omitPreviousValues in ev
   await Promise.all(
     Array.from({ length: 60 }, (_, i) => {
       const commands = i % 4 === 0 ? [set("a", `${i}`), set("a", `${i}!`)] : [add];
-      return cluster.replica((i % 3) + 1).propose({ commands, idempotencyKey: null, timeoutMs: 30_000 });
+      return cluster
+        .replica((i % 3) + 1)
+        .propose({ commands, idempotencyKey: null, timeoutMs: 30_000 });
     }),
   );
-  await until("all is executed", async () => (await cluster.replica(1).read("n" as Key, "local", 1_000)).version === 45);
+  await until(
+    "all is executed",
+    async () => (await cluster.replica(1).read("n" as Key, "local", 1_000)).version === 45,
+  );
   const { changes } = (await store.changes(from, 1_000)) ?? assert.fail("the changes are kept");
   const latest = new Map<string, string>([["a", "0"]]);
   let seen = 0;
@@ -46,7 +54,10 @@ test("a watcher's request for previous values overrides omitPreviousValues in ev
   }
   assert.equal(seen, 2 * 15 + 45);
   const there = (await others.changes(fromThere, 1_000))?.changes ?? [];
-  assert.ok(there.length > 0 && there.every(({ change }) => change.previous === undefined), "no watcher requested it there");
+  assert.ok(
+    there.length > 0 && there.every(({ change }) => change.previous === undefined),
+    "no watcher requested it there",
+  );
 });
 
 test("a cluster of format 2 refuses ifExists conditions and requests for previous values until it is upgraded", async (t) => {
@@ -55,10 +66,19 @@ test("a cluster of format 2 refuses ifExists conditions and requests for previou
   await cluster.propose(1, set("a", "1"));
   await cluster.read(1, "a");
   const { changes } = await cluster.process(1).store.changes("", 1_000);
-  assert.ok(changes.length > 0 && changes.every(({ change }) => change.previous === undefined), "its builds could not read them");
-  const refusal = { code: "notReady", message: /need format 3 of the cluster, which has format 2: run epoxy members upgrade/ };
+  assert.ok(
+    changes.length > 0 && changes.every(({ change }) => change.previous === undefined),
+    "its builds could not read them",
+  );
+  const refusal = {
+    code: "notReady",
+    message: /need format 3 of the cluster, which has format 2: run epoxy members upgrade/,
+  };
   await assert.rejects(cluster.propose(1, ifExists("2")), refusal);
-  await assert.rejects(cluster.propose(1, { kind: "txn", checks: [], commands: [ifExists("2") as never] }), refusal);
+  await assert.rejects(
+    cluster.propose(1, { kind: "txn", checks: [], commands: [ifExists("2") as never] }),
+    refusal,
+  );
   await assert.rejects(cluster.replica(1).keepPrevious(), refusal);
   await cluster.replica(1).upgradeFormat({ timeoutMs: 10_000, check });
   await until("datacenter 2 is there", () => cluster.replica(2).report().format === 3);

@@ -1,4 +1,7 @@
-/** PROPOSAL 53b and 53c: writes to a busy key finish while more keep coming, whatever the clocks show. */
+/**
+ * PROPOSAL 53b and 53c: writes to a busy key finish while more keep coming, whatever the clocks
+ * show.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { virtualClock } from "../support/virtual-clock.ts";
@@ -16,8 +19,8 @@ const ONE_WAY_MS = [
 const WRITE_EVERY_MS = 20;
 
 /**
- * Each datacenter writes one key in an open loop. With `hidesOffsets`, each heartbeat's reply shows the clock of its receiver, so that no
- * replica corrects its own.
+ * Each datacenter writes one key in an open loop. With `hidesOffsets`, each heartbeat's reply shows
+ * the clock of its receiver, so that no replica corrects its own.
  */
 async function underLoad(t, { offsetsMs, loadMs, hidesOffsets = false, timeoutMs = 30_000 }) {
   const wallMs = (datacenter) => virtualClock.wallMs() + offsetsMs[datacenter - 1];
@@ -30,7 +33,9 @@ async function underLoad(t, { offsetsMs, loadMs, hidesOffsets = false, timeoutMs
       const { from } = envelope.header;
       await sleep(ONE_WAY_MS[from - 1][to - 1]);
       const { header, replies } = await handle(envelope);
-      const shown = replies.map((reply) => (hidesOffsets && reply.kind === "syncOk" ? { ...reply, wallMs: wallMs(from) } : reply));
+      const shown = replies.map((reply) =>
+        hidesOffsets && reply.kind === "syncOk" ? { ...reply, wallMs: wallMs(from) } : reply,
+      );
       await sleep(ONE_WAY_MS[from - 1][to - 1]);
       return { header, replies: shown };
     };
@@ -46,13 +51,16 @@ async function underLoad(t, { offsetsMs, loadMs, hidesOffsets = false, timeoutMs
   };
   await Promise.all(
     datacenters.map(async (datacenter) => {
-      for (await sleep(7 * datacenter); nowMs() < endMs; await sleep(WRITE_EVERY_MS)) writes.push(write(datacenter));
+      for (await sleep(7 * datacenter); nowMs() < endMs; await sleep(WRITE_EVERY_MS))
+        writes.push(write(datacenter));
     }),
   );
   const { version } = await cluster.replica(1).read("hot", "local", 1_000);
   const results = await Promise.all(writes);
   await cluster.stop();
-  const roundTripMs = 2 * Math.max(...datacenters.flatMap((from) => ONE_WAY_MS[from - 1].slice(0, datacenters.length)));
+  const roundTripMs =
+    2 *
+    Math.max(...datacenters.flatMap((from) => ONE_WAY_MS[from - 1].slice(0, datacenters.length)));
   return {
     codes: new Set(results.map(({ code }) => code)),
     slowestRoundTrips: Math.max(...results.map(({ latencyMs }) => latencyMs)) / roundTripMs,
@@ -71,7 +79,10 @@ describe("53b: clock offsets do not slow down the writes to a busy key", () => {
       const even = await underLoad(t, { offsetsMs: offsetsMs.map(() => 0), loadMs: 800 });
       const skewed = await underLoad(t, { offsetsMs, loadMs: 800 });
       assert.deepEqual([...even.codes, ...skewed.codes], ["none", "none"]);
-      assert.ok(skewed.slowestRoundTrips <= 1.05 * even.slowestRoundTrips, `${skewed.slowestRoundTrips} against ${even.slowestRoundTrips}`);
+      assert.ok(
+        skewed.slowestRoundTrips <= 1.05 * even.slowestRoundTrips,
+        `${skewed.slowestRoundTrips} against ${even.slowestRoundTrips}`,
+      );
     });
 });
 
@@ -82,13 +93,22 @@ describe("53c: dependency chains end although the estimates of the clocks are wr
     [2_000, 0, -2_000, 1_000, -1_000],
   ])
     test(`every write finishes within 8 round trips, with offsets of ${offsetsMs.join(", ")} ms`, async (t) => {
-      const { codes, slowestRoundTrips } = await underLoad(t, { offsetsMs, loadMs: 2_500, hidesOffsets: true });
+      const { codes, slowestRoundTrips } = await underLoad(t, {
+        offsetsMs,
+        loadMs: 2_500,
+        hidesOffsets: true,
+      });
       assert.deepEqual([...codes], ["none"]);
       assert.ok(slowestRoundTrips <= 8, `${slowestRoundTrips} round trips`);
     });
 
   test("even if every client gives up before its write is overdue", async (t) => {
-    const { executedShare } = await underLoad(t, { offsetsMs: [50, 0, -50], loadMs: 2_500, hidesOffsets: true, timeoutMs: 250 });
+    const { executedShare } = await underLoad(t, {
+      offsetsMs: [50, 0, -50],
+      loadMs: 2_500,
+      hidesOffsets: true,
+      timeoutMs: 250,
+    });
     assert.ok(executedShare > 0.5, `${executedShare} of the writes were executed under load`);
   });
 });

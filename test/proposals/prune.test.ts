@@ -7,12 +7,18 @@ import { formed, set } from "../support/virtual-cluster.ts";
 const WRITES = 160;
 const KEEP_MS = 8_000;
 const names = Array.from({ length: 2 * WRITES }, (_, i) => instanceName(instanceId(1, i + 1)));
-const countKept = async (store) => (await store.read("instance", names)).filter((record) => record !== null).length;
+const countKept = async (store) =>
+  (await store.read("instance", names)).filter((record) => record !== null).length;
 
-/** One datacenter whose log is executed, and not yet deleted. `totals` counts over all its servers. */
+/**
+ * One datacenter whose log is executed, and not yet deleted. `totals` counts over all its servers.
+ */
 async function withLog(t, { servers = 1, gaps = [] } = {}) {
   const totals = { dropped: 0, read: 0 };
-  const cluster = await formed(t, { datacenters: 1, limits: { keepDecidedMs: KEEP_MS, pruneEveryMs: 600_000 } });
+  const cluster = await formed(t, {
+    datacenters: 1,
+    limits: { keepDecidedMs: KEEP_MS, pruneEveryMs: 600_000 },
+  });
   for (let i = 0; i < WRITES; i++) await cluster.propose(1, set("key", `${i}`));
   await virtualClock.sleep(2_000);
   await cluster.process(1).store.transact((tx) => {

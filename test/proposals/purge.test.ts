@@ -34,7 +34,8 @@ test("a tombstone is purged in a store that refuses even deletes", async (t) => 
   await cluster.begin();
   cluster.datacenter(1).disk.capacityBytes = 1_000;
   let code = "none";
-  for (let i = 0; i < 100 && code === "none"; i++) code = await codeOf(cluster.propose(1, { kind: "delete", key: "k".repeat(1_000) }));
+  for (let i = 0; i < 100 && code === "none"; i++)
+    code = await codeOf(cluster.propose(1, { kind: "delete", key: "k".repeat(1_000) }));
   assert.equal(code, "storageFull");
   await cluster.propose(1, { kind: "forget", key: "deleted", version: 4 });
   assert.deepEqual(await store.read("value", ["deleted"]), [null]);

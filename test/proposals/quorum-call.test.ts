@@ -14,7 +14,12 @@ const two = 2 as ReplicaId;
 
 const value = (bytes: number): Value => ({
   seq: 1 as never,
-  entries: [{ commands: [{ kind: "set", key: "k" as Key, value: new Uint8Array(bytes) }], idempotency: null }],
+  entries: [
+    {
+      commands: [{ kind: "set", key: "k" as Key, value: new Uint8Array(bytes) }],
+      idempotency: null,
+    },
+  ],
 });
 
 test("the timeout grows with the size of the request", () => {
@@ -24,7 +29,12 @@ test("the timeout grows with the size of the request", () => {
 
 const recover = { kind: "recover" } as unknown as PeerRequest;
 for (const [name, request, isReachable, longest] of [
-  ["a recovery whose reply takes longer than usual gets more time if its receiver responds to other requests", recover, true, 160],
+  [
+    "a recovery whose reply takes longer than usual gets more time if its receiver responds to other requests",
+    recover,
+    true,
+    160,
+  ],
   ["a recovery gets no extra time if its receiver responds to nothing", recover, false, 20],
   [
     "a large value that takes longer than usual gets more time, too",
@@ -43,7 +53,13 @@ for (const [name, request, isReachable, longest] of [
         if (isReachable) ctx.health.getOrAdd(to).lastSeenMs = virtualClock.monotonicMs();
         if (timeoutMs < 100) throw new PeerUnreachable("it did not answer in time");
         return {
-          header: { from: to, incarnation: "", counter: 0, epoch: 1, status: "active" } as unknown as ReplyHeader,
+          header: {
+            from: to,
+            incarnation: "",
+            counter: 0,
+            epoch: 1,
+            status: "active",
+          } as unknown as ReplyHeader,
           reply: { kind: "ok" },
         };
       },
@@ -71,21 +87,38 @@ test("after a process pause of hours a quorum call ends, and sends no request wi
       throw new PeerUnreachable("it did not answer in time");
     },
   };
-  const clock = { ...virtualClock, monotonicMs: () => at.ms, after: () => () => {}, sleep: async () => {} };
+  const clock = {
+    ...virtualClock,
+    monotonicMs: () => at.ms,
+    after: () => () => {},
+    sleep: async () => {},
+  };
   const { ctx } = standaloneContext({ clock, peers: peers as Peers });
   ctx.identity.replica = { self: 1, epoch: 1 } as unknown as ReplicaState;
-  assert.equal(await quorumCall(ctx, { to: [two], request: recover, timeoutMs: 60_000, conclude: () => null }), null);
+  assert.equal(
+    await quorumCall(ctx, { to: [two], request: recover, timeoutMs: 60_000, conclude: () => null }),
+    null,
+  );
   assert.equal(given.length, 1);
 });
 
-/** A call to replicas 2 and 3, which reply after these times, and the timers that it sets. `Infinity`: the request times out. */
-async function timedCall(replyMs: Record<number, number>, input: Partial<Parameters<typeof quorumCall>[1]>) {
+/**
+ * A call to replicas 2 and 3, which reply after these times, and the timers that it sets.
+ * `Infinity`: the request times out.
+ */
+async function timedCall(
+  replyMs: Record<number, number>,
+  input: Partial<Parameters<typeof quorumCall>[1]>,
+) {
   let timers = 0;
   const peers: Partial<Peers> = {
     async request(to, _request, { timeoutMs, signal }) {
       await virtualClock.sleep(Math.min(timeoutMs, replyMs[to]), signal);
       if (timeoutMs < replyMs[to]) throw new PeerUnreachable("it did not answer in time");
-      return { header: { from: to, incarnation: "", counter: 0, epoch: 1, status: "active" }, reply: { kind: "ok" } };
+      return {
+        header: { from: to, incarnation: "", counter: 0, epoch: 1, status: "active" },
+        reply: { kind: "ok" },
+      };
     },
   };
   const after = (ms: number, run: () => void) => {
@@ -96,7 +129,13 @@ async function timedCall(replyMs: Record<number, number>, input: Partial<Paramet
   const { ctx } = standaloneContext({ clock: { ...virtualClock, after }, peers: peers as Peers });
   ctx.identity.replica = { self: 1, epoch: 1 } as unknown as ReplicaState;
   const startMs = virtualClock.monotonicMs();
-  const call = { to: [2, 3], request: { kind: "healthCheck" }, timeoutMs: 5_000, conclude: () => null, ...input };
+  const call = {
+    to: [2, 3],
+    request: { kind: "healthCheck" },
+    timeoutMs: 5_000,
+    conclude: () => null,
+    ...input,
+  };
   const result = await quorumCall({ ...ctx, handleLocally }, call);
   return { result, ms: virtualClock.monotonicMs() - startMs, timers };
 }
@@ -107,9 +146,17 @@ test("a quorum call that ends with its first reply sets no timer", async () => {
 });
 
 test("the soft deadline counts from the start of the call", async () => {
-  const conclude = (_replies: unknown, isPastSoftDeadline: boolean) => (isPastSoftDeadline ? "late" : null);
-  assert.equal((await timedCall({ 2: 60, 3: Infinity }, { softDeadlineMs: 100, conclude })).ms, 100);
-  assert.deepEqual(await timedCall({ 2: 160, 3: Infinity }, { softDeadlineMs: 100, conclude }), { result: "late", ms: 160, timers: 0 });
+  const conclude = (_replies: unknown, isPastSoftDeadline: boolean) =>
+    isPastSoftDeadline ? "late" : null;
+  assert.equal(
+    (await timedCall({ 2: 60, 3: Infinity }, { softDeadlineMs: 100, conclude })).ms,
+    100,
+  );
+  assert.deepEqual(await timedCall({ 2: 160, 3: Infinity }, { softDeadlineMs: 100, conclude }), {
+    result: "late",
+    ms: 160,
+    timers: 0,
+  });
 });
 
 for (const [name, replyMs, to] of [

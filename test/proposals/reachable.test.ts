@@ -11,9 +11,11 @@ function oneOfThree() {
   ctx.identity.replica = { self: 1, epoch: 1, frozen: false } as never;
   ctx.identity.chain = [{ epoch: 1, voters: [1, 2, 3], members: [] }] as never;
   const pass = (ms: number) => {
-    for (const endMs = at.ms + ms; at.ms < endMs; at.ms += defaultLimits.leaseTimeMs) ctx.pauses.tick();
+    for (const endMs = at.ms + ms; at.ms < endMs; at.ms += defaultLimits.leaseTimeMs)
+      ctx.pauses.tick();
   };
-  const markReachable = (id: number) => Object.assign(ctx.health.getOrAdd(id as ReplicaId), { lastSeenMs: at.ms, epoch: 1 });
+  const markReachable = (id: number) =>
+    Object.assign(ctx.health.getOrAdd(id as ReplicaId), { lastSeenMs: at.ms, epoch: 1 });
   return { ctx, at, pass, hear: markReachable };
 }
 

@@ -59,7 +59,11 @@ describe("readers of a busy process", () => {
     const cluster = await busy(t);
     await cluster.propose(1, { kind: "add", key: "sum" as never, delta: 5n });
     await cluster.propose(1, { kind: "set", key: "plain" as never, value: bytes("p") });
-    const [, sum, plain] = await Promise.all([cluster.read(1, "plain"), cluster.read(1, "sum"), cluster.read(1, "plain")]);
+    const [, sum, plain] = await Promise.all([
+      cluster.read(1, "plain"),
+      cluster.read(1, "sum"),
+      cluster.read(1, "plain"),
+    ]);
     assert.deepEqual([sum, plain], ["5", "p"]);
   });
 });
@@ -74,7 +78,8 @@ test("counters that are read in one turn take two round trips, as one counter do
   cluster.intercept(({ from, to, request }) => {
     if (from === 3 || to === 3) return "lost";
     for (const [key, count] of rounds)
-      if (request.kind === "readIndex" && request.footprints.includes(keyFootprint(key))) rounds.set(key, count + 1);
+      if (request.kind === "readIndex" && request.footprints.includes(keyFootprint(key)))
+        rounds.set(key, count + 1);
     return "deliver";
   });
   for (const key of rounds.keys()) await cluster.propose(1, { kind: "add", key, delta: 5n });
@@ -82,7 +87,10 @@ test("counters that are read in one turn take two round trips, as one counter do
   assert.deepEqual([...rounds.values()], [2, 2]);
 });
 
-/** Many readers at datacenter 2 whose requests get no response, so that the next reader expects a batch. Resolves once all have sent. */
+/**
+ * Many readers at datacenter 2 whose requests get no response, so that the next reader expects a
+ * batch. Resolves once all have sent.
+ */
 async function gather(cluster: MemoryCluster): Promise<{ readonly answered: Promise<unknown> }> {
   const held = Array.from({ length: 200 }, () => cluster.read(2, "held", 20_000));
   await virtualClock.sleep(150);
@@ -96,10 +104,13 @@ async function seesOpen(cluster: MemoryCluster, datacenter: number): Promise<boo
 const add = (delta: bigint) => ({ kind: "add", key: "sum" as Key, delta }) as const;
 
 /**
- * An add completes without reaching datacenter 3, after the voters' replies (which know of no add yet) and before it reads its own state.
- * `meanwhile` decides what else happens, and when it reads.
+ * An add completes without reaching datacenter 3, after the voters' replies (which know of no add
+ * yet) and before it reads its own state. `meanwhile` decides what else happens, and when it reads.
  */
-function beforeTheLook(cluster: MemoryCluster, meanwhile: (look: () => Promise<unknown>) => Promise<unknown>): void {
+function beforeTheLook(
+  cluster: MemoryCluster,
+  meanwhile: (look: () => Promise<unknown>) => Promise<unknown>,
+): void {
   const { store } = cluster.process(3);
   const { read } = store;
   let isFirst = true;
@@ -112,19 +123,30 @@ function beforeTheLook(cluster: MemoryCluster, meanwhile: (look: () => Promise<u
   };
 }
 
-/** Something undecided would hold the floor back, and what stands above it would stay in the newest part of the index. */
+/**
+ * Something undecided would hold the floor back, and what stands above it would stay in the newest
+ * part of the index.
+ */
 async function executeAllBefore(cluster: MemoryCluster): Promise<void> {
   await cluster.propose(2, set("other", "1"));
   const { store } = cluster.process(3);
-  await until("datacenter 3 has executed all before", async () => (await store.read("progress", [""]))[0]?.executed.length === 2);
+  await until(
+    "datacenter 3 has executed all before",
+    async () => (await store.read("progress", [""]))[0]?.executed.length === 2,
+  );
 }
 
 test("a sum includes every add that completed before its newest add began", async (t) => {
   const cluster = await formed(t);
   beforeTheLook(cluster, async (look) => {
-    cluster.intercept(({ from, to }) => ((from === 1 && to === 3) || (from === 3 && to === 1) ? "lost" : "deliver"));
+    cluster.intercept(({ from, to }) =>
+      (from === 1 && to === 3) || (from === 3 && to === 1) ? "lost" : "deliver",
+    );
     await cluster.propose(2, add(10n));
-    await until("datacenter 3 has the second", async () => (await cluster.local(3, "sum")) !== null);
+    await until(
+      "datacenter 3 has the second",
+      async () => (await cluster.local(3, "sum")) !== null,
+    );
     cluster.intercept(null);
     return look();
   });
@@ -138,13 +160,18 @@ test("a sum is complete if the newest add has left the newest page of the index 
   const gets: Promise<unknown>[] = [];
   beforeTheLook(cluster, async (look) => {
     cluster.intercept(({ from, to, request }) => {
-      const isPartitioned = from + to === 4 || request.kind === "recover" || request.kind === "downloadInstances";
+      const isPartitioned =
+        from + to === 4 || request.kind === "recover" || request.kind === "downloadInstances";
       return isPartitioned ? "lost" : "deliver";
     });
     await cluster.propose(2, add(10n));
-    await until("datacenter 3 has the second", async () => (await cluster.local(3, "sum")) === "10");
+    await until(
+      "datacenter 3 has the second",
+      async () => (await cluster.local(3, "sum")) === "10",
+    );
     const found = await look();
-    // Ordered after both, they wait for the first one at datacenter 3 and take the place of the second.
+    // Ordered after both, they wait for the first one at datacenter 3 and take the place of the
+    // second.
     await until("the second has moved", async () => {
       gets.push(cluster.propose(2, { kind: "get", key: "sum" as Key }));
       await virtualClock.sleep(50);
@@ -165,11 +192,20 @@ test("a sum is complete if the newest add is executed everywhere and has left th
     // Datacenter 3 reports its progress, and receives only the second one.
     cluster.intercept(({ from, to, request }) => {
       const isPartitioned = from === 1 && to === 3 && request.kind !== "sync";
-      return isPartitioned || request.kind === "recover" || request.kind === "downloadInstances" ? "lost" : "deliver";
+      return isPartitioned || request.kind === "recover" || request.kind === "downloadInstances"
+        ? "lost"
+        : "deliver";
     });
     await cluster.propose(2, add(10n));
-    await until("datacenter 3 has the second", async () => (await cluster.local(3, "sum")) === "10");
-    await until("it is dropped", async () => (await cluster.process(3).store.read("index", [keyFootprint("sum" as Key)]))[0] === null);
+    await until(
+      "datacenter 3 has the second",
+      async () => (await cluster.local(3, "sum")) === "10",
+    );
+    await until(
+      "it is dropped",
+      async () =>
+        (await cluster.process(3).store.read("index", [keyFootprint("sum" as Key)]))[0] === null,
+    );
     const found = await look();
     cluster.intercept(null);
     return found;

@@ -13,7 +13,11 @@ test("instances are read at most 32 at a time, even if they are small", async ()
     return names.map(() => ({ value: "nop" }));
   };
   const seen = [];
-  for await (const [one] of readInstances({ store: { read }, limits: defaultLimits } as unknown as Context, ids)) seen.push(one);
+  for await (const [one] of readInstances(
+    { store: { read }, limits: defaultLimits } as unknown as Context,
+    ids,
+  ))
+    seen.push(one);
   assert.deepEqual(seen, ids);
   assert.ok(Math.max(...requests) <= 32, `${requests}`);
 });

@@ -16,8 +16,18 @@ function counted() {
 
 test("reads in the same tick share a call, and the same record is read once", async () => {
   const { calls, read } = counted();
-  const responses = await Promise.all([read(["a", "b"]), read(["b", "none"]), read([]), read(["a"])]);
-  assert.deepEqual(responses, [["a", "b"].map(bytesOf), ["b", "none"].map(bytesOf), [], ["a"].map(bytesOf)]);
+  const responses = await Promise.all([
+    read(["a", "b"]),
+    read(["b", "none"]),
+    read([]),
+    read(["a"]),
+  ]);
+  assert.deepEqual(responses, [
+    ["a", "b"].map(bytesOf),
+    ["b", "none"].map(bytesOf),
+    [],
+    ["a"].map(bytesOf),
+  ]);
   assert.deepEqual(calls, [["a", "b", "none"]]);
 });
 

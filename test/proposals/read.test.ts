@@ -35,7 +35,11 @@ test("61a: values from other datacenters are cached up to a size limit", async (
 test("61a: a value from another datacenter is evicted once the key is here", async () => {
   const own: KeyState = { value: bytes("v"), version: 1 };
   const known = { replica: { self: 1, epoch: 1 }, chain: [{ epoch: 1, voters: [1] }] };
-  const store = { read: async (kind: string) => [kind === "value" ? own : kind === "replica" ? known.replica : null] };
+  const store = {
+    read: async (kind: string) => [
+      kind === "value" ? own : kind === "replica" ? known.replica : null,
+    ],
+  };
   const ctx = {
     identity: known,
     store,
@@ -44,7 +48,10 @@ test("61a: a value from another datacenter is evicted once the key is here", asy
     limits: defaultLimits,
   } as unknown as Context;
   const optimisticCache = createOptimisticCache({ limits: defaultLimits });
-  const reader = createReader(ctx, { optimisticCache, readInTurn: createLocalReader(ctx) } as never);
+  const reader = createReader(ctx, {
+    optimisticCache,
+    readInTurn: createLocalReader(ctx),
+  } as never);
   optimisticCache.add("a" as Key, own);
   assert.equal(optimisticCache.states.size, 1);
   assert.equal(await reader.read("a" as Key, "optimistic", 1_000), own);
@@ -57,7 +64,10 @@ test("a read without its own store says so, and does not blame the peers", async
   assert.equal(await cluster.read(1, "k"), "v");
   const datacenter = cluster.datacenter(1);
   datacenter.hooks = { outcome: () => "unreachable" };
-  await assert.rejects(cluster.read(1, "k", 300), { code: "notReady", message: "the store cannot be reached" });
+  await assert.rejects(cluster.read(1, "k", 300), {
+    code: "notReady",
+    message: "the store cannot be reached",
+  });
   datacenter.hooks = {};
   cluster.intercept(({ request }) => (request.kind === "readIndex" ? "lost" : "deliver"));
   await assert.rejects(cluster.read(1, "k", 300), { code: "noQuorum" });
@@ -67,6 +77,9 @@ test("a read without its own store says so, and does not blame the peers", async
     respond = resolve;
   });
   datacenter.hooks = { latency: () => hanging };
-  await assert.rejects(cluster.read(1, "k", 300), { code: "notReady", message: "this datacenter's store did not respond in time" });
+  await assert.rejects(cluster.read(1, "k", 300), {
+    code: "notReady",
+    message: "this datacenter's store did not respond in time",
+  });
   respond();
 });

@@ -4,10 +4,14 @@ import { type TestContext, test } from "node:test";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { codeOf, formed, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 
-const problemsOf = (cluster: MemoryCluster, datacenter = 3) => cluster.replica(datacenter).report().problems.join("; ");
-const untilReady = (cluster: MemoryCluster, datacenter = 3) => until("it is ready", () => problemsOf(cluster, datacenter) === "");
+const problemsOf = (cluster: MemoryCluster, datacenter = 3) =>
+  cluster.replica(datacenter).report().problems.join("; ");
+const untilReady = (cluster: MemoryCluster, datacenter = 3) =>
+  until("it is ready", () => problemsOf(cluster, datacenter) === "");
 const untilBehind = (cluster: MemoryCluster, count: number) =>
-  until(`it is ${count} behind`, () => problemsOf(cluster).includes(`yet to execute ${count} instances`));
+  until(`it is ${count} behind`, () =>
+    problemsOf(cluster).includes(`yet to execute ${count} instances`),
+  );
 const losePages = (cluster: MemoryCluster) =>
   cluster.intercept(({ request }) => (request.kind === "downloadInstances" ? "lost" : "deliver"));
 
@@ -17,7 +21,10 @@ async function write(cluster: MemoryCluster, count: number): Promise<void> {
   await virtualClock.sleep(5_000);
 }
 
-/** Polls without a gap in which a message could arrive. @returns the local value at the first moment of readiness */
+/**
+ * Polls without a gap in which a message could arrive.
+ * @returns the local value at the first moment of readiness
+ */
 async function valueWhenReady(cluster: MemoryCluster): Promise<string | null> {
   for (let ms = 0; ms < 10_000; ms++) {
     if (problemsOf(cluster) === "") return cluster.local(3, "k");
@@ -50,7 +57,10 @@ for (const absence of ["a restart", "a partition"])
     );
   });
 
-/** Datacenter 3 is paused with a sync in flight to each peer. Its timers and those replies wait for `resume`. */
+/**
+ * Datacenter 3 is paused with a sync in flight to each peer. Its timers and those replies wait for
+ * `resume`.
+ */
 async function pausedCluster(t: TestContext, stopsMonotonicClock: boolean) {
   let resolve = () => {};
   const resumed = new Promise<void>((done) => {
@@ -64,7 +74,8 @@ async function pausedCluster(t: TestContext, stopsMonotonicClock: boolean) {
   let skippedMs = 0;
   const clocks = {
     monotonicMs: () => virtualClock.monotonicMs() - skippedMs,
-    sleep: (ms, signal) => virtualClock.sleep(ms, signal).then(() => (held > 0 ? resumed : undefined)),
+    sleep: (ms, signal) =>
+      virtualClock.sleep(ms, signal).then(() => (held > 0 ? resumed : undefined)),
   };
   const peers = (real) => ({
     ...real,
@@ -115,7 +126,10 @@ test("a returning replica refuses requests only while more than a page is left, 
   losePages(cluster);
   cluster.heal();
   await untilBehind(cluster, 5);
-  assert.deepEqual([await codeOf(cluster.propose(3, set("a", "1"))), await codeOf(cluster.read(3, "a"))], ["notReady", "notReady"]);
+  assert.deepEqual(
+    [await codeOf(cluster.propose(3, set("a", "1"))), await codeOf(cluster.read(3, "a"))],
+    ["notReady", "notReady"],
+  );
   await cluster.process(2).kill();
   await cluster.propose(1, set("b", "1"));
   cluster.limits.pageEntriesMax = 5;
@@ -140,7 +154,9 @@ test("a replica that keeps its quorum stays ready while a peer that is ahead of 
 test("71a: a majority becomes ready after it loses the only peer that had executed more", async (t) => {
   const cluster = await formed(t);
   cluster.isolate(3);
-  cluster.intercept(({ request }) => (["sync", "preAccept"].includes(request.kind) ? "deliver" : "lost"));
+  cluster.intercept(({ request }) =>
+    ["sync", "preAccept"].includes(request.kind) ? "deliver" : "lost",
+  );
   await write(cluster, 1);
   cluster.heal();
   await untilBehind(cluster, 1);
@@ -186,7 +202,9 @@ for (const [later, problem] of [
       },
     });
     cluster.intercept(({ from, to, request }) =>
-      (to === 3 && request.kind !== "sync") || (from === 3 && request.kind === "recover") ? "lost" : "deliver",
+      (to === 3 && request.kind !== "sync") || (from === 3 && request.kind === "recover")
+        ? "lost"
+        : "deliver",
     );
     cluster.heal();
     await cluster.start(3, { peers });

@@ -1,4 +1,6 @@
-/** A change of voters whose driver dies, has a rival, or runs under load: RECONFIGURE steps 4 to 12. */
+/**
+ * A change of voters whose driver dies, has a rival, or runs under load: RECONFIGURE steps 4 to 12.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { instanceId, slotOf } from "../../protocol/ids.ts";
@@ -10,12 +12,21 @@ import { codeOf, formed, type MemoryCluster, set, until } from "../support/virtu
 
 const [one, two, three] = [1, 2, 3] as ReplicaId[] as [ReplicaId, ReplicaId, ReplicaId];
 
-const epochOf = (cluster: MemoryCluster, datacenter: number): number => cluster.replica(datacenter).report().epoch;
+const epochOf = (cluster: MemoryCluster, datacenter: number): number =>
+  cluster.replica(datacenter).report().epoch;
 const serves = (cluster: MemoryCluster, datacenter: number): boolean =>
-  cluster.replica(datacenter).report().problems.length === 0 && !cluster.replica(datacenter).report().frozen;
+  cluster.replica(datacenter).report().problems.length === 0 &&
+  !cluster.replica(datacenter).report().frozen;
 
-/** The moment at which the driver, datacenter 1, is killed: at its first message of this kind to another datacenter. */
-const deaths: readonly { readonly name: string; readonly at: PeerRequest["kind"]; readonly after: number }[] = [
+/**
+ * The moment at which the driver, datacenter 1, is killed: at its first message of this kind to
+ * another datacenter.
+ */
+const deaths: readonly {
+  readonly name: string;
+  readonly at: PeerRequest["kind"];
+  readonly after: number;
+}[] = [
   { name: "before anybody else is frozen", at: "freeze", after: 0 },
   { name: "when one of the others is frozen", at: "freeze", after: 1 },
   { name: "when all are frozen", at: "closePrepare", after: 0 },
@@ -44,8 +55,9 @@ describe("a membership change survives the death of its driver", () => {
       await until("the driver is dead", () => isDead);
       await cluster.process(1).kill();
       cluster.intercept(null);
-      // Not all of these deaths leave anybody frozen; where one does, the voters left end the epoch by themselves.
-      // Where the driver's own link, without replica 3, is the one that was accepted, 2 waits for the other voter.
+      // Not all of these deaths leave anybody frozen; where one does, the voters left end the epoch
+      // by themselves. Where the driver's own link, without replica 3, is the one that was
+      // accepted, 2 waits for the other voter.
       await until(
         "the epoch has ended",
         () =>
@@ -54,8 +66,14 @@ describe("a membership change survives the death of its driver", () => {
         20_000,
       );
       await cluster.start(1);
-      await until("datacenter 1 is back", () => serves(cluster, 1) && epochOf(cluster, 1) === epochOf(cluster, 2));
-      await until("writes go on", async () => (await codeOf(cluster.propose(2, set("a", "after"), 5_000))) === "none");
+      await until(
+        "datacenter 1 is back",
+        () => serves(cluster, 1) && epochOf(cluster, 1) === epochOf(cluster, 2),
+      );
+      await until(
+        "writes go on",
+        async () => (await codeOf(cluster.propose(2, set("a", "after"), 5_000))) === "none",
+      );
       assert.equal(await cluster.read(1, "a"), "after");
       await cluster.replica(1).changeVoters([one, two], { timeoutMs: 10_000 });
       assert.deepEqual(cluster.replica(1).report().voters, [1, 2]);
@@ -73,12 +91,21 @@ test("two concurrent drivers with different targets end on one chain, and both g
   ];
   await Promise.allSettled(wishes);
   await until("one chain", async () => {
-    const chains = await Promise.all([1, 2].map((datacenter) => cluster.replica(datacenter).chain()));
-    return chains[0]?.at(-1)?.hash === chains[1]?.at(-1)?.hash && serves(cluster, 1) && serves(cluster, 2);
+    const chains = await Promise.all(
+      [1, 2].map((datacenter) => cluster.replica(datacenter).chain()),
+    );
+    return (
+      chains[0]?.at(-1)?.hash === chains[1]?.at(-1)?.hash &&
+      serves(cluster, 1) &&
+      serves(cluster, 2)
+    );
   });
-  const chains = await Promise.all([1, 2, 3, 4].map((datacenter) => cluster.replica(datacenter).chain()));
+  const chains = await Promise.all(
+    [1, 2, 3, 4].map((datacenter) => cluster.replica(datacenter).chain()),
+  );
   for (const chain of chains) {
-    for (const [i, link] of chain.entries()) assert.equal(link.hash, chains[0]?.[i]?.hash, `link ${i + 1}`);
+    for (const [i, link] of chain.entries())
+      assert.equal(link.hash, chains[0]?.[i]?.hash, `link ${i + 1}`);
   }
   for (const datacenter of [1, 2, 3, 4]) assert.deepEqual(cluster.process(datacenter).fatal, []);
 });
@@ -88,11 +115,15 @@ test("requests that wait through the pause use one slot each, and all get a resp
   await cluster.propose(1, set("a", "0"));
   const before = await cluster.propose(1, set("a", "1"));
   // The close is not broadcast, so all stay frozen for a while.
-  cluster.intercept(({ request }) => (request.kind === "closeAccept" || request.kind === "closePrepare" ? "lost" : "deliver"));
+  cluster.intercept(({ request }) =>
+    request.kind === "closeAccept" || request.kind === "closePrepare" ? "lost" : "deliver",
+  );
   const changed = cluster.replica(2).changeVoters([one, two, three], { timeoutMs: 20_000 });
   const again = cluster.replica(2).changeVoters([one, two], { timeoutMs: 20_000 });
   await until("datacenter 1 is frozen", () => cluster.replica(1).report().frozen);
-  const waiting = Array.from({ length: 20 }, (_, i) => codeOf(cluster.propose(1, set(`k${i}`, "x"), 15_000)));
+  const waiting = Array.from({ length: 20 }, (_, i) =>
+    codeOf(cluster.propose(1, set(`k${i}`, "x"), 15_000)),
+  );
   await virtualClock.sleep(2_000);
   cluster.intercept(null);
   assert.deepEqual(new Set(await Promise.all(waiting)), new Set(["none"]));
@@ -118,7 +149,11 @@ test("a voter broadcasts its own instances that the epoch's end made Nops, so it
   await cluster.replica(1).changeVoters([one, two, three, 4 as ReplicaId], { timeoutMs: 10_000 });
   isBusy = false;
   await Promise.all(writers);
-  const records = await Promise.all(Array.from({ length: 500 }, (_, i) => cluster.replica(3).instance(instanceId(three, (i + 1) as Slot))));
+  const records = await Promise.all(
+    Array.from({ length: 500 }, (_, i) =>
+      cluster.replica(3).instance(instanceId(three, (i + 1) as Slot)),
+    ),
+  );
   const undecided = records.flatMap((record) => (record?.value === "nop" ? [record.id] : []));
   assert.notDeepEqual(undecided, []);
   assert.deepEqual(
@@ -129,7 +164,9 @@ test("a voter broadcasts its own instances that the epoch's end made Nops, so it
 
 test("a write during a freeze gets 503 at its timeout, or sooner if the quorum is lost", async (t) => {
   const cluster = await formed(t);
-  cluster.intercept(({ request }) => (request.kind === "closeAccept" || request.kind === "closePrepare" ? "lost" : "deliver"));
+  cluster.intercept(({ request }) =>
+    request.kind === "closeAccept" || request.kind === "closePrepare" ? "lost" : "deliver",
+  );
   void cluster
     .replica(2)
     .changeVoters([one, two], { timeoutMs: 20_000 })
@@ -146,22 +183,40 @@ test("more voters than an epoch can have are refused before anything is frozen",
   const cluster = await formed(t);
   const tooMany = Array.from({ length: fixedLimits.votersMax + 1 }, (_, i) => (i + 1) as ReplicaId);
   for (const voters of [tooMany, []])
-    assert.equal(await codeOf(cluster.replica(1).changeVoters(voters, { timeoutMs: 5_000 })), "badRequest");
-  for (const datacenter of [1, 2, 3]) assert.deepEqual([epochOf(cluster, datacenter), serves(cluster, datacenter)], [2, true]);
+    assert.equal(
+      await codeOf(cluster.replica(1).changeVoters(voters, { timeoutMs: 5_000 })),
+      "badRequest",
+    );
+  for (const datacenter of [1, 2, 3])
+    assert.deepEqual([epochOf(cluster, datacenter), serves(cluster, datacenter)], [2, true]);
 });
 
 test("a slot far above all others, which only a faulty peer would name, does not keep an epoch from ending", async (t) => {
   const cluster = await formed(t);
   const commit = { kind: "commit", epoch: 2 } as const;
-  const far = { ...commit, id: instanceId(two, (2 ** 39) as Slot), value: "nop", deps: { floor: [], explicit: [] } };
+  const far = {
+    ...commit,
+    id: instanceId(two, (2 ** 39) as Slot),
+    value: "nop",
+    deps: { floor: [], explicit: [] },
+  };
   const value = { seq: 1, entries: [{ commands: [set("b", "1")], idempotency: null }] };
-  const onFar = { ...commit, id: instanceId(two, 50 as Slot), value, deps: { floor: [[three, 2 ** 39]], explicit: [] } };
+  const onFar = {
+    ...commit,
+    id: instanceId(two, 50 as Slot),
+    value,
+    deps: { floor: [[three, 2 ** 39]], explicit: [] },
+  };
   for (const datacenter of [1, 3])
-    await cluster
-      .replica(datacenter)
-      .handle({ header: cluster.replica(2).header(datacenter as ReplicaId), requests: [far, onFar] as never });
+    await cluster.replica(datacenter).handle({
+      header: cluster.replica(2).header(datacenter as ReplicaId),
+      requests: [far, onFar] as never,
+    });
   await cluster.replica(1).changeVoters([one, two], { timeoutMs: 10_000 });
-  await until("the next epoch", () => serves(cluster, 1) && serves(cluster, 2) && epochOf(cluster, 2) === 3);
+  await until(
+    "the next epoch",
+    () => serves(cluster, 1) && serves(cluster, 2) && epochOf(cluster, 2) === 3,
+  );
   await cluster.propose(2, set("a", "goes on"));
   assert.equal(await cluster.read(1, "a"), "goes on");
 });
@@ -175,7 +230,10 @@ for (const { how, ms } of [
     cluster.isolate(3);
     await virtualClock.sleep(ms);
     const before = await cluster.replica(1).chain();
-    assert.equal(await codeOf(cluster.replica(1).changeVoters([one, three], { timeoutMs: 5_000 })), "noQuorum");
+    assert.equal(
+      await codeOf(cluster.replica(1).changeVoters([one, three], { timeoutMs: 5_000 })),
+      "noQuorum",
+    );
     assert.deepEqual(await cluster.replica(1).chain(), before);
     assert.deepEqual(
       [1, 2].map((datacenter) => cluster.replica(datacenter).report().frozen),
@@ -190,7 +248,9 @@ test("RECONFIGURE 3a: no epoch is closed for a voter that has much to catch up w
   const cluster = await formed(t, { limits: { lagMax: 20 } });
   // It is reachable, but receives no commits.
   cluster.intercept(({ from, to, request }) =>
-    (to === 3 && request.kind === "commit") || (from === 3 && request.kind === "downloadInstances") ? "lost" : "deliver",
+    (to === 3 && request.kind === "commit") || (from === 3 && request.kind === "downloadInstances")
+      ? "lost"
+      : "deliver",
   );
   for (let i = 0; i < 40; i++) await cluster.propose(1, set(`k${i}`, "x"));
   await until(
@@ -201,7 +261,10 @@ test("RECONFIGURE 3a: no epoch is closed for a voter that has much to catch up w
         .report()
         .peers.find(({ id }) => id === 3)?.lag ?? 0) > 20,
   );
-  assert.equal(await codeOf(cluster.replica(1).changeVoters([one, three], { timeoutMs: 5_000 })), "noQuorum");
+  assert.equal(
+    await codeOf(cluster.replica(1).changeVoters([one, three], { timeoutMs: 5_000 })),
+    "noQuorum",
+  );
   assert.equal(cluster.replica(1).report().frozen, false);
   cluster.intercept(null);
   await until(

@@ -20,10 +20,22 @@ test("a Nop is of the epoch that settled it, not of the one in which a recovery 
   const at = (slot: number) => instanceId(two, slot as Slot);
   const id = at(5);
   const members = firstMembers({ name: "dc-1", peerUrl: "", apiUrl: "", incarnation: storageId });
-  const links: ChainLink[] = [genesisLink({ format: defaultFormats.newest, voter: one, members }, sha256)];
+  const links: ChainLink[] = [
+    genesisLink({ format: defaultFormats.newest, voter: one, members }, sha256),
+  ];
   // The last one ends epoch 3 and names a later slot of that column.
   for (const listed of [[], [], [at(10)]])
-    links.push(makeLink({ previous: links.at(-1) as ChainLink, voters: [one], settled: { frontier: [], listed }, members }, sha256));
+    links.push(
+      makeLink(
+        {
+          previous: links.at(-1) as ChainLink,
+          voters: [one],
+          settled: { frontier: [], listed },
+          members,
+        },
+        sha256,
+      ),
+    );
   const promised = blankInstance(2 as Epoch, id);
   await ctx.store.transact((tx) => {
     const identity = {
@@ -38,7 +50,11 @@ test("a Nop is of the epoch that settled it, not of the one in which a recovery 
     tx.put({ kind: "replica", id: "", record: identity });
     tx.put({ kind: "chain", id: "", record: { links } });
     tx.put({ kind: "progress", id: "", record: { executed: [], globalFloor: [] } });
-    tx.put({ kind: "instance", id: instanceName(id), record: { ...promised, ballot: { ...promised.ballot, counter: 1, replica: one } } });
+    tx.put({
+      kind: "instance",
+      id: instanceName(id),
+      record: { ...promised, ballot: { ...promised.ballot, counter: 1, replica: one } },
+    });
   });
   await loadIdentity(ctx);
   ctx.votingGuard.setUnverifiedStorage(null);
@@ -53,7 +69,10 @@ test("51a: a replica that only learned a decision does not broadcast it", async 
   const reported: InstanceId[] = [];
   cluster.intercept(({ from, to, request }) => {
     if (from === 3 && request.kind === "commit") reported.push(request.id);
-    return (to === 3 && request.kind === "commit") || (from === 3 && request.kind === "downloadInstances") ? "lost" : "deliver";
+    return (to === 3 && request.kind === "commit") ||
+      (from === 3 && request.kind === "downloadInstances")
+      ? "lost"
+      : "deliver";
   });
   const { instance } = await cluster.propose(1, set("k", "1"));
   assert.equal((await cluster.replica(3).recover(instance, 10_000)).phase, "committed");

@@ -1,4 +1,7 @@
-/** How soon a cluster recovers from a fault, in virtual time. test/cluster causes the same faults on real processes. */
+/**
+ * How soon a cluster recovers from a fault, in virtual time. test/cluster causes the same faults on
+ * real processes.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { virtualClock } from "../support/virtual-clock.ts";
@@ -26,8 +29,8 @@ const outages = {
 };
 
 for (const [outage, begin] of Object.entries(outages)) {
-  // A replica fetches up to the executed frontiers of its peers. Just after the writes, an unused slot can hold a frontier back until it
-  // is recovered as a Nop.
+  // A replica fetches up to the executed frontiers of its peers. Just after the writes, an unused
+  // slot can hold a frontier back until it is recovered as a Nop.
   for (const [seconds, boundSeconds] of [
     [1, 6],
     [30, 4],
@@ -39,7 +42,11 @@ for (const [outage, begin] of Object.entries(outages)) {
       const write = async (datacenter: number, own: readonly string[]) => {
         for (const key of own) await cluster.propose(datacenter, set(key, key));
       };
-      await Promise.all([write(1, keys.slice(0, 150)), write(2, keys.slice(150)), virtualClock.sleep(seconds * 1_000)]);
+      await Promise.all([
+        write(1, keys.slice(0, 150)),
+        write(2, keys.slice(150)),
+        virtualClock.sleep(seconds * 1_000),
+      ]);
       await assertWithin(boundSeconds * 1_000, async () => {
         await end();
         await untilApplied(cluster, 3, keys);
@@ -50,10 +57,15 @@ for (const [outage, begin] of Object.entries(outages)) {
   test(`the other two replicas commit writes within 500 ms of a ${outage}`, async (t) => {
     const cluster = await formed(t);
     await begin(cluster);
-    await assertWithin(500, () => Promise.all([1, 2].map((datacenter) => cluster.propose(datacenter, set("key", "v")))));
+    await assertWithin(500, () =>
+      Promise.all([1, 2].map((datacenter) => cluster.propose(datacenter, set("key", "v")))),
+    );
   });
 
-  /** Datacenter 3 goes down while its writes to `keys` are pre-accepted everywhere, and committed nowhere. */
+  /**
+   * Datacenter 3 goes down while its writes to `keys` are pre-accepted everywhere, and committed
+   * nowhere.
+   */
   const abandonWrites = async (cluster: MemoryCluster, keys: readonly string[]) => {
     cluster.intercept(({ from }) => (from === 3 ? "replyLost" : "deliver"));
     for (const key of keys) cluster.propose(3, set(key, key)).catch(() => {});
@@ -66,7 +78,9 @@ for (const [outage, begin] of Object.entries(outages)) {
     const cluster = await formed(t);
     const keys = keysOf(40);
     await abandonWrites(cluster, keys);
-    await assertWithin(4_000, () => Promise.all([1, 2].map((datacenter) => untilApplied(cluster, datacenter, keys))));
+    await assertWithin(4_000, () =>
+      Promise.all([1, 2].map((datacenter) => untilApplied(cluster, datacenter, keys))),
+    );
   });
 
   test(`reads and writes wait at most 4 s for writes in flight after their owner's ${outage}`, async (t) => {
@@ -74,7 +88,9 @@ for (const [outage, begin] of Object.entries(outages)) {
     const keys = keysOf(40);
     await abandonWrites(cluster, keys);
     const overwrite = (key: string) => cluster.propose(2, set(key, "later"));
-    await assertWithin(4_000, () => Promise.all(keys.map((key, i) => (i % 2 === 0 ? cluster.read(1, key) : overwrite(key)))));
+    await assertWithin(4_000, () =>
+      Promise.all(keys.map((key, i) => (i % 2 === 0 ? cluster.read(1, key) : overwrite(key)))),
+    );
   });
 }
 
@@ -85,14 +101,24 @@ test("a replica that lost its quorum serves again within 3 s after the partition
   const write = () => codeOf(cluster.propose(3, set("key", "v")));
   assert.equal(await write(), "noQuorum");
   cluster.heal();
-  await assertWithin(3_000, () => until("a write succeeds", async () => (await write()) === "none"));
+  await assertWithin(3_000, () =>
+    until("a write succeeds", async () => (await write()) === "none"),
+  );
 });
 
 /** Local reads send no message, so they cannot trigger the catch-up or the recovery under test. */
-function untilApplied(cluster: MemoryCluster, datacenter: number, keys: readonly string[]): Promise<void> {
+function untilApplied(
+  cluster: MemoryCluster,
+  datacenter: number,
+  keys: readonly string[],
+): Promise<void> {
   let applied = 0;
   return until(`datacenter ${datacenter} has every write`, async () => {
-    while (applied < keys.length && (await cluster.local(datacenter, keys[applied])) === keys[applied]) applied++;
+    while (
+      applied < keys.length &&
+      (await cluster.local(datacenter, keys[applied])) === keys[applied]
+    )
+      applied++;
     return applied === keys.length;
   });
 }

@@ -1,4 +1,7 @@
-/** The Redis of deploy/redis: it keeps what it acknowledges, and its user may do enough for a replica, and nothing more. */
+/**
+ * The Redis of deploy/redis: it keeps what it acknowledges, and its user may do enough for a
+ * replica, and nothing more.
+ */
 
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -19,7 +22,8 @@ import { increment, instance } from "./store-harness.ts";
 async function startDeployed(t: TestContext) {
   const redis = await startRedis({ configuration: deployed });
   t.after(() => redis.stop());
-  const urlOf = (user: keyof typeof secrets) => redis.url.replace("redis://", `redis://${user}:${secrets[user]}@`);
+  const urlOf = (user: keyof typeof secrets) =>
+    redis.url.replace("redis://", `redis://${user}:${secrets[user]}@`);
   // Redis demands a password, which the start waits for, before it has read its log.
   const operator = async (...command: string[]) => {
     let replies: unknown[] = [];
@@ -54,14 +58,24 @@ test("a Redis with the files of deploy/ keeps all it has acknowledged when it is
 
 test("the Redis password is changed by the steps of the guide, while a store is open, and all data is there after a restart", async (t) => {
   const steps = spansOf("docs/operating/members.md").filter((code) => code.startsWith("ACL "));
-  assert.deepEqual(steps, ["ACL SETUSER epoxy >NEW", "ACL SAVE", "ACL SETUSER epoxy <OLD", "ACL SAVE"]);
+  assert.deepEqual(steps, [
+    "ACL SETUSER epoxy >NEW",
+    "ACL SAVE",
+    "ACL SETUSER epoxy <OLD",
+    "ACL SAVE",
+  ]);
   const { redis, url, operator } = await startDeployed(t);
-  const run = (step = "") => operator(...step.replace("NEW", "another").replace("OLD", secrets.epoxy).split(" "));
+  const run = (step = "") =>
+    operator(...step.replace("NEW", "another").replace("OLD", secrets.epoxy).split(" "));
   const former = await openRedisStore({ url, processId: "test", log });
   t.after(() => former.close());
   for (const step of steps.slice(0, 2)) await run(step);
   await former.transact(increment("n"));
-  const store = await openRedisStore({ url: url.replace(secrets.epoxy, "another"), processId: "test", log });
+  const store = await openRedisStore({
+    url: url.replace(secrets.epoxy, "another"),
+    processId: "test",
+    log,
+  });
   t.after(() => store.close());
   for (const step of steps.slice(2)) await run(step);
   await redis.kill();
@@ -75,7 +89,12 @@ test("the Redis password is changed by the steps of the guide, while a store is 
 test("the check of the default user covers every command in the append-only file", async (t) => {
   const redis = await startRedis();
   t.after(() => redis.stop());
-  const store = await openRedisStore({ url: `${redis.url}/1`, processId: "test", log, changesMax: 2 });
+  const store = await openRedisStore({
+    url: `${redis.url}/1`,
+    processId: "test",
+    log,
+    changesMax: 2,
+  });
   t.after(() => store.close());
   const value = recordExamples.value[0] ?? null;
   for (let i = 0; i < 4; i++)
@@ -87,7 +106,9 @@ test("the check of the default user covers every command in the append-only file
   const folder = join(redis.folder, "appendonlydir");
   const logs = readdirSync(folder).filter((name) => name.endsWith(".incr.aof"));
   const text = logs.map((name) => readFileSync(join(folder, name), "latin1")).join("");
-  const found = new Set([...text.matchAll(/^\*\d+\r\n\$\d+\r\n([A-Z]+)\r$/gm)].map(([, name]) => name as string));
+  const found = new Set(
+    [...text.matchAll(/^\*\d+\r\n\$\d+\r\n([A-Z]+)\r$/gm)].map(([, name]) => name as string),
+  );
   for (const name of ["MULTI", "EXEC"]) assert.ok(found.delete(name), `${name} in the log`);
   assert.ok(found.size > 5, [...found].join());
   for (const name of found)
@@ -110,7 +131,10 @@ describe("a default user that could not replay the log", () => {
       await operator("ACL", "SETUSER", "default", ...permissions);
       const [problem = "", ...more] = await store.checkDurability();
       assert.deepEqual(more, []);
-      assert.match(problem, /^The default user may not run \w+ on every name, so the next restart of Redis would lose/);
+      assert.match(
+        problem,
+        /^The default user may not run \w+ on every name, so the next restart of Redis would lose/,
+      );
       const [, fix = ""] = /run '(ACL SETUSER [^']*)'/.exec(problem) ?? [];
       await operator(...fix.split(" "));
       assert.deepEqual(await store.checkDurability(), []);
@@ -145,10 +169,14 @@ describe("a default user that could not replay the log", () => {
     t.after(() => store.close());
     const [problem = "", ...more] = await store.checkDurability();
     assert.deepEqual(more, []);
-    assert.match(problem, /does not say whether its default user may repeat its log.*\+acl\|dryrun.*'user default off ~\* &\* \+@all'/);
+    assert.match(
+      problem,
+      /does not say whether its default user may repeat its log.*\+acl\|dryrun.*'user default off ~\* &\* \+@all'/,
+    );
     // A connection that is accepted as that user is reported separately.
     await operator("ACL", "SETUSER", "default", "on", "nopass", "~*", "&*", "+@all");
-    const connections = async () => Number(/total_connections_received:(\d+)/.exec(`${await operator("INFO", "stats")}`)?.[1]);
+    const connections = async () =>
+      Number(/total_connections_received:(\d+)/.exec(`${await operator("INFO", "stats")}`)?.[1]);
     const before = await connections();
     assert.deepEqual(await store.checkDurability(), []);
     // Each process checks every few seconds: one connection for that, and one for this query.
@@ -158,7 +186,11 @@ describe("a default user that could not replay the log", () => {
   test("is not reported if the store itself connects as the default user", async (t) => {
     const { redis, operator } = await startDeployed(t);
     await operator("ACL", "SETUSER", "default", "on", ">its-own", "-@admin", "+config|get");
-    const store = await openRedisStore({ url: redis.url.replace("redis://", "redis://:its-own@"), processId: "test", log });
+    const store = await openRedisStore({
+      url: redis.url.replace("redis://", "redis://:its-own@"),
+      processId: "test",
+      log,
+    });
     t.after(() => store.close());
     assert.deepEqual(await store.checkDurability(), []);
   });
@@ -175,7 +207,9 @@ test("a replica's store works as the documented Redis user, which may do nothing
     tx.put({ kind: "value", id: "key", record });
     tx.append(changeExample);
   });
-  await store.transact((tx) => tx.put({ kind: "value", id: "key", record: { ...record, version: record.version + 1 } }));
+  await store.transact((tx) =>
+    tx.put({ kind: "value", id: "key", record: { ...record, version: record.version + 1 } }),
+  );
   assert.equal((await store.read("value", ["key"]))[0]?.version, record.version + 1);
   assert.deepEqual(await store.stateNames({ prefix: "k", after: null, limit: 10 }), ["kkey"]);
   assert.equal((await store.changes("", 10))?.changes.length, 1);
@@ -184,7 +218,8 @@ test("a replica's store works as the documented Redis user, which may do nothing
   const digest = await store.digest();
   assert.notEqual(digest, 0n);
   assert.deepEqual(await store.summary(), { digest, records: 1, position: "0-1" });
-  // The ACL as it was documented before snapshots were compared and before records were read and written together. It still works.
+  // The ACL as it was documented before snapshots were compared and before records were read and
+  // written together. It still works.
   await operator("ACL", "SETUSER", "epoxy", "-zcard", "-mset", "-exists");
   assert.deepEqual(await store.summary(), { digest, records: null, position: "0-1" });
   assert.equal(await store.moveNames(1), false, "names stay where they are");
@@ -211,6 +246,12 @@ test("a replica's store works as the documented Redis user, which may do nothing
     ["SET", "another", "thing"],
     ["SCRIPT", "KILL"],
   ];
-  for (const command of forbidden) await assert.rejects(queryRedis(url, [command]), /NOPERM/, command.join(" "));
-  await assert.rejects(queryRedis(redis.url.replace("redis://", "redis://epoxy:wrong-secret@"), [["GET", "m:replica"]]), /WRONGPASS/);
+  for (const command of forbidden)
+    await assert.rejects(queryRedis(url, [command]), /NOPERM/, command.join(" "));
+  await assert.rejects(
+    queryRedis(redis.url.replace("redis://", "redis://epoxy:wrong-secret@"), [
+      ["GET", "m:replica"],
+    ]),
+    /WRONGPASS/,
+  );
 });

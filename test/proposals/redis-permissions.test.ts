@@ -1,4 +1,7 @@
-/** The shipped ACL against the records and commands of the store, and the check that finds what an installed ACL lacks. */
+/**
+ * The shipped ACL against the records and commands of the store, and the check that finds what an
+ * installed ACL lacks.
+ */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
@@ -24,7 +27,8 @@ async function start(t: TestContext) {
     t.after(() => store.close());
     return store;
   };
-  const admin = async (...command: string[]) => (await queryRedis(redis.url, [command], hangTimeoutMs))[0];
+  const admin = async (...command: string[]) =>
+    (await queryRedis(redis.url, [command], hangTimeoutMs))[0];
   return { redis, open, store: await open(), admin };
 }
 
@@ -34,8 +38,14 @@ test("deploy/redis/users.acl is the ACL that the code derives from its key prefi
 
 test("the shipped user may run every command that the Lua scripts name", () => {
   const folder = new URL("../../proposals/store/redis/", import.meta.url);
-  const scripts = readdirSync(folder).flatMap((name) => (name.endsWith(".lua") ? [readFileSync(new URL(name, folder), "utf8")] : []));
-  const commands = new Set([...scripts.join("").matchAll(/call(?:Many)?\('([A-Z]+)'/g)].map(([, name = ""]) => name.toLowerCase()));
+  const scripts = readdirSync(folder).flatMap((name) =>
+    name.endsWith(".lua") ? [readFileSync(new URL(name, folder), "utf8")] : [],
+  );
+  const commands = new Set(
+    [...scripts.join("").matchAll(/call(?:Many)?\('([A-Z]+)'/g)].map(([, name = ""]) =>
+      name.toLowerCase(),
+    ),
+  );
   assert.ok(commands.size > 10);
   for (const name of commands) assert.ok(aclFile().includes(` +${name} `), name);
 });
@@ -44,24 +54,37 @@ test("the shipped user stores every kind of record, Redis refuses nothing, and a
   const { redis, store, open, admin } = await start(t);
   const kinds = Object.keys(recordExamples) as RecordKind[];
   const idOf = (kind: RecordKind) => (recordName(kind, "").endsWith(":") ? "1.1" : "");
-  for (const kind of kinds) await store.transact((tx) => tx.put({ kind, id: idOf(kind), record: recordExamples[kind][0] } as Write));
+  for (const kind of kinds)
+    await store.transact((tx) =>
+      tx.put({ kind, id: idOf(kind), record: recordExamples[kind][0] } as Write),
+    );
   assert.deepEqual(await store.checkWarnings(), []);
   assert.deepEqual(await admin("ACL", "LOG"), []);
   await store.close();
   await redis.kill();
   await redis.restart();
   const reopened = await open();
-  for (const kind of kinds) assert.deepEqual(await reopened.read(kind, [idOf(kind)]), [recordExamples[kind][0]], kind);
+  for (const kind of kinds)
+    assert.deepEqual(await reopened.read(kind, [idOf(kind)]), [recordExamples[kind][0]], kind);
 });
 
 test("each missing key prefix or command is named with a command that grants it", async (t) => {
   const { store, admin } = await start(t);
-  const keysWithout = (prefix: string) => ["resetkeys", ...KEY_PREFIXES.flatMap((each) => (each === prefix ? [] : [`~${each}*`]))];
+  const keysWithout = (prefix: string) => [
+    "resetkeys",
+    ...KEY_PREFIXES.flatMap((each) => (each === prefix ? [] : [`~${each}*`])),
+  ];
   const cases = [
-    ...KEY_PREFIXES.filter((prefix) => prefix !== "s:").map((prefix) => ({ rules: keysWithout(prefix), missing: `~${prefix}*` })),
+    ...KEY_PREFIXES.filter((prefix) => prefix !== "s:").map((prefix) => ({
+      rules: keysWithout(prefix),
+      missing: `~${prefix}*`,
+    })),
     { rules: [...keysWithout("l:"), "%R~l:*"], missing: "~l:*" },
     { rules: [...keysWithout("l:"), "%W~l:*"], missing: "~l:*" },
-    ...["set", "mset", "xadd", "zcard", "eval", "evalsha"].map((name) => ({ rules: [`-${name}`], missing: `+${name}` })),
+    ...["set", "mset", "xadd", "zcard", "eval", "evalsha"].map((name) => ({
+      rules: [`-${name}`],
+      missing: `+${name}`,
+    })),
   ];
   for (const { rules, missing } of cases) {
     await admin("ACL", "SETUSER", "epoxy", ...rules);
@@ -78,8 +101,17 @@ test("each missing key prefix or command is named with a command that grants it"
 test("a user that may only read the sets or the outcomes writes no part of a transaction", async (t) => {
   const { store, admin } = await start(t);
   for (const readOnly of ["s:", "p:"]) {
-    await admin("ACL", "SETUSER", "epoxy", "resetkeys", ...KEY_PREFIXES.map((prefix) => `${prefix === readOnly ? "%R" : ""}~${prefix}*`));
-    await assert.rejects(store.transact(putAll(put("key", "1", 1))), { code: "notReady", message: /NOPERM/ });
+    await admin(
+      "ACL",
+      "SETUSER",
+      "epoxy",
+      "resetkeys",
+      ...KEY_PREFIXES.map((prefix) => `${prefix === readOnly ? "%R" : ""}~${prefix}*`),
+    );
+    await assert.rejects(store.transact(putAll(put("key", "1", 1))), {
+      code: "notReady",
+      message: /NOPERM/,
+    });
     assert.equal(await admin("DBSIZE"), 0);
   }
 });
@@ -91,7 +123,10 @@ test("a default user without the lease prefix blocks leases but not voting, also
     await admin("ACL", "SETUSER", "epoxy", rule);
     assert.deepEqual(await store.checkDurability(), []);
     const [problem] = await store.checkWarnings();
-    assert.match(problem?.text ?? "", /^The default Redis user may not write l:\* keys.*'ACL SETUSER default ~\* &\* \+@all'/);
+    assert.match(
+      problem?.text ?? "",
+      /^The default Redis user may not write l:\* keys.*'ACL SETUSER default ~\* &\* \+@all'/,
+    );
     assert.equal(problem?.blocksLeases, true);
   }
 });
@@ -105,7 +140,11 @@ test("the shipped configuration keeps sets of the longest names in the compact e
       tx.put({ ...write, record: { ...write.record, lease } } as Write);
     }
   });
-  await eventually("all names are in leaves", hangTimeoutMs, async () => !(await store.moveNames(128)));
+  await eventually(
+    "all names are in leaves",
+    hangTimeoutMs,
+    async () => !(await store.moveNames(128)),
+  );
   const leaves = (await admin(
     "EVAL",
     "local e = {} for i, k in ipairs(redis.call('KEYS', 's:leaves:*')) do e[i] = redis.call('OBJECT', 'ENCODING', k) end return e",

@@ -10,7 +10,12 @@ for (const [url, found] of Object.entries({
   "REDIS://127.0.0.1/": local,
   "redis://127.0.0.1/5": { ...local, db: 5 },
   "redis://127.0.0.1/5/?db=6": { ...local, db: 5 },
-  "redis://127.0.0.1?db=6&family=4&connectionName=paris": { ...local, db: 6, family: 4, connectionName: "paris" },
+  "redis://127.0.0.1?db=6&family=4&connectionName=paris": {
+    ...local,
+    db: 6,
+    family: 4,
+    connectionName: "paris",
+  },
   "redis://epoxy:a%2Fb%25@127.0.0.1": { ...local, username: "epoxy", password: "a/b%" },
   "redis://:secret@[::1]:1": { ...local, host: "::1", port: 1, password: "secret" },
   "redis://127.0.0.1?password=p@ss": { ...local, password: "p@ss" },
@@ -20,7 +25,13 @@ for (const [url, found] of Object.entries({
   "REDISS://127.0.0.1": { ...local, tls: {} },
   "redis://127.0.0.1?tls=true": { ...local, tls: {} },
   "redis://127.0.0.1?enableOfflineQueue=true&keyPrefix=x&maxRetriesPerRequest=9&host=other": local,
-  "unix:///run/redis.sock": { path: "///run/redis.sock", username: "", password: "", db: 0, family: 0 },
+  "unix:///run/redis.sock": {
+    path: "///run/redis.sock",
+    username: "",
+    password: "",
+    db: 0,
+    family: 0,
+  },
   "unix:/run/my redis.sock?db=2&username=epoxy&password=x": {
     path: "/run/my redis.sock",
     username: "epoxy",
@@ -52,7 +63,13 @@ for (const [url, says] of Object.entries({
 
 test("rejects a password with an unescaped /, ? or #, and says how to escape it", () => {
   for (const sign of ["/", "?", "#"])
-    for (const password of [`canary${sign}1`, `12${sign}canary`, `${sign}canary`, `a@b${sign}canary`, `1${sign}canary=2`])
+    for (const password of [
+      `canary${sign}1`,
+      `12${sign}canary`,
+      `${sign}canary`,
+      `a@b${sign}canary`,
+      `1${sign}canary=2`,
+    ])
       for (const user of ["", "epoxy"]) {
         const url = `redis://${user}:${password}@127.0.0.1:6379`;
         const encoded = `redis://${user}:${encodeURIComponent(password)}@127.0.0.1:6379`;

@@ -1,4 +1,6 @@
-/** A recovery finishes the write of a slow owner, with real votes only: PROPOSAL 28a, 33a and 33b. */
+/**
+ * A recovery finishes the write of a slow owner, with real votes only: PROPOSAL 28a, 33a and 33b.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { InstanceId, ReplicaId } from "../../protocol/types.ts";
@@ -6,7 +8,10 @@ import { copyMemoryDisk } from "../support/storage-copy.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { codeOf, formed, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 
-/** Datacenter 1 writes `k`. Its PreAccept reaches only 2, whose reply is lost. `relayedTo` collects the receivers of relays. */
+/**
+ * Datacenter 1 writes `k`. Its PreAccept reaches only 2, whose reply is lost. `relayedTo` collects
+ * the receivers of relays.
+ */
 async function stalledWrite(cluster: MemoryCluster, value: string) {
   const ids: InstanceId[] = [];
   const relayedTo: ReplicaId[] = [];
@@ -83,10 +88,15 @@ test("replicas agree although the owner's store has lost its vote", async (t) =>
 
   // 2 decides x before it learns y, which 3 has executed.
   cluster.intercept(({ from, request }) =>
-    (from === 3 && request.kind !== "sync") || request.kind === "downloadInstances" ? "lost" : "deliver",
+    (from === 3 && request.kind !== "sync") || request.kind === "downloadInstances"
+      ? "lost"
+      : "deliver",
   );
   cluster.heal();
-  await until("2 has recovered x", async () => (await cluster.replica(2).instance(id))?.phase === "committed");
+  await until(
+    "2 has recovered x",
+    async () => (await cluster.replica(2).instance(id))?.phase === "committed",
+  );
   cluster.intercept(null);
   await virtualClock.sleep(3_000);
   assert.equal(await cluster.read(2, "k"), await cluster.read(3, "k"));

@@ -11,7 +11,8 @@ test("a learner reports to the coordinator in its snapshot, not to the one in th
   await cluster.join(4);
   // Another process than the one that receives the snapshot, so it has not read the members yet.
   const { replica: worker } = await cluster.start(4, { loops: "sync" });
-  for (let cursor = "", done = false; !done; ) ({ cursor, done } = await cluster.replica(4).learnPage({ source: 1, cursor }));
+  for (let cursor = "", done = false; !done; )
+    ({ cursor, done } = await cluster.replica(4).learnPage({ source: 1, cursor }));
   const reportedTo: number[] = [];
   cluster.intercept(({ to, request }) => {
     if (request.kind === "updateReplicaStatus") reportedTo.push(to);

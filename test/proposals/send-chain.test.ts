@@ -18,8 +18,15 @@ async function withLongChain(t) {
   const links = [...(await cluster.replica(1).chain())];
   const [{ members }] = links;
   const url = "http://gone.test/".padEnd(500, "x");
-  const many = Array.from({ length: 32 }, (_, i) => ({ ...members.members[0], id: i + 1, name: `dc-${i}`, peerUrl: url, apiUrl: url }));
-  const append = (change) => links.push(makeLink({ ...links[0], previous: links.at(-1), ...change }, sha256));
+  const many = Array.from({ length: 32 }, (_, i) => ({
+    ...members.members[0],
+    id: i + 1,
+    name: `dc-${i}`,
+    peerUrl: url,
+    apiUrl: url,
+  }));
+  const append = (change) =>
+    links.push(makeLink({ ...links[0], previous: links.at(-1), ...change }, sha256));
   while (links.length < LINKS - 1) append({ members: { ...members, nextId: 33, members: many } });
   append({});
   const { store, stop } = cluster.process(1);
@@ -37,7 +44,9 @@ test("a chain that exceeds a message arrives before the transfer starts, also af
   const cluster = await withLongChain(t);
   await cluster.propose(1, set("k", "v"));
   const header = cluster.replica(1).header(2);
-  const fits = (request) => encodeRequest(LATEST_VERSION, { header, requests: [request] }).length <= fixedLimits.peerMessageBytesMax;
+  const fits = (request) =>
+    encodeRequest(LATEST_VERSION, { header, requests: [request] }).length <=
+    fixedLimits.peerMessageBytesMax;
   assert.equal(fits({ kind: "updateConfig", links: await cluster.replica(1).chain() }), false);
   const sent = [];
   let losesPages = true;

@@ -6,17 +6,32 @@ import type { PeerRequest, PeerRequestOf } from "../../protocol/messages.ts";
 import type { Deps, Epoch, InstanceId, Key, Payload, ReplicaId } from "../../protocol/types.ts";
 import { encodeRequest } from "../../protocol/wire/versioned.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { bytes, formed, type Intercept, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
+import {
+  bytes,
+  formed,
+  type Intercept,
+  type MemoryCluster,
+  set,
+  until,
+} from "../support/virtual-cluster.ts";
 
 const LARGE = "v".repeat(2_000);
 type Sent = { readonly to: number; readonly request: PeerRequest; readonly atMs: number };
 
-/** Writes at datacenter 1, and returns the commits of that write once its broadcast has had time to end. */
-async function commitsOf(cluster: MemoryCluster, value: string, transit: Intercept = () => "deliver"): Promise<Sent[]> {
+/**
+ * Writes at datacenter 1, and returns the commits of that write once its broadcast has had time to
+ * end.
+ */
+async function commitsOf(
+  cluster: MemoryCluster,
+  value: string,
+  transit: Intercept = () => "deliver",
+): Promise<Sent[]> {
   const sent: Sent[] = [];
   cluster.intercept((message) => {
     const { from, to, request } = message;
-    if (from === 1 && /commit/i.test(request.kind)) sent.push({ to, request, atMs: virtualClock.monotonicMs() });
+    if (from === 1 && /commit/i.test(request.kind))
+      sent.push({ to, request, atMs: virtualClock.monotonicMs() });
     return transit(message);
   });
   const { instance } = await cluster.propose(1, set("a", value));
@@ -39,7 +54,10 @@ describe("51b: the sender", () => {
   test("sends voters a short Commit, and a learner the whole one", async (t) => {
     const cluster = await settled(t, { datacenters: 4, voters: 3 });
     const sent = await commitsOf(cluster, LARGE);
-    assert.deepEqual([kindsTo(sent, 2), kindsTo(sent, 3), kindsTo(sent, 4)], [["shortCommit"], ["shortCommit"], ["commit"]]);
+    assert.deepEqual(
+      [kindsTo(sent, 2), kindsTo(sent, 3), kindsTo(sent, 4)],
+      [["shortCommit"], ["shortCommit"], ["commit"]],
+    );
     for (const datacenter of [2, 3, 4]) assert.equal(await cluster.local(datacenter, "a"), LARGE);
   });
 
@@ -59,7 +77,9 @@ describe("51b: the sender", () => {
   test("sends the whole Commit to a voter that has not entered the epoch", async (t) => {
     const cluster = await settled(t, { newestFormat: 5 });
     const withoutLinks: Intercept = ({ from, to, request }) =>
-      from === 3 || (to === 3 && ["updateConfig", "closeAccept"].includes(request.kind)) ? "lost" : "deliver";
+      from === 3 || (to === 3 && ["updateConfig", "closeAccept"].includes(request.kind))
+        ? "lost"
+        : "deliver";
     cluster.intercept(withoutLinks);
     cluster.formats.newest = 6;
     await cluster.replica(1).upgradeFormat({ timeoutMs: 10_000, check: async () => {} });
@@ -80,7 +100,9 @@ describe("51b: the sender", () => {
 
   test("sends the whole Commit without a backoff to a voter that missed the PreAccept", async (t) => {
     const cluster = await settled(t);
-    const sent = await commitsOf(cluster, LARGE, ({ to, request }) => (to === 3 && request.kind === "preAccept" ? "lost" : "deliver"));
+    const sent = await commitsOf(cluster, LARGE, ({ to, request }) =>
+      to === 3 && request.kind === "preAccept" ? "lost" : "deliver",
+    );
     assert.deepEqual(kindsTo(sent, 3), ["shortCommit", "commit"]);
     const [short, whole] = sent.filter(({ to }) => to === 3) as [Sent, Sent];
     assert.ok(whole.atMs - short.atMs < 10, `after ${whole.atMs - short.atMs} ms of virtual time`);
@@ -89,12 +111,16 @@ describe("51b: the sender", () => {
 
   test("sends the whole Commit after a short one that was lost", async (t) => {
     const cluster = await settled(t);
-    const sent = await commitsOf(cluster, LARGE, ({ request }) => (request.kind === "shortCommit" ? "lost" : "deliver"));
+    const sent = await commitsOf(cluster, LARGE, ({ request }) =>
+      request.kind === "shortCommit" ? "lost" : "deliver",
+    );
     assert.deepEqual(kindsTo(sent, 3), ["shortCommit", "commit"]);
   });
 
   test("sends a batch in little more than half the bytes of format 5", async (t) => {
-    const commands = Array.from({ length: 500 }, (_, i) => set(`${i}`.padStart(16, "k"), "v".repeat(64)));
+    const commands = Array.from({ length: 500 }, (_, i) =>
+      set(`${i}`.padStart(16, "k"), "v".repeat(64)),
+    );
     const bytesIn = async (newestFormat: number) => {
       const cluster = await settled(t, { newestFormat });
       const header = cluster.replica(1).header(2 as ReplicaId);
@@ -115,7 +141,9 @@ describe("51b: the sender", () => {
 describe("25b: the receiver", () => {
   const payloadOf = (value: string): Payload => ({
     seq: 7,
-    entries: [{ commands: [{ kind: "set", key: "a" as Key, value: bytes(value) }], idempotency: null }],
+    entries: [
+      { commands: [{ kind: "set", key: "a" as Key, value: bytes(value) }], idempotency: null },
+    ],
   });
   const payload = payloadOf("1");
   const other = payloadOf("2");
@@ -124,14 +152,23 @@ describe("25b: the receiver", () => {
   const id = (2 ** 40 + 900) as InstanceId;
   const deps: Deps = { floor: [], explicit: [] };
 
-  /** Datacenter 2 is sent the requests as if by datacenter 1. It is partitioned from the others, so that no recovery interferes. */
+  /**
+   * Datacenter 2 is sent the requests as if by datacenter 1. It is partitioned from the others, so
+   * that no recovery interferes.
+   */
   async function voter(t: Parameters<typeof formed>[0]) {
     const cluster = await formed(t);
     cluster.isolate(2);
     const at = { epoch: cluster.replica(1).report().epoch as Epoch, id, deps };
     const send = async (request: PeerRequest, process = cluster.process(2)) =>
-      (await process.replica.handle({ header: cluster.replica(1).header(2 as ReplicaId), requests: [request] })).replies[0];
-    const record = async () => (await cluster.process(2).store.read("instance", [instanceName(id)]))[0];
+      (
+        await process.replica.handle({
+          header: cluster.replica(1).header(2 as ReplicaId),
+          requests: [request],
+        })
+      ).replies[0];
+    const record = async () =>
+      (await cluster.process(2).store.read("instance", [instanceName(id)]))[0];
     const short: PeerRequestOf<"shortCommit"> = { kind: "shortCommit", ...at, payloadHash };
     const ballot = { epoch: at.epoch, counter: 1, replica: 1 as ReplicaId };
     return { cluster, at, send, record, short, ballot };
@@ -141,7 +178,8 @@ describe("25b: the receiver", () => {
     const { at, send, record, short } = await voter(t);
     await send({ kind: "preAccept", ...at, payload });
     const decided = { floor: [], explicit: [(id - 1) as InstanceId] };
-    for (let i = 0; i < 2; i++) assert.deepEqual(await send({ ...short, deps: decided }), { kind: "ok" });
+    for (let i = 0; i < 2; i++)
+      assert.deepEqual(await send({ ...short, deps: decided }), { kind: "ok" });
     const stored = await record();
     assert.deepEqual([stored?.phase, stored?.value, stored?.deps], ["committed", payload, decided]);
   });
@@ -182,10 +220,16 @@ describe("25b: the receiver", () => {
   test("26: refuses other deps, and needs the whole Commit to refuse another value", async (t) => {
     const { cluster, at, send, short } = await voter(t);
     await send({ kind: "commit", ...at, value: payload });
-    const otherDeps = await send({ ...short, deps: { floor: [], explicit: [(id - 1) as InstanceId] } });
-    assert.deepEqual(await send({ ...short, payloadHash: "0".repeat(64) }), { kind: "payloadMissing" });
+    const otherDeps = await send({
+      ...short,
+      deps: { floor: [], explicit: [(id - 1) as InstanceId] },
+    });
+    assert.deepEqual(await send({ ...short, payloadHash: "0".repeat(64) }), {
+      kind: "payloadMissing",
+    });
     const otherValue = await send({ kind: "commit", ...at, value: other });
-    for (const reply of [otherDeps, otherValue]) assert.equal(reply?.kind === "refused" && reply.code, "contradiction");
+    for (const reply of [otherDeps, otherValue])
+      assert.equal(reply?.kind === "refused" && reply.code, "contradiction");
     assert.equal(cluster.process(2).fatal.splice(0).length, 2);
     assert.equal(await cluster.local(2, "a"), "1");
   });

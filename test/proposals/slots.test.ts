@@ -20,7 +20,9 @@ describe("slots", () => {
         async transact(step) {
           const kinds = new Set();
           const put = (tx, write) => kinds.add(write.kind) && tx.put(write);
-          const result = await store.transact((tx) => step({ ...tx, put: (write) => put(tx, write) }));
+          const result = await store.transact((tx) =>
+            step({ ...tx, put: (write) => put(tx, write) }),
+          );
           // The loops write other records.
           if (isProposing && (kinds.has("instance") || kinds.has("slots"))) writes++;
           return result;
@@ -44,22 +46,31 @@ describe("slots", () => {
   test("two processes of one replica never use one slot", async (t) => {
     const cluster = await formed(t);
     await cluster.start(1);
-    await until("both serve", () => cluster.datacenter(1).processes.every(({ replica }) => replica.report().problems.length === 0));
+    await until("both serve", () =>
+      cluster
+        .datacenter(1)
+        .processes.every(({ replica }) => replica.report().problems.length === 0),
+    );
     const proposals = [0, 1, 2, 3, 4, 5].flatMap((round) =>
       cluster.datacenter(1).processes.map(async ({ replica }, i) => {
         const used = [];
         for (let k = 0; k < 10; k++) {
           const commands = [set(`${round}.${i}.${k}`, "v")];
-          used.push((await replica.propose({ commands, idempotencyKey: null, timeoutMs: 10_000 })).instance);
+          used.push(
+            (await replica.propose({ commands, idempotencyKey: null, timeoutMs: 10_000 })).instance,
+          );
         }
         return used;
       }),
     );
     // Requests of one process share instances. No instance has requests of both.
     const used = await Promise.all(proposals);
-    const [first = new Set(), second = new Set()] = [0, 1].map((i) => new Set(used.filter((_, at) => at % 2 === i).flat()));
+    const [first = new Set(), second = new Set()] = [0, 1].map(
+      (i) => new Set(used.filter((_, at) => at % 2 === i).flat()),
+    );
     assert.deepEqual([...first].filter((id) => second.has(id)).map(String), []);
-    for (let round = 0; round < 6; round++) assert.notEqual(await cluster.read(2, `${round}.1.9`), null);
+    for (let round = 0; round < 6; round++)
+      assert.notEqual(await cluster.read(2, `${round}.1.9`), null);
   });
 
   test("a slot that the others decided as Nop before it was used is skipped", async (t) => {

@@ -8,7 +8,10 @@ import { codeOf, createMemoryCluster, formed, set, until } from "../support/virt
 
 const CHANGE = { timeoutMs: 20_000 };
 
-/** The stores of these datacenters refuse to write one key, as a Redis with a wrong ACL does. They still vote. */
+/**
+ * The stores of these datacenters refuse to write one key, as a Redis with a wrong ACL does. They
+ * still vote.
+ */
 async function stalledAt(t, datacenters: number[]) {
   const cluster = await createMemoryCluster({ datacenters: 3 });
   t.after(() => cluster.stop());
@@ -16,14 +19,18 @@ async function stalledAt(t, datacenters: number[]) {
   const refusing = (tx) => ({
     ...tx,
     put(write) {
-      if (isBroken && write.kind === "value" && write.id === "stuck") throw new EpoxyError("notReady", "the store refuses this key");
+      if (isBroken && write.kind === "value" && write.id === "stuck")
+        throw new EpoxyError("notReady", "the store refuses this key");
       tx.put(write);
     },
   });
   for (const each of datacenters) {
     await cluster.process(each).stop();
     await cluster.start(each, {
-      store: (store) => ({ ...store, transact: (step, options) => store.transact((tx) => step(refusing(tx)), options) }),
+      store: (store) => ({
+        ...store,
+        transact: (step, options) => store.transact((tx) => step(refusing(tx)), options),
+      }),
     });
   }
   await cluster.form(3);
@@ -69,7 +76,11 @@ async function exceedLogBound(cluster): Promise<void> {
 test("the log is truncated past a stalled minority", async (t) => {
   const { cluster } = await stalledAt(t, [3]);
   await exceedLogBound(cluster);
-  await until("it is truncated", () => cluster.process(1).warnings.some((warning) => warning.includes("is truncated")), 60_000);
+  await until(
+    "it is truncated",
+    () => cluster.process(1).warnings.some((warning) => warning.includes("is truncated")),
+    60_000,
+  );
   await cluster.propose(2, set("other", "x"), 1_000);
 });
 
@@ -78,7 +89,8 @@ test("a truncation does not stop the writes while a majority is stalled", async 
   await exceedLogBound(cluster);
   await until(
     "the log is over its bound",
-    () => cluster.replica(1).report().log.boundBytes < cluster.replica(1).report().log.retainedBytes,
+    () =>
+      cluster.replica(1).report().log.boundBytes < cluster.replica(1).report().log.retainedBytes,
   );
   await virtualClock.sleep(12_000);
   await cluster.propose(1, set("other", "x"), 1_000);
@@ -100,8 +112,14 @@ test("unused slots and the unfinished instances of a dead voter do not count as 
   const second = await cluster.start(1);
   await until("it serves", () => second.replica.report().problems.length === 0);
   for (let i = 0; i < 20; i++) await cluster.propose(1, set(`k${i}`, "x"));
-  await second.replica.propose({ commands: [set("above", "x")], idempotencyKey: null, timeoutMs: 1_000 });
-  cluster.intercept(({ from, request }) => (from === 3 && request.kind !== "preAccept" ? "lost" : "deliver"));
+  await second.replica.propose({
+    commands: [set("above", "x")],
+    idempotencyKey: null,
+    timeoutMs: 1_000,
+  });
+  cluster.intercept(({ from, request }) =>
+    from === 3 && request.kind !== "preAccept" ? "lost" : "deliver",
+  );
   await cluster.propose(3, set("unfinished", "x"));
   await cluster.process(3).kill();
   await virtualClock.sleep(600);

@@ -6,7 +6,10 @@ import { sleepBy, within } from "../../proposals/timers.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { codeOf, formed, set } from "../support/virtual-cluster.ts";
 
-/** Which listeners are notified: two active ones, one of which stops again, and one that was removed. */
+/**
+ * Which listeners are notified: two active ones, one of which stops again, and one that was
+ * removed.
+ */
 function eventsOf({ signal, abort }: ReturnType<typeof createStop>): string[] {
   const names: string[] = [];
   const gone = () => names.push("gone");

@@ -1,4 +1,7 @@
-/** The voters' check of a replica's storage, when a suspension begins while the store is in use (decision 19). */
+/**
+ * The voters' check of a replica's storage, when a suspension begins while the store is in use
+ * (decision 19).
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { markUnverified, verifyStorage } from "../../proposals/recovery/storage-check.ts";
@@ -8,7 +11,8 @@ import { increment } from "./store-harness.ts";
 function voter() {
   const { ctx } = standaloneContext();
   Object.assign(ctx.identity, { replica: { self: 1 }, chain: [{ voters: [1, 2, 3] }] });
-  const receiveSync = (seenCounter: number) => setPeer(ctx, 2, { sync: { seenIncarnation: "", seenCounter }, syncMs: 0 });
+  const receiveSync = (seenCounter: number) =>
+    setPeer(ctx, 2, { sync: { seenIncarnation: "", seenCounter }, syncMs: 0 });
   return { ctx, receiveSync };
 }
 

@@ -15,7 +15,10 @@ const codec = createChecksumCodec({ limits: defaultLimits, formats: defaultForma
 test("a record's stored encoding is stable", () => {
   const record = { value: new Uint8Array([1, 2, 255]), version: 7 };
   const bytes = codec.encode({ kind: "value", name: "v:\xffkey", tag: "twelve bytes" }, record);
-  assert.equal(Buffer.from(bytes).toString("hex"), "7477656c7665206279746573e15f60d80101030102ff07");
+  assert.equal(
+    Buffer.from(bytes).toString("hex"),
+    "7477656c7665206279746573e15f60d80101030102ff07",
+  );
 });
 
 test("the digest of a known state is stable", async () => {
@@ -29,8 +32,14 @@ test("the digest of a known state is stable", async () => {
 test("the checksum of a record of any length is zlib's CRC-32 of its name and body", () => {
   for (let length = 0; length < 300; length++) {
     const record = { value: Uint8Array.from({ length }, (_, i) => 255 - i), version: 7 };
-    const bytes = Buffer.from(codec.encode({ kind: "value", name: "v:\xffkey", tag: "twelve bytes" }, record));
-    assert.equal(bytes.readUInt32BE(12), crc32(Buffer.concat([Buffer.from("v:\xffkey", "latin1"), bytes.subarray(16)])), `${length} bytes`);
+    const bytes = Buffer.from(
+      codec.encode({ kind: "value", name: "v:\xffkey", tag: "twelve bytes" }, record),
+    );
+    assert.equal(
+      bytes.readUInt32BE(12),
+      crc32(Buffer.concat([Buffer.from("v:\xffkey", "latin1"), bytes.subarray(16)])),
+      `${length} bytes`,
+    );
   }
 });
 

@@ -3,7 +3,11 @@ import { test } from "node:test";
 import type { Transaction } from "../../proposals/ports.ts";
 import { type CacheEntry, createCache, GUESSED_ABSENT } from "../../proposals/store/cache.ts";
 import { afterPrefix, openMember, openMemberId } from "../../proposals/store/keys.ts";
-import { createMemoryDisk, type MemoryStore, openMemoryStore } from "../../proposals/store/memory.ts";
+import {
+  createMemoryDisk,
+  type MemoryStore,
+  openMemoryStore,
+} from "../../proposals/store/memory.ts";
 import { NO_DEPS } from "../../protocol/deps.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Command, InstanceRecord, Key, Write } from "../../protocol/types.ts";
@@ -41,7 +45,8 @@ test("an entry that was just read can be replaced, in either generation", () => 
     everFound.add(found === undefined);
     if (found !== undefined) assert.equal(found, latest.get(id));
     // Others move the entry that was found to the old generation.
-    if (i % 3 === 0) for (let other = 0; other < 9; other++) cache.set("value", `other${other}`, entry(true));
+    if (i % 3 === 0)
+      for (let other = 0; other < 9; other++) cache.set("value", `other${other}`, entry(true));
     const next = entry(true);
     const before = i % 3 === 0 ? cache.get("value", id) : found;
     cache.set("value", id, next, i % 5 === 0 ? null : (before ?? GUESSED_ABSENT));
@@ -56,10 +61,9 @@ test("an entry that was just read can be replaced, in either generation", () => 
 
 test("a transaction that lost a race loads again only what another process has changed", async () => {
   const storage = createMemoryDisk();
-  const [store, other] = ["a", "b"].map((processId) => openMemoryStore({ disk: storage, processId, cacheEntriesMax: 10 })) as [
-    MemoryStore,
-    MemoryStore,
-  ];
+  const [store, other] = ["a", "b"].map((processId) =>
+    openMemoryStore({ disk: storage, processId, cacheEntriesMax: 10 }),
+  ) as [MemoryStore, MemoryStore];
   const names = Array.from({ length: 100 }, (_, i) => `${i}`);
   await other.transact(putAll(...names.map((name) => put(name, "", 1))));
   let isOver = false;
@@ -83,7 +87,8 @@ test("a new transaction does not read the writes of one that depends on the lose
   const store = openMemoryStore({ disk: storage, processId: "p", latency });
   const other = openMemoryStore({ disk: storage, processId: "q", latency });
   const count = (...names: string[]) => names.map((name) => increment(name));
-  const together = (steps: ReturnType<typeof count>) => (tx: Transaction) => void steps.map((step) => step(tx));
+  const together = (steps: ReturnType<typeof count>) => (tx: Transaction) =>
+    void steps.map((step) => step(tx));
   await store.transact(together(count("a", "b", "c")));
   await other.transact(increment("a"));
   const runs = { first: 0, third: 0 };
@@ -113,10 +118,15 @@ test("a pruned record leaves the cache, unless it was written again meanwhile", 
   const pruned = instance(1, 1);
   const rewritten = instance(1, 2);
   await store.transact(putAll(pruned, rewritten));
-  const pruning = store.transact(putAll({ ...pruned, record: null }, { ...rewritten, record: null }));
+  const pruning = store.transact(
+    putAll({ ...pruned, record: null }, { ...rewritten, record: null }),
+  );
   await Promise.all([pruning, store.transact(putAll(rewritten))]);
   assert.equal(store.stats().cached, 1);
-  assert.deepEqual(await store.readCached("instance", [pruned.id, rewritten.id]), [null, rewritten.record]);
+  assert.deepEqual(await store.readCached("instance", [pruned.id, rewritten.id]), [
+    null,
+    rewritten.record,
+  ]);
 });
 
 test("the cache stays within its byte limit", () => {
@@ -134,12 +144,26 @@ for (const kind of ["checkAndSet", "attach"]) {
   test(`a record of many short values counts by its size in memory, not in storage: ${kind}`, async () => {
     const store = openMemoryStore({ disk: createMemoryDisk(), processId: "p" });
     const values = Array.from({ length: fixedLimits.expectValuesMax }, () => new Uint8Array(1));
-    const written = kind === "attach" ? { lease: "1".repeat(32), value: new Uint8Array(1) } : { newValue: null };
-    const command = { kind, key: "k" as Key, expect: { kind: "oneOf", values }, ...written } as Command;
-    const initPayload = { seq: 1, entries: [{ commands: Array.from({ length: 31 }, () => command), idempotency: null }] };
+    const written =
+      kind === "attach" ? { lease: "1".repeat(32), value: new Uint8Array(1) } : { newValue: null };
+    const command = {
+      kind,
+      key: "k" as Key,
+      expect: { kind: "oneOf", values },
+      ...written,
+    } as Command;
+    const initPayload = {
+      seq: 1,
+      entries: [{ commands: Array.from({ length: 31 }, () => command), idempotency: null }],
+    };
     for (let position = 1; position <= 100; position++) {
       const write = instance(1, position) as Extract<Write, { kind: "instance" }>;
-      await store.transact(putAll({ ...write, record: { ...(write.record as InstanceRecord), initPayload, initDeps: NO_DEPS } }));
+      await store.transact(
+        putAll({
+          ...write,
+          record: { ...(write.record as InstanceRecord), initPayload, initDeps: NO_DEPS },
+        }),
+      );
     }
     // 3.2 MB each in 64 MiB, though 100 of them are encoded in 5.
     assert.ok(store.stats().cached <= 22, `${store.stats().cached}`);

@@ -1,4 +1,7 @@
-/** What every Store must do, whatever keeps its bytes. Run by store-memory.test.ts and store-redis.test.ts. */
+/**
+ * What every Store must do, whatever keeps its bytes. Run by store-memory.test.ts and
+ * store-redis.test.ts.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import type { Transaction } from "../../proposals/ports.ts";
@@ -40,18 +43,30 @@ function transactionTests(check: CheckFn): void {
     assert.deepEqual([text(a?.value), text(b?.value), c], ["1", "2", null]);
   });
 
-  check("readShort returns the largest possible tombstone, and skips large values", async ({ open }) => {
-    const store = await open();
-    const version = Number.MAX_SAFE_INTEGER;
-    const note = Number.MAX_SAFE_INTEGER;
-    const deleted = { value: null, version, note };
-    await store.transact(
-      putAll({ kind: "value", id: "deleted" as Key, record: deleted }, put("large", "v".repeat(2 ** 20), 1), put("small", "v", 1)),
-    );
-    const [first, large, small, absent] = await store.readShort("value", ["deleted", "large", "small", "absent"]);
-    assert.deepEqual([first, large, text(small?.value), absent], [deleted, null, "v", null]);
-    assert.deepEqual(await store.readShort("value", []), []);
-  });
+  check(
+    "readShort returns the largest possible tombstone, and skips large values",
+    async ({ open }) => {
+      const store = await open();
+      const version = Number.MAX_SAFE_INTEGER;
+      const note = Number.MAX_SAFE_INTEGER;
+      const deleted = { value: null, version, note };
+      await store.transact(
+        putAll(
+          { kind: "value", id: "deleted" as Key, record: deleted },
+          put("large", "v".repeat(2 ** 20), 1),
+          put("small", "v", 1),
+        ),
+      );
+      const [first, large, small, absent] = await store.readShort("value", [
+        "deleted",
+        "large",
+        "small",
+        "absent",
+      ]);
+      assert.deepEqual([first, large, text(small?.value), absent], [deleted, null, "v", null]);
+      assert.deepEqual(await store.readShort("value", []), []);
+    },
+  );
 
   check("a step that throws writes nothing, and its error is propagated", async ({ open }) => {
     const store = await open();
@@ -75,16 +90,21 @@ function transactionTests(check: CheckFn): void {
     );
   });
 
-  check("transactions of one process build on each other before the first is durable", async ({ open }) => {
-    const store = await open();
-    const before = await Promise.all(Array.from({ length: 300 }, () => store.transact(increment("n"))));
-    assert.deepEqual(
-      before,
-      Array.from({ length: 300 }, (_, i) => i),
-    );
-    assert.equal(text((await store.read("value", ["n"]))[0]?.value), "300");
-    assert.equal(store.stats().lostRaces, 0);
-  });
+  check(
+    "transactions of one process build on each other before the first is durable",
+    async ({ open }) => {
+      const store = await open();
+      const before = await Promise.all(
+        Array.from({ length: 300 }, () => store.transact(increment("n"))),
+      );
+      assert.deepEqual(
+        before,
+        Array.from({ length: 300 }, (_, i) => i),
+      );
+      assert.equal(text((await store.read("value", ["n"]))[0]?.value), "300");
+      assert.equal(store.stats().lostRaces, 0);
+    },
+  );
 
   check("a step may read more records than the cache holds", async ({ open }) => {
     const store = await open({ cacheEntriesMax: 4 });
@@ -132,30 +152,46 @@ function transactionTests(check: CheckFn): void {
     const { loads, lostRaces } = store.stats();
     await store.transact((tx) => {
       tx.need(() => keys.map((key) => ({ kind: "value", id: key })));
-      for (const key of keys) if (tx.get("value", key) !== null) tx.put({ kind: "value", id: key, record: null });
+      for (const key of keys)
+        if (tx.get("value", key) !== null) tx.put({ kind: "value", id: key, record: null });
     });
     assert.equal(await store.transact((tx) => tx.get("value", "new 42")), null);
     assert.deepEqual([store.stats().loads, store.stats().lostRaces], [loads, lostRaces]);
     assert.deepEqual(await store.read("value", ["k0"]), [null]);
   });
 
-  check("a cached read never returns a write that the store has not confirmed", async ({ open }) => {
-    const other = await open();
-    const store = await open();
-    const uncached = (untilMs: number) => ({ kind: "previous", id: "", record: { untilMs } }) as const;
-    await store.transact(putAll(put("updated", "1", 1), put("deleted", "1", 1)));
-    await other.transact(putAll(put("updated", "2", 2), uncached(1)));
-    // Both transactions write only while they see the stale record, and the second builds on the first.
-    const losing = [1, 2].map(() =>
-      store.transact((tx) => {
-        if (text(tx.get("value", "updated")?.value) === "2") return;
-        putAll(put("updated", "speculative", 2), { kind: "value", id: "deleted", record: null }, uncached(2))(tx);
-      }),
-    );
-    const [values, others] = await Promise.all([store.readCached("value", ["updated", "deleted"]), store.readCached("previous", [""])]);
-    await Promise.all(losing);
-    assert.deepEqual([...values.map((state) => text(state?.value)), ...others], ["1", "1", { untilMs: 1 }]);
-  });
+  check(
+    "a cached read never returns a write that the store has not confirmed",
+    async ({ open }) => {
+      const other = await open();
+      const store = await open();
+      const uncached = (untilMs: number) =>
+        ({ kind: "previous", id: "", record: { untilMs } }) as const;
+      await store.transact(putAll(put("updated", "1", 1), put("deleted", "1", 1)));
+      await other.transact(putAll(put("updated", "2", 2), uncached(1)));
+      // Both transactions write only while they see the stale record, and the second builds on the
+      // first.
+      const losing = [1, 2].map(() =>
+        store.transact((tx) => {
+          if (text(tx.get("value", "updated")?.value) === "2") return;
+          putAll(
+            put("updated", "speculative", 2),
+            { kind: "value", id: "deleted", record: null },
+            uncached(2),
+          )(tx);
+        }),
+      );
+      const [values, others] = await Promise.all([
+        store.readCached("value", ["updated", "deleted"]),
+        store.readCached("previous", [""]),
+      ]);
+      await Promise.all(losing);
+      assert.deepEqual(
+        [...values.map((state) => text(state?.value)), ...others],
+        ["1", "1", { untilMs: 1 }],
+      );
+    },
+  );
 
   check("keys are bytes", async ({ open }) => {
     const store = await open();
@@ -165,19 +201,23 @@ function transactionTests(check: CheckFn): void {
     assert.deepEqual(await store.stateNames({ prefix: "k", after: null, limit: 10 }), [`k${key}`]);
   });
 
-  check("a corrupt record is named and nothing is served from it", async ({ open, damage: corrupt }) => {
-    const store = await open();
-    await store.transact(putAll(put("a", "some value", 1), put("b", "other", 1)));
-    await corrupt("v:a");
-    const isCorruption = (error: unknown) => error instanceof CorruptRecord && error.record === "v:a";
-    await assert.rejects(store.read("value", ["a"]), isCorruption);
-    store.dropCache();
-    await assert.rejects(
-      store.transact((tx) => tx.get("value", "a")),
-      isCorruption,
-    );
-    assert.equal(text((await store.transact((tx) => tx.get("value", "b")))?.value), "other");
-  });
+  check(
+    "a corrupt record is named and nothing is served from it",
+    async ({ open, damage: corrupt }) => {
+      const store = await open();
+      await store.transact(putAll(put("a", "some value", 1), put("b", "other", 1)));
+      await corrupt("v:a");
+      const isCorruption = (error: unknown) =>
+        error instanceof CorruptRecord && error.record === "v:a";
+      await assert.rejects(store.read("value", ["a"]), isCorruption);
+      store.dropCache();
+      await assert.rejects(
+        store.transact((tx) => tx.get("value", "a")),
+        isCorruption,
+      );
+      assert.equal(text((await store.transact((tx) => tx.get("value", "b")))?.value), "other");
+    },
+  );
 
   check(
     "a large record is decoded only if another process has written it, and corruption is still detected",
@@ -190,7 +230,10 @@ function transactionTests(check: CheckFn): void {
       const first = await read();
       assert.equal(await read(), first);
       await other.transact(putAll(large(2)));
-      assert.deepEqual([(await read())?.version, text((await read())?.value)], [2, "2".repeat(2_000)]);
+      assert.deepEqual(
+        [(await read())?.version, text((await read())?.value)],
+        [2, "2".repeat(2_000)],
+      );
       await store.transact(putAll(large(3)));
       await corrupt("v:a");
       await assert.rejects(read(), CorruptRecord);
@@ -202,7 +245,10 @@ function transactionTests(check: CheckFn): void {
     const last = store.transact(increment("n"));
     await store.close();
     assert.equal(await last, 0);
-    await assert.rejects(store.transact(increment("n")), (error) => error instanceof EpoxyError && error.code === "notReady");
+    await assert.rejects(
+      store.transact(increment("n")),
+      (error) => error instanceof EpoxyError && error.code === "notReady",
+    );
   });
 }
 
@@ -216,40 +262,46 @@ function processTests(check: CheckFn): void {
     assert.equal(one.stats().lostRaces, 1);
   });
 
-  check("a read-only transaction is validated, and sees another process's writes", async ({ open }) => {
-    const one = await open();
-    const other = await open();
-    await one.transact(putAll(put("a", "old", 1)));
-    await other.transact((tx) => {
-      tx.get("value", "a");
-      tx.put(put("a", "new", 2));
-    });
-    assert.equal(text(await one.transact((tx) => tx.get("value", "a")?.value)), "new");
-    await other.transact(putAll({ kind: "value", id: "a", record: null }));
-    assert.equal(await one.transact((tx) => tx.get("value", "a")), null);
-    await other.transact(putAll(put("a", "again", 3)));
-    assert.equal(text(await one.transact((tx) => tx.get("value", "a")?.value)), "again");
-  });
+  check(
+    "a read-only transaction is validated, and sees another process's writes",
+    async ({ open }) => {
+      const one = await open();
+      const other = await open();
+      await one.transact(putAll(put("a", "old", 1)));
+      await other.transact((tx) => {
+        tx.get("value", "a");
+        tx.put(put("a", "new", 2));
+      });
+      assert.equal(text(await one.transact((tx) => tx.get("value", "a")?.value)), "new");
+      await other.transact(putAll({ kind: "value", id: "a", record: null }));
+      assert.equal(await one.transact((tx) => tx.get("value", "a")), null);
+      await other.transact(putAll(put("a", "again", 3)));
+      assert.equal(text(await one.transact((tx) => tx.get("value", "a")?.value)), "again");
+    },
+  );
 
-  check("new records are not fetched, and one that was wrongly predicted as new is found", async ({ open, damage: corrupt }) => {
-    const one = await open();
-    const other = await open();
-    await other.transact(putAll(put("there", "9", 1), put("damaged", "9", 1)));
-    for (let i = 0; i < 40; i++) await one.transact(increment(`new${i}`));
-    const { loads, lostRaces } = one.stats();
-    assert.ok(loads < 40, `${loads} loads`);
-    let runs = 0;
-    await one.transact((tx) => {
-      runs++;
-      return increment("newest")(tx);
-    });
-    assert.equal(runs, 1);
-    assert.equal(await one.transact(increment("there")), 9);
-    assert.equal(one.stats().lostRaces, lostRaces + 1);
-    for (let i = 40; i < 80; i++) await one.transact(increment(`new${i}`));
-    await corrupt("v:damaged");
-    await assert.rejects(one.transact(increment("damaged")), CorruptRecord);
-  });
+  check(
+    "new records are not fetched, and one that was wrongly predicted as new is found",
+    async ({ open, damage: corrupt }) => {
+      const one = await open();
+      const other = await open();
+      await other.transact(putAll(put("there", "9", 1), put("damaged", "9", 1)));
+      for (let i = 0; i < 40; i++) await one.transact(increment(`new${i}`));
+      const { loads, lostRaces } = one.stats();
+      assert.ok(loads < 40, `${loads} loads`);
+      let runs = 0;
+      await one.transact((tx) => {
+        runs++;
+        return increment("newest")(tx);
+      });
+      assert.equal(runs, 1);
+      assert.equal(await one.transact(increment("there")), 9);
+      assert.equal(one.stats().lostRaces, lostRaces + 1);
+      for (let i = 40; i < 80; i++) await one.transact(increment(`new${i}`));
+      await corrupt("v:damaged");
+      await assert.rejects(one.transact(increment("damaged")), CorruptRecord);
+    },
+  );
 
   check("concurrent increments of one key by two processes each count once", async ({ open }) => {
     const stores = [await open(), await open()];
@@ -267,48 +319,61 @@ function processTests(check: CheckFn): void {
       seen,
       Array.from({ length: 2 * each }, (_, i) => i),
     );
-    assert.equal(text((await (stores[0] as TransactionalStore).read("value", ["n"]))[0]?.value), `${2 * each}`);
-  });
-
-  check("a process that writes a record continuously does not starve another one", async ({ open }) => {
-    const busy = await open();
-    const other = await open();
-    let isOver = false;
-    let steps = 0;
-    const worker = async () => {
-      while (!isOver && steps < 100_000) {
-        await busy.transact(increment("n"));
-        steps++;
-      }
-    };
-    const workers = Promise.all(Array.from({ length: 32 }, worker));
-    for (let i = 0; i < 10; i++) await other.transact(increment("n"));
-    isOver = true;
-    await workers;
-    assert.equal((await other.read("value", ["n"]))[0]?.version, steps + 10);
-    assert.ok(steps < 100_000, "the other one had to wait for the end");
-  });
-
-  check("concurrent transfers preserve the total, and no step's outcome rests on an inconsistent read", async ({ open }) => {
-    const stores = [await open(), await open(), await open()];
-    const accounts = ["a", "b", "c", "d"];
-    const [first] = stores as [TransactionalStore];
-    await first.transact(putAll(...accounts.map((key) => put(key, "100", 1))));
-    const balance = (tx: Transaction, key: string) => Number(text(tx.get("value", key)?.value));
-    const move = (from: string, to: string) => (tx: Transaction) => {
-      const sum = accounts.reduce((total, key) => total + balance(tx, key), 0);
-      if (sum !== 400) throw new Error(`the sum is ${sum}`);
-      if (from === to) return;
-      const version = (key: string) => (tx.get("value", key)?.version ?? 0) + 1;
-      tx.put(put(from, `${balance(tx, from) - 1}`, version(from)));
-      tx.put(put(to, `${balance(tx, to) + 1}`, version(to)));
-    };
-    const pick = (i: number) => accounts[i % 4] as string;
-    await Promise.all(
-      stores.flatMap((store, s) => Array.from({ length: 60 }, (_, i) => store.transact(move(pick(i + s), pick(i * 3 + s + 1))))),
+    assert.equal(
+      text((await (stores[0] as TransactionalStore).read("value", ["n"]))[0]?.value),
+      `${2 * each}`,
     );
-    await first.transact(move("a", "a"));
   });
+
+  check(
+    "a process that writes a record continuously does not starve another one",
+    async ({ open }) => {
+      const busy = await open();
+      const other = await open();
+      let isOver = false;
+      let steps = 0;
+      const worker = async () => {
+        while (!isOver && steps < 100_000) {
+          await busy.transact(increment("n"));
+          steps++;
+        }
+      };
+      const workers = Promise.all(Array.from({ length: 32 }, worker));
+      for (let i = 0; i < 10; i++) await other.transact(increment("n"));
+      isOver = true;
+      await workers;
+      assert.equal((await other.read("value", ["n"]))[0]?.version, steps + 10);
+      assert.ok(steps < 100_000, "the other one had to wait for the end");
+    },
+  );
+
+  check(
+    "concurrent transfers preserve the total, and no step's outcome rests on an inconsistent read",
+    async ({ open }) => {
+      const stores = [await open(), await open(), await open()];
+      const accounts = ["a", "b", "c", "d"];
+      const [first] = stores as [TransactionalStore];
+      await first.transact(putAll(...accounts.map((key) => put(key, "100", 1))));
+      const balance = (tx: Transaction, key: string) => Number(text(tx.get("value", key)?.value));
+      const move = (from: string, to: string) => (tx: Transaction) => {
+        const sum = accounts.reduce((total, key) => total + balance(tx, key), 0);
+        if (sum !== 400) throw new Error(`the sum is ${sum}`);
+        if (from === to) return;
+        const version = (key: string) => (tx.get("value", key)?.version ?? 0) + 1;
+        tx.put(put(from, `${balance(tx, from) - 1}`, version(from)));
+        tx.put(put(to, `${balance(tx, to) + 1}`, version(to)));
+      };
+      const pick = (i: number) => accounts[i % 4] as string;
+      await Promise.all(
+        stores.flatMap((store, s) =>
+          Array.from({ length: 60 }, (_, i) =>
+            store.transact(move(pick(i + s), pick(i * 3 + s + 1))),
+          ),
+        ),
+      );
+      await first.transact(move("a", "a"));
+    },
+  );
 
   check("the counter grows over all processes and their restarts", async ({ open }) => {
     const one = await open();

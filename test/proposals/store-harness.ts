@@ -20,12 +20,17 @@ export type Harness = {
   stop(): Promise<void>;
 };
 
-export const id = (replica: number, position: number) => instanceId(replicaId(replica), slot(position));
+export const id = (replica: number, position: number) =>
+  instanceId(replicaId(replica), slot(position));
 export const text = (bytes: Uint8Array | null | undefined) =>
   bytes === null || bytes === undefined ? null : Buffer.from(bytes).toString();
 
 export function put(key: string, value: string | null, version: number): Write {
-  return { kind: "value", id: key as Key, record: { value: value === null ? null : new Uint8Array(Buffer.from(value)), version } };
+  return {
+    kind: "value",
+    id: key as Key,
+    record: { value: value === null ? null : new Uint8Array(Buffer.from(value)), version },
+  };
 }
 
 /** Adds one to a decimal number and to its version; the number before. */
@@ -60,7 +65,10 @@ export function instance(replica: number, position: number): Write {
 }
 
 export function progress(executed: readonly (readonly [number, number])[]): Write {
-  const record: Progress = { executed: executed.map(([replica, position]) => [replicaId(replica), slot(position)]), globalFloor: [] };
+  const record: Progress = {
+    executed: executed.map(([replica, position]) => [replicaId(replica), slot(position)]),
+    globalFloor: [],
+  };
   return { kind: "progress", id: "", record };
 }
 
@@ -78,5 +86,8 @@ export function withoutLiveIndex(disk: MemoryDisk): void {
 }
 
 export async function completeLiveIndex(store: TransactionalStore): Promise<void> {
-  await until("the index of live keys is complete", async () => !(await store.buildLiveIndex(FIRST_FORMAT.tombstoneIndex, 250)));
+  await until(
+    "the index of live keys is complete",
+    async () => !(await store.buildLiveIndex(FIRST_FORMAT.tombstoneIndex, 250)),
+  );
 }

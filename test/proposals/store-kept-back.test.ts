@@ -7,7 +7,11 @@ import type { Epoch, Slot } from "../../protocol/types.ts";
 
 test("a deferred transaction is sent first in the next batch, or alone after mayWaitMs", async () => {
   const timers: (() => void)[] = [];
-  const store = openMemoryStore({ disk: createMemoryDisk(), processId: "a", later: (_, run) => void timers.push(run) });
+  const store = openMemoryStore({
+    disk: createMemoryDisk(),
+    processId: "a",
+    later: (_, run) => void timers.push(run),
+  });
   const countOn = (tx: Transaction): number => {
     const next = (tx.get("slots", "")?.next ?? 0) + 1;
     tx.put({ kind: "slots", id: "", record: { next: next as Slot, epoch: 1 as Epoch } });

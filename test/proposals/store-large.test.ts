@@ -1,4 +1,7 @@
-/** A component is executed in one transaction whatever its size, so the store must not limit that size. */
+/**
+ * A component is executed in one transaction whatever its size, so the store must not limit that
+ * size.
+ */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -10,13 +13,22 @@ import { startTcpRelay } from "../support/tcp-relay.ts";
 import { put, putAll, text } from "./store-harness.ts";
 
 const MIB = 1024 * 1024;
-const writesOf = (count: number) => Array.from({ length: count }, (_, i) => put(`key/${i}`, `${i % 10}`.repeat(MIB), 1));
+const writesOf = (count: number) =>
+  Array.from({ length: count }, (_, i) => put(`key/${i}`, `${i % 10}`.repeat(MIB), 1));
 
 test("a transaction above Redis's proto-max-bulk-len and client-query-buffer-limit is applied whole", async (t) => {
   const limits = createLimits({ redisArgumentBytesMax: MIB / 2 });
-  const redis = await startRedis({ args: ["--proto-max-bulk-len", "1mb", "--client-query-buffer-limit", "2mb"] });
+  const redis = await startRedis({
+    args: ["--proto-max-bulk-len", "1mb", "--client-query-buffer-limit", "2mb"],
+  });
   t.after(() => redis.stop());
-  const store = await openRedisStore({ url: redis.url, processId: "p", limits, log, commandTimeoutMs: 30_000 });
+  const store = await openRedisStore({
+    url: redis.url,
+    processId: "p",
+    limits,
+    log,
+    commandTimeoutMs: 30_000,
+  });
   t.after(() => store.close());
   const writes = writesOf(6);
   await store.transact(putAll(...writes));
@@ -24,7 +36,8 @@ test("a transaction above Redis's proto-max-bulk-len and client-query-buffer-lim
     "value",
     writes.map(({ id }) => id),
   );
-  for (const [i, state] of found.entries()) assert.ok(text(state?.value) === `${i}`.repeat(MIB), `value ${i}`);
+  for (const [i, state] of found.entries())
+    assert.ok(text(state?.value) === `${i}`.repeat(MIB), `value ${i}`);
 });
 
 test("a large transaction may take longer than the command timeout, and so may the reads behind it", async (t) => {
@@ -34,7 +47,13 @@ test("a large transaction may take longer than the command timeout, and so may t
   const proxy = await startProxy(t, redis.port);
   const problems: string[] = [];
   const warn = (_: object, message: string) => void problems.push(message);
-  const store = await openRedisStore({ url: proxy.url, processId: "p", limits, log: { ...log, warn }, commandTimeoutMs: 2_000 });
+  const store = await openRedisStore({
+    url: proxy.url,
+    processId: "p",
+    limits,
+    log: { ...log, warn },
+    commandTimeoutMs: 2_000,
+  });
   t.after(() => store.close());
   const writes = writesOf(1);
   await store.readCached(

@@ -1,4 +1,7 @@
-/** Uncached records are read in commands that are small enough for Redis to finish in time, whatever it holds. */
+/**
+ * Uncached records are read in commands that are small enough for Redis to finish in time, whatever
+ * it holds.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { RecordRef } from "../../proposals/ports.ts";
@@ -19,10 +22,16 @@ test("loads many records in sequential commands of bounded size", async () => {
       return names.map(() => null);
     },
   } as unknown as Backend;
-  const loader = createLoader({ backend, codec: {} as RecordCodec, cache: createCache({ entriesMax: 10, bytesMax: 10 }) });
+  const loader = createLoader({
+    backend,
+    codec: {} as RecordCodec,
+    cache: createCache({ entriesMax: 10, bytesMax: 10 }),
+  });
   const refs = (kind: RecordRef["kind"], count: number) =>
     Array.from({ length: count }, (_, i): RecordRef => ({ kind, id: `${i}` }) as RecordRef);
-  const found = await Promise.all([...refs("value", 300), ...refs("index", 1_500)].map((ref) => loader.load(ref)));
+  const found = await Promise.all(
+    [...refs("value", 300), ...refs("index", 1_500)].map((ref) => loader.load(ref)),
+  );
   assert.equal(found.length, 1_800);
   assert.deepEqual(requests, [128, 128, 1_000, 544]);
 });

@@ -1,7 +1,12 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { StoreInDoubt } from "../../proposals/ports.ts";
-import { createMemoryDisk, type MemoryDisk, type OperationOutcome, openMemoryStore } from "../../proposals/store/memory.ts";
+import {
+  createMemoryDisk,
+  type MemoryDisk,
+  type OperationOutcome,
+  openMemoryStore,
+} from "../../proposals/store/memory.ts";
 import { createUnencodedCodec } from "../../proposals/store/record-codec.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { createRng } from "../../sim/random.ts";
@@ -34,17 +39,20 @@ storeContract("memory store", async () => {
 
 /** The outcome of each commit in turn, "ok" after the last. */
 function outcomes(...list: OperationOutcome[]) {
-  return (operation: "read" | "commit"): OperationOutcome => (operation === "commit" ? (list.shift() ?? "ok") : "ok");
+  return (operation: "read" | "commit"): OperationOutcome =>
+    operation === "commit" ? (list.shift() ?? "ok") : "ok";
 }
 
 test("a corrupt change cannot be skipped silently, and hides none before or after it", async () => {
   const storage = createMemoryDisk();
   const store = openMemoryStore({ disk: storage, processId: "p" });
-  for (let i = 1; i <= 4; i++) await store.transact((tx) => tx.append({ instance: id(1, i), writes: [put("a", "x", i)] }));
+  for (let i = 1; i <= 4; i++)
+    await store.transact((tx) => tx.append({ instance: id(1, i), writes: [put("a", "x", i)] }));
   const corrupted = Buffer.from(storage.changes[2] as Uint8Array);
   corrupted[corrupted.length - 1] = (corrupted.at(-1) as number) ^ 1;
   storage.changes[2] = corrupted;
-  const positions = async (after: string) => (await store.changes(after, 10))?.changes.map(({ position }) => position) ?? null;
+  const positions = async (after: string) =>
+    (await store.changes(after, 10))?.changes.map(({ position }) => position) ?? null;
   assert.deepEqual(await positions(""), ["0-1", "0-2"]);
   assert.equal(await positions("0-2"), null);
   assert.deepEqual(await positions("0-3"), ["0-4"]);
@@ -54,7 +62,9 @@ test("transactions that load many values run a few at a time", async () => {
   const storage = createMemoryDisk();
   const keys = Array.from({ length: 512 }, (_, i) => `k${i}`);
   const writes = keys.map((key) => put(key, "x", 1));
-  await openMemoryStore({ disk: storage, processId: "p" }).transact((tx) => writes.forEach((write) => void tx.put(write)));
+  await openMemoryStore({ disk: storage, processId: "p" }).transact((tx) =>
+    writes.forEach((write) => void tx.put(write)),
+  );
   const latency = () => virtualClock.sleep(1);
   const store = openMemoryStore({ disk: storage, processId: "q", latency, cacheEntriesMax: 1 });
   const loaded = new Set<number>();
@@ -75,13 +85,19 @@ test("transactions that load many values run a few at a time", async () => {
 
 describe("memory store: faults", () => {
   const read = async (storage: MemoryDisk) => {
-    const [state] = await openMemoryStore({ disk: storage, processId: "reader" }).read("value", ["n"]);
+    const [state] = await openMemoryStore({ disk: storage, processId: "reader" }).read("value", [
+      "n",
+    ]);
     return state?.version ?? 0;
   };
 
   test("a batch whose reply was lost is retried and applied once", async () => {
     const storage = createMemoryDisk();
-    const store = openMemoryStore({ disk: storage, processId: "p", outcome: outcomes("replyLost", "replyLost", "ok", "requestLost") });
+    const store = openMemoryStore({
+      disk: storage,
+      processId: "p",
+      outcome: outcomes("replyLost", "replyLost", "ok", "requestLost"),
+    });
     assert.equal(await store.transact(increment("n")), 0);
     assert.equal(await store.transact(increment("n")), 1);
     assert.equal(await read(storage), 2);
@@ -90,7 +106,11 @@ describe("memory store: faults", () => {
 
   test("an unknown outcome throws StoreInDoubt, and the next transaction sees what was stored", async () => {
     const storage = createMemoryDisk();
-    const store = openMemoryStore({ disk: storage, processId: "p", outcome: outcomes("doubtDone", "doubtNotDone") });
+    const store = openMemoryStore({
+      disk: storage,
+      processId: "p",
+      outcome: outcomes("doubtDone", "doubtNotDone"),
+    });
     await assert.rejects(store.transact(increment("n")), StoreInDoubt);
     assert.equal(await read(storage), 1);
     await assert.rejects(store.transact(increment("n")), StoreInDoubt);
@@ -126,7 +146,11 @@ describe("memory store: faults", () => {
 
   test("transactions built on one that did not happen run again", async () => {
     const storage = createMemoryDisk();
-    const store = openMemoryStore({ disk: storage, processId: "p", outcome: outcomes("ok", "unreachable") });
+    const store = openMemoryStore({
+      disk: storage,
+      processId: "p",
+      outcome: outcomes("ok", "unreachable"),
+    });
     await store.transact(increment("n"));
     const first = store.transact(increment("n"));
     first.catch(() => {});
@@ -134,7 +158,10 @@ describe("memory store: faults", () => {
     await Promise.resolve();
     await Promise.resolve();
     const second = store.transact(increment("n"));
-    await assert.rejects(first, (error) => error instanceof EpoxyError && error.code === "notReady");
+    await assert.rejects(
+      first,
+      (error) => error instanceof EpoxyError && error.code === "notReady",
+    );
     assert.equal(await second, 1);
     assert.equal(await read(storage), 2);
     assert.equal(store.stats().batches, 4);
@@ -148,7 +175,12 @@ describe("memory store: faults", () => {
     ] as const) {
       const storage = createMemoryDisk();
       let crashes = 0;
-      const store = openMemoryStore({ disk: storage, processId: "p", outcome: outcomes(outcome), crashed: () => void crashes++ });
+      const store = openMemoryStore({
+        disk: storage,
+        processId: "p",
+        outcome: outcomes(outcome),
+        crashed: () => void crashes++,
+      });
       let heard = false;
       void store.transact(increment("n")).finally(() => {
         heard = true;
@@ -157,7 +189,10 @@ describe("memory store: faults", () => {
       assert.equal(crashes, 1);
       assert.equal(heard, false);
       assert.equal(await read(storage), versions);
-      assert.equal(await openMemoryStore({ disk: storage, processId: "p" }).transact(increment("n")), versions);
+      assert.equal(
+        await openMemoryStore({ disk: storage, processId: "p" }).transact(increment("n")),
+        versions,
+      );
     }
   });
 
@@ -178,7 +213,9 @@ describe("memory store: faults", () => {
         turn = (turn * 1103515245 + 12345) % 2 ** 31;
         for (let i = 0; i < turn % 13; i++) await Promise.resolve();
       };
-      const stores = ["p", "q"].map((processId) => openMemoryStore({ disk: storage, processId, latency }));
+      const stores = ["p", "q"].map((processId) =>
+        openMemoryStore({ disk: storage, processId, latency }),
+      );
       const order: string[] = [];
       await Promise.all(
         stores.flatMap((store, s) =>
@@ -197,7 +234,11 @@ describe("memory store: faults", () => {
     const codec = createUnencodedCodec();
     const one = openMemoryStore({ disk: storage, processId: "p", codec });
     const other = openMemoryStore({ disk: storage, processId: "q", codec });
-    await Promise.all([one, other].flatMap((store) => Array.from({ length: 20 }, () => store.transact(increment("n")))));
+    await Promise.all(
+      [one, other].flatMap((store) =>
+        Array.from({ length: 20 }, () => store.transact(increment("n"))),
+      ),
+    );
     assert.equal((await one.read("value", ["n"]))[0]?.version, 40);
   });
 });

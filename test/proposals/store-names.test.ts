@@ -1,4 +1,7 @@
-/** The names of replicated records in Redis: leaves beside a plain set, the move to them, and what they save. */
+/**
+ * The names of replicated records in Redis: leaves beside a plain set, the move to them, and what
+ * they save.
+ */
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
@@ -27,17 +30,32 @@ async function start(t: TestContext, args: readonly string[] = []) {
 /** Keys that are present, in order. Every name in the store has the letter of keys before it. */
 type Model = { readonly keys: Set<string> };
 
-/** Mostly short and close together, so that leaves split and join; some are as long as keys may be, and one is empty. */
+/**
+ * Mostly short and close together, so that leaves split and join; some are as long as keys may be,
+ * and one is empty.
+ */
 function randomKey(rng: Rng): string {
   if (rng.chance(0.02)) return `\xff${"n".repeat(rng.between(60, 1023))}`;
-  return rng.chance(0.01) ? "" : String.fromCharCode(rng.between(0, 255), rng.between(0, 3) * 85, rng.between(0, 3));
+  return rng.chance(0.01)
+    ? ""
+    : String.fromCharCode(rng.between(0, 255), rng.between(0, 3) * 85, rng.between(0, 3));
 }
 
 /** Adds more than it deletes, or the other way round. */
-async function change(store: DatabaseStore, { keys }: Model, rng: Rng, grows: boolean): Promise<void> {
+async function change(
+  store: DatabaseStore,
+  { keys }: Model,
+  rng: Rng,
+  grows: boolean,
+): Promise<void> {
   const first = rng.between(0, 255);
-  const ascending = Array.from({ length: 40 }, (_, i) => `${String.fromCharCode(first)}\x02${String.fromCharCode(100 + i)}`);
-  const adds = rng.chance(0.1) ? ascending : Array.from({ length: grows ? 60 : 10 }, () => randomKey(rng));
+  const ascending = Array.from(
+    { length: 40 },
+    (_, i) => `${String.fromCharCode(first)}\x02${String.fromCharCode(100 + i)}`,
+  );
+  const adds = rng.chance(0.1)
+    ? ascending
+    : Array.from({ length: grows ? 60 : 10 }, () => randomKey(rng));
   const drops = [...keys].filter(() => rng.chance(grows ? 0.01 : 0.08));
   await store.transact((tx) => {
     for (const key of adds) tx.put(put(key, "1", 1));
@@ -56,7 +74,11 @@ async function compare(store: DatabaseStore, { keys }: Model, rng: Rng): Promise
     const after = `k${randomKey(rng)}`;
     const limit = rng.between(1, 300);
     const wanted = all.filter((name) => name.startsWith(prefix) && name > after).slice(0, limit);
-    assert.deepEqual(await store.stateNames({ prefix, after, limit }), wanted, JSON.stringify({ prefix, after, limit }));
+    assert.deepEqual(
+      await store.stateNames({ prefix, after, limit }),
+      wanted,
+      JSON.stringify({ prefix, after, limit }),
+    );
   }
 }
 
@@ -95,15 +117,28 @@ test(`two processes index tombstones while keys change and Redis is killed: SEED
   const { redis, open } = await start(t);
   const rng = createRng(`${seed}`);
   const isLive = new Map<string, boolean>();
-  const keysThat = (live: boolean) => [...isLive.keys()].filter((key) => isLive.get(key) === live).sort();
+  const keysThat = (live: boolean) =>
+    [...isLive.keys()].filter((key) => isLive.get(key) === live).sort();
   const all = { after: null, limit: 10_000 };
   let stores = [await open("a"), await open("b")];
   for (let round = 0; round < 60; round++) {
-    const keys = [...Array.from({ length: 30 }, () => randomKey(rng)), ...[...isLive.keys()].filter(() => rng.chance(0.03))];
-    const writes = keys.map((key) => rng.pick([put(key, "1", 1), put(key, null, 2), { kind: "value", id: key, record: null }]));
-    for (const { id, record } of writes) record === null ? isLive.delete(id) : isLive.set(id, record.value !== null);
-    const steps = stores.map((store) => store.buildLiveIndex(round < 25 ? 8 : 9, rng.between(1, 60)));
-    await Promise.all([...steps, rng.pick(stores).transact(putAll(...writes)), stores[0].moveNames(rng.between(1, 100))]);
+    const keys = [
+      ...Array.from({ length: 30 }, () => randomKey(rng)),
+      ...[...isLive.keys()].filter(() => rng.chance(0.03)),
+    ];
+    const writes = keys.map((key) =>
+      rng.pick([put(key, "1", 1), put(key, null, 2), { kind: "value", id: key, record: null }]),
+    );
+    for (const { id, record } of writes)
+      record === null ? isLive.delete(id) : isLive.set(id, record.value !== null);
+    const steps = stores.map((store) =>
+      store.buildLiveIndex(round < 25 ? 8 : 9, rng.between(1, 60)),
+    );
+    await Promise.all([
+      ...steps,
+      rng.pick(stores).transact(putAll(...writes)),
+      stores[0].moveNames(rng.between(1, 100)),
+    ]);
     if (round === 32) {
       await redis.kill();
       await Promise.all(stores.map((store) => store.close()));
@@ -146,7 +181,8 @@ test("names move into leaves once their share reaches a threshold, and each step
   const client = new Redis(redis.url);
   t.after(() => client.disconnect());
   const waiting = () => client.zrange(Buffer.from("t\xe9st:s:state", "latin1"), "0", "-1");
-  const add = (keys: readonly string[]) => store.transact(putAll(...keys.map((key) => put(key, "1", 1))));
+  const add = (keys: readonly string[]) =>
+    store.transact(putAll(...keys.map((key) => put(key, "1", 1))));
   await add(Array.from({ length: 800 }, (_, i) => `${1_000 + i}`));
   while (await store.moveNames(1)) {}
   // Each of these belongs in a leaf of its own. Eight are 1 % of 800.
@@ -173,7 +209,8 @@ test(`names are moved while they change, by processes that end and a Redis that 
   for (let i = 0; i < 50; i++) await change(store, model, rng, true);
   await compare(store, model, rng);
   for (let step = 0; step < 8; step++) {
-    // How many names still wait depends on the seed, and on whether the interrupted steps took effect.
+    // How many names still wait depends on the seed, and on whether the interrupted steps took
+    // effect.
     while (!(await store.moveNames(200))) await change(store, model, rng, true);
     await change(store, model, rng, rng.chance(0.5));
     await compare(store, model, rng);
@@ -202,14 +239,17 @@ test("a key with a name of 16 bytes and a value of 200 takes at most 400 bytes o
   const client = new Redis(redis.url);
   t.after(() => client.disconnect());
   const used = async () => Number(/^used_memory:(\d+)/m.exec(await client.info("memory"))?.[1]);
-  // Nearly as many as the table of Redis has places for. What does not grow with the keys is shared by all.
+  // Nearly as many as the table of Redis has places for. What does not grow with the keys is shared
+  // by all.
   const count = 60_000;
   const together = 500;
   const before = await used();
   for (let first = 0; first < count; first += together)
     await store.transact((tx) => {
       for (let i = first; i < first + together; i++)
-        tx.put(put(((i * 2_654_435_761) % 2 ** 32).toString(16).padStart(16, "0"), "x".repeat(200), 1));
+        tx.put(
+          put(((i * 2_654_435_761) % 2 ** 32).toString(16).padStart(16, "0"), "x".repeat(200), 1),
+        );
     });
   while (await store.moveNames(defaultLimits.namesMovedAtOnce, defaultLimits.namesWaitingShare)) {}
   const bytes = ((await used()) - before) / count;

@@ -1,4 +1,7 @@
-/** The harness of the store contract for any PostgreSQL URL. It uses a new schema, and drops it at the end. */
+/**
+ * The harness of the store contract for any PostgreSQL URL. It uses a new schema, and drops it at
+ * the end.
+ */
 import { randomBytes } from "node:crypto";
 import type { DatabaseStore, DatabaseStoreOptions } from "../../proposals/store/database.ts";
 import { inspectPostgres, type PostgresInspector } from "../../proposals/store/postgres/inspect.ts";
@@ -21,7 +24,9 @@ export type PostgresHarness = Omit<Harness, "open"> & {
   /** With the schema. */
   readonly url: string;
   readonly query: PostgresInspector["query"];
-  open(options?: Partial<DatabaseStoreOptions> & { readonly parameters?: Record<string, string> }): Promise<DatabaseStore>;
+  open(
+    options?: Partial<DatabaseStoreOptions> & { readonly parameters?: Record<string, string> },
+  ): Promise<DatabaseStore>;
 };
 
 export function postgresHarness(base: string): PostgresHarness {
@@ -34,14 +39,21 @@ export function postgresHarness(base: string): PostgresHarness {
     url,
     query,
     async open({ parameters = {}, ...options } = {}) {
-      const store = await openPostgresStore({ ...quietOptions, url: withParameters(url, parameters), ...options });
+      const store = await openPostgresStore({
+        ...quietOptions,
+        url: withParameters(url, parameters),
+        ...options,
+      });
       stores.push(store);
       return store;
     },
     async damage(name) {
       const [table, key] = rowOf(name);
       const flipped = "set_byte(body, length(body) - 4, get_byte(body, length(body) - 4) # 1)";
-      await query(`UPDATE ${schema}.${["log", "data"][table]} SET body = ${flipped} WHERE name = $1`, [bytea(key)]);
+      await query(
+        `UPDATE ${schema}.${["log", "data"][table]} SET body = ${flipped} WHERE name = $1`,
+        [bytea(key)],
+      );
     },
     async stop() {
       await Promise.all(stores.map((store) => store.close()));

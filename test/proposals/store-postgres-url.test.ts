@@ -3,16 +3,31 @@ import { test } from "node:test";
 import { parsePostgresUrl } from "../../proposals/store/postgres/url.ts";
 
 test("a URL gives the server, the schema and the failover setting", () => {
-  assert.deepEqual(parsePostgresUrl("postgresql://us%40er:p%2Fw@[::1]:6432/d%20b?schema=paris&failover=synchronous"), {
-    server: { host: "::1", port: 6432, user: "us@er", password: "p/w", database: "d b", application_name: "epoxy" },
-    tls: null,
-    schema: "paris",
-    failover: "synchronous",
-  });
+  assert.deepEqual(
+    parsePostgresUrl(
+      "postgresql://us%40er:p%2Fw@[::1]:6432/d%20b?schema=paris&failover=synchronous",
+    ),
+    {
+      server: {
+        host: "::1",
+        port: 6432,
+        user: "us@er",
+        password: "p/w",
+        database: "d b",
+        application_name: "epoxy",
+      },
+      tls: null,
+      schema: "paris",
+      failover: "synchronous",
+    },
+  );
 });
 
 test("a Unix socket is given as in libpq", () => {
-  for (const url of ["postgres://epoxy@/epoxy?host=/run/postgresql", "postgres://epoxy@%2Frun%2Fpostgresql/epoxy"])
+  for (const url of [
+    "postgres://epoxy@/epoxy?host=/run/postgresql",
+    "postgres://epoxy@%2Frun%2Fpostgresql/epoxy",
+  ])
     assert.deepEqual(parsePostgresUrl(url).server, {
       host: "/run/postgresql",
       user: "epoxy",
@@ -23,12 +38,15 @@ test("a Unix socket is given as in libpq", () => {
 
 test("a CA file is never ignored", () => {
   const modeOf = (query: string) => parsePostgresUrl(`postgres://h/d?${query}`).tls?.mode;
-  assert.deepEqual(["sslmode=require", "sslmode=require&sslrootcert=ca", "sslrootcert=ca", "sslrootcert=system"].map(modeOf), [
-    "require",
-    "verify-ca",
-    "verify-full",
-    "verify-full",
-  ]);
+  assert.deepEqual(
+    [
+      "sslmode=require",
+      "sslmode=require&sslrootcert=ca",
+      "sslrootcert=ca",
+      "sslrootcert=system",
+    ].map(modeOf),
+    ["require", "verify-ca", "verify-full", "verify-full"],
+  );
 });
 
 for (const [url, message] of [

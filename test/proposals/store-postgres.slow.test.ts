@@ -1,6 +1,7 @@
 /**
- * The store contract and the PostgreSQL store's own rules. They run against the database in EPOXY_TEST_POSTGRES_URL if that is set, each in
- * a schema of its own. Nothing here stops or reconfigures a server: those tests are in test/postgres.
+ * The store contract and the PostgreSQL store's own rules. They run against the database in
+ * EPOXY_TEST_POSTGRES_URL if that is set, each in a schema of its own. Nothing here stops or
+ * reconfigures a server: those tests are in test/postgres.
  */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
@@ -40,16 +41,27 @@ storeContract("postgres store", async () => postgresHarness(url));
 describe("postgres store: tables", () => {
   test("the longest keys, of random bytes, fit the index and are listed in byte order", async (t) => {
     const store = await harnessFor(t).open();
-    const keys = [...Array.from({ length: 200 }, () => randomBytes(1024).toString("latin1")), "\0", "\0\0", "\x7f", "\x80", "\xff"];
+    const keys = [
+      ...Array.from({ length: 200 }, () => randomBytes(1024).toString("latin1")),
+      "\0",
+      "\0\0",
+      "\x7f",
+      "\x80",
+      "\xff",
+    ];
     await store.transact(putAll(...keys.map((key, i) => put(key, i % 2 === 0 ? "v" : null, 1))));
     assert.deepEqual(await store.recordIds("value", { after: null, limit: 1000 }), keys.toSorted());
-    assert.deepEqual(await store.tombstones?.keys({ after: null, limit: 1000 }), keys.filter((_, i) => i % 2 === 1).sort());
+    assert.deepEqual(
+      await store.tombstones?.keys({ after: null, limit: 1000 }),
+      keys.filter((_, i) => i % 2 === 1).sort(),
+    );
   });
 
   test("keys that are prefixes of each other cause no false conflicts", async (t) => {
     const store = await harnessFor(t).open();
     const keys = ["a", "a\0", "a\xff", "aa", "a\0\0"];
-    for (const version of [1, 2, 3]) await store.transact(putAll(...keys.map((key) => put(key, "v", version))));
+    for (const version of [1, 2, 3])
+      await store.transact(putAll(...keys.map((key) => put(key, "v", version))));
     assert.equal(store.stats().lostRaces, 0);
   });
 
@@ -58,14 +70,21 @@ describe("postgres store: tables", () => {
     const stores = [await open(), await open()] as const;
     const rng = createRng("tombstones");
     const keys = Array.from({ length: 12 }, (_, i) => "k".repeat(i + 1));
-    const writeOf = (key: string) => rng.pick([put(key, "v", 1), put(key, null, 2), { ...put(key, null, 2), record: null }]);
+    const writeOf = (key: string) =>
+      rng.pick([put(key, "v", 1), put(key, null, 2), { ...put(key, null, 2), record: null }]);
     for (let round = 0; round < 20; round++) {
       await Promise.all(keys.map(() => rng.pick(stores).transact(putAll(writeOf(rng.pick(keys))))));
       const states = await stores[0].read("value", keys);
       const deleted = keys.filter((_, i) => states[i]?.value === null);
       const index = stores[1].tombstones;
-      assert.deepEqual(await index?.count(), { count: deleted.length, bytes: 100 * deleted.length + 3 * deleted.join("").length });
-      assert.deepEqual(await index?.keys({ after: deleted[0] ?? null, limit: 3 }), deleted.slice(1, 4));
+      assert.deepEqual(await index?.count(), {
+        count: deleted.length,
+        bytes: 100 * deleted.length + 3 * deleted.join("").length,
+      });
+      assert.deepEqual(
+        await index?.keys({ after: deleted[0] ?? null, limit: 3 }),
+        deleted.slice(1, 4),
+      );
     }
   });
 
@@ -92,7 +111,10 @@ describe("postgres store: tables", () => {
     assert.equal(await stored(), "storage");
     await open();
     assert.equal(await stored(), null);
-    assert.match((await first.checkWarnings()).map(({ text }) => text).join(), /has failover unset .* but it is storage here/);
+    assert.match(
+      (await first.checkWarnings()).map(({ text }) => text).join(),
+      /has failover unset .* but it is storage here/,
+    );
   });
 
   test("scans have a connection of their own, and see what was committed before", async (t) => {
@@ -101,7 +123,11 @@ describe("postgres store: tables", () => {
     await open();
     const store = await open({ parameters: { application_name: schema } });
     const connections = async () =>
-      Number((await query("SELECT count(*) FROM pg_stat_activity WHERE application_name = $1", [schema]))[0]?.[0]);
+      Number(
+        (
+          await query("SELECT count(*) FROM pg_stat_activity WHERE application_name = $1", [schema])
+        )[0]?.[0],
+      );
     await store.transact(putAll(put("a", "v", 1)));
     const without = await connections();
     assert.deepEqual(await store.scans?.recordIds("value", { after: null, limit: 9 }), ["a"]);
@@ -118,7 +144,9 @@ describe("postgres store: the index of live keys", () => {
     const first = await open();
     await first.transact(putAll(put("a", null, 2), put("b", "1", 1)));
     await query(`DROP INDEX ${schema}.data_live`);
-    await assert.rejects(query(`CREATE INDEX CONCURRENTLY data_live ON ${schema}.data ((1 / (length(name) - 2)))`));
+    await assert.rejects(
+      query(`CREATE INDEX CONCURRENTLY data_live ON ${schema}.data ((1 / (length(name) - 2)))`),
+    );
     assert.deepEqual(await first.recordIds("value", live), ["a", "b"]);
     await query(`DROP FUNCTION ${schema}.live_names_1`);
     const builder = await open();
@@ -129,14 +157,17 @@ describe("postgres store: the index of live keys", () => {
       return !(await builder.buildLiveIndex(8, 1));
     });
     await completeLiveIndex(other);
-    for (const store of [first, builder, other]) assert.deepEqual(await store.recordIds("value", live), ["b", "c"]);
+    for (const store of [first, builder, other])
+      assert.deepEqual(await store.recordIds("value", live), ["b", "c"]);
   });
 
   test("a scan fetches no tombstone, even if deletes have bloated the index", async (t) => {
     if (server === null) return t.skip("only on a plain PostgreSQL that the test has started");
     const { open, query, schema } = harnessFor(t);
     await open();
-    await query(`INSERT INTO ${schema}.data SELECT ('k' || i)::bytea, '', '', false FROM generate_series(10000, 19999) i`);
+    await query(
+      `INSERT INTO ${schema}.data SELECT ('k' || i)::bytea, '', '', false FROM generate_series(10000, 19999) i`,
+    );
     await query(`UPDATE ${schema}.data SET tombstone = true WHERE name < 'k19990'`);
     await query(`VACUUM (ANALYZE) ${schema}.data`);
     const fetched = `SELECT (seq_tup_read + idx_tup_fetch)::int FROM pg_stat_xact_user_tables WHERE relid = '${schema}.data'::regclass`;
@@ -150,7 +181,10 @@ describe("postgres store: the fold", () => {
     test(`random batches with stale checks, in ${how} each, have the outcome that they have in memory`, async (t) => {
       const harness = harnessFor(t);
       const options = { ...quietOptions, url: harness.url, limits: defaultLimits, callBytesMax };
-      const database = postgresBackend(await openLink(parsePostgresUrl(harness.url), "p", options), options);
+      const database = postgresBackend(
+        await openLink(parsePostgresUrl(harness.url), "p", options),
+        options,
+      );
       const disk = createMemoryDisk();
       const memory = memoryBackend(disk, { processId: "m" });
       const rng = createRng("fold");
@@ -158,7 +192,9 @@ describe("postgres store: the fold", () => {
       try {
         for (let number = 1; number <= 200; number++) {
           const transactions = randomBatch(rng, disk.records);
-          const [found, expected] = await Promise.all([database, memory].map((backend) => backend.commit({ number, transactions })));
+          const [found, expected] = await Promise.all(
+            [database, memory].map((backend) => backend.commit({ number, transactions })),
+          );
           const verdicts = found?.failed.map((stale) => stale.length === 0) ?? [];
           assert.deepEqual(
             [verdicts, found?.counter],
@@ -171,7 +207,12 @@ describe("postgres store: the fold", () => {
               one.read(NAMES),
               one.openMembers(null, 9),
               one.digest(),
-              one.entries({ from: Math.max(1, disk.changes.length - 8), step: 1, limit: 9, bytesMax: 2 ** 20 }),
+              one.entries({
+                from: Math.max(1, disk.changes.length - 8),
+                step: 1,
+                limit: 9,
+                bytesMax: 2 ** 20,
+              }),
             ]);
           assert.deepEqual(await stateOf(database), await stateOf(memory), `batch ${number}`);
         }
@@ -187,21 +228,37 @@ describe("postgres store: the fold", () => {
       const { query, schema } = harnessFor(t);
       const statements: string[] = [];
       const collect = async (text: string) => (statements.push(text) ? [] : []);
-      await createSchema(collect, { dialect: dialectOf(engine, schema), hasSchema: false, hasTables: false });
+      await createSchema(collect, {
+        dialect: dialectOf(engine, schema),
+        hasSchema: false,
+        hasTables: false,
+      });
       await query(statements.join(";").replaceAll(" ASC", ""));
       assert.equal((await query(`SELECT * FROM ${schema}.summary_1()`)).length, 1);
-      assert.doesNotMatch(statements.join(), /\b(FOREACH|LOOP|PERFORM|EXECUTE|FOUND|LISTEN|NOTIFY|LOCK TABLE)\b|pg_\w+|current_setting/);
+      assert.doesNotMatch(
+        statements.join(),
+        /\b(FOREACH|LOOP|PERFORM|EXECUTE|FOUND|LISTEN|NOTIFY|LOCK TABLE)\b|pg_\w+|current_setting/,
+      );
     }
   });
 });
 
 const NAMES = ["v:a", "v:b", "r:c", "i:d", "x:e", "m:f"];
 
-/** As a process builds them: each transaction expects what the earlier ones wrote, and a tenth of the first expectations are stale. */
+/**
+ * As a process builds them: each transaction expects what the earlier ones wrote, and a tenth of
+ * the first expectations are stale.
+ */
 function randomBatch(rng: Rng, records: ReadonlyMap<string, Uint8Array>): BatchTransaction[] {
   const some = <T>(all: readonly T[], chance: number) => all.filter(() => rng.chance(chance));
-  const tagOf = (bytes: Uint8Array | undefined) => (bytes === undefined ? null : Buffer.from(bytes).toString("latin1", 0, 12));
-  const believed = new Map(NAMES.map((name) => [name, rng.chance(0.1) ? rng.pick([null, "never a tag!"]) : tagOf(records.get(name))]));
+  const tagOf = (bytes: Uint8Array | undefined) =>
+    bytes === undefined ? null : Buffer.from(bytes).toString("latin1", 0, 12);
+  const believed = new Map(
+    NAMES.map((name) => [
+      name,
+      rng.chance(0.1) ? rng.pick([null, "never a tag!"]) : tagOf(records.get(name)),
+    ]),
+  );
   return Array.from({ length: rng.between(1, 8) }, () => {
     const checks = some(NAMES, 0.35).map((name) => ({ name, tag: believed.get(name) ?? null }));
     const bytes = Buffer.from(rng.id(), "hex");
@@ -210,8 +267,21 @@ function randomBatch(rng: Rng, records: ReadonlyMap<string, Uint8Array>): BatchT
     for (const { name } of puts) believed.set(name, tagOf(bytes));
     for (const name of drops) believed.set(name, null);
     const members = ["1", "2", "3", "4"];
-    const open = { adds: some(members, 0.3), drops: some(members, 0.15), upTo: some(members, 0.1).map((to) => ({ from: "1", to })) };
+    const open = {
+      adds: some(members, 0.3),
+      drops: some(members, 0.15),
+      upTo: some(members, 0.1).map((to) => ({ from: "1", to })),
+    };
     const state = { adds: [], drops: [] };
-    return { checks, claims: false, puts, drops, open, state, appends: some([bytes], 0.5), digestDelta: BigInt(`0x${rng.id()}`) };
+    return {
+      checks,
+      claims: false,
+      puts,
+      drops,
+      open,
+      state,
+      appends: some([bytes], 0.5),
+      digestDelta: BigInt(`0x${rng.id()}`),
+    };
   });
 }

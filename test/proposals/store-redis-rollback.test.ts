@@ -1,4 +1,7 @@
-/** A rollback of Redis by so few batches that later writes make up for it in the counter: decision 19. */
+/**
+ * A rollback of Redis by so few batches that later writes make up for it in the counter:
+ * decision 19.
+ */
 import assert from "node:assert/strict";
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -13,13 +16,21 @@ import { testSessions } from "./store-sessions.ts";
 
 const waitFor = (holds: () => boolean | Promise<boolean>) => until(`${holds}`, holds);
 
-/** Two processes behind proxies. `rollBack` restarts Redis without the first process's last write. */
+/**
+ * Two processes behind proxies. `rollBack` restarts Redis without the first process's last write.
+ */
 async function start(t: TestContext) {
   const redis = await startRedis();
   t.after(() => redis.stop());
   const open = async () => {
     const wire = await startWire(redis.port);
-    const store = await openRedisStore({ url: wire.url, processId: "p", log, resendMs: 120_000, commandTimeoutMs: 120_000 });
+    const store = await openRedisStore({
+      url: wire.url,
+      processId: "p",
+      log,
+      resendMs: 120_000,
+      commandTimeoutMs: 120_000,
+    });
     t.after(() => store.close().then(wire.close));
     return { wire, store };
   };
@@ -27,7 +38,10 @@ async function start(t: TestContext) {
   const second = await open();
   await first.store.transact(increment("a"));
   await second.store.transact(increment("b"));
-  const [files, copy] = ["appendonlydir", "copy"].map((name) => join(redis.folder, name)) as [string, string];
+  const [files, copy] = ["appendonlydir", "copy"].map((name) => join(redis.folder, name)) as [
+    string,
+    string,
+  ];
   cpSync(files, copy, { recursive: true });
   await first.store.transact(increment("a"));
   const rollBack = async () => {
@@ -46,7 +60,11 @@ test("a process notices that its own write is missing, although the counter has 
   await waitFor(() => second.store.transact(increment("b")).then(Boolean, () => false));
   assert.equal(second.store.counter(), first.store.counter());
   first.wire.refuses = false;
-  await waitFor(() => first.store.reachable() || /holds less than it has acknowledged/.test(first.store.whyUnusable()));
+  await waitFor(
+    () =>
+      first.store.reachable() ||
+      /holds less than it has acknowledged/.test(first.store.whyUnusable()),
+  );
   assert.equal(first.store.reachable(), false);
 });
 

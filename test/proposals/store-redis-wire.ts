@@ -1,6 +1,9 @@
 import { startTcpRelay } from "../support/tcp-relay.ts";
 
-/** A proxy to Redis that can drop connections. With `swallow`, requests go through and replies do not. With `refuses`, new connections are closed. */
+/**
+ * A proxy to Redis that can drop connections. With `swallow`, requests go through and replies do
+ * not. With `refuses`, new connections are closed.
+ */
 export type Wire = {
   readonly url: string;
   swallow: boolean;

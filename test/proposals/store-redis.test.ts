@@ -28,7 +28,13 @@ async function startBench(args: readonly string[] = []): Promise<Bench> {
   return {
     redis,
     async open(options = {}) {
-      const store = await openRedisStore({ url: redis.url, prefix: "t\xe9st:", processId: "p", log, ...options });
+      const store = await openRedisStore({
+        url: redis.url,
+        prefix: "t\xe9st:",
+        processId: "p",
+        log,
+        ...options,
+      });
       stores.push(store);
       return store;
     },
@@ -58,9 +64,12 @@ storeContract("redis store", async () => {
 
 const waitFor = (holds: () => boolean | Promise<boolean>) => until(`${holds}`, holds);
 
-const versionOf = async (store: DatabaseStore, key = "n") => (await store.read("value", [key]))[0]?.version ?? 0;
+const versionOf = async (store: DatabaseStore, key = "n") =>
+  (await store.read("value", [key]))[0]?.version ?? 0;
 
-async function withWire(body: (parts: { wire: Wire; bench: Bench; observer: DatabaseStore }) => Promise<void>): Promise<void> {
+async function withWire(
+  body: (parts: { wire: Wire; bench: Bench; observer: DatabaseStore }) => Promise<void>,
+): Promise<void> {
   const bench = await startBench();
   const wire = await startWire(bench.redis.port);
   try {
@@ -75,7 +84,10 @@ describe("redis store: connection", () => {
   test("a reply lost after the write: sent again, applied once", () =>
     withWire(async ({ wire, bench, observer }) => {
       const states: boolean[] = [];
-      const store = await bench.open({ url: wire.url, onStateChange: (isReachable) => states.push(isReachable) });
+      const store = await bench.open({
+        url: wire.url,
+        onStateChange: (isReachable) => states.push(isReachable),
+      });
       await store.transact(increment("n"));
       wire.swallow = true;
       const several = [1, 2, 3].map(() => store.transact(increment("n")));
@@ -156,7 +168,10 @@ describe("redis store: connection", () => {
       await store.transact(increment("n"));
       const client = new Redis(bench.redis.url);
       await client.script("FLUSH");
-      assert.deepEqual(await Promise.all([store.transact(increment("n")), store.transact(increment("n"))]), [1, 2]);
+      assert.deepEqual(
+        await Promise.all([store.transact(increment("n")), store.transact(increment("n"))]),
+        [1, 2],
+      );
       client.disconnect();
     } finally {
       await bench.stop();
@@ -233,7 +248,8 @@ describe("redis store: kill -9", () => {
       told: /put back from a snapshot: restart this process/,
       break: async (client: Redis) => {
         const [outcomes = Buffer.alloc(0)] = await client.keysBuffer("*:p:*");
-        for (let place = 0; place < 16; place++) await client.hset(outcomes, `${place}`, `${later + place}:5|`);
+        for (let place = 0; place < 16; place++)
+          await client.hset(outcomes, `${place}`, `${later + place}:5|`);
       },
     })),
   ])
@@ -241,7 +257,9 @@ describe("redis store: kill -9", () => {
       const bench = await startBench();
       try {
         const errors: string[] = [];
-        const store = await bench.open({ log: { ...log, error: (_, message) => void errors.push(message) } });
+        const store = await bench.open({
+          log: { ...log, error: (_, message) => void errors.push(message) },
+        });
         for (let i = 0; i < 3; i++) await store.transact(increment("n"));
         const client = new Redis(bench.redis.url);
         await breakIt(client);
@@ -252,7 +270,10 @@ describe("redis store: kill -9", () => {
         // The message of /readyz and of responses must not claim that Redis is unreachable.
         assert.match(store.whyUnusable(), reported);
         await assert.rejects(store.transact(increment("n")), isNotReady);
-        await assert.rejects(store.read("value", ["n"]), (error: Error) => isNotReady(error) && reported.test(error.message));
+        await assert.rejects(
+          store.read("value", ["n"]),
+          (error: Error) => isNotReady(error) && reported.test(error.message),
+        );
       } finally {
         await bench.stop();
       }
@@ -264,7 +285,9 @@ describe("redis store: kill -9", () => {
       const store = await bench.open({ resendMs: 200 });
       await store.transact(increment("n"));
       const errors: string[] = [];
-      const watching = await bench.open({ log: { ...log, error: (_, message) => void errors.push(message) } });
+      const watching = await bench.open({
+        log: { ...log, error: (_, message) => void errors.push(message) },
+      });
       await watching.transact(increment("n"));
       const client = new Redis(bench.redis.url);
       await client.flushall();
@@ -301,7 +324,12 @@ describe("redis store: required settings", () => {
       );
       const problems = await store.checkDurability();
       assert.equal(problems.length, 4);
-      for (const setting of ["appendonly yes", "appendfsync always", "no-appendfsync-on-rewrite no", "maxmemory-policy noeviction"]) {
+      for (const setting of [
+        "appendonly yes",
+        "appendfsync always",
+        "no-appendfsync-on-rewrite no",
+        "maxmemory-policy noeviction",
+      ]) {
         assert.ok(
           problems.some((problem) => problem.includes(`CONFIG SET ${setting}`)),
           `${setting} in ${problems.join(" ")}`,
@@ -332,7 +360,11 @@ describe("redis store: required settings", () => {
         store.transact((tx) => tx.get("value", "n")?.version),
         store.transact((tx) => tx.put({ kind: "value", id: "z", record: null })),
       ]);
-      assert.ok(write.status === "rejected" && write.reason instanceof EpoxyError && write.reason.code === "storageFull");
+      assert.ok(
+        write.status === "rejected" &&
+          write.reason instanceof EpoxyError &&
+          write.reason.code === "storageFull",
+      );
       assert.deepEqual([readOnly.status, drop.status], ["fulfilled", "fulfilled"]);
       assert.deepEqual(await store.stateNames({ prefix: "", after: null, limit: 9 }), ["kn"]);
       await store.transact((tx) => tx.put({ kind: "value", id: "n", record: null }));

@@ -1,4 +1,7 @@
-/** compare-and-write.lua and memory.ts are one program written twice: random batches of three processes, put to both. */
+/**
+ * compare-and-write.lua and memory.ts are one program written twice: random batches of three
+ * processes, put to both.
+ */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { Redis } from "ioredis";
@@ -16,7 +19,10 @@ import { seed } from "../support/seed.ts";
 import { hangTimeoutMs } from "../support/wait.ts";
 
 const PREFIX = "t\xe9st:";
-/** With the prefix they have 26 to 37 bytes, or about 384: a string is packed differently from 32 bytes on, and again from 384 on. */
+/**
+ * With the prefix they have 26 to 37 bytes, or about 384: a string is packed differently from 32
+ * bytes on, and again from 384 on.
+ */
 const NAMES = [
   ...Array.from({ length: 12 }, (_, i) => `v:\xff${i}`.padEnd(21 + i, ".")),
   ...[378, 379].map((length) => "v:".padEnd(length, "\0")),
@@ -29,12 +35,20 @@ const BATCHES = 300;
 
 type Process = { readonly memory: Backend; readonly sender: Sender; batches: number };
 
-async function openProcess(url: string, storage: MemoryDisk, processId: string): Promise<Process & { close(): void }> {
+async function openProcess(
+  url: string,
+  storage: MemoryDisk,
+  processId: string,
+): Promise<Process & { close(): void }> {
   const redis = new Redis(url, { enableOfflineQueue: false, lazyConnect: true });
   const sender = createSender({
     redis,
-    script: scriptsFor({ prefix: PREFIX, processId, changesMax: storage.changesMax, changesBytesMax: storage.changesBytesMax })
-      .compareAndWrite,
+    script: scriptsFor({
+      prefix: PREFIX,
+      processId,
+      changesMax: storage.changesMax,
+      changesBytesMax: storage.changesBytesMax,
+    }).compareAndWrite,
     options: { url, processId, log, prefix: PREFIX },
     limits: defaultLimits,
     checkDurability: async () => [],
@@ -60,9 +74,11 @@ const onlyDigest: BatchTransaction = {
 };
 
 /**
- * Most of its checks hold for the stored state. A few do not, and those after another transaction of the batch may not.
+ * Most of its checks hold for the stored state. A few do not, and those after another transaction
+ * of the batch may not.
  *
- * @param writeShare scales its writes. With few, the transactions of a batch are often independent, and form a group
+ * @param writeShare scales its writes. With few, the transactions of a batch are often independent,
+ *   and form a group
  */
 function randomTransaction(rng: Rng, storage: MemoryDisk, writeShare: number): BatchTransaction {
   const some = (chance: number) =>
@@ -71,8 +87,10 @@ function randomTransaction(rng: Rng, storage: MemoryDisk, writeShare: number): B
     );
   const members = (chance: number) => ["0", "1", "2", "3"].filter(() => rng.chance(chance));
   const tag = rng.id().slice(0, 12);
-  const now = (name: string) => Buffer.from(storage.records.get(name) ?? []).toString("latin1", 0, 12) || null;
-  const bytesOf = () => Buffer.from(tag + "\xff\0".repeat(rng.pick([0, 1, 3, 10, 185, 186, 2_000])), "latin1");
+  const now = (name: string) =>
+    Buffer.from(storage.records.get(name) ?? []).toString("latin1", 0, 12) || null;
+  const bytesOf = () =>
+    Buffer.from(tag + "\xff\0".repeat(rng.pick([0, 1, 3, 10, 185, 186, 2_000])), "latin1");
   const puts = some(0.2 * writeShare).map((name) => ({ name, bytes: bytesOf() }));
   return {
     checks: some(0.25).map((name) => ({
@@ -83,8 +101,15 @@ function randomTransaction(rng: Rng, storage: MemoryDisk, writeShare: number): B
     claims: rng.chance(0.2),
     puts,
     drops: some(0.15 * writeShare ** 2).filter((name) => !puts.some((one) => one.name === name)),
-    open: { adds: members(0.3), drops: members(0.1), upTo: rng.chance(0.1) ? [{ from: "1", to: "2" }] : [] },
-    state: { adds: rng.chance(0.5) ? [`new ${rng.id()}`] : [], drops: storage.state.filter(() => rng.chance(0.05)) },
+    open: {
+      adds: members(0.3),
+      drops: members(0.1),
+      upTo: rng.chance(0.1) ? [{ from: "1", to: "2" }] : [],
+    },
+    state: {
+      adds: rng.chance(0.5) ? [`new ${rng.id()}`] : [],
+      drops: storage.state.filter(() => rng.chance(0.05)),
+    },
     appends: Array.from({ length: rng.pick([0, 0, 1, 2]) }, bytesOf),
     digestDelta: rng.pick([0n, 2n ** 128n - 1n, BigInt(`0x${rng.id()}`)]),
   };
@@ -96,7 +121,9 @@ async function changesOf(client: Redis): Promise<(Buffer | undefined)[]> {
   return (await client.xrangeBuffer(keyOf(SETS.changes), "-", "+")).map(([, fields]) => fields[1]);
 }
 
-/** One process on a new Redis. `commit` sends a batch to both backends, and compares the outcomes. */
+/**
+ * One process on a new Redis. `commit` sends a batch to both backends, and compares the outcomes.
+ */
 async function startBoth(t: TestContext, storage = createMemoryDisk()) {
   const redis = await startRedis();
   t.after(() => redis.stop());
@@ -105,7 +132,10 @@ async function startBoth(t: TestContext, storage = createMemoryDisk()) {
   const client = new Redis(redis.url);
   t.after(() => client.disconnect());
   const commit = async (...parts: Partial<BatchTransaction>[]) => {
-    const batch = { number: ++process.batches, transactions: parts.map((part) => ({ ...onlyDigest, ...part })) };
+    const batch = {
+      number: ++process.batches,
+      transactions: parts.map((part) => ({ ...onlyDigest, ...part })),
+    };
     const outcome = await process.sender.commit(batch);
     assert.deepEqual(outcome, await process.memory.commit(batch));
     return outcome;
@@ -118,26 +148,37 @@ for (const format of [1, 4, 9])
     const redis = await startRedis();
     t.after(() => redis.stop());
     const storage = createMemoryDisk();
-    const processes = await Promise.all(["a", "b", "c"].map((name) => openProcess(redis.url, storage, name)));
+    const processes = await Promise.all(
+      ["a", "b", "c"].map((name) => openProcess(redis.url, storage, name)),
+    );
     t.after(() => processes.forEach(({ close }) => void close()));
     const client = new Redis(redis.url);
     t.after(() => client.disconnect());
     const stored = (name: string) => client.getBuffer(Buffer.from(PREFIX + name, "latin1"));
     const { listNames, moveNames, indexTombstones } = scriptsFor({ prefix: PREFIX, processId: "" });
-    const run = ({ source, keys }: Script, ...args: string[]) => client.call("EVAL", source, keys.length, ...keys, ...args);
+    const run = ({ source, keys }: Script, ...args: string[]) =>
+      client.call("EVAL", source, keys.length, ...keys, ...args);
     if (format === 4) assert.equal(await run(moveNames, "0", "0", ""), "");
     if (format === 9) await run(indexTombstones);
-    const claimKey = Buffer.from(PREFIX + { 1: SETS.earlyClaim, 4: SETS.claim, 9: SETS.lateClaim }[format], "latin1");
+    const claimKey = Buffer.from(
+      PREFIX + { 1: SETS.earlyClaim, 4: SETS.claim, 9: SETS.lateClaim }[format],
+      "latin1",
+    );
     const rng = createRng(`${seed}`);
     for (let i = 0; i < BATCHES; i++) {
       const process = rng.pick(processes);
       // The first one changes the digest and nothing else.
       const transactions =
-        i === 0 ? [onlyDigest] : Array.from({ length: rng.between(1, 4) }, () => randomTransaction(rng, storage, i % 3 === 0 ? 1 : 0.2));
+        i === 0
+          ? [onlyDigest]
+          : Array.from({ length: rng.between(1, 4) }, () =>
+              randomTransaction(rng, storage, i % 3 === 0 ? 1 : 0.2),
+            );
       const batch = { number: ++process.batches, transactions };
       const outcome = await process.sender.commit(batch);
       assert.deepEqual(outcome, await process.memory.commit(batch), `batch ${i}`);
-      // A claim ends after a time in Redis and after some batches in memory: here after eight in both, unless the time is over.
+      // A claim ends after a time in Redis and after some batches in memory: here after eight in
+      // both, unless the time is over.
       if (i % 8 === 7) await client.del(claimKey);
       if (format >= 4 && rng.chance(0.5)) await run(moveNames, "1", "0", "");
       await client.persist(claimKey);
@@ -147,11 +188,23 @@ for (const format of [1, 4, 9])
     }
     for (const name of [...NAMES, ...INSTANCE_NAMES, ...INDEX_NAMES])
       assert.deepEqual(await stored(name), storage.records.get(name) ?? null);
-    assert.equal((await stored(SETS.digest))?.toString("hex"), storage.digest.toString(16).padStart(32, "0"));
-    assert.deepEqual(await client.zrange(Buffer.from(PREFIX + SETS.open, "latin1"), "0", "-1"), storage.open);
-    assert.deepEqual(((await run(listNames, "[", "+", "1000")) as string[][]).flat().sort(), storage.state);
+    assert.equal(
+      (await stored(SETS.digest))?.toString("hex"),
+      storage.digest.toString(16).padStart(32, "0"),
+    );
+    assert.deepEqual(
+      await client.zrange(Buffer.from(PREFIX + SETS.open, "latin1"), "0", "-1"),
+      storage.open,
+    );
+    assert.deepEqual(
+      ((await run(listNames, "[", "+", "1000")) as string[][]).flat().sort(),
+      storage.state,
+    );
     assert.deepEqual(await changesOf(client), storage.changes);
-    assert.equal(`${await stored(SETS.changesKept)}`, `${storage.changes.length} ${storage.changesBytes}`);
+    assert.equal(
+      `${await stored(SETS.changesKept)}`,
+      `${storage.changes.length} ${storage.changesBytes}`,
+    );
   });
 
 test("checking that a record is absent does not load its value", async (t) => {
@@ -165,7 +218,10 @@ test("checking that a record is absent does not load its value", async (t) => {
   for (const name of NAMES) await client.set(Buffer.from(PREFIX + name, "latin1"), bytes);
   const peak = async () => Number(/used_memory_peak:(\d+)/.exec(await client.info("memory"))?.[1]);
   const before = await peak();
-  const outcome = await sender.commit({ number: 1, transactions: [{ ...onlyDigest, checks: NAMES.map((name) => ({ name, tag: null })) }] });
+  const outcome = await sender.commit({
+    number: 1,
+    transactions: [{ ...onlyDigest, checks: NAMES.map((name) => ({ name, tag: null })) }],
+  });
   assert.deepEqual(outcome.failed, [NAMES.map((_, i) => i)]);
   assert.ok((await peak()) - before < bytes.length, "Redis held a copy of the arguments");
 });
@@ -183,7 +239,11 @@ test("a check that repeats an earlier one of the batch shares its result, unless
   assert.deepEqual((await commit(has(OLD), has(OLD), has(OLD))).failed, [[], [], []]);
   assert.match(await client.info("commandstats"), /cmdstat_getrange:calls=1,/);
   assert.deepEqual((await commit(has(NEW), has(NEW), has(OLD))).failed, [[0], [0], []]);
-  assert.deepEqual((await commit({ ...has(OLD), ...put(NEW) }, has(OLD), has(NEW))).failed, [[], [0], []]);
+  assert.deepEqual((await commit({ ...has(OLD), ...put(NEW) }, has(OLD), has(NEW))).failed, [
+    [],
+    [0],
+    [],
+  ]);
   assert.deepEqual((await commit(has(NEW), { drops: [name] }, has(NEW))).failed, [[], [], [0]]);
 });
 
@@ -209,9 +269,20 @@ test("a batch that executes one instance and votes on the next takes nine comman
     },
   );
   // Few batches renew the expiry of the outcomes.
-  const stats = (await client.info("commandstats")).matchAll(/cmdstat_(?!evalsha|expire)(\w+):calls=(\d+)/g);
+  const stats = (await client.info("commandstats")).matchAll(
+    /cmdstat_(?!evalsha|expire)(\w+):calls=(\d+)/g,
+  );
   const calls = Object.fromEntries([...stats].map(([, name, count]) => [name, Number(count)]));
-  assert.deepEqual(calls, { hget: 1, mget: 1, exists: 1, mset: 1, zadd: 2, xadd: 1, incr: 1, hset: 1 });
+  assert.deepEqual(calls, {
+    hget: 1,
+    mget: 1,
+    exists: 1,
+    mset: 1,
+    zadd: 2,
+    xadd: 1,
+    incr: 1,
+    hset: 1,
+  });
 });
 
 test("of many independent transactions, exactly those with a stale check write nothing", async (t) => {
@@ -250,23 +321,34 @@ test("writes of one record without checks take effect in the order of their tran
 test("a full Redis refuses a batch with puts whole, and applies one that only deletes, with its digest", async (t) => {
   const { client, commit } = await startBoth(t);
   await commit({ puts: [putOf("v:a", OLD)] });
-  const stored = async () => [await client.mget(["v:a", "v:b"].map(keyOf)), (await client.getBuffer(keyOf(SETS.digest)))?.at(-1)];
+  const stored = async () => [
+    await client.mget(["v:a", "v:b"].map(keyOf)),
+    (await client.getBuffer(keyOf(SETS.digest)))?.at(-1),
+  ];
   await client.config("SET", "maxmemory", "1");
-  await assert.rejects(commit({ puts: [putOf("v:b", NEW)], appends: [Buffer.alloc(1)] }, { drops: ["v:a"] }), { code: "storageFull" });
+  await assert.rejects(
+    commit({ puts: [putOf("v:b", NEW)], appends: [Buffer.alloc(1)] }, { drops: ["v:a"] }),
+    { code: "storageFull" },
+  );
   assert.deepEqual([await stored(), await changesOf(client)], [[[OLD, null], 1], []]);
   await commit({ drops: ["v:a"] });
   assert.deepEqual(await stored(), [[null, null], 2]);
 });
 
-// The script passes 4,000 arguments to one command, and decodes 7,000 values or 256 KiB at once. Lua's stack has 8,000 slots.
+// The script passes 4,000 arguments to one command, and decodes 7,000 values or 256 KiB at once.
+// Lua's stack has 8,000 slots.
 for (const count of [2_000, 3_999, 4_000, 4_001, 8_001])
   test(`every list of a transaction may have ${count} elements`, async (t) => {
     const { client, commit, storage } = await startBoth(t);
     const ids = Array.from({ length: count }, (_, i) => `${i}`.padStart(5, "0"));
     const names = ["v:", "x:"].flatMap((kind) => ids.map((id) => kind + id));
     const checksOf = (tag: string | null) => names.map((name) => ({ name, tag }));
-    const puts = names.map((name, i) => ({ name, bytes: Buffer.from(OLD + name.padEnd(i % 100 === 0 ? 500 : i % 200)) }));
-    const sets = () => Promise.all([SETS.open, SETS.state].map((set) => client.zrange(keyOf(set), "0", "-1")));
+    const puts = names.map((name, i) => ({
+      name,
+      bytes: Buffer.from(OLD + name.padEnd(i % 100 === 0 ? 500 : i % 200)),
+    }));
+    const sets = () =>
+      Promise.all([SETS.open, SETS.state].map((set) => client.zrange(keyOf(set), "0", "-1")));
     const adds = { adds: ids, drops: [] };
     const drops = { adds: [], drops: ids };
     await commit({ checks: checksOf(null), puts, open: { ...adds, upTo: [] }, state: adds });
@@ -280,12 +362,23 @@ for (const count of [2_000, 3_999, 4_000, 4_001, 8_001])
       failed.map(({ length }) => length),
       [names.length, names.length],
     );
-    await commit({ checks: checksOf(OLD), drops: names, open: { ...drops, upTo: [] }, state: drops });
-    assert.deepEqual([storage.records.size, await client.exists(names.map(keyOf)), await sets()], [0, 0, [[], []]]);
+    await commit({
+      checks: checksOf(OLD),
+      drops: names,
+      open: { ...drops, upTo: [] },
+      state: drops,
+    });
+    assert.deepEqual(
+      [storage.records.size, await client.exists(names.map(keyOf)), await sets()],
+      [0, 0, [[], []]],
+    );
   });
 
 test(`the kept changes are the newest ones, and their count and bytes are exact: SEED=${seed}`, async (t) => {
-  const { client, commit } = await startBoth(t, createMemoryDisk({ changesMax: 30, changesBytesMax: 10_000 }));
+  const { client, commit } = await startBoth(
+    t,
+    createMemoryDisk({ changesMax: 30, changesBytesMax: 10_000 }),
+  );
   const rng = createRng(`${seed}`);
   const all: Buffer[] = [];
   for (let i = 0; i < 150; i++) {
@@ -293,7 +386,12 @@ test(`the kept changes are the newest ones, and their count and bytes are exact:
       Buffer.alloc(rng.chance(0.05) ? rng.pick([4_000, 9_000]) : rng.between(0, 99), i),
     );
     all.push(...appends);
-    await commit(...appends.map((bytes) => ({ appends: [bytes], puts: rng.chance(0.5) ? [putOf("v:a", NEW)] : [] })));
+    await commit(
+      ...appends.map((bytes) => ({
+        appends: [bytes],
+        puts: rng.chance(0.5) ? [putOf("v:a", NEW)] : [],
+      })),
+    );
     const kept = await changesOf(client);
     const bytes = kept.reduce((sum, entry) => sum + (entry?.length ?? 0), 0);
     assert.deepEqual(kept, all.slice(-kept.length));
@@ -303,7 +401,10 @@ test(`the kept changes are the newest ones, and their count and bytes are exact:
 });
 
 test("writes go on after the count of the kept changes was deleted, although it then falls below zero", async (t) => {
-  const { client, commit } = await startBoth(t, createMemoryDisk({ changesMax: 10, changesBytesMax: 10_000 }));
+  const { client, commit } = await startBoth(
+    t,
+    createMemoryDisk({ changesMax: 10, changesBytesMax: 10_000 }),
+  );
   await commit({ appends: Array.from({ length: 8 }, () => Buffer.alloc(1_000)) });
   await client.del(keyOf(SETS.changesKept));
   // The eleventh deletes the eight large ones, which are no longer counted.
@@ -324,7 +425,10 @@ test("the positions in the script's reply are mapped back to those of the transa
   const checks = ["a", "b", "c"].map((name) => ({ name, tag: null }));
   const batch = { number: 1, transactions: [0, 1, 2].map(() => ({ ...onlyDigest, checks })) };
   const order = batch.transactions.map(() => checks.toReversed());
-  assert.deepEqual(parseOutcome("7|;0,1;3", batch, order), { counter: 7, failed: [[], [1, 2], [3]] });
+  assert.deepEqual(parseOutcome("7|;0,1;3", batch, order), {
+    counter: 7,
+    failed: [[], [1, 2], [3]],
+  });
   assert.deepEqual(parseOutcome("7|;;", batch, order), { counter: 7, failed: [[], [], []] });
   assert.throws(() => parseOutcome("7|;", batch, order), /not the reply to 3 transactions/);
 });

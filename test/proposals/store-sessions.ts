@@ -1,4 +1,7 @@
-/** A transaction ends with the database session in which it began (decision 19). Redis and PostgreSQL both run these tests. */
+/**
+ * A transaction ends with the database session in which it began (decision 19). Redis and
+ * PostgreSQL both run these tests.
+ */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { DatabaseStore, DatabaseStoreOptions } from "../../proposals/store/database.ts";
@@ -17,7 +20,8 @@ export type Sessions = {
 };
 
 const waitFor = (holds: () => boolean | Promise<boolean>) => until(`${holds}`, holds);
-const versionOf = async (store: DatabaseStore, key: string) => (await store.read("value", [key]))[0]?.version ?? 0;
+const versionOf = async (store: DatabaseStore, key: string) =>
+  (await store.read("value", [key]))[0]?.version ?? 0;
 const outcomeOf = (transaction: Promise<unknown>) =>
   transaction.then(
     () => "committed",

@@ -18,7 +18,11 @@ describe("an instance that holds up others", () => {
       return request.id === first ? 1_200 : "deliver";
     });
     const propose = (value: string) =>
-      (leading as Process).replica.propose({ commands: [set("a", value)], idempotencyKey: null, timeoutMs: 10_000 });
+      (leading as Process).replica.propose({
+        commands: [set("a", value)],
+        idempotencyKey: null,
+        timeoutMs: 10_000,
+      });
     const slow = propose("1");
     await until("it was sent", () => first !== null);
     const [response, behind] = await Promise.all([slow, propose("2")]);
@@ -51,6 +55,9 @@ test("64: an undecided instance of a past epoch is recovered at once, though its
   });
   const response = cluster.propose(1, set("a", "1"), 30_000);
   await until("it was sent", () => first !== null);
-  assert.equal(await cluster.replica(2).changeVoters([1, 2] as ReplicaId[], { timeoutMs: 15_000 }), 3);
+  assert.equal(
+    await cluster.replica(2).changeVoters([1, 2] as ReplicaId[], { timeoutMs: 15_000 }),
+    3,
+  );
   assert.equal((await response).outcome.kind, "results");
 });

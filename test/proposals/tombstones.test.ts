@@ -1,4 +1,7 @@
-/** Pruning: what is dropped, when, and the responses afterwards. PROPOSAL step 57, spec/KEYS.md "Idempotency keys". */
+/**
+ * Pruning: what is dropped, when, and the responses afterwards. PROPOSAL step 57, spec/KEYS.md
+ * "Idempotency keys".
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import type { Store } from "../../proposals/ports.ts";
@@ -10,14 +13,18 @@ import { virtualClock } from "../support/virtual-clock.ts";
 import { codeOf, formed, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 
 function kept(cluster: MemoryCluster, datacenter: number, prefix: string): string[] {
-  return [...cluster.datacenter(datacenter).disk.records.keys()].filter((name) => name.startsWith(prefix));
+  return [...cluster.datacenter(datacenter).disk.records.keys()].filter((name) =>
+    name.startsWith(prefix),
+  );
 }
 
 const add = (key: string): Command => ({ kind: "add", key: key as Key, delta: 1n });
 
 describe("instances", () => {
   test("are dropped with their index entries once every member has executed them, and not while one is unreachable", async (t) => {
-    const cluster = await formed(t, { limits: { keepDecidedMs: 400, pruneEveryMs: 100, prunePage: 4, pruneGapMax: 64 } });
+    const cluster = await formed(t, {
+      limits: { keepDecidedMs: 400, pruneEveryMs: 100, prunePage: 4, pruneGapMax: 64 },
+    });
     cluster.isolate(3);
     for (let i = 0; i < 30; i++) await cluster.propose(1 + (i % 2), set(`k${i % 10}`, `${i}`));
     await virtualClock.sleep(1_500);
@@ -25,8 +32,12 @@ describe("instances", () => {
     await cluster.process(1).kill();
     await cluster.start(1);
     cluster.heal();
-    await until("all is dropped everywhere", () => [1, 2, 3].every((datacenter) => kept(cluster, datacenter, "i:").length < 4));
-    await until("their index too", () => [1, 2, 3].every((datacenter) => kept(cluster, datacenter, "x:k").length < 4));
+    await until("all is dropped everywhere", () =>
+      [1, 2, 3].every((datacenter) => kept(cluster, datacenter, "i:").length < 4),
+    );
+    await until("their index too", () =>
+      [1, 2, 3].every((datacenter) => kept(cluster, datacenter, "x:k").length < 4),
+    );
     for (let i = 0; i < 10; i++) assert.equal(await cluster.read(3, `k${i}`), `${20 + i}`);
     await cluster.propose(2, set("k0", "after"));
     assert.equal(await cluster.read(1, "k0"), "after");
@@ -38,7 +49,9 @@ describe("index entries", () => {
   test("are pruned as soon as every member has executed their instances; the records stay for later requests", async (t) => {
     const cluster = await formed(t);
     for (let i = 0; i < 30; i++) await cluster.propose(1 + (i % 3), set(`k${i}`, `${i}`));
-    await until("all is dropped everywhere", () => [1, 2, 3].every((datacenter) => kept(cluster, datacenter, "x:k").length === 0));
+    await until("all is dropped everywhere", () =>
+      [1, 2, 3].every((datacenter) => kept(cluster, datacenter, "x:k").length === 0),
+    );
     for (const datacenter of [1, 2, 3]) assert.ok(kept(cluster, datacenter, "i:").length >= 30);
     for (const datacenter of [1, 2, 3]) assert.deepEqual(cluster.process(datacenter).fatal, []);
   });
@@ -56,7 +69,9 @@ describe("a voter that was removed", () => {
     }, 5_000);
     await cluster.process(3).kill();
     for (let i = 0; i < 30; i++) await cluster.propose(1 + (i % 2), set(`k${i}`, `${i}`));
-    await until("all is dropped", () => [1, 2].every((datacenter) => kept(cluster, datacenter, "x:k").length === 0));
+    await until("all is dropped", () =>
+      [1, 2].every((datacenter) => kept(cluster, datacenter, "x:k").length === 0),
+    );
     assert.deepEqual(
       cluster
         .replica(1)
@@ -65,7 +80,10 @@ describe("a voter that was removed", () => {
       [2],
     );
     // Were it to vote again, what it has yet to execute would count.
-    assert.equal(await codeOf(cluster.replica(1).changeVoters([1, 2, 3] as never, { timeoutMs: 5_000 })), "badRequest");
+    assert.equal(
+      await codeOf(cluster.replica(1).changeVoters([1, 2, 3] as never, { timeoutMs: 5_000 })),
+      "badRequest",
+    );
   });
 
   test("is not made a voter by a change that was already waiting for it", async (t) => {
@@ -74,7 +92,9 @@ describe("a voter that was removed", () => {
     // The next voters are waited for twice as long.
     cluster.limits.suspectMs = 5_000;
     for (const datacenter of [3, 4]) cluster.isolate(datacenter);
-    const pending = codeOf(cluster.replica(1).changeVoters([1, 2, 3, 4] as never, { timeoutMs: 20_000 }));
+    const pending = codeOf(
+      cluster.replica(1).changeVoters([1, 2, 3, 4] as never, { timeoutMs: 20_000 }),
+    );
     await cluster.replica(1).changeMembers((members) => {
       const changed = removeMember(members, learner);
       assert.equal(changed.kind, "ok");
@@ -97,7 +117,10 @@ describe("idempotency keys", () => {
       limits: { bucketsEveryMs: 30, pruneEveryMs: 50, pageEntriesMax: 4 },
     });
     for (let i = 0; i < 10; i++) await once(cluster, 1, `key ${i}`);
-    await until("datacenter 2 has their idempotency records", () => kept(cluster, 2, "r:").length === 10);
+    await until(
+      "datacenter 2 has their idempotency records",
+      () => kept(cluster, 2, "r:").length === 10,
+    );
     hours = 24;
     await virtualClock.sleep(1_000);
     await once(cluster, 2, "key 0");
@@ -131,7 +154,11 @@ describe("idempotency keys", () => {
     await cluster.process(2).kill();
     await cluster.start(2, { store: counting });
     hours = 28;
-    await until("the idempotency records are gone", () => kept(cluster, 2, "r:").length === 0, 20_000);
+    await until(
+      "the idempotency records are gone",
+      () => kept(cluster, 2, "r:").length === 0,
+      20_000,
+    );
     assert.ok(most > 0 && most <= defaultLimits.catchUpBatch, `${most} at once`);
   });
 

@@ -1,4 +1,7 @@
-/** A voter with a small store returns, and the majority needs it (TRUNCATION steps 2a, 6 to 8a and 10). */
+/**
+ * A voter with a small store returns, and the majority needs it (TRUNCATION steps 2a, 6 to 8a and
+ * 10).
+ */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { REPORTS_POSITION } from "../../proposals/sync/reports.ts";
@@ -29,8 +32,13 @@ const resize = (cluster: MemoryCluster, at: number, capacityBytes: number) =>
   Object.assign(cluster.datacenter(at).disk, { capacityBytes, changesBytesMax: MB / 10 });
 
 /** Rewrites a few keys, so only the log grows. */
-async function write(cluster: MemoryCluster, bytes: number, { at = 1, keys = 2 } = {}): Promise<void> {
-  for (let i = 0; i < bytes / VALUE.length; i++) await cluster.propose(at, set(`k${i % keys}`, VALUE));
+async function write(
+  cluster: MemoryCluster,
+  bytes: number,
+  { at = 1, keys = 2 } = {},
+): Promise<void> {
+  for (let i = 0; i < bytes / VALUE.length; i++)
+    await cluster.propose(at, set(`k${i % keys}`, VALUE));
 }
 
 async function restart(cluster: MemoryCluster, at: number): Promise<void> {
@@ -39,7 +47,11 @@ async function restart(cluster: MemoryCluster, at: number): Promise<void> {
 }
 
 async function serves(cluster: MemoryCluster, at: number): Promise<void> {
-  for (let attempts = 0; (await codeOf(cluster.propose(at, set("probe", "1"), 2_000))) !== "none"; attempts++) {
+  for (
+    let attempts = 0;
+    (await codeOf(cluster.propose(at, set("probe", "1"), 2_000))) !== "none";
+    attempts++
+  ) {
     assert.ok(attempts < 30, `datacenter 3 says: ${cluster.process(3).warnings.at(-1)}`);
     await virtualClock.sleep(1_000);
   }
@@ -60,11 +72,15 @@ async function truncate(cluster: MemoryCluster, options = {}): Promise<void> {
   await virtualClock.sleep(3_000);
 }
 
-/** Sends the request for reports on to the code that refuses an unknown position, as in an older build. */
+/**
+ * Sends the request for reports on to the code that refuses an unknown position, as in an older
+ * build.
+ */
 function withoutReports(cluster: MemoryCluster, at: number): void {
   const replica = cluster.replica(at);
   const { handle } = replica;
-  const rename = (request) => (request.after === REPORTS_POSITION ? { ...request, after: "unknown" } : request);
+  const rename = (request) =>
+    request.after === REPORTS_POSITION ? { ...request, after: "unknown" } : request;
   replica.handle = (envelope) => handle({ ...envelope, requests: envelope.requests.map(rename) });
 }
 
@@ -104,7 +120,10 @@ for (const [how, writer, prepare] of [
     const cluster = await thirdIsAway(t);
     await truncate(cluster, { at: writer });
     await write(cluster, 1.5 * MB, { at: writer });
-    await until("the log is retained", () => cluster.replica(2).report().log.retainedBytes > 1.5 * MB);
+    await until(
+      "the log is retained",
+      () => cluster.replica(2).report().log.retainedBytes > 1.5 * MB,
+    );
     await virtualClock.sleep(2_000);
     await cluster.propose(writer, set("last", "1"));
     await virtualClock.sleep(100);
@@ -112,7 +131,10 @@ for (const [how, writer, prepare] of [
     await prepare(cluster, 2);
     await cluster.start(3);
     await serves(cluster, 2);
-    assert.ok(cluster.datacenter(3).disk.recordsBytes < 0.2 * MB, "it stores little more than its two values");
+    assert.ok(
+      cluster.datacenter(3).disk.recordsBytes < 0.2 * MB,
+      "it stores little more than its two values",
+    );
   });
 }
 
@@ -160,7 +182,8 @@ test("steps 6 and 6a: a transfer that does not fit backs off, and its backfill i
   await cluster.process(1).kill();
   withoutReports(cluster, 2);
   await cluster.start(3);
-  const failures = () => cluster.process(3).warnings.filter((line) => /transfer .* failed.*maxmemory/.test(line)).length;
+  const failures = () =>
+    cluster.process(3).warnings.filter((line) => /transfer .* failed.*maxmemory/.test(line)).length;
   await until("the transfer fails", () => failures() > 0);
   await virtualClock.sleep(15_000);
   assert.equal(failures(), 2);
@@ -170,7 +193,10 @@ test("steps 6 and 6a: a transfer that does not fit backs off, and its backfill i
   await write(cluster, 0.4 * MB, { keys: 10 });
   cluster.heal();
   await serves(cluster, 3);
-  await until("its log and index are pruned", () => stored(cluster, 3, "i:").length + stored(cluster, 3, "x:").length === 0);
+  await until(
+    "its log and index are pruned",
+    () => stored(cluster, 3, "i:").length + stored(cluster, 3, "x:").length === 0,
+  );
 });
 
 test("RECONFIGURE 10c: a link that fails more often than the wait before a resync only delays it", async (t) => {
@@ -178,7 +204,11 @@ test("RECONFIGURE 10c: a link that fails more often than the wait before a resyn
   await truncate(cluster);
   await cluster.process(1).kill();
   await cluster.start(3);
-  for (let flaps = 0; cluster.replica(3).report().epoch < cluster.replica(2).report().epoch; flaps++) {
+  for (
+    let flaps = 0;
+    cluster.replica(3).report().epoch < cluster.replica(2).report().epoch;
+    flaps++
+  ) {
     assert.ok(flaps < 5);
     cluster.isolate(3);
     await virtualClock.sleep(2_500);

@@ -14,7 +14,10 @@ import { header, pair, two } from "../server/peer-pair.ts";
 import { freePort } from "../support/ports.ts";
 import { standaloneContext } from "../support/standalone-context.ts";
 
-/** Replica 1, which knows replica 2, with the connections of a real server. `after` moves its time, then it sends a sync to replica 2. */
+/**
+ * Replica 1, which knows replica 2, with the connections of a real server. `after` moves its time,
+ * then it sends a sync to replica 2.
+ */
 async function replicaOne(t: TestContext) {
   const lines: string[] = [];
   const logLine = (_: object, line: string) => void lines.push(line);
@@ -23,13 +26,27 @@ async function replicaOne(t: TestContext) {
     handle: async ({ requests }) => ({
       header: { from: two, incarnation: "", epoch: 1 as never, status: "active", counter: 1 },
       replies: requests.map(() =>
-        peer.isSuspended ? { kind: "refused", code: "notReady", message: "its Redis forgets" } : { kind: "ok" },
+        peer.isSuspended
+          ? { kind: "refused", code: "notReady", message: "its Redis forgets" }
+          : { kind: "ok" },
       ),
     }),
   });
-  const { ctx, parts, at } = standaloneContext({ peers, log: { debug() {}, info: logLine, warn: logLine, error: logLine } });
-  ctx.identity.replica = { clusterId: header(0).clusterId, self: 1 as ReplicaId, epoch: 1, incarnation: "", frozen: false } as never;
-  ctx.identity.members = { members: [{ id: two, peerUrl: url, incarnation: null }], removed: [] } as never;
+  const { ctx, parts, at } = standaloneContext({
+    peers,
+    log: { debug() {}, info: logLine, warn: logLine, error: logLine },
+  });
+  ctx.identity.replica = {
+    clusterId: header(0).clusterId,
+    self: 1 as ReplicaId,
+    epoch: 1,
+    incarnation: "",
+    frozen: false,
+  } as never;
+  ctx.identity.members = {
+    members: [{ id: two, peerUrl: url, incarnation: null }],
+    removed: [],
+  } as never;
   const after = async (ms: number) => {
     at.ms += ms;
     await parts.syncer.runRound();
@@ -43,8 +60,18 @@ async function withBadCertificate(t: TestContext): Promise<string> {
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const key = join(folder, "key.pem");
   const cert = join(folder, "cert.pem");
-  const kind = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-subj", "/CN=epoxy"];
-  execFileSync("openssl", ["req", "-x509", ...kind, "-keyout", key, "-out", cert], { stdio: "ignore" });
+  const kind = [
+    "-newkey",
+    "ec",
+    "-pkeyopt",
+    "ec_paramgen_curve:prime256v1",
+    "-nodes",
+    "-subj",
+    "/CN=epoxy",
+  ];
+  execFileSync("openssl", ["req", "-x509", ...kind, "-keyout", key, "-out", cert], {
+    stdio: "ignore",
+  });
   const server: Server = createServer({ key: readFileSync(key), cert: readFileSync(cert) });
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
@@ -52,7 +79,11 @@ async function withBadCertificate(t: TestContext): Promise<string> {
   return `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-const causes: readonly { readonly name: string; readonly address: (t: TestContext) => Promise<string>; readonly says: RegExp }[] = [
+const causes: readonly {
+  readonly name: string;
+  readonly address: (t: TestContext) => Promise<string>;
+  readonly says: RegExp;
+}[] = [
   {
     name: "the log says that a peer refuses connections",
     address: async () => `http://127.0.0.1:${await freePort()}`,
@@ -87,5 +118,8 @@ test("a peer that refuses requests counts as unreachable too", async (t) => {
   for (let i = 0; i < 5; i++) await after(defaultLimits.suspectMs);
   peer.isSuspended = false;
   await after(defaultLimits.syncEveryMs);
-  assert.deepEqual(lines, ["replica 2 is not heard: it refuses requests: its Redis forgets", "replica 2 is heard again"]);
+  assert.deepEqual(lines, [
+    "replica 2 is not heard: it refuses requests: its Redis forgets",
+    "replica 2 is heard again",
+  ]);
 });

@@ -1,4 +1,6 @@
-/** PROPOSAL 53c, 60 and 68: a contended key neither delays nor unbatches the requests on other keys. */
+/**
+ * PROPOSAL 53c, 60 and 68: a contended key neither delays nor unbatches the requests on other keys.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { virtualClock } from "../support/virtual-clock.ts";
@@ -9,22 +11,31 @@ const ROUND_TRIP_MS = 20;
 const LEASE = "1".repeat(32);
 const get = (key) => ({ kind: "get", key });
 const absent = (key) => ({ key, expect: { kind: "oneOf", values: [null] } });
-const checked = (checks, key) => ({ kind: "txn", checks: checks.map(absent), commands: [set(key, "v")] });
+const checked = (checks, key) => ({
+  kind: "txn",
+  checks: checks.map(absent),
+  commands: [set(key, "v")],
+});
 const attach = (key) => ({ kind: "attach", key, lease: LEASE, expect: null, value: bytes("v") });
 const keysOf = (prefix) => Array.from({ length: 16 }, (_, i) => `${prefix}/${i}`);
 
-/** Recoveries are lost, so a request that is drawn in fails, however soon a recovery would begin. */
+/**
+ * Recoveries are lost, so a request that is drawn in fails, however soon a recovery would begin.
+ */
 async function contending(t) {
   const cluster = await formed(t);
   let isStalling = false;
   let reached = [];
   cluster.intercept(({ from, to, request: { kind } }) => {
     if (kind === "recover") return "lost";
-    if (isStalling && from === 3 && kind === "preAccept") return reached.includes(to) ? "replyLost" : "lost";
+    if (isStalling && from === 3 && kind === "preAccept")
+      return reached.includes(to) ? "replyLost" : "lost";
     return ROUND_TRIP_MS;
   });
   const propose = (commands, idempotencyKey = null) =>
-    cluster.replica(1).propose({ commands: [commands].flat(), idempotencyKey, timeoutMs: 5 * ROUND_TRIP_MS });
+    cluster
+      .replica(1)
+      .propose({ commands: [commands].flat(), idempotencyKey, timeoutMs: 5 * ROUND_TRIP_MS });
   return {
     cluster,
     propose,
@@ -46,19 +57,27 @@ async function contending(t) {
   };
 }
 
-const countInstances = async (proposals) => new Set((await Promise.all(proposals)).map(({ instance }) => instance)).size;
+const countInstances = async (proposals) =>
+  new Set((await Promise.all(proposals)).map(({ instance }) => instance)).size;
 
 for (const [shared, write] of [
   ["a lease", attach],
   ["a check", (key) => checked(["session"], key)],
-  ["a check, and only checks the stalled key", (key) => checked(["session", key], `result/${key}/${nowMs()}`)],
+  [
+    "a check, and only checks the stalled key",
+    (key) => checked(["session", key], `result/${key}/${nowMs()}`),
+  ],
 ]) {
   test(`68: a write does not wait for a stalled request that shares ${shared}`, async (t) => {
     const { propose, codesOf, stall } = await contending(t);
     await propose({ kind: "grantLease", lease: LEASE, ttlMs: 60_000 });
     await stall(set("hot", "v"), [2]);
     assert.deepEqual(await codesOf(write("hot")), ["outcomeUnknown"]);
-    assert.deepEqual(await codesOf(write("hot"), write("cold"), set("plain", "v")), ["outcomeUnknown", "none", "none"]);
+    assert.deepEqual(await codesOf(write("hot"), write("cold"), set("plain", "v")), [
+      "outcomeUnknown",
+      "none",
+      "none",
+    ]);
   });
 }
 
@@ -66,19 +85,28 @@ test("68: a write does not wait for a stalled key because it checks another cont
   const { codesOf, stall, race } = await contending(t);
   await race("config", checked(["config"], "first"));
   await stall(set("hot", "v"));
-  assert.deepEqual(await codesOf(checked(["config"], "hot"), checked(["config"], "cold")), ["outcomeUnknown", "none"]);
+  assert.deepEqual(await codesOf(checked(["config"], "hot"), checked(["config"], "cold")), [
+    "outcomeUnknown",
+    "none",
+  ]);
 });
 
 test("68: transactions that only check a contended key share one instance, apart from other writes", async (t) => {
   const { propose, race } = await contending(t);
   const transactions = keysOf("own").map((key) => checked(["session", "config"], key));
   await race("config", transactions);
-  assert.equal(await countInstances([...transactions, checked(["session"], "own/0")].map((command) => propose(command))), 2);
+  assert.equal(
+    await countInstances(
+      [...transactions, checked(["session"], "own/0")].map((command) => propose(command)),
+    ),
+    2,
+  );
 });
 
 test("68: idempotency buckets do not split a batch", async (t) => {
   const { propose, race } = await contending(t);
-  for (const idempotencyKey of keysOf("request")) await race("hot", set("hot", "v"), idempotencyKey);
+  for (const idempotencyKey of keysOf("request"))
+    await race("hot", set("hot", "v"), idempotencyKey);
   assert.equal(await countInstances(keysOf("cold").map((key) => propose(set(key, "v"), key))), 1);
 });
 
@@ -90,7 +118,10 @@ test("68: after a slow delete of many keys, only the key with the conflict is ba
     keys.map((key) => ({ kind: "delete", key })),
   );
   const writes = keys.map((key) => propose(set(key, "v")));
-  assert.deepEqual([await countInstances(writes), await countInstances(writes.toSpliced(3, 1))], [2, 1]);
+  assert.deepEqual(
+    [await countInstances(writes), await countInstances(writes.toSpliced(3, 1))],
+    [2, 1],
+  );
 });
 
 test("68: transactions on pairs of contended keys take no more instances than there are keys", async (t) => {
@@ -107,7 +138,10 @@ test("53c: of the requests on one contended key, only those that conflict with t
   await stall(checked(["config"], "hot"));
   await codesOf(set("hot", "v"), get("config"));
   await sleep(400);
-  assert.deepEqual(await codesOf(set("config", "v"), checked(["config"], "cold")), ["notReady", "none"]);
+  assert.deepEqual(await codesOf(set("config", "v"), checked(["config"], "cold")), [
+    "notReady",
+    "none",
+  ]);
 });
 
 test("60: reads beside a stalled key take one round trip, and share queries with it again once it is quiet", async (t) => {

@@ -2,14 +2,28 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { readIndex, selfAccept, startRecovery, stepAcceptor, submit } from "../../protocol/acceptor.ts";
+import {
+  readIndex,
+  selfAccept,
+  startRecovery,
+  stepAcceptor,
+  submit,
+} from "../../protocol/acceptor.ts";
 import { Contradiction } from "../../protocol/assert.ts";
 import { keyFootprint } from "../../protocol/conflict.ts";
 import { instanceName, replicaId } from "../../protocol/ids.ts";
 import { blankInstance, getInstance, putInstance } from "../../protocol/instance.ts";
 import { defaultLimits as limits } from "../../protocol/limits.ts";
 import type { AcceptorRequest } from "../../protocol/messages.ts";
-import type { Access, InstanceId, InstanceRecord, ReplicaState, Settled, Value, Write } from "../../protocol/types.ts";
+import type {
+  Access,
+  InstanceId,
+  InstanceRecord,
+  ReplicaState,
+  Settled,
+  Value,
+  Write,
+} from "../../protocol/types.ts";
 import { type TestView, testView } from "../support/view.ts";
 import { at, progress } from "./acceptor-records.ts";
 import { id, key } from "./arbitrary.ts";
@@ -18,7 +32,8 @@ import { ballot, deps, epoch, link, payload, voterRecords } from "./voters.ts";
 const x = id(1, 3);
 const footprint = keyFootprint(key("k"));
 const listed = (...ids: readonly InstanceId[]): Settled => ({ frontier: [], listed: ids });
-const put = (of: InstanceId, changes: Partial<InstanceRecord>): Write => putInstance({ ...blankInstance(epoch(1), of), ...changes });
+const put = (of: InstanceId, changes: Partial<InstanceRecord>): Write =>
+  putInstance({ ...blankInstance(epoch(1), of), ...changes });
 const index = (...entries: readonly (readonly [InstanceId, Access])[]): Write => ({
   kind: "index",
   id: footprint,
@@ -37,16 +52,41 @@ const replica = ({ links = [one], state = {}, writes = [], self = 3 }: Situation
 
 const requests = (inEpoch: number, of: InstanceId = x, value: Value = payload(1)) =>
   ({
-    preAccept: { kind: "preAccept", epoch: epoch(inEpoch), id: of, payload: payload(1), deps: deps() },
-    accept: { kind: "accept", epoch: epoch(inEpoch), id: of, ballot: ballot(1, 2, inEpoch), value, deps: deps() },
+    preAccept: {
+      kind: "preAccept",
+      epoch: epoch(inEpoch),
+      id: of,
+      payload: payload(1),
+      deps: deps(),
+    },
+    accept: {
+      kind: "accept",
+      epoch: epoch(inEpoch),
+      id: of,
+      ballot: ballot(1, 2, inEpoch),
+      value,
+      deps: deps(),
+    },
     recover: { kind: "recover", epoch: epoch(inEpoch), id: of, ballot: ballot(1, 2, inEpoch) },
-    validate: { kind: "validate", epoch: epoch(inEpoch), id: of, ballot: ballot(1, 2, inEpoch), payload: payload(1), deps: deps() },
+    validate: {
+      kind: "validate",
+      epoch: epoch(inEpoch),
+      id: of,
+      ballot: ballot(1, 2, inEpoch),
+      payload: payload(1),
+      deps: deps(),
+    },
     commit: { kind: "commit", epoch: epoch(inEpoch), id: of, value, deps: deps() },
     waiting: { kind: "waiting", epoch: epoch(inEpoch), id: of, count: 1 },
   }) as const satisfies Record<string, AcceptorRequest>;
 type Kind = keyof ReturnType<typeof requests>;
 
-function replies(situation: Situation, inEpoch = 1, of: InstanceId = x, value: Value = payload(1)): Record<Kind, string> {
+function replies(
+  situation: Situation,
+  inEpoch = 1,
+  of: InstanceId = x,
+  value: Value = payload(1),
+): Record<Kind, string> {
   const all = requests(inEpoch, of, value);
   const entries = (Object.keys(all) as Kind[]).map((kind) => {
     const view = replica(situation);
@@ -78,7 +118,13 @@ const done: Write = put(x, { phase: "committed", value: payload(1), deps: deps()
 const two = (settled: Settled) => [one, link(2, [1, 2, 3], settled)];
 
 describe("which replicas may vote", () => {
-  const cases: readonly { name: string; situation: Situation; inEpoch?: number; value?: Value; expected: Record<Kind, string> }[] = [
+  const cases: readonly {
+    name: string;
+    situation: Situation;
+    inEpoch?: number;
+    value?: Value;
+    expected: Record<Kind, string>;
+  }[] = [
     { name: "a voter votes in its own epoch", situation: {}, expected: open },
     {
       name: "step 2: an instance below the global floor is reported as settled",
@@ -107,7 +153,9 @@ describe("which replicas may vote", () => {
     },
     {
       name: "step 3: a commit of a later epoch is not returned in this epoch",
-      situation: { writes: [put(x, { epoch: epoch(2), phase: "committed", value: payload(1), deps: deps() })] },
+      situation: {
+        writes: [put(x, { epoch: epoch(2), phase: "committed", value: payload(1), deps: deps() })],
+      },
       expected: every("frozen", { commit: "ok" }),
     },
     {
@@ -117,13 +165,21 @@ describe("which replicas may vote", () => {
     },
     {
       name: "step 3: a known instance of an earlier epoch outside K is a committed Nop",
-      situation: { links: two(listed(id(1, 2))), state: { epoch: epoch(2) }, writes: [put(x, { phase: "preaccepted" })] },
+      situation: {
+        links: two(listed(id(1, 2))),
+        state: { epoch: epoch(2) },
+        writes: [put(x, { phase: "preaccepted" })],
+      },
       value: "nop",
       expected: every("committed nop", { preAccept: "staleEpoch" }),
     },
     {
       name: "step 3: replies staleEpoch outside K if the record has only a promise, which proves no epoch",
-      situation: { links: two(listed(id(1, 2))), state: { epoch: epoch(2) }, writes: [put(x, { phase: "initial", ballot: ballot(1, 3) })] },
+      situation: {
+        links: two(listed(id(1, 2))),
+        state: { epoch: epoch(2) },
+        writes: [put(x, { phase: "initial", ballot: ballot(1, 3) })],
+      },
       value: "nop",
       expected: every("staleEpoch", { commit: "ok written" }),
     },
@@ -141,18 +197,30 @@ describe("which replicas may vote", () => {
     },
     {
       name: "step 3: replies staleEpoch for an instance that only a later epoch's K has",
-      situation: { links: [...two(listed(id(1, 2))), link(3, [1, 2, 3], { frontier: at(1, 5), listed: [] })], state: { epoch: epoch(3) } },
+      situation: {
+        links: [...two(listed(id(1, 2))), link(3, [1, 2, 3], { frontier: at(1, 5), listed: [] })],
+        state: { epoch: epoch(3) },
+      },
       value: "nop",
       expected: every("staleEpoch", { commit: "ok written" }),
     },
-    { name: "step 4: does not vote in a later epoch", situation: {}, inEpoch: 2, expected: every("notVoting") },
+    {
+      name: "step 4: does not vote in a later epoch",
+      situation: {},
+      inEpoch: 2,
+      expected: every("notVoting"),
+    },
     {
       name: "step 4: does not vote in a later epoch, even on a committed instance",
       situation: { writes: [done] },
       inEpoch: 2,
       expected: every("notVoting", { commit: "ok" }),
     },
-    { name: "step 5: a non-voter does not vote", situation: { self: 4 }, expected: every("notVoting") },
+    {
+      name: "step 5: a non-voter does not vote",
+      situation: { self: 4 },
+      expected: every("notVoting"),
+    },
     {
       name: "step 5: a learner that has activated nothing does not vote",
       situation: { self: 4, state: { epoch: epoch(0) } },
@@ -166,7 +234,11 @@ describe("which replicas may vote", () => {
     },
     {
       name: "step 6: does not vote on an instance in the previous K that its snapshot covers",
-      situation: { links: two(listed(x)), state: { epoch: epoch(2) }, writes: [progress(at(1, 3))] },
+      situation: {
+        links: two(listed(x)),
+        state: { epoch: epoch(2) },
+        writes: [progress(at(1, 3))],
+      },
       inEpoch: 2,
       expected: every("notVoting", { commit: "ok" }),
     },
@@ -199,7 +271,13 @@ describe("which replicas may vote", () => {
     {
       name: "step 7: a frozen voter does not vote before Rep is fixed",
       situation: { state: { frozen: true } },
-      expected: { ...open, preAccept: "frozen", accept: "frozen", recover: "frozen", validate: "frozen" },
+      expected: {
+        ...open,
+        preAccept: "frozen",
+        accept: "frozen",
+        recover: "frozen",
+        validate: "frozen",
+      },
     },
     {
       name: "step 7: a frozen voter refuses only PreAccept for an instance in Rep",
@@ -209,7 +287,13 @@ describe("which replicas may vote", () => {
     {
       name: "step 7: a frozen voter does not vote on an instance outside Rep",
       situation: { state: { frozen: true, reported: listed(id(2, 2)) } },
-      expected: { ...open, preAccept: "frozen", accept: "frozen", recover: "frozen", validate: "frozen" },
+      expected: {
+        ...open,
+        preAccept: "frozen",
+        accept: "frozen",
+        recover: "frozen",
+        validate: "frozen",
+      },
     },
     {
       name: "step 7: Nop may be accepted until K is known",
@@ -224,7 +308,11 @@ describe("which replicas may vote", () => {
     },
     {
       name: "steps 6 and 7: after the close, an instance in Rep but not in K is a committed Nop",
-      situation: { links: two(listed(id(1, 2))), state: { reported: listed(x) }, writes: [put(x, { phase: "preaccepted" })] },
+      situation: {
+        links: two(listed(id(1, 2))),
+        state: { reported: listed(x) },
+        writes: [put(x, { phase: "preaccepted" })],
+      },
       value: "nop",
       expected: every("committed nop", { preAccept: "frozen" }),
     },
@@ -251,7 +339,10 @@ describe("which replicas may vote", () => {
   test("step 3: the sender gets the links that it lacks, and no others", () => {
     const links = [...two(listed(x)), link(3, [1, 2, 3], listed(x))];
     const view = replica({ links, state: { epoch: epoch(3) } });
-    assert.deepEqual(stepAcceptor(view, requests(2, id(2, 9)).preAccept, limits).reply, { kind: "staleEpoch", links: [links[2]] });
+    assert.deepEqual(stepAcceptor(view, requests(2, id(2, 9)).preAccept, limits).reply, {
+      kind: "staleEpoch",
+      links: [links[2]],
+    });
   });
 
   test("step 6: a commit of an instance outside K is a contradiction", () => {
@@ -271,30 +362,58 @@ describe("which replicas may vote", () => {
     assert.deepEqual(begins({ state: { frozen: true } }), ["frozen", "frozen"]);
     assert.deepEqual(begins({ links: two(listed()) }), ["frozen", "frozen"]);
     assert.deepEqual(begins({ links: [link(1, [1, 2])] }), ["notVoting", "notVoting"]);
-    assert.deepEqual(begins({ links: two(listed(id(3, 4))), state: { epoch: epoch(2) } }), ["slotTaken", "readIndexOk"]);
+    assert.deepEqual(begins({ links: two(listed(id(3, 4))), state: { epoch: epoch(2) } }), [
+      "slotTaken",
+      "readIndexOk",
+    ]);
   });
 
   test("step 7: the owner's slow path is an Accept like any other", () => {
     const own = id(3, 1);
-    const mine = put(own, { phase: "preaccepted", value: payload(1), initPayload: payload(1), initDeps: deps() });
-    const send = (situation: Situation) => selfAccept(replica({ ...situation, writes: [mine] }), { id: own, deps: deps() }).reply.kind;
+    const mine = put(own, {
+      phase: "preaccepted",
+      value: payload(1),
+      initPayload: payload(1),
+      initDeps: deps(),
+    });
+    const send = (situation: Situation) =>
+      selfAccept(replica({ ...situation, writes: [mine] }), { id: own, deps: deps() }).reply.kind;
     assert.equal(send({ state: { frozen: true, reported: listed(own) } }), "accepted");
     assert.equal(send({ state: { frozen: true, reported: null } }), "lost");
-    assert.equal(send({ links: two(listed()), state: { frozen: true, reported: listed(own) } }), "lost");
+    assert.equal(
+      send({ links: two(listed()), state: { frozen: true, reported: listed(own) } }),
+      "lost",
+    );
   });
 
   test("step 28: an instance that an earlier epoch settled is not recovered", () => {
-    const start = (situation: Situation) => startRecovery(replica(situation), { id: x, self: replicaId(3), above: null }).reply;
+    const start = (situation: Situation) =>
+      startRecovery(replica(situation), { id: x, self: replicaId(3), above: null }).reply;
     const state = { epoch: epoch(2) };
     assert.equal(start({ links: two(listed(x)), state }).kind, "notVoting");
-    assert.deepEqual(start({ links: two(listed(id(1, 4))), state }), { kind: "committed", value: "nop", deps: deps() });
-    assert.equal(start({ links: two(listed(x)), state, writes: [progress(at(1, 3))] }).kind, "settled");
+    assert.deepEqual(start({ links: two(listed(id(1, 4))), state }), {
+      kind: "committed",
+      value: "nop",
+      deps: deps(),
+    });
+    assert.equal(
+      start({ links: two(listed(x)), state, writes: [progress(at(1, 3))] }).kind,
+      "settled",
+    );
     assert.equal(start({ writes: [progress(at(1, 3), at(1, 3))] }).kind, "settled");
-    assert.deepEqual(start({ links: two(listed()), state: { epoch: epoch(2) } }), { kind: "started", ballot: ballot(1, 3, 2), epoch: 2 });
-    // Above the boundary of K it may be an instance of the epoch after; one with a record of this epoch is none.
+    assert.deepEqual(start({ links: two(listed()), state: { epoch: epoch(2) } }), {
+      kind: "started",
+      ballot: ballot(1, 3, 2),
+      epoch: 2,
+    });
+    // Above the boundary of K it may be an instance of the epoch after; one with a record of this
+    // epoch is none.
     assert.equal(start({ state: { frozen: true } }).kind, "frozen");
     assert.equal(start({ links: two(listed(id(1, 2))) }).kind, "frozen");
-    assert.equal(start({ links: two(listed(id(1, 2))), writes: [put(x, { phase: "preaccepted" })] }).kind, "committed");
+    assert.equal(
+      start({ links: two(listed(id(1, 2))), writes: [put(x, { phase: "preaccepted" })] }).kind,
+      "committed",
+    );
     assert.equal(start({ links: two(listed(x)) }).kind, "started");
     assert.equal(start({ state: { frozen: true, reported: listed(x) } }).kind, "started");
   });
@@ -318,7 +437,8 @@ describe("which replicas may vote", () => {
 });
 
 describe("steps 58 and 59: the ids that a read waits for", () => {
-  const named = (writes: readonly Write[], inEpoch = 1) => readIndex(replica({ writes }), epoch(inEpoch), [footprint]).reply;
+  const named = (writes: readonly Write[], inEpoch = 1) =>
+    readIndex(replica({ writes }), epoch(inEpoch), [footprint]).reply;
   const w = id(1, 1);
   const a = id(2, 1);
 
@@ -330,7 +450,12 @@ describe("steps 58 and 59: the ids that a read waits for", () => {
       put(id(1, 4), { phase: "committed", value: "nop" }),
       put(a, { phase: "accepted", value: "nop" }),
     ];
-    assert.deepEqual(named(writes), { kind: "readIndexOk", ids: [w, a], hasAdders: true, globalFloor: [] });
+    assert.deepEqual(named(writes), {
+      kind: "readIndexOk",
+      ids: [w, a],
+      hasAdders: true,
+      globalFloor: [],
+    });
   });
 
   test("instances executed here are named without a read: a replica that was unreachable lacks thousands of values", () => {
@@ -341,7 +466,9 @@ describe("steps 58 and 59: the ids that a read waits for", () => {
       progress(at(1, 1), []),
     ];
     const announced: InstanceId[] = [];
-    const { reply } = readIndex(replica({ writes }), epoch(1), [footprint], [], (ids) => announced.push(...ids));
+    const { reply } = readIndex(replica({ writes }), epoch(1), [footprint], [], (ids) =>
+      announced.push(...ids),
+    );
     assert.deepEqual([reply.kind === "readIndexOk" && reply.ids, announced], [[w, a], [a]]);
   });
 
@@ -355,13 +482,20 @@ describe("steps 58 and 59: the ids that a read waits for", () => {
         return view.get(kind, name);
       },
     };
-    readIndex(watched, epoch(1), [footprint], [], (ids) => steps.push(`announced ${ids.map(instanceName).join(", ")}`));
+    readIndex(watched, epoch(1), [footprint], [], (ids) =>
+      steps.push(`announced ${ids.map(instanceName).join(", ")}`),
+    );
     assert.deepEqual(steps, ["announced 1.1, 2.1", "1.1", "2.1"]);
   });
 
   test("include nothing below the global floor", () => {
     const writes = [index([w, "write"], [a, "add"]), put(w, {}), progress(at(2, 1), at(2, 1))];
-    assert.deepEqual(named(writes), { kind: "readIndexOk", ids: [w], hasAdders: false, globalFloor: at(2, 1) });
+    assert.deepEqual(named(writes), {
+      kind: "readIndexOk",
+      ids: [w],
+      hasAdders: false,
+      globalFloor: at(2, 1),
+    });
   });
 
   test("are returned only in the reader's epoch", () => {
@@ -377,7 +511,12 @@ describe("steps 58 and 59: the ids that a read waits for", () => {
       state: { epoch: epoch(2) },
       writes: [index([w, "write"]), put(w, { phase: "preaccepted" })],
     });
-    assert.deepEqual(readIndex(view, epoch(2), [footprint]).reply, { kind: "readIndexOk", ids: [], hasAdders: false, globalFloor: [] });
+    assert.deepEqual(readIndex(view, epoch(2), [footprint]).reply, {
+      kind: "readIndexOk",
+      ids: [],
+      hasAdders: false,
+      globalFloor: [],
+    });
     assert.equal(getInstance(view, w)?.phase, "preaccepted");
   });
 });

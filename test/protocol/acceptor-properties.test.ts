@@ -18,14 +18,20 @@ const ids = [id(1, 1), id(1, 2), id(2, 1), id(3, 1)];
 const initial = (of: InstanceId): Deps => (of === id(1, 2) ? deps(id(1, 1)) : deps());
 /** One value for each ballot, one decision for each id, as the protocol promises. */
 const proposed = (of: InstanceId, at: Ballot): { value: Value; deps: Deps } =>
-  (at.counter + at.replica) % 2 === 0 ? { value: "nop", deps: deps() } : { value: payload(ids.indexOf(of)), deps: initial(of) };
+  (at.counter + at.replica) % 2 === 0
+    ? { value: "nop", deps: deps() }
+    : { value: payload(ids.indexOf(of)), deps: initial(of) };
 
 const anyOf = fc.constantFrom(...ids);
 const anyBallot = fc
   .tuple(fc.integer({ min: 0, max: 3 }), fc.integer({ min: 1, max: 3 }))
   .map(([counter, replica]) => ballot(counter, replica));
 const anyRequest: fc.Arbitrary<AcceptorRequest> = fc
-  .tuple(fc.constantFrom("preAccept", "accept", "recover", "validate", "commit", "waiting"), anyOf, anyBallot)
+  .tuple(
+    fc.constantFrom("preAccept", "accept", "recover", "validate", "commit", "waiting"),
+    anyOf,
+    anyBallot,
+  )
   .map(([kind, of, at]): AcceptorRequest => {
     const about = { epoch: epoch(1), id: of };
     const value = payload(ids.indexOf(of));
@@ -33,7 +39,12 @@ const anyRequest: fc.Arbitrary<AcceptorRequest> = fc
       case "preAccept":
         return { kind, ...about, payload: value, deps: initial(of) };
       case "accept":
-        return { kind, ...about, ballot: at.counter === 0 ? { ...at, replica: ownerOf(of) } : at, ...proposed(of, at) };
+        return {
+          kind,
+          ...about,
+          ballot: at.counter === 0 ? { ...at, replica: ownerOf(of) } : at,
+          ...proposed(of, at),
+        };
       case "recover":
         return { kind, ...about, ballot: at };
       case "validate":
@@ -47,7 +58,11 @@ const anyRequest: fc.Arbitrary<AcceptorRequest> = fc
 
 function play(
   requests: readonly AcceptorRequest[],
-  look: (view: TestView, request: AcceptorRequest, step: () => ReturnType<typeof stepAcceptor>) => void,
+  look: (
+    view: TestView,
+    request: AcceptorRequest,
+    step: () => ReturnType<typeof stepAcceptor>,
+  ) => void,
 ): void {
   const view = testView(voterRecords(3, [link(1, [1, 2, 3])]));
   for (const request of requests) look(view, request, () => stepAcceptor(view, request, limits));
@@ -82,7 +97,12 @@ test("a committed value never changes, and a request for a vote gets the decisio
         if (before?.phase !== "committed") return;
         assert.deepEqual(getInstance(view, request.id), before);
         if (request.kind === "commit" || request.kind === "waiting") return;
-        assert.deepEqual(reply, { kind: "committed", id: before.id, value: before.value, deps: before.deps });
+        assert.deepEqual(reply, {
+          kind: "committed",
+          id: before.id,
+          value: before.value,
+          deps: before.deps,
+        });
       }),
     ),
   );
@@ -106,8 +126,10 @@ test("initial values are set once, and by no Accept", () => {
         const before = getInstance(view, request.id);
         view.run(step());
         const after = getInstance(view, request.id);
-        if (before?.initDeps !== null && before !== null) assert.deepEqual(after?.initDeps, before.initDeps);
-        if (request.kind === "accept") assert.deepEqual(after?.initDeps ?? null, before?.initDeps ?? null);
+        if (before?.initDeps !== null && before !== null)
+          assert.deepEqual(after?.initDeps, before.initDeps);
+        if (request.kind === "accept")
+          assert.deepEqual(after?.initDeps ?? null, before?.initDeps ?? null);
       }),
     ),
   );
@@ -117,7 +139,8 @@ test("the index holds exactly the instances with a known payload, ascending, and
   fc.assert(
     fc.property(walks, (requests) =>
       play(requests, (view, request, step) => {
-        const entries = () => (view.get("index", keyFootprint(key("k")))?.entries ?? []).map((entry) => entry.id);
+        const entries = () =>
+          (view.get("index", keyFootprint(key("k")))?.entries ?? []).map((entry) => entry.id);
         const before = entries();
         view.run(step());
         const after = entries();
@@ -127,7 +150,9 @@ test("the index holds exactly the instances with a known payload, ascending, and
         );
         assert(before.every((each) => after.includes(each)));
         const record = getInstance(view, request.id);
-        const known = record !== null && (record.initPayload !== null || (record.value !== null && record.value !== "nop"));
+        const known =
+          record !== null &&
+          (record.initPayload !== null || (record.value !== null && record.value !== "nop"));
         assert.equal(after.includes(request.id), known || before.includes(request.id));
       }),
     ),

@@ -10,7 +10,11 @@ import { at, knowsY, record, self, validate, x, y } from "./acceptor-records.ts"
 import { ballot, deps, epoch, link, payload, voterRecords } from "./voters.ts";
 
 describe("step 38: instances that may be committed without depending on the other", () => {
-  const cases: readonly { name: string; other: Partial<InstanceRecord>; conflicts: readonly object[] }[] = [
+  const cases: readonly {
+    name: string;
+    other: Partial<InstanceRecord>;
+    conflicts: readonly object[];
+  }[] = [
     {
       name: "include one that is committed without the dependency",
       other: { phase: "committed", value: payload(2), deps: deps() },
@@ -21,7 +25,11 @@ describe("step 38: instances that may be committed without depending on the othe
       other: { phase: "committed", value: payload(2), deps: deps(x) },
       conflicts: [],
     },
-    { name: "exclude a committed Nop", other: { phase: "committed", value: "nop", deps: deps() }, conflicts: [] },
+    {
+      name: "exclude a committed Nop",
+      other: { phase: "committed", value: "nop", deps: deps() },
+      conflicts: [],
+    },
     {
       name: "include an accepted Nop, which may still commit as its payload",
       other: { phase: "accepted", value: "nop", initPayload: payload(2), initDeps: deps() },
@@ -56,7 +64,12 @@ describe("step 38: instances that may be committed without depending on the othe
         putInstance({ ...blankInstance(epoch(1), y), ...other }),
         putInstance(record({ ballot: ballot(1, 2) })),
       ]);
-      assert.deepEqual(stepAcceptor(view, validate(1, 2), limits).reply, { kind: "validateOk", id: x, ballot: ballot(1, 2), conflicts });
+      assert.deepEqual(stepAcceptor(view, validate(1, 2), limits).reply, {
+        kind: "validateOk",
+        id: x,
+        ballot: ballot(1, 2),
+        conflicts,
+      });
     });
   }
 });

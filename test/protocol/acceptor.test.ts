@@ -43,16 +43,36 @@ describe("the acceptor", () => {
     /** Fields of the record afterwards; null: nothing was written. */
     readonly after: Partial<InstanceRecord> | null;
   }[] = [
-    { name: "step 8: rejects a Recover with counter 0", request: recover(0, 3), reply: nack(0, 1), after: null },
-    { name: "step 8: rejects counter 0 from a replica other than the owner", request: accept(0, 2), reply: nack(0, 1), after: null },
-    { name: "step 8: rejects a non-voter's ballot", request: recover(1, 9), reply: nack(0, 1), after: null },
+    {
+      name: "step 8: rejects a Recover with counter 0",
+      request: recover(0, 3),
+      reply: nack(0, 1),
+      after: null,
+    },
+    {
+      name: "step 8: rejects counter 0 from a replica other than the owner",
+      request: accept(0, 2),
+      reply: nack(0, 1),
+      after: null,
+    },
+    {
+      name: "step 8: rejects a non-voter's ballot",
+      request: recover(1, 9),
+      reply: nack(0, 1),
+      after: null,
+    },
     {
       name: "step 8: rejects a ballot of another epoch",
       request: { ...recover(1, 2), ballot: ballot(1, 2, 2) } as AcceptorRequest,
       reply: nack(0, 1),
       after: null,
     },
-    { name: "step 8: rejects a counter too far ahead", request: recover(fixedLimits.ballotJumpMax + 1, 2), reply: nack(0, 1), after: null },
+    {
+      name: "step 8: rejects a counter too far ahead",
+      request: recover(fixedLimits.ballotJumpMax + 1, 2),
+      reply: nack(0, 1),
+      after: null,
+    },
     {
       name: "step 8: accepts a counter just within the bound",
       request: recover(fixedLimits.ballotJumpMax, 2),
@@ -99,7 +119,13 @@ describe("the acceptor", () => {
       before: knowsY,
       request: preAccept,
       reply: { kind: "preAcceptOk", id: x, deps: deps(y) },
-      after: { phase: "preaccepted", deps: deps(y), initDeps: deps(), value: payload(1), initPayload: payload(1) },
+      after: {
+        phase: "preaccepted",
+        deps: deps(y),
+        initDeps: deps(),
+        value: payload(1),
+        initPayload: payload(1),
+      },
     },
     {
       name: "step 14: nothing below the owner's floor is listed",
@@ -112,7 +138,11 @@ describe("the acceptor", () => {
       name: "step 14: later slots of the owner count too",
       before: [
         putInstance({ ...blankInstance(epoch(1), id(1, 2)), phase: "preaccepted" }),
-        { kind: "index", id: keyFootprint(key("k")), record: { entries: [{ id: id(1, 2), access: "write" }] } },
+        {
+          kind: "index",
+          id: keyFootprint(key("k")),
+          record: { entries: [{ id: id(1, 2), access: "write" }] },
+        },
       ],
       request: preAccept,
       reply: { kind: "preAcceptOk", id: x, deps: deps(id(1, 2)) },
@@ -134,14 +164,24 @@ describe("the acceptor", () => {
     },
     {
       name: "step 22: acknowledges a duplicate Accept without a write",
-      known: { phase: "accepted", ballot: ballot(1, 3), acceptedBallot: ballot(1, 3), value: "nop" },
+      known: {
+        phase: "accepted",
+        ballot: ballot(1, 3),
+        acceptedBallot: ballot(1, 3),
+        value: "nop",
+      },
       request: accept(1, 3, "nop"),
       reply: { kind: "acceptOk" },
       after: null,
     },
     {
       name: "step 22: rejects another value at the same ballot",
-      known: { phase: "accepted", ballot: ballot(1, 3), acceptedBallot: ballot(1, 3), value: "nop" },
+      known: {
+        phase: "accepted",
+        ballot: ballot(1, 3),
+        acceptedBallot: ballot(1, 3),
+        value: "nop",
+      },
       request: accept(1, 3),
       reply: nack(1, 3),
       after: null,
@@ -151,7 +191,13 @@ describe("the acceptor", () => {
       known: { ...preaccepted, ballot: ballot(1, 3) },
       request: accept(2, 2, payload(1), deps(y)),
       reply: { kind: "acceptOk", id: x, ballot: ballot(2, 2) },
-      after: { phase: "accepted", ballot: ballot(2, 2), acceptedBallot: ballot(2, 2), deps: deps(y), initDeps: deps() },
+      after: {
+        phase: "accepted",
+        ballot: ballot(2, 2),
+        acceptedBallot: ballot(2, 2),
+        deps: deps(y),
+        initDeps: deps(),
+      },
     },
     {
       name: "step 23: Nop replaces a value of a lower ballot, and keeps what was initial",
@@ -168,10 +214,21 @@ describe("the acceptor", () => {
     },
     {
       name: "step 25: applies a Commit at any ballot",
-      known: { phase: "accepted", ballot: ballot(7, 2), acceptedBallot: ballot(7, 2), value: "nop" },
+      known: {
+        phase: "accepted",
+        ballot: ballot(7, 2),
+        acceptedBallot: ballot(7, 2),
+        value: "nop",
+      },
       request: commit(payload(1), deps(y)),
       reply: { kind: "ok" },
-      after: { phase: "committed", value: payload(1), deps: deps(y), ballot: ballot(7, 2), acceptedBallot: ballot(7, 2) },
+      after: {
+        phase: "committed",
+        value: payload(1),
+        deps: deps(y),
+        ballot: ballot(7, 2),
+        acceptedBallot: ballot(7, 2),
+      },
     },
     {
       name: "step 25: applies a Commit without an earlier PreAccept",
@@ -195,9 +252,22 @@ describe("the acceptor", () => {
     },
     {
       name: "step 29: joins, and reports what it accepted and when, and no other value",
-      known: { ...preaccepted, phase: "accepted", ballot: ballot(1, 2), acceptedBallot: ballot(1, 2), value: "nop" },
+      known: {
+        ...preaccepted,
+        phase: "accepted",
+        ballot: ballot(1, 2),
+        acceptedBallot: ballot(1, 2),
+        value: "nop",
+      },
       request: recover(2, 3),
-      reply: { kind: "recoverOk", acceptedBallot: ballot(1, 2), phase: "accepted", value: "nop", initPayload: null, initDeps: null },
+      reply: {
+        kind: "recoverOk",
+        acceptedBallot: ballot(1, 2),
+        phase: "accepted",
+        value: "nop",
+        initPayload: null,
+        initDeps: null,
+      },
       after: { ballot: ballot(2, 3), acceptedBallot: ballot(1, 2), phase: "accepted" },
     },
     {
@@ -224,17 +294,33 @@ describe("the acceptor", () => {
       name: "step 30: replies to a duplicate Recover without a write",
       known: { ...preaccepted, ballot: ballot(1, 3) },
       request: recover(1, 3),
-      reply: { kind: "recoverOk", phase: "preaccepted", value: null, initPayload: payload(1), initDeps: deps() },
+      reply: {
+        kind: "recoverOk",
+        phase: "preaccepted",
+        value: null,
+        initPayload: payload(1),
+        initDeps: deps(),
+      },
       after: null,
     },
     {
       name: "step 30: rejects a duplicate Recover after an Accept at its ballot",
-      known: { phase: "accepted", value: "nop", ballot: ballot(1, 3), acceptedBallot: ballot(1, 3) },
+      known: {
+        phase: "accepted",
+        value: "nop",
+        ballot: ballot(1, 3),
+        acceptedBallot: ballot(1, 3),
+      },
       request: recover(1, 3),
       reply: nack(1, 3),
       after: null,
     },
-    { name: "step 37: rejects a Validate above the joined ballot", request: validate(1, 2), reply: nack(0, 1), after: null },
+    {
+      name: "step 37: rejects a Validate above the joined ballot",
+      request: validate(1, 2),
+      reply: nack(0, 1),
+      after: null,
+    },
     {
       name: "step 37: rejects a Validate below the joined ballot",
       known: { ballot: ballot(2, 2) },
@@ -255,7 +341,13 @@ describe("the acceptor", () => {
       known: { ballot: ballot(1, 2) },
       request: validate(1, 2),
       reply: { kind: "validateOk", conflicts: [{ id: y, committed: false }] },
-      after: { phase: "initial", value: null, initPayload: payload(1), initDeps: deps(), acceptedBallot: ballot(0, 1) },
+      after: {
+        phase: "initial",
+        value: null,
+        initPayload: payload(1),
+        initDeps: deps(),
+        acceptedBallot: ballot(0, 1),
+      },
     },
     {
       name: "step 38: Validate does not report a dependency as a conflict",
@@ -297,8 +389,15 @@ describe("the acceptor", () => {
   }
 
   test("step 26: another value for a committed instance is a contradiction", () => {
-    for (const request of [commit("nop"), commit(payload(2), deps(y)), commit(payload(1), deps())]) {
-      const view = testView([...voterRecords(self, [link(1, [1, 2, 3])]), putInstance(record(isCommitted))]);
+    for (const request of [
+      commit("nop"),
+      commit(payload(2), deps(y)),
+      commit(payload(1), deps()),
+    ]) {
+      const view = testView([
+        ...voterRecords(self, [link(1, [1, 2, 3])]),
+        putInstance(record(isCommitted)),
+      ]);
       assert.throws(() => stepAcceptor(view, request, limits), Contradiction);
     }
   });
@@ -311,7 +410,11 @@ describe("the acceptor", () => {
       { name: "pre-accepted", before: [preAccept], looks: false },
       { name: "accepted", before: [accept(1, 2)], looks: false },
       { name: "validated", before: [recover(1, 2), validate(1, 2)], looks: false },
-      { name: "pre-accepted, then a Nop accepted", before: [preAccept, accept(1, 2, "nop")], looks: false },
+      {
+        name: "pre-accepted, then a Nop accepted",
+        before: [preAccept, accept(1, 2, "nop")],
+        looks: false,
+      },
       { name: "another one accepted", before: [accept(1, 2, other)], looks: true },
     ];
     for (const { name, before, looks } of cases) {
@@ -327,7 +430,9 @@ describe("the acceptor", () => {
             },
           };
           view.apply(stepAcceptor(watched, last, limits).writes);
-          assert.deepEqual(view.get("index", keyFootprint(key("k")))?.entries, [{ id: x, access: "write" }]);
+          assert.deepEqual(view.get("index", keyFootprint(key("k")))?.entries, [
+            { id: x, access: "write" },
+          ]);
           assert.equal(read.includes("index"), looks);
         });
       }
@@ -335,16 +440,24 @@ describe("the acceptor", () => {
 
     test("a commit is indexed even if an undecided record of an earlier epoch exists", () => {
       const left = record({ ...preaccepted, epoch: epoch(1) });
-      const view = testView([...voterRecords(self, [link(1, [1, 2, 3]), link(2, [1, 2, 3])], { epoch: epoch(2) }), putInstance(left)]);
-      view.run(stepAcceptor(view, { ...commit(payload(1)), epoch: epoch(2) } as AcceptorRequest, limits));
-      assert.deepEqual(view.get("index", keyFootprint(key("k")))?.entries, [{ id: x, access: "write" }]);
+      const view = testView([
+        ...voterRecords(self, [link(1, [1, 2, 3]), link(2, [1, 2, 3])], { epoch: epoch(2) }),
+        putInstance(left),
+      ]);
+      view.run(
+        stepAcceptor(view, { ...commit(payload(1)), epoch: epoch(2) } as AcceptorRequest, limits),
+      );
+      assert.deepEqual(view.get("index", keyFootprint(key("k")))?.entries, [
+        { id: x, access: "write" },
+      ]);
     });
   });
 });
 
 test("step 14: an owner that was unreachable for so long that its voters' replies would not fit into one message gets no vote", () => {
   const limits = createLimits({ submitDepsMax: 3 });
-  const others = (count: number) => Array.from({ length: count }, (_, i) => ({ id: id(2, i + 1), access: "write" as const }));
+  const others = (count: number) =>
+    Array.from({ length: count }, (_, i) => ({ id: id(2, i + 1), access: "write" as const }));
   for (const [count, kind] of [
     [3, "preAcceptOk"],
     [4, "nack"],

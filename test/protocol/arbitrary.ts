@@ -5,7 +5,8 @@ import { instanceId, replicaId, slot } from "../../protocol/ids.ts";
 import type { Deps, Frontier, InstanceId, Key, Members, Settled } from "../../protocol/types.ts";
 import { fc } from "../support/fast-check.ts";
 
-export const id = (replica: number, position: number): InstanceId => instanceId(replicaId(replica), slot(position));
+export const id = (replica: number, position: number): InstanceId =>
+  instanceId(replicaId(replica), slot(position));
 export const key = (text: string): Key => text as Key;
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
@@ -18,9 +19,19 @@ export const anyFrontier: fc.Arbitrary<Frontier> = fc
 export const anyDeps: fc.Arbitrary<Deps> = fc
   .tuple(anyFrontier, fc.array(anyId, { maxLength: 8 }))
   .map(([floor, ids]) => makeDeps(floor, ids));
-export const anySettled: fc.Arbitrary<Settled> = anyDeps.map(({ floor, explicit }) => ({ frontier: floor, listed: explicit }));
+export const anySettled: fc.Arbitrary<Settled> = anyDeps.map(({ floor, explicit }) => ({
+  frontier: floor,
+  listed: explicit,
+}));
 
 /** Every id that the arbitraries above can give. */
-export const allIds: readonly InstanceId[] = [1, 2, 3].flatMap((r) => [1, 2, 3, 4, 5, 6, 7, 8].map((s) => id(r, s)));
+export const allIds: readonly InstanceId[] = [1, 2, 3].flatMap((r) =>
+  [1, 2, 3, 4, 5, 6, 7, 8].map((s) => id(r, s)),
+);
 
-export const noMembers = { coordinator: replicaId(1), nextId: replicaId(4), members: [], removed: [] } as const satisfies Members;
+export const noMembers = {
+  coordinator: replicaId(1),
+  nextId: replicaId(4),
+  members: [],
+  removed: [],
+} as const satisfies Members;

@@ -1,4 +1,7 @@
-/** Records of a small cluster for tests of cluster.ts: three epochs, and a second link that another one competes with. */
+/**
+ * Records of a small cluster for tests of cluster.ts: three epochs, and a second link that another
+ * one competes with.
+ */
 import { createHash } from "node:crypto";
 import { ownerBallot } from "../../protocol/ballot.ts";
 import { genesisLink, makeLink } from "../../protocol/chain.ts";
@@ -7,19 +10,41 @@ import { defaultFormats } from "../../protocol/format.ts";
 import { frontierOf } from "../../protocol/frontier.ts";
 import { instanceName, replicaId } from "../../protocol/ids.ts";
 import { NOTHING_SETTLED } from "../../protocol/settled.ts";
-import type { Ballot, ChainLink, Epoch, InstanceId, InstanceRecord, Settled, Write } from "../../protocol/types.ts";
+import type {
+  Ballot,
+  ChainLink,
+  Epoch,
+  InstanceId,
+  InstanceRecord,
+  Settled,
+  Write,
+} from "../../protocol/types.ts";
 import { id, noMembers } from "./arbitrary.ts";
 
 export const hash = (text: string) => createHash("sha256").update(text).digest("hex");
 export const ids = (...numbers: readonly number[]) => numbers.map(replicaId);
 export const epoch = (number: number) => number as Epoch;
-export const settled = (frontier: readonly (readonly [number, number])[], ...listed: readonly InstanceId[]): Settled => ({
+export const settled = (
+  frontier: readonly (readonly [number, number])[],
+  ...listed: readonly InstanceId[]
+): Settled => ({
   frontier: frontierOf(frontier),
   listed,
 });
 
-export const first = genesisLink({ format: defaultFormats.newest, voter: replicaId(1), members: noMembers }, hash);
-export const second = makeLink({ previous: first, voters: ids(3, 1, 2), settled: settled([[1, 4]], id(1, 6)), members: noMembers }, hash);
+export const first = genesisLink(
+  { format: defaultFormats.newest, voter: replicaId(1), members: noMembers },
+  hash,
+);
+export const second = makeLink(
+  {
+    previous: first,
+    voters: ids(3, 1, 2),
+    settled: settled([[1, 4]], id(1, 6)),
+    members: noMembers,
+  },
+  hash,
+);
 export const third = makeLink(
   {
     previous: second,
@@ -35,9 +60,16 @@ export const third = makeLink(
   },
   hash,
 );
-export const rival = makeLink({ previous: first, voters: ids(1, 2), settled: NOTHING_SETTLED, members: noMembers }, hash);
+export const rival = makeLink(
+  { previous: first, voters: ids(1, 2), settled: NOTHING_SETTLED, members: noMembers },
+  hash,
+);
 
-export function replica(self: number, at: number, more: { frozen?: boolean; reported?: Settled } = {}): Write {
+export function replica(
+  self: number,
+  at: number,
+  more: { frozen?: boolean; reported?: Settled } = {},
+): Write {
   return {
     kind: "replica",
     id: "",
@@ -52,10 +84,21 @@ export function replica(self: number, at: number, more: { frozen?: boolean; repo
     },
   };
 }
-export const chain = (...links: readonly ChainLink[]): Write => ({ kind: "chain", id: "", record: { links } });
-export const ballot = (at: number, counter: number, of: number): Ballot => ({ epoch: epoch(at), counter, replica: replicaId(of) });
+export const chain = (...links: readonly ChainLink[]): Write => ({
+  kind: "chain",
+  id: "",
+  record: { links },
+});
+export const ballot = (at: number, counter: number, of: number): Ballot => ({
+  epoch: epoch(at),
+  counter,
+  replica: replicaId(of),
+});
 
-export function instance(one: InstanceId, { at = 1, ...more }: Partial<InstanceRecord> & { at?: number } = {}): Write {
+export function instance(
+  one: InstanceId,
+  { at = 1, ...more }: Partial<InstanceRecord> & { at?: number } = {},
+): Write {
   const zero = ownerBallot(epoch(at), one);
   const record: InstanceRecord = {
     id: one,

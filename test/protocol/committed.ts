@@ -74,7 +74,11 @@ export function progress(
   executed: readonly (readonly [number, number])[],
   globalFloor: readonly (readonly [number, number])[] = [],
 ): Write {
-  return { kind: "progress", id: "", record: { executed: frontierOf(executed), globalFloor: frontierOf(globalFloor) } };
+  return {
+    kind: "progress",
+    id: "",
+    record: { executed: frontierOf(executed), globalFloor: frontierOf(globalFloor) },
+  };
 }
 
 export function view(...writes: readonly Write[]): TestView {

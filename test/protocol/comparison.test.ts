@@ -2,7 +2,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { judge } from "../../protocol/comparison.ts";
 
-/** Each member is written as its states in the rounds: a version and a letter for the value, or a dash for no record. */
+/**
+ * Each member is written as its states in the rounds: a version and a letter for the value, or a
+ * dash for no record.
+ */
 const cases = [
   ["a member that lags", ["2a 2a", "1a 2a"], []],
   ["two rounds, which prove nothing", ["1a 1a", "- -"], null],
@@ -18,7 +21,15 @@ const cases = [
 for (const [what, members, expected] of cases)
   test(`INTEGRITY 10: ${what}`, () => {
     const recordOf = (state) =>
-      state === "-" ? null : { condition: "intact", version: Number(state[0]), hash: Number.parseInt(state, 16) };
-    const readings = members.map((states, i) => ({ replica: i + 1, rounds: states.split(" ").map(recordOf) }));
-    assert.deepEqual(judge("k", readings)?.map(({ replica, kind }) => `${replica} ${kind}`) ?? null, expected);
+      state === "-"
+        ? null
+        : { condition: "intact", version: Number(state[0]), hash: Number.parseInt(state, 16) };
+    const readings = members.map((states, i) => ({
+      replica: i + 1,
+      rounds: states.split(" ").map(recordOf),
+    }));
+    assert.deepEqual(
+      judge("k", readings)?.map(({ replica, kind }) => `${replica} ${kind}`) ?? null,
+      expected,
+    );
   });

@@ -16,8 +16,14 @@ const footprint = keyFootprint(key("k"));
 const frontier = (...slots: readonly number[]): Frontier =>
   slots.flatMap((slot, i) => (slot === 0 ? [] : [[i + 1, slot]])) as unknown as Frontier;
 
-/** Registers the next slot of each of two columns in turn; all but the last `open` of each are executed here, and `behind` fewer by all. */
-function filled(count: number, { open, behind }: { readonly open: number; readonly behind: number }) {
+/**
+ * Registers the next slot of each of two columns in turn; all but the last `open` of each are
+ * executed here, and `behind` fewer by all.
+ */
+function filled(
+  count: number,
+  { open, behind }: { readonly open: number; readonly behind: number },
+) {
   const view = testView();
   const written: Write[] = [];
   const all: InstanceId[] = [];
@@ -29,7 +35,11 @@ function filled(count: number, { open, behind }: { readonly open: number; readon
         executed: frontier(executed, executed),
         globalFloor: frontier(floor, floor),
       };
-      const { writes } = register(view, { id: id(column, slot), payload: payload(1), known: progress.executed, progress }, limits);
+      const { writes } = register(
+        view,
+        { id: id(column, slot), payload: payload(1), known: progress.executed, progress },
+        limits,
+      );
       written.push(...writes);
       view.apply(writes);
       all.push(id(column, slot));
@@ -42,11 +52,26 @@ describe("the conflict index", () => {
   test("returns everything above any floor, however many pages there are", () => {
     const { view, all } = filled(100, { open: 3, behind: Infinity });
     assert.ok((view.get("index", footprint)?.older?.last ?? 0) > 10);
-    for (const known of [frontier(), frontier(50), frontier(0, 50), frontier(97, 20), frontier(97, 97), frontier(100, 100)]) {
+    for (const known of [
+      frontier(),
+      frontier(50),
+      frontier(0, 50),
+      frontier(97, 20),
+      frontier(97, 97),
+      frontier(100, 100),
+    ]) {
       const progress = { executed: frontier(97, 97), globalFloor: [] };
-      const { conflicts } = register(view, { id: id(3, 1), payload: payload(3), known, progress }, limits);
+      const { conflicts } = register(
+        view,
+        { id: id(3, 1), payload: payload(3), known, progress },
+        limits,
+      );
       const missing = all.filter((each) => !covers(known, each) && !conflicts.includes(each));
-      assert.deepEqual(missing, [], `above ${frontierIds(known).map((each) => `${ownerOf(each)}.${slotOf(each)}`)}`);
+      assert.deepEqual(
+        missing,
+        [],
+        `above ${frontierIds(known).map((each) => `${ownerOf(each)}.${slotOf(each)}`)}`,
+      );
     }
   });
 
@@ -56,7 +81,12 @@ describe("the conflict index", () => {
   ] as const) {
     test(`writes no more for an entry while ${name}`, () => {
       const { written } = filled(200, { open, behind: Infinity });
-      assert.ok(written.every(({ record }) => record === null || (record as { entries: unknown[] }).entries.length <= most));
+      assert.ok(
+        written.every(
+          ({ record }) =>
+            record === null || (record as { entries: unknown[] }).entries.length <= most,
+        ),
+      );
     });
   }
 
@@ -66,11 +96,16 @@ describe("the conflict index", () => {
     assert.ok(first > 20 && last - first < 20, `pages ${first} to ${last}`);
     const floor = frontier(200, 200);
     assert.equal(isIdle(view.get("index", footprint), frontier(200, 199)), false);
-    for (let index = view.get("index", footprint); index !== null; index = view.get("index", footprint)) {
+    for (
+      let index = view.get("index", footprint);
+      index !== null;
+      index = view.get("index", footprint)
+    ) {
       assert.equal(isIdle(index, floor), true);
       view.apply(dropIndex(index, footprint, limits));
     }
     assert.deepEqual(pagesAbove(view, footprint, []), []);
-    for (let page = 1; page <= last; page++) assert.equal(view.get("index", `o${page}.${footprint}`), null, `page ${page}`);
+    for (let page = 1; page <= last; page++)
+      assert.equal(view.get("index", `o${page}.${footprint}`), null, `page ${page}`);
   });
 });

@@ -4,7 +4,12 @@ import { test } from "node:test";
 import { blankInstance } from "../../protocol/instance.ts";
 import type { PeerRequestOf } from "../../protocol/messages.ts";
 import type { Key, Payload } from "../../protocol/types.ts";
-import { CACHED_BYTES_MAX, CACHED_BYTES_MIN, cachedEncoding, GENERATION_BYTES } from "../../protocol/wire/encoding-cache.ts";
+import {
+  CACHED_BYTES_MAX,
+  CACHED_BYTES_MIN,
+  cachedEncoding,
+  GENERATION_BYTES,
+} from "../../protocol/wire/encoding-cache.ts";
 import { encodeRecord } from "../../protocol/wire/records.ts";
 import { encodePayload } from "../../protocol/wire/v1-values.ts";
 import { decodeRequest, encodeRequest } from "../../protocol/wire/versioned.ts";
@@ -16,12 +21,18 @@ const { preAccept } = requestExamples;
 
 function payloadOf(valueBytes: number): Payload {
   const value = Uint8Array.from({ length: valueBytes }, (_, i) => i % 251);
-  return { seq: 1, entries: [{ commands: [{ kind: "set", key: "k" as Key, value }], idempotency: null }] };
+  return {
+    seq: 1,
+    entries: [{ commands: [{ kind: "set", key: "k" as Key, value }], idempotency: null }],
+  };
 }
 
-const messageOf = (payload: Payload) => encodeRequest(1, { header: requestHeader, requests: [{ ...preAccept, payload }] });
-const payloadIn = (message: Uint8Array) => (decodeRequest(1, message).requests[0] as PeerRequestOf<"preAccept">).payload;
-const recordOf = (payload: Payload) => encodeRecord("instance", { ...blankInstance(preAccept.epoch, preAccept.id), value: payload });
+const messageOf = (payload: Payload) =>
+  encodeRequest(1, { header: requestHeader, requests: [{ ...preAccept, payload }] });
+const payloadIn = (message: Uint8Array) =>
+  (decodeRequest(1, message).requests[0] as PeerRequestOf<"preAccept">).payload;
+const recordOf = (payload: Payload) =>
+  encodeRecord("instance", { ...blankInstance(preAccept.epoch, preAccept.id), value: payload });
 
 test("the cached bytes of a payload are those of a fresh encoding, in messages and in records", () => {
   fc.assert(
@@ -32,7 +43,8 @@ test("the cached bytes of a payload are those of a fresh encoding, in messages a
       recordOf(stored);
       for (const cached of [payload, decoded, stored]) {
         assert.notEqual(cachedEncoding(cached), undefined);
-        for (const encode of [messageOf, recordOf, encodePayload]) assert.deepEqual(encode(cached), encode(structuredClone(payload)));
+        for (const encode of [messageOf, recordOf, encodePayload])
+          assert.deepEqual(encode(cached), encode(structuredClone(payload)));
       }
     }),
   );
@@ -59,7 +71,10 @@ test("a decoded payload keeps a copy of its own bytes, and not the network buffe
 
 test("very short and very long payloads are not cached", () => {
   for (const payload of [payloadOf(1), payloadOf(CACHED_BYTES_MAX)]) {
-    assert.deepEqual([cachedEncoding(payloadIn(messageOf(payload))), cachedEncoding(payload)], [undefined, undefined]);
+    assert.deepEqual(
+      [cachedEncoding(payloadIn(messageOf(payload))), cachedEncoding(payload)],
+      [undefined, undefined],
+    );
   }
 });
 

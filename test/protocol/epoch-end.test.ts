@@ -24,43 +24,117 @@ const b = "b".repeat(32);
 describe("10a: what a joining replica that holds `a` concludes from the old voters' digests", () => {
   const same: DigestComparison = { kind: "same" };
   const open: DigestComparison = { kind: "open" };
-  const differs = (...from: number[]): DigestComparison => ({ kind: "differs", from: from.map(id) });
-  const cases: { voters: number; digests: readonly (string | null)[]; last?: boolean; expect: DigestComparison; name: string }[] = [
+  const differs = (...from: number[]): DigestComparison => ({
+    kind: "differs",
+    from: from.map(id),
+  });
+  const cases: {
+    voters: number;
+    digests: readonly (string | null)[];
+    last?: boolean;
+    expect: DigestComparison;
+    name: string;
+  }[] = [
     { name: "waits while no voter has responded", voters: 3, digests: [], expect: open },
     { name: "one match of three is too few to decide", voters: 3, digests: [a], expect: open },
     { name: "agrees if a slow quorum matches", voters: 3, digests: [a, a], expect: same },
-    { name: "agrees if a slow quorum matches, although one voter differs", voters: 3, digests: [b, a, a], expect: same },
-    { name: "differs if a slow quorum has another digest", voters: 3, digests: [b, b], expect: differs(1, 2) },
-    { name: "one match does not outweigh a slow quorum", voters: 3, digests: [a, b, b], expect: differs(2, 3) },
-    { name: "waits if the voters disagree and one may still respond", voters: 3, digests: [a, b], expect: open },
-    { name: "agrees with one matching voter if the voters disagree and all have responded", voters: 2, digests: [a, b], expect: same },
-    { name: "agrees if the only response matches and no more will come", voters: 3, digests: [a], last: true, expect: same },
-    { name: "differs if the only response differs and no more will come", voters: 3, digests: [b], last: true, expect: differs(1) },
-    { name: "cannot tell if all voters run an older build", voters: 3, digests: [null, null, null], expect: { kind: "unknown" } },
-    { name: "cannot tell if no voter is reachable", voters: 3, digests: [], last: true, expect: { kind: "unknown" } },
-    { name: "differs if the only old voter has another digest", voters: 1, digests: [b], expect: differs(1) },
+    {
+      name: "agrees if a slow quorum matches, although one voter differs",
+      voters: 3,
+      digests: [b, a, a],
+      expect: same,
+    },
+    {
+      name: "differs if a slow quorum has another digest",
+      voters: 3,
+      digests: [b, b],
+      expect: differs(1, 2),
+    },
+    {
+      name: "one match does not outweigh a slow quorum",
+      voters: 3,
+      digests: [a, b, b],
+      expect: differs(2, 3),
+    },
+    {
+      name: "waits if the voters disagree and one may still respond",
+      voters: 3,
+      digests: [a, b],
+      expect: open,
+    },
+    {
+      name: "agrees with one matching voter if the voters disagree and all have responded",
+      voters: 2,
+      digests: [a, b],
+      expect: same,
+    },
+    {
+      name: "agrees if the only response matches and no more will come",
+      voters: 3,
+      digests: [a],
+      last: true,
+      expect: same,
+    },
+    {
+      name: "differs if the only response differs and no more will come",
+      voters: 3,
+      digests: [b],
+      last: true,
+      expect: differs(1),
+    },
+    {
+      name: "cannot tell if all voters run an older build",
+      voters: 3,
+      digests: [null, null, null],
+      expect: { kind: "unknown" },
+    },
+    {
+      name: "cannot tell if no voter is reachable",
+      voters: 3,
+      digests: [],
+      last: true,
+      expect: { kind: "unknown" },
+    },
+    {
+      name: "differs if the only old voter has another digest",
+      voters: 1,
+      digests: [b],
+      expect: differs(1),
+    },
   ];
   for (const { name, voters, digests, last = false, expect } of cases) {
     test(name, () => {
       const ids = Array.from({ length: voters }, (_, i) => id(i + 1));
       const replies = new Map(digests.map((digest, i) => [id(i + 1), digest]));
-      assert.deepEqual(compareEndDigests({ voters: ids, own: a, digests: replies, isLast: last }), expect);
+      assert.deepEqual(
+        compareEndDigests({ voters: ids, own: a, digests: replies, isLast: last }),
+        expect,
+      );
     });
   }
 
   test("digests from non-voters do not count", () => {
     const digests = new Map([[id(4), a]]);
-    assert.equal(compareEndDigests({ voters: [id(1)], own: a, digests, isLast: true }).kind, "unknown");
+    assert.equal(
+      compareEndDigests({ voters: [id(1)], own: a, digests, isLast: true }).kind,
+      "unknown",
+    );
   });
 });
 
 test("3b: a snapshot differs from its source if it has another digest or fewer records, but may have more records", () => {
   assert.equal(snapshotDiffers({ digest: a, records: 7 }, { digest: a, records: 7 }), null);
   assert.equal(snapshotDiffers({ digest: a, records: 8 }, { digest: a, records: 7 }), null);
-  assert.equal(snapshotDiffers({ digest: a, records: 5 }, { digest: a, records: 7 }), "2 of 7 records");
+  assert.equal(
+    snapshotDiffers({ digest: a, records: 5 }, { digest: a, records: 7 }),
+    "2 of 7 records",
+  );
   assert.equal(snapshotDiffers({ digest: a, records: 5 }, { digest: a, records: null }), null);
   assert.equal(snapshotDiffers({ digest: a, records: null }, { digest: a, records: 7 }), null);
-  assert.equal(snapshotDiffers({ digest: a, records: 7 }, { digest: b, records: 7 }), "its keys, values or versions");
+  assert.equal(
+    snapshotDiffers({ digest: a, records: 7 }, { digest: b, records: 7 }),
+    "its keys, values or versions",
+  );
 });
 
 test("summaries and end-of-epoch positions round-trip, and plain positions parse as neither", () => {
@@ -68,9 +142,11 @@ test("summaries and end-of-epoch positions round-trip, and plain positions parse
     const standing = { position: "0-12", digest: a, records };
     assert.deepEqual(parseSummary(formatSummary(standing)), standing);
   }
-  for (const text of ["0-12", "", "0-12 x 34", `0-12 ${a} -1`, `0-12 ${a}`]) assert.equal(parseSummary(text), null, text);
+  for (const text of ["0-12", "", "0-12 x 34", `0-12 ${a} -1`, `0-12 ${a}`])
+    assert.equal(parseSummary(text), null, text);
   assert.equal(parseEndPosition(endPosition(epoch(3))), 3);
-  for (const text of ["0-3", "", "end of epoch 0", "end of epoch 1x", "end of epoch"]) assert.equal(parseEndPosition(text), null, text);
+  for (const text of ["0-3", "", "end of epoch 0", "end of epoch 1x", "end of epoch"])
+    assert.equal(parseEndPosition(text), null, text);
 });
 
 test("digests are kept for late requests, and none of an epoch before the snapshot", () => {

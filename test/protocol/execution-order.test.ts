@@ -41,17 +41,27 @@ function reaches(graph: Graph, from: InstanceId): ReadonlySet<InstanceId> {
 
 /** Without the edges that are void: all have one seq here, so the lower id is the earlier. */
 function counting(graph: Graph): Graph {
-  return new Map([...graph].map(([one, deps]) => [one, deps.filter((dep) => dep <= one || !graph.get(dep)?.includes(one))]));
+  return new Map(
+    [...graph].map(([one, deps]) => [
+      one,
+      deps.filter((dep) => dep <= one || !graph.get(dep)?.includes(one)),
+    ]),
+  );
 }
 
 test("components are the strongly connected ones, in an order that respects every edge that counts", () => {
   fc.assert(
     fc.property(anyGraph, fc.uniqueArray(anyId, { maxLength: 3 }), (graph, executed) => {
-      const writes = [...graph].map(([one, deps]) => instance(one, { deps, executed: executed.includes(one) }));
+      const writes = [...graph].map(([one, deps]) =>
+        instance(one, { deps, executed: executed.includes(one) }),
+      );
       const live: Graph = new Map(
         [...counting(graph)]
           .filter(([one]) => !executed.includes(one))
-          .map(([one, deps]) => [one, deps.filter((dep) => !executed.includes(dep) || !graph.has(dep))]),
+          .map(([one, deps]) => [
+            one,
+            deps.filter((dep) => !executed.includes(dep) || !graph.has(dep)),
+          ]),
       );
       for (const root of graph.keys()) {
         const plan = planExecution(view(...writes), root, all);
@@ -64,8 +74,12 @@ test("components are the strongly connected ones, in an order that respects ever
         if (missing.length > 0) {
           assert.ok(plan.kind === "blocked");
           // A subset of the blockers suffices: the rest is found once these are committed.
-          if (missing.length <= BLOCKERS_ENOUGH) assert.deepEqual(new Set(plan.on), new Set(missing));
-          else assert.ok(plan.on.length >= BLOCKERS_ENOUGH && plan.on.every((one) => missing.includes(one)));
+          if (missing.length <= BLOCKERS_ENOUGH)
+            assert.deepEqual(new Set(plan.on), new Set(missing));
+          else
+            assert.ok(
+              plan.on.length >= BLOCKERS_ENOUGH && plan.on.every((one) => missing.includes(one)),
+            );
           continue;
         }
         assert.ok(plan.kind === "ready");
@@ -73,12 +87,15 @@ test("components are the strongly connected ones, in an order that respects ever
           plan.components.flat().sort((x, y) => x - y),
           [...closure].sort((x, y) => x - y),
         );
-        const place = new Map(plan.components.flatMap((component, i) => component.map((one) => [one, i] as const)));
+        const place = new Map(
+          plan.components.flatMap((component, i) => component.map((one) => [one, i] as const)),
+        );
         for (const x of closure) {
           for (const y of closure) {
             const together = x === y || (reaches(live, x).has(y) && reaches(live, y).has(x));
             assert.equal(place.get(x) === place.get(y), together);
-            if (!together && reaches(live, x).has(y)) assert.ok((place.get(y) ?? 0) < (place.get(x) ?? 0));
+            if (!together && reaches(live, x).has(y))
+              assert.ok((place.get(y) ?? 0) < (place.get(x) ?? 0));
           }
         }
       }
@@ -87,7 +104,10 @@ test("components are the strongly connected ones, in an order that respects ever
   );
 });
 
-/** Conflicting pairs are linked one way or both, as the protocol guarantees (I2); the direction is random. */
+/**
+ * Conflicting pairs are linked one way or both, as the protocol guarantees (I2); the direction is
+ * random.
+ */
 const anyHistory = fc.record({
   keys: fc.array(
     fc.tuple(
@@ -158,12 +178,17 @@ test("whatever order commits arrive in, conflicting commands execute in one orde
       const sketches = rows.map(([one, names, seq, nop]) => {
         const named = deps.get(one) ?? [];
         const initDeps = named.filter(() => owners[edge++ % owners.length]);
-        return [one, { keys: names, seq, initDeps, deps: named, nop: nop && ownerOf(one) === 3 }] as const;
+        return [
+          one,
+          { keys: names, seq, initDeps, deps: named, nop: nop && ownerOf(one) === 3 },
+        ] as const;
       });
       const commits = new Map(sketches.map(([one, sketch]) => [one, instance(one, sketch)]));
       const preAccepts = sketches
         .filter((_, i) => heard[i])
-        .map(([one, sketch]) => instance(one, { ...sketch, deps: [...commits.keys()], nop: false, phase: "preaccepted" }));
+        .map(([one, sketch]) =>
+          instance(one, { ...sketch, deps: [...commits.keys()], nop: false, phase: "preaccepted" }),
+        );
       const [leftOrder, rightOrder] = orders;
       const left = commitInOrder({ preAccepts, commits, order: leftOrder, visitMax });
       const right = commitInOrder({ preAccepts: [], commits, order: rightOrder, visitMax });
@@ -174,7 +199,13 @@ test("whatever order commits arrive in, conflicting commands execute in one orde
         for (const y of left.done) {
           const px = payload(x);
           const py = payload(y);
-          if (px === "nop" || py === "nop" || x === y || !payloadsConflict(px as Payload, py as Payload)) continue;
+          if (
+            px === "nop" ||
+            py === "nop" ||
+            x === y ||
+            !payloadsConflict(px as Payload, py as Payload)
+          )
+            continue;
           assert.equal(
             left.done.indexOf(x) < left.done.indexOf(y),
             right.done.indexOf(x) < right.done.indexOf(y),
@@ -182,7 +213,8 @@ test("whatever order commits arrive in, conflicting commands execute in one orde
           );
         }
       }
-      for (const name of ["x", "y", "z"]) assert.deepEqual(left.state.get("value", name), right.state.get("value", name));
+      for (const name of ["x", "y", "z"])
+        assert.deepEqual(left.state.get("value", name), right.state.get("value", name));
     }),
     { numRuns: 1000 },
   );
@@ -190,14 +222,25 @@ test("whatever order commits arrive in, conflicting commands execute in one orde
 
 test("floors and explicit ids execute alike", () => {
   fc.assert(
-    fc.property(fc.integer({ min: 2, max: 8 }), fc.integer({ min: 0, max: 7 }), (length, executed) => {
-      const byFloor = view(progress([[1, Math.min(executed, length - 1)]]));
-      const byList = view(progress([[1, Math.min(executed, length - 1)]]));
-      for (let position = 1; position <= length; position++) {
-        byFloor.apply([instance(id(1, position), { floor: [[1, position - 1]] })]);
-        byList.apply([instance(id(1, position), { deps: Array.from({ length: position - 1 }, (_, i) => id(1, (i + 1) as Slot)) })]);
-      }
-      assert.deepEqual(planExecution(byFloor, id(1, length), all), planExecution(byList, id(1, length), all));
-    }),
+    fc.property(
+      fc.integer({ min: 2, max: 8 }),
+      fc.integer({ min: 0, max: 7 }),
+      (length, executed) => {
+        const byFloor = view(progress([[1, Math.min(executed, length - 1)]]));
+        const byList = view(progress([[1, Math.min(executed, length - 1)]]));
+        for (let position = 1; position <= length; position++) {
+          byFloor.apply([instance(id(1, position), { floor: [[1, position - 1]] })]);
+          byList.apply([
+            instance(id(1, position), {
+              deps: Array.from({ length: position - 1 }, (_, i) => id(1, (i + 1) as Slot)),
+            }),
+          ]);
+        }
+        assert.deepEqual(
+          planExecution(byFloor, id(1, length), all),
+          planExecution(byList, id(1, length), all),
+        );
+      },
+    ),
   );
 });

@@ -24,15 +24,31 @@ describe("planExecution", () => {
     readonly root?: InstanceId;
     readonly plan: ReturnType<typeof planExecution>;
   }[] = [
-    { name: "an unknown root blocks on itself", writes: [], plan: { kind: "blocked", on: [a], waiting: [] } },
+    {
+      name: "an unknown root blocks on itself",
+      writes: [],
+      plan: { kind: "blocked", on: [a], waiting: [] },
+    },
     {
       name: "an uncommitted root blocks on itself",
       writes: [instance(a, { phase: "accepted" })],
       plan: { kind: "blocked", on: [a], waiting: [] },
     },
-    { name: "an executed root is done", writes: [instance(a, { executed: true })], plan: { kind: "done" } },
-    { name: "below the executed prefix it is done, record or not", writes: [progress([[1, 1]])], plan: { kind: "done" } },
-    { name: "below the global floor it is done, record or not", writes: [progress([], [[1, 1]])], plan: { kind: "done" } },
+    {
+      name: "an executed root is done",
+      writes: [instance(a, { executed: true })],
+      plan: { kind: "done" },
+    },
+    {
+      name: "below the executed prefix it is done, record or not",
+      writes: [progress([[1, 1]])],
+      plan: { kind: "done" },
+    },
+    {
+      name: "below the global floor it is done, record or not",
+      writes: [progress([], [[1, 1]])],
+      plan: { kind: "done" },
+    },
     {
       name: "dependencies come first",
       writes: [instance(a, { deps: [b] }), instance(b, { deps: [c] }), instance(c)],
@@ -40,7 +56,11 @@ describe("planExecution", () => {
     },
     {
       name: "every id reached must be committed",
-      writes: [instance(a, { deps: [b, c] }), instance(b, { deps: [d] }), instance(d, { phase: "preaccepted" })],
+      writes: [
+        instance(a, { deps: [b, c] }),
+        instance(b, { deps: [d] }),
+        instance(d, { phase: "preaccepted" }),
+      ],
       plan: { kind: "blocked", on: [d, c], waiting: [a] },
     },
     {
@@ -50,12 +70,21 @@ describe("planExecution", () => {
     },
     {
       name: "a cycle is one component, ordered by seq, then id",
-      writes: [instance(a, { deps: [b], seq: 3 }), instance(b, { deps: [c], seq: 3 }), instance(c, { deps: [a], seq: 2 })],
+      writes: [
+        instance(a, { deps: [b], seq: 3 }),
+        instance(b, { deps: [c], seq: 3 }),
+        instance(c, { deps: [a], seq: 2 }),
+      ],
       plan: { kind: "ready", components: [[c, a, b]] },
     },
     {
       name: "what depends on a cycle comes after it",
-      writes: [instance(a, { deps: [b] }), instance(b, { deps: [c] }), instance(c, { deps: [d] }), instance(d, { deps: [b] })],
+      writes: [
+        instance(a, { deps: [b] }),
+        instance(b, { deps: [c] }),
+        instance(c, { deps: [d] }),
+        instance(d, { deps: [b] }),
+      ],
       plan: { kind: "ready", components: [[d, b, c], [a]] },
     },
     {
@@ -81,31 +110,51 @@ describe("planExecution", () => {
     },
     {
       name: "an instance does not wait for a later uncommitted one whose initial deps include it",
-      writes: [instance(a, { deps: [b], seq: 1 }), instance(b, { phase: "preaccepted", initDeps: [a], deps: [a], seq: 2 })],
+      writes: [
+        instance(a, { deps: [b], seq: 1 }),
+        instance(b, { phase: "preaccepted", initDeps: [a], deps: [a], seq: 2 }),
+      ],
       plan: { kind: "ready", components: [[a]] },
     },
     {
       name: "an instance waits for a later one that depends on it only in this replica's vote",
-      writes: [instance(a, { deps: [b], seq: 1 }), instance(b, { phase: "preaccepted", initDeps: [], deps: [a], seq: 2 })],
+      writes: [
+        instance(a, { deps: [b], seq: 1 }),
+        instance(b, { phase: "preaccepted", initDeps: [], deps: [a], seq: 2 }),
+      ],
       plan: { kind: "blocked", on: [b], waiting: [a] },
     },
     {
       name: "an instance waits for a later accepted one whose initial deps are unknown",
-      writes: [instance(a, { deps: [b], seq: 1 }), instance(b, { phase: "accepted", deps: [a], seq: 2 })],
+      writes: [
+        instance(a, { deps: [b], seq: 1 }),
+        instance(b, { phase: "accepted", deps: [a], seq: 2 }),
+      ],
       plan: { kind: "blocked", on: [b], waiting: [a] },
     },
     {
       name: "an earlier one that is not committed is waited for, whatever its owner knew",
-      writes: [instance(a, { deps: [b], seq: 2 }), instance(b, { phase: "preaccepted", initDeps: [a], deps: [a], seq: 1 })],
+      writes: [
+        instance(a, { deps: [b], seq: 2 }),
+        instance(b, { phase: "preaccepted", initDeps: [a], deps: [a], seq: 1 }),
+      ],
       plan: { kind: "blocked", on: [b], waiting: [a] },
     },
     {
       name: "three mutually dependent instances execute separately in seq order",
-      writes: [instance(a, { deps: [b, c], seq: 1 }), instance(b, { deps: [a, c], seq: 2 }), instance(c, { deps: [a, b], seq: 3 })],
+      writes: [
+        instance(a, { deps: [b, c], seq: 1 }),
+        instance(b, { deps: [a, c], seq: 2 }),
+        instance(c, { deps: [a, b], seq: 3 }),
+      ],
       root: c,
       plan: { kind: "ready", components: [[a], [b], [c]] },
     },
-    { name: "an instance never waits for itself", writes: [instance(a, { deps: [a] })], plan: { kind: "ready", components: [[a]] } },
+    {
+      name: "an instance never waits for itself",
+      writes: [instance(a, { deps: [a] })],
+      plan: { kind: "ready", components: [[a]] },
+    },
     {
       name: "a Nop runs too, and waits for nothing",
       writes: [instance(a, { deps: [b] }), instance(b, { nop: true, deps: [c] })],
@@ -167,7 +216,11 @@ describe("planExecution", () => {
     const writes = [instance(a, { deps: [b] }), instance(b, { deps: [c] })];
 
     test("all instances on the path to a missing one wait for it", () => {
-      assert.deepEqual(planExecution(view(...writes), a, all), { kind: "blocked", on: [c], waiting: [a, b] });
+      assert.deepEqual(planExecution(view(...writes), a, all), {
+        kind: "blocked",
+        on: [c],
+        waiting: [a, b],
+      });
     });
 
     test("an instance that depends on one of these is planned without traversing its deps", () => {
@@ -178,7 +231,11 @@ describe("planExecution", () => {
         if (kind === "instance") looked.push(name);
         return known.get(kind, name);
       };
-      assert.deepEqual(planExecution({ get }, d, { ...all, waitsFor }), { kind: "blocked", on: [c], waiting: [d] });
+      assert.deepEqual(planExecution({ get }, d, { ...all, waitsFor }), {
+        kind: "blocked",
+        on: [c],
+        waiting: [d],
+      });
       assert.deepEqual([...new Set(looked)].sort(), [d, b, c].map(instanceName).sort());
     });
 
@@ -191,21 +248,36 @@ describe("planExecution", () => {
 
   test("a cycle through a floor, which only a faulty peer would cause, blocks nothing", () => {
     const ready = { kind: "ready", components: [[a, b]] };
-    assert.deepEqual(planExecution(view(instance(a, { floor: [[2, 1]] }), instance(b, { deps: [a] })), a, all), ready);
-    assert.deepEqual(planExecution(view(instance(a, { deps: [b] }), instance(b, { floor: [[1, 1]] })), a, all), ready);
+    assert.deepEqual(
+      planExecution(view(instance(a, { floor: [[2, 1]] }), instance(b, { deps: [a] })), a, all),
+      ready,
+    );
+    assert.deepEqual(
+      planExecution(view(instance(a, { deps: [b] }), instance(b, { floor: [[1, 1]] })), a, all),
+      ready,
+    );
   });
 
   test("blocked instances wait for the blocker that is named last", () => {
     const e = id(2, 2);
-    const committed = [instance(d, { deps: [a, b, c] }), instance(c, { deps: [e] }), instance(e, { deps: [a] })];
-    const plan = planExecution(view(...committed), d, { ...all, waitsFor: (one) => (one === e ? a : undefined) });
+    const committed = [
+      instance(d, { deps: [a, b, c] }),
+      instance(c, { deps: [e] }),
+      instance(e, { deps: [a] }),
+    ];
+    const plan = planExecution(view(...committed), d, {
+      ...all,
+      waitsFor: (one) => (one === e ? a : undefined),
+    });
     assert.deepEqual(plan, { kind: "blocked", on: [b, a], waiting: [d, c] });
   });
 
   test("a chain of 20,000 does not overflow the stack, and visitMax stops it at a component", () => {
     const chain = view();
     for (let position = 1; position <= 20_000; position++)
-      chain.apply([instance(id(1, position), { deps: position === 1 ? [] : [id(1, position - 1)] })]);
+      chain.apply([
+        instance(id(1, position), { deps: position === 1 ? [] : [id(1, position - 1)] }),
+      ]);
     const plan = planExecution(chain, id(1, 20_000), { ...all, visitMax: 100_000 });
     assert.ok(plan.kind === "ready" && plan.components.length === 20_000);
     const part = planExecution(chain, id(1, 20_000), { ...all, visitMax: 10 });
@@ -220,37 +292,59 @@ describe("planExecution", () => {
 
 describe("across epochs (RECONFIGURE R4, R7)", () => {
   const hash = (text: string) => text;
-  const first = genesisLink({ format: defaultFormats.newest, voter: replicaId(1), members: noMembers }, hash);
+  const first = genesisLink(
+    { format: defaultFormats.newest, voter: replicaId(1), members: noMembers },
+    hash,
+  );
   const chain = (settled: ChainLink["settled"]): Write => ({
     kind: "chain",
     id: "",
-    record: { links: [first, makeLink({ previous: first, voters: first.voters, settled, members: noMembers }, hash)] },
+    record: {
+      links: [
+        first,
+        makeLink({ previous: first, voters: first.voters, settled, members: noMembers }, hash),
+      ],
+    },
   });
 
   test("an id outside K of its closed epoch is a Nop everywhere, and blocks nothing", () => {
     const closed = chain({ frontier: [], listed: [a] });
-    assert.deepEqual(planExecution(view(closed, instance(a, { deps: [b], floor: [[3, 5]] })), a, all), {
-      kind: "ready",
-      components: [[a]],
-    });
+    assert.deepEqual(
+      planExecution(view(closed, instance(a, { deps: [b], floor: [[3, 5]] })), a, all),
+      {
+        kind: "ready",
+        components: [[a]],
+      },
+    );
   });
 
   test("an id inside K is waited for", () => {
     const closed = chain({ frontier: [], listed: [a, b] });
-    assert.deepEqual(planExecution(view(closed, instance(a, { deps: [b] })), a, all), { kind: "blocked", on: [b], waiting: [a] });
+    assert.deepEqual(planExecution(view(closed, instance(a, { deps: [b] })), a, all), {
+      kind: "blocked",
+      on: [b],
+      waiting: [a],
+    });
   });
 
   test("explicit ids of K before the instance's epoch are dropped: its replica executed them before it activated", () => {
     const closed = chain({ frontier: [], listed: [b] });
-    const plan = planExecution(testView([replica(2), closed, instance(a, { epoch: 2, deps: [b] })]), a, all);
+    const plan = planExecution(
+      testView([replica(2), closed, instance(a, { epoch: 2, deps: [b] })]),
+      a,
+      all,
+    );
     assert.deepEqual(plan, { kind: "ready", components: [[a]] });
   });
 
   test("no dependency blocks if K is empty", () => {
-    assert.deepEqual(planExecution(view(chain(NOTHING_SETTLED), instance(a, { deps: [b, c] })), a, all), {
-      kind: "ready",
-      components: [[a]],
-    });
+    assert.deepEqual(
+      planExecution(view(chain(NOTHING_SETTLED), instance(a, { deps: [b, c] })), a, all),
+      {
+        kind: "ready",
+        components: [[a]],
+      },
+    );
   });
 });
 
@@ -288,9 +382,16 @@ describe("executeComponents", () => {
   });
 
   test("nothing is executed twice or before it is committed", () => {
-    assert.throws(() => executeComponents(view(instance(a, { executed: true })), [[a]], limits), { name: "InvariantViolation" });
-    assert.throws(() => executeComponents(view(instance(a)), [[a], [a]], limits), { name: "InvariantViolation" });
-    assert.throws(() => executeComponents(view(instance(a, { phase: "accepted" })), [[a]], limits), { name: "InvariantViolation" });
+    assert.throws(() => executeComponents(view(instance(a, { executed: true })), [[a]], limits), {
+      name: "InvariantViolation",
+    });
+    assert.throws(() => executeComponents(view(instance(a)), [[a], [a]], limits), {
+      name: "InvariantViolation",
+    });
+    assert.throws(
+      () => executeComponents(view(instance(a, { phase: "accepted" })), [[a]], limits),
+      { name: "InvariantViolation" },
+    );
     assert.throws(() => executeComponents(view(), [[a]], limits), { name: "InvariantViolation" });
   });
 });
@@ -301,7 +402,11 @@ test("52a: an instance waits for the top of a distant floor only if a peer has e
   const root = instance(a, { floor: [[2, 500]] });
   const blockers = (writes: readonly Write[], isExecutedByPeer: boolean) => {
     const waitsFor = (waiting: InstanceId) => (waiting === top ? missing : undefined);
-    return planExecution(view(root, ...writes), a, { ...all, waitsFor, isExecutedByPeer: () => isExecutedByPeer }).on;
+    return planExecution(view(root, ...writes), a, {
+      ...all,
+      waitsFor,
+      isExecutedByPeer: () => isExecutedByPeer,
+    }).on;
   };
   assert.deepEqual(blockers([], true), [top]);
   assert.deepEqual(blockers([instance(top, { deps: [missing] })], true), [missing]);

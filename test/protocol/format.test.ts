@@ -1,4 +1,7 @@
-/** The format of an epoch: in the hash of its link, and in the stored chain, which older builds then cannot read. RECONFIGURE steps 18 and 19. */
+/**
+ * The format of an epoch: in the hash of its link, and in the stored chain, which older builds then
+ * cannot read. RECONFIGURE steps 18 and 19.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { linkText, makeLink, verifyLinks } from "../../protocol/chain.ts";
@@ -11,7 +14,10 @@ import { noMembers } from "./arbitrary.ts";
 import { hash, first as newest } from "./chain-records.ts";
 
 const next = (previous: ChainLink, format?: number) =>
-  makeLink({ previous, voters: previous.voters, settled: previous.settled, members: noMembers, format }, hash);
+  makeLink(
+    { previous, voters: previous.voters, settled: previous.settled, members: noMembers, format },
+    hash,
+  );
 /** As it comes in a message. */
 const sent = ({ format: _, ...given }: ChainLink): ChainLink => given;
 const withHash = (changed: ChainLink): ChainLink => ({ ...changed, hash: hash(linkText(changed)) });
@@ -32,7 +38,9 @@ describe("the links of a chain", () => {
   });
 
   test("the receiver of a link finds its format by the hash", () => {
-    const verified = verifyLinks([first], [second, sent(third), sent(next(third))], hash, { newest: 2 });
+    const verified = verifyLinks([first], [second, sent(third), sent(next(third))], hash, {
+      newest: 2,
+    });
     assert.deepEqual(verified, { kind: "ok", chain: [first, second, third, next(third)] });
   });
 
@@ -41,7 +49,10 @@ describe("the links of a chain", () => {
   });
 
   test("a link of an older format than the one before it is refused", () => {
-    assert.equal(verifyLinks([first, second, third], [withHash(sent(next(third)))], hash, { newest: 2 }).kind, "bad");
+    assert.equal(
+      verifyLinks([first, second, third], [withHash(sent(next(third)))], hash, { newest: 2 }).kind,
+      "bad",
+    );
   });
 });
 
@@ -68,7 +79,9 @@ describe("the stored chain", () => {
       [forgetting, 6],
     ] as const) {
       const bytes = encodeRecord("chain", chain);
-      const says = new RegExp(`^the cluster has format ${format}, and this build knows none after ${format - 1}: start [^\\n]+$`);
+      const says = new RegExp(
+        `^the cluster has format ${format}, and this build knows none after ${format - 1}: start [^\\n]+$`,
+      );
       assert.throws(
         () => decodeRecord("chain", bytes, { newest: format - 1 }),
         (error: Error) => error instanceof NewerFormat && says.test(error.message),

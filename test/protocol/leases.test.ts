@@ -1,4 +1,7 @@
-/** What commands do to leases, sentence by sentence of spec/LEASES.md steps 4 to 6, and the schedules that are about their order alone. */
+/**
+ * What commands do to leases, sentence by sentence of spec/LEASES.md steps 4 to 6, and the
+ * schedules that are about their order alone.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { accessesConflict, footprints } from "../../protocol/conflict.ts";
@@ -6,7 +9,13 @@ import { ENDED_LEASE } from "../../protocol/leases.ts";
 import { defaultLimits as limits } from "../../protocol/limits.ts";
 import { overlay } from "../../protocol/overlay.ts";
 import { applyEntries } from "../../protocol/state-machine.ts";
-import type { Command, CommandResult, Expectation, LeaseId, Payload } from "../../protocol/types.ts";
+import type {
+  Command,
+  CommandResult,
+  Expectation,
+  LeaseId,
+  Payload,
+} from "../../protocol/types.ts";
 import { type TestView, testView } from "../support/view.ts";
 import { bytes, id, key } from "./arbitrary.ts";
 
@@ -14,8 +23,17 @@ const [l, m] = ["aa".repeat(16), "bb".repeat(16)] as [LeaseId, LeaseId];
 const absent: Expectation = { kind: "oneOf", values: [null] };
 const grant = (lease: LeaseId): Command => ({ kind: "grantLease", lease, ttlMs: 5_000 });
 const renew = (lease: LeaseId): Command => ({ kind: "renewLease", lease });
-const end = (lease: LeaseId, renewals: number | null): Command => ({ kind: "endLease", lease, renewals });
-const release = (attachments: number | null, renewals = 0): Command => ({ kind: "releaseLease", lease: l, renewals, attachments });
+const end = (lease: LeaseId, renewals: number | null): Command => ({
+  kind: "endLease",
+  lease,
+  renewals,
+});
+const release = (attachments: number | null, renewals = 0): Command => ({
+  kind: "releaseLease",
+  lease: l,
+  renewals,
+  attachments,
+});
 const attach = (lease: LeaseId, value: string, expect: Expectation | null = null) =>
   ({ kind: "attach", key: key("k"), lease, expect, value: bytes(value) }) as const;
 const remove = (lease: LeaseId): Command => ({ kind: "deleteLeased", key: key("k"), lease });
@@ -28,7 +46,8 @@ function run(view: TestView, ...commands: readonly Command[]): CommandResult[] {
   assert.ok(outcome?.kind === "results");
   return [...outcome.results];
 }
-const kinds = (view: TestView, ...commands: readonly Command[]) => run(view, ...commands).map(({ kind }) => kind);
+const kinds = (view: TestView, ...commands: readonly Command[]) =>
+  run(view, ...commands).map(({ kind }) => kind);
 
 describe("step 4: lease commands", () => {
   test("a lease is granted, renewed, and ended if it was not renewed since", () => {
@@ -45,14 +64,26 @@ describe("step 4: lease commands", () => {
       "leaseNotFound",
       "leaseNotFound",
     ]);
-    assert.deepEqual(kinds(view, grant(m), renew(m), end(m, null)), ["leaseGranted", "leaseRenewed", "leaseEnded"]);
+    assert.deepEqual(kinds(view, grant(m), renew(m), end(m, null)), [
+      "leaseGranted",
+      "leaseRenewed",
+      "leaseEnded",
+    ]);
   });
 
   test("a release ends a lease only with its present counts, and an attachment that fails does not count", () => {
     const view = testView();
     assert.equal(kinds(view, grant(l), attach(l, "v"), release(0)).at(-1), "leaseRenewed");
-    run(view, { kind: "txn", checks: [], commands: [attach(l, "v"), attach(l, "v", absent)] }, attach(l, "v"), renew(l));
-    assert.deepEqual(kinds(view, release(null, 1), release(0, 1), release(1, 0)), Array(3).fill("leaseRenewed"));
+    run(
+      view,
+      { kind: "txn", checks: [], commands: [attach(l, "v"), attach(l, "v", absent)] },
+      attach(l, "v"),
+      renew(l),
+    );
+    assert.deepEqual(
+      kinds(view, release(null, 1), release(0, 1), release(1, 0)),
+      Array(3).fill("leaseRenewed"),
+    );
     assert.deepEqual(kinds(view, release(1, 1), attach(l, "v")), ["leaseEnded", "leaseNotFound"]);
   });
 
@@ -61,7 +92,9 @@ describe("step 4: lease commands", () => {
     const get: Command = { kind: "get", key: key("k") };
     const lease = () => view.get("value", "k")?.lease ?? null;
     run(view, grant(l), attach(l, "1"));
-    assert.deepEqual(run(view, get), [{ kind: "leasedValue", value: bytes("1"), version: 1, lease: l }]);
+    assert.deepEqual(run(view, get), [
+      { kind: "leasedValue", value: bytes("1"), version: 1, lease: l },
+    ]);
     run(view, { kind: "add", key: key("k"), delta: 2n });
     assert.equal(lease(), l);
     assert.deepEqual(run(view, set("3"), get)[1], { kind: "value", value: bytes("3"), version: 3 });
@@ -77,7 +110,11 @@ describe("step 4: lease commands", () => {
       "expectedValueDoesNotMatch",
       "leaseNotFound",
     ]);
-    const txn = { kind: "txn", checks: [], commands: [{ kind: "set", key: key("other"), value: bytes("1") }, attach(l, "y")] } as const;
+    const txn = {
+      kind: "txn",
+      checks: [],
+      commands: [{ kind: "set", key: key("other"), value: bytes("1") }, attach(l, "y")],
+    } as const;
     assert.deepEqual(kinds(view, txn), ["leaseNotFound"]);
     assert.equal(view.get("value", "other"), null);
     assert.deepEqual(view.get("value", "k"), { value: bytes("x"), version: 1 });
@@ -85,18 +122,25 @@ describe("step 4: lease commands", () => {
 });
 
 test("step 5: renewals and attachments commute, and both are ordered against the end", () => {
-  const payload = (...commands: readonly Command[]): Payload => ({ seq: 1, entries: [{ commands, idempotency: null }] });
+  const payload = (...commands: readonly Command[]): Payload => ({
+    seq: 1,
+    entries: [{ commands, idempotency: null }],
+  });
   const conflict = (a: Command, b: Command) => {
     const other = footprints(payload(b));
-    return [...footprints(payload(a))].some(([name, access]) => accessesConflict(access, other.get(name) ?? "read") && other.has(name));
+    return [...footprints(payload(a))].some(
+      ([name, access]) => accessesConflict(access, other.get(name) ?? "read") && other.has(name),
+    );
   };
   const elsewhere = { ...attach(l, "v"), key: key("j") };
   assert.equal(conflict(renew(l), renew(l)), false);
   assert.equal(conflict(renew(l), attach(l, "v")), false);
   assert.equal(conflict(elsewhere, attach(l, "v")), false);
   assert.equal(conflict({ kind: "txn", checks: [], commands: [elsewhere] }, renew(l)), false);
-  for (const one of [renew(l), attach(l, "v"), end(l, null), grant(l)]) assert.equal(conflict(end(l, 0), one), true);
-  for (const one of [renew(l), attach(l, "v"), release(null)]) assert.equal(conflict(release(0), one), true);
+  for (const one of [renew(l), attach(l, "v"), end(l, null), grant(l)])
+    assert.equal(conflict(end(l, 0), one), true);
+  for (const one of [renew(l), attach(l, "v"), release(null)])
+    assert.equal(conflict(release(0), one), true);
   assert.equal(conflict(remove(l), set("v")), true);
   assert.equal(conflict(end(l, 0), renew(m)), false);
 });
@@ -108,7 +152,10 @@ describe("schedules of one order", () => {
     for (const view of [dropped, kept]) run(view, grant(l), attach(l, "v"), end(l, 0), remove(l));
     kept.apply([{ kind: "lease", id: l, record: ENDED_LEASE }]);
     for (const view of [dropped, kept]) {
-      assert.deepEqual(kinds(view, attach(l, "late"), renew(l), end(l, 0), end(l, null)), Array(4).fill("leaseNotFound"));
+      assert.deepEqual(
+        kinds(view, attach(l, "late"), renew(l), end(l, 0), end(l, null)),
+        Array(4).fill("leaseNotFound"),
+      );
       assert.deepEqual(view.get("value", "k"), { value: null, version: 2 });
     }
   });
@@ -133,19 +180,32 @@ describe("schedules of one order", () => {
   test("H8: an owner that restarts moves its key to its new lease, and the end of the old one leaves it", () => {
     const view = testView();
     run(view, grant(l), attach(l, "me", absent), grant(m));
-    assert.deepEqual(kinds(view, attach(m, "me", { kind: "oneOf", values: [null, bytes("me")] }), end(l, 0), remove(l)), [
-      "written",
-      "leaseEnded",
-      "written",
-    ]);
+    assert.deepEqual(
+      kinds(
+        view,
+        attach(m, "me", { kind: "oneOf", values: [null, bytes("me")] }),
+        end(l, 0),
+        remove(l),
+      ),
+      ["written", "leaseEnded", "written"],
+    );
     assert.deepEqual(view.get("value", "k"), { value: bytes("me"), version: 2, lease: m });
   });
 
   test("H10: a lock that is released twice is not taken from its next holder, even under the same lease", () => {
     const view = testView();
     run(view, grant(l), attach(l, "task 1", absent));
-    const giveBack: Command = { kind: "checkAndSet", key: key("k"), expect: { kind: "version", version: 1 }, newValue: null };
-    assert.deepEqual(kinds(view, giveBack, attach(l, "task 2", absent), giveBack), ["written", "written", "expectedValueDoesNotMatch"]);
+    const giveBack: Command = {
+      kind: "checkAndSet",
+      key: key("k"),
+      expect: { kind: "version", version: 1 },
+      newValue: null,
+    };
+    assert.deepEqual(kinds(view, giveBack, attach(l, "task 2", absent), giveBack), [
+      "written",
+      "written",
+      "expectedValueDoesNotMatch",
+    ]);
     assert.equal(view.get("value", "k")?.version, 3);
   });
 });

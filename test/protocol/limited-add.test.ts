@@ -13,18 +13,31 @@ const int64 = { min: -(2n ** 63n), max: 2n ** 63n - 1n };
 const k = key("k");
 const add = (delta: bigint, limits: { readonly min?: bigint; readonly max?: bigint } = {}) =>
   ({ kind: "addWithin", key: k, delta, ...int64, ...limits }) as const;
-const holds = (value: string | null, version = 4): KeyState => ({ value: value === null ? null : bytes(value), version });
+const holds = (value: string | null, version = 4): KeyState => ({
+  value: value === null ? null : bytes(value),
+  version,
+});
 
 function run(before: KeyState | null, command: Command) {
   const view = testView(before === null ? [] : [{ kind: "value", id: k, record: before }]);
   const inside = overlay(view);
-  const [outcome] = applyEntries(inside, id(1, 1), [{ commands: [command], idempotency: null }], limits);
+  const [outcome] = applyEntries(
+    inside,
+    id(1, 1),
+    [{ commands: [command], idempotency: null }],
+    limits,
+  );
   assert.ok(outcome?.kind === "results");
   return { result: outcome.results[0], after: inside.get("value", k) };
 }
 
 /** The sum, or null if a limit forbids it. */
-const cases: readonly (readonly [name: string, before: string | null, command: ReturnType<typeof add>, sum: string | null])[] = [
+const cases: readonly (readonly [
+  name: string,
+  before: string | null,
+  command: ReturnType<typeof add>,
+  sum: string | null,
+])[] = [
   ["may reach the maximum", "4", add(1n, { max: 5n }), "5"],
   ["may not exceed the maximum", "5", add(1n, { max: 5n }), null],
   ["may reach the minimum", "1", add(-1n, { min: 0n }), "0"],
@@ -43,13 +56,23 @@ describe("an add with limits", () => {
       const before = value === null ? null : holds(value);
       const { result, after } = run(before, command);
       const { version } = before ?? { version: 0 };
-      const refused = { kind: "expectedValueDoesNotMatch", current: before?.value ?? null, version };
-      assert.deepEqual(result, sum === null ? refused : { kind: "value", value: bytes(sum), version: version + 1 });
+      const refused = {
+        kind: "expectedValueDoesNotMatch",
+        current: before?.value ?? null,
+        version,
+      };
+      assert.deepEqual(
+        result,
+        sum === null ? refused : { kind: "value", value: bytes(sum), version: version + 1 },
+      );
       assert.deepEqual(after, sum === null ? before : holds(sum, version + 1));
     });
 
   test("a value that is not a counter is unchanged", () => {
-    assert.deepEqual(run(holds("x"), add(1n)), { result: { kind: "notACounter" }, after: holds("x") });
+    assert.deepEqual(run(holds("x"), add(1n)), {
+      result: { kind: "notACounter" },
+      after: holds("x"),
+    });
   });
 
   test("a key keeps its lease", () => {
@@ -60,7 +83,11 @@ describe("an add with limits", () => {
   test("past a limit, a whole txn does nothing", () => {
     const commands = [{ kind: "set", key: k, value: bytes("5") }, add(1n, { max: 5n })] as const;
     const { result, after } = run(holds("1"), { kind: "txn", checks: [], commands });
-    assert.deepEqual(result, { kind: "expectedValueDoesNotMatch", current: bytes("5"), version: 5 });
+    assert.deepEqual(result, {
+      kind: "expectedValueDoesNotMatch",
+      current: bytes("5"),
+      version: 5,
+    });
     assert.deepEqual(after, holds("1"));
   });
 

@@ -13,7 +13,11 @@ import {
 import type { Member, Members } from "../../protocol/types.ts";
 import { bytes } from "./arbitrary.ts";
 
-const said = (name: string) => ({ name, peerUrl: `http://${name}:7001`, apiUrl: `http://${name}:7000` });
+const said = (name: string) => ({
+  name,
+  peerUrl: `http://${name}:7001`,
+  apiUrl: `http://${name}:7000`,
+});
 const one = firstMembers({ ...said("dc-1"), incarnation: "disk-1" });
 const two = withOne(one, { voter: true });
 const three = withOne(two, { voter: false });
@@ -25,7 +29,9 @@ function withOne(members: Members, { voter }: Pick<Member, "voter">): Members {
 }
 
 test("joining and leaving members are not among the desired voters", () => {
-  const leaving = three.members.map((member) => (member.id === 2 ? { ...member, leaving: true } : member));
+  const leaving = three.members.map((member) =>
+    member.id === 2 ? { ...member, leaving: true } : member,
+  );
   assert.deepEqual(wantedVoters(three), [1, 2]);
   assert.deepEqual(wantedVoters({ ...three, members: leaving }), [1]);
 });
@@ -33,15 +39,28 @@ test("joining and leaving members are not among the desired voters", () => {
 test("the id of a removed member is kept, so that it is never reused", () => {
   const change = removeMember(three, replicaId(2));
   assert.ok(change.kind === "ok");
-  assert.deepEqual([change.members.members.map(({ id }) => id), change.members.removed, change.members.nextId], [[1, 3], [2], 4]);
+  assert.deepEqual(
+    [change.members.members.map(({ id }) => id), change.members.removed, change.members.nextId],
+    [[1, 3], [2], 4],
+  );
 });
 
 describe("a removal is refused", () => {
   const cases: readonly (readonly [string, Members, number, RegExp])[] = [
     ["for an unknown replica", two, 9, /no replica 9/],
-    ["for a replica that is already removed", { ...two, removed: [replicaId(3)] }, 3, /was removed/],
+    [
+      "for a replica that is already removed",
+      { ...two, removed: [replicaId(3)] },
+      3,
+      /was removed/,
+    ],
     ["for the coordinator's datacenter", two, 1, /take over first/],
-    ["for the last voter", setCoordinator(withOne(one, { voter: false }), replicaId(2)), 1, /last voter/],
+    [
+      "for the last voter",
+      setCoordinator(withOne(one, { voter: false }), replicaId(2)),
+      1,
+      /last voter/,
+    ],
   ];
   for (const [name, members, id, why] of cases) {
     test(name, () => {
@@ -54,7 +73,8 @@ describe("a removal is refused", () => {
 
 describe("the members key's value", () => {
   test("is read back, and equal members are equal bytes", () => {
-    for (const members of [one, two, three]) assert.deepEqual(decodeMembers(encodeMembers(members)), members);
+    for (const members of [one, two, three])
+      assert.deepEqual(decodeMembers(encodeMembers(members)), members);
     const [first] = one.members;
     assert.ok(first !== undefined);
     const { id, ...rest } = first;
@@ -90,5 +110,7 @@ describe("the members key's value", () => {
     });
   }
   test("refuses bytes that are no UTF-8", () =>
-    assert.throws(() => decodeMembers(new Uint8Array([0x22, 0xff, 0x22])), { name: "MalformedError" }));
+    assert.throws(() => decodeMembers(new Uint8Array([0x22, 0xff, 0x22])), {
+      name: "MalformedError",
+    }));
 });

@@ -7,8 +7,15 @@ test("after a rollback, an overlay equals one that got only the writes before th
   const below = { get: (kind, id) => `${kind} ${id} below` };
   const kinds = ["value", "row"];
   const ids = ["a", "b", "c"];
-  const write = fc.record({ kind: fc.constantFrom(...kinds), id: fc.constantFrom(...ids), record: fc.option(fc.nat()) });
-  const content = (view) => ({ writes: view.writes, records: kinds.flatMap((kind) => ids.map((id) => view.get(kind, id))) });
+  const write = fc.record({
+    kind: fc.constantFrom(...kinds),
+    id: fc.constantFrom(...ids),
+    record: fc.option(fc.nat()),
+  });
+  const content = (view) => ({
+    writes: view.writes,
+    records: kinds.flatMap((kind) => ids.map((id) => view.get(kind, id))),
+  });
   fc.assert(
     fc.property(fc.array(fc.oneof(write, write, fc.nat(6))), (steps) => {
       const tested = overlay(below);

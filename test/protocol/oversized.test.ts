@@ -10,9 +10,18 @@ import { decodeRequest } from "../../protocol/wire/versioned.ts";
 
 test("a link whose members would not fit into their key is refused without being hashed", (t) => {
   const verify = (nameLength: number) => {
-    const members = { coordinator: 1, nextId: 2, removed: [], members: [{ id: 1, name: "n".repeat(nameLength) }] };
+    const members = {
+      coordinator: 1,
+      nextId: 2,
+      removed: [],
+      members: [{ id: 1, name: "n".repeat(nameLength) }],
+    };
     const hash = t.mock.fn(sha256);
-    return [verifyLinks([], [genesisLink({ voter: 1, members, format: 1 }, sha256)], hash, defaultFormats).kind, hash.mock.callCount()];
+    return [
+      verifyLinks([], [genesisLink({ voter: 1, members, format: 1 }, sha256)], hash, defaultFormats)
+        .kind,
+      hash.mock.callCount(),
+    ];
   };
   assert.deepEqual(verify(fixedLimits.valueBytesMax - 100), ["ok", 1]);
   assert.deepEqual(verify(fixedLimits.valueBytesMax), ["bad", 0]);

@@ -9,7 +9,10 @@ describe("parsing a member", () => {
   const names = ["a", "dc-1", "Paris_2.eu", "7", "a".repeat(63)];
   for (const name of names)
     test(`accepts the name ${name}`, () =>
-      assert.deepEqual(parseMember({ name, peerUrl, apiUrl, voter: true }), ok({ name, peerUrl, apiUrl })));
+      assert.deepEqual(
+        parseMember({ name, peerUrl, apiUrl, voter: true }),
+        ok({ name, peerUrl, apiUrl }),
+      ));
 
   const urls: [string, string, string][] = [
     ["with slashes at its end", "http://h:1//", "http://h:1"],
@@ -19,14 +22,21 @@ describe("parsing a member", () => {
   ];
   for (const [what, given, url] of urls) {
     test(`accepts a URL ${what}`, () =>
-      assert.deepEqual(parseMember({ name: "a", peerUrl: given, apiUrl: given }), ok({ name: "a", peerUrl: url, apiUrl: url })));
+      assert.deepEqual(
+        parseMember({ name: "a", peerUrl: given, apiUrl: given }),
+        ok({ name: "a", peerUrl: url, apiUrl: url }),
+      ));
   }
 
   const refused: [string, object, RegExp][] = [
     ["a name that begins with a dot", { name: ".a" }, /^name must be 1 to 63/],
     ["a name of 64 letters", { name: "a".repeat(64) }, /^name must be/],
     ["no peerUrl", { peerUrl: undefined }, /^peerUrl must be an http or https URL/],
-    ["an apiUrl of 4,097 characters", { apiUrl: `http://h/${"a".repeat(4_088)}` }, /^apiUrl must be .* of at most 4096 characters/],
+    [
+      "an apiUrl of 4,097 characters",
+      { apiUrl: `http://h/${"a".repeat(4_088)}` },
+      /^apiUrl must be .* of at most 4096 characters/,
+    ],
   ];
   for (const [what, change, message] of refused) {
     test(`rejects ${what}`, () => {

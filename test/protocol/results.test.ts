@@ -1,4 +1,7 @@
-/** Results that exceed the size limit: the entry has no effect at any replica, and nothing is written that cannot be read or sent. */
+/**
+ * Results that exceed the size limit: the entry has no effect at any replica, and nothing is
+ * written that cannot be read or sent.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { executeComponents } from "../../protocol/execution.ts";
@@ -6,7 +9,14 @@ import { instanceName } from "../../protocol/ids.ts";
 import { fixedLimits, defaultLimits as limits } from "../../protocol/limits.ts";
 import { overlay } from "../../protocol/overlay.ts";
 import { applyEntries } from "../../protocol/state-machine.ts";
-import type { Command, Entry, EntryOutcome, InstanceRecord, KeyState, SimpleCommand } from "../../protocol/types.ts";
+import type {
+  Command,
+  Entry,
+  EntryOutcome,
+  InstanceRecord,
+  KeyState,
+  SimpleCommand,
+} from "../../protocol/types.ts";
 import { encodeChange, encodeRecord } from "../../protocol/wire/records.ts";
 import { type TestView, testView } from "../support/view.ts";
 import { bytes, id, key } from "./arbitrary.ts";
@@ -28,7 +38,8 @@ const runAll = (view: TestView, entries: readonly Entry[], at = here) => {
   view.apply(written.writes);
   return { outcomes, writes: written.writes };
 };
-const gets = (count: number): SimpleCommand[] => Array.from({ length: count }, () => ({ kind: "get", key: k }));
+const gets = (count: number): SimpleCommand[] =>
+  Array.from({ length: count }, () => ({ kind: "get", key: k }));
 const notMet = { kind: "version", version: 1 } as const;
 const failing: Command = { kind: "checkAndSet", key: k, expect: notMet, newValue: null };
 const txn = (checks: number, ...commands: readonly SimpleCommand[]): Command => ({
@@ -45,13 +56,19 @@ const tooMuch = {
 
 test("three of the largest values are returned", () => {
   const [outcome] = runAll(holding(), [entryOf(gets(3))]).outcomes;
-  assert.deepEqual(outcome?.kind === "results" && outcome.results.map(({ kind }) => kind), ["value", "value", "value"]);
+  assert.deepEqual(outcome?.kind === "results" && outcome.results.map(({ kind }) => kind), [
+    "value",
+    "value",
+    "value",
+  ]);
 });
 
 for (const [name, commands] of Object.entries(tooMuch)) {
   test(`${name}: nothing was done, and there are no results`, () => {
     const view = holding();
-    const { outcomes, writes } = runAll(view, [entryOf([add, ...commands, { kind: "delete", key: k }])]);
+    const { outcomes, writes } = runAll(view, [
+      entryOf([add, ...commands, { kind: "delete", key: k }]),
+    ]);
     assert.deepEqual([outcomes, writes], [[refused], []]);
   });
 }
@@ -70,10 +87,15 @@ test("an entry that fits alone, but not with the earlier ones of its instance, h
   const view = holding();
   const entries = ["a", "b", "c"].map((name) => entryOf([add, ...gets(2)], name));
   assert.deepEqual(
-    runAll(view, entries).outcomes.map((outcome) => outcome.kind === "results" && outcome.results.length),
+    runAll(view, entries).outcomes.map(
+      (outcome) => outcome.kind === "results" && outcome.results.length,
+    ),
     [3, 0, 0],
   );
-  assert.deepEqual([view.get("value", "n"), view.get("row", "b")], [{ value: bytes("1"), version: 1 }, null]);
+  assert.deepEqual(
+    [view.get("value", "n"), view.get("row", "b")],
+    [{ value: bytes("1"), version: 1 }, null],
+  );
   assert.notDeepEqual(runAll(view, entries.slice(1, 2), id(1, 2)).outcomes[0], refused);
 });
 
@@ -85,7 +107,9 @@ test("the stored results of a retry count towards the size limit of its instance
 });
 
 test("the records that an instance leaves can always be written, and sent to a learner", () => {
-  const entries = Array.from({ length: limits.batchEntriesMax }, (_, i) => entryOf(gets(3), i % 2 === 0 ? `${i}` : null));
+  const entries = Array.from({ length: limits.batchEntriesMax }, (_, i) =>
+    entryOf(gets(3), i % 2 === 0 ? `${i}` : null),
+  );
   const writes = Array.from({ length: 4 }, (_, i) => ({
     kind: "set" as const,
     key: key(`${i}`),
@@ -94,10 +118,17 @@ test("the records that an instance leaves can always be written, and sent to a l
   const committed = instance(here).record as InstanceRecord;
   const value = { seq: 1, entries: [entryOf([...writes, ...gets(3)], "first"), ...entries] };
   const view = holding();
-  view.apply([replica(), { kind: "instance", id: instanceName(here), record: { ...committed, value } }]);
+  view.apply([
+    replica(),
+    { kind: "instance", id: instanceName(here), record: { ...committed, value } },
+  ]);
   const step = executeComponents(view, [[here]], limits);
   view.apply(step.writes);
   const record = view.get("instance", instanceName(here)) as InstanceRecord;
-  assert.ok(record.outcomes !== null && encodeRecord("instance", record).length < 4 * fixedLimits.peerMessageBytesMax);
-  for (const change of step.changes) assert.ok(encodeChange(change).length < fixedLimits.peerMessageBytesMax);
+  assert.ok(
+    record.outcomes !== null &&
+      encodeRecord("instance", record).length < 4 * fixedLimits.peerMessageBytesMax,
+  );
+  for (const change of step.changes)
+    assert.ok(encodeChange(change).length < fixedLimits.peerMessageBytesMax);
 });

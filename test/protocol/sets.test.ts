@@ -67,19 +67,31 @@ describe("instance ids", () => {
     " 1.1",
     "1.1\n",
   ]) {
-    test(`${JSON.stringify(name)} is not an instance name`, () => assert.equal(parseInstanceName(name), null));
+    test(`${JSON.stringify(name)} is not an instance name`, () =>
+      assert.equal(parseInstanceName(name), null));
   }
 
   for (const value of [0, -1, 1.5, REPLICA_ID_MAX + 1, Number.NaN]) {
     test(`${value} is not a replica id`, () => assert.throws(() => replicaId(value)));
   }
-  for (const value of [0, -1, 1.5, SLOT_MAX + 1, Number.NaN]) test(`${value} is not a slot`, () => assert.throws(() => slot(value)));
+  for (const value of [0, -1, 1.5, SLOT_MAX + 1, Number.NaN])
+    test(`${value} is not a slot`, () => assert.throws(() => slot(value)));
 });
 
 describe("ballots", () => {
   const anyBallot = fc
-    .tuple(fc.integer({ min: 1, max: 3 }), fc.integer({ min: 0, max: 3 }), fc.integer({ min: 1, max: 3 }))
-    .map(([epoch, counter, replica]): Ballot => ({ epoch: epoch as Epoch, counter, replica: replicaId(replica) }));
+    .tuple(
+      fc.integer({ min: 1, max: 3 }),
+      fc.integer({ min: 0, max: 3 }),
+      fc.integer({ min: 1, max: 3 }),
+    )
+    .map(
+      ([epoch, counter, replica]): Ballot => ({
+        epoch: epoch as Epoch,
+        counter,
+        replica: replicaId(replica),
+      }),
+    );
 
   test("counter 0 is the owner's alone", () => {
     assert.deepEqual(ownerBallot(2 as Epoch, id(3, 9)), { epoch: 2, counter: 0, replica: 3 });
@@ -90,7 +102,8 @@ describe("ballots", () => {
       fc.property(anyBallot, anyBallot, anyBallot, (a, b, c) => {
         assert.equal(Math.sign(compareBallots(a, b)), -Math.sign(compareBallots(b, a)) + 0 || 0);
         if (compareBallots(a, b) === 0) assert.deepEqual(a, b);
-        if (compareBallots(a, b) <= 0 && compareBallots(b, c) <= 0) assert.ok(compareBallots(a, c) <= 0);
+        if (compareBallots(a, b) <= 0 && compareBallots(b, c) <= 0)
+          assert.ok(compareBallots(a, c) <= 0);
       }),
     );
   });
@@ -128,7 +141,8 @@ describe("quorum sizes (spec/PROPOSAL.md)", () => {
       assert.ok(row.n >= 2 * row.e + row.f - 1);
     });
   }
-  for (const n of [0, -1, 2.5, 10, Number.NaN]) test(`n=${n} is refused`, () => assert.throws(() => thresholds(n)));
+  for (const n of [0, -1, 2.5, 10, Number.NaN])
+    test(`n=${n} is refused`, () => assert.throws(() => thresholds(n)));
 });
 
 describe("frontiers", () => {
@@ -205,7 +219,8 @@ describe("deps", () => {
     fc.assert(
       fc.property(anyDeps, anyDeps, (a, b) => {
         const union = unionDeps(a, b);
-        for (const one of allIds) assert.equal(hasDep(union, one), hasDep(a, one) || hasDep(b, one));
+        for (const one of allIds)
+          assert.equal(hasDep(union, one), hasDep(a, one) || hasDep(b, one));
         assert.deepEqual(union, makeDeps(union.floor, union.explicit));
         assert.deepEqual(union, unionDeps(b, a));
       }),

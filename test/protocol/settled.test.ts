@@ -36,8 +36,15 @@ describe("settled sets", () => {
   test("the boundary is the least frontier over all members", () => {
     fc.assert(
       fc.property(anySettled, (set) => {
-        const top = (column: number) => Math.max(0, ...allIds.filter((one) => inSettled(set, one) && ownerOf(one) === column).map(slotOf));
-        assert.deepEqual(boundary(set), frontierOf([1, 2, 3].map((column) => [column, top(column)] as const)));
+        const top = (column: number) =>
+          Math.max(
+            0,
+            ...allIds.filter((one) => inSettled(set, one) && ownerOf(one) === column).map(slotOf),
+          );
+        assert.deepEqual(
+          boundary(set),
+          frontierOf([1, 2, 3].map((column) => [column, top(column)] as const)),
+        );
       }),
     );
   });

@@ -8,11 +8,32 @@ import { mayDropRecord } from "../../protocol/idempotency.ts";
 import { defaultLimits as limits } from "../../protocol/limits.ts";
 import { overlay } from "../../protocol/overlay.ts";
 import { applyEntries } from "../../protocol/state-machine.ts";
-import type { Bytes, Command, CommandResult, Entry, EntryOutcome, KeyState, Step } from "../../protocol/types.ts";
+import type {
+  Bytes,
+  Command,
+  CommandResult,
+  Entry,
+  EntryOutcome,
+  KeyState,
+  Step,
+} from "../../protocol/types.ts";
 import { fc } from "../support/fast-check.ts";
 import { type TestView, testView } from "../support/view.ts";
 import { bytes, id } from "./arbitrary.ts";
-import { add, cas, get, is, k, mismatch, remove, set, state, txn, version, written } from "./commands.ts";
+import {
+  add,
+  cas,
+  get,
+  is,
+  k,
+  mismatch,
+  remove,
+  set,
+  state,
+  txn,
+  version,
+  written,
+} from "./commands.ts";
 
 const hourMs = 3_600_000;
 const here = id(1, 1);
@@ -43,9 +64,27 @@ describe("commands", () => {
     readonly result: CommandResult;
     readonly after: KeyState | null;
   }[] = [
-    { name: "the first set makes version 1", before: null, command: set("a"), result: written(1), after: state("a", 1) },
-    { name: "a set of the same value is a change", before: some, command: set("v"), result: written(5), after: state("v", 5) },
-    { name: "a set of null deletes", before: some, command: set(null), result: written(5), after: gone },
+    {
+      name: "the first set makes version 1",
+      before: null,
+      command: set("a"),
+      result: written(1),
+      after: state("a", 1),
+    },
+    {
+      name: "a set of the same value is a change",
+      before: some,
+      command: set("v"),
+      result: written(5),
+      after: state("v", 5),
+    },
+    {
+      name: "a set of null deletes",
+      before: some,
+      command: set(null),
+      result: written(5),
+      after: gone,
+    },
     {
       name: "a set after a delete continues from the tombstone's version",
       before: gone,
@@ -53,11 +92,41 @@ describe("commands", () => {
       result: written(6),
       after: state("a", 6),
     },
-    { name: "a delete is a change", before: some, command: remove, result: written(5), after: gone },
-    { name: "a delete of an absent key changes nothing", before: gone, command: remove, result: written(5), after: gone },
-    { name: "a delete of a key never written leaves no record", before: null, command: remove, result: written(0), after: null },
-    { name: "a set of null of a key never written leaves no record", before: null, command: set(null), result: written(0), after: null },
-    { name: "an empty value is not an absent one", before: null, command: set(""), result: written(1), after: state("", 1) },
+    {
+      name: "a delete is a change",
+      before: some,
+      command: remove,
+      result: written(5),
+      after: gone,
+    },
+    {
+      name: "a delete of an absent key changes nothing",
+      before: gone,
+      command: remove,
+      result: written(5),
+      after: gone,
+    },
+    {
+      name: "a delete of a key never written leaves no record",
+      before: null,
+      command: remove,
+      result: written(0),
+      after: null,
+    },
+    {
+      name: "a set of null of a key never written leaves no record",
+      before: null,
+      command: set(null),
+      result: written(0),
+      after: null,
+    },
+    {
+      name: "an empty value is not an absent one",
+      before: null,
+      command: set(""),
+      result: written(1),
+      after: state("", 1),
+    },
     {
       name: "checkAndSet takes any of the values",
       before: some,
@@ -72,7 +141,13 @@ describe("commands", () => {
       result: mismatch("v", 4),
       after: some,
     },
-    { name: "null expects an absent key", before: gone, command: cas(is(null), "w"), result: written(6), after: state("w", 6) },
+    {
+      name: "null expects an absent key",
+      before: gone,
+      command: cas(is(null), "w"),
+      result: written(6),
+      after: state("w", 6),
+    },
     {
       name: "null does not expect an empty value",
       before: state("", 1),
@@ -101,12 +176,48 @@ describe("commands", () => {
       result: written(5),
       after: state("w", 5),
     },
-    { name: "another version does not match", before: some, command: cas(version(3), "w"), result: mismatch("v", 4), after: some },
-    { name: "version 0 is a key never written", before: null, command: cas(version(0), "w"), result: written(1), after: state("w", 1) },
-    { name: "version 0 is not a deleted key", before: gone, command: cas(version(0), "w"), result: mismatch(null, 5), after: gone },
-    { name: "checkAndSet to null deletes", before: some, command: cas(is("v"), null), result: written(5), after: gone },
-    { name: "checkAndSet of absent to null is no change", before: gone, command: cas(is(null), null), result: written(5), after: gone },
-    { name: "an absent key counts as 0", before: null, command: add(3n), result: { kind: "added" }, after: state("3", 1) },
+    {
+      name: "another version does not match",
+      before: some,
+      command: cas(version(3), "w"),
+      result: mismatch("v", 4),
+      after: some,
+    },
+    {
+      name: "version 0 is a key never written",
+      before: null,
+      command: cas(version(0), "w"),
+      result: written(1),
+      after: state("w", 1),
+    },
+    {
+      name: "version 0 is not a deleted key",
+      before: gone,
+      command: cas(version(0), "w"),
+      result: mismatch(null, 5),
+      after: gone,
+    },
+    {
+      name: "checkAndSet to null deletes",
+      before: some,
+      command: cas(is("v"), null),
+      result: written(5),
+      after: gone,
+    },
+    {
+      name: "checkAndSet of absent to null is no change",
+      before: gone,
+      command: cas(is(null), null),
+      result: written(5),
+      after: gone,
+    },
+    {
+      name: "an absent key counts as 0",
+      before: null,
+      command: add(3n),
+      result: { kind: "added" },
+      after: state("3", 1),
+    },
     {
       name: "a deleted key counts as 0 and keeps its version",
       before: gone,
@@ -114,7 +225,13 @@ describe("commands", () => {
       result: { kind: "added" },
       after: state("-3", 6),
     },
-    { name: "an add of 0 is a change", before: state("7", 2), command: add(0n), result: { kind: "added" }, after: state("7", 3) },
+    {
+      name: "an add of 0 is a change",
+      before: state("7", 2),
+      command: add(0n),
+      result: { kind: "added" },
+      after: state("7", 3),
+    },
     {
       name: "an add wraps round",
       before: state("9223372036854775807", 1),
@@ -161,7 +278,10 @@ describe("commands", () => {
         set("w"),
         get(),
       ),
-      result: { kind: "txn", results: [written(5), { kind: "value", value: bytes("w"), version: 5 }] },
+      result: {
+        kind: "txn",
+        results: [written(5), { kind: "value", value: bytes("w"), version: 5 }],
+      },
       after: state("w", 5),
     },
     {
@@ -220,7 +340,13 @@ describe("commands", () => {
     const view = holding(null);
     assert.deepEqual(apply(view, set("x"), add(1n), cas(is("x"), "1"), add(1n), get()), {
       kind: "results",
-      results: [written(1), { kind: "notACounter" }, written(2), { kind: "added" }, { kind: "value", value: bytes("2"), version: 3 }],
+      results: [
+        written(1),
+        { kind: "notACounter" },
+        written(2),
+        { kind: "added" },
+        { kind: "value", value: bytes("2"), version: 3 },
+      ],
     });
   });
 
@@ -228,7 +354,11 @@ describe("commands", () => {
     const view = testView();
     assert.deepEqual(apply(view, get("__proto__"), set("v", "constructor"), get("constructor")), {
       kind: "results",
-      results: [{ kind: "value", value: null, version: 0 }, written(1), { kind: "value", value: bytes("v"), version: 1 }],
+      results: [
+        { kind: "value", value: null, version: 0 },
+        written(1),
+        { kind: "value", value: bytes("v"), version: 1 },
+      ],
     });
   });
 });
@@ -252,12 +382,16 @@ describe("counters", () => {
     "1\n",
     "٣",
   ]) {
-    test(`${JSON.stringify(text)} is not a counter`, () => assert.equal(parseCounter(bytes(text)), null));
+    test(`${JSON.stringify(text)} is not a counter`, () =>
+      assert.equal(parseCounter(bytes(text)), null));
   }
   const anyInt64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
   test("every signed 64-bit integer round-trips", () => {
-    fc.assert(fc.property(anyInt64, (number) => assert.equal(parseCounter(formatCounter(number)), number)));
-    for (const edge of [0n, -(2n ** 63n), 2n ** 63n - 1n]) assert.equal(parseCounter(formatCounter(edge)), edge);
+    fc.assert(
+      fc.property(anyInt64, (number) => assert.equal(parseCounter(formatCounter(number)), number)),
+    );
+    for (const edge of [0n, -(2n ** 63n), 2n ** 63n - 1n])
+      assert.equal(parseCounter(formatCounter(edge)), edge);
   });
   test("only the canonical encoding parses as a counter", () => {
     fc.assert(
@@ -270,16 +404,28 @@ describe("counters", () => {
 
   test("adds commute: every order leaves the same value and version", () => {
     fc.assert(
-      fc.property(fc.array(anyInt64, { maxLength: 6 }), fc.option(anyInt64), fc.integer(), (deltas, start, turn) => {
-        const before = start === null ? null : { value: formatCounter(start), version: 3 };
-        const one = holding(before);
-        const other = holding(before);
-        const cut = deltas.length === 0 ? 0 : Math.abs(turn) % deltas.length;
-        apply(one, ...deltas.map((delta) => add(delta)));
-        apply(other, ...[...deltas.slice(cut), ...deltas.slice(0, cut)].reverse().map((delta) => add(delta)));
-        assert.deepEqual(one.get("value", k), other.get("value", k));
-        if (deltas.length > 0) assert.equal(parseCounter(one.get("value", k)?.value ?? null), deltas.reduce(addToCounter, start ?? 0n));
-      }),
+      fc.property(
+        fc.array(anyInt64, { maxLength: 6 }),
+        fc.option(anyInt64),
+        fc.integer(),
+        (deltas, start, turn) => {
+          const before = start === null ? null : { value: formatCounter(start), version: 3 };
+          const one = holding(before);
+          const other = holding(before);
+          const cut = deltas.length === 0 ? 0 : Math.abs(turn) % deltas.length;
+          apply(one, ...deltas.map((delta) => add(delta)));
+          apply(
+            other,
+            ...[...deltas.slice(cut), ...deltas.slice(0, cut)].reverse().map((delta) => add(delta)),
+          );
+          assert.deepEqual(one.get("value", k), other.get("value", k));
+          if (deltas.length > 0)
+            assert.equal(
+              parseCounter(one.get("value", k)?.value ?? null),
+              deltas.reduce(addToCounter, start ?? 0n),
+            );
+        },
+      ),
     );
   });
 });
@@ -287,12 +433,20 @@ describe("counters", () => {
 describe("idempotency keys (spec/KEYS.md)", () => {
   const send = (
     view: TestView,
-    { stampMs, fingerprint = "f", instance = here }: { stampMs: number; fingerprint?: string; instance?: typeof here },
+    {
+      stampMs,
+      fingerprint = "f",
+      instance = here,
+    }: { stampMs: number; fingerprint?: string; instance?: typeof here },
     ...commands: readonly Command[]
   ) => run(view, { commands, idempotency: { key: "once", fingerprint, stampMs } }, instance).reply;
   const closeHour = (view: TestView, hour: number) =>
     run(view, {
-      commands: Array.from({ length: BUCKETS_PER_HOUR }, (_, bucket) => ({ kind: "closeBucket", hour, bucket })),
+      commands: Array.from({ length: BUCKETS_PER_HOUR }, (_, bucket) => ({
+        kind: "closeBucket",
+        hour,
+        bucket,
+      })),
       idempotency: null,
     });
 
@@ -308,13 +462,18 @@ describe("idempotency keys (spec/KEYS.md)", () => {
     const view = testView();
     send(view, { stampMs: 0 }, cas(is("x"), "y"));
     apply(view, set("x"));
-    assert.deepEqual(send(view, { stampMs: 1 }, cas(is("x"), "y")), { kind: "results", results: [mismatch(null, 0)] });
+    assert.deepEqual(send(view, { stampMs: 1 }, cas(is("x"), "y")), {
+      kind: "results",
+      results: [mismatch(null, 0)],
+    });
   });
 
   test("another payload under the same key is refused and does nothing", () => {
     const view = testView();
     send(view, { stampMs: 0 }, set("a"));
-    assert.deepEqual(send(view, { stampMs: 1, fingerprint: "g" }, set("b")), { kind: "idempotencyKeyReused" });
+    assert.deepEqual(send(view, { stampMs: 1, fingerprint: "g" }, set("b")), {
+      kind: "idempotencyKeyReused",
+    });
     assert.deepEqual(view.get("value", k), state("a", 1));
     assert.equal(view.get("row", "once")?.fingerprint, "f");
   });
@@ -343,8 +502,13 @@ describe("idempotency keys (spec/KEYS.md)", () => {
     for (const early of [true, false]) {
       const view = testView();
       if (early) send(view, { stampMs: 0 }, add(1n));
-      assert.deepEqual(closeHour(view, 0).reply, { kind: "results", results: Array(BUCKETS_PER_HOUR).fill({ kind: "bucketClosed" }) });
-      assert.deepEqual(send(view, { stampMs: hourMs - 1 }, add(1n)), { kind: "idempotencyKeyExpired" });
+      assert.deepEqual(closeHour(view, 0).reply, {
+        kind: "results",
+        results: Array(BUCKETS_PER_HOUR).fill({ kind: "bucketClosed" }),
+      });
+      assert.deepEqual(send(view, { stampMs: hourMs - 1 }, add(1n)), {
+        kind: "idempotencyKeyExpired",
+      });
       assert.deepEqual(view.get("value", k), early ? state("1", 1) : null);
     }
   });
@@ -367,23 +531,32 @@ describe("idempotency keys (spec/KEYS.md)", () => {
   test("an idempotency record may be pruned only when no response can depend on it any more", () => {
     const anyHour = fc.integer({ min: 0, max: 30 });
     fc.assert(
-      fc.property(fc.uniqueArray(anyHour, { maxLength: 1 }), anyHour, fc.integer({ min: 0, max: 2 }), (left, late, recordHour) => {
-        const closed = Array.from({ length: 31 }, (_, hour) => hour).filter((hour) => !left.includes(hour));
-        const view = testView();
-        send(view, { stampMs: recordHour * hourMs }, add(1n));
-        for (const hour of closed) closeHour(view, hour);
-        const record = view.get("row", "once");
-        assert.ok(record !== null);
-        const mayGo = mayDropRecord(view, "once", { record, firstHour: 0 });
-        assert.equal(
-          mayGo,
-          Array.from({ length: recordHour + 26 }, (_, hour) => hour).every((hour) => closed.includes(hour)),
-        );
-        if (!mayGo) return;
-        const kept = send(view, { stampMs: late * hourMs }, add(1n));
-        view.apply([{ kind: "row", id: "once", record: null }]);
-        assert.deepEqual(send(view, { stampMs: late * hourMs }, add(1n)), kept);
-      }),
+      fc.property(
+        fc.uniqueArray(anyHour, { maxLength: 1 }),
+        anyHour,
+        fc.integer({ min: 0, max: 2 }),
+        (left, late, recordHour) => {
+          const closed = Array.from({ length: 31 }, (_, hour) => hour).filter(
+            (hour) => !left.includes(hour),
+          );
+          const view = testView();
+          send(view, { stampMs: recordHour * hourMs }, add(1n));
+          for (const hour of closed) closeHour(view, hour);
+          const record = view.get("row", "once");
+          assert.ok(record !== null);
+          const mayGo = mayDropRecord(view, "once", { record, firstHour: 0 });
+          assert.equal(
+            mayGo,
+            Array.from({ length: recordHour + 26 }, (_, hour) => hour).every((hour) =>
+              closed.includes(hour),
+            ),
+          );
+          if (!mayGo) return;
+          const kept = send(view, { stampMs: late * hourMs }, add(1n));
+          view.apply([{ kind: "row", id: "once", record: null }]);
+          assert.deepEqual(send(view, { stampMs: late * hourMs }, add(1n)), kept);
+        },
+      ),
     );
   });
 

@@ -9,7 +9,14 @@ import { defaultLimits as limits } from "../../protocol/limits.ts";
 import { encodeMembers } from "../../protocol/members.ts";
 import { overlay } from "../../protocol/overlay.ts";
 import { applyEntries } from "../../protocol/state-machine.ts";
-import type { ChainLink, Command, KeyState, Payload, PurgeState, Write } from "../../protocol/types.ts";
+import type {
+  ChainLink,
+  Command,
+  KeyState,
+  Payload,
+  PurgeState,
+  Write,
+} from "../../protocol/types.ts";
 import { testView } from "../support/view.ts";
 import { bytes, id, key, noMembers } from "./arbitrary.ts";
 import { chain, first, hash, instance, replica } from "./chain-records.ts";
@@ -23,16 +30,26 @@ const payloadOf = (command: Command, above: number | null, { day = 1, seq = 1 } 
   seq,
   entries: [
     { commands: [command], idempotency: null },
-    ...(above === null ? [] : [{ commands: [{ kind: "above", version: above, day } as const], idempotency: null }]),
+    ...(above === null
+      ? []
+      : [{ commands: [{ kind: "above", version: above, day } as const], idempotency: null }]),
   ],
 });
 
 /** What the key is after these, each with the floor that its instance names. */
-function keyAfter(first: KeyState | null, ...all: readonly (readonly [Command, number | null, day?: number])[]): KeyState | null {
+function keyAfter(
+  first: KeyState | null,
+  ...all: readonly (readonly [Command, number | null, day?: number])[]
+): KeyState | null {
   const view = testView(first === null ? [] : [{ kind: "value", id: k, record: first }]);
   for (const [command, above, day] of all) {
     const inside = overlay(view);
-    applyEntries(inside, id(1, 1), payloadOf(command, above, day === undefined ? {} : { day }).entries, limits);
+    applyEntries(
+      inside,
+      id(1, 1),
+      payloadOf(command, above, day === undefined ? {} : { day }).entries,
+      limits,
+    );
     view.apply(inside.writes);
   }
   return view.get("value", k);
@@ -40,17 +57,32 @@ function keyAfter(first: KeyState | null, ...all: readonly (readonly [Command, n
 
 describe("the epoch", () => {
   const next = (previous: ChainLink, format?: number) =>
-    makeLink({ previous, voters: previous.voters, settled: previous.settled, members: noMembers, format }, hash);
+    makeLink(
+      { previous, voters: previous.voters, settled: previous.settled, members: noMembers, format },
+      hash,
+    );
   const formats = defaultFormats;
   const begin = () => next(first, newestAfter(first, formats, true));
   const sent = ({ format: _, ...link }: ChainLink): ChainLink => link;
 
   test("step 1: says in its link whether it purges, and all later ones do too", () => {
     const forgetting = begin();
-    assert.deepEqual([first, forgetting, next(forgetting)].map(purgesTombstones), [false, true, true]);
-    assert.deepEqual([forgetting, next(forgetting)].map(formatOf), [formats.newest, formats.newest]);
-    assert.throws(() => next(forgetting, newestAfter(first, formats)), { name: "InvariantViolation" });
-    assert.deepEqual(verifyLinks([first], [sent(forgetting)], hash, formats), { kind: "ok", chain: [first, forgetting] });
+    assert.deepEqual([first, forgetting, next(forgetting)].map(purgesTombstones), [
+      false,
+      true,
+      true,
+    ]);
+    assert.deepEqual([forgetting, next(forgetting)].map(formatOf), [
+      formats.newest,
+      formats.newest,
+    ]);
+    assert.throws(() => next(forgetting, newestAfter(first, formats)), {
+      name: "InvariantViolation",
+    });
+    assert.deepEqual(verifyLinks([first], [sent(forgetting)], hash, formats), {
+      kind: "ok",
+      chain: [first, forgetting],
+    });
   });
 
   test("step 3: an instance names the floor and the day of the transaction that writes it, read again each time", () => {
@@ -58,15 +90,28 @@ describe("the epoch", () => {
     const members = (forgetting?: PurgeState): Write => ({
       kind: "value",
       id: "",
-      record: { value: encodeMembers(forgetting === undefined ? noMembers : { ...noMembers, forgetting }), version: 1 },
+      record: {
+        value: encodeMembers(forgetting === undefined ? noMembers : { ...noMembers, forgetting }),
+        version: 1,
+      },
     });
     const named = (...writes: readonly Write[]) => {
-      const { reply } = submit(testView([replica(1, 2), ...writes]), { id: id(1, 9), payload: payloadOf(set, null) }, limits);
+      const { reply } = submit(
+        testView([replica(1, 2), ...writes]),
+        { id: id(1, 9), payload: payloadOf(set, null) },
+        limits,
+      );
       return reply.kind === "submitted" ? reply.payload : reply.kind;
     };
-    assert.deepEqual(named(chain(first, next(first)), members({ day: 3, hour: 9, floor: 7 })), payloadOf(set, null));
+    assert.deepEqual(
+      named(chain(first, next(first)), members({ day: 3, hour: 9, floor: 7 })),
+      payloadOf(set, null),
+    );
     assert.deepEqual(named(chain(first, forgetting), members()), payloadOf(set, 0, { day: 0 }));
-    assert.deepEqual(named(chain(first, forgetting), members({ day: 3, hour: 9, floor: 7 })), payloadOf(set, 7, { day: 3 }));
+    assert.deepEqual(
+      named(chain(first, forgetting), members({ day: 3, hour: 9, floor: 7 })),
+      payloadOf(set, 7, { day: 3 }),
+    );
   });
 });
 
@@ -79,12 +124,19 @@ describe("versions", () => {
   test("step 4: a key's first version is above the floor, and later ones increase by one", () => {
     assert.deepEqual(keyAfter(null, [set, 7]), { value: bytes("x"), version: 8 });
     assert.deepEqual(keyAfter(null, [set, 7], [set, 20]), { value: bytes("x"), version: 9 });
-    assert.deepEqual(keyAfter({ value: null, version: 3 }, [set, 7]), { value: bytes("x"), version: 4 });
+    assert.deepEqual(keyAfter({ value: null, version: 3 }, [set, 7]), {
+      value: bytes("x"),
+      version: 4,
+    });
     assert.deepEqual(keyAfter(null, [remove, 7]), null);
   });
 
   test("step 6: a tombstone records its day", () => {
-    assert.deepEqual(keyAfter(null, [set, 7], [remove, 7, 4]), { value: null, version: 9, note: 4 });
+    assert.deepEqual(keyAfter(null, [set, 7], [remove, 7, 4]), {
+      value: null,
+      version: 9,
+      note: 4,
+    });
     assert.deepEqual(keyAfter(null, [set, 0], [remove, 0, 0]), { value: null, version: 2 });
   });
 
@@ -92,8 +144,14 @@ describe("versions", () => {
     const deleted: KeyState = { value: null, version: 3, note: 1 };
     assert.equal(keyAfter(deleted, [forget(3), 7]), null);
     assert.deepEqual(keyAfter(deleted, [forget(2), 7]), deleted);
-    assert.deepEqual(keyAfter(deleted, [set, 7], [forget(4), 7]), { value: bytes("x"), version: 4 });
-    assert.deepEqual(keyAfter(deleted, [forget(3), 7], [set, 7]), { value: bytes("x"), version: 8 });
+    assert.deepEqual(keyAfter(deleted, [set, 7], [forget(4), 7]), {
+      value: bytes("x"),
+      version: 4,
+    });
+    assert.deepEqual(keyAfter(deleted, [forget(3), 7], [set, 7]), {
+      value: bytes("x"),
+      version: 8,
+    });
   });
 });
 
@@ -107,10 +165,13 @@ test("step 5: adds with different floors commute", () => {
     [9, 2, 5],
     [9, 5, 2],
   ];
-  const inOrders = (state: KeyState | null) => orders.map((floors) => keyAfter(state, ...floors.map((floor) => [add, floor] as const)));
-  for (const state of inOrders(null)) assert.deepEqual(state, { value: bytes("3"), version: 12, note: 9 });
+  const inOrders = (state: KeyState | null) =>
+    orders.map((floors) => keyAfter(state, ...floors.map((floor) => [add, floor] as const)));
+  for (const state of inOrders(null))
+    assert.deepEqual(state, { value: bytes("3"), version: 12, note: 9 });
   for (const state of inOrders(deleted)) assert.deepEqual(state, { value: bytes("3"), version: 6 });
-  for (const state of inOrders({ value: bytes("0"), version: 1 })) assert.deepEqual(state, { value: bytes("3"), version: 4 });
+  for (const state of inOrders({ value: bytes("0"), version: 1 }))
+    assert.deepEqual(state, { value: bytes("3"), version: 4 });
   assert.deepEqual(keyAfter(null, [add, 2], [set, 9], [add, 9]), { value: bytes("x"), version: 4 });
 });
 

@@ -1,4 +1,7 @@
-/** Replicas as Maps, for the pure steps of one instance: what a schedule of spec/PROPOSAL.md needs and nothing more. */
+/**
+ * Replicas as Maps, for the pure steps of one instance: what a schedule of spec/PROPOSAL.md needs
+ * and nothing more.
+ */
 import assert from "node:assert/strict";
 import { ownCommit, startRecovery, stepAcceptor, submit } from "../../protocol/acceptor.ts";
 import { replicaId } from "../../protocol/ids.ts";
@@ -6,7 +9,12 @@ import { getInstance } from "../../protocol/instance.ts";
 import { defaultLimits as limits } from "../../protocol/limits.ts";
 import type { AcceptorReply, AcceptorRequest, PeerReplyOf } from "../../protocol/messages.ts";
 import { thresholds } from "../../protocol/quorum.ts";
-import { type Candidate, concludeRecover, concludeValidate, type Proposal } from "../../protocol/recovery.ts";
+import {
+  type Candidate,
+  concludeRecover,
+  concludeValidate,
+  type Proposal,
+} from "../../protocol/recovery.ts";
 import type {
   Ballot,
   ChainLink,
@@ -31,15 +39,25 @@ export const ballot = (counter: number, replica: number, inEpoch = 1): Ballot =>
   counter,
   replica: replicaId(replica),
 });
-export const deps = (...ids: readonly InstanceId[]): Deps => ({ floor: [], explicit: [...ids].sort((a, b) => a - b) });
+export const deps = (...ids: readonly InstanceId[]): Deps => ({
+  floor: [],
+  explicit: [...ids].sort((a, b) => a - b),
+});
 
 /** Writes `k` by default, so every two of these conflict. */
 export function payload(seq: number, ...commands: readonly Command[]): Payload {
   const set: Command = { kind: "set", key: key("k"), value: bytes(`v${seq}`) };
-  return { seq, entries: [{ commands: commands.length === 0 ? [set] : commands, idempotency: null }] };
+  return {
+    seq,
+    entries: [{ commands: commands.length === 0 ? [set] : commands, idempotency: null }],
+  };
 }
 
-export function link(number: number, voters: readonly number[], settled: Settled = { frontier: [], listed: [] }): ChainLink {
+export function link(
+  number: number,
+  voters: readonly number[],
+  settled: Settled = { frontier: [], listed: [] },
+): ChainLink {
   return {
     epoch: epoch(number),
     voters: voters.map(replicaId),
@@ -51,7 +69,11 @@ export function link(number: number, voters: readonly number[], settled: Settled
 }
 
 /** The records of one replica that has just begun. */
-export function voterRecords(self: number, links: readonly ChainLink[], state: Partial<ReplicaState> = {}): Write[] {
+export function voterRecords(
+  self: number,
+  links: readonly ChainLink[],
+  state: Partial<ReplicaState> = {},
+): Write[] {
   const replica: ReplicaState = {
     clusterId: "c",
     clusterName: "test",
@@ -68,7 +90,10 @@ export function voterRecords(self: number, links: readonly ChainLink[], state: P
   ];
 }
 
-export type Recovery = { readonly ballot: Ballot; readonly concluded: ReturnType<typeof concludeRecover> };
+export type Recovery = {
+  readonly ballot: Ballot;
+  readonly concluded: ReturnType<typeof concludeRecover>;
+};
 
 export type Voters = {
   readonly need: ReturnType<typeof thresholds>;
@@ -80,8 +105,17 @@ export type Voters = {
   /** Recover from `quorum`, the coordinator among them or not, and rules a to e. */
   recover(coordinator: number, id: InstanceId, quorum: readonly number[]): Recovery;
   /** Rules f to i on the replies of the quorum. */
-  validate(id: InstanceId, ballot: Ballot, candidate: Candidate): ReturnType<typeof concludeValidate>;
-  accept(replica: number, id: InstanceId, ballot: Ballot, proposal: { value: Value; deps: Deps }): AcceptorReply;
+  validate(
+    id: InstanceId,
+    ballot: Ballot,
+    candidate: Candidate,
+  ): ReturnType<typeof concludeValidate>;
+  accept(
+    replica: number,
+    id: InstanceId,
+    ballot: Ballot,
+    proposal: { value: Value; deps: Deps },
+  ): AcceptorReply;
   commit(replica: number, id: InstanceId, value: Value, deps: Deps): void;
 };
 
@@ -90,7 +124,8 @@ export function makeVoters(n: number): Voters {
   const views = new Map(all.map((self) => [self, testView(voterRecords(self, [link(1, all)]))]));
   const need = thresholds(n);
   const view = (replica: number): TestView => views.get(replica) as TestView;
-  const send = (replica: number, request: AcceptorRequest) => view(replica).run(stepAcceptor(view(replica), request, limits));
+  const send = (replica: number, request: AcceptorRequest) =>
+    view(replica).run(stepAcceptor(view(replica), request, limits));
   const sent = new Map<InstanceId, { payload: Payload; deps: Deps }>();
   return {
     need,
@@ -115,11 +150,19 @@ export function makeVoters(n: number): Voters {
       assert(started.kind === "started");
       const replies = new Map<ReplicaId, PeerReplyOf<"recoverOk">>();
       for (const replica of quorum) {
-        const reply = send(replica, { kind: "recover", epoch: epoch(1), id, ballot: started.ballot });
+        const reply = send(replica, {
+          kind: "recover",
+          epoch: epoch(1),
+          id,
+          ballot: started.ballot,
+        });
         assert(reply.kind === "recoverOk", `replica ${replica} answered ${reply.kind}`);
         replies.set(replicaId(replica), reply);
       }
-      return { ballot: started.ballot, concluded: concludeRecover({ thresholds: need, id, replies }) };
+      return {
+        ballot: started.ballot,
+        concluded: concludeRecover({ thresholds: need, id, replies }),
+      };
     },
     validate(id, at, candidate) {
       const conflicts = new Map<ReplicaId, PeerReplyOf<"validateOk">["conflicts"]>();
@@ -141,7 +184,9 @@ export function makeVoters(n: number): Voters {
       send(replica, { kind: "accept", epoch: epoch(1), id, ballot: at, value, deps: chosen }),
     commit(replica, id, value, chosen) {
       const at = view(replica);
-      at.run(ownCommit(at, { id, epoch: epoch(1), value, deps: chosen, path: "recovered" }, limits));
+      at.run(
+        ownCommit(at, { id, epoch: epoch(1), value, deps: chosen, path: "recovered" }, limits),
+      );
     },
   };
 }

@@ -1,6 +1,6 @@
 /**
- * Random walks over the pure steps of commit and recovery: every message may come late, twice, out of order or never.
- * SEED=n is the seed of the first walk, and SEEDS=n the number of walks.
+ * Random walks over the pure steps of commit and recovery: every message may come late, twice, out
+ * of order or never. SEED=n is the seed of the first walk, and SEEDS=n the number of walks.
  */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -11,7 +11,12 @@ import { instanceName, ownerOf, replicaId } from "../../protocol/ids.ts";
 import { defaultLimits as limits } from "../../protocol/limits.ts";
 import type { PeerReplyOf, ValidateConflict } from "../../protocol/messages.ts";
 import { concludePreAccepts } from "../../protocol/owner.ts";
-import { type Candidate, concludeRecover, concludeValidate, concludeWaiting } from "../../protocol/recovery.ts";
+import {
+  type Candidate,
+  concludeRecover,
+  concludeValidate,
+  concludeWaiting,
+} from "../../protocol/recovery.ts";
 import type { Ballot, Deps, InstanceId, ReplicaId, Value } from "../../protocol/types.ts";
 import { sameValue } from "../../protocol/value.ts";
 import { seed as firstSeed } from "../support/seed.ts";
@@ -19,7 +24,12 @@ import { id } from "./arbitrary.ts";
 import { epoch, makeVoters, payload, type Voters } from "./voters.ts";
 
 type Decision = { readonly value: Value; readonly deps: Deps };
-type Proposal = Decision & { readonly id: InstanceId; readonly ballot: Ballot; readonly oks: Set<number>; decided: boolean };
+type Proposal = Decision & {
+  readonly id: InstanceId;
+  readonly ballot: Ballot;
+  readonly oks: Set<number>;
+  decided: boolean;
+};
 type Round = {
   readonly id: InstanceId;
   readonly ballot: Ballot;
@@ -125,15 +135,26 @@ class Walk {
     } else if (concluded.kind === "slow") {
       const reply = owner.run(selfAccept(owner, { id: wanted, deps: concluded.deps }));
       if (reply.kind === "accepted") {
-        this.propose(wanted, ownerBallot(epoch(1), wanted), { value: payload(this.ids.indexOf(wanted)), deps: concluded.deps }, [
-          ownerOf(wanted),
-        ]);
+        this.propose(
+          wanted,
+          ownerBallot(epoch(1), wanted),
+          { value: payload(this.ids.indexOf(wanted)), deps: concluded.deps },
+          [ownerOf(wanted)],
+        );
       }
     }
   }
 
-  propose(wanted: InstanceId, ballot: Ballot, { value, deps }: Decision, oks: readonly number[]): void {
-    if (this.proposals.some((each) => each.id === wanted && compareBallots(each.ballot, ballot) === 0)) return;
+  propose(
+    wanted: InstanceId,
+    ballot: Ballot,
+    { value, deps }: Decision,
+    oks: readonly number[],
+  ): void {
+    if (
+      this.proposals.some((each) => each.id === wanted && compareBallots(each.ballot, ballot) === 0)
+    )
+      return;
     this.proposals.push({ id: wanted, ballot, value, deps, oks: new Set(oks), decided: false });
   }
 
@@ -143,7 +164,9 @@ class Walk {
     if (wanted === null) return;
     const at = this.voters.view(coordinator);
     if ((this.voters.record(coordinator, wanted)?.ballot.counter ?? 0) >= COUNTER_MAX) return;
-    const reply = at.run(startRecovery(at, { id: wanted, self: replicaId(coordinator), above: null }));
+    const reply = at.run(
+      startRecovery(at, { id: wanted, self: replicaId(coordinator), above: null }),
+    );
     if (reply.kind !== "started") return;
     const round = {
       id: wanted,
@@ -162,8 +185,14 @@ class Walk {
     const round = this.pick(this.rounds);
     if (round === null) return;
     const from = this.anyone();
-    const reply = this.voters.ask(from, { kind: "recover", epoch: epoch(1), id: round.id, ballot: round.ballot });
-    if (reply.kind === "recoverOk" && !round.replies.has(replicaId(from))) round.replies.set(replicaId(from), reply);
+    const reply = this.voters.ask(from, {
+      kind: "recover",
+      epoch: epoch(1),
+      id: round.id,
+      ballot: round.ballot,
+    });
+    if (reply.kind === "recoverOk" && !round.replies.has(replicaId(from)))
+      round.replies.set(replicaId(from), reply);
     if (reply.kind === "committed") this.sameAsDecided(round.id, reply);
   }
 
@@ -171,7 +200,8 @@ class Walk {
     const round = this.pick(this.rounds.filter((each) => !each.proposed));
     if (round === null) return;
     const own = this.voters.record(round.coordinator, round.id);
-    if (own === null || own.phase === "committed" || compareBallots(own.ballot, round.ballot) !== 0) return;
+    if (own === null || own.phase === "committed" || compareBallots(own.ballot, round.ballot) !== 0)
+      return;
     const concluded = this.conclusionOf(round);
     if (concluded.kind === "validate") round.candidate = concluded;
     else if (concluded.kind === "waitFor") {
@@ -187,8 +217,11 @@ class Walk {
     const input = { thresholds: this.voters.need, id: round.id };
     if (round.candidate === null) return concludeRecover({ ...input, replies: round.replies });
     const { waitFor, candidate } = round;
-    if (waitFor === null) return concludeValidate({ ...input, ...candidate, conflicts: round.conflicts });
-    const conflicts = new Map(waitFor.map((each) => [each, this.voters.record(round.coordinator, each)]));
+    if (waitFor === null)
+      return concludeValidate({ ...input, ...candidate, conflicts: round.conflicts });
+    const conflicts = new Map(
+      waitFor.map((each) => [each, this.voters.record(round.coordinator, each)]),
+    );
     return concludeWaiting({ ...input, ...candidate, waitFor, conflicts, late: round.replies });
   }
 
@@ -197,13 +230,21 @@ class Walk {
     const from = this.pick(round?.candidate?.quorum ?? []);
     if (round === null || round.candidate === null || from === null) return;
     const { payload: value, deps } = round.candidate;
-    const reply = this.voters.ask(from, { kind: "validate", epoch: epoch(1), id: round.id, ballot: round.ballot, payload: value, deps });
+    const reply = this.voters.ask(from, {
+      kind: "validate",
+      epoch: epoch(1),
+      id: round.id,
+      ballot: round.ballot,
+      payload: value,
+      deps,
+    });
     if (reply.kind === "validateOk") round.conflicts.set(from, reply.conflicts);
   }
 
   deliverWaiting(): void {
     const notice = this.pick(this.waiting);
-    if (notice !== null) this.voters.ask(this.anyone(), { kind: "waiting", epoch: epoch(1), ...notice });
+    if (notice !== null)
+      this.voters.ask(this.anyone(), { kind: "waiting", epoch: epoch(1), ...notice });
   }
 
   deliverAccept(): void {
@@ -229,7 +270,10 @@ class Walk {
   sameAsDecided(wanted: InstanceId, { value, deps }: Decision): void {
     const known = this.decisions.get(wanted);
     assert(known !== undefined, `${instanceName(wanted)} is committed and nobody decided it`);
-    assert(sameValue(known.value, value) && sameDeps(known.deps, deps), `${instanceName(wanted)}: two decisions`);
+    assert(
+      sameValue(known.value, value) && sameDeps(known.deps, deps),
+      `${instanceName(wanted)}: two decisions`,
+    );
   }
 
   /** Agreement, visibility, and the initial dependencies kept. */
@@ -237,7 +281,8 @@ class Walk {
     if (this.decisions.has(wanted)) return this.sameAsDecided(wanted, decision);
     this.decisions.set(wanted, { value: decision.value, deps: decision.deps });
     if (decision.value === "nop") return;
-    for (const each of this.submitted.get(wanted)?.explicit ?? []) assert(hasDep(decision.deps, each), "an initial dependency is lost");
+    for (const each of this.submitted.get(wanted)?.explicit ?? [])
+      assert(hasDep(decision.deps, each), "an initial dependency is lost");
     for (const [other, { value, deps }] of this.decisions) {
       if (other === wanted || value === "nop") continue;
       const visible = hasDep(deps, wanted) || hasDep(decision.deps, other);
@@ -262,7 +307,8 @@ describe("agreement, visibility and initial dependencies hold in every order of 
         ends.decided += walk.decisions.size;
         ends.nop += [...walk.decisions.values()].filter(({ value }) => value === "nop").length;
       }
-      if (n > 2 && seeds.length >= 100) assert(ends.nop > 0 && ends.decided > ends.nop, "the walks reach both kinds of decision");
+      if (n > 2 && seeds.length >= 100)
+        assert(ends.nop > 0 && ends.decided > ends.nop, "the walks reach both kinds of decision");
     });
   }
 });

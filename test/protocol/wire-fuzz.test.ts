@@ -1,12 +1,25 @@
-/** Fuzzed bytes: each input decodes to something that encodes again, or is a MalformedError. SEED=n replays. */
+/**
+ * Fuzzed bytes: each input decodes to something that encodes again, or is a MalformedError. SEED=n
+ * replays.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { MalformedError } from "../../protocol/errors.ts";
 import { defaultFormats } from "../../protocol/format.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { RecordKind } from "../../protocol/types.ts";
-import { decodeChange, decodeRecord, encodeChange, encodeRecord } from "../../protocol/wire/records.ts";
-import { decodeReply, decodeRequest, encodeReply, encodeRequest } from "../../protocol/wire/versioned.ts";
+import {
+  decodeChange,
+  decodeRecord,
+  encodeChange,
+  encodeRecord,
+} from "../../protocol/wire/records.ts";
+import {
+  decodeReply,
+  decodeRequest,
+  encodeReply,
+  encodeRequest,
+} from "../../protocol/wire/versioned.ts";
 import { anyReplyEnvelope, anyRequestEnvelope } from "../support/arbitraries.ts";
 import { fc } from "../support/fast-check.ts";
 import { mutate, randomOf } from "../support/mutations.ts";
@@ -25,30 +38,53 @@ import {
 const mutations = Number(process.env.MUTATIONS ?? 5_000);
 
 /** `again` decodes and encodes: the same bytes come out, where the encoding is canonical. */
-type Target = { readonly bytes: Uint8Array; readonly again: (bytes: Uint8Array) => Uint8Array; readonly canonical: boolean };
+type Target = {
+  readonly bytes: Uint8Array;
+  readonly again: (bytes: Uint8Array) => Uint8Array;
+  readonly canonical: boolean;
+};
 
-// A clone is really encoded again. The decoded payload itself would be copied from the encoding cache.
-const requestAgain = (bytes: Uint8Array) => encodeRequest(1, structuredClone(decodeRequest(1, bytes)));
+// A clone is really encoded again. The decoded payload itself would be copied from the encoding
+// cache.
+const requestAgain = (bytes: Uint8Array) =>
+  encodeRequest(1, structuredClone(decodeRequest(1, bytes)));
 const replyAgain = (bytes: Uint8Array) => encodeReply(1, structuredClone(decodeReply(1, bytes)));
 
 function recordTargets<K extends RecordKind>(kind: K): Target[] {
-  const again = (bytes: Uint8Array) => encodeRecord(kind, structuredClone(decodeRecord(kind, bytes, defaultFormats)));
+  const again = (bytes: Uint8Array) =>
+    encodeRecord(kind, structuredClone(decodeRecord(kind, bytes, defaultFormats)));
   // A payload or dependencies equal to the owner's may have been written twice.
-  return recordExamples[kind].map((record) => ({ bytes: encodeRecord(kind, record), again, canonical: kind !== "instance" }));
+  return recordExamples[kind].map((record) => ({
+    bytes: encodeRecord(kind, record),
+    again,
+    canonical: kind !== "instance",
+  }));
 }
 
 const targets: Target[] = [
-  ...Object.values(requestExamples).map((request) => encodeRequest(1, { header: requestHeader, requests: [request] })),
+  ...Object.values(requestExamples).map((request) =>
+    encodeRequest(1, { header: requestHeader, requests: [request] }),
+  ),
   encodeRequest(1, { header: learnerHeader, requests: Object.values(requestExamples) }),
-  ...fc.sample(anyRequestEnvelope, { seed, numRuns: 200 }).map((envelope) => encodeRequest(1, envelope)),
+  ...fc
+    .sample(anyRequestEnvelope, { seed, numRuns: 200 })
+    .map((envelope) => encodeRequest(1, envelope)),
 ].map((bytes) => ({ bytes, again: requestAgain, canonical: true }));
 targets.push(
   ...[
-    ...Object.values(replyExamples).map((reply) => encodeReply(1, { header: replyHeader, replies: [reply] })),
-    ...fc.sample(anyReplyEnvelope, { seed, numRuns: 200 }).map((envelope) => encodeReply(1, envelope)),
+    ...Object.values(replyExamples).map((reply) =>
+      encodeReply(1, { header: replyHeader, replies: [reply] }),
+    ),
+    ...fc
+      .sample(anyReplyEnvelope, { seed, numRuns: 200 })
+      .map((envelope) => encodeReply(1, envelope)),
   ].map((bytes) => ({ bytes, again: replyAgain, canonical: true })),
   ...(Object.keys(recordExamples) as RecordKind[]).flatMap((kind) => recordTargets(kind)),
-  { bytes: encodeChange(changeExample), again: (bytes) => encodeChange(decodeChange(bytes)), canonical: true },
+  {
+    bytes: encodeChange(changeExample),
+    again: (bytes) => encodeChange(decodeChange(bytes)),
+    canonical: true,
+  },
 );
 
 test(`${mutations} mutated messages and records decode or throw MalformedError: SEED=${seed}`, () => {
@@ -65,7 +101,12 @@ test(`${mutations} mutated messages and records decode or throw MalformedError: 
       throw new Error(`SEED=${seed}: ${Buffer.from(bytes).toString("hex")}`, { cause: error });
     }
     decoded++;
-    if (target.canonical) assert.equal(Buffer.compare(again, bytes), 0, `SEED=${seed}: ${Buffer.from(bytes).toString("hex")}`);
+    if (target.canonical)
+      assert.equal(
+        Buffer.compare(again, bytes),
+        0,
+        `SEED=${seed}: ${Buffer.from(bytes).toString("hex")}`,
+      );
   }
   assert.ok(
     decoded > mutations / 100 && decoded < mutations,
@@ -76,13 +117,17 @@ test(`${mutations} mutated messages and records decode or throw MalformedError: 
 /** The largest body there is: a head, then one element over and over. */
 function bombOf(head: string, element: string): Uint8Array {
   const start = Buffer.from(head, "hex");
-  return Buffer.concat([start, Buffer.alloc(fixedLimits.peerMessageBytesMax - start.length, Buffer.from(element, "hex"))]);
+  return Buffer.concat([
+    start,
+    Buffer.alloc(fixedLimits.peerMessageBytesMax - start.length, Buffer.from(element, "hex")),
+  ]);
 }
 
 function uint(value: number): string {
   let text = "";
   let rest = value;
-  for (; rest >= 0x80; rest = Math.floor(rest / 0x80)) text += (0x80 | (rest % 0x80)).toString(16).padStart(2, "0");
+  for (; rest >= 0x80; rest = Math.floor(rest / 0x80))
+    text += (0x80 | (rest % 0x80)).toString(16).padStart(2, "0");
   return text + rest.toString(16).padStart(2, "0");
 }
 
@@ -92,16 +137,37 @@ describe("messages with huge lengths take little time and memory", () => {
   const preAccept = `${header}010001010100`;
   const bombs: { readonly name: string; readonly bytes: Uint8Array }[] = [
     { name: "2^40 requests", bytes: bombOf(header + uint(2 ** 40), "0a") },
-    { name: "the maximum number of requests", bytes: bombOf(header + uint(fixedLimits.peerRequestsMax), "0a") },
+    {
+      name: "the maximum number of requests",
+      bytes: bombOf(header + uint(fixedLimits.peerRequestsMax), "0a"),
+    },
     { name: "2^32 entries", bytes: bombOf(preAccept + uint(2 ** 32), "0000") },
-    { name: "more entries than elements", bytes: bombOf(preAccept + uint(fixedLimits.messageElementsMax), "0000") },
-    { name: "as many entries as elements", bytes: bombOf(preAccept + uint(fixedLimits.messageElementsMax - 1), "0000") },
-    { name: "entries with the maximum number of commands", bytes: bombOf(preAccept + uint(2043), `${uint(512)}${"0400".repeat(512)}00`) },
-    { name: "a value of 2^31 bytes", bytes: bombOf(`${preAccept}0101000001${uint(2 ** 31)}`, "00") },
+    {
+      name: "more entries than elements",
+      bytes: bombOf(preAccept + uint(fixedLimits.messageElementsMax), "0000"),
+    },
+    {
+      name: "as many entries as elements",
+      bytes: bombOf(preAccept + uint(fixedLimits.messageElementsMax - 1), "0000"),
+    },
+    {
+      name: "entries with the maximum number of commands",
+      bytes: bombOf(preAccept + uint(2043), `${uint(512)}${"0400".repeat(512)}00`),
+    },
+    {
+      name: "a value of 2^31 bytes",
+      bytes: bombOf(`${preAccept}0101000001${uint(2 ** 31)}`, "00"),
+    },
     { name: "a key of 8 MiB", bytes: bombOf(`${header}0109${uint(8_000_000)}`, "61") },
-    { name: "four million explicit dependencies", bytes: bombOf(`${header}01020101010000${uint(4_000_000)}`, "0101") },
+    {
+      name: "four million explicit dependencies",
+      bytes: bombOf(`${header}01020101010000${uint(4_000_000)}`, "0101"),
+    },
     { name: "footprints", bytes: bombOf(`${header}010601${uint(1_000_000)}`, "016b") },
-    { name: "a download of a million ranges", bytes: bombOf(`${header}0108${uint(1_000_000)}`, "010101") },
+    {
+      name: "a download of a million ranges",
+      bytes: bombOf(`${header}0108${uint(1_000_000)}`, "010101"),
+    },
     { name: "varints that do not end", bytes: bombOf(header, "ff") },
   ];
   for (const { name, bytes } of bombs) {

@@ -1,12 +1,25 @@
-/** The bytes of every message and record, as published. UPDATE_VECTORS=1 rewrites the file: for a new kind only. */
+/**
+ * The bytes of every message and record, as published. UPDATE_VECTORS=1 rewrites the file: for a
+ * new kind only.
+ */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { describe, test } from "node:test";
 import { defaultFormats } from "../../protocol/format.ts";
 import type { PeerReply, PeerRequest } from "../../protocol/messages.ts";
 import type { RecordKind } from "../../protocol/types.ts";
-import { decodeChange, decodeRecord, encodeChange, encodeRecord } from "../../protocol/wire/records.ts";
-import { decodeReply, decodeRequest, encodeReply, encodeRequest } from "../../protocol/wire/versioned.ts";
+import {
+  decodeChange,
+  decodeRecord,
+  encodeChange,
+  encodeRecord,
+} from "../../protocol/wire/records.ts";
+import {
+  decodeReply,
+  decodeRequest,
+  encodeReply,
+  encodeRequest,
+} from "../../protocol/wire/versioned.ts";
 import {
   changeExample,
   learnerHeader,
@@ -35,7 +48,11 @@ type Example = {
   readonly decode: (bytes: Uint8Array) => unknown;
 };
 
-const requestOf = (name: string, header: typeof requestHeader, requests: readonly PeerRequest[]): Example => ({
+const requestOf = (
+  name: string,
+  header: typeof requestHeader,
+  requests: readonly PeerRequest[],
+): Example => ({
   name: `request ${name}`,
   value: { header, requests },
   encode: () => encodeRequest(1, { header, requests }),
@@ -81,14 +98,31 @@ const examples: Example[] = [
   requestOf("with what is forgotten", requestHeader, [purgeRequest]),
   replyOf("with what is forgotten", purgeReplies),
   requestOf("with releases of leases", requestHeader, [releaseRequest]),
-  { name: "change with attachments", value: releaseChange, encode: () => encodeChange(releaseChange), decode: decodeChange },
+  {
+    name: "change with attachments",
+    value: releaseChange,
+    encode: () => encodeChange(releaseChange),
+    decode: decodeChange,
+  },
   ...(Object.keys(recordExamples) as RecordKind[]).flatMap((kind) => recordsOf(kind)),
-  { name: "change", value: changeExample, encode: () => encodeChange(changeExample), decode: decodeChange },
-  { name: "change with what it replaced", value: previousExample, encode: () => encodeChange(previousExample), decode: decodeChange },
+  {
+    name: "change",
+    value: changeExample,
+    encode: () => encodeChange(changeExample),
+    decode: decodeChange,
+  },
+  {
+    name: "change with what it replaced",
+    value: previousExample,
+    encode: () => encodeChange(previousExample),
+    decode: decodeChange,
+  },
 ];
 
 if (UPDATE_VECTORS !== undefined) {
-  const made = Object.fromEntries(examples.map(({ name, encode }) => [name, Buffer.from(encode()).toString("hex")]));
+  const made = Object.fromEntries(
+    examples.map(({ name, encode }) => [name, Buffer.from(encode()).toString("hex")]),
+  );
   writeFileSync(file, `${JSON.stringify(made, null, 2)}\n`);
 }
 

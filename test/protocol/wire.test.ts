@@ -7,8 +7,25 @@ import { EpoxyError, MalformedError } from "../../protocol/errors.ts";
 import { defaultFormats } from "../../protocol/format.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { PeerRequest } from "../../protocol/messages.ts";
-import type { Ballot, Command, Deps, Epoch, Footprint, InstanceId, Key, RecordKind, ReplicaId, Slot, Write } from "../../protocol/types.ts";
-import { decodeChange, decodeRecord, encodeChange, encodeRecord } from "../../protocol/wire/records.ts";
+import type {
+  Ballot,
+  Command,
+  Deps,
+  Epoch,
+  Footprint,
+  InstanceId,
+  Key,
+  RecordKind,
+  ReplicaId,
+  Slot,
+  Write,
+} from "../../protocol/types.ts";
+import {
+  decodeChange,
+  decodeRecord,
+  encodeChange,
+  encodeRecord,
+} from "../../protocol/wire/records.ts";
 import {
   decodeReply,
   decodeRequest,
@@ -17,28 +34,46 @@ import {
   LATEST_VERSION,
   SUPPORTED_VERSIONS,
 } from "../../protocol/wire/versioned.ts";
-import { anyChange, anyRecord, anyReplyEnvelope, anyRequestEnvelope } from "../support/arbitraries.ts";
+import {
+  anyChange,
+  anyRecord,
+  anyReplyEnvelope,
+  anyRequestEnvelope,
+} from "../support/arbitraries.ts";
 import { fc } from "../support/fast-check.ts";
-import { changeExample, recordExamples, replyExamples, replyHeader, requestExamples, requestHeader } from "../support/wire-examples.ts";
+import {
+  changeExample,
+  recordExamples,
+  replyExamples,
+  replyHeader,
+  requestExamples,
+  requestHeader,
+} from "../support/wire-examples.ts";
 
 const numRuns = 2000;
 
 describe("encoding round-trips", () => {
   test("requests", () => {
     fc.assert(
-      fc.property(anyRequestEnvelope, (envelope) => assert.deepEqual(decodeRequest(1, encodeRequest(1, envelope)), envelope)),
+      fc.property(anyRequestEnvelope, (envelope) =>
+        assert.deepEqual(decodeRequest(1, encodeRequest(1, envelope)), envelope),
+      ),
       { numRuns },
     );
   });
   test("replies", () => {
     fc.assert(
-      fc.property(anyReplyEnvelope, (envelope) => assert.deepEqual(decodeReply(1, encodeReply(1, envelope)), envelope)),
+      fc.property(anyReplyEnvelope, (envelope) =>
+        assert.deepEqual(decodeReply(1, encodeReply(1, envelope)), envelope),
+      ),
       { numRuns },
     );
   });
   test("changes", () => {
     fc.assert(
-      fc.property(anyChange, (change) => assert.deepEqual(decodeChange(encodeChange(change)), change)),
+      fc.property(anyChange, (change) =>
+        assert.deepEqual(decodeChange(encodeChange(change)), change),
+      ),
       { numRuns },
     );
   });
@@ -49,7 +84,9 @@ describe("encoding round-trips", () => {
 
 function roundTrip<K extends RecordKind>(kind: K): void {
   fc.assert(
-    fc.property(anyRecord[kind], (record) => assert.deepEqual(decodeRecord(kind, encodeRecord(kind, record), defaultFormats), record)),
+    fc.property(anyRecord[kind], (record) =>
+      assert.deepEqual(decodeRecord(kind, encodeRecord(kind, record), defaultFormats), record),
+    ),
     { numRuns: 500 },
   );
 }
@@ -66,12 +103,25 @@ const preAcceptOf = (command: Command): PeerRequest => ({
 
 describe("sizes", () => {
   // @bare-ts/lib 0.6.0 writes most lengths from 16,384 on wrong.
-  for (const size of [0, 127, 128, 16_383, 16_384, 20_000, 70_000, 1_000_000, fixedLimits.valueBytesMax]) {
+  for (const size of [
+    0,
+    127,
+    128,
+    16_383,
+    16_384,
+    20_000,
+    70_000,
+    1_000_000,
+    fixedLimits.valueBytesMax,
+  ]) {
     test(`a value of ${size} bytes round-trips`, () => {
       const value = new Uint8Array(size).map((_, i) => i % 251);
       const envelope = envelopeOf(preAcceptOf({ kind: "set", key: "k" as Key, value }));
       assert.deepEqual(decodeRequest(1, encodeRequest(1, envelope)), envelope);
-      assert.deepEqual(decodeRecord("value", encodeRecord("value", { value, version: 1 }), defaultFormats), { value, version: 1 });
+      assert.deepEqual(
+        decodeRecord("value", encodeRecord("value", { value, version: 1 }), defaultFormats),
+        { value, version: 1 },
+      );
     });
   }
   test("long text and text with a byte order mark round-trip", () => {
@@ -82,11 +132,19 @@ describe("sizes", () => {
   });
   test("one more than the maximum is refused before it is sent", () => {
     const tooMuch: PeerRequest[] = [
-      preAcceptOf({ kind: "set", key: "k" as Key, value: new Uint8Array(fixedLimits.valueBytesMax + 1) }),
+      preAcceptOf({
+        kind: "set",
+        key: "k" as Key,
+        value: new Uint8Array(fixedLimits.valueBytesMax + 1),
+      }),
       { kind: "kvGet", key: "k".repeat(fixedLimits.keyBytesMax + 1) as Key },
     ];
-    for (const request of tooMuch) assert.throws(() => encodeRequest(1, envelopeOf(request)), InvariantViolation);
-    const many = Array.from({ length: fixedLimits.peerRequestsMax + 1 }, () => requestExamples.healthCheck);
+    for (const request of tooMuch)
+      assert.throws(() => encodeRequest(1, envelopeOf(request)), InvariantViolation);
+    const many = Array.from(
+      { length: fixedLimits.peerRequestsMax + 1 },
+      () => requestExamples.healthCheck,
+    );
     assert.throws(() => encodeRequest(1, envelopeOf(...many)), InvariantViolation);
   });
   test("a payload that is the owner's own is stored once", () => {
@@ -125,19 +183,39 @@ describe("out-of-range values are never encoded", () => {
     { name: "ids that do not ascend", request: deps([], id + 1, id) },
     { name: "an id twice", request: deps([], id, id) },
     { name: "an id at the floor", request: deps([column(1, 1)], id) },
-    { name: "an id below the floor of a later column", request: deps([column(1, 1), column(3, 9)], id + 1, 3 * 2 ** 40 + 9) },
+    {
+      name: "an id below the floor of a later column",
+      request: deps([column(1, 1), column(3, 9)], id + 1, 3 * 2 ** 40 + 9),
+    },
     { name: "a floor of 0", request: deps([column(1, 0)]) },
     { name: "columns that do not ascend", request: deps([column(2, 1), column(1, 1)]) },
-    { name: "a delta of 65 bits", request: preAcceptOf({ kind: "add", key: "k" as Key, delta: 2n ** 63n }) },
-    { name: "a key of characters that are no bytes", request: { kind: "kvGet", key: "\u0100" as Key } },
-    { name: "a footprint of no kind", request: { kind: "readIndex", epoch: 1 as Epoch, footprints: ["x" as Footprint] } },
+    {
+      name: "a delta of 65 bits",
+      request: preAcceptOf({ kind: "add", key: "k" as Key, delta: 2n ** 63n }),
+    },
+    {
+      name: "a key of characters that are no bytes",
+      request: { kind: "kvGet", key: "\u0100" as Key },
+    },
+    {
+      name: "a footprint of no kind",
+      request: { kind: "readIndex", epoch: 1 as Epoch, footprints: ["x" as Footprint] },
+    },
     { name: "a lone surrogate", request: { kind: "abortLearning", learnId: "\ud800" } },
-    { name: "a digest of other than 32 digits", request: { ...requestExamples.sync, kind: "sync", digest: "0" } as PeerRequest },
-    { name: "upper-case digits", request: { ...requestExamples.sync, kind: "sync", digest: "A".repeat(32) } as PeerRequest },
+    {
+      name: "a digest of other than 32 digits",
+      request: { ...requestExamples.sync, kind: "sync", digest: "0" } as PeerRequest,
+    },
+    {
+      name: "upper-case digits",
+      request: { ...requestExamples.sync, kind: "sync", digest: "A".repeat(32) } as PeerRequest,
+    },
     { name: "bucket 256", request: preAcceptOf({ kind: "closeBucket", hour: 1, bucket: 256 }) },
   ];
   for (const { name, request } of cases) {
-    test(name, () => assert.throws(() => encodeRequest(1, envelopeOf(request)), InvariantViolation));
+    test(name, () =>
+      assert.throws(() => encodeRequest(1, envelopeOf(request)), InvariantViolation),
+    );
   }
   test("too many commands in one entry, those of transactions counted", () => {
     const get: Command = { kind: "get", key: "k" as Key };
@@ -147,7 +225,10 @@ describe("out-of-range values are never encoded", () => {
       commands: Array.from({ length: 256 }, () => ({ kind: "get", key: "k" as Key }) as const),
     };
     const of = (commands: Command[]) =>
-      envelopeOf({ ...preAcceptOf(get), payload: { seq: 0, entries: [{ commands, idempotency: null }] } } as PeerRequest);
+      envelopeOf({
+        ...preAcceptOf(get),
+        payload: { seq: 0, entries: [{ commands, idempotency: null }] },
+      } as PeerRequest);
     assert.throws(() => encodeRequest(1, of([txn, txn, get])), InvariantViolation);
     const most = of([txn, txn]);
     assert.deepEqual(decodeRequest(1, encodeRequest(1, most)), most);
@@ -169,7 +250,10 @@ describe("versions", () => {
     for (const attempt of attempts) {
       assert.throws(
         attempt,
-        (error) => error instanceof EpoxyError && error.code === "unsupportedVersion" && error.details["versions"] === SUPPORTED_VERSIONS,
+        (error) =>
+          error instanceof EpoxyError &&
+          error.code === "unsupportedVersion" &&
+          error.details["versions"] === SUPPORTED_VERSIONS,
       );
     }
     assert.ok(SUPPORTED_VERSIONS.includes(LATEST_VERSION));
@@ -189,7 +273,11 @@ describe("versions", () => {
 
 test("decoded values share no memory with their input", () => {
   const envelope = envelopeOf(requestExamples.preAccept);
-  const bytes = Buffer.concat([Buffer.from("before"), encodeRequest(1, envelope), Buffer.from("after")]).subarray(6, -5);
+  const bytes = Buffer.concat([
+    Buffer.from("before"),
+    encodeRequest(1, envelope),
+    Buffer.from("after"),
+  ]).subarray(6, -5);
   const decoded = decodeRequest(1, bytes);
   bytes.fill(0);
   assert.deepEqual(decoded, envelope);

@@ -1,14 +1,17 @@
 /**
- * `npm run test:release`: runs what `.ci/run` leaves out, on a committed checkout. Each command appends a record to
- * test/release/records.jsonl, and the table of docs/testing.md follows. A command that has passed or failed for this version is not
- * repeated. It exits with 1 if one of its steps failed, with 4 if one has not run, and with 3 if one is incomplete or was interrupted.
+ * `npm run test:release`: runs what `.ci/run` leaves out, on a committed checkout. Each command
+ * appends a record to test/release/records.jsonl, and the table of docs/testing.md follows. A
+ * command that has passed or failed for this version is not repeated. It exits with 1 if one of its
+ * steps failed, with 4 if one has not run, and with 3 if one is incomplete or was interrupted.
  *   --step NAME     runs only this step (repeatable)
  *   --affected      also repeats each command that a change since its commit can affect
  *   --again         repeats the named steps in any case
- *   --minutes N     starts no command after this time; 0 only writes the table, and lists the affected steps
+ *   --minutes N     starts no command after this time; 0 only writes the table, and lists the
+ *                   affected steps
  *   --from SEED     the first seed of the campaigns; by default it follows from the version
  *   --times N       multiplies the seeds of the campaigns
- *   --results FILE  keeps the records in this file and the logs beside it, and changes no tracked file
+ *   --results FILE  keeps the records in this file and the logs beside it, and changes no tracked
+ *                   file
  *   --save          has no effect
  */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -32,23 +35,38 @@ const options = readOptions(import.meta.url, {
   save: { type: "boolean" },
 });
 const names = steps.map(({ name }) => name);
-for (const name of options.step) if (!names.includes(name)) refuse(`There is no step "${name}". The steps are: ${names.join(", ")}`);
-if (!(Number(options.minutes) >= 0) || !/^\d{1,15}$/.test(options.from ?? "0")) refuse("--minutes and --from take a number from 0");
+for (const name of options.step)
+  if (!names.includes(name))
+    refuse(`There is no step "${name}". The steps are: ${names.join(", ")}`);
+if (!(Number(options.minutes) >= 0) || !/^\d{1,15}$/.test(options.from ?? "0"))
+  refuse("--minutes and --from take a number from 0");
 if (!/^[1-9]\d{0,3}$/.test(options.times)) refuse("--times takes a number from 1 to 9999");
 if (options.again && options.step.length === 0) refuse("--again needs --step");
 
 const release: string = JSON.parse(textOf("package.json")).version;
-const volume = { release, from: options.from === undefined ? undefined : Number(options.from), times: Number(options.times) };
+const volume = {
+  release,
+  from: options.from === undefined ? undefined : Number(options.from),
+  times: Number(options.times),
+};
 const file = options.results === undefined ? join(repository, RECORDS) : resolve(options.results);
 const logs = options.results === undefined ? join(repository, ".epoxy", "release") : dirname(file);
 mkdirSync(logs, { recursive: true });
 const endMs = performance.now() + 60_000 * Number(options.minutes);
 const stopping = new AbortController();
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => stopping.abort(signal));
-const setting = { release, commit: git("rev-parse", "HEAD"), versions: currentVersions(), logs, signal: stopping.signal };
+const setting = {
+  release,
+  commit: git("rev-parse", "HEAD"),
+  versions: currentVersions(),
+  logs,
+  signal: stopping.signal,
+};
 
 const chosen = steps.filter(({ name }) => options.step.length === 0 || options.step.includes(name));
-const runs = chosen.flatMap((step) => commandsOf(step, volume).map((command) => ({ step, ...command })));
+const runs = chosen.flatMap((step) =>
+  commandsOf(step, volume).map((command) => ({ step, ...command })),
+);
 const due = runs.filter(isDue);
 const finished = new Set<string>();
 // A program in memory takes one core, and no timeout in it depends on the load.
@@ -62,9 +80,14 @@ if (options.results === undefined) console.log(`\n${table}\n`);
 for (const step of chosen) {
   const files = [...new Set(runs.filter((run) => run.step === step).flatMap(changesOf))];
   const more = files.length > 3 ? ` and ${files.length - 3} more` : "";
-  if (files.length > 0) console.log(`${step.name} can be affected by later changes to ${files.slice(0, 3).join(", ")}${more}`);
+  if (files.length > 0)
+    console.log(
+      `${step.name} can be affected by later changes to ${files.slice(0, 3).join(", ")}${more}`,
+    );
 }
-const verdicts = chosen.map((step) => worstVerdict(runs.filter((run) => run.step === step).map(recordOf)));
+const verdicts = chosen.map((step) =>
+  worstVerdict(runs.filter((run) => run.step === step).map(recordOf)),
+);
 // An earlier pass does not stand in for a repetition that did not finish.
 if (due.some((run) => !finished.has(run.command))) verdicts.push("incomplete");
 const exitCodes = Object.entries({ failed: 1, "not run": 4, incomplete: 3, interrupted: 3 });
@@ -85,27 +108,38 @@ function changesOf(run: Run): string[] {
 
 function isDue(run: Run): boolean {
   const verdict = recordOf(run)?.verdict;
-  return options.again || (verdict !== "passed" && verdict !== "failed") || (options.affected && changesOf(run).length > 0);
+  return (
+    options.again ||
+    (verdict !== "passed" && verdict !== "failed") ||
+    (options.affected && changesOf(run).length > 0)
+  );
 }
 
 async function drain(queue: Run[]): Promise<void> {
   while (queue.length > 0 && performance.now() < endMs && !stopping.signal.aborted) {
     const [changed] = changedSince(setting.commit);
-    if (changed !== undefined) refuse(`${changed} has changed, and a record must name its commit. Commit it, and run the command again.`);
+    if (changed !== undefined)
+      refuse(
+        `${changed} has changed, and a record must name its commit. Commit it, and run the command again.`,
+      );
     const { step, ...command } = queue.shift();
     const record = await runCommand(step, command, setting);
     appendRecord(file, record);
     if (record.verdict === "passed" || record.verdict === "failed") finished.add(record.command);
     writeTable();
-    const detail = record.lacks === undefined ? `${record.seconds} s` : `the machine lacks ${record.lacks}`;
-    console.log(`${record.verdict === "passed" ? "✔" : "✖"} ${step.name}: ${record.verdict}, ${detail}`);
+    const detail =
+      record.lacks === undefined ? `${record.seconds} s` : `the machine lacks ${record.lacks}`;
+    console.log(
+      `${record.verdict === "passed" ? "✔" : "✖"} ${step.name}: ${record.verdict}, ${detail}`,
+    );
   }
 }
 
 function writeTable(): string {
   const table = tableOf(steps, release, readRecords(file));
   const page = join(repository, PAGE);
-  if (options.results === undefined) writeFileSync(page, withTable(readFileSync(page, "utf8"), table));
+  if (options.results === undefined)
+    writeFileSync(page, withTable(readFileSync(page, "utf8"), table));
   return table;
 }
 

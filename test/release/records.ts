@@ -1,4 +1,7 @@
-/** The evidence of releases: one line of JSON for each run of a command. Records are only ever appended. */
+/**
+ * The evidence of releases: one line of JSON for each run of a command. Records are only ever
+ * appended.
+ */
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { availableParallelism, cpus, totalmem, type } from "node:os";
 import { join } from "node:path";
@@ -33,7 +36,9 @@ export function appendRecord(file: string, record: RunRecord): void {
   appendFileSync(file, `${JSON.stringify(record)}\n`);
 }
 
-/** An exit code of 0 is not enough, since a campaign also has it if it left out cases, or ran none. */
+/**
+ * An exit code of 0 is not enough, since a campaign also has it if it left out cases, or ran none.
+ */
 export function verdictOf(exitCode: number | null, counts: Counts, maySkip: boolean): Verdict {
   if (exitCode !== 0) return "failed";
   const [figure = 0] = Object.values(counts);
@@ -52,7 +57,8 @@ export function currentVersions(): Record<string, string> {
   };
   const versions = Object.entries(programs).flatMap(([name, program]) => {
     const output = (program && outputOf(program, "--version")) ?? "";
-    // Some builds of the Temporal CLI call themselves 0.0.0, so this takes the version of its server.
+    // Some builds of the Temporal CLI call themselves 0.0.0, so this takes the version of its
+    // server.
     const version = /\d+(\.\d+)+/.exec(output.split("(Server ").at(-1))?.[0];
     return version === undefined ? [] : [[output.startsWith("Valkey") ? "valkey" : name, version]];
   });

@@ -9,15 +9,25 @@ import { changedSince } from "./changes.ts";
 import { type RunRecord, verdictOf } from "./records.ts";
 import type { Command, Step } from "./steps.ts";
 
-export type Setting = Pick<RunRecord, "release" | "commit" | "versions"> & { readonly logs: string; readonly signal: AbortSignal };
+export type Setting = Pick<RunRecord, "release" | "commit" | "versions"> & {
+  readonly logs: string;
+  readonly signal: AbortSignal;
+};
 
-export async function runCommand(step: Step, { command, seeds }: Command, { logs, signal, ...setting }: Setting): Promise<RunRecord> {
+export async function runCommand(
+  step: Step,
+  { command, seeds }: Command,
+  { logs, signal, ...setting }: Setting,
+): Promise<RunRecord> {
   const startedAt = new Date().toISOString();
   const record = { step: step.name, command, seeds, ...setting, startedAt };
   const lacks = step.lacks?.() ?? null;
   if (lacks !== null) return { ...record, seconds: 0, verdict: "not run", counts: {}, lacks };
 
-  const log = join(logs, `${[step.name, seeds?.[0], startedAt.replaceAll(":", "")].filter(Boolean).join("-")}.log`);
+  const log = join(
+    logs,
+    `${[step.name, seeds?.[0], startedAt.replaceAll(":", "")].filter(Boolean).join("-")}.log`,
+  );
   const countsFile = `${log}.json`;
   console.log(`▶ ${step.name}: ${command} > ${relative(process.cwd(), log)}`);
   const [program, ...words] = command.split(" ");
@@ -32,7 +42,8 @@ export async function runCommand(step: Step, { command, seeds }: Command, { logs
   const [exitCode] = await once(child, "exit");
   signal.removeEventListener("abort", forward);
 
-  const counts = step.counts?.() ?? (existsSync(countsFile) ? JSON.parse(readFileSync(countsFile, "utf8")) : {});
+  const counts =
+    step.counts?.() ?? (existsSync(countsFile) ? JSON.parse(readFileSync(countsFile, "utf8")) : {});
   rmSync(countsFile, { force: true });
   // After an edit, the commit no longer describes what ran.
   const isWhole = !signal.aborted && changedSince(setting.commit).length === 0;

@@ -1,9 +1,19 @@
-/** What a release is tested with besides `.ci/run`. Together the steps should take about five hours on two cores. */
+/**
+ * What a release is tested with besides `.ci/run`. Together the steps should take about five hours
+ * on two cores.
+ */
 import { spawnSync } from "node:child_process";
 import type { Counts } from "../../scripts/counts.mjs";
 import { findCondaManager } from "../../scripts/setup/conda.mjs";
 import { postgresMajor } from "../../scripts/setup/programs.mjs";
-import { findConsulClient, findPatroni, findPostgres, isRoot, onPath, postgresMajorMin } from "../../scripts/tools.mjs";
+import {
+  findConsulClient,
+  findPatroni,
+  findPostgres,
+  isRoot,
+  onPath,
+  postgresMajorMin,
+} from "../../scripts/tools.mjs";
 import { releases } from "../deploy/install/releases.ts";
 import { systemPath } from "../deploy/node/programs.ts";
 import { suites } from "../faults/torture/catalog.ts";
@@ -16,7 +26,10 @@ export type Step = {
   readonly what: string;
   /** What a pass does not show. */
   readonly limit: string;
-  /** Each runs whole, and makes one record. `FROM` stands for its first seed, and `SEEDS` for their number. */
+  /**
+   * Each runs whole, and makes one record. `FROM` stands for its first seed, and `SEEDS` for their
+   * number.
+   */
   readonly commands: readonly string[];
   /** For each command; default 1. */
   readonly seeds?: number;
@@ -35,26 +48,36 @@ export type Step = {
 export type Command = { readonly command: string; readonly seeds?: readonly [number, number] };
 
 /** By default each release has seeds of its own, such as those from 400000 for 0.4.0. */
-export function commandsOf({ commands, seeds = 1 }: Step, volume: { release: string; from?: number; times?: number }): Command[] {
+export function commandsOf(
+  { commands, seeds = 1 }: Step,
+  volume: { release: string; from?: number; times?: number },
+): Command[] {
   const [major, minor, patch] = volume.release.split(".").map((part) => Number.parseInt(part, 10));
   const { from = 10_000_000 * major + 100_000 * minor + 1_000 * patch, times = 1 } = volume;
   return commands.map((command, nth) => {
     if (!command.includes("FROM")) return { command };
     const count = command.includes("SEEDS") ? seeds * times : 1;
     const first = from + nth * seeds * times;
-    return { command: command.replace("FROM", `${first}`).replace("SEEDS", `${count}`), seeds: [first, first + count - 1] };
+    return {
+      command: command.replace("FROM", `${first}`).replace("SEEDS", `${count}`),
+      seeds: [first, first + count - 1],
+    };
   });
 }
 
 const programs =
   (...names: string[]) =>
   () =>
-    names.filter((name) => onPath(name) === null && onPath(name, systemPath) === null).join(", ") || null;
+    names.filter((name) => onPath(name) === null && onPath(name, systemPath) === null).join(", ") ||
+    null;
 const containers = programs("buildah", "containerd", "runc", "iptables", "conntrack", "ip");
 const postgres = () => (findPostgres() === null ? "PostgreSQL" : null);
 const conda = () => (findCondaManager() === null ? "micromamba" : null);
 const succeeds = (...words: string[]) => spawnSync("git", words, { cwd: repository }).status === 0;
-const history = () => (releases.every((commit) => succeeds("cat-file", "-e", `${commit}^{commit}`)) ? null : "the git history");
+const history = () =>
+  releases.every((commit) => succeeds("cat-file", "-e", `${commit}^{commit}`))
+    ? null
+    : "the git history";
 
 /** `npm audit` exits with 1 both for a finding and for a registry that does not serve audits. */
 function advisories(): string | null {
@@ -72,7 +95,9 @@ const onProcesses = (stores: string, servers: number) =>
 const torture = (cases: readonly string[], options = "", report = cases[0]) =>
   `npm run faults -- torture ${cases.map((name) => `--case ${name}`).join(" ")} --seed FROM --out .epoxy/torture/${report} ${options}`.trim();
 const casesOf = (...names: string[]) =>
-  suites.filter(({ suite }) => names.includes(suite)).flatMap(({ cases }) => cases.map(({ name }) => name));
+  suites
+    .filter(({ suite }) => names.includes(suite))
+    .flatMap(({ cases }) => cases.map(({ name }) => name));
 const allCases = suites.flatMap(({ cases }) => cases);
 
 /** Those that a change most often breaks come first. */
@@ -115,9 +140,12 @@ export const steps: readonly Step[] = [
     name: "upgrade",
     what: "Rolling upgrades from each release and back, without a failed request",
     limit: "PostgreSQL only from 0.2.0 and 0.3.0.",
-    commands: [...releases.slice(0, -1), "35da3269 postgres", `${previous} redis 2`, `${previous} postgres 2`].map(
-      (words) => `npm run test:upgrade -- ${words}`,
-    ),
+    commands: [
+      ...releases.slice(0, -1),
+      "35da3269 postgres",
+      `${previous} redis 2`,
+      `${previous} postgres 2`,
+    ].map((words) => `npm run test:upgrade -- ${words}`),
     program: "test/deploy/install/upgrade.ts",
     lacks: () => history() ?? postgres(),
   },
@@ -143,7 +171,12 @@ export const steps: readonly Step[] = [
     what: "Building, publishing and installing the release",
     limit: "Loopback registries, amd64, and a stand-in for the base image.",
     commands: ["npm run test:publish"],
-    reads: ["test/deploy/", "docs/operating/install.md", "docs/typescript.md", "epoxy-client/README.md"],
+    reads: [
+      "test/deploy/",
+      "docs/operating/install.md",
+      "docs/typescript.md",
+      "epoxy-client/README.md",
+    ],
     program: "test/deploy/publish/main.ts",
     lacks: programs("buildah", "skopeo"),
   },
@@ -152,14 +185,20 @@ export const steps: readonly Step[] = [
     what: "`npm audit` of the lock file",
     limit: "Only advisories known on that day.",
     commands: ["npm audit"],
-    counts: () => ({ packages: Object.keys(JSON.parse(textOf("package-lock.json")).packages).length - 1 }),
+    counts: () => ({
+      packages: Object.keys(JSON.parse(textOf("package-lock.json")).packages).length - 1,
+    }),
     lacks: advisories,
   },
   {
     name: "processes",
     what: "The client's promises on Redis, PostgreSQL and both",
     limit: "A seed repeats the faults, not their timing.",
-    commands: [onProcesses("redis,redis,redis", 1), onProcesses("postgres,postgres,postgres", 1), onProcesses("redis,postgres,redis", 2)],
+    commands: [
+      onProcesses("redis,redis,redis", 1),
+      onProcesses("postgres,postgres,postgres", 1),
+      onProcesses("redis,postgres,redis", 2),
+    ],
     seeds: 3,
     program: STACK,
     lacks: () => postgres() ?? lacksCompiler(),
@@ -180,8 +219,15 @@ export const steps: readonly Step[] = [
       torture(casesOf("outages", "partial")),
       torture(casesOf("crashes", "pauses", "corruption", "stores", "settings"), "--seconds 15"),
       torture(casesOf("links", "clock", "forgeries", "input", "limits", "builds"), "--seconds 15"),
-      torture(["mixed", "mixed-of-five", ...casesOf("overload", "low-bandwidth", "workflows", "reconfiguration")]),
-      torture(casesOf("drivers", "joining", "leases", "temporal"), "--param stopSeconds=5 --param keys=200000 --param handovers=10"),
+      torture([
+        "mixed",
+        "mixed-of-five",
+        ...casesOf("overload", "low-bandwidth", "workflows", "reconfiguration"),
+      ]),
+      torture(
+        casesOf("drivers", "joining", "leases", "temporal"),
+        "--param stopSeconds=5 --param keys=200000 --param handovers=10",
+      ),
     ],
     program: TORTURE,
     lacks: () => postgres() ?? allCases.map(({ needs }) => needs?.()).find(Boolean) ?? null,
@@ -216,8 +262,14 @@ export const steps: readonly Step[] = [
     limit: "Linux namespaces on one machine.",
     commands: ["npm run test:guide", "npm run test:deploy", "npm run test:compose"],
     program: "test/deploy/guide/main.ts",
-    reads: ["test/deploy/", ...["install", "members", "recovery", "kubernetes", "compose"].map((page) => `docs/operating/${page}.md`)],
-    lacks: () => (isRoot() ? (programs("debootstrap", "systemd-nspawn")() ?? containers()) : "root"),
+    reads: [
+      "test/deploy/",
+      ...["install", "members", "recovery", "kubernetes", "compose"].map(
+        (page) => `docs/operating/${page}.md`,
+      ),
+    ],
+    lacks: () =>
+      isRoot() ? (programs("debootstrap", "systemd-nspawn")() ?? containers()) : "root",
   },
   {
     name: "generators",
@@ -233,7 +285,10 @@ export const steps: readonly Step[] = [
     commands: ["npm run test:patroni", "npm run test:vault"],
     program: "test/consul/tools/patroni.ts",
     reads: ["docs/guides/consul.md", "test/support/"],
-    lacks: () => (findPatroni() === null ? "Patroni" : (postgres() ?? (findConsulClient("vault") === null ? conda() : null))),
+    lacks: () =>
+      findPatroni() === null
+        ? "Patroni"
+        : (postgres() ?? (findConsulClient("vault") === null ? conda() : null)),
   },
   {
     name: "fuzz",

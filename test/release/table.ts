@@ -1,15 +1,31 @@
-/** The table of a release, from its records. A step has passed only if the newest run of each of its commands has. */
+/**
+ * The table of a release, from its records. A step has passed only if the newest run of each of its
+ * commands has.
+ */
 import type { RunRecord, Verdict } from "./records.ts";
 import { commandsOf, type Step } from "./steps.ts";
 
 export const PAGE = "docs/testing.md";
 const HEADER = "| Step | What it tests | Commit | Result | Limit |";
-const WORST_FIRST: readonly Verdict[] = ["failed", "interrupted", "incomplete", "not run", "passed"];
+const WORST_FIRST: readonly Verdict[] = [
+  "failed",
+  "interrupted",
+  "incomplete",
+  "not run",
+  "passed",
+];
 
-/** An attempt that did not finish says nothing about the code, so it does not replace one that did. */
-export function newestRecord(records: readonly RunRecord[], command: string): RunRecord | undefined {
+/**
+ * An attempt that did not finish says nothing about the code, so it does not replace one that did.
+ */
+export function newestRecord(
+  records: readonly RunRecord[],
+  command: string,
+): RunRecord | undefined {
   const own = records.filter((record) => record.command === command);
-  return own.findLast(({ verdict }) => verdict !== "interrupted" && verdict !== "not run") ?? own.at(-1);
+  return (
+    own.findLast(({ verdict }) => verdict !== "interrupted" && verdict !== "not run") ?? own.at(-1)
+  );
 }
 
 export function worstVerdict(records: readonly (RunRecord | undefined)[]): Verdict {
@@ -18,12 +34,17 @@ export function worstVerdict(records: readonly (RunRecord | undefined)[]): Verdi
   return WORST_FIRST.find((verdict) => verdicts.includes(verdict)) ?? "not run";
 }
 
-const commitsOf = (records: readonly RunRecord[]) => [...new Set(records.map(({ commit }) => commit.slice(0, 8)))].join(", ");
+const commitsOf = (records: readonly RunRecord[]) =>
+  [...new Set(records.map(({ commit }) => commit.slice(0, 8)))].join(", ");
 
 function countsOf(records: readonly RunRecord[]): string {
   const sums = new Map<string, number>();
-  for (const { counts } of records) for (const [unit, count] of Object.entries(counts)) sums.set(unit, (sums.get(unit) ?? 0) + count);
-  return [...sums].flatMap(([unit, count]) => (count === 0 ? [] : [`${count.toLocaleString("en-US")} ${unit}`])).join(", ");
+  for (const { counts } of records)
+    for (const [unit, count] of Object.entries(counts))
+      sums.set(unit, (sums.get(unit) ?? 0) + count);
+  return [...sums]
+    .flatMap(([unit, count]) => (count === 0 ? [] : [`${count.toLocaleString("en-US")} ${unit}`]))
+    .join(", ");
 }
 
 /** A pass at the same commit is only a retry, and one with other seeds is another test. */
@@ -38,15 +59,29 @@ function rowOf(step: Step, release: string, records: readonly RunRecord[]): stri
   const ran = newest.filter((record) => record !== undefined && record.lacks === undefined);
   const lacks = newest.find((record) => record?.lacks !== undefined)?.lacks;
   const verdict = worstVerdict(newest);
-  const details = [countsOf(ran), lacks && `the machine lacked ${lacks}`].filter(Boolean).join("; ");
-  const failures = own.filter((record) => record.verdict === "failed" && !newest.includes(record) && !isFixed(record, own));
-  const result = [verdict === "passed" ? verdict : `**${verdict}**`, details].filter(Boolean).join(": ");
+  const details = [countsOf(ran), lacks && `the machine lacked ${lacks}`]
+    .filter(Boolean)
+    .join("; ");
+  const failures = own.filter(
+    (record) => record.verdict === "failed" && !newest.includes(record) && !isFixed(record, own),
+  );
+  const result = [verdict === "passed" ? verdict : `**${verdict}**`, details]
+    .filter(Boolean)
+    .join(": ");
   const others = failures.length === 0 ? "" : `; **failed** at ${commitsOf(failures)}`;
   return `| \`${step.name}\` | ${step.what} | ${commitsOf(ran)} | ${result}${others} | ${step.limit} |`;
 }
 
-export function tableOf(steps: readonly Step[], release: string, records: readonly RunRecord[]): string {
-  return [HEADER, "| --- | --- | --- | --- | --- |", ...steps.map((step) => rowOf(step, release, records))].join("\n");
+export function tableOf(
+  steps: readonly Step[],
+  release: string,
+  records: readonly RunRecord[],
+): string {
+  return [
+    HEADER,
+    "| --- | --- | --- | --- | --- |",
+    ...steps.map((step) => rowOf(step, release, records)),
+  ].join("\n");
 }
 
 /** Replaces the table in the text of a page. */

@@ -1,7 +1,9 @@
 import { ScriptError } from "./script-error.ts";
 import type { Stage } from "./stage.ts";
 
-/** Only messages that are sent from now on go their way, so that what the script holds stays held. */
+/**
+ * Only messages that are sent from now on go their way, so that what the script holds stays held.
+ */
 export async function finish<T>(stage: Stage, begin: () => Promise<T>): Promise<T> {
   const before = new Set(stage.network.messages);
   let end: { readonly value: T } | { readonly error: unknown } | null = null;
@@ -16,7 +18,9 @@ export async function finish<T>(stage: Stage, begin: () => Promise<T>): Promise<
   for (let count = 0; count < 500; count++) {
     await stage.rest();
     const done = end as { readonly value: T } | { readonly error: unknown } | null;
-    const next = stage.network.messages.find((message) => message.state === "sent" && !before.has(message));
+    const next = stage.network.messages.find(
+      (message) => message.state === "sent" && !before.has(message),
+    );
     if (next === undefined && done !== null) {
       if ("error" in done) throw new ScriptError(String(done.error));
       return done.value;

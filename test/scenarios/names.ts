@@ -5,7 +5,10 @@ import { ScriptError } from "./script-error.ts";
 
 export type Names = {
   bind(name: string, id: InstanceId): void;
-  /** @throws ScriptError for a name that nothing was proposed under, or of which nothing is durable yet */
+  /**
+   * @throws ScriptError for a name that nothing was proposed under, or of which nothing is durable
+   *   yet
+   */
   idOf(name: string): InstanceId;
   nameOf(id: InstanceId): string;
   isBound(id: InstanceId): boolean;
@@ -22,7 +25,10 @@ export function createNames(): Names {
     },
     idOf(name) {
       const id = ids.get(name) ?? parseInstanceName(name);
-      if (id === null) throw new ScriptError(`no instance is called "${name}": known are ${[...ids.keys()].join(", ") || "none"}`);
+      if (id === null)
+        throw new ScriptError(
+          `no instance is called "${name}": known are ${[...ids.keys()].join(", ") || "none"}`,
+        );
       return id;
     },
     nameOf: (id) => names.get(id) ?? instanceName(id),

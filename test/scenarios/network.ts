@@ -13,7 +13,10 @@ import type { Node } from "./node.ts";
 import { ScriptError } from "./script-error.ts";
 import { replyText, requestText } from "./words.ts";
 
-/** `sent`: the request is in flight. `handled`: the response is in flight. `over`: neither will arrive any more. */
+/**
+ * `sent`: the request is in flight. `handled`: the response is in flight. `over`: neither will
+ * arrive any more.
+ */
 export type Message = {
   readonly from: number;
   readonly to: number;
@@ -36,7 +39,10 @@ export type Network = {
   peers(node: () => Node): Peers;
   readonly messages: readonly Message[];
   matching(filter: Filter, state: Message["state"]): Message[];
-  /** Delivers the request, and leaves the response in flight. null: the receiver is down, or crashed on it. */
+  /**
+   * Delivers the request, and leaves the response in flight. null: the receiver is down, or crashed
+   * on it.
+   */
   arrive(message: Message): Promise<PeerReply | null>;
   /** Delivers the response. */
   comeBack(message: Message): Promise<void>;
@@ -46,7 +52,9 @@ export type Network = {
   /** Whatever is sent and matches is lost, from now on. */
   block(filter: Filter): void;
   unblock(): void;
-  /** From now on everything arrives by itself, a virtual millisecond each way, unless it is blocked. */
+  /**
+   * From now on everything arrives by itself, a virtual millisecond each way, unless it is blocked.
+   */
   open(): void;
   describe(state: Message["state"]): string;
 };
@@ -75,11 +83,18 @@ export function createNetwork(deps: NetworkDeps): Network {
   let blocks: Filter[] = [];
   let isOpen = false;
 
-  function send(from: Node, url: string, to: ReplicaId | 0, request: PeerRequest, options: Parameters<Peers["request"]>[2]) {
+  function send(
+    from: Node,
+    url: string,
+    to: ReplicaId | 0,
+    request: PeerRequest,
+    options: Parameters<Peers["request"]>[2],
+  ) {
     return new Promise<PeerResponse>((resolve, reject) => {
       const { idleTimeoutMs: timeoutMs = options.timeoutMs, signal } = options;
       if (!from.alive) return;
-      if (signal?.aborted === true) return reject(new PeerUnreachable("aborted before it was sent"));
+      if (signal?.aborted === true)
+        return reject(new PeerUnreachable("aborted before it was sent"));
       const fail = (why: string) => {
         world.schedule.cancel(timer);
         signal?.removeEventListener("abort", giveUp);
@@ -132,11 +147,18 @@ export function createNetwork(deps: NetworkDeps): Network {
       say(message, `replies ${replyText(names, reply)}`);
       return { header, reply };
     } catch (error) {
-      violate(world, "crash", `${message.to} could not handle ${short(message.request)}: ${error instanceof Error ? error.stack : error}`);
+      violate(
+        world,
+        "crash",
+        `${message.to} could not handle ${short(message.request)}: ${error instanceof Error ? error.stack : error}`,
+      );
       return null;
     }
   }
-  /** Its replica may crash on it and never respond, so the response is collected once everything has settled. */
+  /**
+   * Its replica may crash on it and never respond, so the response is collected once everything has
+   * settled.
+   */
   async function handled(message: Message): Promise<PeerResponse | null> {
     let reply: PeerResponse | null = null;
     void handle(message).then((given) => {
@@ -146,7 +168,10 @@ export function createNetwork(deps: NetworkDeps): Network {
     return reply;
   }
   const say = (message: Message, what: string) =>
-    world.trace.line([], () => `  ${message.from}>${message.to} ${requestText(names, message.request)}: ${what}`);
+    world.trace.line(
+      [],
+      () => `  ${message.from}>${message.to} ${requestText(names, message.request)}: ${what}`,
+    );
 
   return {
     peers(node) {
@@ -164,7 +189,8 @@ export function createNetwork(deps: NetworkDeps): Network {
       };
     },
     messages,
-    matching: (filter, state) => messages.filter((message) => message.state === state && matches(filter, message)),
+    matching: (filter, state) =>
+      messages.filter((message) => message.state === state && matches(filter, message)),
     async arrive(message) {
       message.state = "over";
       const response = await handled(message);
@@ -187,7 +213,8 @@ export function createNetwork(deps: NetworkDeps): Network {
     copy: async (message) => (await handled(message))?.reply ?? null,
     block(filter) {
       blocks.push(filter);
-      for (const message of messages) if (message.state === "sent" && matches(filter, message)) message.state = "over";
+      for (const message of messages)
+        if (message.state === "sent" && matches(filter, message)) message.state = "over";
     },
     unblock() {
       blocks = [];
@@ -198,7 +225,11 @@ export function createNetwork(deps: NetworkDeps): Network {
     },
     describe(state) {
       const found = messages.filter((message) => message.state === state);
-      return found.map(({ from, to, request }) => `${from}>${to} ${requestText(names, request)}`).join("\n      ") || "nothing";
+      return (
+        found
+          .map(({ from, to, request }) => `${from}>${to} ${requestText(names, request)}`)
+          .join("\n      ") || "nothing"
+      );
     },
   };
 }

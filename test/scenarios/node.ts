@@ -1,5 +1,6 @@
 /**
- * One process of a replica: the shipped code over the in-memory store. Its background loops are off, and the script triggers their steps.
+ * One process of a replica: the shipped code over the in-memory store. Its background loops are
+ * off, and the script triggers their steps.
  */
 import type { Context } from "../../proposals/core/context.ts";
 import { loadIdentity } from "../../proposals/core/identity.ts";
@@ -32,7 +33,12 @@ export type Node = {
 /** The wall clock of virtual time 0. */
 export const WALL_START_MS = 1_750_000_000_000;
 
-export async function openNode(world: World, datacenter: SimDatacenter, peers: (node: () => Node) => Peers, limits: Limits): Promise<Node> {
+export async function openNode(
+  world: World,
+  datacenter: SimDatacenter,
+  peers: (node: () => Node) => Peers,
+  limits: Limits,
+): Promise<Node> {
   const name = `${datacenter.number}s${++datacenter.opened}`;
   const rng = world.rng.fork(name);
   const kill = () => {
@@ -83,7 +89,16 @@ export async function openNode(world: World, datacenter: SimDatacenter, peers: (
     onFatal: (error) => violate(world, "assert", `at ${datacenter.number}: ${error.message}`),
   });
   const { ctx } = parts;
-  const node: Node = { name, datacenter, ctx, parts, alive: true, outcome: "ok", sources: [], kill };
+  const node: Node = {
+    name,
+    datacenter,
+    ctx,
+    parts,
+    alive: true,
+    outcome: "ok",
+    sources: [],
+    kill,
+  };
   await loadIdentity(ctx);
   await assignIncarnation(ctx);
   await loadMembers(ctx);
@@ -91,7 +106,11 @@ export async function openNode(world: World, datacenter: SimDatacenter, peers: (
   return node;
 }
 
-function createClock({ schedule }: World, datacenter: SimDatacenter, node: () => Node): Ports["clock"] {
+function createClock(
+  { schedule }: World,
+  datacenter: SimDatacenter,
+  node: () => Node,
+): Ports["clock"] {
   const after = (ms: number, run: () => void) => {
     const timer = schedule.after(ms, () => {
       if (node().alive) run();
@@ -113,7 +132,11 @@ function createClock({ schedule }: World, datacenter: SimDatacenter, node: () =>
 function createLog(world: World, datacenter: number): Ports["log"] {
   const say = (level: string) => (fields: object, message: string) => {
     for (const value of Object.values(fields)) {
-      if (value instanceof TypeError || value instanceof RangeError || value instanceof ReferenceError)
+      if (
+        value instanceof TypeError ||
+        value instanceof RangeError ||
+        value instanceof ReferenceError
+      )
         violate(world, "crash", `${datacenter}: ${value.stack}`);
     }
     world.trace.line([], () => `  ${datacenter} ${level}: ${message} ${short(fields)}`);

@@ -1,4 +1,7 @@
-/** A schedule as a picture: one line down for each replica, an arrow for each message, a box for what a line of the script did or expected. */
+/**
+ * A schedule as a picture: one line down for each replica, an arrow for each message, a box for
+ * what a line of the script did or expected.
+ */
 import { escaped, round, svgStart } from "../../lab/svg.ts";
 import type { Message, MessageEvent } from "./network.ts";
 import { type Line, playScript, type Script } from "./script.ts";
@@ -13,7 +16,12 @@ type Arrow = {
   readonly text: string;
   readonly kind: "request" | "response" | "lost";
 };
-type Box = { readonly at: number; readonly row: number; readonly text: string; readonly kind: "client" | "state" | "crash" };
+type Box = {
+  readonly at: number;
+  readonly row: number;
+  readonly text: string;
+  readonly kind: "client" | "state" | "crash";
+};
 type Drawing = {
   readonly title: string;
   readonly replicas: number;
@@ -29,7 +37,11 @@ const COLUMN = 230;
 /** A message that is lost ends on this part of its way. */
 const LOST_SHARE = 0.35;
 
-/** Plays the script and says what there is to see. Only messages that the script itself lets arrive or be lost are drawn. @throws as playScript */
+/**
+ * Plays the script and says what there is to see. Only messages that the script itself lets arrive
+ * or be lost are drawn.
+ * @throws as playScript
+ */
 export async function record(script: Script): Promise<Drawing> {
   const arrows: Arrow[] = [];
   const boxes: Box[] = [];
@@ -40,7 +52,10 @@ export async function record(script: Script): Promise<Drawing> {
   let stage: Stage | null = null;
   let isFormed = false;
 
-  /** Names are bound only once the line that gives them has been played, so the text is made when all is over. */
+  /**
+   * Names are bound only once the line that gives them has been played, so the text is made when
+   * all is over.
+   */
   const later: (() => void)[] = [];
   function draw({ what, message, reply }: MessageEvent): void {
     const { from, to, request } = message;
@@ -54,7 +69,12 @@ export async function record(script: Script): Promise<Drawing> {
     const begin = (isReply ? arrivedAt : sentAt).get(message) ?? end - 1;
     if (what === "arrived") arrivedAt.set(message, end);
     later.push(() => {
-      const text = stage === null ? "" : isReply && reply !== null ? replyText(stage.names, reply) : requestText(stage.names, request);
+      const text =
+        stage === null
+          ? ""
+          : isReply && reply !== null
+            ? replyText(stage.names, reply)
+            : requestText(stage.names, request);
       const [a, b] = isReply ? [to, from] : [from, to];
       arrows.push({
         from: a,
@@ -89,17 +109,27 @@ export async function record(script: Script): Promise<Drawing> {
 /** What a line of the script puts on a replica's line. */
 function boxesOf(text: string, { clients }: Stage): Omit<Box, "row">[] {
   const proposed = /^(\S+) = (propose|change|read) (\d+): (.*)$/.exec(text);
-  if (proposed !== null) return [{ at: Number(proposed[3]), text: `${proposed[1]}: ${proposed[4]}`, kind: "client" }];
+  if (proposed !== null)
+    return [{ at: Number(proposed[3]), text: `${proposed[1]}: ${proposed[4]}`, kind: "client" }];
   const recovers = /^recover (\d+): (\S+)$/.exec(text);
-  if (recovers !== null) return [{ at: Number(recovers[1]), text: `recovers ${recovers[2]}`, kind: "client" }];
+  if (recovers !== null)
+    return [{ at: Number(recovers[1]), text: `recovers ${recovers[2]}`, kind: "client" }];
   const responded = /^expect (\S+) returns (.*)$/.exec(text);
   const client = clients.get(responded?.[1] ?? "");
   if (client !== undefined)
-    return [{ at: client.at.datacenter.number, text: `${responded?.[1]} returns: ${responded?.[2]}`, kind: "client" }];
+    return [
+      {
+        at: client.at.datacenter.number,
+        text: `${responded?.[1]} returns: ${responded?.[2]}`,
+        kind: "client",
+      },
+    ];
   const crash = /^crash ((?:\d+ ?)+)$/.exec(text);
-  if (crash !== null) return numbers(crash[1]).map((at) => ({ at, text: "crashes", kind: "crash" }));
+  if (crash !== null)
+    return numbers(crash[1]).map((at) => ({ at, text: "crashes", kind: "crash" }));
   const state = /^expect ((?:\d+ ?)+): (.*)$/.exec(text);
-  if (state !== null) return numbers(state[1]).map((at) => ({ at, text: state[2] ?? "", kind: "state" }));
+  if (state !== null)
+    return numbers(state[1]).map((at) => ({ at, text: state[2] ?? "", kind: "state" }));
   return [];
 }
 
@@ -127,12 +157,22 @@ export function draw({ title, replicas, rows, arrows, boxes }: Drawing): string 
   ].join("\n");
 }
 
-function lifeline(x: number, replica: number, height: number, boxes: readonly Box[], y: (row: number) => number): string {
+function lifeline(
+  x: number,
+  replica: number,
+  height: number,
+  boxes: readonly Box[],
+  y: (row: number) => number,
+): string {
   const end = boxes.find(({ at, kind }) => at === replica && kind === "crash");
   return `<text x="${x}" y="48" text-anchor="middle">replica ${replica}</text><line class="line" x1="${x}" x2="${x}" y1="56" y2="${end === undefined ? height - 10 : y(end.row)}"/>`;
 }
 
-function arrowAt({ from, to, begin, end, text, kind }: Arrow, x: (replica: number) => number, y: (row: number) => number): string {
+function arrowAt(
+  { from, to, begin, end, text, kind }: Arrow,
+  x: (replica: number) => number,
+  y: (row: number) => number,
+): string {
   const share = kind === "lost" ? LOST_SHARE : 1;
   const x1 = x(from);
   const y1 = y(begin);
@@ -141,7 +181,9 @@ function arrowAt({ from, to, begin, end, text, kind }: Arrow, x: (replica: numbe
   const way = Math.atan2(y2 - y1, x2 - x1);
   const tip = [0, -1, 1].map((side) => {
     const turned = way + Math.PI + side * 0.35;
-    return side === 0 ? `${round(x2)},${round(y2)}` : `${round(x2 + 10 * Math.cos(turned))},${round(y2 + 10 * Math.sin(turned))}`;
+    return side === 0
+      ? `${round(x2)},${round(y2)}`
+      : `${round(x2 + 10 * Math.cos(turned))},${round(y2 + 10 * Math.sin(turned))}`;
   });
   const head =
     kind === "lost"

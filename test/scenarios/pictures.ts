@@ -1,4 +1,7 @@
-/** The pictures of docs/pictures: one schedule each, played on the shipped code. `npm run pictures` redraws them. */
+/**
+ * The pictures of docs/pictures: one schedule each, played on the shipped code. `npm run pictures`
+ * redraws them.
+ */
 import { readdirSync, writeFileSync } from "node:fs";
 import { basename } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -11,7 +14,8 @@ const folder = fileURLToPath(new URL("../../docs/pictures/", import.meta.url));
 export async function drawAll(): Promise<Map<string, string>> {
   const names = readdirSync(folder).filter((file) => file.endsWith(".txt"));
   const pictures = new Map<string, string>();
-  for (const file of names.sort()) pictures.set(basename(file, ".txt"), draw(await record(readScript(`${folder}${file}`))));
+  for (const file of names.sort())
+    pictures.set(basename(file, ".txt"), draw(await record(readScript(`${folder}${file}`))));
   return pictures;
 }
 

@@ -11,7 +11,10 @@ import { call, words } from "./steps.ts";
 const TIMEOUT_MS = 60_000;
 
 export const reconfigurations: readonly Form[] = [
-  { pattern: /^add (\d+) by (\d+)$/, play: (stage, [learner, by]) => add(stage, Number(learner), Number(by)) },
+  {
+    pattern: /^add (\d+) by (\d+)$/,
+    play: (stage, [learner, by]) => add(stage, Number(learner), Number(by)),
+  },
   {
     pattern: /^snapshot (\d+) from (\d+)$/,
     async play(stage, [learner, source]) {
@@ -25,7 +28,12 @@ export const reconfigurations: readonly Form[] = [
   {
     pattern: /^snapshot page (\d+) from (\d+)$/,
     async play(stage, [learner, source]) {
-      const page = await transferPage(stage, Number(learner), Number(source), cursors.get(stage)?.get(learner as string) ?? "");
+      const page = await transferPage(
+        stage,
+        Number(learner),
+        Number(source),
+        cursors.get(stage)?.get(learner as string) ?? "",
+      );
       cursors.set(stage, (cursors.get(stage) ?? new Map()).set(learner as string, page.cursor));
     },
   },
@@ -33,7 +41,8 @@ export const reconfigurations: readonly Form[] = [
     pattern: /^(\S+) = change (\d+): voters ((?:\d+ ?)+)$/,
     async play(stage, [name, datacenter, voters]) {
       const node = stage.node(Number(datacenter));
-      // The scripts freeze with unfinished instances, as happens when these begin just after the check for a stall.
+      // The scripts freeze with unfinished instances, as happens when these begin just after the
+      // check for a stall.
       const ctx = { ...node.ctx, limits: { ...node.ctx.limits, stalledAfterMs: 0 } };
       const wanted = words(voters).map((id) => Number(id) as ReplicaId);
       call(
@@ -67,7 +76,8 @@ export const reconfigurations: readonly Form[] = [
 const cursors = new WeakMap<Stage, Map<string, string>>();
 
 /**
- * Brings in a learner up to the point where it has its id and needs a snapshot. Messages for the members key are delivered automatically.
+ * Brings in a learner up to the point where it has its id and needs a snapshot. Messages for the
+ * members key are delivered automatically.
  */
 async function add(stage: Stage, learner: number, by: number): Promise<void> {
   const node = await stage.addDatacenter(learner);
@@ -85,7 +95,11 @@ async function add(stage: Stage, learner: number, by: number): Promise<void> {
     changeMembers(
       ctx,
       parts,
-      (now) => ({ ...now, nextId: (learner + 1) as ReplicaId, members: [...now.members, { ...member, id: learner as ReplicaId }] }),
+      (now) => ({
+        ...now,
+        nextId: (learner + 1) as ReplicaId,
+        members: [...now.members, { ...member, id: learner as ReplicaId }],
+      }),
       TIMEOUT_MS,
     ),
   );
@@ -98,9 +112,13 @@ async function add(stage: Stage, learner: number, by: number): Promise<void> {
     links,
     sources: [by as ReplicaId],
   } as const;
-  await finish(stage, () => (ctx.peers as Peers).requestUrl(url, learner as ReplicaId, request, { timeoutMs: TIMEOUT_MS }));
+  await finish(stage, () =>
+    (ctx.peers as Peers).requestUrl(url, learner as ReplicaId, request, { timeoutMs: TIMEOUT_MS }),
+  );
 }
 
 function transferPage(stage: Stage, learner: number, source: number, cursor: string) {
-  return finish(stage, () => stage.node(learner).parts.learner.learnPage({ source: source as ReplicaId, cursor }));
+  return finish(stage, () =>
+    stage.node(learner).parts.learner.learnPage({ source: source as ReplicaId, cursor }),
+  );
 }

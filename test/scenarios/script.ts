@@ -1,4 +1,7 @@
-/** Reads a script, plays it line by line, and says of a line that fails what came before it. README.md has the format. */
+/**
+ * Reads a script, plays it line by line, and says of a line that fails what came before it.
+ * README.md has the format.
+ */
 import { readFileSync } from "node:fs";
 import { basename } from "node:path";
 import { InvariantViolation } from "../../protocol/assert.ts";
@@ -10,15 +13,24 @@ import { createStage, type Stage } from "./stage.ts";
 import { steps } from "./steps.ts";
 
 export type Line = { readonly number: number; readonly text: string };
-export type Script = { readonly file: string; readonly header: readonly string[]; readonly lines: readonly Line[] };
+export type Script = {
+  readonly file: string;
+  readonly header: readonly string[];
+  readonly lines: readonly Line[];
+};
 
 const TRACE_LINES = 60;
 
 export function readScript(path: string): Script {
   const raw = readFileSync(path, "utf8").split("\n");
   const end = raw.findIndex((line) => !line.startsWith("#"));
-  const lines = raw.map((line, i) => ({ number: i + 1, text: line.replace(/(^|\s)#.*$/, "").trim() }));
-  const header = raw.slice(0, end === -1 ? raw.length : end).map((line) => line.replace(/^#\s*/, ""));
+  const lines = raw.map((line, i) => ({
+    number: i + 1,
+    text: line.replace(/(^|\s)#.*$/, "").trim(),
+  }));
+  const header = raw
+    .slice(0, end === -1 ? raw.length : end)
+    .map((line) => line.replace(/^#\s*/, ""));
   return { file: basename(path), header, lines: lines.filter(({ text }) => text !== "") };
 }
 
@@ -29,15 +41,25 @@ export type Audience = {
 };
 const nobody: Audience = { onLine: () => {}, onMessage: () => {} };
 
-/** @throws Error naming file and line, with what was expected and what was said and written before */
-export async function playScript({ file, lines }: Script, audience: Audience = nobody): Promise<void> {
+/**
+ * @throws Error naming file and line, with what was expected and what was said and written before
+ */
+export async function playScript(
+  { file, lines }: Script,
+  audience: Audience = nobody,
+): Promise<void> {
   let stage = createStage(audience.onMessage);
   const stages = [stage];
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 0;
   let at: Line | undefined;
   const onRejection = (error: unknown) => {
-    stage.world.violation ??= { invariant: "crash", message: `nobody waits for: ${error}`, ids: [], atMs: stage.world.schedule.nowMs() };
+    stage.world.violation ??= {
+      invariant: "crash",
+      message: `nobody waits for: ${error}`,
+      ids: [],
+      atMs: stage.world.schedule.nowMs(),
+    };
   };
   process.on("unhandledRejection", onRejection);
   try {
@@ -56,7 +78,9 @@ export async function playScript({ file, lines }: Script, audience: Audience = n
     if (!(error instanceof ScriptError) && !(error instanceof InvariantViolation)) throw error;
     Error.stackTraceLimit = stackTraceLimit;
     const before = stage.world.trace.about([], TRACE_LINES).join("\n");
-    throw new Error(`${file}:${at?.number}: ${at?.text}\n  ${error.message}\n  what happened before:\n${before}`);
+    throw new Error(
+      `${file}:${at?.number}: ${at?.text}\n  ${error.message}\n  what happened before:\n${before}`,
+    );
   } finally {
     process.off("unhandledRejection", onRejection);
     Error.stackTraceLimit = stackTraceLimit;
@@ -71,7 +95,8 @@ async function playLine(stage: Stage, { text, number }: Line): Promise<void> {
     if (found === null) continue;
     await play(stage, found.slice(1));
     const { violation } = stage.world;
-    if (violation !== null) throw new ScriptError(`${violation.invariant} is broken: ${violation.message}`);
+    if (violation !== null)
+      throw new ScriptError(`${violation.invariant} is broken: ${violation.message}`);
     return;
   }
   throw new ScriptError("no line has this form: see test/scenarios/README.md");

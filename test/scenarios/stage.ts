@@ -1,4 +1,7 @@
-/** Where a script is played: replicas that do nothing unasked, a network that holds everything, and every invariant of the simulator. */
+/**
+ * Where a script is played: replicas that do nothing unasked, a network that holds everything, and
+ * every invariant of the simulator.
+ */
 
 import { MEMBERS_KEY } from "../../proposals/core/context.ts";
 import { sha256 } from "../../proposals/core/hash.ts";
@@ -11,7 +14,16 @@ import { ownerOf } from "../../protocol/ids.ts";
 import { type Limits, defaultLimits as limits } from "../../protocol/limits.ts";
 import { encodeMembers } from "../../protocol/members.ts";
 import { NOTHING_SETTLED } from "../../protocol/settled.ts";
-import type { ChainLink, Command, Epoch, InstanceRecord, Member, Members, ReplicaId, Write } from "../../protocol/types.ts";
+import type {
+  ChainLink,
+  Command,
+  Epoch,
+  InstanceRecord,
+  Member,
+  Members,
+  ReplicaId,
+  Write,
+} from "../../protocol/types.ts";
 import { createDatacenter, type SimDatacenter } from "../../sim/datacenter.ts";
 import { createObserver, type Observer } from "../../sim/invariants/observer.ts";
 import { createWorld, type World } from "../../sim/world.ts";
@@ -20,11 +32,18 @@ import { createNetwork, type MessageEvent, type Network } from "./network.ts";
 import { type Node, openNode, WALL_START_MS } from "./node.ts";
 import { ScriptError } from "./script-error.ts";
 
-/** An hour is looked up by its last bucket, which stands for all of them here: they would take most of the time. */
+/**
+ * An hour is looked up by its last bucket, which stands for all of them here: they would take most
+ * of the time.
+ */
 const CLOSED_HOUR = firstClosedHour(WALL_START_MS, limits).at(-1) as Write;
 
 /** A client that waits for a response. */
-export type ClientRequest = { readonly at: Node; state: "waits" | "responded" | "failed"; text: string };
+export type ClientRequest = {
+  readonly at: Node;
+  state: "waits" | "responded" | "failed";
+  text: string;
+};
 
 export type Stage = {
   readonly world: World;
@@ -40,7 +59,10 @@ export type Stage = {
   live(): Node[];
   addDatacenter(number: number): Promise<Node>;
   restart(datacenter: number, limits?: Limits): Promise<Node>;
-  /** Makes the datacenter's other server the one that `node` returns, and starts it if there is none. */
+  /**
+   * Makes the datacenter's other server the one that `node` returns, and starts it if there is
+   * none.
+   */
   switchServer(datacenter: number): Promise<void>;
   /** Everything that can happen without a message or a timer. */
   rest(): Promise<void>;
@@ -72,7 +94,15 @@ export function createStage(watch: (event: MessageEvent) => void = () => {}): St
     const node = nodes.get(number);
     return node?.alive === true ? node : null;
   };
-  const network = createNetwork({ watch, world, observer, names, node: alive, siteAt: (url) => Number(/\d+/.exec(url)?.[0] ?? 0), rest });
+  const network = createNetwork({
+    watch,
+    world,
+    observer,
+    names,
+    node: alive,
+    siteAt: (url) => Number(/\d+/.exec(url)?.[0] ?? 0),
+    rest,
+  });
   const open = async (datacenter: SimDatacenter, own: Limits = world.limits): Promise<Node> => {
     const node = await openNode(world, datacenter, network.peers, own);
     nodes.set(datacenter.number, node);
@@ -102,7 +132,8 @@ export function createStage(watch: (event: MessageEvent) => void = () => {}): St
     },
     async restart(number, own) {
       const datacenter = datacenters.get(number);
-      if (datacenter === undefined || alive(number) !== null) throw new ScriptError(`replica ${number} is not down`);
+      if (datacenter === undefined || alive(number) !== null)
+        throw new ScriptError(`replica ${number} is not down`);
       return open(datacenter, own);
     },
     async switchServer(number) {
@@ -136,13 +167,17 @@ async function sync(stage: Stage, numbers: readonly number[]): Promise<void> {
   if (!isDone) await advance(600);
 }
 
-/** A name is bound when its instance is first written; what is proposed again after a Nop is called x', x'' and so on. */
+/**
+ * A name is bound when its instance is first written; what is proposed again after a Nop is called
+ * x', x'' and so on.
+ */
 function followNames({ proposed, names }: Stage, datacenter: SimDatacenter): void {
   const check = datacenter.disk.watch;
   datacenter.disk.watch = (applied) => {
     for (const { name, bytes } of applied.puts) {
       if (!name.startsWith("i:")) continue;
-      const { id, initPayload } = datacenter.codec.decode({ kind: "instance", name }, bytes).record as InstanceRecord;
+      const { id, initPayload } = datacenter.codec.decode({ kind: "instance", name }, bytes)
+        .record as InstanceRecord;
       if (ownerOf(id) !== datacenter.number || names.isBound(id)) continue;
       for (const { commands } of initPayload?.entries ?? []) {
         const called = proposed.get(commands);
@@ -167,21 +202,49 @@ export async function formCluster(stage: Stage, voters: number): Promise<void> {
     incarnation: `disk-${id}`,
     leaving: false,
   });
-  const members: Members = { coordinator: 1 as ReplicaId, nextId: (voters + 1) as ReplicaId, members: ids.map(memberOf), removed: [] };
-  const unhashed = { epoch: 1 as Epoch, voters: ids, settled: NOTHING_SETTLED, members, previousHash: "" };
+  const members: Members = {
+    coordinator: 1 as ReplicaId,
+    nextId: (voters + 1) as ReplicaId,
+    members: ids.map(memberOf),
+    removed: [],
+  };
+  const unhashed = {
+    epoch: 1 as Epoch,
+    voters: ids,
+    settled: NOTHING_SETTLED,
+    members,
+    previousHash: "",
+  };
   const link: ChainLink = { ...unhashed, hash: sha256(linkText(unhashed)) };
   for (const self of ids) {
     const datacenter = createDatacenter({ number: self, region: 0, codec: createUnencodedCodec() });
     stage.datacenters.set(self, datacenter);
     stage.observer.datacenterOpened(datacenter);
     followNames(stage, datacenter);
-    const store = openMemoryStore({ disk: datacenter.disk, codec: datacenter.codec, processId: "genesis" });
+    const store = openMemoryStore({
+      disk: datacenter.disk,
+      codec: datacenter.codec,
+      processId: "genesis",
+    });
     await store.transact((tx) => {
-      const identity = { clusterId: "c", clusterName: "scenario", self, incarnation: `disk-${self}` };
-      tx.put({ kind: "replica", id: "", record: { ...identity, epoch: 1 as Epoch, frozen: false, reported: null } });
+      const identity = {
+        clusterId: "c",
+        clusterName: "scenario",
+        self,
+        incarnation: `disk-${self}`,
+      };
+      tx.put({
+        kind: "replica",
+        id: "",
+        record: { ...identity, epoch: 1 as Epoch, frozen: false, reported: null },
+      });
       tx.put({ kind: "chain", id: "", record: { links: [link] } });
       tx.put({ kind: "progress", id: "", record: { executed: [], globalFloor: [] } });
-      tx.put({ kind: "value", id: MEMBERS_KEY, record: { value: encodeMembers(members), version: 1 } });
+      tx.put({
+        kind: "value",
+        id: MEMBERS_KEY,
+        record: { value: encodeMembers(members), version: 1 },
+      });
       tx.put(CLOSED_HOUR);
     });
     await stage.restart(self);
@@ -192,4 +255,7 @@ export async function formCluster(stage: Stage, voters: number): Promise<void> {
 }
 
 /** One form of a line; the groups of the pattern are its arguments. */
-export type Form = { readonly pattern: RegExp; readonly play: (stage: Stage, args: readonly string[]) => Promise<void> | void };
+export type Form = {
+  readonly pattern: RegExp;
+  readonly play: (stage: Stage, args: readonly string[]) => Promise<void> | void;
+};

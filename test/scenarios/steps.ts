@@ -1,4 +1,7 @@
-/** Lines that do something: who proposes, reads and recovers, what the network does, who dies, what time it is. */
+/**
+ * Lines that do something: who proposes, reads and recovers, what the network does, who dies, what
+ * time it is.
+ */
 
 import { closeOldBuckets } from "../../proposals/idempotency/buckets.ts";
 import { startLoops } from "../../proposals/loops.ts";
@@ -21,10 +24,15 @@ import { normalSet, outcomeText, replyText, stateText } from "./words.ts";
 
 const CLIENT_TIMEOUT_MS = 60_000;
 const RUN_MESSAGES_MAX = 5_000;
-/** I19: virtual time within which everything is decided and executed everywhere once nothing fails any more. */
+/**
+ * I19: virtual time within which everything is decided and executed everywhere once nothing fails
+ * any more.
+ */
 const SETTLE_MS = 30_000;
 
-/** `1>3 preAccept x`: sender, receiver, kind, instance; `*` for any, the instance may be left out. */
+/**
+ * `1>3 preAccept x`: sender, receiver, kind, instance; `*` for any, the instance may be left out.
+ */
 const WAY = String.raw`(\*|\d+)>(\*|\d+) (\*|\w+)(?: (\S+))?`;
 const form = (pattern: string): RegExp => new RegExp(`^${pattern}$`);
 
@@ -42,7 +50,13 @@ export const steps: readonly Form[] = [
     async play(stage, [datacenter, text]) {
       for (const part of (text as string).split(";")) {
         const [name, ...command] = words(part);
-        proposeAt(stage, { name, datacenter, text: command.join(" "), key: undefined, ms: undefined });
+        proposeAt(stage, {
+          name,
+          datacenter,
+          text: command.join(" "),
+          key: undefined,
+          ms: undefined,
+        });
       }
       await stage.rest();
     },
@@ -51,7 +65,12 @@ export const steps: readonly Form[] = [
     pattern: form(String.raw`(\S+) = read (\d+): (\S+)(?: within (\d+))?`),
     async play(stage, [name, datacenter, key, ms]) {
       const node = stage.node(Number(datacenter));
-      call(stage, name as string, node, node.parts.reader.read(key as Key, "linearizable", timeoutOf(ms)).then(stateText));
+      call(
+        stage,
+        name as string,
+        node,
+        node.parts.reader.read(key as Key, "linearizable", timeoutOf(ms)).then(stateText),
+      );
       await stage.rest();
     },
   },
@@ -69,7 +88,10 @@ export const steps: readonly Form[] = [
     async play(stage, [verb, from, to, kind, name, expected]) {
       const filter = filterOf(stage, [from, to, kind, name]);
       for (const message of chosen(stage, filter, verb === "repeat" ? "any" : "sent")) {
-        const reply = verb === "repeat" ? await stage.network.copy(message) : await stage.network.arrive(message);
+        const reply =
+          verb === "repeat"
+            ? await stage.network.copy(message)
+            : await stage.network.arrive(message);
         if (expected !== undefined) checkReply(stage, reply, expected);
         if (verb === "deliver" && reply !== null) await stage.network.comeBack(message);
       }
@@ -78,16 +100,25 @@ export const steps: readonly Form[] = [
   {
     pattern: form(`return ${WAY}`),
     async play(stage, args) {
-      for (const message of chosen(stage, filterOf(stage, args), "handled")) await stage.network.comeBack(message);
+      for (const message of chosen(stage, filterOf(stage, args), "handled"))
+        await stage.network.comeBack(message);
     },
   },
   {
     pattern: form(`lose (reply )?${WAY}`),
     play(stage, [reply, ...way]) {
-      for (const message of chosen(stage, filterOf(stage, way), reply === undefined ? "sent" : "handled")) stage.network.lose(message);
+      for (const message of chosen(
+        stage,
+        filterOf(stage, way),
+        reply === undefined ? "sent" : "handled",
+      ))
+        stage.network.lose(message);
     },
   },
-  { pattern: form(`block ${WAY}`), play: (stage, way) => stage.network.block(filterOf(stage, way)) },
+  {
+    pattern: form(`block ${WAY}`),
+    play: (stage, way) => stage.network.block(filterOf(stage, way)),
+  },
   { pattern: form("unblock"), play: (stage) => stage.network.unblock() },
   {
     pattern: form(String.raw`run((?: (?!among)\S+)*?)(?: among ((?:\d+ ?)+))?`),
@@ -132,19 +163,22 @@ export const steps: readonly Form[] = [
   {
     pattern: form(String.raw`progress ((?:\d+ ?)+)`),
     async play(stage, [datacenters]) {
-      for (const datacenter of words(datacenters)) await stage.node(Number(datacenter)).parts.advanceProgress();
+      for (const datacenter of words(datacenters))
+        await stage.node(Number(datacenter)).parts.advanceProgress();
     },
   },
   {
     pattern: form(String.raw`close hours (\d+): (\d+)`),
     async play(stage, [datacenter, count]) {
       const { ctx, parts } = stage.node(Number(datacenter));
-      for (let hour = 0; hour < Number(count); hour++) await finish(stage, () => closeOldBuckets(ctx, parts));
+      for (let hour = 0; hour < Number(count); hour++)
+        await finish(stage, () => closeOldBuckets(ctx, parts));
     },
   },
   {
     pattern: form(String.raw`sync(?: ((?:\d+ ?)+))?`),
-    play: (stage, [datacenters]) => (datacenters === undefined ? syncAll(stage) : stage.sync(words(datacenters).map(Number))),
+    play: (stage, [datacenters]) =>
+      datacenters === undefined ? syncAll(stage) : stage.sync(words(datacenters).map(Number)),
   },
   { pattern: form("settle"), play: settle },
   {
@@ -165,9 +199,17 @@ export function words(text: string | undefined): string[] {
   return (text ?? "").split(/\s+/).filter(Boolean);
 }
 
-export function filterOf(stage: Stage, [from, to, kind, name]: readonly (string | undefined)[]): Filter {
+export function filterOf(
+  stage: Stage,
+  [from, to, kind, name]: readonly (string | undefined)[],
+): Filter {
   const place = (text: string | undefined) => (text === "*" ? "*" : Number(text));
-  return { from: place(from), to: place(to), kind: kind as string, id: name === undefined ? null : stage.names.idOf(name) };
+  return {
+    from: place(from),
+    to: place(to),
+    kind: kind as string,
+    id: name === undefined ? null : stage.names.idOf(name),
+  };
 }
 
 /** One message, the oldest; all of them where sender or receiver is a star. */
@@ -215,14 +257,25 @@ export function call(stage: Stage, name: string, at: Node, promise: Promise<stri
   promise.then(
     (text) => Object.assign(client, { state: "responded", text }),
     (error) => {
-      if (!(error instanceof EpoxyError)) violate(stage.world, "crash", `${name} got no response: ${(error as Error).stack}`);
-      Object.assign(client, { state: "failed", text: (error as { code?: string }).code ?? String(error) });
+      if (!(error instanceof EpoxyError))
+        violate(stage.world, "crash", `${name} got no response: ${(error as Error).stack}`);
+      Object.assign(client, {
+        state: "failed",
+        text: (error as { code?: string }).code ?? String(error),
+      });
     },
   );
 }
 
-/** Everything on its way arrives, and what is sent because of it, until nothing is: all of it, or about these instances among these replicas. */
-async function run({ network, names }: Stage, about: readonly string[], datacenters: readonly number[]): Promise<void> {
+/**
+ * Everything on its way arrives, and what is sent because of it, until nothing is: all of it, or
+ * about these instances among these replicas.
+ */
+async function run(
+  { network, names }: Stage,
+  about: readonly string[],
+  datacenters: readonly number[],
+): Promise<void> {
   const ids = about.map((name) => names.idOf(name));
   const isMeant = ({ from, to, request }: Message) =>
     (ids.length === 0 || ("id" in request && ids.includes(request.id))) &&
@@ -235,13 +288,18 @@ async function run({ network, names }: Stage, about: readonly string[], datacent
   throw new ScriptError(`still going on after ${RUN_MESSAGES_MAX} messages`);
 }
 
-/** No fault from here on, and every loop runs: all that is alive must come to one state (I19). Who is down stays down. */
+/**
+ * No fault from here on, and every loop runs: all that is alive must come to one state (I19). Who
+ * is down stays down.
+ */
 async function settle(stage: Stage): Promise<void> {
   const { network, world, observer } = stage;
   network.unblock();
   network.open();
   for (const { parts } of stage.live()) startLoops(parts, "all");
-  const members = stage.live().map(({ datacenter }) => observer.ledger.mirrors.get(datacenter.number) as Mirror);
+  const members = stage
+    .live()
+    .map(({ datacenter }) => observer.ledger.mirrors.get(datacenter.number) as Mirror);
   for (const startMs = world.schedule.nowMs(); ; ) {
     await stage.advance(250);
     const left = unfinished(
@@ -275,7 +333,8 @@ function changeStorage(stage: Stage, what: "keep" | "put back" | "empty", number
   const copies = kept.get(stage) ?? new Map();
   kept.set(stage, copies);
   if (what === "keep") copies.set(number, copyMemoryDisk(datacenter.disk));
-  // Storage that was rolled back contradicts what the observer has read, so the observer stops here.
+  // Storage that was rolled back contradicts what the observer has read, so the observer stops
+  // here.
   else if (what === "empty") datacenter.disk = createMemoryDisk();
   else datacenter.disk = copies.get(number) ?? datacenter.disk;
 }

@@ -57,9 +57,23 @@ function valueText(value: Value | null): string {
 }
 
 /** Facts of a record by name; an expectation names some of them. */
-export function recordFacts(names: Names, record: InstanceRecord | null): ReadonlyMap<string, string> {
+export function recordFacts(
+  names: Names,
+  record: InstanceRecord | null,
+): ReadonlyMap<string, string> {
   if (record === null) return new Map([["phase", "absent"]]);
-  const { phase, value, ballot, acceptedBallot, deps, initDeps, executed, waitingCount, path, epoch } = record;
+  const {
+    phase,
+    value,
+    ballot,
+    acceptedBallot,
+    deps,
+    initDeps,
+    executed,
+    waitingCount,
+    path,
+    epoch,
+  } = record;
   return new Map([
     ["phase", phase],
     ["value", valueText(value)],
@@ -107,8 +121,13 @@ export function requestText(names: Names, request: PeerRequest): string {
   const id = "id" in request ? ` ${names.nameOf(request.id)}` : "";
   const ballot = "ballot" in request && "id" in request ? ` bal ${ballotText(request.ballot)}` : "";
   const value =
-    request.kind === "accept" || request.kind === "commit" ? ` ${valueText(request.value)} ${depsText(names, request.deps)}` : "";
-  const initial = request.kind === "preAccept" || request.kind === "validate" ? ` ${depsText(names, request.deps)}` : "";
+    request.kind === "accept" || request.kind === "commit"
+      ? ` ${valueText(request.value)} ${depsText(names, request.deps)}`
+      : "";
+  const initial =
+    request.kind === "preAccept" || request.kind === "validate"
+      ? ` ${depsText(names, request.deps)}`
+      : "";
   const count = request.kind === "waiting" ? ` ${request.count}` : "";
   return `${request.kind}${id}${ballot}${value}${initial}${count}`;
 }

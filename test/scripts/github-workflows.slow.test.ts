@@ -1,4 +1,7 @@
-/** Checks the workflows of .github/: their syntax, expressions and scripts with actionlint, and that they leave nothing out. */
+/**
+ * Checks the workflows of .github/: their syntax, expressions and scripts with actionlint, and that
+ * they leave nothing out.
+ */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
@@ -12,8 +15,13 @@ import { repository } from "../support/doc-blocks.ts";
 const folder = join(repository, ".github", "workflows");
 const actionlint = findActionlint();
 
-test("actionlint accepts every workflow", { skip: actionlint === null && "actionlint is not installed" }, () => {
-  const { status, stdout, stderr } = spawnSync(actionlint, readdirSync(folder), { cwd: folder, encoding: "utf8" });
+test("actionlint accepts every workflow", {
+  skip: actionlint === null && "actionlint is not installed",
+}, () => {
+  const { status, stdout, stderr } = spawnSync(actionlint, readdirSync(folder), {
+    cwd: folder,
+    encoding: "utf8",
+  });
   assert.equal(status, 0, stdout + stderr);
 });
 
@@ -21,7 +29,10 @@ test("the jobs of CI run the static checks, the quick tests and every shard of t
   const { jobs } = parse(readFileSync(join(folder, "ci.yml"), "utf8"));
   assert.equal(jobs.static.steps.at(-1).run, "npm test -- static");
   assert.equal(jobs.fast.steps.at(-1).run, "npm test -- unit");
-  assert.match(jobs.slow.steps.at(-1).run, /^npm run test:slow -- --shard=\$\{\{ matrix\.shard \}\}$/);
+  assert.match(
+    jobs.slow.steps.at(-1).run,
+    /^npm run test:slow -- --shard=\$\{\{ matrix\.shard \}\}$/,
+  );
   const { shard } = jobs.slow.strategy.matrix;
   assert.deepEqual(
     shard,
@@ -31,7 +42,10 @@ test("the jobs of CI run the static checks, the quick tests and every shard of t
 
 test("the nightly workflow multiplies every campaign of a release that does not need Citus", () => {
   const { jobs } = parse(readFileSync(join(folder, "nightly.yml"), "utf8"));
-  const campaigns = steps.filter(({ name, commands }) => name !== "citus" && commands.some((command) => command.includes("SEEDS")));
+  const campaigns = steps.filter(
+    ({ name, commands }) =>
+      name !== "citus" && commands.some((command) => command.includes("SEEDS")),
+  );
   const multiplied = jobs.campaign.strategy.matrix.include.filter(({ times }) => times > 1);
   assert.deepEqual(
     multiplied.map(({ step }) => step),

@@ -4,9 +4,13 @@ import { describe, test } from "node:test";
 import { sameVersions } from "../../scripts/setup/packages.mjs";
 
 test("the lock file has the optional binaries of every platform, without which `npm ci` refuses it", () => {
-  const { packages } = JSON.parse(readFileSync(new URL("../../package-lock.json", import.meta.url), "utf8"));
+  const { packages } = JSON.parse(
+    readFileSync(new URL("../../package-lock.json", import.meta.url), "utf8"),
+  );
   const locked = new Set(Object.keys(packages).map((path) => path.split("node_modules/").at(-1)));
-  const optional = Object.values(packages).flatMap((entry) => Object.keys(entry.optionalDependencies ?? {}));
+  const optional = Object.values(packages).flatMap((entry) =>
+    Object.keys(entry.optionalDependencies ?? {}),
+  );
   assert.deepEqual(
     optional.filter((name) => !locked.has(name)),
     [],
@@ -22,11 +26,31 @@ describe("npm ci is needed unless the installed packages match the lockfile", ()
     installed: Parameters<typeof sameVersions>[1];
     same: boolean;
   }[] = [
-    { name: "the same", wanted: { "": root, "node_modules/a": a }, installed: { "node_modules/a": a }, same: true },
-    { name: "one is missing", wanted: { "": root, "node_modules/a": a }, installed: {}, same: false },
-    { name: "another version", wanted: { "node_modules/a": a }, installed: { "node_modules/a": { version: "1.0.1" } }, same: false },
+    {
+      name: "the same",
+      wanted: { "": root, "node_modules/a": a },
+      installed: { "node_modules/a": a },
+      same: true,
+    },
+    {
+      name: "one is missing",
+      wanted: { "": root, "node_modules/a": a },
+      installed: {},
+      same: false,
+    },
+    {
+      name: "another version",
+      wanted: { "node_modules/a": a },
+      installed: { "node_modules/a": { version: "1.0.1" } },
+      same: false,
+    },
     { name: "one too many", wanted: { "": root }, installed: { "node_modules/a": a }, same: false },
-    { name: "another platform's binary is missing", wanted: { "node_modules/a": { ...a, optional: true } }, installed: {}, same: true },
+    {
+      name: "another platform's binary is missing",
+      wanted: { "node_modules/a": { ...a, optional: true } },
+      installed: {},
+      same: true,
+    },
     {
       name: "an optional one that only this platform's registry has",
       wanted: { "": root },

@@ -2,7 +2,16 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
@@ -27,7 +36,9 @@ const orderly = (name: string) => `
 
 function pidsIn(folder: string): number[] {
   const files = readdirSync(folder).filter((name) => name.endsWith(".pid"));
-  return files.map((name) => Number(readFileSync(join(folder, name), "utf8"))).filter((pid) => pid > 0);
+  return files
+    .map((name) => Number(readFileSync(join(folder, name), "utf8")))
+    .filter((pid) => pid > 0);
 }
 
 for (const [signal, code] of [
@@ -51,7 +62,9 @@ for (const [signal, code] of [
       await Promise.all(suites.map((words) => runGroup(words)));
       console.log("goes on");
     `;
-    const child = spawn(process.execPath, ["--input-type=module", "--eval", program], { stdio: ["ignore", "pipe", "inherit"] });
+    const child = spawn(process.execPath, ["--input-type=module", "--eval", program], {
+      stdio: ["ignore", "pipe", "inherit"],
+    });
     let said = "";
     child.stdout.on("data", (chunk: Buffer) => (said += chunk));
     await eventually("both are up", hangTimeoutMs, async () => pidsIn(folder).length === 2);
@@ -63,7 +76,10 @@ for (const [signal, code] of [
     for (const _ of "12") child.kill(signal);
     const [exitCode] = await once(child, "exit");
     assert.deepEqual(pids.filter(isRunning), []);
-    assert.ok(existsSync(join(folder, "a.ended")) && existsSync(join(folder, "b.ended")), "they were not let end in order");
+    assert.ok(
+      existsSync(join(folder, "a.ended")) && existsSync(join(folder, "b.ended")),
+      "they were not let end in order",
+    );
     assert.deepEqual([exitCode, said], [code, ""]);
   });
 }
@@ -74,7 +90,8 @@ for (const [script, file] of [
   ["dev", "scripts/start.mjs"],
   ["start", "scripts/start.mjs"],
 ] as const)
-  test(`a signal to npm reaches what \`npm run ${script}\` runs, and not only the shell between`, (t) => signalled(t, script, file));
+  test(`a signal to npm reaches what \`npm run ${script}\` runs, and not only the shell between`, (t) =>
+    signalled(t, script, file));
 
 async function signalled(t: TestContext, script: string, file: string): Promise<void> {
   const folder = newFolder(t);

@@ -1,4 +1,7 @@
-/** What building and publishing refuse before they do any work. `npm run test:publish` builds and publishes. */
+/**
+ * What building and publishing refuse before they do any work. `npm run test:publish` builds and
+ * publishes.
+ */
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
@@ -21,7 +24,11 @@ function emptyFolder(t) {
 function refusalOf(folder, line) {
   const [script, ...args] = line.split(" ");
   const env = { PATH: folder, XDG_CACHE_HOME: folder, INIT_CWD: folder };
-  const { status, stderr } = spawnSync(process.execPath, [join(repository, "scripts", script), ...args], { env, encoding: "utf8" });
+  const { status, stderr } = spawnSync(
+    process.execPath,
+    [join(repository, "scripts", script), ...args],
+    { env, encoding: "utf8" },
+  );
   assert.equal(status, 1, stderr);
   return stderr;
 }
@@ -29,9 +36,15 @@ function refusalOf(folder, line) {
 test("a build refuses a wrong tag, an existing folder and missing programs, and writes nothing", (t) => {
   const folder = emptyFolder(t);
   const build = "release.mjs --registry registry.example.com --out";
-  assert.match(refusalOf(folder, `${build} out --tag v0.0.1`), /the tag is v0\.0\.1, but the version is/);
+  assert.match(
+    refusalOf(folder, `${build} out --tag v0.0.1`),
+    /the tag is v0\.0\.1, but the version is/,
+  );
   assert.match(refusalOf(folder, `${build} .`), /exists\. Delete it/);
-  assert.match(refusalOf(folder, `${build} out`), /first: npm, tar, Helm 3 or newer, Buildah or Docker with buildx\./);
+  assert.match(
+    refusalOf(folder, `${build} out`),
+    /first: npm, tar, Helm 3 or newer, Buildah or Docker with buildx\./,
+  );
   assert.deepEqual(readdirSync(folder), []);
 });
 
@@ -43,26 +56,57 @@ test("a build refuses untracked and ignored files, but only in the folders that 
       writeFileSync(join(folder, file), "");
     }
   };
-  for (const file of ["package.json", ".dockerignore", ".gitignore"]) cpSync(join(repository, file), join(folder, file));
-  write("deploy/helm/epoxy/values.yaml", "server/main.ts", "secrets/ca.key", "dist/main.js", "node_modules/a/index.js");
+  for (const file of ["package.json", ".dockerignore", ".gitignore"])
+    cpSync(join(repository, file), join(folder, file));
+  write(
+    "deploy/helm/epoxy/values.yaml",
+    "server/main.ts",
+    "secrets/ca.key",
+    "dist/main.js",
+    "node_modules/a/index.js",
+  );
   for (const words of ["init -q", "add ."]) execFileSync("git", words.split(" "), { cwd: folder });
   requireTrackedFiles(folder);
   write("deploy/helm/epoxy/.env", "deploy/secrets/ca.key", "server/tls.key");
-  assert.throws(() => requireTrackedFiles(folder), /published: deploy\/helm\/epoxy\/\.env, deploy\/secrets\/, server\/tls\.key\. Move/);
+  assert.throws(
+    () => requireTrackedFiles(folder),
+    /published: deploy\/helm\/epoxy\/\.env, deploy\/secrets\/, server\/tls\.key\. Move/,
+  );
 });
 
 test("publishing has no default destination", (t) => {
   const folder = emptyFolder(t);
-  assert.match(refusalOf(folder, "publish.mjs --from . --npm-registry https://npm.example.com"), /--registry needs a host/);
-  assert.match(refusalOf(folder, "publish.mjs --from . --registry registry.example.com"), /--npm-registry needs an HTTP/);
+  assert.match(
+    refusalOf(folder, "publish.mjs --from . --npm-registry https://npm.example.com"),
+    /--registry needs a host/,
+  );
+  assert.match(
+    refusalOf(folder, "publish.mjs --from . --registry registry.example.com"),
+    /--npm-registry needs an HTTP/,
+  );
 });
 
 test("a registry has a host and becomes lower case, a URL has no credentials, and an architecture is known", () => {
-  assert.equal(parseRegistry("registry.example.com:5000/Some-Owner"), "registry.example.com:5000/some-owner");
-  for (const bad of ["owner", "owner/team", "https://example.com", "example.com/", "example.com/epoxy:1", "example.com/a b"]) {
+  assert.equal(
+    parseRegistry("registry.example.com:5000/Some-Owner"),
+    "registry.example.com:5000/some-owner",
+  );
+  for (const bad of [
+    "owner",
+    "owner/team",
+    "https://example.com",
+    "example.com/",
+    "example.com/epoxy:1",
+    "example.com/a b",
+  ]) {
     assert.throws(() => parseRegistry(bad), /--registry needs/, bad);
   }
-  for (const bad of ["example.com", "ssh://example.com", "https://", "https://me:secret@example.com"]) {
+  for (const bad of [
+    "example.com",
+    "ssh://example.com",
+    "https://",
+    "https://me:secret@example.com",
+  ]) {
     assert.throws(() => parseUrl("--repository", bad), /--repository needs/, bad);
   }
   assert.deepEqual([...parseArchitectures("amd64,arm64")], ["amd64", "arm64"]);
@@ -70,7 +114,8 @@ test("a registry has a host and becomes lower case, a URL has no credentials, an
 });
 
 test("the notes are the version's section of the changelog, which a tag requires", () => {
-  const changelog = "# Changelog\n\n## Unreleased\n\nNext.\n\n## 1.2.30\n\nLater.\n\n## 1.2.3\n\n### Fixed\n\nThis.\n\n## 1.2.2\n\nOld.\n";
+  const changelog =
+    "# Changelog\n\n## Unreleased\n\nNext.\n\n## 1.2.30\n\nLater.\n\n## 1.2.3\n\n### Fixed\n\nThis.\n\n## 1.2.2\n\nOld.\n";
   assert.equal(notesOf(changelog, "1.2.3", "v1.2.3"), "### Fixed\n\nThis.\n");
   assert.equal(notesOf(changelog, "1.3.0", undefined), "Next.\n");
   assert.throws(() => notesOf(changelog, "1.3.0", "v1.3.0"), /no section for 1\.3\.0/);

@@ -1,6 +1,13 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
+import {
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, test } from "node:test";
@@ -9,19 +16,27 @@ import { summarize } from "../../scripts/test/summary.mjs";
 
 const runner = new URL("../../scripts/test/test-process.mjs", import.meta.url).href;
 
-/** Runs files with these tests, and returns the result and the output. `omitted` names cases of the first file. */
+/**
+ * Runs files with these tests, and returns the result and the output. `omitted` names cases of the
+ * first file.
+ */
 function run(t, sources, { omitted = [], ...others } = {}) {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), "epoxy-runner-")));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const files = sources.map((_, i) => join(folder, `${i}.test.mjs`));
-  for (const [i, file] of files.entries()) writeFileSync(file, `import { after, describe, test } from "node:test";\n${sources[i]}\n`);
+  for (const [i, file] of files.entries())
+    writeFileSync(file, `import { after, describe, test } from "node:test";\n${sources[i]}\n`);
   const options = { position: "1/1", omitted: { [files[0]]: omitted }, ...others };
   const program = `import { createWorkFolder, runTestProcess } from "${runner}";
     const options = { ...${JSON.stringify(options)}, folder: createWorkFolder() };
     console.error(JSON.stringify(await runTestProcess(${JSON.stringify(files)}, options)));`;
   // With the outer runner's variable, the inner one would report to its parent.
   const { NODE_TEST_CONTEXT: _, ...env } = process.env;
-  const { stdout, stderr } = spawnSync(process.execPath, ["--input-type=module", "--eval", program], { env, encoding: "utf8" });
+  const { stdout, stderr } = spawnSync(
+    process.execPath,
+    ["--input-type=module", "--eval", program],
+    { env, encoding: "utf8" },
+  );
   return { ...JSON.parse(stderr.trim().split("\n").at(-1)), stdout };
 }
 
@@ -36,7 +51,11 @@ describe("the totals", () => {
   });
 
   test("leave out the tests that do not match the pattern", (t) => {
-    const report = run(t, [`test("T29", () => {}); test("T30", () => { throw new Error("boom"); });`], { pattern: "T29" });
+    const report = run(
+      t,
+      [`test("T29", () => {}); test("T30", () => { throw new Error("boom"); });`],
+      { pattern: "T29" },
+    );
     assert.deepEqual(summarize([report], { CI: "true" }).lines, ["1 passed, 0 failed, 0 skipped"]);
   });
 
@@ -60,7 +79,8 @@ describe("the summary", () => {
   })) {
     test(`fails for a skipped ${kind} only if CI is set, and names it`, (t) => {
       const reports = [run(t, [`test("a", () => {}); ${source}`])];
-      for (const CI of [undefined, "", "false"]) assert.equal(summarize(reports, { CI }).isPassed, true);
+      for (const CI of [undefined, "", "false"])
+        assert.equal(summarize(reports, { CI }).isPassed, true);
       const { lines, isPassed } = summarize(reports, { CI: "true" });
       assert.equal(isPassed, false);
       assert.match(lines.join("\n"), /^✖ b: .*passed, 1 failed, 0 skipped$/ms);
@@ -68,7 +88,9 @@ describe("the summary", () => {
   }
 
   test("accepts a listed skip in CI", (t) => {
-    const report = run(t, [`test("a", () => {}); test("b", { skip: "Citus is missing: install it" }, () => {});`]);
+    const report = run(t, [
+      `test("a", () => {}); test("b", { skip: "Citus is missing: install it" }, () => {});`,
+    ]);
     assert.deepEqual(summarize([report], { CI: "true" }), {
       lines: ["Skipped (1): Citus is missing: install it", "1 passed, 0 failed, 1 skipped"],
       counts: { tests: 1, skipped: 1 },
@@ -78,7 +100,11 @@ describe("the summary", () => {
 
   test("lists the ten slowest files, the slowest first", (t) => {
     const report = run(t, [`test("a", () => {});`, `test("b", () => {});`]);
-    const quicker = Array.from({ length: 12 }, (_, i) => ({ ...report, files: [`quick-${i}`], ms: i / 1_000 }));
+    const quicker = Array.from({ length: 12 }, (_, i) => ({
+      ...report,
+      files: [`quick-${i}`],
+      ms: i / 1_000,
+    }));
     const { lines } = summarize([...quicker, report], {});
     assert.match(lines.at(-11), /\d s .*0\.test\.mjs and 1 more in its process$/);
     assert.match(lines.at(-2), /quick-3$/);
@@ -87,21 +113,32 @@ describe("the summary", () => {
 
 describe("a process", () => {
   test("reports a failure with its source line, and with the command that repeats it", (t) => {
-    const report = run(t, [`test("a", () => {});`, `\n\ntest("b", () => { throw new Error(import.meta.filename); });`]);
+    const report = run(t, [
+      `test("a", () => {});`,
+      `\n\ntest("b", () => { throw new Error(import.meta.filename); });`,
+    ]);
     assert.ok(report.stdout.includes(`Error: ${report.files[1]}\n`), report.stdout);
     assert.match(report.stdout, /1\.test\.mjs:4:.*^FAIL 1\/1 /ms);
-    assert.equal(summarize([report], {}).lines[0], `To repeat the processes that failed: npm test -- ${report.files.join(" ")}`);
+    assert.equal(
+      summarize([report], {}).lines[0],
+      `To repeat the processes that failed: npm test -- ${report.files.join(" ")}`,
+    );
   });
 
   test("omits a slow case only from its own file, and does not count it as skipped", (t) => {
-    const sources = [`describe("d", () => { test("a", () => {}); test("ab", () => {}); });`, `test("a", () => {});`];
+    const sources = [
+      `describe("d", () => { test("a", () => {}); test("ab", () => {}); });`,
+      `test("a", () => {});`,
+    ];
     const { cases, skips } = run(t, sources, { omitted: ["a"] });
     assert.deepEqual([cases.map(({ name }) => name), skips], [["ab", "a"], []]);
   });
 });
 
 // A shell, because Node would take long to start at this priority while other tests run.
-test("a background process has the lowest priority", { skip: process.platform !== "linux" && "needs Linux" }, async () => {
+test("a background process has the lowest priority", {
+  skip: process.platform !== "linux" && "needs Linux",
+}, async () => {
   const script = 'for _ in $(seq 90); do [ "$(nice)" = 19 ] && exit; sleep 1; done; exit 1';
   assert.equal(await runGroup(["sh", "-c", script], { isBackground: true }), true);
 });
@@ -109,7 +146,9 @@ test("a background process has the lowest priority", { skip: process.platform !=
 test("no test draws a seed of its own: they come from test/support", () => {
   const folder = new URL("..", import.meta.url);
   const unseeded = /Math\.random\(|\brandomInt\(|from "fast-check";$|[sS]eed\b.*Date\.now\(/m;
-  const files = readdirSync(folder, { recursive: true }).filter((file) => file.endsWith(".test.ts"));
+  const files = readdirSync(folder, { recursive: true }).filter((file) =>
+    file.endsWith(".test.ts"),
+  );
   assert.deepEqual(
     files.filter((file) => unseeded.test(readFileSync(new URL(file, folder), "utf8"))),
     [],

@@ -1,6 +1,6 @@
 /**
- * Where the set-up takes its programs from. Shell scripts stand in for the package managers, which need the network: `npm run test:install`
- * runs a real one.
+ * Where the set-up takes its programs from. Shell scripts stand in for the package managers, which
+ * need the network: `npm run test:install` runs a real one.
  */
 import assert from "node:assert/strict";
 import { execFileSync, spawn, spawnSync } from "node:child_process";
@@ -44,9 +44,12 @@ function writeProgram(path, body) {
 /** Gives this process an empty home, and a PATH with only basic tools. */
 function newMachine(t) {
   const folder = fs.mkdtempSync(join(tmpdir(), "epoxy-setup-"));
-  const [bin, home, cache, log, made] = ["bin", "home", "a cache", "log", "made"].map((name) => join(folder, name));
+  const [bin, home, cache, log, made] = ["bin", "home", "a cache", "log", "made"].map((name) =>
+    join(folder, name),
+  );
   for (const each of [bin, home]) fs.mkdirSync(each);
-  for (const name of ["cp", "env", "gzip", "mkdir", "sleep", "tar"]) fs.symlinkSync(onPath(name), join(bin, name));
+  for (const name of ["cp", "env", "gzip", "mkdir", "sleep", "tar"])
+    fs.symlinkSync(onPath(name), join(bin, name));
   for (const name of redis.files) writeProgram(join(made, name), valkeyVersion);
   writeProgram(join(made, "temporal"), temporalVersion);
   fs.writeFileSync(log, "");
@@ -64,7 +67,8 @@ function newMachine(t) {
     Object.assign(process.env, before);
     fs.rmSync(folder, { recursive: true, force: true });
   });
-  const add = (name, body) => writeProgram(join(bin, name), `echo "${name} $*" >> "${log}"\n${body}`);
+  const add = (name, body) =>
+    writeProgram(join(bin, name), `echo "${name} $*" >> "${log}"\n${body}`);
   // Otherwise the set-up would find a real Go outside PATH.
   writeProgram(join(bin, "go"), "echo go version go1.20");
   const calls = () => fs.readFileSync(log, "utf8").split("\n").slice(0, -1);
@@ -73,10 +77,20 @@ function newMachine(t) {
     const programs = [redis, temporal].map((program, i) => ({ ...program, archive: archives[i] }));
     return installPrograms({ progress, signal: new AbortController().signal }, programs);
   };
-  return { folder, bin, home, made, cached: (name) => join(cache, "epoxy", "bin", name), add, calls, install };
+  return {
+    folder,
+    bin,
+    home,
+    made,
+    cached: (name) => join(cache, "epoxy", "bin", name),
+    add,
+    calls,
+    install,
+  };
 }
 
-const condaInstall = (made) => `while [ "$1" != --prefix ]; do shift; done; mkdir -p "$2"; cp -r "${made}" "$2/bin"`;
+const condaInstall = (made) =>
+  `while [ "$1" != --prefix ]; do shift; done; mkdir -p "$2"; cp -r "${made}" "$2/bin"`;
 const pathsOf = (searches) => searches.map(({ path }) => path);
 
 /** Serves the programs as one archive, with the publisher's checksum beside it. */
@@ -84,14 +98,24 @@ async function serveArchive(t, machine) {
   const archive = execFileSync("tar", ["-czf", "-", "-C", machine.folder, "made"]);
   const sha256 = createHash("sha256").update(archive).digest("hex");
   const published = { sha256 };
-  const server = createServer(({ url }, response) => response.end(url.endsWith(".sha256") ? `${published.sha256}  a.tar.gz\n` : archive));
+  const server = createServer(({ url }, response) =>
+    response.end(url.endsWith(".sha256") ? `${published.sha256}  a.tar.gz\n` : archive),
+  );
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.after(() => server.close().closeAllConnections());
-  return { url: `http://127.0.0.1:${server.address().port}/a.tar.gz`, folder: "made", sha256, published };
+  return {
+    url: `http://127.0.0.1:${server.address().port}/a.tar.gz`,
+    folder: "made",
+    sha256,
+    published,
+  };
 }
 
 test("the version of Redis and of Valkey is read", () => {
-  assert.equal(isRedisSupported("Redis server v=7.0.15 sha=00000000:0 malloc=jemalloc-5.3.0 bits=64"), true);
+  assert.equal(
+    isRedisSupported("Redis server v=7.0.15 sha=00000000:0 malloc=jemalloc-5.3.0 bits=64"),
+    true,
+  );
   assert.equal(isRedisSupported("Valkey server v=10.1.0 sha=00000000:0"), true);
   assert.equal(isRedisSupported("Redis server v=6.2.6"), false);
   assert.equal(isRedisSupported("command not found"), false);
@@ -130,7 +154,8 @@ test("a cached Patroni counts only if its Python has py-consul", (t) => {
   const { folder, cached } = newMachine(t);
   fs.chmodSync(folder, 0o755);
   const program = writeProgram(cached("patroni"), "echo patroni 4.1.5");
-  if (postgresCacheFolder() !== cacheFolder()) return t.skip("the user nobody cannot reach the temporary folder");
+  if (postgresCacheFolder() !== cacheFolder())
+    return t.skip("the user nobody cannot reach the temporary folder");
   writeProgram(cached("python"), "exit 1");
   assert.deepEqual(patroni.candidates(), []);
   writeProgram(cached("python"), "exit 0");
@@ -156,12 +181,19 @@ for (const client of ["curl", "fetch"]) {
 
 test("a download with a wrong checksum is not run", async (t) => {
   const machine = newMachine(t);
-  for (const name of [...redis.files, "temporal"]) writeProgram(join(machine.made, name), `mkdir "${machine.home}/ran"`);
+  for (const name of [...redis.files, "temporal"])
+    writeProgram(join(machine.made, name), `mkdir "${machine.home}/ran"`);
   const archive = await serveArchive(t, machine);
   archive.published.sha256 = "0".repeat(64);
-  const searches = await machine.install([null, "1".repeat(64)].map((sha256) => ({ ...archive, sha256 })));
+  const searches = await machine.install(
+    [null, "1".repeat(64)].map((sha256) => ({ ...archive, sha256 })),
+  );
   assert.deepEqual(pathsOf(searches), [null, null]);
-  for (const { failures } of searches) assert.match([...failures][0], /^download: .* has the SHA-256 \w+, but the release has [01]{64}$/);
+  for (const { failures } of searches)
+    assert.match(
+      [...failures][0],
+      /^download: .* has the SHA-256 \w+, but the release has [01]{64}$/,
+    );
   assert.deepEqual(fs.readdirSync(machine.home), []);
 });
 
@@ -188,9 +220,18 @@ test("the system's package manager and Go come last, and are announced first", {
   const machine = newMachine(t);
   machine.add("micromamba", "echo no network; exit 1");
   writeProgram(join(machine.bin, "sudo"), 'shift; [ "$1" = true ] || exec "$@"');
-  machine.add("apt-get", `[ "$1" = update ] || cp "${machine.made}/valkey-server" "${machine.bin}/redis-server"`);
-  machine.add("go", `if [ "$1" = version ]; then echo go version go1.26.0; else cp "${machine.made}/temporal" "$GOBIN"; fi`);
-  assert.deepEqual(pathsOf(await machine.install()), [join(machine.bin, "redis-server"), machine.cached("temporal")]);
+  machine.add(
+    "apt-get",
+    `[ "$1" = update ] || cp "${machine.made}/valkey-server" "${machine.bin}/redis-server"`,
+  );
+  machine.add(
+    "go",
+    `if [ "$1" = version ]; then echo go version go1.26.0; else cp "${machine.made}/temporal" "$GOBIN"; fi`,
+  );
+  assert.deepEqual(pathsOf(await machine.install()), [
+    join(machine.bin, "redis-server"),
+    machine.cached("temporal"),
+  ]);
   assert.deepEqual(
     machine.calls().map((line) => line.split(" ", 2).join(" ")),
     [
@@ -213,15 +254,22 @@ test("a Temporal CLI that TEMPORAL_CLI names is not replaced", async (t) => {
 });
 
 function writePostgres(folder, major, names = postgres.files) {
-  for (const name of names) writeProgram(join(folder, name), `echo '${name} (PostgreSQL) ${major}.2'`);
+  for (const name of names)
+    writeProgram(join(folder, name), `echo '${name} (PostgreSQL) ${major}.2'`);
   return folder;
 }
 
 /** Installs PostgreSQL as on a machine that has none, and into a cache of this test. */
 async function installPostgres(machine) {
   const cache = join(machine.folder, "shared");
-  const candidates = () => [join(cache, "bin", "postgres"), join(machine.bin, "postgres")].filter((path) => fs.existsSync(path));
-  const job = { progress: createProgress({ write: () => true }), signal: new AbortController().signal };
+  const candidates = () =>
+    [join(cache, "bin", "postgres"), join(machine.bin, "postgres")].filter((path) =>
+      fs.existsSync(path),
+    );
+  const job = {
+    progress: createProgress({ write: () => true }),
+    signal: new AbortController().signal,
+  };
   const [search] = await installPrograms(job, [{ ...postgres, candidates, cache: () => cache }]);
   return search;
 }
@@ -245,10 +293,15 @@ test("EPOXY_POSTGRES_BIN names the only PostgreSQL, which must be new enough and
   assert.equal(findPostgres(), null);
 });
 
-test("root neither uses nor installs a PostgreSQL where the user nobody cannot reach it", { skip: !isRoot() && "needs root" }, (t) => {
+test("root neither uses nor installs a PostgreSQL where the user nobody cannot reach it", {
+  skip: !isRoot() && "needs root",
+}, (t) => {
   const { folder } = newMachine(t);
   process.env.EPOXY_POSTGRES_BIN = writePostgres(join(folder, "pg"), 16);
-  assert.deepEqual([findPostgres(), postgres.candidates(), postgresCacheFolder()], [null, [], "/var/cache/epoxy"]);
+  assert.deepEqual(
+    [findPostgres(), postgres.candidates(), postgresCacheFolder()],
+    [null, [], "/var/cache/epoxy"],
+  );
   assert.equal(fs.statSync(folder).mode & 0o777, 0o700);
 });
 
@@ -265,20 +318,36 @@ test("PostgreSQL comes from conda-forge with all its programs, before apt-get", 
 });
 
 for (const major of [14, 16]) {
-  const name = major === 14 ? "does not install a PostgreSQL that is too old" : "installs PostgreSQL without a system cluster";
+  const name =
+    major === 14
+      ? "does not install a PostgreSQL that is too old"
+      : "installs PostgreSQL without a system cluster";
   test(`apt-get ${name}`, { skip: process.platform !== "linux" && "needs Linux" }, async (t) => {
     const machine = newMachine(t);
     writeProgram(join(machine.bin, "sudo"), 'shift; [ "$1" = true ] || exec "$@"');
     machine.add("apt-cache", `echo '  Depends: postgresql-${major}'`);
-    machine.add("apt-get", `[ "$1" = update ] || cp "${writePostgres(machine.made, major)}/postgres" "${machine.bin}"`);
+    machine.add(
+      "apt-get",
+      `[ "$1" = update ] || cp "${writePostgres(machine.made, major)}/postgres" "${machine.bin}"`,
+    );
     machine.add("install", `cp "$4" "${machine.home}/setting"`);
     machine.add("rm", "");
     const { path, failures } = await installPostgres(machine);
     const changes = machine.calls().slice(2);
-    if (major === 14) return assert.deepEqual([path, changes, [...failures].at(-1)], [null, [], "apt-get: it has only version 14"]);
+    if (major === 14)
+      return assert.deepEqual(
+        [path, changes, [...failures].at(-1)],
+        [null, [], "apt-get: it has only version 14"],
+      );
     assert.equal(path, join(machine.bin, "postgres"));
-    assert.match(changes.join("\n"), /^install .* (\S+createcluster\.d\S+)\napt-get install .* postgresql-16\nrm -f \1$/);
-    assert.equal(fs.readFileSync(join(machine.home, "setting"), "utf8"), "create_main_cluster = false\n");
+    assert.match(
+      changes.join("\n"),
+      /^install .* (\S+createcluster\.d\S+)\napt-get install .* postgresql-16\nrm -f \1$/,
+    );
+    assert.equal(
+      fs.readFileSync(join(machine.home, "setting"), "utf8"),
+      "create_main_cluster = false\n",
+    );
   });
 }
 
@@ -289,13 +358,22 @@ test("the stores to set up are those of the folder, else those of --store, else 
   assert.deepEqual(storesOfDev(["--store=redis,postgres"]), ["redis", "postgres"]);
   fs.writeFileSync(join(home, "dev.json"), JSON.stringify({ format: 2, stores: ["postgres"] }));
   assert.deepEqual(storesOfDev(["--data", home]), ["postgres"]);
-  assert.deepEqual([storesOfProgram(["--seeds", "3"]), storesOfProgram(["--store", "mixed"])], [["redis"], ["redis", "postgres"]]);
+  assert.deepEqual(
+    [storesOfProgram(["--seeds", "3"]), storesOfProgram(["--store", "mixed"])],
+    [["redis"], ["redis", "postgres"]],
+  );
 });
 
 /** A checkout without node_modules. Its downloads fail. */
 function newCheckout(machine) {
   const checkout = join(machine.folder, "checkout");
-  for (const path of ["scripts", "cli/epoxy.mjs", "package.json", "package-lock.json", "tsconfig.build.json"]) {
+  for (const path of [
+    "scripts",
+    "cli/epoxy.mjs",
+    "package.json",
+    "package-lock.json",
+    "tsconfig.build.json",
+  ]) {
     fs.cpSync(join(root, path), join(checkout, path), { recursive: true });
   }
   machine.add("curl", "echo 'curl: (6) Could not resolve host'; exit 6");
@@ -305,21 +383,35 @@ function newCheckout(machine) {
 test("one message names all that is missing, and how to install it", (t) => {
   const machine = newMachine(t);
   machine.add("npm", "echo 'npm error code ENOTFOUND'; exit 1");
-  const { status, stdout, stderr } = spawnSync(process.execPath, [join(newCheckout(machine), "scripts/start.mjs")], { encoding: "utf8" });
+  const { status, stdout, stderr } = spawnSync(
+    process.execPath,
+    [join(newCheckout(machine), "scripts/start.mjs")],
+    { encoding: "utf8" },
+  );
   assert.deepEqual([status, stdout], [1, ""]);
   const [, packages, noRedis, noTemporal] = stderr.split("\n\n");
   assert.match(packages, /npm packages are missing.*registry.*ENOTFOUND/s);
-  assert.match(noRedis, /^Missing: Redis.*https:.*none of micromamba, mamba, conda, pixi is on PATH/s);
-  assert.match(noTemporal, /^Missing: the Temporal CLI.*https:.*Could not resolve host.*Go 1.25 or newer is not installed/s);
+  assert.match(
+    noRedis,
+    /^Missing: Redis.*https:.*none of micromamba, mamba, conda, pixi is on PATH/s,
+  );
+  assert.match(
+    noTemporal,
+    /^Missing: the Temporal CLI.*https:.*Could not resolve host.*Go 1.25 or newer is not installed/s,
+  );
 });
 
 test("a lock file that npm refuses fails the set-up, and nothing is installed without it", (t) => {
   const machine = newMachine(t);
   process.env.PATH += `:${machine.made}`;
   machine.add("npm", `[ "$1" != ci ] || { echo 'npm error code EUSAGE'; exit 1; }`);
-  const { status, stderr } = spawnSync(process.execPath, [join(newCheckout(machine), "scripts/setup.mjs"), "--no-build"], {
-    encoding: "utf8",
-  });
+  const { status, stderr } = spawnSync(
+    process.execPath,
+    [join(newCheckout(machine), "scripts/setup.mjs"), "--no-build"],
+    {
+      encoding: "utf8",
+    },
+  );
   assert.deepEqual([status, machine.calls().length], [1, 1]);
   assert.match(stderr, /update package-lock\.json.*EUSAGE/s);
 });
@@ -329,7 +421,8 @@ test("`npm start` misses PostgreSQL only with --store postgres, and then does no
   machine.add("npm", "exit 1");
   process.env.EPOXY_POSTGRES_BIN = machine.home;
   const start = join(newCheckout(machine), "scripts/start.mjs");
-  const errorsOf = (...args) => spawnSync(process.execPath, [start, ...args], { encoding: "utf8" }).stderr;
+  const errorsOf = (...args) =>
+    spawnSync(process.execPath, [start, ...args], { encoding: "utf8" }).stderr;
   assert.doesNotMatch(errorsOf(), /PostgreSQL/);
   const errors = errorsOf("--store", "postgres");
   assert.match(errors, /Missing: PostgreSQL \(15 or newer\).*https:.*EPOXY_POSTGRES_BIN names /s);
@@ -337,7 +430,11 @@ test("`npm start` misses PostgreSQL only with --store postgres, and then does no
 });
 
 test("`epoxy` before the set-up says what to run", (t) => {
-  const { status, stderr } = spawnSync(process.execPath, [join(newCheckout(newMachine(t)), "cli/epoxy.mjs"), "dev"], { encoding: "utf8" });
+  const { status, stderr } = spawnSync(
+    process.execPath,
+    [join(newCheckout(newMachine(t)), "cli/epoxy.mjs"), "dev"],
+    { encoding: "utf8" },
+  );
   assert.equal(status, 1);
   assert.match(stderr, /Run `npm start`/);
 });
@@ -345,7 +442,9 @@ test("`epoxy` before the set-up says what to run", (t) => {
 test("packages and programs are installed at the same time, and a signal leaves no partial installation", async (t) => {
   const machine = newMachine(t);
   for (const name of ["npm", "micromamba"]) machine.add(name, "exec sleep 600");
-  const child = spawn(process.execPath, [join(newCheckout(machine), "scripts/start.mjs")], { stdio: "ignore" });
+  const child = spawn(process.execPath, [join(newCheckout(machine), "scripts/start.mjs")], {
+    stdio: "ignore",
+  });
   t.after(() => child.kill());
   await eventually("both run", hangTimeoutMs, () =>
     ["npm", "micromamba"].every((name) => machine.calls().some((line) => line.startsWith(name))),
@@ -360,10 +459,15 @@ test("two set-ups of one checkout install the packages once, also after a set-up
   const checkout = newCheckout(machine);
   process.env.PATH += `:${machine.made}`;
   const go = join(machine.folder, "go-on");
-  machine.add("npm", `until [ -e "${go}" ]; do sleep 0.1; done; mkdir node_modules; cp package-lock.json node_modules/.package-lock.json`);
+  machine.add(
+    "npm",
+    `until [ -e "${go}" ]; do sleep 0.1; done; mkdir node_modules; cp package-lock.json node_modules/.package-lock.json`,
+  );
   fs.symlinkSync(`${spawnSync("env").pid}`, join(checkout, ".setup.lock"));
   const start = () => {
-    const child = spawn(process.execPath, [join(checkout, "scripts/setup.mjs"), "--no-build"], { stdio: ["ignore", "ignore", "pipe"] });
+    const child = spawn(process.execPath, [join(checkout, "scripts/setup.mjs"), "--no-build"], {
+      stdio: ["ignore", "ignore", "pipe"],
+    });
     t.after(() => child.kill());
     return { printed: once(child.stderr, "data"), ended: once(child, "exit") };
   };
@@ -381,10 +485,20 @@ test("on a terminal the progress is one line, which is erased at the end", async
   newMachine(t);
   process.env.TERM = "xterm";
   const written = [];
-  const progress = createProgress({ isTTY: true, columns: 50, write: (text) => written.push(text) });
-  await progress.during("npm packages", () => progress.during("a step with a very long name", async () => undefined));
+  const progress = createProgress({
+    isTTY: true,
+    columns: 50,
+    write: (text) => written.push(text),
+  });
+  await progress.during("npm packages", () =>
+    progress.during("a step with a very long name", async () => undefined),
+  );
   progress.end();
   assert.match(written[1], /Setting up \(\d+ s\): npm packages, a step/);
-  assert.ok(written.every((text) => text.startsWith("\r\x1b[K") && !text.includes("\n") && text.length < 4 + 50));
+  assert.ok(
+    written.every(
+      (text) => text.startsWith("\r\x1b[K") && !text.includes("\n") && text.length < 4 + 50,
+    ),
+  );
   assert.equal(written.at(-1), "\r\x1b[K");
 });

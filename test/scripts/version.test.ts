@@ -29,9 +29,20 @@ test("a new version reaches the packages, the lock file and the chart, but no de
   writeVersion(root, "10.20.30");
 
   assert.equal(readVersion(root), "10.20.30");
-  const [server, client, lock] = ["package.json", "epoxy-client/package.json", "package-lock.json"].map((file) => JSON.parse(read(file)));
+  const [server, client, lock] = [
+    "package.json",
+    "epoxy-client/package.json",
+    "package-lock.json",
+  ].map((file) => JSON.parse(read(file)));
   const chart = parse(read("deploy/helm/epoxy/Chart.yaml"));
-  const found = [server.version, client.version, lock.version, lock.packages[""].version, chart.version, chart.appVersion];
+  const found = [
+    server.version,
+    client.version,
+    lock.version,
+    lock.packages[""].version,
+    chart.version,
+    chart.appVersion,
+  ];
   assert.deepEqual(new Set(found), new Set(["10.20.30"]));
   assert.equal(read("package-lock.json").split("10.20.30").length, 3);
   for (const page of pages) assert.ok(read(page).endsWith(remark), page);
@@ -40,8 +51,14 @@ test("a new version reaches the packages, the lock file and the chart, but no de
 test("a file with another version is named", (t) => {
   const { root, read } = copyOfPlaces(t);
   const chart = "deploy/helm/epoxy/Chart.yaml";
-  writeFileSync(join(root, chart), read(chart).replace(`appVersion: ${version}`, "appVersion: 0.0.1"));
-  assert.throws(() => readVersion(root), /another one is in deploy\/helm\/epoxy\/Chart\.yaml\. Run: npm run set-version/);
+  writeFileSync(
+    join(root, chart),
+    read(chart).replace(`appVersion: ${version}`, "appVersion: 0.0.1"),
+  );
+  assert.throws(
+    () => readVersion(root),
+    /another one is in deploy\/helm\/epoxy\/Chart\.yaml\. Run: npm run set-version/,
+  );
 });
 
 test("a malformed version, or a file that has lost its version, changes nothing", (t) => {

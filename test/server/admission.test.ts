@@ -7,7 +7,13 @@ import { type Cost, createAdmission } from "../../server/http/admission.ts";
 function busyServer(busyShare: number) {
   let nowMs = 0;
   const clock = { monotonicMs: () => nowMs, busyShare: () => busyShare };
-  const admission = createAdmission({ clock, inFlightMax: 1_000, inFlightMin: 50, waitMaxMs: 1_000, busyFromShare: 0.7 });
+  const admission = createAdmission({
+    clock,
+    inFlightMax: 1_000,
+    inFlightMin: 50,
+    waitMaxMs: 1_000,
+    busyFromShare: 0.7,
+  });
   const done: (() => void)[] = [];
   return {
     advance: (ms: number) => {
@@ -111,7 +117,10 @@ test("at twice the throughput, a request waits little more than the longest wait
     await server.respond(20);
   }
   const waiting = 4_000 - refused - 2_000;
-  assert.ok(waiting >= 200 && waiting <= 360, `${waiting} wait for a server that completes 200 a second`);
+  assert.ok(
+    waiting >= 200 && waiting <= 360,
+    `${waiting} wait for a server that completes 200 a second`,
+  );
 });
 
 describe("a burst at a server that was nearly idle", () => {

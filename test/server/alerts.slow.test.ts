@@ -23,11 +23,14 @@ import {
 } from "./promtool.ts";
 
 const rules = fileURLToPath(new URL("../../deploy/prometheus/alerts.yml", import.meta.url));
-const names = [...readFileSync(rules, "utf8").matchAll(/alert: (\w+)/g)].map(([, name]) => name as string);
+const names = [...readFileSync(rules, "utf8").matchAll(/alert: (\w+)/g)].map(
+  ([, name]) => name as string,
+);
 
 /** The metrics of datacenter 3 and of the others while 3 is unreachable. */
 function unheard(all: Series): void {
-  for (const other of ["server-1", "worker-1", "server-2", "worker-2"]) set(all, other, { 'epoxy_peer_reachable{peer="3"}': stays(0) });
+  for (const other of ["server-1", "worker-1", "server-2", "worker-2"])
+    set(all, other, { 'epoxy_peer_reachable{peer="3"}': stays(0) });
 }
 
 function inThree(all: Series, values: Record<string, string>): void {
@@ -36,16 +39,26 @@ function inThree(all: Series, values: Record<string, string>): void {
 
 /** Server 1 keeps this much log for datacenter 3. Datacenter 2 trails by a heartbeat. */
 function retains(all: Series, bytes: number, more: Record<string, string> = {}): void {
-  const lags = { 'epoxy_peer_lag_instances{peer="2"}': stays(50), 'epoxy_peer_lag_instances{peer="3"}': stays(2_000) };
+  const lags = {
+    'epoxy_peer_lag_instances{peer="2"}': stays(50),
+    'epoxy_peer_lag_instances{peer="3"}': stays(2_000),
+  };
   set(all, "server-1", { ...lags, epoxy_log_retained_bytes: stays(bytes), ...more });
 }
 const bounded = { epoxy_log_bound_bytes: stays(200) };
 /** 66% of the capacity at the evaluation, and full 43 minutes later. */
 const fillsFast = { epoxy_store_used_bytes: `500+2x${MINUTES * 4}` };
 
-const noPeers = { 'epoxy_peer_reachable{peer="1"}': stays(0), 'epoxy_peer_reachable{peer="2"}': stays(0) };
+const noPeers = {
+  'epoxy_peer_reachable{peer="1"}': stays(0),
+  'epoxy_peer_reachable{peer="2"}': stays(0),
+};
 /** What happens, and each alert with the instance, peer id or datacenter that it is about. */
-type State = { readonly name: string; readonly change: (all: Series) => void; readonly alerts: readonly string[] };
+type State = {
+  readonly name: string;
+  readonly change: (all: Series) => void;
+  readonly alerts: readonly string[];
+};
 const states: readonly State[] = [
   { name: "all is well", change: () => {}, alerts: [] },
   {
@@ -60,11 +73,20 @@ const states: readonly State[] = [
     change: (all) => inThree(all, { epoxy_ready: stays(0), epoxy_store_writable: stays(0) }),
     alerts: ["EpoxyNotReady server-3"],
   },
-  { name: "a server may not vote", change: (all) => inThree(all, { epoxy_ready: stays(0) }), alerts: ["EpoxyNotReady server-3"] },
+  {
+    name: "a server may not vote",
+    change: (all) => inThree(all, { epoxy_ready: stays(0) }),
+    alerts: ["EpoxyNotReady server-3"],
+  },
   {
     name: "a store is unreachable",
     change: (all) => {
-      inThree(all, { epoxy_ready: stays(0), epoxy_store_writable: stays(0), epoxy_quorum: stays(0), ...noPeers });
+      inThree(all, {
+        epoxy_ready: stays(0),
+        epoxy_store_writable: stays(0),
+        epoxy_quorum: stays(0),
+        ...noPeers,
+      });
       unheard(all);
     },
     alerts: ["EpoxyDatacenterAway 3", "EpoxyNotReady server-3"],
@@ -81,21 +103,28 @@ const states: readonly State[] = [
   {
     name: "a member is far behind servers that do not report the size of their log",
     change: (all) => {
-      for (const one of ["server-1", "worker-1", "server-2"]) set(all, one, { 'epoxy_peer_lag_instances{peer="3"}': stays(200_000) });
+      for (const one of ["server-1", "worker-1", "server-2"])
+        set(all, one, { 'epoxy_peer_lag_instances{peer="3"}': stays(200_000) });
     },
     alerts: ["EpoxyLogGrows 3"],
   },
-  { name: "an unbounded log has 3 GB", change: (all) => retains(all, 3e9), alerts: ["EpoxyLogGrows 3"] },
+  {
+    name: "an unbounded log has 3 GB",
+    change: (all) => retains(all, 3e9),
+    alerts: ["EpoxyLogGrows 3"],
+  },
   {
     name: "an instance is not decided",
     change: (all) => {
-      for (const id of [1, 2, 3]) set(all, `server-${id}`, { epoxy_oldest_undecided_seconds: grows(15) });
+      for (const id of [1, 2, 3])
+        set(all, `server-${id}`, { epoxy_oldest_undecided_seconds: grows(15) });
     },
     alerts: ["EpoxyInstancesStuck"],
   },
   {
     name: "a committed instance waits for a quorum",
-    change: (all) => set(all, "server-1", { epoxy_quorum: stays(0), epoxy_oldest_unexecuted_seconds: grows(15) }),
+    change: (all) =>
+      set(all, "server-1", { epoxy_quorum: stays(0), epoxy_oldest_unexecuted_seconds: grows(15) }),
     alerts: ["EpoxyNoQuorum server-1"],
   },
   {
@@ -110,7 +139,11 @@ const states: readonly State[] = [
   },
   {
     name: "instances execute and epochs end within seconds",
-    change: (all) => inThree(all, { epoxy_epoch_frozen_seconds: stays(6), epoxy_oldest_unexecuted_seconds: stays(6) }),
+    change: (all) =>
+      inThree(all, {
+        epoxy_epoch_frozen_seconds: stays(6),
+        epoxy_oldest_unexecuted_seconds: stays(6),
+      }),
     alerts: [],
   },
   ...(
@@ -147,14 +180,19 @@ const states: readonly State[] = [
     name: "writes take long",
     change: (all) => {
       const bucket = (le: string) => `epoxy_proposal_seconds_bucket{path="fast",le="${le}"}`;
-      set(all, "server-1", { [bucket("1")]: grows(10), [bucket("5")]: grows(100), [bucket("+Inf")]: grows(100) });
+      set(all, "server-1", {
+        [bucket("1")]: grows(10),
+        [bucket("5")]: grows(100),
+        [bucket("+Inf")]: grows(100),
+      });
     },
     alerts: ["EpoxySlowProposals server-1"],
   },
 ];
 
 const tolerates = (all: Series, failures: number, more: Record<string, string> = {}) => {
-  for (const id of [1, 2, 3]) set(all, `server-${id}`, { epoxy_failures_tolerated: stays(failures), ...more });
+  for (const id of [1, 2, 3])
+    set(all, `server-${id}`, { epoxy_failures_tolerated: stays(failures), ...more });
 };
 /** The evaluation is at the start of 1970. */
 const certificate = (all: Series, lifetime: number, left: number) =>
@@ -166,13 +204,25 @@ const expiry = ["EpoxyCertificateExpiring osaka", "EpoxyCertificateAlmostExpired
 
 /** The states that only a release with `epoxy_info` reports. */
 const namedStates: readonly State[] = [
-  { name: "a voter is missing", change: (all) => tolerates(all, 0), alerts: ["EpoxyNoFailureTolerated"] },
-  { name: "the cluster has one voter", change: (all) => tolerates(all, 0, { epoxy_voters: stays(1) }), alerts: [] },
+  {
+    name: "a voter is missing",
+    change: (all) => tolerates(all, 0),
+    alerts: ["EpoxyNoFailureTolerated"],
+  },
+  {
+    name: "the cluster has one voter",
+    change: (all) => tolerates(all, 0, { epoxy_voters: stays(1) }),
+    alerts: [],
+  },
   {
     name: "a voter is partitioned, and the others tolerate no failure",
     change: (all) => {
       tolerates(all, 0);
-      set(all, "server-3", { epoxy_failures_tolerated: stays(-1), epoxy_quorum: stays(0), epoxy_workers: stays(0) });
+      set(all, "server-3", {
+        epoxy_failures_tolerated: stays(-1),
+        epoxy_quorum: stays(0),
+        epoxy_workers: stays(0),
+      });
     },
     alerts: ["EpoxyNoFailureTolerated", "EpoxyNoQuorum server-3"],
   },
@@ -184,12 +234,22 @@ const namedStates: readonly State[] = [
   {
     name: "a joining datacenter has no worker",
     change: (all) =>
-      set(all, "server-2", { epoxy_workers: stays(0), epoxy_ready: stays(0), epoxy_quorum: stays(0), epoxy_epoch: stays(0) }),
+      set(all, "server-2", {
+        epoxy_workers: stays(0),
+        epoxy_ready: stays(0),
+        epoxy_quorum: stays(0),
+        epoxy_epoch: stays(0),
+      }),
     alerts: ["EpoxyNoWorker tokyo", "EpoxyNotReady server-2"],
   },
   {
     name: "heartbeats stop with the store",
-    change: (all) => set(all, "server-2", { epoxy_workers: stays(0), epoxy_ready: stays(0), epoxy_store_writable: stays(0) }),
+    change: (all) =>
+      set(all, "server-2", {
+        epoxy_workers: stays(0),
+        epoxy_ready: stays(0),
+        epoxy_store_writable: stays(0),
+      }),
     alerts: ["EpoxyNotReady server-2"],
   },
   {
@@ -201,7 +261,8 @@ const namedStates: readonly State[] = [
     name: "many small instances leave the log far below its bound",
     change: (all) => {
       retains(all, 90, bounded);
-      for (const one of ["server-1", "worker-1"]) set(all, one, { 'epoxy_peer_lag_instances{peer="3"}': stays(2_000_000) });
+      for (const one of ["server-1", "worker-1"])
+        set(all, one, { 'epoxy_peer_lag_instances{peer="3"}': stays(2_000_000) });
     },
     alerts: [],
   },
@@ -215,8 +276,16 @@ const namedStates: readonly State[] = [
     change: (all) => retains(all, 130, fillsFast),
     alerts: ["EpoxyLogGrows 3", "EpoxyStoreFullSoon paris"],
   },
-  { name: "data fills a store fast", change: (all) => retains(all, 1, { ...bounded, ...fillsFast }), alerts: ["EpoxyStoreFullSoon paris"] },
-  { name: "a store grows slowly", change: (all) => set(all, "server-1", { epoxy_store_used_bytes: `600+1x${MINUTES * 4}` }), alerts: [] },
+  {
+    name: "data fills a store fast",
+    change: (all) => retains(all, 1, { ...bounded, ...fillsFast }),
+    alerts: ["EpoxyStoreFullSoon paris"],
+  },
+  {
+    name: "a store grows slowly",
+    change: (all) => set(all, "server-1", { epoxy_store_used_bytes: `600+1x${MINUTES * 4}` }),
+    alerts: [],
+  },
   {
     name: "a store is almost full",
     change: (all) => set(all, "server-1", { epoxy_store_used_bytes: stays(960) }),
@@ -232,7 +301,11 @@ const namedStates: readonly State[] = [
     change: (all) => set(all, "server-1", { epoxy_redis_aof_rewrite_failures: "0x70 1x10" }),
     alerts: [],
   },
-  { name: "a clock is 9 s off", change: (all) => inThree(all, { epoxy_clock_skew_seconds: stays(9) }), alerts: [] },
+  {
+    name: "a clock is 9 s off",
+    change: (all) => inThree(all, { epoxy_clock_skew_seconds: stays(9) }),
+    alerts: [],
+  },
   {
     name: "a worker's clock is 30 s off",
     change: (all) => set(all, "worker-3", { epoxy_clock_skew_seconds: stays(30) }),
@@ -241,10 +314,20 @@ const namedStates: readonly State[] = [
   {
     name: "a wrong clock cuts off a datacenter with a peer secret",
     change: (all) => {
-      inThree(all, { epoxy_clock_skew_seconds: stays(3_600), epoxy_ready: stays(0), epoxy_quorum: stays(0), ...noPeers });
+      inThree(all, {
+        epoxy_clock_skew_seconds: stays(3_600),
+        epoxy_ready: stays(0),
+        epoxy_quorum: stays(0),
+        ...noPeers,
+      });
       unheard(all);
     },
-    alerts: ["EpoxyClockSkew osaka", "EpoxyClockSkewCritical osaka", "EpoxyDatacenterAway 3", "EpoxyNoQuorum server-3"],
+    alerts: [
+      "EpoxyClockSkew osaka",
+      "EpoxyClockSkewCritical osaka",
+      "EpoxyDatacenterAway 3",
+      "EpoxyNoQuorum server-3",
+    ],
   },
   {
     name: "the clocks of the two voters that are up differ",
@@ -254,14 +337,37 @@ const namedStates: readonly State[] = [
     },
     alerts: [
       "EpoxyDatacenterAway 3",
-      ...["paris", "tokyo"].flatMap((name) => [`EpoxyClockSkew ${name}`, `EpoxyClockSkewCritical ${name}`]),
+      ...["paris", "tokyo"].flatMap((name) => [
+        `EpoxyClockSkew ${name}`,
+        `EpoxyClockSkewCritical ${name}`,
+      ]),
     ],
   },
-  { name: "a certificate has a month left", change: (all) => certificate(all, 90 * DAY, 30 * DAY), alerts: [] },
-  { name: "a certificate for a day has 8 hours left", change: (all) => certificate(all, DAY, DAY / 3), alerts: [] },
-  { name: "a certificate has 20 days left", change: (all) => certificate(all, 365 * DAY, 20 * DAY), alerts: expiry.slice(0, 1) },
-  { name: "a certificate has 2 days left", change: (all) => certificate(all, 365 * DAY, 2 * DAY), alerts: expiry },
-  { name: "a certificate has expired", change: (all) => certificate(all, DAY, -DAY), alerts: expiry },
+  {
+    name: "a certificate has a month left",
+    change: (all) => certificate(all, 90 * DAY, 30 * DAY),
+    alerts: [],
+  },
+  {
+    name: "a certificate for a day has 8 hours left",
+    change: (all) => certificate(all, DAY, DAY / 3),
+    alerts: [],
+  },
+  {
+    name: "a certificate has 20 days left",
+    change: (all) => certificate(all, 365 * DAY, 20 * DAY),
+    alerts: expiry.slice(0, 1),
+  },
+  {
+    name: "a certificate has 2 days left",
+    change: (all) => certificate(all, 365 * DAY, 2 * DAY),
+    alerts: expiry,
+  },
+  {
+    name: "a certificate has expired",
+    change: (all) => certificate(all, DAY, -DAY),
+    alerts: expiry,
+  },
   {
     name: "leases pile up",
     change: (all) => tolerates(all, 1, { epoxy_leases: stays(90_000) }),
@@ -282,16 +388,24 @@ const namedStates: readonly State[] = [
     change: (all) => {
       const upgraded = 'epoxy_info{cluster="prod",datacenter="osaka",role="server",version="2"}';
       // Without a staleness marker, both versions are visible for 5 minutes.
-      set(all, "server-3", { epoxy_ready: stays(0), [upgraded.replace('"2"', '"1"')]: "1x70", [upgraded]: "_x70 1x10" });
+      set(all, "server-3", {
+        epoxy_ready: stays(0),
+        [upgraded.replace('"2"', '"1"')]: "1x70",
+        [upgraded]: "_x70 1x10",
+      });
     },
     alerts: ["EpoxyNotReady server-3"],
   },
 ];
 
-function testOf({ name, change, alerts }: State, { isNamed = true, targetLabels = "" } = {}): object {
+function testOf(
+  { name, change, alerts }: State,
+  { isNamed = true, targetLabels = "" } = {},
+): object {
   const all = healthy({ isNamed });
   change(all);
-  const expr = 'count by (alertname, instance, peer, cluster, datacenter) (ALERTS{alertstate="firing"})';
+  const expr =
+    'count by (alertname, instance, peer, cluster, datacenter) (ALERTS{alertstate="firing"})';
   const samples = alerts.map((alert) => ({ labels: labelsOf(alert, isNamed), value: 1 }));
   return {
     name,
@@ -300,7 +414,9 @@ function testOf({ name, change, alerts }: State, { isNamed = true, targetLabels 
   };
 }
 
-test("each alert fires once in the state that it describes, and names the cluster and datacenter", { skip: noPromtool }, () => {
+test("each alert fires once in the state that it describes, and names the cluster and datacenter", {
+  skip: noPromtool,
+}, () => {
   // As a ServiceMonitor adds them.
   const targetLabels = 'namespace="epoxy",service="epoxy-peers"';
   testRules(
@@ -309,50 +425,97 @@ test("each alert fires once in the state that it describes, and names the cluste
   );
 });
 
-test("processes that report no names, such as those of an older release, cause the same alerts", { skip: noPromtool }, () => {
+test("processes that report no names, such as those of an older release, cause the same alerts", {
+  skip: noPromtool,
+}, () => {
   testRules(
     [rules],
     states.map((state) => testOf(state, { isNamed: false })),
   );
 });
 
-test("summaries name the datacenter, and a process keeps its name however long it is down", { skip: noPromtool }, () => {
+test("summaries name the datacenter, and a process keeps its name however long it is down", {
+  skip: noPromtool,
+}, () => {
   const all = healthy();
   stopsAfter(all, "server-3", 2);
   unheard(all);
   set(all, "server-1", {
     'epoxy_certificate_not_before_timestamp_seconds{certificate="api"}': stays(-365 * DAY),
-    'epoxy_certificate_not_after_timestamp_seconds{certificate="api"}': stays(10 * DAY + 60 * MINUTES),
+    'epoxy_certificate_not_after_timestamp_seconds{certificate="api"}': stays(
+      10 * DAY + 60 * MINUTES,
+    ),
   });
-  const fires = (alertname: string, labels: object, summary: string, eval_time = `${MINUTES}m`) => ({
+  const fires = (
+    alertname: string,
+    labels: object,
+    summary: string,
+    eval_time = `${MINUTES}m`,
+  ) => ({
     eval_time,
     alertname,
-    exp_alerts: [{ exp_labels: { job: "epoxy", cluster: "prod", severity: "page", ...labels }, exp_annotations: { summary } }],
+    exp_alerts: [
+      {
+        exp_labels: { job: "epoxy", cluster: "prod", severity: "page", ...labels },
+        exp_annotations: { summary },
+      },
+    ],
   });
   const down = (at?: string) =>
-    fires("EpoxyDown", { instance: "server-3", datacenter: "osaka" }, "server-3 in osaka has not responded for a minute", at);
-  const away = fires("EpoxyDatacenterAway", { peer: "3", datacenter: "osaka" }, "datacenter osaka has been unreachable for 5 minutes");
+    fires(
+      "EpoxyDown",
+      { instance: "server-3", datacenter: "osaka" },
+      "server-3 in osaka has not responded for a minute",
+      at,
+    );
+  const away = fires(
+    "EpoxyDatacenterAway",
+    { peer: "3", datacenter: "osaka" },
+    "datacenter osaka has been unreachable for 5 minutes",
+  );
   const labels = { certificate: "api", datacenter: "paris", severity: "ticket" };
-  const expires = fires("EpoxyCertificateExpiring", labels, "the api certificate of paris expires in 10d 0h 0m 0s");
-  testRules([rules], [{ input_series: inputSeries(all), alert_rule_test: [down(), away, expires] }]);
-  const forDays = { 'epoxy_info{cluster="prod",datacenter="osaka",role="server"}': "1 stale", up: "1 0x500" };
-  testRules([rules], [{ input_series: inputSeries({ "server-3": forDays }), alert_rule_test: [down("30h")] }], "4m");
+  const expires = fires(
+    "EpoxyCertificateExpiring",
+    labels,
+    "the api certificate of paris expires in 10d 0h 0m 0s",
+  );
+  testRules(
+    [rules],
+    [{ input_series: inputSeries(all), alert_rule_test: [down(), away, expires] }],
+  );
+  const forDays = {
+    'epoxy_info{cluster="prod",datacenter="osaka",role="server"}': "1 stale",
+    up: "1 0x500",
+  };
+  testRules(
+    [rules],
+    [{ input_series: inputSeries({ "server-3": forDays }), alert_rule_test: [down("30h")] }],
+    "4m",
+  );
 });
 
-test("Prometheus takes the configuration in the guide, with these rules", { skip: noPromtool }, (t) => {
+test("Prometheus takes the configuration in the guide, with these rules", {
+  skip: noPromtool,
+}, (t) => {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-alerts-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const file = join(folder, "prometheus.yml");
-  const block = blocksOf("docs/operating/monitoring.md").find(({ language }) => language === "yaml");
+  const block = blocksOf("docs/operating/monitoring.md").find(
+    ({ language }) => language === "yaml",
+  );
   writeFileSync(file, block?.text ?? "");
   copyFileSync(rules, join(folder, "alerts.yml"));
-  const { status, stdout, stderr } = spawnSync("promtool", ["check", "config", file], { encoding: "utf8" });
+  const { status, stdout, stderr } = spawnSync("promtool", ["check", "config", file], {
+    encoding: "utf8",
+  });
   assert.equal(status, 0, `${stdout}${stderr}`);
   assert.match(stdout, /1 rule files found/);
 });
 
 test("every alert has a state here", () => {
-  const reported = new Set([...states, ...namedStates].flatMap(({ alerts }) => alerts.map((alert) => alert.split(" ")[0])));
+  const reported = new Set(
+    [...states, ...namedStates].flatMap(({ alerts }) => alerts.map((alert) => alert.split(" ")[0])),
+  );
   // These are in backup-alerts.slow.test.ts.
   reported.add("EpoxyBackupTooOld").add("EpoxyBackupMissing");
   assert.deepEqual([...reported].sort(), [...names].sort());
@@ -365,7 +528,8 @@ function labelsOf(alert: string, isNamed: boolean): string {
     alertname,
     ...(id !== undefined && { [process === undefined ? "peer" : "instance"]: subject }),
     ...(isNamed && { cluster: "prod" }),
-    ...(isNamed && subject !== "" && { datacenter: id === undefined ? subject : NAMES[Number(id) - 1] }),
+    ...(isNamed &&
+      subject !== "" && { datacenter: id === undefined ? subject : NAMES[Number(id) - 1] }),
   };
   return `{${Object.entries(labels).map(([name, value]) => `${name}="${value}"`)}}`;
 }

@@ -1,4 +1,7 @@
-/** Everything of the public API that is not about keys or members: instances, health, tokens, and what is refused everywhere. */
+/**
+ * Everything of the public API that is not about keys or members: instances, health, tokens, and
+ * what is refused everywhere.
+ */
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { describe, test } from "node:test";
@@ -27,9 +30,20 @@ const record: InstanceRecord = {
   id: anInstance,
   epoch: 1 as InstanceRecord["epoch"],
   phase: "committed",
-  ballot: { epoch: 1 as InstanceRecord["epoch"], counter: 2, replica: 3 as InstanceRecord["ballot"]["replica"] },
-  acceptedBallot: { epoch: 1 as InstanceRecord["epoch"], counter: 2, replica: 3 as InstanceRecord["ballot"]["replica"] },
-  value: { seq: 5, entries: [{ commands: [{ kind: "add", key: "\xff" as Key, delta: 7n }], idempotency: null }] },
+  ballot: {
+    epoch: 1 as InstanceRecord["epoch"],
+    counter: 2,
+    replica: 3 as InstanceRecord["ballot"]["replica"],
+  },
+  acceptedBallot: {
+    epoch: 1 as InstanceRecord["epoch"],
+    counter: 2,
+    replica: 3 as InstanceRecord["ballot"]["replica"],
+  },
+  value: {
+    seq: 5,
+    entries: [{ commands: [{ kind: "add", key: "\xff" as Key, delta: 7n }], idempotency: null }],
+  },
   deps: { floor: [[2 as never, 9 as never]], explicit: [anInstance] },
   initPayload: null,
   initDeps: null,
@@ -45,7 +59,12 @@ describe("/v1/instances", () => {
     const { app } = fakeApp({
       replica: fakeReplica({
         instance: async () => record,
-        recover: async () => ({ ...record, value: "nop", executed: false, resubmittedAs: anInstance }),
+        recover: async () => ({
+          ...record,
+          value: "nop",
+          executed: false,
+          resubmittedAs: anInstance,
+        }),
       }),
     });
     t.after(() => app.close());
@@ -60,8 +79,13 @@ describe("/v1/instances", () => {
       seq: 5,
       path: "slow",
     });
-    const recovered = (await app.inject({ method: "POST", url: "/v1/instances/1.7/recover" })).json();
-    assert.deepEqual([recovered.status, recovered.nop, recovered.commands, recovered.resubmittedAs], ["committed", true, [], "1.7"]);
+    const recovered = (
+      await app.inject({ method: "POST", url: "/v1/instances/1.7/recover" })
+    ).json();
+    assert.deepEqual(
+      [recovered.status, recovered.nop, recovered.commands, recovered.resubmittedAs],
+      ["committed", true, [], "1.7"],
+    );
   });
 
   test("is 404 for an unknown instance and 400 for an invalid id", async (t) => {
@@ -78,7 +102,13 @@ describe("health", () => {
     const { app } = fakeApp();
     t.after(() => app.close());
     assert.equal((await app.inject({ url: "/healthz" })).statusCode, 200);
-    assert.deepEqual((await app.inject({ url: "/readyz" })).json(), { ready: true, id: 1, status: "active", epoch: 2, store: "Redis" });
+    assert.deepEqual((await app.inject({ url: "/readyz" })).json(), {
+      ready: true,
+      id: 1,
+      status: "active",
+      epoch: 2,
+      store: "Redis",
+    });
   });
 
   const cases = [
@@ -99,13 +129,25 @@ describe("health", () => {
   ];
   for (const { name, report, outside, reasons, reasonCodes } of cases) {
     test(name, async (t) => {
-      const { app } = fakeApp({ replica: fakeReplica({ report: () => report }), readyProblems: () => outside });
+      const { app } = fakeApp({
+        replica: fakeReplica({ report: () => report }),
+        readyProblems: () => outside,
+      });
       t.after(() => app.close());
       const response = await app.inject({ url: "/readyz" });
       assert.equal(response.statusCode, 503);
       assert.equal(response.headers["retry-after"], "1");
       const error = { code: "notReady", message: reasons.join("; "), reasons };
-      assert.deepEqual(response.json(), { error, ready: false, reasons, reasonCodes, id: 1, status: "active", epoch: 2, store: "Redis" });
+      assert.deepEqual(response.json(), {
+        error,
+        ready: false,
+        reasons,
+        reasonCodes,
+        id: 1,
+        status: "active",
+        epoch: 2,
+        store: "Redis",
+      });
     });
   }
 
@@ -116,7 +158,10 @@ describe("health", () => {
     meter.observe("epoxy_proposal_seconds", 0.06, { path: "fast" });
     await app.inject({ url: "/healthz" });
     const text = (await app.inject({ url: "/metrics" })).body;
-    assert.match(text, /epoxy_http_requests_total\{method="GET",route="\/healthz",status="200"\} 1/);
+    assert.match(
+      text,
+      /epoxy_http_requests_total\{method="GET",route="\/healthz",status="200"\} 1/,
+    );
     assert.match(text, /epoxy_proposal_seconds_count\{path="fast"\} 1/);
     assert.match(text, /epoxy_voters 3/);
     assert.match(text, /epoxy_peer_lag_instances\{peer="3"\} 5/);
@@ -126,7 +171,9 @@ describe("health", () => {
 test("the OpenAPI document has every route, and a page", async (t) => {
   const { app } = fakeApp();
   t.after(() => app.close());
-  const { paths } = (await app.inject({ url: "/openapi.json" })).json() as { paths: Record<string, unknown> };
+  const { paths } = (await app.inject({ url: "/openapi.json" })).json() as {
+    paths: Record<string, unknown>;
+  };
   const wanted = [
     "/v1/proposals",
     "/v1/reads",
@@ -180,10 +227,37 @@ describe("rejected on every route", () => {
     payload?: string;
   }[] = [
     { name: "an unknown path", method: "GET", url: "/v2/kv/a", status: 404, code: "notFound" },
-    { name: "an unknown path, POST", method: "POST", url: "/v1/nothing", status: 404, code: "notFound" },
-    { name: "a method a path does not take", method: "GET", url: "/v1/proposals", status: 405, code: "methodNotAllowed", allow: "POST" },
-    { name: "POST to a key", method: "POST", url: "/v1/kv/%FF", status: 405, code: "methodNotAllowed", allow: "DELETE, GET, HEAD, PUT" },
-    { name: "OPTIONS", method: "OPTIONS", url: "/v1/cluster/replicas/3", status: 405, code: "methodNotAllowed", allow: "DELETE, PATCH" },
+    {
+      name: "an unknown path, POST",
+      method: "POST",
+      url: "/v1/nothing",
+      status: 404,
+      code: "notFound",
+    },
+    {
+      name: "a method a path does not take",
+      method: "GET",
+      url: "/v1/proposals",
+      status: 405,
+      code: "methodNotAllowed",
+      allow: "POST",
+    },
+    {
+      name: "POST to a key",
+      method: "POST",
+      url: "/v1/kv/%FF",
+      status: 405,
+      code: "methodNotAllowed",
+      allow: "DELETE, GET, HEAD, PUT",
+    },
+    {
+      name: "OPTIONS",
+      method: "OPTIONS",
+      url: "/v1/cluster/replicas/3",
+      status: 405,
+      code: "methodNotAllowed",
+      allow: "DELETE, PATCH",
+    },
     {
       name: "a method a path does not take, with a body that is no JSON",
       method: "POST",
@@ -193,15 +267,34 @@ describe("rejected on every route", () => {
       code: "methodNotAllowed",
       allow: "DELETE, GET, HEAD, PUT",
     },
-    { name: "keys under another spelling", method: "GET", url: "/v1/%6Bv/abc", status: 404, code: "notFound" },
-    { name: "the peers' path", method: "POST", url: "/v1/epoxy/message", status: 404, code: "notFound" },
-    { name: "a path that cannot be decoded", method: "GET", url: "/v1/%FF", status: 400, code: "badRequest" },
+    {
+      name: "keys under another spelling",
+      method: "GET",
+      url: "/v1/%6Bv/abc",
+      status: 404,
+      code: "notFound",
+    },
+    {
+      name: "the peers' path",
+      method: "POST",
+      url: "/v1/epoxy/message",
+      status: 404,
+      code: "notFound",
+    },
+    {
+      name: "a path that cannot be decoded",
+      method: "GET",
+      url: "/v1/%FF",
+      status: 400,
+      code: "badRequest",
+    },
   ];
   for (const { name, method, url, status, code, allow, payload } of cases) {
     test(name, async (t) => {
       const { app } = fakeApp();
       t.after(() => app.close());
-      const body = payload === undefined ? {} : { payload, headers: { "content-type": "application/json" } };
+      const body =
+        payload === undefined ? {} : { payload, headers: { "content-type": "application/json" } };
       const response = await app.inject({ method, url, ...body });
       assert.equal(response.statusCode, status, response.body);
       assert.equal(response.json().error.code, code);
@@ -218,7 +311,10 @@ describe("rejected on every route", () => {
     const garbage = await raw(port, "\x00\xff garbage\r\n\r\n");
     assert.match(garbage, /^HTTP\/1\.1 400 [\s\S]*"code":"badRequest"/);
     assert.match(
-      await raw(port, "GET /healthz HTTP/1.1\r\nhost: a\r\ncontent-length: 3\r\ntransfer-encoding: chunked\r\n\r\n"),
+      await raw(
+        port,
+        "GET /healthz HTTP/1.1\r\nhost: a\r\ncontent-length: 3\r\ntransfer-encoding: chunked\r\n\r\n",
+      ),
       /^HTTP\/1\.1 400 /,
     );
     assert.match(
@@ -226,7 +322,10 @@ describe("rejected on every route", () => {
       /^HTTP\/1\.1 413 [\s\S]*"code":"tooLarge"/,
     );
     assert.match(
-      await raw(await portOf(impatient), "PUT /v1/kv/a HTTP/1.1\r\nhost: a\r\ncontent-length: 9\r\n\r\nslow"),
+      await raw(
+        await portOf(impatient),
+        "PUT /v1/kv/a HTTP/1.1\r\nhost: a\r\ncontent-length: 9\r\n\r\nslow",
+      ),
       /^HTTP\/1\.1 408 [\s\S]*"code":"requestTimeout"/,
     );
     // Both are in flight at once, so the read must not depend on the write.
@@ -249,7 +348,12 @@ describe("tokens", () => {
     { scope: "write", token: new Secret(write as string) },
     { scope: "admin", token: new Secret(admin as string) },
   ] as const;
-  const cases: { method: "GET" | "PUT" | "DELETE"; url: string; token: string | undefined; status: number }[] = [
+  const cases: {
+    method: "GET" | "PUT" | "DELETE";
+    url: string;
+    token: string | undefined;
+    status: number;
+  }[] = [
     { method: "GET", url: "/healthz", token: undefined, status: 200 },
     { method: "GET", url: "/v1/cluster", token: undefined, status: 401 },
     { method: "GET", url: "/v1/cluster", token: "guess", status: 401 },
@@ -263,7 +367,11 @@ describe("tokens", () => {
     test(`${method} ${url} with ${token ?? "none"}: ${status}`, async (t) => {
       const { app } = fakeApp({ tokens });
       t.after(() => app.close());
-      const response = await app.inject({ method, url, headers: token === undefined ? {} : { authorization: `Bearer ${token}` } });
+      const response = await app.inject({
+        method,
+        url,
+        headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
+      });
       assert.equal(response.statusCode, status, response.body);
     });
   }
@@ -273,7 +381,19 @@ test("without tokens a page of another site may change nothing, and links to the
   const { app } = fakeApp();
   t.after(() => app.close());
   const from = async (site: string, method: "GET" | "POST") =>
-    (await app.inject({ method, url: method === "GET" ? "/v1/cluster" : "/v1/cluster/cancel", headers: { "sec-fetch-site": site } }))
-      .statusCode;
-  assert.deepEqual([await from("cross-site", "POST"), await from("same-origin", "POST"), await from("cross-site", "GET")], [403, 202, 200]);
+    (
+      await app.inject({
+        method,
+        url: method === "GET" ? "/v1/cluster" : "/v1/cluster/cancel",
+        headers: { "sec-fetch-site": site },
+      })
+    ).statusCode;
+  assert.deepEqual(
+    [
+      await from("cross-site", "POST"),
+      await from("same-origin", "POST"),
+      await from("cross-site", "GET"),
+    ],
+    [403, 202, 200],
+  );
 });

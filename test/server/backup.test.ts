@@ -1,4 +1,7 @@
-/** A backup is one point of the execution order, whatever is written meanwhile; a file that is not whole is refused whole. */
+/**
+ * A backup is one point of the execution order, whatever is written meanwhile; a file that is not
+ * whole is refused whole.
+ */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -24,7 +27,14 @@ import { startRedis } from "../support/redis.ts";
 import { bytes, set, textOf, until } from "../support/virtual-cluster.ts";
 import { fakeApp, fakeChanges, silentLog } from "./fake-replica.ts";
 
-const head: Head = { epoxyBackup: 2, cluster: "test", clusterId: "c", replica: 1, epoch: 1, takenAt: "2026-01-01T00:00:00Z" };
+const head: Head = {
+  epoxyBackup: 2,
+  cluster: "test",
+  clusterId: "c",
+  replica: 1,
+  epoch: 1,
+  takenAt: "2026-01-01T00:00:00Z",
+};
 
 function digestOf(states: ReadonlyMap<Key, KeyState>): bigint {
   let total = 0n;
@@ -37,11 +47,21 @@ function digestOf(states: ReadonlyMap<Key, KeyState>): bigint {
 }
 
 test("GET /v1/backup reads the keys and the changes through the store's connection for scans", async (t) => {
-  const scans = openMemoryStore({ disk: createMemoryDisk({}), processId: "p", latency: () => Promise.resolve(), outcome: () => "ok" });
-  await scans.transact((tx) => tx.put({ kind: "value", id: "k" as Key, record: { value: bytes("v"), version: 1 } }));
+  const scans = openMemoryStore({
+    disk: createMemoryDisk({}),
+    processId: "p",
+    latency: () => Promise.resolve(),
+    outcome: () => "ok",
+  });
+  await scans.transact((tx) =>
+    tx.put({ kind: "value", id: "k" as Key, record: { value: bytes("v"), version: 1 } }),
+  );
   const { app } = fakeApp({ store: { ...fakeChanges(), scans } });
   t.after(() => app.close());
-  assert.match((await app.inject({ url: "/v1/backup" })).body, /^\{"key":"k","value":"v","version":1\}$/m);
+  assert.match(
+    (await app.inject({ url: "/v1/backup" })).body,
+    /^\{"key":"k","value":"v","version":1\}$/m,
+  );
 });
 
 describe("a backup", () => {
@@ -50,12 +70,24 @@ describe("a backup", () => {
   const file = join(folder, "backup");
   let slot = 0;
   const newStore = (kept: Parameters<typeof createMemoryDisk>[0] = {}) =>
-    openMemoryStore({ disk: createMemoryDisk(kept), processId: "p", latency: () => Promise.resolve(), outcome: () => "ok" });
-  const write = (store: ReturnType<typeof newStore>, entries: Readonly<Record<string, string | null>>) =>
+    openMemoryStore({
+      disk: createMemoryDisk(kept),
+      processId: "p",
+      latency: () => Promise.resolve(),
+      outcome: () => "ok",
+    });
+  const write = (
+    store: ReturnType<typeof newStore>,
+    entries: Readonly<Record<string, string | null>>,
+  ) =>
     store.transact((tx) => {
       const writes = Object.entries(entries).map(([id, value]) => {
         const version = (tx.get("value", id as Key)?.version ?? 0) + 1;
-        return { kind: "value", id: id as Key, record: { value: value === null ? null : bytes(value), version } } as const;
+        return {
+          kind: "value",
+          id: id as Key,
+          record: { value: value === null ? null : bytes(value), version },
+        } as const;
       });
       for (const each of writes) tx.put(each);
       tx.append({ instance: instanceId(1 as ReplicaId, ++slot as Slot), writes } satisfies Change);
@@ -90,12 +122,19 @@ describe("a backup", () => {
       const state = states.get(key as Key);
       return state === undefined ? null : [textOf(state), state.version];
     };
-    assert.deepEqual([of("k0"), of("k-gone"), of("k99"), of("")], [["old", 1], ["new", 3], ["new", 2], null]);
+    assert.deepEqual(
+      [of("k0"), of("k-gone"), of("k99"), of("")],
+      [["old", 1], ["new", 3], ["new", 2], null],
+    );
   });
 
   test("is a consistent snapshot even if more changes and deletes occur meanwhile than are retained", async (t) => {
     const store = newStore({ changesMax: 60 });
-    for (let i = 0; i < 40; i++) await write(store, Object.fromEntries(Array.from({ length: 50 }, (_, n) => [`k${i * 50 + n}`, "old"])));
+    for (let i = 0; i < 40; i++)
+      await write(
+        store,
+        Object.fromEntries(Array.from({ length: 50 }, (_, n) => [`k${i * 50 + n}`, "old"])),
+      );
     const points = new Set<bigint>([await store.digest()]);
     let text = "";
     let changes = 0;
@@ -127,7 +166,10 @@ describe("a backup", () => {
     t.after(() => other.stop());
     const server = await openRedisStore({ url: other.url, processId: "server", log: silentLog });
     t.after(() => server.close());
-    const begin = () => void server.transact((tx) => tx.put({ kind: "disk", id: "", record: { incarnation: "a".repeat(32) } }));
+    const begin = () =>
+      void server.transact((tx) =>
+        tx.put({ kind: "disk", id: "", record: { incarnation: "a".repeat(32) } }),
+      );
     await assert.rejects(restore(busy, other.url, begin), /not empty/);
   });
 
@@ -178,22 +220,34 @@ describe("a backup", () => {
         tx.put({ kind: "value", id, record: { value: bytes(id), version: 3, lease } });
     });
     let text = "";
-    for await (const lines of backupLines(store, { ...head, restores: 2 }, defaultLimits)) text += lines;
+    for await (const lines of backupLines(store, { ...head, restores: 2 }, defaultLimits))
+      text += lines;
     const leased = join(folder, "leased");
     writeFileSync(leased, text);
     assert.equal(await restore(leased, redis.url, () => {}), 3);
     const restored = await openRedisStore({ url: redis.url, processId: "server", log: silentLog });
     t.after(() => restored.close());
-    assert.deepEqual(await restored.read("lease", [live, ended]), [{ ttlMs: 5_000, renewals: 0 }, null]);
+    assert.deepEqual(await restored.read("lease", [live, ended]), [
+      { ttlMs: 5_000, renewals: 0 },
+      null,
+    ]);
     assert.deepEqual(
       (await restored.read("value", ["b", "c"])).map((state) => state?.lease),
       [live, ended],
     );
     assert.equal(restoresOf((await restored.read("value", [""]))[0]?.version ?? 0), 3);
 
-    const older = text.replace('"epoxyBackup":2', '"epoxyBackup":1').replaceAll(/,"lease":\{[^}]*\}/g, "");
+    const older = text
+      .replace('"epoxyBackup":2', '"epoxyBackup":1')
+      .replaceAll(/,"lease":\{[^}]*\}/g, "");
     const body = older.slice(0, older.lastIndexOf('{"end"'));
-    writeFileSync(leased, older.replace(/"sha256":"\w+"/, `"sha256":"${createHash("sha256").update(body).digest("hex")}"`));
+    writeFileSync(
+      leased,
+      older.replace(
+        /"sha256":"\w+"/,
+        `"sha256":"${createHash("sha256").update(body).digest("hex")}"`,
+      ),
+    );
     assert.equal((await checkBackup(leased)).keys, 3);
   });
 
@@ -235,7 +289,9 @@ describe("a backup", () => {
     await write(store, { k: "v" });
     const lines = backupLines(store, head, defaultLimits);
     await lines.next();
-    await write(store, { "": `${Buffer.from(encodeMembers({ ...noMembers, forgetting: { day: 2, hour: 1, floor: 4 } }))}` });
+    await write(store, {
+      "": `${Buffer.from(encodeMembers({ ...noMembers, forgetting: { day: 2, hour: 1, floor: 4 } }))}`,
+    });
     await assert.rejects(async () => {
       for await (const piece of lines) assert.doesNotMatch(`${piece}`, /"end"/);
     }, /began to purge tombstones during this backup/);
@@ -247,7 +303,10 @@ describe("a backup", () => {
     await write(store, { k: "v", "": `${Buffer.from(encodeMembers(noMembers))}` });
     storage.records.get("v:")?.fill(0, 20, 22);
     assert.match(`${await buffer(backupLines(store, head, defaultLimits))}`, /"key":"k".*"end"/s);
-    await assert.rejects(buffer(backupLines(store, { ...head, epoxyBackup: FORMAT }, defaultLimits)), /corrupt/);
+    await assert.rejects(
+      buffer(backupLines(store, { ...head, epoxyBackup: FORMAT }, defaultLimits)),
+      /corrupt/,
+    );
   });
 
   test("a Redis that would not persist the restored data is left empty", async (t) => {
@@ -279,9 +338,17 @@ describe("a backup", () => {
 
   const whole = () => readFileSync(file, "utf8");
   const lines = () => whole().split("\n");
-  const damages: readonly { readonly name: string; readonly text: () => string; readonly says: RegExp }[] = [
+  const damages: readonly {
+    readonly name: string;
+    readonly text: () => string;
+    readonly says: RegExp;
+  }[] = [
     { name: "truncated in a line", text: () => whole().slice(0, 3_000), says: /corrupt/ },
-    { name: "truncated between lines", text: () => `${lines().slice(0, 40).join("\n")}\n`, says: /its end is missing/ },
+    {
+      name: "truncated between lines",
+      text: () => `${lines().slice(0, 40).join("\n")}\n`,
+      says: /its end is missing/,
+    },
     { name: "a line left out", text: () => lines().toSpliced(5, 1).join("\n"), says: /checksum/ },
     { name: "a value changed", text: () => whole().replace('"old"', '"odd"'), says: /checksum/ },
     { name: "something after the end", text: () => `${whole()}{}\n`, says: /follows its end/ },
@@ -302,7 +369,11 @@ describe("a backup of a datacenter whose snapshot is discarded meanwhile (RECONF
   for (const isDone of [false, true]) {
     test(isDone ? "and resynced" : "and is being resynced", async (t) => {
       const fault = faulty(isKey("late"), altered);
-      const { cluster, newcomer: learner } = await withLearner(t, { voters: 1, fault, learns: false });
+      const { cluster, newcomer: learner } = await withLearner(t, {
+        voters: 1,
+        fault,
+        learns: false,
+      });
       const commands = Array.from({ length: 200 }, (_, i) => set(`key ${i}`, "old"));
       await cluster.replica(1).propose({ commands, idempotencyKey: null, timeoutMs: 5_000 });
       await cluster.join(2);

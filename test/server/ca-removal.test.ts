@@ -33,7 +33,8 @@ async function serve(t: TestContext) {
   });
   await app.listen({ host: "127.0.0.1", port: 0 });
   const address = { host: "127.0.0.1", port: (app.server.address() as AddressInfo).port };
-  const open = (given: object) => connectTls({ ...address, ca: newCa.cert, ...given }).on("error", () => {});
+  const open = (given: object) =>
+    connectTls({ ...address, ca: newCa.cert, ...given }).on("error", () => {});
   return { tls, app, address, open };
 }
 
@@ -42,7 +43,9 @@ function statusOn(socket: TLSSocket): Promise<string> {
   if (socket.destroyed) return Promise.resolve("closed");
   socket.write("HEAD /metrics HTTP/1.1\r\nhost: localhost\r\n\r\n");
   return new Promise((resolve) =>
-    socket.once("data", (bytes) => resolve(String(bytes).slice(9, 12))).once("close", () => resolve("closed")),
+    socket
+      .once("data", (bytes) => resolve(String(bytes).slice(9, 12)))
+      .once("close", () => resolve("closed")),
   );
 }
 
@@ -79,8 +82,13 @@ for (const side of ["receiver", "sender"] as const)
       const both = await pair(t, { tls: receiver, peers: { connect: createConnectPeer(sender) } });
       await untilStreamed(both);
       own.set(tlsOf(ofNew, newCa.cert));
-      if (name === "remaining") return assert.equal(await postsDuring(both, () => both.peers.request(two, small, options)), 0);
+      if (name === "remaining")
+        return assert.equal(
+          await postsDuring(both, () => both.peers.request(two, small, options)),
+          0,
+        );
       const received = both.envelopes.length;
-      for (const request of [small, health, small, health]) await assert.rejects(both.peers.request(two, request, options));
+      for (const request of [small, health, small, health])
+        await assert.rejects(both.peers.request(two, request, options));
       assert.equal(both.envelopes.length, received);
     });

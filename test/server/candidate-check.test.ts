@@ -29,21 +29,40 @@ test("each obstacle to a join fails its own check", () => {
     [{ problems: ["Redis is loading"] }, /^osaka is not ready: Redis is loading$/],
   ] as const) {
     const listed = { name: "osaka", peerUrl: "http://osaka:7111" };
-    assert.match(failuresOf(checkCandidate(listed, { ...ready, ...change }, { cluster: "default", format: 2 })), expected);
+    assert.match(
+      failuresOf(
+        checkCandidate(listed, { ...ready, ...change }, { cluster: "default", format: 2 }),
+      ),
+      expected,
+    );
   }
 });
 
 test("the check needs the scope admin, a header that a link cannot send, and a valid address", async (t) => {
-  const tokens = ["admin", "write"].map((scope) => ({ scope, token: new Secret(`the-token-for-${scope}`) }));
+  const tokens = ["admin", "write"].map((scope) => ({
+    scope,
+    token: new Secret(`the-token-for-${scope}`),
+  }));
   const { places } = await servedCluster(t, { tokens });
-  const check = (scope: string, peerUrl: string, headers: object = { "epoxy-timeout-ms": "60000" }) =>
-    apiAt(places[0].apiUrl).request("GET", `/console/candidate?name=dc-1&peerUrl=${encodeURIComponent(peerUrl)}`, {
-      headers: { authorization: `Bearer the-token-for-${scope}`, ...headers },
-    });
+  const check = (
+    scope: string,
+    peerUrl: string,
+    headers: object = { "epoxy-timeout-ms": "60000" },
+  ) =>
+    apiAt(places[0].apiUrl).request(
+      "GET",
+      `/console/candidate?name=dc-1&peerUrl=${encodeURIComponent(peerUrl)}`,
+      {
+        headers: { authorization: `Bearer the-token-for-${scope}`, ...headers },
+      },
+    );
   const { peerUrl } = places[1];
   assert.equal((await check("write", peerUrl)).status, 403);
   assert.equal((await check("admin", peerUrl, {})).status, 403);
   for (const invalid of ["", peerUrl.replace("http", "ftp"), `${peerUrl}?x`, `${peerUrl}/\x1b`])
     assert.equal((await check("admin", invalid)).status, 400, invalid);
-  assert.match(failuresOf(bodyOf(await check("admin", peerUrl), 200)), /holds replica 2 of the cluster/);
+  assert.match(
+    failuresOf(bodyOf(await check("admin", peerUrl), 200)),
+    /holds replica 2 of the cluster/,
+  );
 });

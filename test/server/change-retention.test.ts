@@ -13,7 +13,10 @@ test("rewriting one key does not fill a small store", async (t) => {
     await cluster.propose(1, set("k", "x".repeat(10_000)));
     await virtualClock.sleep(1_000);
   }
-  assert.ok(disk.changesBytes > 120_000 && disk.changesBytes <= 150_000, `${disk.changesBytes} bytes`);
+  assert.ok(
+    disk.changesBytes > 120_000 && disk.changesBytes <= 150_000,
+    `${disk.changesBytes} bytes`,
+  );
 });
 
 test("a resync frees the stream before its first page, and the stream does not claim to cover the outage", async (t) => {
@@ -29,10 +32,14 @@ test("a resync frees the stream before its first page, and the stream does not c
   let bytesAtFirstPage: number | undefined;
   cluster.heal();
   cluster.intercept(({ request }) => {
-    if (request.kind === "snapshotPage") bytesAtFirstPage ??= cluster.datacenter(3).disk.changesBytes;
+    if (request.kind === "snapshotPage")
+      bytesAtFirstPage ??= cluster.datacenter(3).disk.changesBytes;
     return "deliver";
   });
-  await until("3 is back", () => bytesAtFirstPage !== undefined && cluster.replica(3).report().problems.length === 0);
+  await until(
+    "3 is back",
+    () => bytesAtFirstPage !== undefined && cluster.replica(3).report().problems.length === 0,
+  );
   await cluster.propose(3, set("k", "1"));
   const { reachMs } = (await servers[2].app.inject("/v1/history?key=k&limit=1")).json();
   const { deletions, oldestMs } = (await servers[2].app.inject("/v1/deletions?key=lost")).json();

@@ -13,7 +13,9 @@ const HOUR_MS = 3_600_000;
 
 /** @param skew the offset of datacenter 1's clock */
 async function serve(t: TestContext, skew = { ms: 0 }) {
-  const { cluster, servers, urlOf } = await virtualDatacenters(t, {}, undefined, { wallMs: (at) => wallMs() + (at === 1 ? skew.ms : 0) });
+  const { cluster, servers, urlOf } = await virtualDatacenters(t, {}, undefined, {
+    wallMs: (at) => wallMs() + (at === 1 ? skew.ms : 0),
+  });
   const drop = async (at: number, key: string) => {
     await cluster.propose(at, set(key, "v"));
     const atMs = wallMs();
@@ -23,9 +25,19 @@ async function serve(t: TestContext, skew = { ms: 0 }) {
   const search = async (at: number, sinceMs = 0) => {
     const client = virtualClient(t, { endpoints: [urlOf(at)] });
     const pages = [];
-    for await (const page of findDeleted(client, { name: "", isPrefix: true, read: "linearizable", sinceMs })) pages.push(page);
+    for await (const page of findDeleted(client, {
+      name: "",
+      isPrefix: true,
+      read: "linearizable",
+      sinceMs,
+    }))
+      pages.push(page);
     const keys = pages.flatMap((page) => page.keys);
-    return { names: keys.map(({ key }) => key), times: keys.map(({ atMs }) => atMs), reachMs: pages.at(-1).reachMs };
+    return {
+      names: keys.map(({ key }) => key),
+      times: keys.map(({ atMs }) => atMs),
+      reachMs: pages.at(-1).reachMs,
+    };
   };
   return { cluster, servers, drop, search };
 }
@@ -51,9 +63,16 @@ test("after a catch-up, the times, their order and the reach of the stream are t
   for (const [i, atMs] of times.entries()) assertNear(found.times[i], atMs);
   const { changes } = await cluster.process(3).store.changes("0-1", 1_000);
   const { disk } = cluster.datacenter(3);
-  disk.trimmed += disk.changes.splice(0, 1 + changes.findIndex(({ change }) => change.writes[0]?.id === "missed/1")).length;
+  disk.trimmed += disk.changes.splice(
+    0,
+    1 + changes.findIndex(({ change }) => change.writes[0]?.id === "missed/1"),
+  ).length;
   assertNear((await search(3)).reachMs, times.at(-2));
-  assert.deepEqual((await search(3, times.at(-2) + 1_000)).names, ["recent", "missed/3", "missed/2"]);
+  assert.deepEqual((await search(3, times.at(-2) + 1_000)).names, [
+    "recent",
+    "missed/3",
+    "missed/2",
+  ]);
 });
 
 for (const ms of [-HOUR_MS, HOUR_MS])

@@ -1,4 +1,7 @@
-/** What `/readyz` and the metrics report about wrong clocks. test/cluster/advisories.test.ts has the case with a peer secret. */
+/**
+ * What `/readyz` and the metrics report about wrong clocks. test/cluster/advisories.test.ts has the
+ * case with a peer secret.
+ */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { createMetrics } from "../../server/telemetry/metrics.ts";
@@ -11,7 +14,9 @@ async function start(t: TestContext) {
   const offsetsMs = new Map<number, number>();
   const wallMs = (id: number) => virtualClock.wallMs() + (offsetsMs.get(id) ?? 0);
   const { cluster, servers } = await virtualDatacenters(t, {}, undefined, { wallMs });
-  const registries = [1, 2, 3].map((id) => createMetrics(() => cluster.replica(id).report()).registry);
+  const registries = [1, 2, 3].map(
+    (id) => createMetrics(() => cluster.replica(id).report()).registry,
+  );
   const setClock = (id: number, offsetMs: number) => {
     offsetsMs.set(id, offsetMs);
     return virtualClock.sleep(2_000);
@@ -21,8 +26,13 @@ async function start(t: TestContext) {
     const response = await servers[id - 1].app.inject("/readyz");
     const { advisories = [], warnings } = response.json();
     assert.equal(warnings, undefined, "released commands fail on these");
-    const [skew] = (await registries[id - 1].getSingleMetric("epoxy_clock_skew_seconds").get()).values;
-    return [response.statusCode, skew && Math.round(skew.value), ...advisories.map(({ message }) => message.split(":")[0])];
+    const [skew] = (await registries[id - 1].getSingleMetric("epoxy_clock_skew_seconds").get())
+      .values;
+    return [
+      response.statusCode,
+      skew && Math.round(skew.value),
+      ...advisories.map(({ message }) => message.split(":")[0]),
+    ];
   };
   return { cluster, setClock, reportOf };
 }
@@ -31,7 +41,11 @@ test("one wrong clock of three is reported until it is corrected, and the gauge 
   const { setClock, reportOf } = await start(t);
   await setClock(3, -HOUR_MS);
   assert.deepEqual(await reportOf(1), [200, 0, "Its clock is 3600 s ahead of datacenter 3"]);
-  assert.deepEqual(await reportOf(3), [200, 3600, "Its clock is 3600 s behind datacenter 1 and 3600 s behind datacenter 2"]);
+  assert.deepEqual(await reportOf(3), [
+    200,
+    3600,
+    "Its clock is 3600 s behind datacenter 1 and 3600 s behind datacenter 2",
+  ]);
   await setClock(3, 9_000);
   assert.deepEqual(await reportOf(1), [200, 0]);
   assert.deepEqual(await reportOf(3), [200, 9]);

@@ -1,4 +1,7 @@
-/** Graceful shutdown: a request on an open connection gets its response with `Connection: close`, and none is aborted. */
+/**
+ * Graceful shutdown: a request on an open connection gets its response with `Connection: close`,
+ * and none is aborted.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
@@ -25,11 +28,15 @@ async function connectTo(t: TestContext, app: FastifyInstance) {
     send: (request: string) => socket.write(request),
     said: () => text,
     closed,
-    answered: (times: number) => until(`${times} responses`, () => text.split("HTTP/1.1 ").length > times),
+    answered: (times: number) =>
+      until(`${times} responses`, () => text.split("HTTP/1.1 ").length > times),
   };
 }
 
-async function listening(t: TestContext, ...given: Parameters<typeof fakeApp>): Promise<FastifyInstance> {
+async function listening(
+  t: TestContext,
+  ...given: Parameters<typeof fakeApp>
+): Promise<FastifyInstance> {
   const { app } = fakeApp(...given);
   t.after(() => app.close());
   await app.listen({ host: "127.0.0.1", port: 0 });
@@ -105,6 +112,9 @@ describe("a server that shuts down", () => {
     const app = await listening(t);
     const startMs = steadyClock.monotonicMs();
     await closeGracefully(app, steadyClock, 20_000);
-    assert.ok(steadyClock.monotonicMs() - startMs < 500, "it does not wait for idle connections to send a request");
+    assert.ok(
+      steadyClock.monotonicMs() - startMs < 500,
+      "it does not wait for idle connections to send a request",
+    );
   });
 });

@@ -1,4 +1,7 @@
-/** GET /v1/cluster, and every change of members: what is passed on to the coordinator, and what is refused before. */
+/**
+ * GET /v1/cluster, and every change of members: what is passed on to the coordinator, and what is
+ * refused before.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { EpoxyError } from "../../protocol/errors.ts";
@@ -6,12 +9,24 @@ import { fakeApp, fakeReplica, fakeReport } from "./fake-replica.ts";
 
 describe("/v1/cluster", () => {
   test("shows the members and the voters", async (t) => {
-    const view = { generation: 2, phase: "learning", since: 5, detail: "copying", workflowUrl: null };
+    const view = {
+      generation: 2,
+      phase: "learning",
+      since: 5,
+      detail: "copying",
+      workflowUrl: null,
+    };
     const { app } = fakeApp({ reconfiguration: async () => ({ ...view, replicas: [] }) });
     t.after(() => app.close());
     const body = (await app.inject({ url: "/v1/cluster" })).json();
     assert.deepEqual(
-      { ...body, replicas: body.replicas.map(({ id, status }: { id: number; status: string }) => [id, status]) },
+      {
+        ...body,
+        replicas: body.replicas.map(({ id, status }: { id: number; status: string }) => [
+          id,
+          status,
+        ]),
+      },
       {
         clusterId: "c1",
         name: "default",
@@ -102,7 +117,11 @@ describe("/v1/cluster", () => {
       asked: { name: "addReplica", argument: { ...four, voter: false } },
       answer: { generation: 3, id: 6 },
     },
-    { method: "DELETE", url: "/v1/cluster/replicas/3", asked: { name: "removeReplica", argument: { id: 3 } } },
+    {
+      method: "DELETE",
+      url: "/v1/cluster/replicas/3",
+      asked: { name: "removeReplica", argument: { id: 3 } },
+    },
     {
       method: "POST",
       url: "/v1/cluster/replicas/3/replace",
@@ -127,42 +146,97 @@ describe("/v1/cluster", () => {
       payload: { generation: 2 },
       asked: { name: "cancelReconfiguration", argument: { generation: 2 } },
     },
-    { method: "POST", url: "/v1/cluster/cancel", asked: { name: "cancelReconfiguration", argument: {} } },
+    {
+      method: "POST",
+      url: "/v1/cluster/cancel",
+      asked: { name: "cancelReconfiguration", argument: {} },
+    },
   ];
-  for (const { method, url, payload, asked: requested, answer: result = { generation: 3 } } of changes) {
+  for (const {
+    method,
+    url,
+    payload,
+    asked: requested,
+    answer: result = { generation: 3 },
+  } of changes) {
     test(`${method} ${url} ${JSON.stringify(payload ?? "")} goes to the coordinator`, async (t) => {
       const { app, replica } = fakeApp();
       t.after(() => app.close());
       // As the client sends it with every request.
       const headers = { "epoxy-timeout-ms": "60000" };
-      const response = await app.inject({ method, url, headers, ...(payload === undefined ? {} : { payload }) });
+      const response = await app.inject({
+        method,
+        url,
+        headers,
+        ...(payload === undefined ? {} : { payload }),
+      });
       assert.equal(response.statusCode, 202, response.body);
       assert.deepEqual(response.json(), result);
       assert.deepEqual(replica.asked, [requested]);
     });
   }
 
-  const wrong: { method: "POST" | "PUT" | "PATCH" | "DELETE"; url: string; payload?: object; says: RegExp }[] = [
+  const wrong: {
+    method: "POST" | "PUT" | "PATCH" | "DELETE";
+    url: string;
+    payload?: object;
+    says: RegExp;
+  }[] = [
     { method: "POST", url: "/v1/cluster/replicas", says: /body/ },
-    { method: "POST", url: "/v1/cluster/replicas", payload: { name: "dc-4", peerUrl: "http://h:1" }, says: /apiUrl/ },
-    { method: "POST", url: "/v1/cluster/replicas", payload: { ...four, voter: "yes" }, says: /body\.voter must be boolean/ },
-    { method: "POST", url: "/v1/cluster/replicas", payload: { ...four, x: 1 }, says: /not known: "x"; known: name, / },
+    {
+      method: "POST",
+      url: "/v1/cluster/replicas",
+      payload: { name: "dc-4", peerUrl: "http://h:1" },
+      says: /apiUrl/,
+    },
+    {
+      method: "POST",
+      url: "/v1/cluster/replicas",
+      payload: { ...four, voter: "yes" },
+      says: /body\.voter must be boolean/,
+    },
+    {
+      method: "POST",
+      url: "/v1/cluster/replicas",
+      payload: { ...four, x: 1 },
+      says: /not known: "x"; known: name, /,
+    },
     {
       method: "PUT",
       url: "/v1/cluster/replicas",
       payload: { replicas: [{ ...four, vote: true }] },
       says: /"vote" \(did you mean voter\?\)/,
     },
-    { method: "POST", url: "/v1/cluster/replicas", payload: { ...four, name: "a/b" }, says: /body\.name/ },
-    { method: "POST", url: "/v1/cluster/replicas", payload: { ...four, peerUrl: "http://" }, says: /body\.peerUrl must be a URL/ },
-    { method: "POST", url: "/v1/cluster/replicas", payload: { ...four, apiUrl: "http://h/\x1b[2J" }, says: /body\.apiUrl must be a URL/ },
+    {
+      method: "POST",
+      url: "/v1/cluster/replicas",
+      payload: { ...four, name: "a/b" },
+      says: /body\.name/,
+    },
+    {
+      method: "POST",
+      url: "/v1/cluster/replicas",
+      payload: { ...four, peerUrl: "http://" },
+      says: /body\.peerUrl must be a URL/,
+    },
+    {
+      method: "POST",
+      url: "/v1/cluster/replicas",
+      payload: { ...four, apiUrl: "http://h/\x1b[2J" },
+      says: /body\.apiUrl must be a URL/,
+    },
     {
       method: "POST",
       url: "/v1/cluster/replicas",
       payload: { ...four, apiUrl: "http://h:1?a" },
       says: /body\.apiUrl .* without user or query/,
     },
-    { method: "PUT", url: "/v1/cluster/replicas", payload: { replicas: [] }, says: /body\.replicas/ },
+    {
+      method: "PUT",
+      url: "/v1/cluster/replicas",
+      payload: { replicas: [] },
+      says: /body\.replicas/,
+    },
     {
       method: "PUT",
       url: "/v1/cluster/replicas",
@@ -184,13 +258,22 @@ describe("/v1/cluster", () => {
     { method: "PATCH", url: "/v1/cluster/replicas/3", payload: {}, says: /body/ },
     { method: "DELETE", url: "/v1/cluster/replicas/0", says: /an integer from 1/ },
     { method: "DELETE", url: "/v1/cluster/replicas/dc-3", says: /an integer from 1/ },
-    { method: "POST", url: "/v1/cluster/cancel", payload: { generation: "2" }, says: /body\.generation/ },
+    {
+      method: "POST",
+      url: "/v1/cluster/cancel",
+      payload: { generation: "2" },
+      says: /body\.generation/,
+    },
   ];
   for (const { method, url, payload, says } of wrong) {
     test(`${method} ${url} ${JSON.stringify(payload ?? "")} is refused`, async (t) => {
       const { app, replica } = fakeApp();
       t.after(() => app.close());
-      const response = await app.inject({ method, url, ...(payload === undefined ? {} : { payload }) });
+      const response = await app.inject({
+        method,
+        url,
+        ...(payload === undefined ? {} : { payload }),
+      });
       assert.equal(response.statusCode, 400, response.body);
       assert.match(response.json().error.message, says);
       assert.deepEqual(replica.asked, []);
@@ -199,20 +282,31 @@ describe("/v1/cluster", () => {
 
   test("the coordinator's response is passed through", async (t) => {
     const replica = fakeReplica({
-      coordinatorRequest: () => Promise.reject(new EpoxyError("generationMismatch", "it is 4", { generation: 4 })),
+      coordinatorRequest: () =>
+        Promise.reject(new EpoxyError("generationMismatch", "it is 4", { generation: 4 })),
     });
     const { app } = fakeApp({ replica });
     t.after(() => app.close());
     const response = await app.inject({ method: "DELETE", url: "/v1/cluster/replicas/3" });
     assert.equal(response.statusCode, 409);
-    assert.deepEqual(response.json().error, { code: "generationMismatch", message: "it is 4", generation: 4 });
+    assert.deepEqual(response.json().error, {
+      code: "generationMismatch",
+      message: "it is 4",
+      generation: 4,
+    });
   });
 
   test("the client's timeout bounds the wait for the coordinator", async (t) => {
-    const { app } = fakeApp({ replica: fakeReplica({ coordinatorRequest: () => new Promise(() => {}) }) });
+    const { app } = fakeApp({
+      replica: fakeReplica({ coordinatorRequest: () => new Promise(() => {}) }),
+    });
     t.after(() => app.close());
     const removal = (timeout: string) =>
-      app.inject({ method: "DELETE", url: "/v1/cluster/replicas/3", headers: { "epoxy-timeout-ms": timeout } });
+      app.inject({
+        method: "DELETE",
+        url: "/v1/cluster/replicas/3",
+        headers: { "epoxy-timeout-ms": timeout },
+      });
     const silence = await removal("20");
     assert.deepEqual([silence.statusCode, silence.json().error.code], [504, "outcomeUnknown"]);
     assert.equal((await removal("soon")).statusCode, 400);

@@ -21,13 +21,19 @@ function openCache(t, { bytesMax, latency, ...kept } = {}) {
   const store = openMemoryStore({ disk, processId: "reader", latency });
   const writer = openMemoryStore({ disk, processId: "writer" });
   const replica = { report: () => ({ incarnation: "one" }) };
-  const cache = createSummaryCache({ store, replica, clock: virtualClock, limits: createLimits({ pageBytesMax: 5_000 }) }, bytesMax);
+  const cache = createSummaryCache(
+    { store, replica, clock: virtualClock, limits: createLimits({ pageBytesMax: 5_000 }) },
+    bytesMax,
+  );
   t.after(cache.close);
   const model = new Map();
   async function summarize(prefix) {
     let total = EMPTY_SUMMARY;
     for (let from = prefix; from < endOf(prefix); ) {
-      const { summary, before } = await cache.summarize({ prefix, from, before: endOf(prefix) }, virtualClock.monotonicMs() + 10);
+      const { summary, before } = await cache.summarize(
+        { prefix, from, before: endOf(prefix) },
+        virtualClock.monotonicMs() + 10,
+      );
       total = addSummaries(total, summary);
       from = before;
     }
@@ -44,10 +50,13 @@ function openCache(t, { bytesMax, latency, ...kept } = {}) {
         for (const write of writes) tx.put(write);
         append(tx, { instance: instanceId(1, 1), writes });
       });
-      for (const key of keys) model.set(key, record === null ? EMPTY_SUMMARY : summaryOfKey(key, record.version));
+      for (const key of keys)
+        model.set(key, record === null ? EMPTY_SUMMARY : summaryOfKey(key, record.version));
     },
     async assertCurrent(prefix) {
-      const expected = [...model].flatMap(([key, summary]) => (key.startsWith(prefix) ? summary : []));
+      const expected = [...model].flatMap(([key, summary]) =>
+        key.startsWith(prefix) ? summary : [],
+      );
       assert.deepEqual(await summarize(prefix), expected.reduce(addSummaries, EMPTY_SUMMARY));
     },
   };
@@ -56,13 +65,25 @@ function openCache(t, { bytesMax, latency, ...kept } = {}) {
 for (const bytesMax of [undefined, 1_500]) {
   test(`CONSUL 6a: summaries follow random writes, deletes and purges during scans, ${bytesMax ? "with" : "without"} evictions`, async (t) => {
     const rng = createRng(`${seed}/summaries`);
-    const { write, summarize, assertCurrent } = openCache(t, { bytesMax, latency: () => virtualClock.sleep(rng.between(0, 2)) });
-    const text = (least, most) => Array.from({ length: rng.between(least, most) }, () => rng.pick(["\0", "a", "b"])).join("");
+    const { write, summarize, assertCurrent } = openCache(t, {
+      bytesMax,
+      latency: () => virtualClock.sleep(rng.between(0, 2)),
+    });
+    const text = (least, most) =>
+      Array.from({ length: rng.between(least, most) }, () => rng.pick(["\0", "a", "b"])).join("");
     const keys = (count) => [...new Set(Array.from({ length: count }, () => text(1, 8)))];
     await write(keys(1_500), tombstone(1));
     for (let version = 2; version < 80; version++) {
-      const record = rng.pick([null, tombstone(version), { value: new Uint8Array(1_000), version }]);
-      const actions = [() => write(keys(3), record), () => summarize(text(0, 3)), () => summarize("")];
+      const record = rng.pick([
+        null,
+        tombstone(version),
+        { value: new Uint8Array(1_000), version },
+      ]);
+      const actions = [
+        () => write(keys(3), record),
+        () => summarize(text(0, 3)),
+        () => summarize(""),
+      ];
       await Promise.all(actions.map((act) => virtualClock.sleep(rng.between(0, 15)).then(act)));
       await assertCurrent(text(0, 3));
     }
@@ -86,7 +107,8 @@ test("CONSUL 6a: a read does not pay for the writes to other keys since the last
   const { store, write, assertCurrent } = openCache(t, { changesMax: 2 });
   await write(numbered(300), tombstone(1));
   await assertCurrent("k");
-  for (let version = 1; version < 5; version++) await write(["other"], tombstone(version)).then(() => virtualClock.sleep(1_500));
+  for (let version = 1; version < 5; version++)
+    await write(["other"], tombstone(version)).then(() => virtualClock.sleep(1_500));
   const spies = ["read", "recordIds", "changes"].map((method) => t.mock.method(store, method));
   await assertCurrent("k");
   for (const { mock } of spies) assert.equal(mock.callCount(), 0);
@@ -94,10 +116,22 @@ test("CONSUL 6a: a read does not pay for the writes to other keys since the last
 
 test("a collect refuses bad parameters, and a replica that receives a snapshot refuses a summary", async (t) => {
   const { cluster, servers } = await virtualDatacenters(t);
-  const statusOf = async (query) => (await servers[0].app.inject(`/gateway/collect?${query}`)).statusCode;
-  for (const query of ["entries=all", "read=optimistic", "entries=none&read=linearizable", "keysPerFolder=0", "summary=1", "cursor=!"])
+  const statusOf = async (query) =>
+    (await servers[0].app.inject(`/gateway/collect?${query}`)).statusCode;
+  for (const query of [
+    "entries=all",
+    "read=optimistic",
+    "entries=none&read=linearizable",
+    "keysPerFolder=0",
+    "summary=1",
+    "cursor=!",
+  ])
     assert.equal(await statusOf(query), 400, query);
   assert.equal(await statusOf("entries=none&summary=true"), 200);
-  await cluster.process(1).store.transact((tx) => tx.put({ kind: "replica", id: "", record: { ...tx.get("replica", ""), epoch: 0 } }));
+  await cluster
+    .process(1)
+    .store.transact((tx) =>
+      tx.put({ kind: "replica", id: "", record: { ...tx.get("replica", ""), epoch: 0 } }),
+    );
   assert.equal(await statusOf("entries=none&summary=true"), 503);
 });

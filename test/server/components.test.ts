@@ -11,7 +11,9 @@ import { refuseUnsetClock } from "../../server/temporal/clock-check.ts";
 import { startRedis } from "../support/redis.ts";
 
 test("bootstrap is refused if the clock is unset", () => {
-  assert.throws(() => refuseUnsetClock(60_000), { message: /clock says 1970-01-01T00:01:00.000Z: set it/ });
+  assert.throws(() => refuseUnsetClock(60_000), {
+    message: /clock says 1970-01-01T00:01:00.000Z: set it/,
+  });
   refuseUnsetClock(Date.now());
 });
 
@@ -26,20 +28,40 @@ describe("settings that contradict the cluster", () => {
           members: { members: [...mine, { id: 2, name: "berlin" }, { id: 1, name: "dc-1" }] },
         }),
       },
-      settings: { cluster: "ours", bootstrap: true, storeUrl: "redis://a", sources: {}, ...own, ...settings },
+      settings: {
+        cluster: "ours",
+        bootstrap: true,
+        storeUrl: "redis://a",
+        sources: {},
+        ...own,
+        ...settings,
+      },
     }) as never;
 
   test("another cluster's Redis is refused, and another datacenter's", () => {
     assert.equal(identityMismatch(parts({})), null);
-    assert.match(identityMismatch(parts({ name: "berlin" })) ?? "", /holds replica 3, and "berlin" is replica 2/);
-    assert.match(identityMismatch(parts({ cluster: "other" })) ?? "", /cluster "ours", not of "other"/);
+    assert.match(
+      identityMismatch(parts({ name: "berlin" })) ?? "",
+      /holds replica 3, and "berlin" is replica 2/,
+    );
+    assert.match(
+      identityMismatch(parts({ cluster: "other" })) ?? "",
+      /cluster "ours", not of "other"/,
+    );
   });
 
   test("the refusal names the database, and the flag that the user gave", () => {
-    const refusal = (storeUrl: string, sources: object) => identityMismatch(parts({ cluster: "other", storeUrl, sources })) ?? "";
+    const refusal = (storeUrl: string, sources: object) =>
+      identityMismatch(parts({ cluster: "other", storeUrl, sources })) ?? "";
     assert.match(refusal("redis://a", {}), /^this Redis holds .* the right --redis or --cluster$/);
-    assert.match(refusal("redis://a", { store: "EPOXY_STORE" }), /^this Redis holds .* the right --store or --cluster$/);
-    assert.match(refusal("postgres://a/b", { store: "--store" }), /^this PostgreSQL schema holds .* the right --store or --cluster$/);
+    assert.match(
+      refusal("redis://a", { store: "EPOXY_STORE" }),
+      /^this Redis holds .* the right --store or --cluster$/,
+    );
+    assert.match(
+      refusal("postgres://a/b", { store: "--store" }),
+      /^this PostgreSQL schema holds .* the right --store or --cluster$/,
+    );
   });
 
   test("a replacement may have the name of its predecessor, also during its snapshot transfer, when it does not know itself", () => {
@@ -51,9 +73,18 @@ describe("settings that contradict the cluster", () => {
     for (const name of ["osaka", "dc-1"]) assert.equal(identityMismatch(parts({ name })), null);
     assert.equal(changedSince(parts({})), null);
     // A datacenter without a configured name must not be renamed to that of the first datacenter.
-    assert.match(changedSince(parts({ name: "dc-1" })) ?? "", /datacenter "tokyo"; the settings call it "dc-1": .* --name tokyo\. If/);
-    assert.match(changedSince(parts({ name: "osaka" })) ?? "", /call it "osaka": .* --name tokyo, or rename it .*epoxy members set/);
-    assert.match(changedSince(parts({ peerUrl: "http://u:1" })) ?? "", /at http:\/\/t:1 and .* not at http:\/\/u:1/);
+    assert.match(
+      changedSince(parts({ name: "dc-1" })) ?? "",
+      /datacenter "tokyo"; the settings call it "dc-1": .* --name tokyo\. If/,
+    );
+    assert.match(
+      changedSince(parts({ name: "osaka" })) ?? "",
+      /call it "osaka": .* --name tokyo, or rename it .*epoxy members set/,
+    );
+    assert.match(
+      changedSince(parts({ peerUrl: "http://u:1" })) ?? "",
+      /at http:\/\/t:1 and .* not at http:\/\/u:1/,
+    );
     assert.equal(changedSince(parts({ peerUrl: "http://u:1", bootstrap: false })), null);
   });
 });
@@ -64,8 +95,11 @@ test("localhost binds only one address, because a second listener would not shut
     { address: "127.0.0.2", family: 4 },
   ];
   const { lookup } = dns;
-  t.mock.method(dns, "lookup", (host: string, options: { all?: boolean }, done: (...response: unknown[]) => void) =>
-    options.all === true ? done(null, both) : lookup(host, options, done),
+  t.mock.method(
+    dns,
+    "lookup",
+    (host: string, options: { all?: boolean }, done: (...response: unknown[]) => void) =>
+      options.all === true ? done(null, both) : lookup(host, options, done),
   );
   const app = fastify();
   t.after(() => app.close());
@@ -79,7 +113,10 @@ test("localhost binds only one address, because a second listener would not shut
 test("two processes with one pid on machines of one name, as in containers, are distinguished", async (t) => {
   const redis = await startRedis();
   t.after(() => redis.stop());
-  const settings = loadSettings({ flags: {}, environment: { EPOXY_REDIS: redis.url, EPOXY_LOG_LEVEL: "silent" } });
+  const settings = loadSettings({
+    flags: {},
+    environment: { EPOXY_REDIS: redis.url, EPOXY_LOG_LEVEL: "silent" },
+  });
   const names = new Set<string | undefined>();
   for (let i = 0; i < 2; i++) {
     const parts = await assemble(settings, "server");

@@ -1,4 +1,6 @@
-/** docs/configuration.md documents every setting with its names and its default, and nothing else. */
+/**
+ * docs/configuration.md documents every setting with its names and its default, and nothing else.
+ */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { describe, test } from "node:test";
@@ -27,21 +29,40 @@ const rows = page
 
 /** What the process runs with, as text that shows whether it has changed. */
 function running(input: Parameters<typeof loadSettings>[0]): string {
-  const { configFile: _, files: _files, sources: _sources, warnings, ...settings } = loadSettings(input);
+  const {
+    configFile: _,
+    files: _files,
+    sources: _sources,
+    warnings,
+    ...settings
+  } = loadSettings(input);
   assert.deepEqual(warnings, []);
   const { peerSecrets, tokens, wanOneWayMs, temporal } = settings;
   const { connection, namespace } = connectionSettings(temporal);
-  const secrets = [...peerSecrets, ...tokens.map(({ token }) => token)].map((secret) => secret.reveal());
-  return JSON.stringify([{ ...settings, temporal: [connection.address, namespace, temporal.uiUrl] }, secrets, [...wanOneWayMs]]);
+  const secrets = [...peerSecrets, ...tokens.map(({ token }) => token)].map((secret) =>
+    secret.reveal(),
+  );
+  return JSON.stringify([
+    { ...settings, temporal: [connection.address, namespace, temporal.uiUrl] },
+    secrets,
+    [...wanOneWayMs],
+  ]);
 }
 const byFile = (file: object) =>
-  running({ flags: { config: "c.json" }, environment: {}, readFile: () => Buffer.from(JSON.stringify(file)) });
+  running({
+    flags: { config: "c.json" },
+    environment: {},
+    readFile: () => Buffer.from(JSON.stringify(file)),
+  });
 
 describe("docs/configuration.md", () => {
   test("has every flag of start, server, worker and config check", () => {
     const flagsOf = (...path: string[]) =>
       path
-        .reduce((command, name) => command.commands.find((each) => each.name() === name) ?? command, buildProgram())
+        .reduce(
+          (command, name) => command.commands.find((each) => each.name() === name) ?? command,
+          buildProgram(),
+        )
         .options.filter(({ hidden }) => !hidden)
         .map(({ long }) => long as string)
         .filter((flag) => flag !== "--json");
@@ -80,7 +101,10 @@ describe("docs/configuration.md", () => {
     const documented = new Set(page.match(/\bEPOXY_[A-Z_]+\b/g));
     const nearest = (name: string) => unknownVariables({ [name]: "x" });
     for (const name of documented)
-      assert.deepEqual([nearest(name), nearest(`${name}S`)], [[], [`nothing reads the variable ${name}S; did you mean ${name}?`]]);
+      assert.deepEqual(
+        [nearest(name), nearest(`${name}S`)],
+        [[], [`nothing reads the variable ${name}S; did you mean ${name}?`]],
+      );
   });
 
   test("the names of one row are names of one setting", () => {
@@ -93,7 +117,13 @@ describe("docs/configuration.md", () => {
       if (flag?.includes("-tls-")) continue;
       // It needs a PostgreSQL URL: test/server/store-settings.test.ts.
       if (flag === "--failover") continue;
-      if (flag === undefined || flag === "--config" || variable === undefined || field === undefined) continue;
+      if (
+        flag === undefined ||
+        flag === "--config" ||
+        variable === undefined ||
+        field === undefined
+      )
+        continue;
       const isBoolean = ["true", "false"].includes(codes(row.fallback)[0] ?? "");
       const sample = isBoolean ? "true" : sampleOf(field);
       const flagName = flag.slice(2).replace(/-(\w)/g, (_, letter: string) => letter.toUpperCase());

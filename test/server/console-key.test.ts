@@ -24,19 +24,30 @@ function historyOver(t: TestContext, store: ReturnType<typeof fakeChanges>) {
   const get = (path: string) => app.inject({ url: `/console/key/${path}` });
   const pages = async (): Promise<HistoryPage[]> => {
     const all: HistoryPage[] = [(await get("history?key=k")).json()];
-    while (all.at(-1)?.cursor !== null) all.push((await get(`history?key=k&cursor=${all.at(-1)?.cursor}`)).json());
+    while (all.at(-1)?.cursor !== null)
+      all.push((await get(`history?key=k&cursor=${all.at(-1)?.cursor}`)).json());
     return all;
   };
-  return { get, pages, versions: async () => (await pages()).flatMap((page) => page.versions.map(({ version }) => version)) };
+  return {
+    get,
+    pages,
+    versions: async () =>
+      (await pages()).flatMap((page) => page.versions.map(({ version }) => version)),
+  };
 }
 
-const downFrom = (first: number, last: number) => Array.from({ length: first - last + 1 }, (_, i) => first - i);
+const downFrom = (first: number, last: number) =>
+  Array.from({ length: first - last + 1 }, (_, i) => first - i);
 
 test("the pages have every kept version once, also if one change has many", async (t) => {
   const store = fakeChanges();
-  for (let version = 1; version <= 50; version++) store.push({ instance: anInstance, writes: [write("k", version), write("k2", version)] });
+  for (let version = 1; version <= 50; version++)
+    store.push({ instance: anInstance, writes: [write("k", version), write("k2", version)] });
   const together = downFrom(100, 51).reverse();
-  store.push({ instance: anInstance, writes: together.flatMap((version) => [write("j", version), write("k", version)]) });
+  store.push({
+    instance: anInstance,
+    writes: together.flatMap((version) => [write("j", version), write("k", version)]),
+  });
   const { pages, versions } = historyOver(t, store);
   assert.deepEqual(await versions(), downFrom(100, 1));
   assert.ok((await pages()).every((page) => page.versions.length <= 20));
@@ -70,23 +81,44 @@ test("one request reads a bounded number of changes and of bytes", async (t) => 
 
 test("a whole value comes from its change, or from the change that replaced it", async (t) => {
   const store = fakeChanges();
-  const previous = ["of the other key", "before"].map((text, i) => ({ value: Buffer.from(text), version: 3 + i }));
-  store.push({ instance: anInstance, writes: [write("other", 9), write("k", 5, "x".repeat(600))], previous });
+  const previous = ["of the other key", "before"].map((text, i) => ({
+    value: Buffer.from(text),
+    version: 3 + i,
+  }));
+  store.push({
+    instance: anInstance,
+    writes: [write("other", 9), write("k", 5, "x".repeat(600))],
+    previous,
+  });
   const { get, pages } = historyOver(t, store);
   const found = (await pages())[0]?.versions[0];
-  assert.deepEqual([found?.value, found?.valueBytes, found?.previous?.value, found?.atMs], ["x".repeat(512), 600, "before", null]);
-  assert.deepEqual((await get("value?key=k&position=1&version=5")).json(), { value: "x".repeat(600) });
+  assert.deepEqual(
+    [found?.value, found?.valueBytes, found?.previous?.value, found?.atMs],
+    ["x".repeat(512), 600, "before", null],
+  );
+  assert.deepEqual((await get("value?key=k&position=1&version=5")).json(), {
+    value: "x".repeat(600),
+  });
   assert.deepEqual((await get("value?key=k&position=1&version=4")).json(), { value: "before" });
   for (const query of ["position=1&version=9", "position=1&version=3", "position=2&version=5"])
     assert.equal((await get(`value?key=k&${query}`)).statusCode, 404, query);
-  for (const path of ["history", "history?key=k&cursor=-1", "value?key=k&position=0&version=1", "value?key=k&position=1"])
+  for (const path of [
+    "history",
+    "history?key=k&cursor=-1",
+    "value?key=k&position=0&version=1",
+    "value?key=k&position=1",
+  ])
     assert.equal((await get(path)).statusCode, 400, path);
 });
 
 test("the timestamp of an idempotency key that names its hour is marked as only that hour", async (t) => {
   const store = fakeChanges();
   for (const [i, id] of ["plain", "2\tgenerated"].entries()) {
-    const row = { kind: "row", id, record: { stampMs: 7_200_000, outcome: { kind: "results", results: [] } } } as unknown as Write;
+    const row = {
+      kind: "row",
+      id,
+      record: { stampMs: 7_200_000, outcome: { kind: "results", results: [] } },
+    } as unknown as Write;
     store.push({ instance: anInstance, writes: [write("k", i + 1), row] });
   }
   const [page] = await historyOver(t, store).pages();
@@ -98,7 +130,8 @@ test("the timestamp of an idempotency key that names its hour is marked as only 
 
 test("the key's view reaches the oldest kept change, as in a datacenter that has just joined", async (t) => {
   const store = fakeChanges();
-  for (let version = 1; version <= 20; version++) store.push({ instance: anInstance, writes: [write("k", version)] });
+  for (let version = 1; version <= 20; version++)
+    store.push({ instance: anInstance, writes: [write("k", version)] });
   const { app } = fakeApp({ store });
   t.after(() => app.close());
   for (const oldest of [12, 14, 20]) {
@@ -126,11 +159,20 @@ test("a token for a prefix gets its keys in all datacenters, and nothing about o
     { kind: "set", key, value: "mine" },
   ]);
   // A linearizable read waits until its datacenter has executed the write.
-  for (const { apiUrl } of places) await fetch(`${apiUrl}/v1/kv/a/%FF%3F`, { headers: { authorization: `Bearer ${token}` } });
-  const get = (path: string) => fetch(`${places[0].apiUrl}/console/key${path}`, { headers: { authorization: `Bearer ${token}` } });
+  for (const { apiUrl } of places)
+    await fetch(`${apiUrl}/v1/kv/a/%FF%3F`, { headers: { authorization: `Bearer ${token}` } });
+  const get = (path: string) =>
+    fetch(`${places[0].apiUrl}/console/key${path}`, {
+      headers: { authorization: `Bearer ${token}` },
+    });
   const [first] = ((await (await get("/history?key=a/%FF%3F")).json()) as HistoryPage).versions;
   assert.deepEqual([typeof first?.origin, typeof first?.atMs], ["string", "number"]);
-  for (const path of ["?", "/history?", `/value?position=${first?.position}&version=1&`, "/datacenters?"]) {
+  for (const path of [
+    "?",
+    "/history?",
+    `/value?position=${first?.position}&version=1&`,
+    "/datacenters?",
+  ]) {
     const text = await (await get(`${path}key=a/%FF%3F`)).text();
     assert.match(text, /"mine"/, path);
     assert.doesNotMatch(text, /hidden|changesSearched/, path);
@@ -138,12 +180,17 @@ test("a token for a prefix gets its keys in all datacenters, and nothing about o
   }
 
   const copies = async () => {
-    const { datacenters } = (await (await get("/datacenters?key=a/%FF%3F")).json()) as { datacenters: CopyAt[] };
+    const { datacenters } = (await (await get("/datacenters?key=a/%FF%3F")).json()) as {
+      datacenters: CopyAt[];
+    };
     return datacenters.map((each) => (each.status === "read" ? each.copy.value : each.status));
   };
   assert.deepEqual(await copies(), ["mine", "mine", "mine"]);
-  const handleQuery = () => Promise.reject(new EpoxyError("notFound", "this build serves no query for this path"));
-  const older = buildPeerApp(fakePeerDeps(fakeReplica().handle, { secrets: [peerSecret], handleQuery }));
+  const handleQuery = () =>
+    Promise.reject(new EpoxyError("notFound", "this build serves no query for this path"));
+  const older = buildPeerApp(
+    fakePeerDeps(fakeReplica().handle, { secrets: [peerSecret], handleQuery }),
+  );
   t.after(() => older.close());
   places[1].peerUrl = await older.listen({ host: "127.0.0.1", port: 0 });
   assert.deepEqual(await copies(), ["mine", "olderBuild", "mine"]);

@@ -27,9 +27,19 @@ async function start(t: TestContext) {
   const { app } = fakeApp({ replica, store: counting });
   t.after(() => app.close());
   const write = async (keys: readonly string[], value: string | null = "v") => {
-    const commands = keys.map((key): Command => ({ kind: "set", key: key as Key, value: value === null ? null : bytes(value) }));
+    const commands = keys.map(
+      (key): Command => ({
+        kind: "set",
+        key: key as Key,
+        value: value === null ? null : bytes(value),
+      }),
+    );
     for (let at = 0; at < keys.length; at += 500)
-      await replica.propose({ commands: commands.slice(at, at + 500), idempotencyKey: null, timeoutMs: 60_000 });
+      await replica.propose({
+        commands: commands.slice(at, at + 500),
+        idempotencyKey: null,
+        timeoutMs: 60_000,
+      });
   };
   const get = async (query: string) => {
     Object.assign(cost, { names: 0, records: 0 });
@@ -40,7 +50,8 @@ async function start(t: TestContext) {
   };
   const all = async (query: string) => {
     const pages = [await get(query)];
-    while (pages.at(-1).cursor !== null) pages.push(await get(`${query}&cursor=${pages.at(-1).cursor}`));
+    while (pages.at(-1).cursor !== null)
+      pages.push(await get(`${query}&cursor=${pages.at(-1).cursor}`));
     return pages;
   };
   return { app, write, get, all };
@@ -50,7 +61,10 @@ test("a page costs the same however many keys its folders have, and a search rea
   const { write, get, all } = await start(t);
   await write([...numbered("a/", 21_000), "b", "c/Needle"]);
   const root = await get("");
-  assert.deepEqual([root.keys, root.cursor, root.names, root.records], [["a/", "b", "c/"], null, 103, 3]);
+  assert.deepEqual(
+    [root.keys, root.cursor, root.names, root.records],
+    [["a/", "b", "c/"], null, 103, 3],
+  );
   assert.deepEqual(root.rows[1], { kind: "key", key: "b", valueBytes: 1, version: 1 });
   const folder = await get("prefix=a/");
   assert.deepEqual([folder.rows.length, folder.names, folder.records], [100, 101, 100]);
@@ -68,7 +82,12 @@ test("pages have each key and folder once, without tombstones, and end early at 
   const deleted = [...numbered("p/050/", 150), ...numbered("p/060/", 150), "p/070"];
   await write([...numbered("p/", 250), ...deleted, "p/060/kept", "p/", "p//x", "q"]);
   await write(deleted, null);
-  const expected = [...numbered("p/", 250).filter((key) => key !== "p/070"), "p/", "p//", "p/060/"].sort();
+  const expected = [
+    ...numbered("p/", 250).filter((key) => key !== "p/070"),
+    "p/",
+    "p//",
+    "p/060/",
+  ].sort();
   const keysOf = async (query: string) => (await all(query)).flatMap(({ keys }) => keys);
   assert.deepEqual(await keysOf("prefix=p/"), expected);
   const [folder] = await all("prefix=p/060/");

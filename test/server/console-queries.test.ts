@@ -18,7 +18,14 @@ test("an overview costs at most one query, a settled state is reused for ten sec
     clock: { ...steadyClock, monotonicMs: () => nowMs },
     async reconfiguration() {
       temporal.queries++;
-      return { generation: 1, phase: temporal.phase, since: 0, detail: "", workflowUrl: null, replicas: [] };
+      return {
+        generation: 1,
+        phase: temporal.phase,
+        since: 0,
+        detail: "",
+        workflowUrl: null,
+        replicas: [],
+      };
     },
   });
   const get = async <T>(datacenter: 0 | 1, path: string) =>
@@ -29,7 +36,10 @@ test("an overview costs at most one query, a settled state is reused for ten sec
     for (let i = 0; i < times; i++) {
       nowMs += 1_000;
       const { datacenters } = await get<Overview>(datacenter, "/console/overview");
-      assert.equal(datacenters.find(({ own }) => own?.reconfiguration != null)?.own?.reconfiguration?.phase, temporal.phase);
+      assert.equal(
+        datacenters.find(({ own }) => own?.reconfiguration != null)?.own?.reconfiguration?.phase,
+        temporal.phase,
+      );
     }
     return temporal.queries;
   };
@@ -37,13 +47,20 @@ test("an overview costs at most one query, a settled state is reused for ten sec
   assert.equal(await poll(0, 19), 2);
 
   temporal.phase = "learning";
-  assert.equal((await get<{ reconfiguration: { phase: string } }>(0, "/v1/cluster")).reconfiguration.phase, "learning");
+  assert.equal(
+    (await get<{ reconfiguration: { phase: string } }>(0, "/v1/cluster")).reconfiguration.phase,
+    "learning",
+  );
   await cluster.replica(1).changeMembers((members) => ({ ...members, term: 1 }), 30_000);
   assert.equal(await poll(0, 3), 3, "a change of the members ends the cached state at once");
   assert.equal(await poll(1, 3), 3);
 
   places[0].peerUrl = `http://127.0.0.1:${await freePort()}`;
-  assert.equal(await poll(1, 3), 3, "without the coordinator's server, a shared Temporal still responds");
+  assert.equal(
+    await poll(1, 3),
+    3,
+    "without the coordinator's server, a shared Temporal still responds",
+  );
 });
 
 /** A cluster whose Temporal reports `temporal.phase`, or nothing for null. */
@@ -54,14 +71,28 @@ async function withTemporal(t, phase: string | null) {
     clock: { ...steadyClock, monotonicMs: () => nowMs },
     async reconfiguration() {
       temporal.queries++;
-      return temporal.phase && { generation: 1, phase: temporal.phase, since: 0, detail: "", workflowUrl: null, replicas: [] };
+      return (
+        temporal.phase && {
+          generation: 1,
+          phase: temporal.phase,
+          since: 0,
+          detail: "",
+          workflowUrl: null,
+          replicas: [],
+        }
+      );
     },
   });
   /** One poll, a second after the last. @returns the phase that it shows */
   const poll = async (datacenter: number) => {
     nowMs += 1_000;
-    const { datacenters } = (await (await fetch(`${places[datacenter].apiUrl}/console/overview`, { headers })).json()) as Overview;
-    return datacenters.find(({ own }) => own?.reconfiguration != null)?.own?.reconfiguration?.phase ?? null;
+    const { datacenters } = (await (
+      await fetch(`${places[datacenter].apiUrl}/console/overview`, { headers })
+    ).json()) as Overview;
+    return (
+      datacenters.find(({ own }) => own?.reconfiguration != null)?.own?.reconfiguration?.phase ??
+      null
+    );
   };
   const queriesIn = async (seconds: number, datacenter: number) => {
     temporal.queries = 0;
@@ -87,7 +118,10 @@ for (const datacenter of [0, 1])
     const { apiUrl } = places[datacenter];
     replicas[datacenter].coordinatorRequest = async () => ({ generation: 2, id: 0 });
     temporal.phase = "checking";
-    assert.equal((await fetch(`${apiUrl}/v1/cluster/replicas/3`, { method: "DELETE", headers })).status, 202);
+    assert.equal(
+      (await fetch(`${apiUrl}/v1/cluster/replicas/3`, { method: "DELETE", headers })).status,
+      202,
+    );
     assert.deepEqual([await poll(datacenter), await poll(datacenter)], ["checking", "checking"]);
     temporal.phase = "settled";
     assert.equal(await poll(datacenter), "settled");
@@ -96,10 +130,15 @@ for (const datacenter of [0, 1])
 
 test("a report has the offset of its datacenter's clock, and a slow response is no offset", async (t) => {
   const theirMs = Date.now();
-  const { replicas, places } = await servedCluster(t, { clock: { ...steadyClock, wallMs: () => theirMs } });
+  const { replicas, places } = await servedCluster(t, {
+    clock: { ...steadyClock, wallMs: () => theirMs },
+  });
   const offsetBetween = async (sentMs: number, receivedMs: number) => {
     const readings = [sentMs];
-    const clock = { monotonicMs: () => 0, wallMs: () => theirMs + (readings.shift() ?? receivedMs) };
+    const clock = {
+      monotonicMs: () => 0,
+      wallMs: () => theirMs + (readings.shift() ?? receivedMs),
+    };
     const others = createOthers({
       clock,
       replica: replicas[0],
@@ -110,7 +149,11 @@ test("a report has the offset of its datacenter's clock, and a slow response is 
     return (await others.viewAt({ id: 2, ...places[1] })).clockAheadMs;
   };
   assert.deepEqual(
-    [await offsetBetween(-9_000, -8_000), await offsetBetween(8_000, 9_000), await offsetBetween(-9_000, 9_000)],
+    [
+      await offsetBetween(-9_000, -8_000),
+      await offsetBetween(8_000, 9_000),
+      await offsetBetween(-9_000, 9_000),
+    ],
     [8_000, -8_000, 0],
   );
 });

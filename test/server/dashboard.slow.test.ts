@@ -2,7 +2,19 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { dashboardQueries, interpolate } from "./dashboard.ts";
-import { grows, healthy, inputSeries, MINUTES, NAMES, noPromtool, type Series, set, stays, stopsAfter, testRules } from "./promtool.ts";
+import {
+  grows,
+  healthy,
+  inputSeries,
+  MINUTES,
+  NAMES,
+  noPromtool,
+  type Series,
+  set,
+  stays,
+  stopsAfter,
+  testRules,
+} from "./promtool.ts";
 
 const DOWN = 0;
 const NOT_READY = 1;
@@ -14,15 +26,25 @@ const DEGRADED = 1;
 const HEALTHY = 2;
 const options = { skip: noPromtool };
 
-/** A check of the first query of a panel. `expected` is its one value, or the value of each datacenter that it shows. */
+/**
+ * A check of the first query of a panel. `expected` is its one value, or the value of each
+ * datacenter that it shows.
+ */
 function shows(title: string, expected: number | Record<string, number>, variables = {}): object {
   const query = dashboardQueries.find((each) => each.title === title);
   assert.ok(query !== undefined, title);
   const samples =
     typeof expected === "number"
       ? [{ labels: "{}", value: expected }]
-      : Object.entries(expected).map(([name, value]) => ({ labels: `{datacenter="${name}"}`, value }));
-  return { expr: interpolate(query.expr, variables), eval_time: `${MINUTES}m`, exp_samples: samples };
+      : Object.entries(expected).map(([name, value]) => ({
+          labels: `{datacenter="${name}"}`,
+          value,
+        }));
+  return {
+    expr: interpolate(query.expr, variables),
+    eval_time: `${MINUTES}m`,
+    exp_samples: samples,
+  };
 }
 
 function check(all: Series, ...checks: readonly object[]): void {
@@ -30,7 +52,11 @@ function check(all: Series, ...checks: readonly object[]): void {
 }
 
 function loseOsaka(all: Series): void {
-  for (const id of [1, 2]) set(all, `server-${id}`, { 'epoxy_peer_reachable{peer="3"}': stays(0), epoxy_failures_tolerated: stays(0) });
+  for (const id of [1, 2])
+    set(all, `server-${id}`, {
+      'epoxy_peer_reachable{peer="3"}': stays(0),
+      epoxy_failures_tolerated: stays(0),
+    });
 }
 
 test("a healthy cluster", options, () => {
@@ -46,19 +72,23 @@ test("a healthy cluster", options, () => {
   );
 });
 
-test("a stopped datacenter falls to 0, also when its targets are gone, as in Kubernetes", options, () => {
-  const all = healthy();
-  loseOsaka(all);
-  const checks = [
-    shows("Cluster", DEGRADED),
-    shows("Datacenters", { paris: READY, tokyo: READY, osaka: DOWN }),
-    shows("Failures tolerated", 0),
-  ];
-  // Its worker still runs, and must not make it look ready.
-  stopsAfter(all, "server-3", 2);
-  check(all, ...checks);
-  check({ ...all, "server-3": {}, "worker-3": {} }, ...checks);
-});
+test(
+  "a stopped datacenter falls to 0, also when its targets are gone, as in Kubernetes",
+  options,
+  () => {
+    const all = healthy();
+    loseOsaka(all);
+    const checks = [
+      shows("Cluster", DEGRADED),
+      shows("Datacenters", { paris: READY, tokyo: READY, osaka: DOWN }),
+      shows("Failures tolerated", 0),
+    ];
+    // Its worker still runs, and must not make it look ready.
+    stopsAfter(all, "server-3", 2);
+    check(all, ...checks);
+    check({ ...all, "server-3": {}, "worker-3": {} }, ...checks);
+  },
+);
 
 test("when every server has stopped, every datacenter falls to 0", options, () => {
   const all = healthy();
@@ -74,39 +104,60 @@ test("when every server has stopped, every datacenter falls to 0", options, () =
 test("a removed datacenter disappears", options, () => {
   const all = healthy();
   stopsAfter(all, "server-3", 2);
-  for (const id of [1, 2]) set(all, `server-${id}`, { 'epoxy_peer_info{peer="3",peer_name="osaka"}': "1x8 stale" });
+  for (const id of [1, 2])
+    set(all, `server-${id}`, { 'epoxy_peer_info{peer="3",peer_name="osaka"}': "1x8 stale" });
   check(all, shows("Cluster", HEALTHY), shows("Datacenters", { paris: READY, tokyo: READY }));
 });
 
-test("a Prometheus that scrapes one datacenter shows the others as that one sees them", options, () => {
-  const all = { "server-1": healthy()["server-1"] ?? {} };
-  check(all, shows("Cluster", HEALTHY), shows("Datacenters", { paris: READY, tokyo: REACHABLE, osaka: REACHABLE }));
-});
+test(
+  "a Prometheus that scrapes one datacenter shows the others as that one sees them",
+  options,
+  () => {
+    const all = { "server-1": healthy()["server-1"] ?? {} };
+    check(
+      all,
+      shows("Cluster", HEALTHY),
+      shows("Datacenters", { paris: READY, tokyo: REACHABLE, osaka: REACHABLE }),
+    );
+  },
+);
 
 test("a voter that is not ready degrades the cluster, and a learner does not", options, () => {
   const all = healthy();
   set(all, "server-3", { epoxy_ready: stays(0) });
-  check(all, shows("Cluster", DEGRADED), shows("Datacenters", { paris: READY, tokyo: READY, osaka: NOT_READY }));
-  set(all, "server-3", { epoxy_learner: stays(1) });
-  check(all, shows("Cluster", HEALTHY), shows("Datacenters", { paris: READY, tokyo: READY, osaka: LEARNER }));
-});
-
-test("graphs leave out workers, other clusters, and the datacenters that are not selected", options, () => {
-  const all = healthy();
-  const other = 'epoxy_info{cluster="test",datacenter="paris",role="server",version="1"}';
-  all["other"] = { [other]: stays(1), epoxy_recoveries_total: grows(1_500) };
-  for (const id of [1, 2, 3]) {
-    set(all, `server-${id}`, { epoxy_recoveries_total: grows(15 * id) });
-    set(all, `worker-${id}`, { epoxy_recoveries_total: grows(150) });
-  }
-  const title = "Recoveries per second";
   check(
     all,
-    shows(title, { paris: 1, tokyo: 2, osaka: 3 }),
-    shows(title, { tokyo: 2 }, { datacenter: NAMES[1] }),
-    shows(title, { paris: 100 }, { cluster: "test" }),
+    shows("Cluster", DEGRADED),
+    shows("Datacenters", { paris: READY, tokyo: READY, osaka: NOT_READY }),
+  );
+  set(all, "server-3", { epoxy_learner: stays(1) });
+  check(
+    all,
+    shows("Cluster", HEALTHY),
+    shows("Datacenters", { paris: READY, tokyo: READY, osaka: LEARNER }),
   );
 });
+
+test(
+  "graphs leave out workers, other clusters, and the datacenters that are not selected",
+  options,
+  () => {
+    const all = healthy();
+    const other = 'epoxy_info{cluster="test",datacenter="paris",role="server",version="1"}';
+    all["other"] = { [other]: stays(1), epoxy_recoveries_total: grows(1_500) };
+    for (const id of [1, 2, 3]) {
+      set(all, `server-${id}`, { epoxy_recoveries_total: grows(15 * id) });
+      set(all, `worker-${id}`, { epoxy_recoveries_total: grows(150) });
+    }
+    const title = "Recoveries per second";
+    check(
+      all,
+      shows(title, { paris: 1, tokyo: 2, osaka: 3 }),
+      shows(title, { tokyo: 2 }, { datacenter: NAMES[1] }),
+      shows(title, { paris: 100 }, { cluster: "test" }),
+    );
+  },
+);
 
 test("clock skew and the append-only file are shown by datacenter", options, () => {
   const all = healthy();
@@ -123,23 +174,45 @@ test("clock skew and the append-only file are shown by datacenter", options, () 
   );
 });
 
-test("the retained log, and the progress and the time left of a snapshot, are shown by datacenter", options, () => {
-  const all = healthy();
-  set(all, "server-1", { epoxy_store_records: stays(1_000), epoxy_log_retained_bytes: stays(70) });
-  set(all, "server-3", { epoxy_store_records: stays(250), epoxy_snapshot_records_per_second: stays(50) });
-  check(
-    all,
-    shows("Log kept for lagging members", { paris: 70 }),
-    shows("Snapshot and catch-up progress", { osaka: 0.25 }, { datacenter: "osaka" }),
-    shows("Time left (estimated)", { osaka: 15 }),
-  );
-});
+test(
+  "the retained log, and the progress and the time left of a snapshot, are shown by datacenter",
+  options,
+  () => {
+    const all = healthy();
+    set(all, "server-1", {
+      epoxy_store_records: stays(1_000),
+      epoxy_log_retained_bytes: stays(70),
+    });
+    set(all, "server-3", {
+      epoxy_store_records: stays(250),
+      epoxy_snapshot_records_per_second: stays(50),
+    });
+    check(
+      all,
+      shows("Log kept for lagging members", { paris: 70 }),
+      shows("Snapshot and catch-up progress", { osaka: 0.25 }, { datacenter: "osaka" }),
+      shows("Time left (estimated)", { osaka: 15 }),
+    );
+  },
+);
 
-test("every query is valid, selects by cluster, and has no address or id in its labels or legend", options, () => {
-  for (const { expr, legendFormat } of dashboardQueries) {
-    assert.match(expr, /cluster="\$cluster"/);
-    assert.doesNotMatch(legendFormat, /\{\{(instance|peer)\}\}/);
-  }
-  const withAddress = (expr: string) => `count by (instance, peer) (${interpolate(expr)}) unless on (instance, peer) vector(0)`;
-  check(healthy(), ...dashboardQueries.map(({ expr }) => ({ expr: withAddress(expr), eval_time: `${MINUTES}m`, exp_samples: [] })));
-});
+test(
+  "every query is valid, selects by cluster, and has no address or id in its labels or legend",
+  options,
+  () => {
+    for (const { expr, legendFormat } of dashboardQueries) {
+      assert.match(expr, /cluster="\$cluster"/);
+      assert.doesNotMatch(legendFormat, /\{\{(instance|peer)\}\}/);
+    }
+    const withAddress = (expr: string) =>
+      `count by (instance, peer) (${interpolate(expr)}) unless on (instance, peer) vector(0)`;
+    check(
+      healthy(),
+      ...dashboardQueries.map(({ expr }) => ({
+        expr: withAddress(expr),
+        eval_time: `${MINUTES}m`,
+        exp_samples: [],
+      })),
+    );
+  },
+);

@@ -1,4 +1,7 @@
-/** A request that is refused before its whole body arrived still gets its response, also from a slow or endless sender. */
+/**
+ * A request that is refused before its whole body arrived still gets its response, also from a slow
+ * or endless sender.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
@@ -41,15 +44,32 @@ async function connectTo(t: TestContext, app: FastifyInstance): Promise<Connecti
 }
 
 const head = (...lines: string[]) =>
-  ["POST /v1/proposals HTTP/1.1", "host: x", "content-type: application/json", ...lines, "", ""].join("\r\n");
+  [
+    "POST /v1/proposals HTTP/1.1",
+    "host: x",
+    "content-type: application/json",
+    ...lines,
+    "",
+    "",
+  ].join("\r\n");
 
 describe("a body over the limit", () => {
   const kinds = [
-    { name: "of a declared length", header: `content-length: ${big}`, piece: (bytes: Buffer) => bytes, end: "" },
+    {
+      name: "of a declared length",
+      header: `content-length: ${big}`,
+      piece: (bytes: Buffer) => bytes,
+      end: "",
+    },
     {
       name: "in chunks",
       header: "transfer-encoding: chunked",
-      piece: (bytes: Buffer) => Buffer.concat([Buffer.from(`${bytes.length.toString(16)}\r\n`), bytes, Buffer.from("\r\n")]),
+      piece: (bytes: Buffer) =>
+        Buffer.concat([
+          Buffer.from(`${bytes.length.toString(16)}\r\n`),
+          bytes,
+          Buffer.from("\r\n"),
+        ]),
       end: "0\r\n\r\n",
     },
   ];
@@ -92,18 +112,25 @@ describe("an endless body is aborted", () => {
   };
 
   test("at the byte limit", async (t) => {
-    const { socket, said, closed } = await connectTo(t, appWith({ ms: hangTimeoutMs, bytesMax: 1024 * 1024 }));
+    const { socket, said, closed } = await connectTo(
+      t,
+      appWith({ ms: hangTimeoutMs, bytesMax: 1024 * 1024 }),
+    );
     socket.write(head("content-length: 1000000000"));
     const part = Buffer.alloc(64 * 1024);
     let sent = 0;
-    for (; socket.writable && sent < 1_000_000_000; sent += part.length) await new Promise((resolve) => socket.write(part, resolve));
+    for (; socket.writable && sent < 1_000_000_000; sent += part.length)
+      await new Promise((resolve) => socket.write(part, resolve));
     assert.ok(sent < 1_000_000_000, "it took everything");
     await closed;
     assert.match(said(), /^HTTP\/1\.1 413 /);
   });
 
   test("at the time limit", async (t) => {
-    const { socket, said, closed } = await connectTo(t, appWith({ ms: 100, bytesMax: 1024 * 1024 }));
+    const { socket, said, closed } = await connectTo(
+      t,
+      appWith({ ms: 100, bytesMax: 1024 * 1024 }),
+    );
     socket.write(head("content-length: 1000000000"));
     await closed;
     assert.match(said(), /^HTTP\/1\.1 413 /);

@@ -7,6 +7,9 @@ test("a failed query of the coordinator is unknown, and is logged: an outage at 
   const log = { debug: () => levels.push("debug"), warn: () => levels.push("warn") };
   const clock = { after: () => () => {}, sleep: () => new Promise(() => {}) };
   for (const error of [new Error("ECONNREFUSED"), new TypeError("undefined is not a function")])
-    assert.equal(await reconfigurationSoon({ log, clock, reconfiguration: () => Promise.reject(error) }), null);
+    assert.equal(
+      await reconfigurationSoon({ log, clock, reconfiguration: () => Promise.reject(error) }),
+      null,
+    );
   assert.deepEqual(levels, ["debug", "warn"]);
 });

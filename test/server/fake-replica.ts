@@ -1,4 +1,7 @@
-/** A fake replica for tests of the layers above it: it executes each proposal at once on one map, and records every call. */
+/**
+ * A fake replica for tests of the layers above it: it executes each proposal at once on one map,
+ * and records every call.
+ */
 
 import { pino } from "pino";
 import type { ProposeInput, Replica, ReplicaReport } from "../../proposals/api.ts";
@@ -9,7 +12,16 @@ import { instanceId } from "../../protocol/ids.ts";
 import { defaultLimits, fixedLimits } from "../../protocol/limits.ts";
 import { overlay } from "../../protocol/overlay.ts";
 import { applyEntries } from "../../protocol/state-machine.ts";
-import type { Change, Command, EntryOutcome, Key, KeyState, ReplicaId, Slot, View } from "../../protocol/types.ts";
+import type {
+  Change,
+  Command,
+  EntryOutcome,
+  Key,
+  KeyState,
+  ReplicaId,
+  Slot,
+  View,
+} from "../../protocol/types.ts";
 import { type Live, live } from "../../server/access/live.ts";
 import type { Secret } from "../../server/access/secret.ts";
 import type { ApiToken } from "../../server/access/tokens.ts";
@@ -46,7 +58,12 @@ export function fakeReport(change: Partial<ReplicaReport> = {}): ReplicaReport {
     forming: false,
     resyncing: false,
     voters: [1, 2, 4] as ReplicaId[],
-    members: { coordinator: 1 as ReplicaId, nextId: 6 as ReplicaId, members: [1, 2, 3, 4, 5].map(member), removed: [] },
+    members: {
+      coordinator: 1 as ReplicaId,
+      nextId: 6 as ReplicaId,
+      members: [1, 2, 3, 4, 5].map(member),
+      removed: [],
+    },
     format: 1,
     forgetting: false,
     deletedKeys: null,
@@ -54,7 +71,17 @@ export function fakeReport(change: Partial<ReplicaReport> = {}): ReplicaReport {
     leases: 0,
     restores: 0,
     processes: [{ name: "server 7 on here", build: "0.1.0", format: 1, beat: 1 }],
-    peers: [{ id: 3 as ReplicaId, reachable: true, lastSeenMs: 1, roundTripMs: 60, epoch: 2, status: "learning", lag: 5 }],
+    peers: [
+      {
+        id: 3 as ReplicaId,
+        reachable: true,
+        lastSeenMs: 1,
+        roundTripMs: 60,
+        epoch: 2,
+        status: "learning",
+        lag: 5,
+      },
+    ],
     quorum: true,
     problems: [],
     problemCodes: [],
@@ -92,7 +119,12 @@ export function fakeReplica(change: Partial<Replica> = {}): FakeReplica {
     async awaitAllWrites() {},
     async list({ prefix, after, limit }) {
       const keys = [...state.keys()]
-        .filter((key) => key.startsWith(prefix) && (after === null || key > after) && state.get(key)?.value !== null)
+        .filter(
+          (key) =>
+            key.startsWith(prefix) &&
+            (after === null || key > after) &&
+            state.get(key)?.value !== null,
+        )
         .sort();
       const page = keys.slice(0, limit);
       const entries = page.map((key) => ({ key, ...(state.get(key) as KeyState) }));
@@ -101,7 +133,9 @@ export function fakeReplica(change: Partial<Replica> = {}): FakeReplica {
     handle: missing,
     header: (to) => {
       const { clusterId, self, incarnation } = report();
-      return { clusterId: clusterId ?? "", from: self ?? 0, to, incarnation } as ReturnType<Replica["header"]>;
+      return { clusterId: clusterId ?? "", from: self ?? 0, to, incarnation } as ReturnType<
+        Replica["header"]
+      >;
     },
     refusal: () => null,
     isBackingOff: () => false,
@@ -121,14 +155,27 @@ export function fakeReplica(change: Partial<Replica> = {}): FakeReplica {
 
 /** Keeps only the keys, so leases and idempotency records do not exist. */
 function execute(state: Map<Key, KeyState>, commands: readonly Command[]): EntryOutcome {
-  const view = overlay({ get: (kind, id) => (kind === "value" && state.get(id as Key)) || null } as View);
-  const [outcome] = applyEntries(view, anInstance, [{ commands, idempotency: null }], defaultLimits);
+  const view = overlay({
+    get: (kind, id) => (kind === "value" && state.get(id as Key)) || null,
+  } as View);
+  const [outcome] = applyEntries(
+    view,
+    anInstance,
+    [{ commands, idempotency: null }],
+    defaultLimits,
+  );
   for (const write of view.writes) if (write.kind === "value") state.set(write.id, write.record);
   return outcome;
 }
 
-/** A stream of changes as the store keeps it; positions `0-1`, `0-2`, … as the real one's, from `kept` on. */
-export function fakeChanges(): AppDeps["store"] & { push(change: Change): void; forgetBefore(position: number): void } {
+/**
+ * A stream of changes as the store keeps it; positions `0-1`, `0-2`, … as the real one's, from
+ * `kept` on.
+ */
+export function fakeChanges(): AppDeps["store"] & {
+  push(change: Change): void;
+  forgetBefore(position: number): void;
+} {
   const all: Change[] = [];
   let kept = 1;
   return {
@@ -158,7 +205,11 @@ export function fakeChanges(): AppDeps["store"] & { push(change: Change): void; 
     async changes(after, limit) {
       const from = Number(after.split("-")[1] ?? 0);
       if (from < kept - 1) return null;
-      return { changes: all.slice(from, from + limit).map((change, i) => ({ position: `0-${from + i + 1}`, change })) };
+      return {
+        changes: all
+          .slice(from, from + limit)
+          .map((change, i) => ({ position: `0-${from + i + 1}`, change })),
+      };
     },
   };
 }
@@ -174,7 +225,10 @@ export function liveSecrets(secrets: Secrets = []): Live<readonly Secret[]> {
 }
 
 /** For the peer port. `handle` gives the response. */
-export function fakePeerDeps(handle: PeerAppDeps["replica"]["handle"], { secrets, ...change }: PeerChange<PeerAppDeps> = {}): PeerAppDeps {
+export function fakePeerDeps(
+  handle: PeerAppDeps["replica"]["handle"],
+  { secrets, ...change }: PeerChange<PeerAppDeps> = {},
+): PeerAppDeps {
   return {
     replica: { handle, isBackingOff: () => false },
     handleQuery: () => Promise.reject(new Error("not in this test")),
@@ -230,9 +284,17 @@ export function fakeDeps({ tokens = [], peerSecrets, ...change }: DepsChange = {
 }
 
 /** The peer port of a server with these parts, over a real socket: its URL. */
-export async function listenForPeers(t: { after(end: () => unknown): void }, deps: AppDeps): Promise<string> {
+export async function listenForPeers(
+  t: { after(end: () => unknown): void },
+  deps: AppDeps,
+): Promise<string> {
   useSteadyTimeouts(t);
-  const app = buildPeerApp(fakePeerDeps(deps.replica.handle, { secrets: deps.peerSecrets, handleQuery: createQueryHandler(deps) }));
+  const app = buildPeerApp(
+    fakePeerDeps(deps.replica.handle, {
+      secrets: deps.peerSecrets,
+      handleQuery: createQueryHandler(deps),
+    }),
+  );
   t.after(() => app.close());
   return app.listen({ host: "127.0.0.1", port: 0 });
 }

@@ -27,7 +27,11 @@ const content: readonly Step[] = [
   [/^429 overloaded/, () => undefined],
 ];
 
-async function assertRefusals(t: TestContext, change: DepsChange, steps: readonly Step[]): Promise<void> {
+async function assertRefusals(
+  t: TestContext,
+  change: DepsChange,
+  steps: readonly Step[],
+): Promise<void> {
   const counted: string[] = [];
   const { app, replica } = fakeApp({
     ...overloaded,
@@ -55,7 +59,9 @@ async function assertRefusals(t: TestContext, change: DepsChange, steps: readonl
     const response = await app.inject({ ...request, payload: "{" });
     const { code, message } = response.json().error;
     assert.match(`${response.statusCode} ${code}: ${message}`, refusal);
-    const common = ["cache-control", "epoxy-cluster", "epoxy-time", "vary"].map((name) => response.headers[name]);
+    const common = ["cache-control", "epoxy-cluster", "epoxy-time", "vary"].map(
+      (name) => response.headers[name],
+    );
     assert.deepEqual(common, ["no-store", "c1", "7", "Origin"], code);
     assert.deepEqual(counted.splice(0), [String(response.statusCode)], `${code} is counted once`);
     repair(request);
@@ -78,8 +84,14 @@ test("with tokens, their check takes the place of the checks of host and site", 
   ] as const;
   return assertRefusals(t, { tokens }, [
     ...routing,
-    [/^401 unauthenticated/, ({ headers }) => Object.assign(headers, { authorization: `Bearer ${readToken}` })],
-    [/^403 .*scope write/, ({ headers }) => Object.assign(headers, { authorization: `Bearer ${token}` })],
+    [
+      /^401 unauthenticated/,
+      ({ headers }) => Object.assign(headers, { authorization: `Bearer ${readToken}` }),
+    ],
+    [
+      /^403 .*scope write/,
+      ({ headers }) => Object.assign(headers, { authorization: `Bearer ${token}` }),
+    ],
     ...content,
   ]);
 });

@@ -1,4 +1,6 @@
-/** A condition or a lease in a header is either applied or rejected, and never ignored by a write. */
+/**
+ * A condition or a lease in a header is either applied or rejected, and never ignored by a write.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fakeApp } from "./fake-replica.ts";
@@ -16,11 +18,24 @@ test("writes other than those of one key reject conditions and leases in headers
     const responses = [
       await app.inject({ method: "DELETE", url: "/v1/kv?prefix=k", headers }),
       await app.inject({ method: "POST", url: "/v1/proposals", headers, payload: proposal }),
-      await app.inject({ method: "POST", url: "/v1/joined", headers, payload: { requests: [inner] } }),
+      await app.inject({
+        method: "POST",
+        url: "/v1/joined",
+        headers,
+        payload: { requests: [inner] },
+      }),
     ];
-    if (headers !== lease) responses.push(await app.inject({ method: "DELETE", url: "/v1/cluster/replicas/2", headers }));
-    for (const { statusCode, body } of responses) assert.match(`${statusCode} ${body}`, /^400 .*does not support the header/);
-    const multiplexed = await app.inject({ method: "POST", url: "/v1/joined", payload: { requests: [{ ...inner, headers }] } });
+    if (headers !== lease)
+      responses.push(
+        await app.inject({ method: "DELETE", url: "/v1/cluster/replicas/2", headers }),
+      );
+    for (const { statusCode, body } of responses)
+      assert.match(`${statusCode} ${body}`, /^400 .*does not support the header/);
+    const multiplexed = await app.inject({
+      method: "POST",
+      url: "/v1/joined",
+      payload: { requests: [{ ...inner, headers }] },
+    });
     assert.equal(JSON.parse(multiplexed.body).status, 400);
     assert.equal((await app.inject({ url: "/v1/kv?prefix=k", headers })).statusCode, 200);
   }
@@ -35,5 +50,8 @@ test("the two documented departures from RFC 9110", async (t) => {
   assert.equal(await put({ "if-match": '"0"', "if-none-match": "*" }), 400);
   assert.equal(await put({ "if-match": '"0"' }), 200);
   await app.inject({ method: "DELETE", url: "/v1/kv/k" });
-  assert.deepEqual([await put({ "if-match": '"0"' }), await put({ "if-match": '"2"' })], [412, 200]);
+  assert.deepEqual(
+    [await put({ "if-match": '"0"' }), await put({ "if-match": '"2"' })],
+    [412, 200],
+  );
 });

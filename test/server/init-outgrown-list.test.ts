@@ -1,4 +1,7 @@
-/** RECONFIGURE step 0a for a list that the cluster has outgrown, in virtual time and without a Temporal that could tell. */
+/**
+ * RECONFIGURE step 0a for a list that the cluster has outgrown, in virtual time and without a
+ * Temporal that could tell.
+ */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { restoreKeys } from "../../proposals/backup/restore.ts";
@@ -31,7 +34,8 @@ async function clusterOf(t: TestContext, datacenters: number) {
     initAt: (url, { step, ...request }) => initCluster(depsOf(numberOf(url)), peers, request, step),
   };
   const stop = async (...numbers: number[]) => {
-    for (const number of numbers) for (const process of [...cluster.datacenter(number).processes]) await process.kill();
+    for (const number of numbers)
+      for (const process of [...cluster.datacenter(number).processes]) await process.kill();
   };
   async function restart(number: number): Promise<void> {
     await stop(number);
@@ -70,9 +74,11 @@ for (const [voters, list] of [
     for (const at of list) {
       const response = await init(at, list);
       assert.deepEqual([response.created, response.clusterId], [false, clusterId]);
-      for (const number of list) assert.match(response.outside.join(), new RegExp(`epoxy members rejoin dc-${number}`));
+      for (const number of list)
+        assert.match(response.outside.join(), new RegExp(`epoxy members rejoin dc-${number}`));
     }
-    for (const number of list) assert.equal((await cluster.replica(number).reportNow()).clusterId, null);
+    for (const number of list)
+      assert.equal((await cluster.replica(number).reportNow()).clusterId, null);
     assert.equal(await cluster.read(voters, "owner"), "first");
   });
 }
@@ -106,7 +112,10 @@ test("members that have gone silent still stop init, until the listed datacenter
   await virtualClock.sleep(cluster.limits.initListenMs);
   for (const number of [1, 2]) cluster.isolate(number);
   await virtualClock.sleep(60_000);
-  assert.match((await init(1, [1, 2])).outside.join(), /stop its remaining datacenters, and restart the listed ones/);
+  assert.match(
+    (await init(1, [1, 2])).outside.join(),
+    /stop its remaining datacenters, and restart the listed ones/,
+  );
 
   await stop(3, 4, 5);
   cluster.heal();
@@ -127,10 +136,18 @@ test("init starts over after all stores were emptied one after the other", async
 test("concurrent runs do not take each other's heartbeats for those of an old cluster", async (t) => {
   const { loseDisks, init } = await clusterOf(t, 3);
   await loseDisks([1, 2, 3]);
-  const runs = [0, 0, 1, 300, 2_000, 4_990].map((ms, i) => virtualClock.sleep(ms).then(() => init(1 + (i % 3), [1, 2, 3])));
+  const runs = [0, 0, 1, 300, 2_000, 4_990].map((ms, i) =>
+    virtualClock.sleep(ms).then(() => init(1 + (i % 3), [1, 2, 3])),
+  );
   const responses = await Promise.all(runs);
   assert.equal(new Set(responses.map(({ clusterId }) => clusterId)).size, 1);
-  assert.deepEqual([responses.filter(({ created }) => created).length, responses.flatMap(({ outside }) => outside)], [1, []]);
+  assert.deepEqual(
+    [
+      responses.filter(({ created }) => created).length,
+      responses.flatMap(({ outside }) => outside),
+    ],
+    [1, []],
+  );
 });
 
 test("a datacenter that stops responding during the wait fails the check", async (t) => {
@@ -144,12 +161,22 @@ test("a restored backup forms a cluster although a survivor of the old one sends
   const { cluster, loseDisks, init } = await clusterOf(t, 3);
   await loseDisks([1]);
   await loseDisks([2], async (disk) => {
-    const store = openMemoryStore({ limits: cluster.limits, formats: cluster.formats, disk, processId: "restore" });
+    const store = openMemoryStore({
+      limits: cluster.limits,
+      formats: cluster.formats,
+      disk,
+      processId: "restore",
+    });
     async function* entries() {
       yield ["a", { value: bytes("restored"), version: 7 }, 0];
       return { restores: 0, floor: null };
     }
-    await restoreKeys(entries(), { store, place: "memory", incarnation: "2".repeat(32), onProgress() {} });
+    await restoreKeys(entries(), {
+      store,
+      place: "memory",
+      incarnation: "2".repeat(32),
+      onProgress() {},
+    });
   });
   await until("a heartbeat has arrived", () => cluster.replica(2).report().addressed !== null);
   assert.equal((await init(1, [1, 2])).restoredFrom, "dc-2");

@@ -1,4 +1,7 @@
-/** A server with the chart's settings for IPv6: the wildcard address, mutual TLS, and URLs with addresses in brackets. */
+/**
+ * A server with the chart's settings for IPv6: the wildcard address, mutual TLS, and URLs with
+ * addresses in brackets.
+ */
 import assert from "node:assert/strict";
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
@@ -13,9 +16,13 @@ import { startRedis } from "../support/redis.ts";
 import { until } from "../support/steady-cluster.ts";
 import { useSteadySystemClock } from "../support/steady-server.ts";
 
-const hasIpv6 = Object.values(networkInterfaces()).some((addresses) => addresses?.some(({ address }) => address === "::1"));
+const hasIpv6 = Object.values(networkInterfaces()).some((addresses) =>
+  addresses?.some(({ address }) => address === "::1"),
+);
 
-test("a server on [::] serves clients on both families, and peers on IPv6", { skip: !hasIpv6 && "no IPv6 loopback" }, async (t) => {
+test("a server on [::] serves clients on both families, and peers on IPv6", {
+  skip: !hasIpv6 && "no IPv6 loopback",
+}, async (t) => {
   useSteadySystemClock(t);
   const ca = createCa("test");
   const { cert, key } = issue(ca, ["::1", "127.0.0.1"]);
@@ -45,11 +52,23 @@ test("a server on [::] serves clients on both families, and peers on IPv6", { sk
     await running.finally(() => redis.stop());
   });
   const epoxy = (host: string, ...args: string[]) =>
-    runCli(args, { env: { EPOXY_API: `https://${host}:${api}`, EPOXY_TOKEN: token, EPOXY_CA_FILE: join(folder, "ca") } });
+    runCli(args, {
+      env: {
+        EPOXY_API: `https://${host}:${api}`,
+        EPOXY_TOKEN: token,
+        EPOXY_CA_FILE: join(folder, "ca"),
+      },
+    });
 
   await until("it serves", async () => (await epoxy("[::1]", "put", "a", "six")).code === 0);
   assert.match((await epoxy("127.0.0.1", "get", "a")).stdout, /^six/);
   // Under another name, the server takes its own peer URL for another datacenter's, and queries it.
-  const { code, stdout, stderr } = await epoxy("[::1]", "init", `other=${environment.EPOXY_PEER_URL}`, "--single", "--if-new");
+  const { code, stdout, stderr } = await epoxy(
+    "[::1]",
+    "init",
+    `other=${environment.EPOXY_PEER_URL}`,
+    "--single",
+    "--if-new",
+  );
   assert.deepEqual([code, /exists already/.test(stdout)], [0, true], stderr);
 });

@@ -12,17 +12,39 @@ test("a server outlasts SIGHUP and an unread stdout, and still stops on SIGTERM"
   const redis = await startRedis();
   t.after(() => redis.stop());
   const [api, peer, temporal] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
-  const flags = ["--store", redis.url, "--api-listen", api, "--peer-listen", peer, "--temporal", temporal, "--audit-log", "stdout"];
-  const server = spawn(process.execPath, [launcher, "server", "--bootstrap", ...flags], { stdio: ["ignore", "pipe", "ignore"] });
+  const flags = [
+    "--store",
+    redis.url,
+    "--api-listen",
+    api,
+    "--peer-listen",
+    peer,
+    "--temporal",
+    temporal,
+    "--audit-log",
+    "stdout",
+  ];
+  const server = spawn(process.execPath, [launcher, "server", "--bootstrap", ...flags], {
+    stdio: ["ignore", "pipe", "ignore"],
+  });
   t.after(() => void server.kill("SIGKILL"));
   const send = (path, init) => fetch(`http://${api}${path}`, init);
   const untilText = (path, pattern) =>
-    eventually(`${path} has ${pattern}`, hangTimeoutMs, async () => pattern.test(await (await send(path)).text()));
+    eventually(`${path} has ${pattern}`, hangTimeoutMs, async () =>
+      pattern.test(await (await send(path)).text()),
+    );
   const put = async () => (await send("/v1/kv/k", { method: "PUT", body: "v" })).status;
   // Its line is larger than the buffers of the pipe.
-  const commands = Array.from({ length: 500 }, (_, i) => ({ kind: "delete", key: `${i}`.padEnd(1_024, "k") }));
+  const commands = Array.from({ length: 500 }, (_, i) => ({
+    kind: "delete",
+    key: `${i}`.padEnd(1_024, "k"),
+  }));
   const fillPipe = () =>
-    send("/v1/proposals", { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ commands }) });
+    send("/v1/proposals", {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ commands }),
+    });
 
   await untilText("/readyz", /"ready":true/);
   server.kill("SIGHUP");

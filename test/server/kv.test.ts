@@ -43,7 +43,11 @@ describe("the value is the body, of any content type", () => {
     { name: "JSON", headers: { "content-type": "application/json" }, payload: '{"a": 1}' },
     { name: "broken JSON", headers: { "content-type": "application/json" }, payload: "{" },
     { name: "text", headers: { "content-type": "text/plain; charset=latin1" }, payload: "é" },
-    { name: "a form", headers: { "content-type": "application/x-www-form-urlencoded" }, payload: "a=1&b" },
+    {
+      name: "a form",
+      headers: { "content-type": "application/x-www-form-urlencoded" },
+      payload: "a=1&b",
+    },
     { name: "none", headers: {}, payload: Buffer.from([0, 255, 1]) },
     { name: "nonsense", headers: { "content-type": "nonsense" }, payload: "v" },
     { name: "nothing at all", headers: {}, payload: "" },
@@ -54,7 +58,10 @@ describe("the value is the body, of any content type", () => {
     test(name, async (t) => {
       const { app } = fakeApp();
       t.after(() => app.close());
-      assert.equal((await app.inject({ method: "PUT", url: "/v1/kv/a", headers, payload })).statusCode, 200);
+      assert.equal(
+        (await app.inject({ method: "PUT", url: "/v1/kv/a", headers, payload })).statusCode,
+        200,
+      );
       const get = await app.inject({ url: "/v1/kv/a" });
       assert.deepEqual(get.rawPayload, Buffer.from(payload));
       assert.equal(get.headers["content-type"], "application/octet-stream");
@@ -70,7 +77,12 @@ test("a GET is JSON if the client accepts JSON", async (t) => {
   const json = await app.inject({ url: "/v1/kv/%FF", headers: { accept: "application/json" } });
   assert.deepEqual(json.json(), { key: { base64: "/w==" }, value: "é", version: 4 });
   assert.equal(json.headers.etag, '"4"');
-  for (const accept of ["*/*", "application/octet-stream", "application/json;q=0.5, application/octet-stream", "application/json;q=0"]) {
+  for (const accept of [
+    "*/*",
+    "application/octet-stream",
+    "application/json;q=0.5, application/octet-stream",
+    "application/json;q=0",
+  ]) {
     assert.equal(
       (await app.inject({ url: "/v1/kv/%FF", headers: { accept } })).headers["content-type"],
       "application/octet-stream",
@@ -100,7 +112,14 @@ test("the read mode and the timeout reach the replica", async (t) => {
 });
 
 describe("conditions", () => {
-  const cases: { name: string; method: "PUT" | "DELETE"; headers: Record<string, string>; key: string; status: number; body: object }[] = [
+  const cases: {
+    name: string;
+    method: "PUT" | "DELETE";
+    headers: Record<string, string>;
+    key: string;
+    status: number;
+    body: object;
+  }[] = [
     {
       name: "only where absent, and it is",
       method: "PUT",
@@ -133,7 +152,14 @@ describe("conditions", () => {
       status: 412,
       body: { current: "v", version: 3 },
     },
-    { name: "another version", method: "PUT", headers: { "if-match": '"2"' }, key: "old", status: 412, body: { current: "v", version: 3 } },
+    {
+      name: "another version",
+      method: "PUT",
+      headers: { "if-match": '"2"' },
+      key: "old",
+      status: 412,
+      body: { current: "v", version: 3 },
+    },
     {
       name: "delete another version",
       method: "DELETE",
@@ -153,21 +179,28 @@ describe("conditions", () => {
   ];
   const met = { status: 200, body: { version: 4, instance: "1.7" } };
   const notMet = { status: 412, body: { current: "v", version: 3 } };
-  const tags: readonly (readonly [name: string, headers: Record<string, string>, met: boolean])[] = [
-    ["only where it exists, and it does", { "if-match": "*" }, true],
-    ["one of several versions", { "if-match": '"7", "3" ,, "2"' }, true],
-    ["none of several versions", { "if-match": '"7","2"' }, false],
-    ["a weak tag never matches", { "if-match": 'W/"3"' }, false],
-    ["a weak tag beside the right one", { "if-match": 'W/"2", "3"' }, true],
-    ["a tag of another server", { "if-match": '"a,b"' }, false],
-    ["only where it has another version, and it has", { "if-none-match": '"2", W/"4"' }, true],
-    ["only where it has another version, and it has not", { "if-none-match": '"2", "3"' }, false],
-    ["and here a weak tag is the same", { "if-none-match": 'W/"3"' }, false],
-    ["any version but that of another server", { "if-none-match": '"abc"' }, true],
-  ];
+  const tags: readonly (readonly [name: string, headers: Record<string, string>, met: boolean])[] =
+    [
+      ["only where it exists, and it does", { "if-match": "*" }, true],
+      ["one of several versions", { "if-match": '"7", "3" ,, "2"' }, true],
+      ["none of several versions", { "if-match": '"7","2"' }, false],
+      ["a weak tag never matches", { "if-match": 'W/"3"' }, false],
+      ["a weak tag beside the right one", { "if-match": 'W/"2", "3"' }, true],
+      ["a tag of another server", { "if-match": '"a,b"' }, false],
+      ["only where it has another version, and it has", { "if-none-match": '"2", W/"4"' }, true],
+      ["only where it has another version, and it has not", { "if-none-match": '"2", "3"' }, false],
+      ["and here a weak tag is the same", { "if-none-match": 'W/"3"' }, false],
+      ["any version but that of another server", { "if-none-match": '"abc"' }, true],
+    ];
   for (const [name, headers, isMet] of tags)
     for (const method of ["PUT", "DELETE"] as const)
-      cases.push({ name: `${name}: ${method}`, method, headers, key: "old", ...(isMet ? met : notMet) });
+      cases.push({
+        name: `${name}: ${method}`,
+        method,
+        headers,
+        key: "old",
+        ...(isMet ? met : notMet),
+      });
   cases.push({
     name: "only where it exists, and it does not",
     method: "PUT",
@@ -181,7 +214,12 @@ describe("conditions", () => {
       const { app, replica } = fakeApp();
       t.after(() => app.close());
       replica.state.set("old" as Key, { value: Buffer.from("v"), version: 3 });
-      const response = await app.inject({ method, url: `/v1/kv/${key}`, headers, ...(method === "PUT" ? { payload: "w" } : {}) });
+      const response = await app.inject({
+        method,
+        url: `/v1/kv/${key}`,
+        headers,
+        ...(method === "PUT" ? { payload: "w" } : {}),
+      });
       assert.equal(response.statusCode, status, response.body);
       const { error, ...rest } = response.json() as { error?: { code: string } };
       assert.deepEqual(rest, body);
@@ -193,13 +231,25 @@ describe("conditions", () => {
 test("a weak tag in If-Match: the response says what to send", async (t) => {
   const { app } = fakeApp();
   t.after(() => app.close());
-  const response = await app.inject({ method: "PUT", url: "/v1/kv/a", headers: { "if-match": ' W/"12"' }, payload: "v" });
+  const response = await app.inject({
+    method: "PUT",
+    url: "/v1/kv/a",
+    headers: { "if-match": ' W/"12"' },
+    payload: "v",
+  });
   assert.equal(response.statusCode, 412);
-  assert.match(response.json().error.message, /never matches a weak tag.*: send "12" without the W\/$/);
+  assert.match(
+    response.json().error.message,
+    /never matches a weak tag.*: send "12" without the W\/$/,
+  );
 });
 
 describe("a GET with a condition", () => {
-  const cases: readonly (readonly [name: string, headers: Record<string, string>, status: number])[] = [
+  const cases: readonly (readonly [
+    name: string,
+    headers: Record<string, string>,
+    status: number,
+  ])[] = [
     ["this version", { "if-none-match": '"3"' }, 304],
     ["a weak tag of this version", { "if-none-match": '"1", W/"3"' }, 304],
     ["any version", { "if-none-match": "*" }, 304],
@@ -219,13 +269,21 @@ describe("a GET with a condition", () => {
       for (const method of ["GET", "HEAD"] as const) {
         const response = await app.inject({ method, url: "/v1/kv/a", headers });
         assert.equal(response.statusCode, status, response.body);
-        if (status !== 412) assert.deepEqual([response.headers.etag, response.headers.vary], ['"3"', "accept"]);
+        if (status !== 412)
+          assert.deepEqual([response.headers.etag, response.headers.vary], ['"3"', "accept"]);
         if (status === 304) assert.equal(response.body, "");
       }
       const payload = { requests: [{ method: "GET", path: "/v1/kv/a", headers }] };
-      const line = (await app.inject({ method: "POST", url: "/v1/joined", payload })).json() as { status: number; body: unknown };
+      const line = (await app.inject({ method: "POST", url: "/v1/joined", payload })).json() as {
+        status: number;
+        body: unknown;
+      };
       assert.equal(line.status, status, "also multiplexed with others");
-      assert.equal((await app.inject({ url: "/v1/kv/absent", headers })).statusCode, 404, "an absent key takes precedence");
+      assert.equal(
+        (await app.inject({ url: "/v1/kv/absent", headers })).statusCode,
+        404,
+        "an absent key takes precedence",
+      );
     });
   }
 });
@@ -261,20 +319,43 @@ describe("refused, and nothing proposed", () => {
     status?: number;
     says: RegExp;
   }[] = [
-    { name: "no key", method: "PUT", url: "/v1/kv/", payload: "v", says: /the key must be 1 to 1024 bytes/ },
+    {
+      name: "no key",
+      method: "PUT",
+      url: "/v1/kv/",
+      payload: "v",
+      says: /the key must be 1 to 1024 bytes/,
+    },
     { name: "no key, a query", url: "/v1/kv/?read=local", says: /the key must be 1 to 1024 bytes/ },
     { name: "a long key", url: `/v1/kv/${"k".repeat(1025)}`, says: /it has 1025/ },
     { name: "a broken escape", url: "/v1/kv/a%2", says: /two hex digits/ },
     { name: "a broken escape of letters", url: "/v1/kv/%zz", says: /two hex digits/ },
-    { name: "an unknown read", url: "/v1/kv/a?read=dirty", says: /query\.read must be one of linearizable, local, optimistic/ },
+    {
+      name: "an unknown read",
+      url: "/v1/kv/a?read=dirty",
+      says: /query\.read must be one of linearizable, local, optimistic/,
+    },
     { name: "read twice", url: "/v1/kv/a?read=local&read=local", says: /given once/ },
     {
       name: "an unknown parameter",
       url: "/v1/kv/a?raed=local",
       says: /not known here: "raed" \(did you mean read\?\); known: read, maxAgeMs$/,
     },
-    { name: "a parameter on PUT", method: "PUT", url: "/v1/kv/a?cas=1", payload: "v", says: /known: none/ },
-    { name: "a large value", method: "PUT", url: "/v1/kv/a", payload: Buffer.alloc(fixedLimits.valueBytesMax + 1), status: 413, says: /./ },
+    {
+      name: "a parameter on PUT",
+      method: "PUT",
+      url: "/v1/kv/a?cas=1",
+      payload: "v",
+      says: /known: none/,
+    },
+    {
+      name: "a large value",
+      method: "PUT",
+      url: "/v1/kv/a",
+      payload: Buffer.alloc(fixedLimits.valueBytesMax + 1),
+      status: 413,
+      says: /./,
+    },
     {
       name: "If-Match without quotes",
       method: "PUT",
@@ -291,8 +372,20 @@ describe("refused, and nothing proposed", () => {
       payload: "v",
       says: /If-None-Match/,
     },
-    { name: "both", method: "DELETE", url: "/v1/kv/a", headers: { "if-none-match": "*", "if-match": '"3"' }, says: /together/ },
-    { name: "a wrong timeout", method: "DELETE", url: "/v1/kv/a", headers: { "epoxy-timeout-ms": "-1" }, says: /Epoxy-Timeout-Ms/ },
+    {
+      name: "both",
+      method: "DELETE",
+      url: "/v1/kv/a",
+      headers: { "if-none-match": "*", "if-match": '"3"' },
+      says: /together/,
+    },
+    {
+      name: "a wrong timeout",
+      method: "DELETE",
+      url: "/v1/kv/a",
+      headers: { "epoxy-timeout-ms": "-1" },
+      says: /Epoxy-Timeout-Ms/,
+    },
     { name: "a limit of 0", url: "/v1/kv?limit=0", says: /query\.limit must be an integer from 1/ },
     { name: "a limit in words", url: "/v1/kv?limit=ten", says: /query\.limit/ },
     { name: "a cursor of one's own", url: "/v1/kv?cursor=!!", says: /query\.cursor/ },
@@ -301,7 +394,12 @@ describe("refused, and nothing proposed", () => {
     test(name, async (t) => {
       const { app, replica } = fakeApp();
       t.after(() => app.close());
-      const response = await app.inject({ method, url, headers, ...(payload === undefined ? {} : { payload }) });
+      const response = await app.inject({
+        method,
+        url,
+        headers,
+        ...(payload === undefined ? {} : { payload }),
+      });
       assert.equal(response.statusCode, status, response.body);
       assert.match((response.json() as { error: { message: string } }).error.message, says);
       assert.equal(replica.proposed.length, 0);
@@ -315,13 +413,16 @@ test("an absent key gets 404 with an error and its version", async (t) => {
   replica.state.set("gone" as Key, { value: null, version: 9 });
   const response = await app.inject({ url: "/v1/kv/gone" });
   assert.equal(response.statusCode, 404);
-  assert.deepEqual(response.json(), { error: { code: "notFound", message: "there is no such key", version: 9 } });
+  assert.deepEqual(response.json(), {
+    error: { code: "notFound", message: "there is no such key", version: 9 },
+  });
 });
 
 test("the list is in byte order, page by page, for any bytes", async (t) => {
   const { app, replica } = fakeApp();
   t.after(() => app.close());
-  for (const key of ["b", "a\xff", "a", "a/2", "a b"]) replica.state.set(key as Key, { value: Buffer.from("v"), version: 1 });
+  for (const key of ["b", "a\xff", "a", "a/2", "a b"])
+    replica.state.set(key as Key, { value: Buffer.from("v"), version: 1 });
   const seen: unknown[] = [];
   let cursor: string | null = "";
   while (cursor !== null) {
@@ -336,6 +437,9 @@ test("the list is in byte order, page by page, for any bytes", async (t) => {
   assert.deepEqual(seen, ["a", "a b", "a/2", { base64: "Yf8=" }]);
   assert.equal((await app.inject({ url: "/v1/kv?prefix=a%FF" })).json().entries.length, 1);
   // A limit above the page size is no error, since there is a cursor.
-  assert.equal((await app.inject({ url: "/v1/kv?prefix=a&limit=1000000" })).json().entries.length, 4);
+  assert.equal(
+    (await app.inject({ url: "/v1/kv?prefix=a&limit=1000000" })).json().entries.length,
+    4,
+  );
   assert.equal((await app.inject({ url: "/v1/kv?prefix=a+b" })).json().entries.length, 1);
 });

@@ -1,4 +1,6 @@
-/** What a large delete costs the readers of the change stream, in bytes that a real database sends. */
+/**
+ * What a large delete costs the readers of the change stream, in bytes that a real database sends.
+ */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { redisPasswords } from "../../cli/dev/redis-files.ts";
@@ -22,11 +24,17 @@ const VALUE_BYTES = 100_000;
 async function start(t: TestContext, database: string) {
   const isRedis = database === "Redis";
   const server = await (isRedis ? startRedis({ configuration: deployed }) : startPostgres());
-  const urlOf = (user: keyof typeof redisPasswords) => server.url.replace("redis://", `redis://${user}:${redisPasswords[user]}@`);
+  const urlOf = (user: keyof typeof redisPasswords) =>
+    server.url.replace("redis://", `redis://${user}:${redisPasswords[user]}@`);
   const { host, port } = new URL(server.url);
   let sent = 0;
   const relay = await startTcpRelay(Number(port), { onResponse: ({ length }) => (sent += length) });
-  const options = { url: urlOf("epoxy").replace(host, relay.address), processId: "p", log, commandTimeoutMs: hangTimeoutMs };
+  const options = {
+    url: urlOf("epoxy").replace(host, relay.address),
+    processId: "p",
+    log,
+    commandTimeoutMs: hangTimeoutMs,
+  };
   const store = await (isRedis ? openRedisStore : openPostgresStore)(options);
   t.after(() => store.close().then(relay.stop).then(server.stop));
   const deleteFolder = (folder: string) =>
@@ -42,7 +50,8 @@ async function start(t: TestContext, database: string) {
     sent = 0;
     return count;
   };
-  const operator = (...commands: string[][]) => queryRedis(urlOf("operator"), commands, hangTimeoutMs);
+  const operator = (...commands: string[][]) =>
+    queryRedis(urlOf("operator"), commands, hangTimeoutMs);
   return { store, relay, deleteFolder, loads, operator };
 }
 
@@ -59,7 +68,10 @@ for (const database of ["Redis", "PostgreSQL"])
     const get = async (url: string) => (await app.inject(url)).json();
     const search = async (url: string, cursor = "") => {
       const page = await get(url + cursor);
-      return [...(page.deletions ?? page.versions), ...(page.cursor == null ? [] : await search(url, `&cursor=${page.cursor}`))];
+      return [
+        ...(page.deletions ?? page.versions),
+        ...(page.cursor == null ? [] : await search(url, `&cursor=${page.cursor}`)),
+      ];
     };
 
     await t.test("an idle watch and a position load none", async () => {
@@ -70,28 +82,45 @@ for (const database of ["Redis", "PostgreSQL"])
       assert.deepEqual([(await createRecentChanges(deps).after("0-0")).length, loads()], [1, 1]);
     });
     await t.test("32 concurrent searches for other keys load each once", async () => {
-      const found = await Promise.all(Array.from({ length: 32 }, () => search("/v1/deletions?prefix=other/")));
+      const found = await Promise.all(
+        Array.from({ length: 32 }, () => search("/v1/deletions?prefix=other/")),
+      );
       assert.deepEqual([found.flat(), loads()], [[], 3]);
     });
     await t.test("later requests that need no value load none", async () => {
       assert.equal((await get("/v1/deletions?key=other")).oldestMs, 7);
       assert.deepEqual(await search("/console/key/history?key=other"), []);
-      for (const query of ["key=other", "key=b/0&version=9"]) assert.deepEqual(await search(`/v1/history?${query}`), []);
-      assert.equal((await get("/console/key/value?key=other&position=2&version=1")).error.code, "notFound");
+      for (const query of ["key=other", "key=b/0&version=9"])
+        assert.deepEqual(await search(`/v1/history?${query}`), []);
+      assert.equal(
+        (await get("/console/key/value?key=other&position=2&version=1")).error.code,
+        "notFound",
+      );
       assert.equal((await get("/console/key?key=b/0")).versions[0].version, 2);
       assert.equal(loads(), 0);
     });
-    await t.test("a search for a deleted key loads only its change, and later pages and other readers share it", async () => {
-      const value = "b".repeat(VALUE_BYTES);
-      assert.deepEqual([(await search("/v1/deletions?key=b/0"))[0].value, loads()], [value, 1]);
-      assert.deepEqual([(await search("/console/key/history?key=b/0"))[0].previous.valueBytes, loads()], [VALUE_BYTES, 0]);
-      const { cursor } = (await search("/v1/history?key=b/0"))[0];
-      assert.deepEqual([(await get(`/v1/history?key=b/0&version=1&cursor=${cursor}`)).earlier.value, loads()], [value, 0]);
-      assert.deepEqual([(await search("/v1/deletions?prefix=c/")).length, loads()], [KEYS, 1]);
-      const page = { limit: 1, bytesMax: 1, needsValues: () => true };
-      await Promise.all(Array.from({ length: 32 }, () => (store.scans ?? store).changesBackFrom("0-2", page)));
-      assert.equal(loads(), 1);
-    });
+    await t.test(
+      "a search for a deleted key loads only its change, and later pages and other readers share it",
+      async () => {
+        const value = "b".repeat(VALUE_BYTES);
+        assert.deepEqual([(await search("/v1/deletions?key=b/0"))[0].value, loads()], [value, 1]);
+        assert.deepEqual(
+          [(await search("/console/key/history?key=b/0"))[0].previous.valueBytes, loads()],
+          [VALUE_BYTES, 0],
+        );
+        const { cursor } = (await search("/v1/history?key=b/0"))[0];
+        assert.deepEqual(
+          [(await get(`/v1/history?key=b/0&version=1&cursor=${cursor}`)).earlier.value, loads()],
+          [value, 0],
+        );
+        assert.deepEqual([(await search("/v1/deletions?prefix=c/")).length, loads()], [KEYS, 1]);
+        const page = { limit: 1, bytesMax: 1, needsValues: () => true };
+        await Promise.all(
+          Array.from({ length: 32 }, () => (store.scans ?? store).changesBackFrom("0-2", page)),
+        );
+        assert.equal(loads(), 1);
+      },
+    );
   });
 
 test("Redis finds the position after an older build has appended, and then stores it", async (t) => {
@@ -106,7 +135,10 @@ test("Redis finds the position after an older build has appended, and then store
     await operator(command, ["CONFIG", "SET", "maxmemory", "1"]);
     assert.equal(await store.lastChange(), "0-2", "while memory is full");
     await operator(["CONFIG", "SET", "maxmemory", "0"]);
-    assert.deepEqual([await store.lastChange(), await storedPosition(), loads()], ["0-2", "0-2", 0]);
+    assert.deepEqual(
+      [await store.lastChange(), await storedPosition(), loads()],
+      ["0-2", "0-2", 0],
+    );
   }
   assert.deepEqual(await operator(["ACL", "LOG"]), [[]]);
 });
@@ -124,7 +156,10 @@ test("a position that is reused after a reconnect has the keys of its new change
 
 test("the stream follows a lowered maxmemory, so that the next change frees a Redis that it has filled", async (t) => {
   const { store, operator } = await start(t, "Redis");
-  const rewrite = () => store.transact((tx) => tx.append({ instance: id(1, 1), writes: [put("a", "x".repeat(VALUE_BYTES), 1)] }));
+  const rewrite = () =>
+    store.transact((tx) =>
+      tx.append({ instance: id(1, 1), writes: [put("a", "x".repeat(VALUE_BYTES), 1)] }),
+    );
   for (let i = 0; i < 120; i++) await rewrite();
   await operator(["CONFIG", "SET", "maxmemory", "10000000"]);
   assert.match(await store.checkCapacity(), /at its maxmemory/);

@@ -1,4 +1,7 @@
-/** Large responses leave turns of the event loop to votes. The work of a turn is counted in serialized characters, and not in time. */
+/**
+ * Large responses leave turns of the event loop to votes. The work of a turn is counted in
+ * serialized characters, and not in time.
+ */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { CHUNK_BYTES, jsonChunks } from "../../server/http/large-json.ts";
@@ -19,7 +22,11 @@ test("the chunks have the text of JSON.stringify", async () => {
   assert.ok(Buffer.concat(chunks).toString() === JSON.stringify(json));
 });
 
-async function assertChunked(t: TestContext, name: string, work: () => Promise<unknown>): Promise<void> {
+async function assertChunked(
+  t: TestContext,
+  name: string,
+  work: () => Promise<unknown>,
+): Promise<void> {
   const { stringify } = JSON;
   let inTurn = 0;
   let most = 0;
@@ -33,31 +40,48 @@ async function assertChunked(t: TestContext, name: string, work: () => Promise<u
     return text;
   });
   await work().finally(() => mock.restore());
-  assert.ok(total > 5 * CHUNK_BYTES && most < 3 * CHUNK_BYTES, `${name}: ${most} of ${total} characters in one turn`);
+  assert.ok(
+    total > 5 * CHUNK_BYTES && most < 3 * CHUNK_BYTES,
+    `${name}: ${most} of ${total} characters in one turn`,
+  );
 }
 
 test("no route serializes a page of large values in one turn", async (t) => {
   const { cluster, servers, urlOf } = await virtualDatacenters(t);
   const keys = [..."abcdef"].map((name) => `large/${name}`);
   const value = "\0".repeat(180_000);
-  const propose = (commands) => cluster.replica(1).propose({ commands, idempotencyKey: null, timeoutMs: 10_000 });
-  for (const names of [keys, keys.map(() => "rewritten")]) await propose(names.map((key) => set(key, value)));
+  const propose = (commands) =>
+    cluster.replica(1).propose({ commands, idempotencyKey: null, timeoutMs: 10_000 });
+  for (const names of [keys, keys.map(() => "rewritten")])
+    await propose(names.map((key) => set(key, value)));
   const request = async (url: string, payload?: object) => {
-    const response = await servers[0].app.inject({ method: payload ? "POST" : "GET", url, payload });
+    const response = await servers[0].app.inject({
+      method: payload ? "POST" : "GET",
+      url,
+      payload,
+    });
     assert.match(response.headers["content-type"], /json/);
     assert.equal(response.json().error, undefined);
   };
-  const check = (url: string, payload?: object) => assertChunked(t, url, () => request(url, payload));
-  const body = { commands: [{ kind: "add", key: "n", delta: 1 }, ...keys.map((key) => ({ kind: "get", key }))] };
+  const check = (url: string, payload?: object) =>
+    assertChunked(t, url, () => request(url, payload));
+  const body = {
+    commands: [{ kind: "add", key: "n", delta: 1 }, ...keys.map((key) => ({ kind: "get", key }))],
+  };
   await check("/v1/proposals", body);
   await check("/v1/joined", { requests: [{ method: "POST", path: "/v1/proposals", body }] });
   await check("/v1/reads", { keys });
   await check("/v1/kv?prefix=large/&snapshot=true");
   await check("/gateway/collect?prefix=large/");
   await check("/v1/history?key=rewritten");
-  await assertChunked(t, "concurrent lists", () => Promise.all([1, 2, 3].map(() => request("/v1/kv?prefix=large/"))));
+  await assertChunked(t, "concurrent lists", () =>
+    Promise.all([1, 2, 3].map(() => request("/v1/kv?prefix=large/"))),
+  );
 
-  const watch = virtualClient(t, { endpoints: [urlOf(1)] }).watch({ previous: true, gapFirst: true });
+  const watch = virtualClient(t, { endpoints: [urlOf(1)] }).watch({
+    previous: true,
+    gapFirst: true,
+  });
   await watch.next();
   await assertChunked(t, "a watch", async () => {
     await propose(keys.map((key) => ({ kind: "set", key, value: null })));

@@ -1,4 +1,7 @@
-/** While a Redis may not store leases, lease requests are refused visibly, and other requests are served. */
+/**
+ * While a Redis may not store leases, lease requests are refused visibly, and other requests are
+ * served.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { asEpoxyUser } from "../../cli/dev/redis-files.ts";
@@ -21,7 +24,11 @@ const lacksLeases = "The Redis user epoxy lacks ~l:*.";
 
 test("a new lock call throws the refusal, and a waiter that already has a lease waits for the operator", async (t) => {
   let problem: string | null = lacksLeases;
-  const permissions = { warnings: () => [], ownLeaseProblem: () => null, peerLeaseProblem: async () => problem };
+  const permissions = {
+    warnings: () => [],
+    ownLeaseProblem: () => null,
+    peerLeaseProblem: async () => problem,
+  };
   const cluster = await formed(t, { datacenters: 1 });
   await cluster.process(1).stop();
   const { replica, store } = await cluster.start(1, { permissions });
@@ -30,12 +37,18 @@ test("a new lock call throws the refusal, and a waiter that already has a lease 
   const client = virtualClient(t, { endpoints: [url], maxAttempts: 1 });
 
   const never = { onRetry: (error: RequestError) => assert.fail(`retried: ${error.code}`) };
-  await assert.rejects(client.lock("job", never, assert.fail as () => never), { name: "NothingHappened", message: /lacks ~l:\*/ });
+  await assert.rejects(client.lock("job", never, assert.fail as () => never), {
+    name: "NothingHappened",
+    message: /lacks ~l:\*/,
+  });
 
   problem = null;
   await client.put("job", "taken");
   const retries: string[] = [];
-  const elected = client.elect("job", "paris", { ttlMs: 3_600_000, onRetry: ({ code }) => retries.push(code) });
+  const elected = client.elect("job", "paris", {
+    ttlMs: 3_600_000,
+    onRetry: ({ code }) => retries.push(code),
+  });
   await until("it waits", () => retries.includes("held"));
   problem = lacksLeases;
   await client.delete("job");
@@ -45,18 +58,37 @@ test("a new lock call throws the refusal, and a waiter that already has a lease 
 });
 
 test("a peer's problem is remembered over a failed request, and cleared when the peer no longer reports one", async () => {
-  const report = { members: { members: [{ id: 2, name: "dc-2" }] }, peers: [{ id: 2, reachable: true }] } as unknown as ReplicaReport;
+  const report = {
+    members: { members: [{ id: 2, name: "dc-2" }] },
+    peers: [{ id: 2, reachable: true }],
+  } as unknown as ReplicaReport;
   let response: string | null | Error = null;
-  const leaseProblemAt = () => (response instanceof Error ? Promise.reject(response) : Promise.resolve(response));
-  const permissions = createPermissions({ log, database: "Redis", check: async () => [], report: () => report, leaseProblemAt });
+  const leaseProblemAt = () =>
+    response instanceof Error ? Promise.reject(response) : Promise.resolve(response);
+  const permissions = createPermissions({
+    log,
+    database: "Redis",
+    check: async () => [],
+    report: () => report,
+    leaseProblemAt,
+  });
   const isRefusedAfter = async (...responses: (typeof response)[]): Promise<boolean> => {
     for (response of responses) await permissions.checkPeers();
     return (await permissions.peerLeaseProblem(hangTimeoutMs)) !== null;
   };
   assert.equal(await isRefusedAfter(new Error("timeout")), false);
   assert.equal(await isRefusedAfter(lacksLeases, new Error("timeout")), true);
-  assert.equal(await isRefusedAfter(lacksLeases, new PeerRefused(502, "http502", "a proxy has no backend")), true);
-  assert.equal(await isRefusedAfter(lacksLeases, new PeerRefused(404, "unknownPath", "it was rolled back to an older build")), false);
+  assert.equal(
+    await isRefusedAfter(lacksLeases, new PeerRefused(502, "http502", "a proxy has no backend")),
+    true,
+  );
+  assert.equal(
+    await isRefusedAfter(
+      lacksLeases,
+      new PeerRefused(404, "unknownPath", "it was rolled back to an older build"),
+    ),
+    false,
+  );
   assert.equal(await isRefusedAfter(lacksLeases, null), false);
 });
 

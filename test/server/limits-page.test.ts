@@ -5,7 +5,15 @@ import { defaultLimits, fixedLimits } from "../../protocol/limits.ts";
 import { textOf } from "../support/doc-blocks.ts";
 
 const limits = { ...fixedLimits, ...defaultLimits };
-const units: Record<string, number> = { "": 1, bytes: 1, MiB: 2 ** 20, hours: 1, s: 1_000, minutes: 60_000, days: 86_400_000 };
+const units: Record<string, number> = {
+  "": 1,
+  bytes: 1,
+  MiB: 2 ** 20,
+  hours: 1,
+  s: 1_000,
+  minutes: 60_000,
+  days: 86_400_000,
+};
 
 test("every figure in docs/limits.md matches the code", () => {
   const rows = [...textOf("docs/limits.md").matchAll(/^\|.*\| ([^|]*) \| `(\w+)` \|$/gm)];

@@ -15,12 +15,16 @@ test("a full disk drops log lines, and does not crash the process", {
     for (let i = 0; i < 3; i++) { log.info("a line"); await new Promise((resolve) => setTimeout(resolve, 100)); }
     console.log("alive");
     process.exit(0);`;
-  const { stdout, status } = spawnSync(process.execPath, ["--import", "tsx", "--input-type=module", "-e", text], {
-    stdio: ["ignore", "pipe", full],
-    encoding: "utf8",
-    timeout: hangTimeoutMs,
-    killSignal: "SIGKILL",
-  });
+  const { stdout, status } = spawnSync(
+    process.execPath,
+    ["--import", "tsx", "--input-type=module", "-e", text],
+    {
+      stdio: ["ignore", "pipe", full],
+      encoding: "utf8",
+      timeout: hangTimeoutMs,
+      killSignal: "SIGKILL",
+    },
+  );
   closeSync(full);
   assert.deepEqual([status, stdout], [0, "alive\n"]);
 });

@@ -10,8 +10,11 @@ import { formed } from "../support/virtual-cluster.ts";
 import { fakeDeps, fakeReplica } from "./fake-replica.ts";
 
 test("a transaction in doubt is 503 for a watch and 504 for a write, and no internal error", async (t) => {
-  const lose = () => Promise.reject(new StoreInDoubt("the connection to Redis was lost before it replied"));
-  const app = buildApp(fakeDeps({ replica: { ...fakeReplica(), keepPrevious: lose, propose: lose } }));
+  const lose = () =>
+    Promise.reject(new StoreInDoubt("the connection to Redis was lost before it replied"));
+  const app = buildApp(
+    fakeDeps({ replica: { ...fakeReplica(), keepPrevious: lose, propose: lose } }),
+  );
   t.after(() => app.close());
   const watch = await app.inject("/v1/watch?previous=true");
   assert.deepEqual([watch.statusCode, watch.json().error.code], [503, "notReady"]);
@@ -31,6 +34,9 @@ test("an upgrade that loses the store after the freeze has begun has an unknown 
       if (isFreezing) onPhase?.();
       throw new EpoxyError("notReady", "Redis cannot be reached");
     };
-    await assert.rejects(upgradeFormat(fakeDeps({ replica: { ...real, upgradeFormat: failing } }), others, 60_000), { code });
+    await assert.rejects(
+      upgradeFormat(fakeDeps({ replica: { ...real, upgradeFormat: failing } }), others, 60_000),
+      { code },
+    );
   }
 });

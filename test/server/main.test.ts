@@ -13,9 +13,11 @@ import { until } from "../support/steady-cluster.ts";
 test("SIGHUP does not end a process that still waits for its store, even without a file to reload", async (t) => {
   const before = process.listeners("SIGHUP");
   t.after(() => {
-    for (const listener of process.listeners("SIGHUP")) if (!before.includes(listener)) process.off("SIGHUP", listener);
+    for (const listener of process.listeners("SIGHUP"))
+      if (!before.includes(listener)) process.off("SIGHUP", listener);
   });
-  // Redis is not there, so it never gets as far as its own signal handlers. A fast clock shortens the connect timeout.
+  // Redis is not there, so it never gets as far as its own signal handlers. A fast clock shortens
+  // the connect timeout.
   const now = performance.now.bind(performance);
   t.mock.method(performance, "now", () => 100 * now());
   const flags = { redis: `redis://127.0.0.1:${await freePort()}`, logLevel: "silent" };
@@ -50,7 +52,8 @@ test("tokens that are added to its config file take effect while it serves", asy
   const folder = mkdtempSync(join(tmpdir(), "epoxy-"));
   t.after(() => rmSync(folder, { recursive: true }));
   const config = join(folder, "epoxy.json");
-  const write = (token: string) => writeFileSync(config, JSON.stringify({ tokens: [{ scope: "read", token }] }));
+  const write = (token: string) =>
+    writeFileSync(config, JSON.stringify({ tokens: [{ scope: "read", token }] }));
   write("the-token-from-before");
   const api = `127.0.0.1:${await freePort()}`;
   const flags = {

@@ -8,14 +8,23 @@ import { virtualClock } from "../support/virtual-clock.ts";
 import { formed, set, until } from "../support/virtual-cluster.ts";
 import { type DepsChange, fakeApp } from "./fake-replica.ts";
 
-type Request = { readonly path: string; readonly body?: object; readonly headers?: Record<string, string> };
+type Request = {
+  readonly path: string;
+  readonly body?: object;
+  readonly headers?: Record<string, string>;
+};
 
 const entry = { key: "a/1", value: "one", version: 1 };
 
 /** A request for each way to read the key "a/1". */
 function requestsWith(maxAgeMs: unknown, read?: string): readonly Request[] {
-  const query = [maxAgeMs === undefined ? [] : `maxAgeMs=${maxAgeMs}`, read === undefined ? [] : `read=${read}`].flat();
-  const get = (path: string, ...more: string[]) => ({ path: `${path}?${[...more, ...query].join("&")}` });
+  const query = [
+    maxAgeMs === undefined ? [] : `maxAgeMs=${maxAgeMs}`,
+    read === undefined ? [] : `read=${read}`,
+  ].flat();
+  const get = (path: string, ...more: string[]) => ({
+    path: `${path}?${[...more, ...query].join("&")}`,
+  });
   return [
     get("/v1/kv/a/1"),
     get("/v1/kv", "prefix=a/"),
@@ -27,7 +36,12 @@ function requestsWith(maxAgeMs: unknown, read?: string): readonly Request[] {
 /** The bodies of the responses to `requestsWith`. */
 function bodiesWith(served: object): readonly object[] {
   const absent = { key: "a/none", value: null, version: 0 };
-  const bodies = [entry, { entries: [entry], cursor: null }, { count: 1, cursor: null }, { entries: [entry, absent] }];
+  const bodies = [
+    entry,
+    { entries: [entry], cursor: null },
+    { count: 1, cursor: null },
+    { entries: [entry, absent] },
+  ];
   return bodies.map((body) => ({ ...body, ...served }));
 }
 
@@ -39,11 +53,18 @@ async function start(t: TestContext, deps: DepsChange = {}, common: Record<strin
   await app.ready();
   await cluster.propose(3, set("a/1", "one"));
   const send = ({ path, body, headers }: Request) => {
-    const options: InjectOptions = { url: path, headers: { accept: "application/json", ...common, ...headers } };
+    const options: InjectOptions = {
+      url: path,
+      headers: { accept: "application/json", ...common, ...headers },
+    };
     return app.inject(body === undefined ? options : { ...options, method: "POST", payload: body });
   };
   const sendAll = (requests: readonly Request[]) => Promise.all(requests.map(send));
-  await until("reads are local", async () => (await send({ path: "/v1/kv/a/1?maxAgeMs=60000" })).headers["epoxy-read"] === "local");
+  await until(
+    "reads are local",
+    async () =>
+      (await send({ path: "/v1/kv/a/1?maxAgeMs=60000" })).headers["epoxy-read"] === "local",
+  );
   return { cluster, send, sendAll };
 }
 
@@ -67,11 +88,16 @@ test("every read says how it was served", async (t) => {
       send({ path: absentPath }),
     ]);
     assert.deepEqual(
-      [raw, unchanged, absent].map(({ statusCode, headers }) => [statusCode, headers["epoxy-read"]]),
+      [raw, unchanged, absent].map(({ statusCode, headers }) => [
+        statusCode,
+        headers["epoxy-read"],
+      ]),
       [200, 304, 404].map((status) => [status, read]),
     );
     assert.equal(raw.body, "one");
-    const notFound = { error: { code: "notFound", message: "there is no such key", version: 0, ...served } };
+    const notFound = {
+      error: { code: "notFound", message: "there is no such key", version: 0, ...served },
+    };
     assert.deepEqual(absent.json(), notFound);
 
     const joined = [
@@ -105,8 +131,14 @@ test("without a quorum, reads are local within their bound and refused beyond it
 
 test("a bound that is not an integer within the limit, or that comes with a read mode, is refused", async (t) => {
   const { sendAll } = await start(t);
-  const invalid = [-1, 1.5, fixedLimits.maxAgeMsMax + 1, "", "1s", "1e3", null, true].flatMap((maxAgeMs) => requestsWith(maxAgeMs));
-  const requests = [...invalid, ...requestsWith(1_000, "local"), ...requestsWith(1_000, "linearizable")];
+  const invalid = [-1, 1.5, fixedLimits.maxAgeMsMax + 1, "", "1s", "1e3", null, true].flatMap(
+    (maxAgeMs) => requestsWith(maxAgeMs),
+  );
+  const requests = [
+    ...invalid,
+    ...requestsWith(1_000, "local"),
+    ...requestsWith(1_000, "linearizable"),
+  ];
   for (const [i, response] of (await sendAll(requests)).entries()) {
     assert.equal(response.statusCode, 400, JSON.stringify(requests[i]));
     assert.match(response.json().error.message, /maxAgeMs/);

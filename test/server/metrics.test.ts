@@ -1,10 +1,18 @@
-/** The table of metrics, the code that measures, the page that documents them, and the queries of deploy/ use the same names. */
+/**
+ * The table of metrics, the code that measures, the page that documents them, and the queries of
+ * deploy/ use the same names.
+ */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 import { defaultLimits } from "../../protocol/limits.ts";
 import { addIdentityGauges } from "../../server/telemetry/identity-gauges.ts";
-import { addStoreGauges, addWorkerGauges, createMetrics, METRICS } from "../../server/telemetry/metrics.ts";
+import {
+  addStoreGauges,
+  addWorkerGauges,
+  createMetrics,
+  METRICS,
+} from "../../server/telemetry/metrics.ts";
 import { addOutlookGauges } from "../../server/telemetry/outlook.ts";
 import { addServerGauges } from "../../server/telemetry/server-gauges.ts";
 import { dashboardQueries } from "./dashboard.ts";
@@ -13,14 +21,25 @@ import { fakeReport } from "./fake-replica.ts";
 const root = new URL("../../", import.meta.url);
 const textOf = (path: string) => readFileSync(new URL(path, root), "utf8");
 
-type DocumentedMetric = { readonly name: string; readonly type: string; readonly labels: readonly string[]; readonly help: string };
+type DocumentedMetric = {
+  readonly name: string;
+  readonly type: string;
+  readonly labels: readonly string[];
+  readonly help: string;
+};
 async function everyMetric(): Promise<DocumentedMetric[]> {
   const { registry } = createMetrics(() => fakeReport());
   addStoreGauges(registry, { database: "Redis" });
   addWorkerGauges(registry, () => true);
   const report = () => fakeReport();
   const nothing = () => null;
-  addIdentityGauges(registry, { role: "server", version: "1", settings: { cluster: "c", name: "n" }, report, certificates: () => [] });
+  addIdentityGauges(registry, {
+    role: "server",
+    version: "1",
+    settings: { cluster: "c", name: "n" },
+    report,
+    certificates: () => [],
+  });
   addServerGauges(registry, {
     limits: defaultLimits,
     report,
@@ -37,7 +56,9 @@ async function everyMetric(): Promise<DocumentedMetric[]> {
     .filter(({ name }) => name.startsWith("epoxy_"))
     .map(({ name, type, help }) => {
       // prom-client's types leave this field out.
-      const { labelNames } = registry.getSingleMetric(name) as unknown as { readonly labelNames: readonly string[] };
+      const { labelNames } = registry.getSingleMetric(name) as unknown as {
+        readonly labelNames: readonly string[];
+      };
       return { name, type: `${type}`, labels: labelNames, help };
     });
 }
@@ -45,10 +66,15 @@ async function everyMetric(): Promise<DocumentedMetric[]> {
 test("names of metrics in the code are those of the table", () => {
   const used = new Set<string>();
   for (const folder of ["proposals", "activities", "server"]) {
-    for (const file of readdirSync(new URL(`${folder}/`, root), { recursive: true, encoding: "utf8" })) {
+    for (const file of readdirSync(new URL(`${folder}/`, root), {
+      recursive: true,
+      encoding: "utf8",
+    })) {
       if (!file.endsWith(".ts")) continue;
       const text = textOf(`${folder}/${file}`);
-      for (const [, name] of text.matchAll(/(?:meter\s*\.(?:count|observe)\(\s*|observeLatency\([\w.]+, )"(\w+)"/g))
+      for (const [, name] of text.matchAll(
+        /(?:meter\s*\.(?:count|observe)\(\s*|observeLatency\([\w.]+, )"(\w+)"/g,
+      ))
         used.add(name as string);
     }
   }
@@ -59,7 +85,8 @@ test("names of metrics in the code are those of the table", () => {
 
 test("a histogram has the Prometheus format; a metric that is not in the table is counted under its name", async () => {
   const { meter, registry } = createMetrics(() => null);
-  for (const ms of [500, 501, 99_000]) meter.observe("epoxy_http_request_seconds", ms / 1000, { method: "PUT", route: "r" });
+  for (const ms of [500, 501, 99_000])
+    meter.observe("epoxy_http_request_seconds", ms / 1000, { method: "PUT", route: "r" });
   meter.count("epoxy_commits_total", { path: "fast" }, 3);
   meter.count("epoxy_commits_total", { path: "fast", more: "x" });
   meter.count("epoxy_commits_total", { pith: "fast" });
@@ -92,7 +119,13 @@ test("docs/metrics.md has a row for each, and no other", async () => {
     .split("\n")
     .filter((line) => /^\| `epoxy_\w+` \| \w+ \|/.test(line))
     .map((line) => line.split("|").map((cell) => cell.trim()))
-    .map(([, name = "", type = "", labels = "", unit = "", help = ""]) => ({ name, type, labels, unit, help }));
+    .map(([, name = "", type = "", labels = "", unit = "", help = ""]) => ({
+      name,
+      type,
+      labels,
+      unit,
+      help,
+    }));
   const expected = (await everyMetric()).map(({ name, type, labels, help }) => ({
     name: `\`${name}\``,
     type,
@@ -121,12 +154,20 @@ test("a replica without its store is not ready, whatever it believes", async () 
 });
 
 test("no alert uses a raw counter, which would fire until a restart", () => {
-  assert.doesNotMatch(textOf("deploy/prometheus/alerts.yml"), /expr: \(?\w+_total(\{[^}]*\})? [<>=]/);
+  assert.doesNotMatch(
+    textOf("deploy/prometheus/alerts.yml"),
+    /expr: \(?\w+_total(\{[^}]*\})? [<>=]/,
+  );
 });
 
 test("queries of the dashboard and the alerts use metrics that exist", async () => {
-  const rules = [...textOf("deploy/prometheus/alerts.yml").matchAll(/^ {8}expr: (.+(?:\n {10}.+)*)/gm)];
-  const queries = [...dashboardQueries.map(({ expr }) => expr), ...rules.map(([, expr]) => expr as string)];
+  const rules = [
+    ...textOf("deploy/prometheus/alerts.yml").matchAll(/^ {8}expr: (.+(?:\n {10}.+)*)/gm),
+  ];
+  const queries = [
+    ...dashboardQueries.map(({ expr }) => expr),
+    ...rules.map(([, expr]) => expr as string),
+  ];
   assert.ok(queries.length > 20);
   const known = new Map((await everyMetric()).map((metric) => [metric.name, metric]));
   for (const query of queries) {
@@ -136,9 +177,14 @@ test("queries of the dashboard and the alerts use metrics that exist", async () 
     for (const name of names) {
       const suffix = /_(?:bucket|sum|count)$/.exec(name)?.[0] ?? "";
       const metric = known.get(name) ?? known.get(name.slice(0, name.length - suffix.length));
-      assert.ok(metric !== undefined && (suffix === "" || metric.name === name || metric.type === "histogram"), `${name} in ${query}`);
+      assert.ok(
+        metric !== undefined &&
+          (suffix === "" || metric.name === name || metric.type === "histogram"),
+        `${name} in ${query}`,
+      );
       const [, selector = ""] = new RegExp(`${name}\\{([^}]*)\\}`).exec(query) ?? [];
-      for (const [, label] of selector.matchAll(/(\w+)\s*=/g)) assert.ok(metric.labels.includes(label as string), `${label} in ${query}`);
+      for (const [, label] of selector.matchAll(/(\w+)\s*=/g))
+        assert.ok(metric.labels.includes(label as string), `${label} in ${query}`);
     }
     for (const [, list = ""] of query.matchAll(/by \(([^)]*)\)/g)) {
       const allowed = new Set([
@@ -148,26 +194,43 @@ test("queries of the dashboard and the alerts use metrics that exist", async () 
         // From the recording rules.
         "cluster",
         "datacenter",
-        ...names.flatMap((name) => known.get(name.replace(/_(bucket|sum|count)$/, ""))?.labels ?? known.get(name)?.labels ?? []),
+        ...names.flatMap(
+          (name) =>
+            known.get(name.replace(/_(bucket|sum|count)$/, ""))?.labels ??
+            known.get(name)?.labels ??
+            [],
+        ),
       ]);
-      for (const label of list.split(",")) assert.ok(allowed.has(label.trim()), `${label} in ${query}`);
+      for (const label of list.split(","))
+        assert.ok(allowed.has(label.trim()), `${label} in ${query}`);
     }
   }
 });
 
 test("every series that an alert uses starts at 0", async () => {
   const shown = await createMetrics(() => null).registry.metrics();
-  const increases = [...textOf("deploy/prometheus/alerts.yml").matchAll(/increase\((\w+)(?:\{(.*?)\})?\[/g)];
+  const increases = [
+    ...textOf("deploy/prometheus/alerts.yml").matchAll(/increase\((\w+)(?:\{(.*?)\})?\[/g),
+  ];
   assert.ok(increases.length > 2);
   for (const [, name, selector = ""] of increases) {
-    const series = shown.split("\n").filter((line) => line.startsWith(`${name}{`) || line.startsWith(`${name} `));
-    const selected = series.filter((line) => selector.split(",").every((label) => line.includes(label)));
-    assert.ok(selected.length > 0 && selected.every((line) => line.endsWith(" 0")), `${name}{${selector}}`);
+    const series = shown
+      .split("\n")
+      .filter((line) => line.startsWith(`${name}{`) || line.startsWith(`${name} `));
+    const selected = series.filter((line) =>
+      selector.split(",").every((label) => line.includes(label)),
+    );
+    assert.ok(
+      selected.length > 0 && selected.every((line) => line.endsWith(" 0")),
+      `${name}{${selector}}`,
+    );
   }
 });
 
 test("every alert has a paragraph for the on-call operator", () => {
-  const names = [...textOf("deploy/prometheus/alerts.yml").matchAll(/alert: (\w+)/g)].map(([, name]) => name as string);
+  const names = [...textOf("deploy/prometheus/alerts.yml").matchAll(/alert: (\w+)/g)].map(
+    ([, name]) => name as string,
+  );
   const guide = textOf("docs/operating/monitoring.md");
   assert.deepEqual(
     names.filter((name) => !guide.includes(`\`${name}\``)),

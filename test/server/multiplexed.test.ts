@@ -19,7 +19,12 @@ import { fakeApp, fakeReplica, fakeReport } from "./fake-replica.ts";
 
 const trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 type Headers = Record<string, string>;
-type One = { method: "GET" | "PUT" | "DELETE" | "POST"; path: string; headers?: Headers; body?: object | string };
+type One = {
+  method: "GET" | "PUT" | "DELETE" | "POST";
+  path: string;
+  headers?: Headers;
+  body?: object | string;
+};
 type Line = {
   request: number;
   status: number;
@@ -29,7 +34,12 @@ type Line = {
 
 const post = (requests: readonly unknown[], headers: Headers = {}) =>
   ({ method: "POST", url: "/v1/joined", headers, payload: { requests } }) as const;
-const put = (key: string, headers: Headers = {}): One => ({ method: "PUT", path: `/v1/kv/${key}`, headers, body: "v" });
+const put = (key: string, headers: Headers = {}): One => ({
+  method: "PUT",
+  path: `/v1/kv/${key}`,
+  headers,
+  body: "v",
+});
 const get = (key: string): One => ({ method: "GET", path: `/v1/kv/${key}` });
 const lineOf = (text: string): Line => JSON.parse(text);
 const linesOf = ({ body }: { body: string }) =>
@@ -40,18 +50,31 @@ const linesOf = ({ body }: { body: string }) =>
     .sort((a, b) => a.request - b.request);
 
 async function sendAlone(app: FastifyInstance, { method, path, headers = {}, body }: One) {
-  const payload = typeof body === "object" && "base64" in body ? Buffer.from(String(body.base64), "base64") : body;
-  const sent = { method, url: path, headers: { accept: "application/json", ...headers }, ...(payload === undefined ? {} : { payload }) };
+  const payload =
+    typeof body === "object" && "base64" in body
+      ? Buffer.from(String(body.base64), "base64")
+      : body;
+  const sent = {
+    method,
+    url: path,
+    headers: { accept: "application/json", ...headers },
+    ...(payload === undefined ? {} : { payload }),
+  };
   const response = await app.inject(sent);
   const retryAfter = response.headers["retry-after"];
-  return { status: response.statusCode, ...(retryAfter === undefined ? {} : { retryAfter: Number(retryAfter) }), body: response.json() };
+  return {
+    status: response.statusCode,
+    ...(retryAfter === undefined ? {} : { retryAfter: Number(retryAfter) }),
+    body: response.json(),
+  };
 }
 
 test("each request has the response that it would have alone", async (t) => {
   const replica = fakeReplica();
   const { propose } = replica;
   replica.propose = async (input) => {
-    if (keyOf(input) === "busy") throw new EpoxyError("overloaded", "too much", { retryAfterSeconds: 3 });
+    if (keyOf(input) === "busy")
+      throw new EpoxyError("overloaded", "too much", { retryAfterSeconds: 3 });
     return propose(input);
   };
   const { app } = fakeApp({ replica });
@@ -91,8 +114,16 @@ test("each request has the response that it would have alone", async (t) => {
 describe("refused", () => {
   const cases = [
     { name: "no list", payload: {}, says: /^requests must be a list/ },
-    { name: "an empty list", payload: { requests: [] }, says: /^requests must be a list of 1 to 64 requests; there are 0/ },
-    { name: "too many", payload: { requests: Array(fixedLimits.multiplexedMax + 1).fill(put("a")) }, says: /there are 65/ },
+    {
+      name: "an empty list",
+      payload: { requests: [] },
+      says: /^requests must be a list of 1 to 64 requests; there are 0/,
+    },
+    {
+      name: "too many",
+      payload: { requests: Array(fixedLimits.multiplexedMax + 1).fill(put("a")) },
+      says: /there are 65/,
+    },
   ];
   for (const { name, payload, says } of cases) {
     test(name, async (t) => {
@@ -108,14 +139,33 @@ describe("refused", () => {
     const { app, replica } = fakeApp();
     t.after(() => app.close());
     const wrong = [
-      { says: /^requests\[0\] must be one of GET \/v1\/kv\/\*, /, one: { method: "GET", path: "/v1/cluster" } },
-      { says: /^requests\[1\] must be one of/, one: { method: "POST", path: "/v1/joined", body: { requests: [put("a")] } } },
-      { says: /^requests\[2\]\.headers must be an object of texts/, one: { ...put("a"), headers: { "if-match": 7 } } },
-      { says: /^requests\[3\] has a field that is not known: "url"/, one: { method: "GET", url: "/v1/kv/a" } },
+      {
+        says: /^requests\[0\] must be one of GET \/v1\/kv\/\*, /,
+        one: { method: "GET", path: "/v1/cluster" },
+      },
+      {
+        says: /^requests\[1\] must be one of/,
+        one: { method: "POST", path: "/v1/joined", body: { requests: [put("a")] } },
+      },
+      {
+        says: /^requests\[2\]\.headers must be an object of texts/,
+        one: { ...put("a"), headers: { "if-match": 7 } },
+      },
+      {
+        says: /^requests\[3\] has a field that is not known: "url"/,
+        one: { method: "GET", url: "/v1/kv/a" },
+      },
       { says: /^requests\[4\] must be an object/, one: null },
-      { says: /^the body must be the value; to delete the key, use DELETE/, one: { ...put("a"), body: null } },
+      {
+        says: /^the body must be the value; to delete the key, use DELETE/,
+        one: { ...put("a"), body: null },
+      },
       { says: /^the body must be a string/, one: { method: "PUT", path: "/v1/kv/a" } },
-      { says: /^this server is in another cluster/, one: put("a", { "Epoxy-Cluster": "restored" }), status: 421 },
+      {
+        says: /^this server is in another cluster/,
+        one: put("a", { "Epoxy-Cluster": "restored" }),
+        status: 421,
+      },
       { says: /^requests\[8\] must be one of/, one: { ...put("a"), method: ["PUT"] } },
       { says: /^requests\[9\] must be one of/, one: { ...put("a"), method: { toString: 1 } } },
     ];
@@ -140,7 +190,8 @@ test("each request has the limit of a plain one on its path and headers", async 
   ];
   const requests = [...padded(maxHeaderSize - 1_000), ...padded(maxHeaderSize)];
   const plain: number[] = [];
-  for (const { method, path, headers } of requests) plain.push((await fetch(`${url}${path}`, { method, headers })).status);
+  for (const { method, path, headers } of requests)
+    plain.push((await fetch(`${url}${path}`, { method, headers })).status);
   assert.deepEqual(plain, [404, 404, 200, 413, 413, 413]);
   assert.deepEqual(
     linesOf(await app.inject(post(requests))).map(({ status }) => status),
@@ -150,12 +201,19 @@ test("each request has the limit of a plain one on its path and headers", async 
 });
 
 test("a token has the same permissions for multiplexed requests as for each alone", async (t) => {
-  const tokens = (["read", "write"] as const).map((scope) => ({ scope, token: new Secret(`${scope}-token-0123456789`) }));
+  const tokens = (["read", "write"] as const).map((scope) => ({
+    scope,
+    token: new Secret(`${scope}-token-0123456789`),
+  }));
   const { app } = fakeApp({ tokens });
   t.after(() => app.close());
   const statuses = async (token: string) => {
-    const response = await app.inject(post([put("a"), get("none")], { authorization: `Bearer ${token}` }));
-    return response.statusCode === 200 ? linesOf(response).map(({ status }) => status) : response.statusCode;
+    const response = await app.inject(
+      post([put("a"), get("none")], { authorization: `Bearer ${token}` }),
+    );
+    return response.statusCode === 200
+      ? linesOf(response).map(({ status }) => status)
+      : response.statusCode;
   };
   assert.deepEqual(await statuses("read-token-0123456789"), [403, 404]);
   assert.deepEqual(await statuses("write-token-0123456789"), [200, 404]);
@@ -169,7 +227,12 @@ function keyOf({ commands: [command] }: ProposeInput): string {
 /** Sends to a listening server. `next` is the next line of its response. */
 async function open(app: FastifyInstance, requests: readonly One[]) {
   const { port } = app.server.address() as AddressInfo;
-  const outgoing = request({ port, method: "POST", path: "/v1/joined", headers: { "content-type": "application/json" } });
+  const outgoing = request({
+    port,
+    method: "POST",
+    path: "/v1/joined",
+    headers: { "content-type": "application/json" },
+  });
   outgoing.end(JSON.stringify({ requests }));
   const [incoming] = (await once(outgoing, "response")) as [IncomingMessage];
   const lines = createInterface({ input: incoming })[Symbol.asyncIterator]();
@@ -208,10 +271,17 @@ test("a slow request holds up no other, and a closing server still responds to i
 test("a large value must be read in its own request, but a write's response is never cut", async (t) => {
   const { app, replica } = fakeApp();
   t.after(() => app.close());
-  replica.state.set("large" as Key, { value: Buffer.alloc(fixedLimits.multiplexedResponseCharsMax, "x"), version: 1 });
+  replica.state.set("large" as Key, {
+    value: Buffer.alloc(fixedLimits.multiplexedResponseCharsMax, "x"),
+    version: 1,
+  });
   const lines = linesOf(
     await app.inject(
-      post([get("large"), { method: "POST", path: "/v1/reads", body: { keys: ["large"] } }, put("large", { "if-none-match": "*" })]),
+      post([
+        get("large"),
+        { method: "POST", path: "/v1/reads", body: { keys: ["large"] } },
+        put("large", { "if-none-match": "*" }),
+      ]),
     ),
   );
   assert.deepEqual(lines.slice(0, 2), [
@@ -224,27 +294,46 @@ test("a large value must be read in its own request, but a write's response is n
 test("each request is counted and logged separately, and its trace is propagated", async (t) => {
   const { meter, registry } = createMetrics(() => fakeReport());
   const written: Record<string, unknown>[] = [];
-  const log = pino({ base: null, timestamp: false }, { write: (line: string) => void written.push(JSON.parse(line)) });
+  const log = pino(
+    { base: null, timestamp: false },
+    { write: (line: string) => void written.push(JSON.parse(line)) },
+  );
   const { app, replica } = fakeApp({ meter, metrics: registry, log, slowRequestMs: 0 });
   t.after(() => app.close());
   const other = trace.replace("0af7", "1af7");
-  await app.inject(post([put("a"), put("b", { traceparent: other }), get("none")], { traceparent: trace }));
+  await app.inject(
+    post([put("a"), put("b", { traceparent: other }), get("none")], { traceparent: trace }),
+  );
   assert.deepEqual(
     replica.proposed.map((input) => input.trace),
     [trace, other],
   );
-  const lines = written.map((line) => ["method", "route", "status", "trace", "instance"].map((name) => line[name]));
+  const lines = written.map((line) =>
+    ["method", "route", "status", "trace", "instance"].map((name) => line[name]),
+  );
   assert.deepEqual(lines.sort(), [
     ["GET", "/v1/kv/*", 404, trace, undefined],
     ["PUT", "/v1/kv/*", 200, trace, "1.7"],
     ["PUT", "/v1/kv/*", 200, other, "1.7"],
   ]);
   const text = (await app.inject({ url: "/metrics" })).body;
-  assert.match(text, /epoxy_http_requests_total\{method="PUT",route="\/v1\/kv\/\*",status="200"\} 2/);
-  assert.match(text, /epoxy_http_requests_total\{method="GET",route="\/v1\/kv\/\*",status="404"\} 1/);
-  assert.match(text, /epoxy_http_requests_total\{method="POST",route="\/v1\/joined",status="200"\} 1/);
+  assert.match(
+    text,
+    /epoxy_http_requests_total\{method="PUT",route="\/v1\/kv\/\*",status="200"\} 2/,
+  );
+  assert.match(
+    text,
+    /epoxy_http_requests_total\{method="GET",route="\/v1\/kv\/\*",status="404"\} 1/,
+  );
+  assert.match(
+    text,
+    /epoxy_http_requests_total\{method="POST",route="\/v1\/joined",status="200"\} 1/,
+  );
   assert.match(text, /epoxy_http_request_seconds_count\{method="PUT",route="\/v1\/kv\/\*"\} 2/);
-  assert.doesNotMatch(text, /epoxy_http_request_seconds_count\{method="POST",route="\/v1\/joined"\}/);
+  assert.doesNotMatch(
+    text,
+    /epoxy_http_request_seconds_count\{method="POST",route="\/v1\/joined"\}/,
+  );
 });
 
 test("a busy server sheds only the requests beyond its capacity, not all that came with them", async (t) => {

@@ -26,7 +26,12 @@ async function open(url: string, connectMs = 300): Promise<unknown> {
   }
 }
 
-const cases: readonly { readonly name: string; readonly args?: readonly string[]; readonly path?: string; readonly says: RegExp }[] = [
+const cases: readonly {
+  readonly name: string;
+  readonly args?: readonly string[];
+  readonly path?: string;
+  readonly says: RegExp;
+}[] = [
   {
     name: "a wrong password",
     args: ["--requirepass", "x"],
@@ -59,7 +64,9 @@ for (const { name, args = [], path = "", says } of cases)
 test("an unreachable Redis is reported with its address and a remedy", async () => {
   const url = `redis://127.0.0.1:${await freePort()}`;
   await assert.rejects(open(url), {
-    message: new RegExp(`^Redis at ${url} cannot be reached \\(connect ECONNREFUSED .*\\): start it, or`),
+    message: new RegExp(
+      `^Redis at ${url} cannot be reached \\(connect ECONNREFUSED .*\\): start it, or`,
+    ),
   });
 });
 
@@ -71,11 +78,30 @@ test("an untrusted certificate is reported", async (t) => {
   const port = await freePort();
   const redis = await startRedis({
     configuration(folder) {
-      const [key, certificate] = ["key.pem", "certificate.pem"].map((name) => join(folder, name)) as [string, string];
-      const request = ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-subj", "/CN=localhost"];
-      execFileSync("openssl", [...request, "-keyout", key, "-out", certificate], { stdio: "ignore" });
+      const [key, certificate] = ["key.pem", "certificate.pem"].map((name) =>
+        join(folder, name),
+      ) as [string, string];
+      const request = [
+        "req",
+        "-x509",
+        "-newkey",
+        "ec",
+        "-pkeyopt",
+        "ec_paramgen_curve:prime256v1",
+        "-nodes",
+        "-subj",
+        "/CN=localhost",
+      ];
+      execFileSync("openssl", [...request, "-keyout", key, "-out", certificate], {
+        stdio: "ignore",
+      });
       const conf = join(folder, "redis.conf");
-      const tls = [`tls-port ${port}`, `tls-cert-file ${certificate}`, `tls-key-file ${key}`, "tls-auth-clients no"];
+      const tls = [
+        `tls-port ${port}`,
+        `tls-cert-file ${certificate}`,
+        `tls-key-file ${key}`,
+        "tls-auth-clients no",
+      ];
       writeFileSync(conf, [...tls, `dir ${folder}`, 'save ""'].join("\n"));
       return conf;
     },
@@ -88,11 +114,15 @@ test("an untrusted certificate is reported", async (t) => {
 });
 
 test("a Redis that is loading its data is waited for, and that is logged once", async (t) => {
-  const redis = await startRedis({ args: ["--rdbcompression", "no", "--loading-process-events-interval-bytes", "1024"] });
+  const redis = await startRedis({
+    args: ["--rdbcompression", "no", "--loading-process-events-interval-bytes", "1024"],
+  });
   t.after(() => redis.stop());
   const client = new Redis(redis.url);
   // It loads the snapshot in its log slowly, and responds in between.
-  await Promise.all(Array.from({ length: 1_500 }, (_, i) => client.set(`${i}`, Buffer.alloc(1_000))));
+  await Promise.all(
+    Array.from({ length: 1_500 }, (_, i) => client.set(`${i}`, Buffer.alloc(1_000))),
+  );
   await client.bgrewriteaof();
   while (!/aof_rewrite_in_progress:0/.test(await client.info("persistence"))) await sleep(10);
   client.disconnect();
@@ -101,15 +131,23 @@ test("a Redis that is loading its data is waited for, and that is logged once", 
   const warn = (_: object, text: string) => void warned.push(text);
   // Loading would take over a minute. The test removes the delay when it has seen enough.
   const restarted = redis.restart(["--key-load-delay", "50000"]);
-  const loading = async () => /LOADING/.test(`${await queryRedis(redis.url, [["PING"]]).catch(String)}`);
+  const loading = async () =>
+    /LOADING/.test(`${await queryRedis(redis.url, [["PING"]]).catch(String)}`);
   while (!(await loading())) await sleep(10);
   const connectMs = 2_000;
-  const opening = openStore({ url: redis.url, processId: "test", log: { ...log, warn }, connectMs });
+  const opening = openStore({
+    url: redis.url,
+    processId: "test",
+    log: { ...log, warn },
+    connectMs,
+  });
   await Promise.race([opening, until("it says that it waits", () => warned.length > 0)]);
   await sleep(connectMs + 100);
   await queryRedis(redis.url, [["CONFIG", "SET", "key-load-delay", "0"]], 60_000);
   const store = await opening;
   t.after(() => store.close());
   await restarted;
-  assert.deepEqual(warned, ["Redis is still reading its data from disk: this process waits for it"]);
+  assert.deepEqual(warned, [
+    "Redis is still reading its data from disk: this process waits for it",
+  ]);
 });

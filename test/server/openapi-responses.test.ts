@@ -1,4 +1,7 @@
-/** What the routes really send is what /openapi.json says: statuses, headers, media types and every field. */
+/**
+ * What the routes really send is what /openapi.json says: statuses, headers, media types and every
+ * field.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { InstanceRecord } from "../../protocol/types.ts";
@@ -8,30 +11,56 @@ import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { type MemoryCluster, set } from "../support/virtual-cluster.ts";
 import { fakeApp, fakeReplica } from "./fake-replica.ts";
 
-type Request = { readonly at?: string; readonly query?: string; readonly headers?: object; readonly body?: object | string };
-type Send = (url: string, init: { method: string; headers: Record<string, string>; body?: string }) => Promise<Response>;
+type Request = {
+  readonly at?: string;
+  readonly query?: string;
+  readonly headers?: object;
+  readonly body?: object | string;
+};
+type Send = (
+  url: string,
+  init: { method: string; headers: Record<string, string>; body?: string },
+) => Promise<Response>;
 /** These belong to HTTP, or address browsers and proxies. */
-const UNDOCUMENTED = /^(content-(type|length)|date|connection|keep-alive|transfer-encoding|vary|x-content-type-options|x-accel-buffering)$/;
+const UNDOCUMENTED =
+  /^(content-(type|length)|date|connection|keep-alive|transfer-encoding|vary|x-content-type-options|x-accel-buffering)$/;
 
-/** Returns a function that calls an operation by its id, and checks the exchange against the document. */
+/**
+ * Returns a function that calls an operation by its id, and checks the exchange against the
+ * document.
+ */
 function checkedCalls(document: Document, send: Send, succeeded: Set<string>) {
-  return async (id: string, status: number, { at = "", query = "", headers = {}, body }: Request = {}) => {
+  return async (
+    id: string,
+    status: number,
+    { at = "", query = "", headers = {}, body }: Request = {},
+  ) => {
     const { method, path, requestBody, responses } =
       operationsOf(document).find(({ operationId }) => operationId === id) ?? assert.fail(id);
     const json = typeof body === "object" ? requestBody?.content["application/json"] : undefined;
-    if (json !== undefined) assert.deepEqual(mismatchesOf(document, json.schema, body), [], `the request of ${id}`);
+    if (json !== undefined)
+      assert.deepEqual(mismatchesOf(document, json.schema, body), [], `the request of ${id}`);
     const response = await send(`${path.replace(/\{\w+\}/, at)}?${query}`, {
       method,
-      headers: { authorization: `Bearer ${adminToken}`, ...(json && { "content-type": "application/json" }), ...headers },
+      headers: {
+        authorization: `Bearer ${adminToken}`,
+        ...(json && { "content-type": "application/json" }),
+        ...headers,
+      },
       ...(body !== undefined && { body: typeof body === "string" ? body : JSON.stringify(body) }),
     });
     const type = response.headers.get("content-type")?.split(";")[0];
     const text = type === "text/event-stream" ? await firstChange(response) : await response.text();
     assert.equal(response.status, status, `${id}: ${text}`);
-    const documented = responses[status] ?? responses[`${Math.floor(status / 100)}XX`] ?? assert.fail(`${id} lacks the status ${status}`);
+    const documented =
+      responses[status] ??
+      responses[`${Math.floor(status / 100)}XX`] ??
+      assert.fail(`${id} lacks the status ${status}`);
     const names = Object.keys(documented.headers ?? {}).map((name) => name.toLowerCase());
     assert.deepEqual(
-      [...response.headers.keys()].filter((name) => !names.includes(name) && !UNDOCUMENTED.test(name)),
+      [...response.headers.keys()].filter(
+        (name) => !names.includes(name) && !UNDOCUMENTED.test(name),
+      ),
       [],
       `headers of ${id}`,
     );
@@ -43,7 +72,8 @@ function checkedCalls(document: Document, send: Send, succeeded: Set<string>) {
       .trim()
       .split("\n")
       .map((line) => JSON.parse(line));
-    for (const line of lines) assert.deepEqual(mismatchesOf(document, schema, line), [], `${id}: ${text}`);
+    for (const line of lines)
+      assert.deepEqual(mismatchesOf(document, schema, line), [], `${id}: ${text}`);
     return lines[0];
   };
 }
@@ -74,7 +104,12 @@ async function callKeyRoutes(call: Call, lease: string): Promise<void> {
   await call("getKey", 401, { at, headers: { authorization: "" } });
   const commands = [
     { kind: "set", key: binary, value: binary, lease },
-    { kind: "checkAndSet", key: "a/b", expectOneOf: [null, { version: 9 }, binary], newValue: null },
+    {
+      kind: "checkAndSet",
+      key: "a/b",
+      expectOneOf: [null, { version: 9 }, binary],
+      newValue: null,
+    },
     { kind: "add", key: "a/b", delta: "1" },
     { kind: "add", key: "n", delta: 1, max: 5 },
     { kind: "txn", checks: [{ key: "n", expectVersion: 9 }], commands: [] },
@@ -89,7 +124,12 @@ async function callKeyRoutes(call: Call, lease: string): Promise<void> {
   ];
   await call("propose", 200, { body: { commands } });
   await call("readKeys", 200, { body: { keys: ["a/b", binary, "absent"], maxAgeMs: 0 } });
-  for (const query of ["limit=1", "delimiter=/&keysOnly=true", "countOnly=true&maxAgeMs=0", "snapshot=true"])
+  for (const query of [
+    "limit=1",
+    "delimiter=/&keysOnly=true",
+    "countOnly=true&maxAgeMs=0",
+    "snapshot=true",
+  ])
     await call("listKeys", 200, { query });
   await call("multiplex", 200, {
     body: {
@@ -102,7 +142,8 @@ async function callKeyRoutes(call: Call, lease: string): Promise<void> {
   await call("deleteKey", 412, { at: "c", headers: { "if-match": '"9"' } });
   await call("deleteKey", 200, { at: "c" });
   await call("deletePrefix", 200, { query: "prefix=c" });
-  for (const query of ["key=c", "key=c&limit=1&preview=true"]) await call("listVersions", 200, { query });
+  for (const query of ["key=c", "key=c&limit=1&preview=true"])
+    await call("listVersions", 200, { query });
   await call("listVersions", 400, { query: "key=c&cursor=x" });
   await call("listDeletions", 200);
   await call("listDeletions", 400, { query: "cursor=x" });
@@ -118,7 +159,8 @@ async function callChangeRoutes(call: Call): Promise<void> {
   await call("removeReplica", 202, { at: "2" });
   await call("takeOver", 202);
   await call("cancelChange", 202, { body: {} });
-  for (const operation of ["getInstance", "recoverInstance"]) await call(operation, 200, { at: "1.1" });
+  for (const operation of ["getInstance", "recoverInstance"])
+    await call(operation, 200, { at: "1.1" });
   await call("getCluster", 200);
   await call("getReadiness", 503);
 }
@@ -126,7 +168,9 @@ async function callChangeRoutes(call: Call): Promise<void> {
 /** Datacenter 3 is partitioned meanwhile, so that the instance stays in the log. */
 async function recordOfWrite(cluster: MemoryCluster): Promise<InstanceRecord> {
   cluster.intercept(({ from, to }) => (from === 3 || to === 3 ? "lost" : "deliver"));
-  const { instance } = await cluster.replica(1).propose({ commands: [set("k", "v")], idempotencyKey: null, timeoutMs: 60_000 });
+  const { instance } = await cluster
+    .replica(1)
+    .propose({ commands: [set("k", "v")], idempotencyKey: null, timeoutMs: 60_000 });
   const record = await cluster.replica(1).instance(instance);
   cluster.intercept(() => "deliver");
   return record ?? assert.fail("the instance was dropped");
@@ -151,26 +195,50 @@ test("every operation responds as documented", async (t) => {
   onWatching = () => call("putKey", 200, { at: "watched", body: "new" });
   assert.ok((await call("watch", 200, { query: "key=watched&previous=true" })).previous);
   await call("listLeases", 200);
-  for (const operation of ["getLease", "renewLease", "releaseLease", "revokeLease"]) await call(operation, 200, { at: id });
+  for (const operation of ["getLease", "renewLease", "releaseLease", "revokeLease"])
+    await call(operation, 200, { at: id });
   await call("renewLease", 404, { at: id });
-  for (const operation of ["getCluster", "getHealth", "getReadiness", "getMetrics", "verify", "acceptLoss"]) await call(operation, 200);
+  for (const operation of [
+    "getCluster",
+    "getHealth",
+    "getReadiness",
+    "getMetrics",
+    "verify",
+    "acceptLoss",
+  ])
+    await call(operation, 200);
   const { clusterId, takenAt, stale } = JSON.parse((await call("backup", 200)).split("\n")[0]);
   await call("confirmBackup", 200, { body: { clusterId, takenAt, stale } });
-  for (const operation of ["upgradeCluster", "purgeTombstones", "forgetDeleted"]) await call(operation, 200);
-  await call("initCluster", 200, { body: { datacenters: places.map(({ peerUrl }, i) => ({ name: `dc-${i + 1}`, peerUrl })) } });
+  for (const operation of ["upgradeCluster", "purgeTombstones", "forgetDeleted"])
+    await call(operation, 200);
+  await call("initCluster", 200, {
+    body: { datacenters: places.map(({ peerUrl }, i) => ({ name: `dc-${i + 1}`, peerUrl })) },
+  });
   await call("rejoinReplica", 202, { body: { name: "dc-1" } });
 
-  // Executed instances are soon dropped from the log, so the fake replica serves this record of a real one.
+  // Executed instances are soon dropped from the log, so the fake replica serves this record of a
+  // real one.
   const record = await recordOfWrite(cluster);
   const { app } = fakeApp({
     replica: fakeReplica({ instance: async () => record, recover: async () => record }),
     tokens: [{ scope: "admin", token: new Secret(adminToken) }],
     readyProblems: () => [{ code: "storeUnreachable", message: "the store is unreachable" }],
-    reconfiguration: async () => ({ generation: 1, phase: "settled", since: 5, detail: "", workflowUrl: null, replicas: [] }),
+    reconfiguration: async () => ({
+      generation: 1,
+      phase: "settled",
+      since: 5,
+      detail: "",
+      workflowUrl: null,
+      replicas: [],
+    }),
   });
   t.after(() => app.close());
   const url = await app.listen({ host: "127.0.0.1", port: 0 });
-  await callChangeRoutes(checkedCalls(document, (path, init) => fetch(`${url}${path}`, init), succeeded));
-  const missing = operationsOf(document).flatMap(({ operationId = "" }) => (succeeded.has(operationId) ? [] : operationId));
+  await callChangeRoutes(
+    checkedCalls(document, (path, init) => fetch(`${url}${path}`, init), succeeded),
+  );
+  const missing = operationsOf(document).flatMap(({ operationId = "" }) =>
+    succeeded.has(operationId) ? [] : operationId,
+  );
   assert.deepEqual(missing, [], "call these operations in this test");
 });

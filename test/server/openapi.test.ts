@@ -1,4 +1,7 @@
-/** /openapi.json says enough to call the API with, from the page at /docs or from a generated client. */
+/**
+ * /openapi.json says enough to call the API with, from the page at /docs or from a generated
+ * client.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createConfig, lintFromString } from "@redocly/openapi-core";
@@ -19,14 +22,22 @@ test("the document passes Redocly's recommended rules without a warning", async 
 });
 
 test("every route has an operation id, and named schemas for its JSON bodies", async () => {
-  for (const { method, path, operationId = "", requestBody, responses } of operationsOf(await servedDocument())) {
+  for (const { method, path, operationId = "", requestBody, responses } of operationsOf(
+    await servedDocument(),
+  )) {
     const route = `${method} ${path}`;
     assert.match(operationId, /^[a-z][A-Za-z]+$/, `${route} needs an operationId`);
     const success = Object.entries(responses).find(([status]) => status.startsWith("2"))?.[1];
-    assert.ok(success?.content, `${route} needs a schema in \`response\` or \`documented.response\``);
+    assert.ok(
+      success?.content,
+      `${route} needs a schema in \`response\` or \`documented.response\``,
+    );
     for (const body of [requestBody, ...Object.values(responses)]) {
       const schema = body?.content?.["application/json"]?.schema;
-      assert.ok(schema === undefined || "$ref" in schema, `${route} has a JSON body whose schema has no title`);
+      assert.ok(
+        schema === undefined || "$ref" in schema,
+        `${route} has a JSON body whose schema has no title`,
+      );
     }
   }
 });
@@ -38,7 +49,8 @@ test("the schemas have only forms that generators translate well", async () => {
     const where = `${key}: ${JSON.stringify(schema)?.slice(0, 200)}`;
     assert.notEqual(key, "anyOf", where);
     if (schema?.type === "integer") assert.equal(schema.format, "int64", where);
-    if (schema?.properties !== undefined || schema?.oneOf !== undefined) assert.ok(named.has(schema), `it needs a title: ${where}`);
+    if (schema?.properties !== undefined || schema?.oneOf !== undefined)
+      assert.ok(named.has(schema), `it needs a title: ${where}`);
     return schema;
   });
   // Go generators name a type's constructor NewType, and an operation's result OperationResponse.
@@ -52,7 +64,9 @@ test("the schemas have only forms that generators translate well", async () => {
     [],
   );
   // A generated client sends every default, and `read` then conflicts with `maxAgeMs`.
-  const defaults = operationsOf(document).flatMap(({ parameters = [] }) => parameters.filter(({ schema }) => "default" in schema));
+  const defaults = operationsOf(document).flatMap(({ parameters = [] }) =>
+    parameters.filter(({ schema }) => "default" in schema),
+  );
   assert.deepEqual(
     defaults.map(({ name }) => name),
     ["Accept"],
@@ -61,20 +75,33 @@ test("the schemas have only forms that generators translate well", async () => {
 
 test("commands are a union that `kind` discriminates", async () => {
   const { schemas } = (await servedDocument()).components;
-  const { propertyName, mapping } = (schemas["Command"] as Schema)["discriminator"] as { propertyName: string; mapping: object };
+  const { propertyName, mapping } = (schemas["Command"] as Schema)["discriminator"] as {
+    propertyName: string;
+    mapping: object;
+  };
   assert.deepEqual(Object.keys(mapping), ["set", "checkAndSet", "delete", "add", "get", "txn"]);
   for (const [kind, reference] of Object.entries(mapping))
     assert.deepEqual(schemas[nameOf(reference)]?.properties?.[propertyName]?.enum, [kind]);
 });
 
 test("two different schemas cannot share a title", () => {
-  const properties = { a: { title: "Same", type: "string" }, b: { title: "Same", type: "boolean" } };
-  assert.throws(() => convertSchema({ type: "object", properties }, {}), /two different schemas have the title Same/);
+  const properties = {
+    a: { title: "Same", type: "string" },
+    b: { title: "Same", type: "boolean" },
+  };
+  assert.throws(
+    () => convertSchema({ type: "object", properties }, {}),
+    /two different schemas have the title Same/,
+  );
 });
 
 test("every route but the probes takes a token, which a server without tokens does not require", async () => {
   for (const { path, security } of operationsOf(await servedDocument()))
-    assert.deepEqual(security, ["/healthz", "/readyz"].includes(path) ? [] : [{ token: [] }, {}], path);
+    assert.deepEqual(
+      security,
+      ["/healthz", "/readyz"].includes(path) ? [] : [{ token: [] }, {}],
+      path,
+    );
 });
 
 test("a value can be given as a file or as text", async () => {
@@ -88,22 +115,58 @@ test("a value can be given as a file or as text", async () => {
 test("every header that a route reads is documented", async () => {
   const { paths } = await servedDocument();
   const headers = (path: string, method: string) =>
-    paths[path]?.[method]?.parameters?.flatMap((each) => (each.in === "header" && each.required !== true ? [each.name] : []));
-  const write = ["Epoxy-Timeout-Ms", "Epoxy-Cluster", "Idempotency-Key", "If-Match", "If-None-Match"];
+    paths[path]?.[method]?.parameters?.flatMap((each) =>
+      each.in === "header" && each.required !== true ? [each.name] : [],
+    );
+  const write = [
+    "Epoxy-Timeout-Ms",
+    "Epoxy-Cluster",
+    "Idempotency-Key",
+    "If-Match",
+    "If-None-Match",
+  ];
   assert.deepEqual(headers("/v1/kv/{key}", "put"), [...write, "Epoxy-Lease"]);
   assert.deepEqual(headers("/v1/kv/{key}", "delete"), write);
-  assert.deepEqual(headers("/v1/kv/{key}", "get"), ["Epoxy-Timeout-Ms", "Epoxy-Cluster", "Accept", "If-None-Match"]);
-  assert.deepEqual(headers("/v1/proposals", "post"), ["Epoxy-Timeout-Ms", "Epoxy-Cluster", "Idempotency-Key"]);
+  assert.deepEqual(headers("/v1/kv/{key}", "get"), [
+    "Epoxy-Timeout-Ms",
+    "Epoxy-Cluster",
+    "Accept",
+    "If-None-Match",
+  ]);
+  assert.deepEqual(headers("/v1/proposals", "post"), [
+    "Epoxy-Timeout-Ms",
+    "Epoxy-Cluster",
+    "Idempotency-Key",
+  ]);
   assert.deepEqual(headers("/v1/reads", "post"), ["Epoxy-Timeout-Ms", "Epoxy-Cluster"]);
-  assert.deepEqual(headers("/v1/instances/{name}/recover", "post"), ["Epoxy-Timeout-Ms", "Epoxy-Cluster"]);
+  assert.deepEqual(headers("/v1/instances/{name}/recover", "post"), [
+    "Epoxy-Timeout-Ms",
+    "Epoxy-Cluster",
+  ]);
 });
 
 test("the document's schemas of bodies and headers refuse no request", async (t) => {
   const { app, replica } = fakeApp();
   t.after(() => app.close());
-  for (const type of ["text/plain", "application/json", "application/x-www-form-urlencoded", "image/png", "no type at all", undefined]) {
-    const headers = { ...(type === undefined ? {} : { "content-type": type }), "epoxy-timeout-ms": "500", "if-none-match": " * " };
-    const response = await app.inject({ method: "PUT", url: `/v1/kv/${replica.state.size}`, headers, payload: Buffer.from([0xff, 0]) });
+  for (const type of [
+    "text/plain",
+    "application/json",
+    "application/x-www-form-urlencoded",
+    "image/png",
+    "no type at all",
+    undefined,
+  ]) {
+    const headers = {
+      ...(type === undefined ? {} : { "content-type": type }),
+      "epoxy-timeout-ms": "500",
+      "if-none-match": " * ",
+    };
+    const response = await app.inject({
+      method: "PUT",
+      url: `/v1/kv/${replica.state.size}`,
+      headers,
+      payload: Buffer.from([0xff, 0]),
+    });
     assert.equal(response.statusCode, 200, `${type}: ${response.body}`);
   }
   assert.equal((await app.inject({ method: "PUT", url: "/v1/kv/empty" })).statusCode, 200);

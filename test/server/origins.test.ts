@@ -8,7 +8,8 @@ import { Secret } from "../../server/access/secret.ts";
 import { loadSettings } from "../../server/settings/settings.ts";
 import { type DepsChange, fakeApp } from "./fake-replica.ts";
 
-const load = (allowedOrigins: string) => loadSettings({ flags: { allowedOrigins }, environment: {} });
+const load = (allowedOrigins: string) =>
+  loadSettings({ flags: { allowedOrigins }, environment: {} });
 const subdomains = ["https://app.example.org", "https://a.b.example.org"];
 const others = [
   "https://example.org",
@@ -22,10 +23,26 @@ const others = [
 const cases: [string, string[], string[]][] = [
   ["https://*.example.org", subdomains, others],
   [".Example.org", subdomains, others],
-  ["http://*.localhost:3000", ["http://app.localhost:3000"], ["http://app.localhost", "http://app.localhost:30000"]],
-  ["capacitor://localhost", ["capacitor://localhost"], ["http://localhost", "ionic://localhost", "null"]],
-  ["chrome-extension://abcdefgh/", ["chrome-extension://abcdefgh"], ["chrome-extension://abcdefghi"]],
-  ["safari-web-extension://AB-12", ["safari-web-extension://AB-12"], ["safari-web-extension://AB-13"]],
+  [
+    "http://*.localhost:3000",
+    ["http://app.localhost:3000"],
+    ["http://app.localhost", "http://app.localhost:30000"],
+  ],
+  [
+    "capacitor://localhost",
+    ["capacitor://localhost"],
+    ["http://localhost", "ionic://localhost", "null"],
+  ],
+  [
+    "chrome-extension://abcdefgh/",
+    ["chrome-extension://abcdefgh"],
+    ["chrome-extension://abcdefghi"],
+  ],
+  [
+    "safari-web-extension://AB-12",
+    ["safari-web-extension://AB-12"],
+    ["safari-web-extension://AB-13"],
+  ],
 ];
 for (const [entry, allowed, refused] of cases)
   test(`${entry} allows ${allowed.join(" and ")}, and no similar origin`, async (t) => {
@@ -39,14 +56,29 @@ for (const [entry, allowed, refused] of cases)
         url: "/v1/kv/a",
         headers: { origin, "access-control-request-method": "PUT" },
       });
-      const write = await app.inject({ method: "PUT", url: "/v1/kv/a", payload: "1", headers: { origin, "sec-fetch-site": "cross-site" } });
+      const write = await app.inject({
+        method: "PUT",
+        url: "/v1/kv/a",
+        payload: "1",
+        headers: { origin, "sec-fetch-site": "cross-site" },
+      });
       const expected = allowed.includes(origin) ? [origin, 200] : [undefined, 403];
-      assert.deepEqual([preflight.headers["access-control-allow-origin"], write.statusCode], expected, origin);
+      assert.deepEqual(
+        [preflight.headers["access-control-allow-origin"], write.statusCode],
+        expected,
+        origin,
+      );
     }
   });
 
 test("a star that can match nothing is a warning, and the process starts", () => {
-  for (const entry of ["https://app-*.example.org", "https://*", "https://*.org", "https://*.*.example.org", "https://app.*.org"]) {
+  for (const entry of [
+    "https://app-*.example.org",
+    "https://*",
+    "https://*.org",
+    "https://*.*.example.org",
+    "https://app.*.org",
+  ]) {
     const { allowedOrigins, warnings } = load(`${entry},https://app.example`);
     assert.deepEqual(allowedOrigins, ["https://app.example"]);
     assert.match(warnings.join(), /matches no origin/, entry);
@@ -54,14 +86,28 @@ test("a star that can match nothing is a warning, and the process starts", () =>
 });
 
 test("an invalid origin is refused", () => {
-  for (const entry of ["app.example", "localhost:3000", "https://app.example/page", "capacitor://localhost/page", "file://host", "null"])
+  for (const entry of [
+    "app.example",
+    "localhost:3000",
+    "https://app.example/page",
+    "capacitor://localhost/page",
+    "file://host",
+    "null",
+  ])
     assert.throws(() => load(entry), /allowed-origins must be origins/, entry);
 });
 
 describe("the responses", () => {
   const origin = "https://app.example";
-  const preflight = { origin, "access-control-request-method": "PUT", "access-control-request-headers": "authorization" };
-  const corsOf = (headers: object) => Object.fromEntries(Object.entries(headers).filter(([name]) => name.startsWith("access-control-")));
+  const preflight = {
+    origin,
+    "access-control-request-method": "PUT",
+    "access-control-request-headers": "authorization",
+  };
+  const corsOf = (headers: object) =>
+    Object.fromEntries(
+      Object.entries(headers).filter(([name]) => name.startsWith("access-control-")),
+    );
   const readable = { "access-control-allow-origin": origin, "access-control-expose-headers": "*" };
   const serve = (t: TestContext, change: DepsChange = {}) => {
     const { app } = fakeApp({ allowedOrigins: live([origin]), ...change });
@@ -71,7 +117,11 @@ describe("the responses", () => {
 
   test("a preflight needs no token, but the request does, and the page can read the 401", async (t) => {
     const app = serve(t, { tokens: [{ scope: "admin", token: new Secret("0123456789abcdef") }] });
-    const { statusCode, headers } = await app.inject({ method: "OPTIONS", url: "/v1/kv/a", headers: preflight });
+    const { statusCode, headers } = await app.inject({
+      method: "OPTIONS",
+      url: "/v1/kv/a",
+      headers: preflight,
+    });
     assert.deepEqual([statusCode, headers["cache-control"]], [204, "no-store"]);
     assert.deepEqual(corsOf(headers), {
       ...readable,
@@ -85,12 +135,17 @@ describe("the responses", () => {
 
   test("the plugin's catch-all route changes no 404, 405 or metric label", async (t) => {
     const routes = new Set<string>();
-    const app = serve(t, { meter: { count: (_name, labels) => void routes.add(labels.route), observe() {} } });
+    const app = serve(t, {
+      meter: { count: (_name, labels) => void routes.add(labels.route), observe() {} },
+    });
     for (const headers of [{}, { origin }]) {
       for (const method of ["GET", "OPTIONS"] as const)
         assert.equal((await app.inject({ method, url: "/nothing", headers })).statusCode, 404);
       const response = await app.inject({ method: "OPTIONS", url: "/v1/proposals", headers });
-      assert.deepEqual([response.statusCode, response.headers.allow, response.json().error.code], [405, "POST", "methodNotAllowed"]);
+      assert.deepEqual(
+        [response.statusCode, response.headers.allow, response.json().error.code],
+        [405, "POST", "methodNotAllowed"],
+      );
     }
     await app.inject({ method: "OPTIONS", url: "/v1/proposals", headers: preflight });
     assert.deepEqual([...routes], ["none"]);
@@ -105,7 +160,10 @@ describe("the responses", () => {
       [[], {}],
     ] as const) {
       allowedOrigins.set(allowed);
-      assert.deepEqual(corsOf((await app.inject({ url: "/healthz", headers: { origin } })).headers), expected);
+      assert.deepEqual(
+        corsOf((await app.inject({ url: "/healthz", headers: { origin } })).headers),
+        expected,
+      );
     }
   });
 
@@ -116,7 +174,11 @@ describe("the responses", () => {
       ["/v1/watch?prefix=a", {}],
       ["/v1/joined", { method: "POST", body }],
     ] as const) {
-      const sent = request(`${url}${path}`, { method: init.method, agent: false, headers: { origin, "content-type": "application/json" } });
+      const sent = request(`${url}${path}`, {
+        method: init.method,
+        agent: false,
+        headers: { origin, "content-type": "application/json" },
+      });
       const [response] = await once(sent.end(init.body), "response");
       response.destroy();
       assert.deepEqual([response.statusCode, corsOf(response.headers)], [200, readable], path);

@@ -26,7 +26,10 @@ describe("admission control bounds the pages that are read from the local store"
       cluster.datacenter(1).hooks.latency = () => virtualClock.sleep(100);
       const { app } = await virtualServer(t, { replica, store, inFlightMax: 40 });
       const startMs = virtualClock.monotonicMs();
-      const send = async () => ({ status: (await app.inject(url)).statusCode, ms: virtualClock.monotonicMs() - startMs });
+      const send = async () => ({
+        status: (await app.inject(url)).statusCode,
+        ms: virtualClock.monotonicMs() - startMs,
+      });
       const responses = await Promise.all(Array.from({ length: 50 }, send));
       assert.equal(responses.filter(({ status }) => status === 429).length, 10);
       // 32 are read at once, and the others after them.

@@ -11,9 +11,15 @@ import { connectTo, listen } from "../support/virtual-network.ts";
 import { noMeter } from "./fake-replica.ts";
 import { header, replyEnvelope, secret, two } from "./peer-pair.ts";
 
-const body = encodeReply(LATEST_VERSION, replyEnvelope([{ kind: "snapshotRecords", writes: [], cursor: "c".repeat(20) }]));
+const body = encodeReply(
+  LATEST_VERSION,
+  replyEnvelope([{ kind: "snapshotRecords", writes: [], cursor: "c".repeat(20) }]),
+);
 
-/** The source sends one byte a second, and stalls after `bytes`. @returns the outcome and its time in seconds */
+/**
+ * The source sends one byte a second, and stalls after `bytes`.
+ * @returns the outcome and its time in seconds
+ */
 async function requestPage(t: TestContext, bytes: number, timeoutMs: number) {
   const source = createServer(async (_request, response) => {
     for (let at = 0; at < bytes && !response.destroyed; at++) {
@@ -24,13 +30,27 @@ async function requestPage(t: TestContext, bytes: number, timeoutMs: number) {
   });
   const { url } = listen(t, source);
   const connect = ({ host }, done) => queueMicrotask(() => done(null, connectTo(host)));
-  const peers = createHttpPeers({ header, clock, meter: noMeter, secrets: live([secret]), wan: null, connect });
+  const peers = createHttpPeers({
+    header,
+    clock,
+    meter: noMeter,
+    secrets: live([secret]),
+    wan: null,
+    connect,
+  });
   t.after(() => peers.close());
   const startMs = clock.monotonicMs();
-  const outcome = await peers.requestUrl(url, two, { kind: "snapshotPage", cursor: "" }, { timeoutMs, idleTimeoutMs: 10_000 }).then(
-    ({ reply }) => reply.kind,
-    (error) => (error instanceof PeerUnreachable ? "unreachable" : error),
-  );
+  const outcome = await peers
+    .requestUrl(
+      url,
+      two,
+      { kind: "snapshotPage", cursor: "" },
+      { timeoutMs, idleTimeoutMs: 10_000 },
+    )
+    .then(
+      ({ reply }) => reply.kind,
+      (error) => (error instanceof PeerUnreachable ? "unreachable" : error),
+    );
   return [outcome, Math.round((clock.monotonicMs() - startMs) / 1_000)];
 }
 

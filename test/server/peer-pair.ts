@@ -2,7 +2,13 @@
 
 import type { TestContext } from "node:test";
 import { fixedLimits } from "../../protocol/limits.ts";
-import type { PeerReply, PeerRequest, ReplyEnvelope, RequestEnvelope, RequestHeader } from "../../protocol/messages.ts";
+import type {
+  PeerReply,
+  PeerRequest,
+  ReplyEnvelope,
+  RequestEnvelope,
+  RequestHeader,
+} from "../../protocol/messages.ts";
 import type { Epoch, Key, ReplicaId } from "../../protocol/types.ts";
 import type { Tls } from "../../server/access/certificates.ts";
 import { type Live, live } from "../../server/access/live.ts";
@@ -38,15 +44,30 @@ export const large: PeerRequest = {
   id: 1_099_511_627_777 as never,
   payload: {
     seq: 1,
-    entries: [{ commands: [{ kind: "set", key: "a" as Key, value: new Uint8Array(fixedLimits.valueBytesMax) }], idempotency: null }],
+    entries: [
+      {
+        commands: [
+          { kind: "set", key: "a" as Key, value: new Uint8Array(fixedLimits.valueBytesMax) },
+        ],
+        idempotency: null,
+      },
+    ],
   },
   deps: { floor: [], explicit: [] },
 };
 
 export function respond(request: PeerRequest): PeerReply {
-  if (request.kind === "kvGet") return { kind: "kvValue", value: Buffer.from(request.key, "latin1"), version: 1 };
+  if (request.kind === "kvGet")
+    return { kind: "kvValue", value: Buffer.from(request.key, "latin1"), version: 1 };
   if (request.kind === "healthCheck")
-    return { kind: "healthOk", clusterId: cluster, replica: two, incarnation, status: "active", build: "b" };
+    return {
+      kind: "healthOk",
+      clusterId: cluster,
+      replica: two,
+      incarnation,
+      status: "active",
+      build: "b",
+    };
   return { kind: "ok" };
 }
 
@@ -70,7 +91,9 @@ export async function pair(
   const envelopes: RequestEnvelope[] = [];
   const handle: Handle = async (envelope) => {
     envelopes.push(envelope);
-    return options.handle === undefined ? replyEnvelope(envelope.requests.map(respond)) : options.handle(envelope);
+    return options.handle === undefined
+      ? replyEnvelope(envelope.requests.map(respond))
+      : options.handle(envelope);
   };
   const app = buildPeerApp(fakePeerDeps(handle, options.app), options.tls);
   await listen(app, { host: "127.0.0.1", port: 0 }, "peers");
@@ -96,7 +119,10 @@ export async function pair(
 export type Pair = Awaited<ReturnType<typeof pair>>;
 
 /** How many requests of HTTP the server gets meanwhile, beside its streams. */
-export async function postsDuring({ app }: Pick<Pair, "app">, work: () => Promise<unknown>): Promise<number> {
+export async function postsDuring(
+  { app }: Pick<Pair, "app">,
+  work: () => Promise<unknown>,
+): Promise<number> {
   let posts = 0;
   const count = () => void posts++;
   app.server.on("request", count);
@@ -108,6 +134,7 @@ export async function postsDuring({ app }: Pick<Pair, "app">, work: () => Promis
 export async function untilStreamed({ app, peers }: Pick<Pair, "app" | "peers">): Promise<void> {
   await until(
     "a message goes on the stream",
-    async () => (await postsDuring({ app }, () => peers.request(two, small, { timeoutMs: 5_000 }))) === 0,
+    async () =>
+      (await postsDuring({ app }, () => peers.request(two, small, { timeoutMs: 5_000 }))) === 0,
   );
 }

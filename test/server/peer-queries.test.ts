@@ -12,9 +12,17 @@ test("queries are signed, for this datacenter, and from one that is a member", a
   const own = { path: "/console/own", secret: peerSecret as Secret | null, sender: {}, signed: {} };
   const send = async (change: Partial<typeof own> & { readonly body?: string } = {}) => {
     const { path, secret, sender, signed } = { ...own, ...change };
-    const body = Buffer.from(change.body ?? JSON.stringify({ sender: { ...right, ...sender }, path }));
+    const body = Buffer.from(
+      change.body ?? JSON.stringify({ sender: { ...right, ...sender }, path }),
+    );
     const secrets = secret === null ? [] : [secret];
-    const headers = signPeerRequest({ secrets, path: QUERY_PATH, sender: { ...right, ...sender, ...signed }, wallMs: Date.now(), body });
+    const headers = signPeerRequest({
+      secrets,
+      path: QUERY_PATH,
+      sender: { ...right, ...sender, ...signed },
+      wallMs: Date.now(),
+      body,
+    });
     const response = await fetch(`${places[0].peerUrl}${QUERY_PATH}`, {
       method: "POST",
       headers: { "content-type": "application/json", ...headers },
@@ -25,15 +33,28 @@ test("queries are signed, for this datacenter, and from one that is a member", a
   };
   assert.equal(await send(), "200 1");
   assert.match(await send({ secret: null }), /^401 peers must sign their requests/);
-  assert.match(await send({ secret: new Secret("x".repeat(32)) }), /^401 epoxy-signature does not fit/);
-  assert.match(await send({ signed: { from: 3 } }), /^403 sender, receiver or cluster inside the message are not the signed ones/);
+  assert.match(
+    await send({ secret: new Secret("x".repeat(32)) }),
+    /^401 epoxy-signature does not fit/,
+  );
+  assert.match(
+    await send({ signed: { from: 3 } }),
+    /^403 sender, receiver or cluster inside the message are not the signed ones/,
+  );
   assert.match(await send({ sender: { to: 2 } }), /^403 this is replica 1, not 2/);
   assert.match(await send({ sender: { from: 9 } }), /^403 replica 1 does not know replica 9/);
   assert.match(await send({ sender: { incarnation: "other" } }), /^403 replica 2 has another disk/);
-  assert.match(await send({ sender: { clusterId: "other" } }), /^403 this is cluster \w+, not other/);
+  assert.match(
+    await send({ sender: { clusterId: "other" } }),
+    /^403 this is cluster \w+, not other/,
+  );
   assert.match(await send({ path: "/v1/backup" }), /^404 this build serves no query/);
   assert.match(await send({ path: "/v1/instances/1.0" }), /^400 the instance/);
-  assert.match(await send({ path: "/v1/instances/1.999" }), /^404 this replica's log has no such instance/);
-  for (const body of ["", "null", "7", "{", '{"path":"/console/own"}']) assert.match(await send({ body }), /^400 a query is/, body);
+  assert.match(
+    await send({ path: "/v1/instances/1.999" }),
+    /^404 this replica's log has no such instance/,
+  );
+  for (const body of ["", "null", "7", "{", '{"path":"/console/own"}'])
+    assert.match(await send({ body }), /^400 a query is/, body);
   assert.match(await send({ path: "x".repeat(40_000) }), /^413 /);
 });

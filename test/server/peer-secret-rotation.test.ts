@@ -8,7 +8,18 @@ import { Secret } from "../../server/access/secret.ts";
 import { textOf } from "../support/doc-blocks.ts";
 import { followVolume } from "../support/secret-volume.ts";
 import { until } from "../support/steady-cluster.ts";
-import { health, type Pair, pair, postsDuring, replyEnvelope, respond, secret, small, two, untilStreamed } from "./peer-pair.ts";
+import {
+  health,
+  type Pair,
+  pair,
+  postsDuring,
+  replyEnvelope,
+  respond,
+  secret,
+  small,
+  two,
+  untilStreamed,
+} from "./peer-pair.ts";
 
 const options = { timeoutMs: 60_000 };
 const texts: Record<string, string> = { old: "o".repeat(32), new: "n".repeat(32) };
@@ -17,8 +28,8 @@ const isHeld = (request: PeerRequest) => request.kind === "freeze" && request.ep
 const next = new Secret("n".repeat(32));
 
 test("both directions work at every step of the rotation in SECURITY.md, and the old secret is refused after it", async (t) => {
-  const steps = [...textOf("SECURITY.md").matchAll(/^\| \d \| (old|new) \| ?(old|new|) \|/gm)].map(([, ...lines]) =>
-    lines.map((line) => texts[line] ?? "").join("\n"),
+  const steps = [...textOf("SECURITY.md").matchAll(/^\| \d \| (old|new) \| ?(old|new|) \|/gm)].map(
+    ([, ...lines]) => lines.map((line) => texts[line] ?? "").join("\n"),
   );
   assert.equal(steps.length, 3);
   const start = () => followVolume(t, { EPOXY_PEER_SECRET_FILE: `${texts["old"]}` });
@@ -47,22 +58,44 @@ test("a secret file with a comment in its first line is upgraded by the changelo
   const text = `${texts["old"]}`;
   // Released builds accept every line of the file, and sign with the first.
   const released = (lines: string[]) => live(lines.map((line) => new Secret(line)));
-  const upgraded = (lines: string[]) => followVolume(t, { EPOXY_PEER_SECRET_FILE: lines.join("\n") });
+  const upgraded = (lines: string[]) =>
+    followVolume(t, { EPOXY_PEER_SECRET_FILE: lines.join("\n") });
   const send = async (from: Live<readonly Secret[]>, to: Live<readonly Secret[]>) =>
-    (await (await pair(t, { app: { secrets: to }, peers: { secrets: from } })).peers.request(two, health, options)).reply.kind;
-  const steps = [released([comment, text]), released([text, comment]), upgraded([text, comment]).live.peerSecrets, released([text])];
+    (
+      await (
+        await pair(t, { app: { secrets: to }, peers: { secrets: from } })
+      ).peers.request(two, health, options)
+    ).reply.kind;
+  const steps = [
+    released([comment, text]),
+    released([text, comment]),
+    upgraded([text, comment]).live.peerSecrets,
+    released([text]),
+  ];
   for (const [i, after] of steps.slice(1).entries())
-    assert.deepEqual([await send(steps[i], after), await send(after, steps[i])], ["healthOk", "healthOk"], `step ${i + 1}`);
+    assert.deepEqual(
+      [await send(steps[i], after), await send(after, steps[i])],
+      ["healthOk", "healthOk"],
+      `step ${i + 1}`,
+    );
 
   const early = upgraded([comment, text]);
-  assert.match(early.settings.warnings.join(), /older builds .* sign with it .* Once it is below the secret in every datacenter/);
+  assert.match(
+    early.settings.warnings.join(),
+    /older builds .* sign with it .* Once it is below the secret in every datacenter/,
+  );
   assert.equal(await send(early.live.peerSecrets, steps[0]), "healthOk");
-  await assert.rejects(send(steps[0], early.live.peerSecrets), /an older build signs with a comment in the first line of its secret file/);
+  await assert.rejects(
+    send(steps[0], early.live.peerSecrets),
+    /an older build signs with a comment in the first line of its secret file/,
+  );
 });
 
 test("a secret that begins with # is rotated in quotes", async (t) => {
   const text = `#${texts["old"]}`;
-  const [a, b] = [text, `"${text}"\n${texts["new"]}`].map((file) => followVolume(t, { EPOXY_PEER_SECRET_FILE: file }).live.peerSecrets);
+  const [a, b] = [text, `"${text}"\n${texts["new"]}`].map(
+    (file) => followVolume(t, { EPOXY_PEER_SECRET_FILE: file }).live.peerSecrets,
+  );
   for (const [from, to] of [
     [a, b],
     [b, a],
@@ -74,16 +107,22 @@ test("a secret that begins with # is rotated in quotes", async (t) => {
 
 function untilRefused({ peers }: Pair): Promise<unknown> {
   const isRefused = ({ message }: Error) => message.includes("the peers' secrets differ");
-  return until("the secret is refused", () => peers.request(two, small, options).then(() => false, isRefused));
+  return until("the secret is refused", () =>
+    peers.request(two, small, options).then(() => false, isRefused),
+  );
 }
 
 test("a stream stays open while its secret is accepted, also in another spelling", async (t) => {
   const secrets = live<readonly Secret[]>([secret]);
-  const both = await pair(t, { app: { secrets }, peers: { secrets: [new Secret(`${secret.reveal()}\n`)] } });
+  const both = await pair(t, {
+    app: { secrets },
+    peers: { secrets: [new Secret(`${secret.reveal()}\n`)] },
+  });
   await untilStreamed(both);
   secrets.set([next, new Secret(secret.reveal())]);
   // The second request would follow a GOAWAY.
-  for (const _ of [1, 2]) assert.equal(await postsDuring(both, () => both.peers.request(two, small, options)), 0);
+  for (const _ of [1, 2])
+    assert.equal(await postsDuring(both, () => both.peers.request(two, small, options)), 0);
 });
 
 test("a sender leaves its stream when another secret signs, and a request in flight on it completes", async (t) => {

@@ -14,7 +14,15 @@ import { header, replyEnvelope, respond, secret, small, two } from "./peer-pair.
 const ACCEPT_EVERY_MS = 100;
 const zeros = "0".repeat(32);
 const frontiers = { executed: [], advertisedFloor: [] };
-const heartbeat = { kind: "sync", ...frontiers, wallMs: 1, seenCounter: 0, seenIncarnation: zeros, chainEpoch: 1, digest: zeros };
+const heartbeat = {
+  kind: "sync",
+  ...frontiers,
+  wallMs: 1,
+  seenCounter: 0,
+  seenIncarnation: zeros,
+  chainEpoch: 1,
+  digest: zeros,
+};
 
 test("a paused peer that accepts ten connections a second is reached again under 20 requests a second", async (t) => {
   const accepted = new WeakMap();
@@ -30,7 +38,14 @@ test("a paused peer that accepts ten connections a second is reached again under
     accepted.set(socket, clock.sleep(acceptsAtMs - clock.monotonicMs()));
   });
   const connect = ({ host }, done) => queueMicrotask(() => done(null, connectTo(host)));
-  const peers = createHttpPeers({ header, clock, meter: noMeter, secrets: live([secret]), wan: null, connect });
+  const peers = createHttpPeers({
+    header,
+    clock,
+    meter: noMeter,
+    secrets: live([secret]),
+    wan: null,
+    connect,
+  });
   t.after(() => peers.close());
   peers.setAddresses(new Map([[two, listen(t, server).url]]));
 

@@ -21,7 +21,13 @@ const small: PeerRequest = { kind: "freeze", epoch: 1 as Epoch };
 
 /** A manual implementation of the sender's side. */
 async function rawStream(port: number, secrets: readonly Secret[], signed = opening(secrets)) {
-  const outgoing = httpRequest({ port, host: "127.0.0.1", method: "POST", path: STREAM_PATH, headers: signed }).end();
+  const outgoing = httpRequest({
+    port,
+    host: "127.0.0.1",
+    method: "POST",
+    path: STREAM_PATH,
+    headers: signed,
+  }).end();
   const [response, socket] = await Promise.race([
     once(outgoing, "upgrade") as Promise<[IncomingMessage, Socket]>,
     once(outgoing, "response") as Promise<[IncomingMessage]>,
@@ -30,13 +36,32 @@ async function rawStream(port: number, secrets: readonly Secret[], signed = open
   const frames: Frame[] = [];
   const [first] = secrets;
   const nonce = `${response.headers["epoxy-nonce"]}`;
-  const key = first === undefined ? null : streamKey(first, signed["epoxy-signature"] as string, nonce, LATEST_VERSION);
+  const key =
+    first === undefined
+      ? null
+      : streamKey(first, signed["epoxy-signature"] as string, nonce, LATEST_VERSION);
   const onFrame = (frame: Frame) => void frames.push(frame);
-  const { send } = openFrames({ socket, key, contentBytesMax: 1_000_000, onFrame, onProtocolError: () => {} });
-  return { status: response.statusCode, signed, socket, send, frames, closed: once(socket, "close") };
+  const { send } = openFrames({
+    socket,
+    key,
+    contentBytesMax: 1_000_000,
+    onFrame,
+    onProtocolError: () => {},
+  });
+  return {
+    status: response.statusCode,
+    signed,
+    socket,
+    send,
+    frames,
+    closed: once(socket, "close"),
+  };
 }
 
-const message = Buffer.concat([Buffer.from("\n"), encodeRequest(LATEST_VERSION, { header: header(two), requests: [small] })]);
+const message = Buffer.concat([
+  Buffer.from("\n"),
+  encodeRequest(LATEST_VERSION, { header: header(two), requests: [small] }),
+]);
 
 function opening(secrets: readonly Secret[]): Record<string, string> {
   const sender = header(two);
@@ -44,16 +69,38 @@ function opening(secrets: readonly Secret[]): Record<string, string> {
     connection: "upgrade",
     upgrade: STREAM_PROTOCOL,
     "epoxy-versions": "1,99",
-    ...signPeerRequest({ secrets, path: STREAM_PATH, sender, wallMs: Date.now(), body: new Uint8Array() }),
+    ...signPeerRequest({
+      secrets,
+      path: STREAM_PATH,
+      sender,
+      wallMs: Date.now(),
+      body: new Uint8Array(),
+    }),
   };
 }
 
 describe("a stream is refused", () => {
-  const cases: { name: string; headers: (good: Record<string, string>) => Record<string, string>; status: number }[] = [
+  const cases: {
+    name: string;
+    headers: (good: Record<string, string>) => Record<string, string>;
+    status: number;
+  }[] = [
     { name: "without a signature", headers: () => opening([]), status: 401 },
-    { name: "with another secret", headers: () => opening([new Secret("o".repeat(32))]), status: 401 },
-    { name: "with the signature of a message", headers: (good) => ({ ...good, "epoxy-body-sha256": "0".repeat(64) }), status: 401 },
-    { name: "without a common version", headers: (good) => ({ ...good, "epoxy-versions": "99" }), status: 404 },
+    {
+      name: "with another secret",
+      headers: () => opening([new Secret("o".repeat(32))]),
+      status: 401,
+    },
+    {
+      name: "with the signature of a message",
+      headers: (good) => ({ ...good, "epoxy-body-sha256": "0".repeat(64) }),
+      status: 401,
+    },
+    {
+      name: "without a common version",
+      headers: (good) => ({ ...good, "epoxy-versions": "99" }),
+      status: 404,
+    },
   ];
   for (const { name, headers, status } of cases) {
     test(name, async (t) => {
@@ -74,11 +121,31 @@ describe("a stream is refused", () => {
 describe("a stream is closed, with a line in the log", () => {
   type Open = Required<Awaited<ReturnType<typeof rawStream>>>;
   const cases: { name: string; send: (stream: Open, recorded: Buffer) => void; says: RegExp }[] = [
-    { name: "for a recorded frame of another stream", send: ({ socket }, recorded) => socket.write(recorded), says: /signature/ },
-    { name: "for a frame that comes twice", send: ({ send }) => send(REQUEST, 1, [message]), says: /twice/ },
-    { name: "for a frame that is left out", send: ({ send }) => send(REQUEST, 3, [message]), says: /not at all/ },
-    { name: "for a frame that is too long", send: ({ socket }) => socket.write(Buffer.alloc(12, 0xff)), says: /too long/ },
-    { name: "for bytes that are no frame", send: ({ socket }) => socket.write("GET / HTTP/1.1\r\n\r\n"), says: /too long/ },
+    {
+      name: "for a recorded frame of another stream",
+      send: ({ socket }, recorded) => socket.write(recorded),
+      says: /signature/,
+    },
+    {
+      name: "for a frame that comes twice",
+      send: ({ send }) => send(REQUEST, 1, [message]),
+      says: /twice/,
+    },
+    {
+      name: "for a frame that is left out",
+      send: ({ send }) => send(REQUEST, 3, [message]),
+      says: /not at all/,
+    },
+    {
+      name: "for a frame that is too long",
+      send: ({ socket }) => socket.write(Buffer.alloc(12, 0xff)),
+      says: /too long/,
+    },
+    {
+      name: "for bytes that are no frame",
+      send: ({ socket }) => socket.write("GET / HTTP/1.1\r\n\r\n"),
+      says: /too long/,
+    },
   ];
   for (const { name, send, says } of cases) {
     test(name, async (t) => {
@@ -110,8 +177,13 @@ describe("a stream is closed, with a line in the log", () => {
 
 test("a message of another sender than the signed one is refused, and the next gets a response", async (t) => {
   const { port } = await pair(t, { app: { secrets: [secret] } });
-  const { send, frames, socket } = (await rawStream(port, [secret])) as Required<Awaited<ReturnType<typeof rawStream>>>;
-  const other = encodeRequest(LATEST_VERSION, { header: { ...header(two), from: 3 as ReplicaId }, requests: [small] });
+  const { send, frames, socket } = (await rawStream(port, [secret])) as Required<
+    Awaited<ReturnType<typeof rawStream>>
+  >;
+  const other = encodeRequest(LATEST_VERSION, {
+    header: { ...header(two), from: 3 as ReplicaId },
+    requests: [small],
+  });
   send(REQUEST, 1, [Buffer.from("\n"), other]);
   send(REQUEST, 2, [Buffer.from("no message")]);
   send(REQUEST, 3, [message]);
@@ -132,10 +204,14 @@ test("backpressure stops a sender that never stops", async (t) => {
   const ends: (() => void)[] = [];
   const handle = () => {
     handled++;
-    return new Promise<ReturnType<typeof replyEnvelope>>((resolve) => ends.push(() => resolve(replyEnvelope([{ kind: "ok" }]))));
+    return new Promise<ReturnType<typeof replyEnvelope>>((resolve) =>
+      ends.push(() => resolve(replyEnvelope([{ kind: "ok" }]))),
+    );
   };
   const { port } = await pair(t, { handle });
-  const { send, frames, socket } = (await rawStream(port, [])) as Required<Awaited<ReturnType<typeof rawStream>>>;
+  const { send, frames, socket } = (await rawStream(port, [])) as Required<
+    Awaited<ReturnType<typeof rawStream>>
+  >;
   const long = Buffer.concat([Buffer.alloc(60_000, ","), message]);
   for (let i = 1; i <= 500; i++) send(REQUEST, i, [long]);
   await until("as many as may be in flight", () => handled >= fixedLimits.peerConnectionsMax);
@@ -154,7 +230,11 @@ test("upgrades to other protocols are ignored, as HTTP requires", async (t) => {
   const body = encodeRequest(LATEST_VERSION, { header: header(two), requests: [small] });
   const path = "/v1/epoxy/message";
   for (let i = 0; i < 2; i++) {
-    const headers = { connection: "Upgrade, HTTP2-Settings", upgrade: "h2c", "content-type": "application/octet-stream" };
+    const headers = {
+      connection: "Upgrade, HTTP2-Settings",
+      upgrade: "h2c",
+      "content-type": "application/octet-stream",
+    };
     const outgoing = httpRequest({ port, host: "127.0.0.1", method: "POST", path, headers });
     outgoing.write(body.subarray(0, 10));
     setTimeout(() => outgoing.end(body.subarray(10)), 20 * i);

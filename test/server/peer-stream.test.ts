@@ -1,4 +1,7 @@
-/** Small messages share one upgraded connection. Whatever happens to it, they arrive or are reported as failed, and others bypass it. */
+/**
+ * Small messages share one upgraded connection. Whatever happens to it, they arrive or are reported
+ * as failed, and others bypass it.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import type { Socket } from "node:net";
@@ -70,12 +73,17 @@ test("streamed messages have the same traces, delays and errors as posted ones",
     refusal = new EpoxyError("notReady", "starting");
     await assert.rejects(
       both.peers.request(two, small, options),
-      (error: Error) => error instanceof PeerRefused && error.code === "notReady" && error.status === 503 && /starting/.test(error.message),
+      (error: Error) =>
+        error instanceof PeerRefused &&
+        error.code === "notReady" &&
+        error.status === 503 &&
+        /starting/.test(error.message),
     );
     refusal = new Error("canary");
     await assert.rejects(
       both.peers.request(two, small, options),
-      (error: Error) => error instanceof PeerRefused && error.status === 500 && !error.message.includes("canary"),
+      (error: Error) =>
+        error instanceof PeerRefused && error.status === 500 && !error.message.includes("canary"),
     );
   });
   assert.equal(posts, 0);
@@ -87,7 +95,10 @@ describe("messages fall back to POST without an upgrade", () => {
     const both = await pair(t);
     both.app.server.removeAllListeners("upgrade");
     const used = new Set<unknown>();
-    both.app.server.on("request", ({ url, socket }) => url?.endsWith("message") && used.add(socket));
+    both.app.server.on(
+      "request",
+      ({ url, socket }) => url?.endsWith("message") && used.add(socket),
+    );
     for (let i = 0; i < 20; i++) await both.peers.request(two, small, options);
     assert.equal(both.envelopes.length, 20);
     assert.equal(used.size, 1, "the upgrade is tried on a connection of its own");
@@ -95,7 +106,11 @@ describe("messages fall back to POST without an upgrade", () => {
 });
 
 /** Routes the messages of a pair through a relay, and waits until they use a stream. */
-async function streamThroughRelay(t: TestContext, both: Pair, ...given: Parameters<typeof startTcpRelay>) {
+async function streamThroughRelay(
+  t: TestContext,
+  both: Pair,
+  ...given: Parameters<typeof startTcpRelay>
+) {
   const relay = await startTcpRelay(...given);
   t.after(() => relay.stop());
   both.peers.setAddresses(new Map([[two, `http://${relay.address}`]]));
@@ -107,7 +122,10 @@ test("when a connection stalls, timeouts hold and the next messages use another 
   const both = await pair(t);
   const relay = await streamThroughRelay(t, both, both.port);
   relay.stall();
-  await assert.rejects(both.peers.request(two, small, { timeoutMs: 300 }), /did not respond within 300 ms/);
+  await assert.rejects(
+    both.peers.request(two, small, { timeoutMs: 300 }),
+    /did not respond within 300 ms/,
+  );
   await until(
     "messages arrive again",
     () =>
@@ -131,7 +149,10 @@ test("a slow response does not make other messages fail", async (t) => {
   const both = await streamed(t, { handle });
   isFirst = true;
   const posts = await postsDuring(both, async () => {
-    const slow = assert.rejects(both.peers.request(two, small, { timeoutMs: 200 }), /did not respond within 200 ms/);
+    const slow = assert.rejects(
+      both.peers.request(two, small, { timeoutMs: 200 }),
+      /did not respond within 200 ms/,
+    );
     for (let i = 0; i < 20; i++) {
       await steadyClock.sleep(20);
       await both.peers.request(two, small, options);
@@ -153,7 +174,11 @@ test("small messages do not wait for values of 1 MiB that the other side is slow
   });
   isHolding = true;
   let left = 8;
-  const values = Promise.all(Array.from({ length: left }, () => both.peers.request(two, large, { timeoutMs: 60_000 }).then(() => left--)));
+  const values = Promise.all(
+    Array.from({ length: left }, () =>
+      both.peers.request(two, large, { timeoutMs: 60_000 }).then(() => left--),
+    ),
+  );
   await until("the values are in flight", () => held.length > 0);
   for (let i = 0; i < 20; i++) await both.peers.request(two, small, options);
   assert.equal(left, 8);
@@ -164,7 +189,9 @@ test("small messages do not wait for values of 1 MiB that the other side is slow
 
 test("a server stops under load, and another one behind the same balancer takes over without one failed message", async (t) => {
   const first = await pair(t);
-  const second = buildPeerApp(fakePeerDeps(async (envelope) => replyEnvelope(envelope.requests.map(respond))));
+  const second = buildPeerApp(
+    fakePeerDeps(async (envelope) => replyEnvelope(envelope.requests.map(respond))),
+  );
   const secondPort = Number(new URL(await second.listen({ host: "127.0.0.1", port: 0 })).port);
   t.after(() => second.close());
   await streamThroughRelay(t, first, () => (first.app.server.listening ? first.port : secondPort));
@@ -198,7 +225,10 @@ test("a server that backs off sends its peers to another one behind the same bal
 
 test("a joining replica that gets its id has a new stream", async (t) => {
   let from = 0 as ReplicaId;
-  const both = await streamed(t, { app: { secrets: [secret] }, peers: { secrets: [secret], header: (to) => ({ ...header(to), from }) } });
+  const both = await streamed(t, {
+    app: { secrets: [secret] },
+    peers: { secrets: [secret], header: (to) => ({ ...header(to), from }) },
+  });
   from = 5 as ReplicaId;
   await both.peers.request(two, small, options);
   await untilStreamed(both);
@@ -225,8 +255,15 @@ test("a stream is replaced after a minute, without a fallback to POST", async (t
 
 test("clock skew is detected when the stream is replaced", async (t) => {
   let wrongMs = 0;
-  const clock = { ...steadyClock, monotonicMs: () => steadyClock.monotonicMs() + wrongMs, wallMs: () => Date.now() + wrongMs };
-  const both = await streamed(t, { app: { secrets: [secret] }, peers: { secrets: [secret], clock } });
+  const clock = {
+    ...steadyClock,
+    monotonicMs: () => steadyClock.monotonicMs() + wrongMs,
+    wallMs: () => Date.now() + wrongMs,
+  };
+  const both = await streamed(t, {
+    app: { secrets: [secret] },
+    peers: { secrets: [secret], clock },
+  });
   wrongMs = 10 * fixedLimits.clocksDifferMs;
   await until("messages are refused", () =>
     both.peers.request(two, small, options).then(
@@ -246,7 +283,10 @@ test("a server with many requests in flight gets more streams, and losing them a
       else end();
     });
   let nowMs = 0;
-  const both = await pair(t, { handle, peers: { clock: { ...steadyClock, monotonicMs: () => nowMs } } });
+  const both = await pair(t, {
+    handle,
+    peers: { clock: { ...steadyClock, monotonicMs: () => nowMs } },
+  });
   const upgraded: Socket[] = [];
   both.app.server.on("upgrade", (_request, socket: Socket) => void upgraded.push(socket));
   await untilStreamed(both);
@@ -275,15 +315,30 @@ describe("heartbeats", () => {
   /** The sender's monotonic clock moves only by the half second before each heartbeat. */
   async function beating(t: TestContext, before = async (_request: PeerRequest) => {}) {
     const time = { nowMs: 0, wrongMs: 0 };
-    const clock = { ...steadyClock, monotonicMs: () => time.nowMs, wallMs: () => Date.now() + time.wrongMs };
-    const handle = ({ requests }) => before(requests[0]).then(() => replyEnvelope(requests.map(respond)));
-    const both = await streamed(t, { handle, app: { secrets: [secret] }, peers: { secrets: [secret], clock } });
+    const clock = {
+      ...steadyClock,
+      monotonicMs: () => time.nowMs,
+      wallMs: () => Date.now() + time.wrongMs,
+    };
+    const handle = ({ requests }) =>
+      before(requests[0]).then(() => replyEnvelope(requests.map(respond)));
+    const both = await streamed(t, {
+      handle,
+      app: { secrets: [secret] },
+      peers: { secrets: [secret], clock },
+    });
     async function beats(count: number): Promise<string[]> {
       const outcomes = [];
       for (let i = 0; i < count; i++) {
         time.nowMs += 500;
-        const sent = postsDuring(both, () => both.peers.request(two, requestExamples.sync, options));
-        outcomes.push(await sent.then((posts) => (posts === 0 ? "stream" : "post")).catch(({ status }) => status));
+        const sent = postsDuring(both, () =>
+          both.peers.request(two, requestExamples.sync, options),
+        );
+        outcomes.push(
+          await sent
+            .then((posts) => (posts === 0 ? "stream" : "post"))
+            .catch(({ status }) => status),
+        );
       }
       return outcomes;
     }

@@ -1,4 +1,7 @@
-/** The metrics and the log show whether messages to a peer use the stream, through nginx as SECURITY.md configures it and without that. */
+/**
+ * The metrics and the log show whether messages to a peer use the stream, through nginx as
+ * SECURITY.md configures it and without that.
+ */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { createMetrics } from "../../server/telemetry/metrics.ts";
@@ -13,9 +16,20 @@ import { pair, postsDuring, small, two, untilStreamed } from "./peer-pair.ts";
 async function observed(t: TestContext) {
   const { meter, registry } = createMetrics(() => null);
   const warnings: string[] = [];
-  const log = { debug() {}, info() {}, warn: (_: object, text: string) => void warnings.push(text), error() {} };
+  const log = {
+    debug() {},
+    info() {},
+    warn: (_: object, text: string) => void warnings.push(text),
+    error() {},
+  };
   let aheadMs = 0;
-  const both = await pair(t, { peers: { meter, log, clock: { ...steadyClock, monotonicMs: () => steadyClock.monotonicMs() + aheadMs } } });
+  const both = await pair(t, {
+    peers: {
+      meter,
+      log,
+      clock: { ...steadyClock, monotonicMs: () => steadyClock.monotonicMs() + aheadMs },
+    },
+  });
   const port = await freePort();
   both.peers.setAddresses(new Map([[two, `http://127.0.0.1:${port}`]]));
   return {
@@ -25,13 +39,20 @@ async function observed(t: TestContext) {
       aheadMs += 31_000;
       return both.peers.request(two, small, { timeoutMs: 30_000 });
     },
-    has: async (via: string) => (await registry.metrics()).includes(`epoxy_peer_transport_total{peer="2",via="${via}"}`),
+    has: async (via: string) =>
+      (await registry.metrics()).includes(`epoxy_peer_transport_total{peer="2",via="${via}"}`),
     startProxy: (location: string) =>
-      startNginx(t, port, `server { listen 127.0.0.1:${port}; ${location.replaceAll("127.0.0.1:7111", `127.0.0.1:${both.port}`)} }`),
+      startNginx(
+        t,
+        port,
+        `server { listen 127.0.0.1:${port}; ${location.replaceAll("127.0.0.1:7111", `127.0.0.1:${both.port}`)} }`,
+      ),
   };
 }
 
-test("a proxy that drops the upgrade: messages are counted as posted, and one warning names the protocol", { skip: noNginx }, async (t) => {
+test("a proxy that drops the upgrade: messages are counted as posted, and one warning names the protocol", {
+  skip: noNginx,
+}, async (t) => {
   const { warnings, send, has, startProxy } = await observed(t);
   await startProxy("location / { proxy_pass http://127.0.0.1:7111; }");
   await until("it warns", () => send().then(() => warnings.length > 0));
@@ -41,10 +62,14 @@ test("a proxy that drops the upgrade: messages are counted as posted, and one wa
   assert.deepEqual([await has("post"), await has("stream")], [true, false]);
 });
 
-test("the nginx lines of SECURITY.md pass the stream, and a peer that was down causes no warning", { skip: noNginx }, async (t) => {
+test("the nginx lines of SECURITY.md pass the stream, and a peer that was down causes no warning", {
+  skip: noNginx,
+}, async (t) => {
   const { warnings, send, has, startProxy } = await observed(t);
   for (let i = 0; i < 10; i++) await assert.rejects(send());
-  const block = blocksOf("SECURITY.md").find(({ language, text }) => language === "nginx" && text.includes(":7111"));
+  const block = blocksOf("SECURITY.md").find(
+    ({ language, text }) => language === "nginx" && text.includes(":7111"),
+  );
   assert.ok(block !== undefined, "SECURITY.md has nginx lines for the peer port");
   await startProxy(block.text);
   await until("a message uses the stream", () => send().then(() => has("stream")));
@@ -52,10 +77,13 @@ test("the nginx lines of SECURITY.md pass the stream, and a peer that was down c
 });
 
 for (const passesOn of [false, true]) {
-  test(`nginx ${passesOn ? "with" : "without"} settings for upgrades`, { skip: noNginx }, async (t) => {
+  test(`nginx ${passesOn ? "with" : "without"} settings for upgrades`, {
+    skip: noNginx,
+  }, async (t) => {
     const both = await pair(t);
     const port = await freePort();
-    const upgrades = "proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection $http_connection;";
+    const upgrades =
+      "proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection $http_connection;";
     await startNginx(
       t,
       port,
@@ -63,6 +91,9 @@ for (const passesOn of [false, true]) {
     );
     both.peers.setAddresses(new Map([[two, `http://127.0.0.1:${port}`]]));
     if (passesOn) return untilStreamed(both);
-    for (let i = 0; i < 3; i++) assert.ok((await postsDuring(both, () => both.peers.request(two, small, { timeoutMs: 30_000 }))) >= 1);
+    for (let i = 0; i < 3; i++)
+      assert.ok(
+        (await postsDuring(both, () => both.peers.request(two, small, { timeoutMs: 30_000 }))) >= 1,
+      );
   });
 }

@@ -1,19 +1,31 @@
-/** The peer port of a build with two wire versions: each response has the version of its request. */
+/**
+ * The peer port of a build with two wire versions: each response has the version of its request.
+ */
 import assert from "node:assert/strict";
 import { register } from "node:module";
 import { test } from "node:test";
 import type { ReplyEnvelope, RequestEnvelope } from "../../protocol/messages.ts";
 import type { Epoch, Key, ReplicaId } from "../../protocol/types.ts";
 
-// From here on protocol/wire/versioned.ts is that of a newer build, so what uses it is loaded after this.
+// From here on protocol/wire/versioned.ts is that of a newer build, so what uses it is loaded after
+// this.
 register("../support/builds/newer-loader.mjs", import.meta.url);
-const { decodeReply, encodeRequest, LATEST_VERSION } = await import("../../protocol/wire/versioned.ts");
+const { decodeReply, encodeRequest, LATEST_VERSION } = await import(
+  "../../protocol/wire/versioned.ts"
+);
 const { buildPeerApp } = await import("../../server/peers/port.ts");
 const { fakePeerDeps } = await import("./fake-replica.ts");
 
 const incarnation = "00000000000000000000000000000002";
 const query: RequestEnvelope = {
-  header: { clusterId: incarnation, from: 1 as ReplicaId, to: 2 as ReplicaId, incarnation, epoch: 1 as Epoch, counter: 5 },
+  header: {
+    clusterId: incarnation,
+    from: 1 as ReplicaId,
+    to: 2 as ReplicaId,
+    incarnation,
+    epoch: 1 as Epoch,
+    counter: 5,
+  },
   requests: [{ kind: "kvGet", key: "k" as Key }],
 };
 const result: ReplyEnvelope = {

@@ -1,4 +1,7 @@
-/** What an operator sees of a real PostgreSQL: a server's health, metrics and log, `doctor`, TLS, and backups to and from Redis. */
+/**
+ * What an operator sees of a real PostgreSQL: a server's health, metrics and log, `doctor`, TLS,
+ * and backups to and from Redis.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { hash } from "node:crypto";
@@ -43,11 +46,19 @@ let postgres: TestPostgres;
 before(async () => {
   const ca = createCa("database");
   const { cert, key } = issue(ca, ["127.0.0.1"]);
-  const files = { "ca.pem": ca.cert, "other-ca.pem": createCa("other").cert, "cert.pem": cert, "key.pem": key };
-  for (const [name, text] of Object.entries(files)) writeFileSync(inFolder(name), text, { mode: 0o600 });
+  const files = {
+    "ca.pem": ca.cert,
+    "other-ca.pem": createCa("other").cert,
+    "cert.pem": cert,
+    "key.pem": key,
+  };
+  for (const [name, text] of Object.entries(files))
+    writeFileSync(inFolder(name), text, { mode: 0o600 });
   chmodSync(folder, 0o755);
   for (const name of ["cert.pem", "key.pem"]) giveToPostgresUser(inFolder(name));
-  postgres = await startPostgres({ settings: { ssl: "on", ssl_cert_file: inFolder("cert.pem"), ssl_key_file: inFolder("key.pem") } });
+  postgres = await startPostgres({
+    settings: { ssl: "on", ssl_cert_file: inFolder("cert.pem"), ssl_key_file: inFolder("key.pem") },
+  });
 });
 after(async () => {
   await postgres.stop();
@@ -56,12 +67,27 @@ after(async () => {
 
 const epoxy = (...args: string[]) => runCli(args, { env: unset });
 const asAdmin = (sql: string) => inspectPostgres(postgres.adminUrl, hangTimeoutMs).query(sql);
-const overTls = (schema: string, ca = "ca.pem") => `${postgres.url}?schema=${schema}&sslmode=verify-full&sslrootcert=${inFolder(ca)}`;
+const overTls = (schema: string, ca = "ca.pem") =>
+  `${postgres.url}?schema=${schema}&sslmode=verify-full&sslrootcert=${inFolder(ca)}`;
 
 /** Spawns a server. Nothing listens at its Temporal address. */
 async function spawnServer(t: TestContext, store: string, ...flags: string[]) {
-  const [api, peer, temporal] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`) as [string, string, string];
-  const args = [launcher, "server", "--api-listen", api, "--peer-listen", peer, "--temporal", temporal, ...flags];
+  const [api, peer, temporal] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`) as [
+    string,
+    string,
+    string,
+  ];
+  const args = [
+    launcher,
+    "server",
+    "--api-listen",
+    api,
+    "--peer-listen",
+    peer,
+    "--temporal",
+    temporal,
+    ...flags,
+  ];
   const child = spawn(process.execPath, args, {
     env: { ...process.env, ...unset, EPOXY_STORE: store },
     stdio: ["ignore", "ignore", "pipe"],
@@ -79,7 +105,10 @@ async function spawnServer(t: TestContext, store: string, ...flags: string[]) {
   const get = async (path: string) => (await fetch(`http://${api}${path}`)).text();
   const isReady = async () => JSON.parse(await get("/readyz")).ready === true;
   const run = async (args: readonly string[], input = "") => {
-    const { code, stdout, stderr } = await runCli([...args, "--api", api, "--timeout", "60"], { env: unset, input });
+    const { code, stdout, stderr } = await runCli([...args, "--api", api, "--timeout", "60"], {
+      env: unset,
+      input,
+    });
     assert.equal(code, 0, stderr);
     return stdout;
   };
@@ -97,7 +126,12 @@ async function startServer(t: TestContext, store: string) {
 
 /** The digest without the members key, which a restore replaces. */
 async function digestOf(url: string): Promise<bigint> {
-  const store = await openStore({ url, processId: "test", log: silentLog, connectMs: hangTimeoutMs });
+  const store = await openStore({
+    url,
+    processId: "test",
+    log: silentLog,
+    connectMs: hangTimeoutMs,
+  });
   try {
     const [members = null] = await store.read("value", [MEMBERS_KEY]);
     const sum: DigestSum = [0, 0, 0, 0];
@@ -110,10 +144,27 @@ async function digestOf(url: string): Promise<bigint> {
 
 test("doctor checks a PostgreSQL over TLS, and doctor and restore explain a wrong password, CA or host name", async () => {
   const api = await freeUrl();
-  assert.match((await epoxy("doctor", "--api", api, "--store", overTls("unused"))).stdout, /^ok\tPostgreSQL\tkeeps what it acknowledges$/m);
-  const withoutStandby = await epoxy("doctor", "--api", api, "--store", overTls("unused"), "--failover", "synchronous");
+  assert.match(
+    (await epoxy("doctor", "--api", api, "--store", overTls("unused"))).stdout,
+    /^ok\tPostgreSQL\tkeeps what it acknowledges$/m,
+  );
+  const withoutStandby = await epoxy(
+    "doctor",
+    "--api",
+    api,
+    "--store",
+    overTls("unused"),
+    "--failover",
+    "synchronous",
+  );
   assert.match(withoutStandby.stdout, /^BAD\tPostgreSQL\t.*standby/m);
-  const otherDatabase = await epoxy("doctor", "--api", api, "--store", postgres.url.replace(/epoxy$/, "postgres"));
+  const otherDatabase = await epoxy(
+    "doctor",
+    "--api",
+    api,
+    "--store",
+    postgres.url.replace(/epoxy$/, "postgres"),
+  );
   assert.match(otherDatabase.stdout, /^PostgreSQL: check the database's name in the URL/m);
   const head = `${JSON.stringify({ epoxyBackup: 2 })}\n`;
   const input = `${head}${JSON.stringify({ end: { entries: 0, keys: 0, sha256: hash("sha256", head) } })}\n`;
@@ -137,18 +188,33 @@ test("doctor checks a PostgreSQL over TLS, and doctor and restore explain a wron
 test("a server on PostgreSQL", async (t) => {
   const url = overTls("served");
   const server = await startServer(t, url);
-  const doctor = async (...flags: string[]) => (await epoxy("doctor", "--api", server.api, ...flags)).stdout;
-  const metric = async (name: string) => Number(new RegExp(`^${name} (.*)$`, "m").exec(await server.get("/metrics"))?.[1]);
+  const doctor = async (...flags: string[]) =>
+    (await epoxy("doctor", "--api", server.api, ...flags)).stdout;
+  const metric = async (name: string) =>
+    Number(new RegExp(`^${name} (.*)$`, "m").exec(await server.get("/metrics"))?.[1]);
 
-  await t.test("connects over TLS, and names its store in the API, the metrics and the commands", async () => {
-    const encrypted = await asAdmin("SELECT DISTINCT ssl::text FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE usename = 'epoxy'");
-    assert.deepEqual(encrypted, [["true"]]);
-    for (const path of ["/readyz", "/v1/cluster", "/console/own"]) assert.equal(JSON.parse(await server.get(path)).store, "PostgreSQL");
-    for (const name of ['epoxy_store_info{database="PostgreSQL"}', "epoxy_store_writable", "epoxy_redis_writable"])
-      assert.equal(await metric(name), 1, name);
-    assert.match((await epoxy("status", "--api", server.api)).stderr, /^stores: PostgreSQL in dc-1$/m);
-    assert.match(await doctor(), /^ok\tPostgreSQL\tno problem reported by dc-1$/m);
-  });
+  await t.test(
+    "connects over TLS, and names its store in the API, the metrics and the commands",
+    async () => {
+      const encrypted = await asAdmin(
+        "SELECT DISTINCT ssl::text FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE usename = 'epoxy'",
+      );
+      assert.deepEqual(encrypted, [["true"]]);
+      for (const path of ["/readyz", "/v1/cluster", "/console/own"])
+        assert.equal(JSON.parse(await server.get(path)).store, "PostgreSQL");
+      for (const name of [
+        'epoxy_store_info{database="PostgreSQL"}',
+        "epoxy_store_writable",
+        "epoxy_redis_writable",
+      ])
+        assert.equal(await metric(name), 1, name);
+      assert.match(
+        (await epoxy("status", "--api", server.api)).stderr,
+        /^stores: PostgreSQL in dc-1$/m,
+      );
+      assert.match(await doctor(), /^ok\tPostgreSQL\tno problem reported by dc-1$/m);
+    },
+  );
 
   await t.test("reports a long-held snapshot, and stays ready", async () => {
     const holder = new pg.Client(postgres.adminUrl);
@@ -167,21 +233,32 @@ test("a server on PostgreSQL", async (t) => {
     } finally {
       await holder.end();
     }
-    await eventually("the warning ends", hangTimeoutMs, () => server.log().includes("the warnings about PostgreSQL no longer apply"));
+    await eventually("the warning ends", hangTimeoutMs, () =>
+      server.log().includes("the warnings about PostgreSQL no longer apply"),
+    );
     assert.equal(server.log().match(/^.*"level":40.*snapshot/gm)?.length, 1, server.log());
   });
 
   await t.test("is not ready while PostgreSQL is down or unsafe, and says why", async () => {
     await postgres.kill();
-    await eventually("it reports the outage", hangTimeoutMs, async () => /"PostgreSQL cannot be reached/.test(await server.get("/readyz")));
+    await eventually("it reports the outage", hangTimeoutMs, async () =>
+      /"PostgreSQL cannot be reached/.test(await server.get("/readyz")),
+    );
     assert.equal(await metric("epoxy_store_writable"), 0);
     await postgres.restart({ fsync: "off" });
-    await eventually("it reports the setting", hangTimeoutMs, async () => /fsync/.test(await server.get("/readyz")));
+    await eventually("it reports the setting", hangTimeoutMs, async () =>
+      /fsync/.test(await server.get("/readyz")),
+    );
     assert.match(await doctor("--store", url), /^BAD\tPostgreSQL\t.*fsync/m);
     await postgres.restart();
     await eventually("it is ready again", hangTimeoutMs, server.isReady);
-    await eventually("it logs that", hangTimeoutMs, () => server.log().includes("PostgreSQL keeps what it acknowledges again"));
-    assert.ok(server.log().includes(`"store":"postgres://127.0.0.1:${postgres.port}/epoxy?schema=served"`), server.log());
+    await eventually("it logs that", hangTimeoutMs, () =>
+      server.log().includes("PostgreSQL keeps what it acknowledges again"),
+    );
+    assert.ok(
+      server.log().includes(`"store":"postgres://127.0.0.1:${postgres.port}/epoxy?schema=served"`),
+      server.log(),
+    );
     assert.doesNotMatch(server.log(), /redis/i);
     assert.ok(!server.log().includes(`:${new URL(url).password}@`));
   });
@@ -189,7 +266,10 @@ test("a server on PostgreSQL", async (t) => {
   await t.test("is refused under the name of another cluster", async (t) => {
     const other = await spawnServer(t, url, "--cluster", "other");
     await other.ended;
-    assert.match(other.log(), /this PostgreSQL schema holds replica 1 of cluster "default", not of "other": give the right --store /);
+    assert.match(
+      other.log(),
+      /this PostgreSQL schema holds replica 1 of cluster "default", not of "other": give the right --store /,
+    );
   });
 });
 
@@ -200,7 +280,12 @@ test("a backup of Redis restores into PostgreSQL, and the reverse", async (t) =>
   const largestValue = "v".repeat(fixedLimits.valueBytesMax);
   const onRedis = await startServer(t, redis.url);
   await onRedis.run(["put", largestKey, "-"], largestValue);
-  await onRedis.run(["put", "--base64", Buffer.from([0, 0xff, 0x5c]).toString("base64"), "binary key"]);
+  await onRedis.run([
+    "put",
+    "--base64",
+    Buffer.from([0, 0xff, 0x5c]).toString("base64"),
+    "binary key",
+  ]);
   await onRedis.run(["put", "deleted", "x"]);
   await onRedis.run(["del", "deleted"]);
   await onRedis.run(["put", "leased", "x", "--ttl", "3600"]);
@@ -241,17 +326,26 @@ test("without a connection for scans, a server warns, serves, and still finds an
   // The limit of a database would count the administrator's connection too.
   await asAdmin("ALTER ROLE epoxy CONNECTION LIMIT 2");
   await asAdmin("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'epoxy'");
-  const warning = /cannot check .*PostgreSQL has no free connection.*CONNECTION LIMIT of the role or database/;
-  await eventually("it is ready, and warns", hangTimeoutMs, async () => warning.test(`${(await readiness()).warnings}`));
+  const warning =
+    /cannot check .*PostgreSQL has no free connection.*CONNECTION LIMIT of the role or database/;
+  await eventually("it is ready, and warns", hangTimeoutMs, async () =>
+    warning.test(`${(await readiness()).warnings}`),
+  );
   // The log comes through a pipe, which has no order with the response.
   await eventually("it logs the warning", hangTimeoutMs, async () => warning.test(server.log()));
 
   t.after(() => alterSystem(postgres, "fsync", "on"));
   await alterSystem(postgres, "fsync", "off");
-  await eventually("it names the setting", hangTimeoutMs, async () => /has fsync off/.test(`${(await readiness()).reasons}`));
+  await eventually("it names the setting", hangTimeoutMs, async () =>
+    /has fsync off/.test(`${(await readiness()).reasons}`),
+  );
   await alterSystem(postgres, "fsync", "on");
   await eventually("it is ready again", hangTimeoutMs, server.isReady);
 
   await asAdmin("ALTER ROLE epoxy CONNECTION LIMIT -1");
-  await eventually("the warning ends", hangTimeoutMs, async () => !warning.test(`${(await readiness()).warnings}`));
+  await eventually(
+    "the warning ends",
+    hangTimeoutMs,
+    async () => !warning.test(`${(await readiness()).warnings}`),
+  );
 });

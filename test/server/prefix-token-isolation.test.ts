@@ -1,4 +1,7 @@
-/** What a token for some keys learns and can do through state that all tokens share: leases, idempotency keys and the change stream. */
+/**
+ * What a token for some keys learns and can do through state that all tokens share: leases,
+ * idempotency keys and the change stream.
+ */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { Secret } from "../../server/access/secret.ts";
@@ -9,17 +12,33 @@ import { virtualDatacenters } from "../support/virtual-servers.ts";
 const ttlMs = 3_600_000;
 const tokens = [
   { scope: "admin" as const, token: new Secret("admin") },
-  ...["team/", "team/a/", "z\0"].map((prefix) => ({ scope: "write" as const, token: new Secret("team"), prefix })),
+  ...["team/", "team/a/", "z\0"].map((prefix) => ({
+    scope: "write" as const,
+    token: new Secret("team"),
+    prefix,
+  })),
   { scope: "write" as const, token: new Secret("other"), prefix: "other/" },
   { scope: "read" as const, token: new Secret("reader"), prefix: "team/" },
 ];
 
 async function setUp(t: TestContext) {
-  const { cluster, servers, urlOf } = await virtualDatacenters(t, { tokens }, undefined, { omitPreviousValues: true });
-  const connect = (token: string, datacenter = 1) => virtualClient(t, { endpoints: [urlOf(datacenter)], token });
-  const send = (token: string, request: string, more: { payload?: object; headers?: object } = {}) => {
+  const { cluster, servers, urlOf } = await virtualDatacenters(t, { tokens }, undefined, {
+    omitPreviousValues: true,
+  });
+  const connect = (token: string, datacenter = 1) =>
+    virtualClient(t, { endpoints: [urlOf(datacenter)], token });
+  const send = (
+    token: string,
+    request: string,
+    more: { payload?: object; headers?: object } = {},
+  ) => {
     const [method, url] = request.split(" ") as ["GET", string];
-    return servers[0].app.inject({ method, url, ...more, headers: { authorization: `Bearer ${token}`, ...more.headers } });
+    return servers[0].app.inject({
+      method,
+      url,
+      ...more,
+      headers: { authorization: `Bearer ${token}`, ...more.headers },
+    });
   };
   const admin = connect("admin");
   const leaseWith = async (...keys: (string | Uint8Array)[]) => {
@@ -47,7 +66,10 @@ test("the response about a lease with a forbidden key is the same for every curs
   assert.match([...responses].join(), /^403 .*keys that this token may not read/);
   const first = (await send("reader", `GET /v1/leases/${own}?limit=1`)).json();
   assert.deepEqual(
-    [first.keys, (await send("reader", `GET /v1/leases/${own}?cursor=${first.cursor}`)).json().keys],
+    [
+      first.keys,
+      (await send("reader", `GET /v1/leases/${own}?cursor=${first.cursor}`)).json().keys,
+    ],
     [["team/3"], ["team/4"]],
   );
 });
@@ -61,7 +83,10 @@ test("keys at the borders of a token's prefixes decide who may attach to a lease
     const id = await leaseWith(...keys);
     const renewal = await send("team", `POST /v1/leases/${id}/renew`);
     const commands = [{ kind: "set", key: `team/${id}`, value: "1", lease: id }];
-    return [renewal.statusCode, (await send("team", "POST /v1/proposals", { payload: { commands } })).statusCode];
+    return [
+      renewal.statusCode,
+      (await send("team", "POST /v1/proposals", { payload: { commands } })).statusCode,
+    ];
   };
   assert.deepEqual(await statusesWith(...inside), [200, 200]);
   assert.deepEqual(await statusesWith(...outside), [403, 403]);
@@ -86,7 +111,8 @@ test("a token rewrites its key of a shared lease, and gains nothing else", async
   await team.update("team/worker", () => "updated");
   await team.put("team/worker", "put", { lease });
   const rewrite = { kind: "set", key: "team/worker", value: "in a transaction", lease };
-  const propose = async (...commands: object[]) => (await send("team", "POST /v1/proposals", { payload: { commands } })).statusCode;
+  const propose = async (...commands: object[]) =>
+    (await send("team", "POST /v1/proposals", { payload: { commands } })).statusCode;
   assert.equal(await propose({ kind: "txn", commands: [rewrite] }), 200);
   const found = await admin.get("team/worker");
   assert.deepEqual([found?.value, found?.lease], ["in a transaction", lease]);
@@ -95,9 +121,14 @@ test("a token rewrites its key of a shared lease, and gains nothing else", async
   for (const key of ["team/new", "team/elsewhere", "team/plain", "other/worker"]) {
     assert.equal(await propose(rewrite, { ...rewrite, key }), 403, key);
     for (const ifVersion of [0, 1, 2])
-      await assert.rejects(team.put(key, "1", { lease, ifVersion }), { status: 403 }, `${key} ${ifVersion}`);
+      await assert.rejects(
+        team.put(key, "1", { lease, ifVersion }),
+        { status: 403 },
+        `${key} ${ifVersion}`,
+      );
   }
-  for (const method of ["GET", "DELETE"]) assert.equal((await send("team", `${method} /v1/leases/${lease}`)).statusCode, 403);
+  for (const method of ["GET", "DELETE"])
+    assert.equal((await send("team", `${method} /v1/leases/${lease}`)).statusCode, 403);
   await team.put("team/worker", "detached");
   assert.equal(await propose(rewrite), 403);
 });
@@ -109,14 +140,20 @@ test("an update of a key of a shared lease retries after a concurrent write has 
     if (value === "created") await admin.put("team/worker", "detached");
     return `${value}, then updated`;
   });
-  assert.deepEqual([updated.value, (await admin.get("team/worker"))?.lease], ["detached, then updated", undefined]);
+  assert.deepEqual(
+    [updated.value, (await admin.get("team/worker"))?.lease],
+    ["detached, then updated", undefined],
+  );
 });
 
 test("a key of a shared lease is rewritten at a datacenter that has not executed its attachment", async (t) => {
   const { cluster, admin, connect, leaseWith } = await setUp(t);
   const lease = await leaseWith("other/worker");
   const replica = cluster.replica(3);
-  await until("it knows the other key", async () => (await replica.leaseKeys(lease, null, 9)).keys.length === 1);
+  await until(
+    "it knows the other key",
+    async () => (await replica.leaseKeys(lease, null, 9)).keys.length === 1,
+  );
   cluster.intercept(({ to }) => (to === 3 ? 2_000 : "deliver"));
   await admin.put("team/worker", "created", { lease });
   assert.deepEqual((await replica.leaseKeys(lease, null, 9)).keys, ["other/worker"]);
@@ -131,10 +168,19 @@ test("an idempotency key is shared by all tokens, but reveals no value and gives
   // As after a rotation, the retry has another token.
   assert.deepEqual(await connect("admin", 3).put("team/a", "1", once), first);
   await assert.rejects(other.put("team/a", "1", once), { status: 403 });
-  await assert.rejects(other.put("other/a", "1", once), { status: 409, code: "idempotencyKeyReused", details: {} });
+  await assert.rejects(other.put("other/a", "1", once), {
+    status: 409,
+    code: "idempotencyKeyReused",
+    details: {},
+  });
 
   const grant = async (token: string) =>
-    (await send(token, "POST /v1/leases", { payload: { ttlMs }, headers: { "idempotency-key": "job-2" } })).json().id;
+    (
+      await send(token, "POST /v1/leases", {
+        payload: { ttlMs },
+        headers: { "idempotency-key": "job-2" },
+      })
+    ).json().id;
   const lease = await grant("team");
   await team.put("team/b", "1", { lease });
   assert.equal(await grant("other"), lease);
@@ -161,5 +207,8 @@ test("a watch for previous values makes the datacenter keep those of all keys, a
     return [data.key, data.previous?.value];
   };
   assert.deepEqual(await nextOf(watch), ["team/a", "old"]);
-  assert.deepEqual(await nextOf(admin.watch({ previous: true, after: start.id })), ["other/a", "old"]);
+  assert.deepEqual(await nextOf(admin.watch({ previous: true, after: start.id })), [
+    "other/a",
+    "old",
+  ]);
 });

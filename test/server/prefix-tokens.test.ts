@@ -24,19 +24,35 @@ const file = {
   ],
 };
 const read = (text: object) =>
-  loadSettings({ flags: { config: "c.json" }, environment: {}, readFile: () => Buffer.from(JSON.stringify(text)) });
+  loadSettings({
+    flags: { config: "c.json" },
+    environment: {},
+    readFile: () => Buffer.from(JSON.stringify(text)),
+  });
 const { tokens } = read(file);
 
 type Body = string | object | undefined;
 
 /** @returns a function that returns the status, and the body if that is 200 */
 function sender(places: readonly { readonly apiUrl: string }[]) {
-  return async (token: string, request: string, body?: Body, headers: Record<string, string> = {}) => {
+  return async (
+    token: string,
+    request: string,
+    body?: Body,
+    headers: Record<string, string> = {},
+  ) => {
     const [method, path] = request.split(" ") as [string, string];
     const response = await fetch(`${places[0]?.apiUrl}${path}`, {
       method,
-      headers: { accept: "application/json", "content-type": "application/json", authorization: `Bearer ${token}`, ...headers },
-      ...(body === undefined ? {} : { body: typeof body === "string" ? body : JSON.stringify(body) }),
+      headers: {
+        accept: "application/json",
+        "content-type": "application/json",
+        authorization: `Bearer ${token}`,
+        ...headers,
+      },
+      ...(body === undefined
+        ? {}
+        : { body: typeof body === "string" ? body : JSON.stringify(body) }),
     });
     const text = await response.text();
     return response.status === 200 ? text : `${response.status} ${JSON.parse(text).error.message}`;
@@ -52,9 +68,17 @@ const set = (key: string, more: object = {}) => ({ kind: "set", key, value: "1",
 test("keys, lists, reads, proposals and multiplexed requests", async (t) => {
   const { places } = await servedCluster(t, { tokens });
   const send = sender(places);
-  await send(admin, "POST /v1/proposals", commandsOf(...["a/1", "ab", "b/1", "shared/é1", "shared/e"].map((key) => set(key))));
+  await send(
+    admin,
+    "POST /v1/proposals",
+    commandsOf(...["a/1", "ab", "b/1", "shared/é1", "shared/e"].map((key) => set(key))),
+  );
   const txn = (checked: string, written: string) =>
-    commandsOf({ kind: "txn", checks: [{ key: checked, expectVersion: 1 }], commands: [{ kind: "add", key: written, delta: 1 }] });
+    commandsOf({
+      kind: "txn",
+      checks: [{ key: checked, expectVersion: 1 }],
+      commands: [{ kind: "add", key: written, delta: 1 }],
+    });
   const allowed: [string, Body?][] = [
     ["GET /v1/kv/a%2F1"],
     ["GET /v1/kv/shared/%C3%A91"],
@@ -70,7 +94,8 @@ test("keys, lists, reads, proposals and multiplexed requests", async (t) => {
     ["GET /console/session"],
     ["DELETE /v1/kv?prefix=a/4"],
   ];
-  for (const [request, body] of allowed) assert.doesNotMatch(await send(teamA, request, body), /^\d/, request);
+  for (const [request, body] of allowed)
+    assert.doesNotMatch(await send(teamA, request, body), /^\d/, request);
 
   const refused: [string, Body?][] = [
     ["GET /v1/kv/ab"],
@@ -88,7 +113,10 @@ test("keys, lists, reads, proposals and multiplexed requests", async (t) => {
     ["POST /v1/reads", { keys: ["a/1", "b/1"] }],
     ["POST /v1/proposals", commandsOf(set("a/9"), set("b/9"))],
     ["POST /v1/proposals", commandsOf(set("a/9"), { kind: "get", key: "b/1" })],
-    ["POST /v1/proposals", commandsOf(set("a/9"), { kind: "checkAndSet", key: "b/1", expectVersion: 0, newValue: "" })],
+    [
+      "POST /v1/proposals",
+      commandsOf(set("a/9"), { kind: "checkAndSet", key: "b/1", expectVersion: 0, newValue: "" }),
+    ],
     ["POST /v1/proposals", txn("b/1", "a/9")],
     ["POST /v1/proposals", txn("a/1", "b/1")],
     ["GET /v1/leases"],
@@ -117,7 +145,8 @@ test("keys, lists, reads, proposals and multiplexed requests", async (t) => {
     ["DELETE /v1/kv?prefix=a"],
     ["DELETE /v1/kv?prefix=shared/%C3%A9"],
   ];
-  for (const [request, body] of refused) assert.match(await send(teamA, request, body), /^403 /, request);
+  for (const [request, body] of refused)
+    assert.match(await send(teamA, request, body), /^403 /, request);
   assert.match(
     await send(teamA, "PUT /v1/kv/b/1", ""),
     /this token is not for this key: its scope write is for keys that begin with "a\/"$/,
@@ -126,7 +155,11 @@ test("keys, lists, reads, proposals and multiplexed requests", async (t) => {
     await send(teamA, "GET /v1/kv"),
     /needs a token for all keys: its scope read is for keys that begin with "a\/" or "shared\/é"$/,
   );
-  assert.match(await send(admin, "GET /v1/kv/a/9"), /^404/, "no part of a refused proposal is done");
+  assert.match(
+    await send(admin, "GET /v1/kv/a/9"),
+    /^404/,
+    "no part of a refused proposal is done",
+  );
 
   const requests = [...allowed.slice(0, 4), ...refused.slice(0, 6), refused[12]].map((each) => {
     const [method, path] = (each as [string])[0].split(" ");
@@ -144,36 +177,68 @@ test("keys, lists, reads, proposals and multiplexed requests", async (t) => {
 });
 
 test("the example of SECURITY.md does what is said there", async (t) => {
-  const [{ text = "" } = {}] = blocksOf("SECURITY.md").filter(({ language, text }) => language === "json" && text.includes("tokens"));
+  const [{ text = "" } = {}] = blocksOf("SECURITY.md").filter(
+    ({ language, text }) => language === "json" && text.includes("tokens"),
+  );
   const example = JSON.parse(text);
   const settings = read(example);
-  const { app } = fakeApp({ tokens: settings.tokens, allowedOrigins: live(settings.allowedOrigins) });
+  const { app } = fakeApp({
+    tokens: settings.tokens,
+    allowedOrigins: live(settings.allowedOrigins),
+  });
   t.after(() => app.close());
   const authorization = `Bearer ${example.tokens[0].token}`;
-  const send = async (method: "GET" | "PUT", url: string) => (await app.inject({ method, url, headers: { authorization } })).statusCode;
+  const send = async (method: "GET" | "PUT", url: string) =>
+    (await app.inject({ method, url, headers: { authorization } })).statusCode;
   assert.deepEqual(
-    [await send("PUT", "/v1/kv/orders/1"), await send("PUT", "/v1/kv/shared/1"), await send("PUT", "/v1/kv/x")],
+    [
+      await send("PUT", "/v1/kv/orders/1"),
+      await send("PUT", "/v1/kv/shared/1"),
+      await send("PUT", "/v1/kv/x"),
+    ],
     [200, 403, 403],
   );
-  assert.deepEqual([await send("GET", "/v1/kv?prefix=orders/"), await send("GET", "/v1/kv?prefix=shared/")], [200, 200]);
-  const { headers } = await app.inject({ url: "/healthz", headers: { origin: "https://app.example" } });
+  assert.deepEqual(
+    [await send("GET", "/v1/kv?prefix=orders/"), await send("GET", "/v1/kv?prefix=shared/")],
+    [200, 200],
+  );
+  const { headers } = await app.inject({
+    url: "/healthz",
+    headers: { origin: "https://app.example" },
+  });
   assert.equal(headers["access-control-allow-origin"], "https://app.example");
 });
 
 test("a lease can be used only with write permission for all its keys", async (t) => {
   const { places } = await servedCluster(t, { tokens });
   const send = sender(places);
-  const grant = async (token: string) => JSON.parse(await send(token, "POST /v1/leases", { ttlMs: 60_000 })).id as string;
+  const grant = async (token: string) =>
+    JSON.parse(await send(token, "POST /v1/leases", { ttlMs: 60_000 })).id as string;
   const ofA = await grant(teamA);
   const ofBoth = await grant(teamA);
-  const attach = (token: string, key: string, lease: string) => send(token, `PUT /v1/kv/${key}`, "1", { "epoxy-lease": lease });
+  const attach = (token: string, key: string, lease: string) =>
+    send(token, `PUT /v1/kv/${key}`, "1", { "epoxy-lease": lease });
   assert.doesNotMatch(await attach(teamA, "a/1", ofA), /^\d/);
   assert.doesNotMatch(await attach(teamA, "a/2", ofA), /^\d/);
-  assert.match(await attach(teamB, "b/1", ofA), /^403 the lease has keys that this token may not write/);
-  assert.match(await send(teamB, "POST /v1/proposals", commandsOf({ kind: "txn", commands: [set("b/1", { lease: ofA })] })), /^403/);
+  assert.match(
+    await attach(teamB, "b/1", ofA),
+    /^403 the lease has keys that this token may not write/,
+  );
+  assert.match(
+    await send(
+      teamB,
+      "POST /v1/proposals",
+      commandsOf({ kind: "txn", commands: [set("b/1", { lease: ofA })] }),
+    ),
+    /^403/,
+  );
   assert.match(await send(teamB, `DELETE /v1/leases/${ofA}`), /^403/);
-  // A client that may read a key sees its lease, and could keep alive the key of an owner that is gone.
-  assert.match(await send(teamB, `POST /v1/leases/${ofA}/renew`), /^403 .*none of the keys of this lease/);
+  // A client that may read a key sees its lease, and could keep alive the key of an owner that is
+  // gone.
+  assert.match(
+    await send(teamB, `POST /v1/leases/${ofA}/renew`),
+    /^403 .*none of the keys of this lease/,
+  );
   assert.match(await send(teamA, "GET /v1/kv/a/1"), /"value":"1"/);
 
   await attach(admin, "a/3", ofBoth);
@@ -245,22 +310,40 @@ test("a changed config file applies without a restart, and an invalid one is ign
   t.after(() => rmSync(folder, { recursive: true }));
   const before = process.listeners("SIGHUP");
   t.after(() => {
-    for (const listener of process.listeners("SIGHUP")) if (!before.includes(listener)) process.off("SIGHUP", listener);
+    for (const listener of process.listeners("SIGHUP"))
+      if (!before.includes(listener)) process.off("SIGHUP", listener);
   });
   const write = (text: object) => writeFileSync(config, JSON.stringify(text));
   write(file);
-  const again = () => loadSettings({ flags: { config }, environment: { EPOXY_READ_TOKEN: "always-the-same-one" } });
+  const again = () =>
+    loadSettings({ flags: { config }, environment: { EPOXY_READ_TOKEN: "always-the-same-one" } });
   const errors: string[] = [];
-  const log = { ...silentLog, info: () => undefined, error: ({ error }: { error: string }) => void errors.push(error) };
+  const log = {
+    ...silentLog,
+    info: () => undefined,
+    error: ({ error }: { error: string }) => void errors.push(error),
+  };
   const stop = new AbortController();
   t.after(() => stop.abort());
-  const now = followSettings({ settings: again(), again, log: log as never, pollMs: 20, signal: stop.signal });
+  const now = followSettings({
+    settings: again(),
+    again,
+    log: log as never,
+    pollMs: 20,
+    signal: stop.signal,
+  });
   const shown = () => now.tokens.now().map(({ token }) => token.reveal());
   assert.equal(shown().length, 6);
 
-  write({ tokens: [{ scope: "write", token: "a-new-one-for-team-a", prefix: "a/" }], allowedOrigins: ["https://app.example"] });
+  write({
+    tokens: [{ scope: "write", token: "a-new-one-for-team-a", prefix: "a/" }],
+    allowedOrigins: ["https://app.example"],
+  });
   await until("the file was noticed", () => Promise.resolve(shown().length === 2));
-  assert.deepEqual([shown(), now.allowedOrigins.now()], [["always-the-same-one", "a-new-one-for-team-a"], ["https://app.example"]]);
+  assert.deepEqual(
+    [shown(), now.allowedOrigins.now()],
+    [["always-the-same-one", "a-new-one-for-team-a"], ["https://app.example"]],
+  );
 
   write({ tokens: [{ scope: "admin", token: "a-new-one-for-team-a", prefix: "a/" }] });
   process.emit("SIGHUP");

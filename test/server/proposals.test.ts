@@ -1,4 +1,7 @@
-/** POST /v1/proposals: every command and result of docs/http-api.md, and one case for each kind of invalid input. */
+/**
+ * POST /v1/proposals: every command and result of docs/http-api.md, and one case for each kind of
+ * invalid input.
+ */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -40,7 +43,11 @@ test("each command has its result, ordered at one instance", async (t) => {
     { kind: "add", key: "n", delta: "9223372036854775807" },
     { kind: "set", key: "x", value: "x" },
     { kind: "add", key: "x", delta: 1 },
-    { kind: "txn", checks: [{ key: "a", expectOneOf: [null] }], commands: [{ kind: "set", key: "t", value: "é" }] },
+    {
+      kind: "txn",
+      checks: [{ key: "a", expectOneOf: [null] }],
+      commands: [{ kind: "set", key: "t", value: "é" }],
+    },
     {
       kind: "txn",
       checks: [
@@ -100,8 +107,12 @@ test("a retry gets the first attempt's instance, or an unknown outcome if the st
   };
   let isUnreachable = false;
   const read = (kind: string, [id]: readonly string[]) =>
-    isUnreachable ? Promise.reject(new Error("away")) : Promise.resolve([kind === "row" && id === "again" ? first : null]);
-  const { app } = fakeApp({ store: { ...fakeChanges(), read: read as unknown as AppDeps["store"]["read"] } });
+    isUnreachable
+      ? Promise.reject(new Error("away"))
+      : Promise.resolve([kind === "row" && id === "again" ? first : null]);
+  const { app } = fakeApp({
+    store: { ...fakeChanges(), read: read as unknown as AppDeps["store"]["read"] },
+  });
   t.after(() => app.close());
   const instance = async (key: string | null) => {
     const headers: Record<string, string> = key === null ? {} : { "idempotency-key": key };
@@ -111,7 +122,10 @@ test("a retry gets the first attempt's instance, or an unknown outcome if the st
     assert.equal(written.statusCode, proposed.statusCode);
     return proposed.json().instance ?? proposed.json().error.code;
   };
-  assert.deepEqual([await instance(null), await instance("new"), await instance("again")], ["1.7", "1.7", "2.3"]);
+  assert.deepEqual(
+    [await instance(null), await instance("new"), await instance("again")],
+    ["1.7", "1.7", "2.3"],
+  );
   isUnreachable = true;
   assert.deepEqual([await instance(null), await instance("again")], ["1.7", "outcomeUnknown"]);
 });
@@ -119,15 +133,38 @@ test("a retry gets the first attempt's instance, or an unknown outcome if the st
 const one = (command: unknown) => ({ commands: [command] });
 const get = { kind: "get", key: "a" };
 const many = (count: number) => Array.from({ length: count }, () => get);
-const manyExpected = { kind: "checkAndSet", key: "a", expectOneOf: Array<string>(512).fill(""), newValue: "" };
-const refused: { name: string; body: unknown; headers?: Record<string, string>; code?: ErrorCode; says: RegExp }[] = [
+const manyExpected = {
+  kind: "checkAndSet",
+  key: "a",
+  expectOneOf: Array<string>(512).fill(""),
+  newValue: "",
+};
+const refused: {
+  name: string;
+  body: unknown;
+  headers?: Record<string, string>;
+  code?: ErrorCode;
+  says: RegExp;
+}[] = [
   { name: "JSON that is none", body: '{"commands":', says: /must be JSON/ },
   { name: "no body", body: "", says: /the body must be an object/ },
   { name: "a list as body", body: [], says: /the body must be an object/ },
   { name: "bytes that are not UTF-8", body: "\u0000", says: /must be JSON/ },
-  { name: "__proto__", body: '{"commands":[{"kind":"get","key":"a","__proto__":{}}]}', says: /must be JSON/ },
-  { name: "deep nesting", body: `${"[".repeat(10_000)}${"]".repeat(10_000)}`, says: /must be an object/ },
-  { name: "an unknown field of the body", body: { commands: [get], more: 1 }, says: /the body has a field/ },
+  {
+    name: "__proto__",
+    body: '{"commands":[{"kind":"get","key":"a","__proto__":{}}]}',
+    says: /must be JSON/,
+  },
+  {
+    name: "deep nesting",
+    body: `${"[".repeat(10_000)}${"]".repeat(10_000)}`,
+    says: /must be an object/,
+  },
+  {
+    name: "an unknown field of the body",
+    body: { commands: [get], more: 1 },
+    says: /the body has a field/,
+  },
   { name: "no commands", body: {}, says: /commands must be a list/ },
   { name: "an empty list", body: { commands: [] }, says: /at least one/ },
   { name: "too many commands", body: { commands: many(513) }, says: /at most 512 commands.*513/ },
@@ -136,20 +173,64 @@ const refused: { name: string; body: unknown; headers?: Record<string, string>; 
     body: { commands: [...many(400), { kind: "txn", checks: [], commands: many(113) }] },
     says: /there are 513/,
   },
-  { name: "an unknown kind", body: one({ kind: "put", key: "a" }), says: /commands\[0\]\.kind must be one of set, / },
-  { name: "a kind of Object", body: one({ kind: "constructor", key: "a" }), says: /kind must be one of/ },
-  { name: "an unknown field", body: one({ ...get, value: "x" }), says: /commands\[0\] has a field/ },
+  {
+    name: "an unknown kind",
+    body: one({ kind: "put", key: "a" }),
+    says: /commands\[0\]\.kind must be one of set, /,
+  },
+  {
+    name: "a kind of Object",
+    body: one({ kind: "constructor", key: "a" }),
+    says: /kind must be one of/,
+  },
+  {
+    name: "an unknown field",
+    body: one({ ...get, value: "x" }),
+    says: /commands\[0\] has a field/,
+  },
   { name: "no key", body: one({ kind: "get" }), says: /commands\[0\]\.key must be a string/ },
   { name: "an empty key", body: one({ kind: "get", key: "" }), says: /1 to 1024 bytes/ },
-  { name: "a long key", body: one({ kind: "get", key: "é".repeat(513) }), says: /1 to 1024 bytes, it has 1026/ },
-  { name: "a key that is a number", body: one({ kind: "get", key: 7 }), says: /key must be a string/ },
-  { name: "half a character", body: '{"commands":[{"kind":"get","key":"\\ud800"}]}', says: /UTF-8 form/ },
-  { name: "base64 without padding", body: one({ kind: "get", key: { base64: "/w" } }), says: /key\.base64 must be canonical/ },
+  {
+    name: "a long key",
+    body: one({ kind: "get", key: "é".repeat(513) }),
+    says: /1 to 1024 bytes, it has 1026/,
+  },
+  {
+    name: "a key that is a number",
+    body: one({ kind: "get", key: 7 }),
+    says: /key must be a string/,
+  },
+  {
+    name: "half a character",
+    body: '{"commands":[{"kind":"get","key":"\\ud800"}]}',
+    says: /UTF-8 form/,
+  },
+  {
+    name: "base64 without padding",
+    body: one({ kind: "get", key: { base64: "/w" } }),
+    says: /key\.base64 must be canonical/,
+  },
   { name: "base64url", body: one({ kind: "get", key: { base64: "_w==" } }), says: /canonical/ },
-  { name: "base64 with bits left over", body: one({ kind: "get", key: { base64: "/x==" } }), says: /canonical/ },
-  { name: "base64 and more", body: one({ kind: "get", key: { base64: "/w==", x: 1 } }), says: /key must be a string/ },
-  { name: "no value", body: one({ kind: "set", key: "a" }), says: /value must be .* must be given/ },
-  { name: "a value that is a number", body: one({ kind: "set", key: "a", value: 1 }), says: /value must be a string/ },
+  {
+    name: "base64 with bits left over",
+    body: one({ kind: "get", key: { base64: "/x==" } }),
+    says: /canonical/,
+  },
+  {
+    name: "base64 and more",
+    body: one({ kind: "get", key: { base64: "/w==", x: 1 } }),
+    says: /key must be a string/,
+  },
+  {
+    name: "no value",
+    body: one({ kind: "set", key: "a" }),
+    says: /value must be .* must be given/,
+  },
+  {
+    name: "a value that is a number",
+    body: one({ kind: "set", key: "a", value: 1 }),
+    says: /value must be a string/,
+  },
   {
     name: "a large value",
     body: one({ kind: "set", key: "a", value: "v".repeat(fixedLimits.valueBytesMax + 1) }),
@@ -169,27 +250,61 @@ const refused: { name: string; body: unknown; headers?: Record<string, string>; 
   },
   {
     name: "both expectations",
-    body: one({ kind: "checkAndSet", key: "a", expectOneOf: [null], expectVersion: 1, newValue: "1" }),
+    body: one({
+      kind: "checkAndSet",
+      key: "a",
+      expectOneOf: [null],
+      expectVersion: 1,
+      newValue: "1",
+    }),
     says: /exactly one of expectOneOf, expectNoneOf, expectVersion/,
   },
-  { name: "no expectation", body: one({ kind: "checkAndSet", key: "a", newValue: "1" }), says: /exactly one/ },
+  {
+    name: "no expectation",
+    body: one({ kind: "checkAndSet", key: "a", newValue: "1" }),
+    says: /exactly one/,
+  },
   {
     name: "a state that is neither a value nor a version",
     body: one({ kind: "checkAndSet", key: "a", expectNoneOf: [{ version: "1" }], newValue: "1" }),
     says: /expectNoneOf\[0\]\.version must be an integer/,
   },
-  { name: "no newValue", body: one({ kind: "checkAndSet", key: "a", expectVersion: 1 }), says: /newValue/ },
+  {
+    name: "no newValue",
+    body: one({ kind: "checkAndSet", key: "a", expectVersion: 1 }),
+    says: /newValue/,
+  },
   {
     name: "a version that is text",
     body: one({ kind: "checkAndSet", key: "a", expectVersion: "1", newValue: "1" }),
     says: /expectVersion must be an integer/,
   },
-  { name: "a delta with a fraction", body: one({ kind: "add", key: "a", delta: 0.5 }), says: /delta must be a safe integer/ },
-  { name: "an unsafe delta", body: one({ kind: "add", key: "a", delta: 2 ** 53 }), says: /delta must be a safe integer/ },
-  { name: "a delta beyond 64 bits", body: one({ kind: "add", key: "a", delta: "9223372036854775808" }), says: /64-bit/ },
-  { name: "a delta with a leading zero", body: one({ kind: "add", key: "a", delta: "01" }), says: /canonical/ },
+  {
+    name: "a delta with a fraction",
+    body: one({ kind: "add", key: "a", delta: 0.5 }),
+    says: /delta must be a safe integer/,
+  },
+  {
+    name: "an unsafe delta",
+    body: one({ kind: "add", key: "a", delta: 2 ** 53 }),
+    says: /delta must be a safe integer/,
+  },
+  {
+    name: "a delta beyond 64 bits",
+    body: one({ kind: "add", key: "a", delta: "9223372036854775808" }),
+    says: /64-bit/,
+  },
+  {
+    name: "a delta with a leading zero",
+    body: one({ kind: "add", key: "a", delta: "01" }),
+    says: /canonical/,
+  },
   { name: "minus zero", body: one({ kind: "add", key: "a", delta: "-0" }), says: /canonical/ },
-  { name: "a limit that is null", body: one({ kind: "add", key: "a", delta: 1, max: null }), says: /max must be a safe integer/ },
+  {
+    name: "a limit that is null",
+    body: one({ kind: "add", key: "a", delta: 1, max: null }),
+    says: /max must be a safe integer/,
+  },
   {
     name: "limits that allow no value",
     body: one({ kind: "add", key: "a", delta: 1, min: 6, max: "5" }),
@@ -204,7 +319,10 @@ const refused: { name: string; body: unknown; headers?: Record<string, string>; 
     name: "more checks and expected values than others could read",
     body: one({
       kind: "txn",
-      checks: Array.from({ length: 32 }, () => ({ key: "a", expectOneOf: manyExpected.expectOneOf })),
+      checks: Array.from({ length: 32 }, () => ({
+        key: "a",
+        expectOneOf: manyExpected.expectOneOf,
+      })),
       commands: [],
     }),
     says: /at most 16384 checks and expected values in all; there are 16416/,
@@ -219,19 +337,53 @@ const refused: { name: string; body: unknown; headers?: Record<string, string>; 
     },
     says: /there are 16896/,
   },
-  { name: "a wrong check", body: one({ kind: "txn", checks: [{ key: "a" }], commands: [get] }), says: /checks\[0\] must have exactly one/ },
-  { name: "an internal command", body: one({ kind: "closeBucket", hour: 1, bucket: 1 }), says: /kind must be one of/ },
-  { name: "text as content type", body: "x", headers: { "content-type": "text/plain" }, code: "unsupportedMediaType", says: /./ },
+  {
+    name: "a wrong check",
+    body: one({ kind: "txn", checks: [{ key: "a" }], commands: [get] }),
+    says: /checks\[0\] must have exactly one/,
+  },
+  {
+    name: "an internal command",
+    body: one({ kind: "closeBucket", hour: 1, bucket: 1 }),
+    says: /kind must be one of/,
+  },
+  {
+    name: "text as content type",
+    body: "x",
+    headers: { "content-type": "text/plain" },
+    code: "unsupportedMediaType",
+    says: /./,
+  },
   {
     name: "a timeout of 0",
     body: one(get),
     headers: { "epoxy-timeout-ms": "0" },
     says: /Epoxy-Timeout-Ms must be an integer from 1 to 60000/,
   },
-  { name: "a timeout too long", body: one(get), headers: { "epoxy-timeout-ms": "60001" }, says: /Epoxy-Timeout-Ms/ },
-  { name: "a timeout in words", body: one(get), headers: { "epoxy-timeout-ms": "1e3" }, says: /Epoxy-Timeout-Ms/ },
-  { name: "an empty idempotency key", body: one(get), headers: { "idempotency-key": "" }, says: /Idempotency-Key/ },
-  { name: "a long idempotency key", body: one(get), headers: { "idempotency-key": "k".repeat(257) }, says: /Idempotency-Key/ },
+  {
+    name: "a timeout too long",
+    body: one(get),
+    headers: { "epoxy-timeout-ms": "60001" },
+    says: /Epoxy-Timeout-Ms/,
+  },
+  {
+    name: "a timeout in words",
+    body: one(get),
+    headers: { "epoxy-timeout-ms": "1e3" },
+    says: /Epoxy-Timeout-Ms/,
+  },
+  {
+    name: "an empty idempotency key",
+    body: one(get),
+    headers: { "idempotency-key": "" },
+    says: /Idempotency-Key/,
+  },
+  {
+    name: "a long idempotency key",
+    body: one(get),
+    headers: { "idempotency-key": "k".repeat(257) },
+    says: /Idempotency-Key/,
+  },
 ];
 
 describe("refused, and nothing proposed", () => {
@@ -251,8 +403,17 @@ describe("refused, and nothing proposed", () => {
   test("a body that is not UTF-8", async (t) => {
     const { app, replica } = fakeApp();
     t.after(() => app.close());
-    const payload = Buffer.from([...Buffer.from('{"commands":[{"kind":"get","key":"'), 0xff, ...Buffer.from('"}]}')]);
-    const response = await app.inject({ method: "POST", url: "/v1/proposals", headers: { "content-type": "application/json" }, payload });
+    const payload = Buffer.from([
+      ...Buffer.from('{"commands":[{"kind":"get","key":"'),
+      0xff,
+      ...Buffer.from('"}]}'),
+    ]);
+    const response = await app.inject({
+      method: "POST",
+      url: "/v1/proposals",
+      headers: { "content-type": "application/json" },
+      payload,
+    });
     assert.equal(response.statusCode, 400);
     assert.equal(replica.proposed.length, 0);
   });
@@ -260,10 +421,30 @@ describe("refused, and nothing proposed", () => {
 
 describe("errors that the replica throws", () => {
   const cases: { error: Error; status: number; body: object; retryAfter?: string }[] = [
-    { error: new EpoxyError("noQuorum", "no quorum"), status: 503, body: { code: "noQuorum", message: "no quorum" }, retryAfter: "1" },
-    { error: new EpoxyError("notReady", "learning"), status: 503, body: { code: "notReady", message: "learning" }, retryAfter: "1" },
-    { error: new EpoxyError("reconfiguring", "wait"), status: 503, body: { code: "reconfiguring", message: "wait" }, retryAfter: "1" },
-    { error: new EpoxyError("overloaded", "busy"), status: 429, body: { code: "overloaded", message: "busy" }, retryAfter: "1" },
+    {
+      error: new EpoxyError("noQuorum", "no quorum"),
+      status: 503,
+      body: { code: "noQuorum", message: "no quorum" },
+      retryAfter: "1",
+    },
+    {
+      error: new EpoxyError("notReady", "learning"),
+      status: 503,
+      body: { code: "notReady", message: "learning" },
+      retryAfter: "1",
+    },
+    {
+      error: new EpoxyError("reconfiguring", "wait"),
+      status: 503,
+      body: { code: "reconfiguring", message: "wait" },
+      retryAfter: "1",
+    },
+    {
+      error: new EpoxyError("overloaded", "busy"),
+      status: 429,
+      body: { code: "overloaded", message: "busy" },
+      retryAfter: "1",
+    },
     {
       error: new EpoxyError("outcomeUnknown", "who knows", { instance: anInstance }),
       status: 504,
@@ -274,7 +455,11 @@ describe("errors that the replica throws", () => {
       status: 504,
       body: { code: "outcomeUnknown", message: "who knows", instance: "2.9" },
     },
-    { error: new EpoxyError("storageFull", "full"), status: 507, body: { code: "storageFull", message: "full" } },
+    {
+      error: new EpoxyError("storageFull", "full"),
+      status: 507,
+      body: { code: "storageFull", message: "full" },
+    },
   ];
   for (const { error, status, body, retryAfter } of cases) {
     test(`${(error as EpoxyError).code} is ${status}`, async (t) => {
@@ -288,7 +473,9 @@ describe("errors that the replica throws", () => {
   }
 
   test("anything else is 500 with an id and nothing more", async (t) => {
-    const { app } = fakeApp({ replica: fakeReplica({ propose: () => Promise.reject(new Error("the secret canary")) }) });
+    const { app } = fakeApp({
+      replica: fakeReplica({ propose: () => Promise.reject(new Error("the secret canary")) }),
+    });
     t.after(() => app.close());
     const response = await app.inject(post(one(get)));
     assert.equal(response.statusCode, 500);
@@ -301,7 +488,11 @@ describe("errors that the replica throws", () => {
   for (const kind of ["idempotencyKeyReused", "idempotencyKeyExpired"] as const) {
     test(`${kind} is 409`, async (t) => {
       const outcome: EntryOutcome = { kind };
-      const { app } = fakeApp({ replica: fakeReplica({ propose: async () => ({ instance: anInstance, path: "fast", outcome }) }) });
+      const { app } = fakeApp({
+        replica: fakeReplica({
+          propose: async () => ({ instance: anInstance, path: "fast", outcome }),
+        }),
+      });
       t.after(() => app.close());
       const response = await app.inject(post(one(get)));
       assert.equal(response.statusCode, 409);
@@ -311,12 +502,19 @@ describe("errors that the replica throws", () => {
 
   test("results that exceed the size limit: 413, with advice", async (t) => {
     const outcome: EntryOutcome = { kind: "results", results: [] };
-    const { app } = fakeApp({ replica: fakeReplica({ propose: async () => ({ instance: anInstance, path: "fast", outcome }) }) });
+    const { app } = fakeApp({
+      replica: fakeReplica({
+        propose: async () => ({ instance: anInstance, path: "fast", outcome }),
+      }),
+    });
     t.after(() => app.close());
     const response = await app.inject(post(one(get)));
     assert.equal(response.statusCode, 413);
     assert.deepEqual(response.json().error.code, "tooLarge");
-    assert.match(response.json().error.message, /more than 3\.5 MiB.* nothing was done.* several requests/);
+    assert.match(
+      response.json().error.message,
+      /more than 3\.5 MiB.* nothing was done.* several requests/,
+    );
   });
 
   test("a proposal beyond inFlightMax gets 429 at once", async (t) => {
@@ -325,7 +523,9 @@ describe("errors that the replica throws", () => {
       release = resolve;
     });
     const replica = fakeReplica();
-    const propose = t.mock.fn<typeof replica.propose>((input) => held.then(() => replica.propose(input)));
+    const propose = t.mock.fn<typeof replica.propose>((input) =>
+      held.then(() => replica.propose(input)),
+    );
     const { app } = fakeApp({ replica: { ...replica, propose }, inFlightMax: 1 });
     t.after(() => app.close());
     const first = app.inject(post(one(get)));

@@ -1,5 +1,6 @@
 /**
- * The API behind nginx and Apache in their usual configurations: every key is the requested one, and a retried write has the true result.
+ * The API behind nginx and Apache in their usual configurations: every key is the requested one,
+ * and a retried write has the true result.
  */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -61,7 +62,10 @@ async function checkClient(t: TestContext, base: string, api: number): Promise<v
   );
 }
 
-/** One datacenter with two servers. The first one dies after it has executed a write, and before it responds. */
+/**
+ * One datacenter with two servers. The first one dies after it has executed a write, and before it
+ * responds.
+ */
 async function serve(t: TestContext, ports: readonly number[]) {
   const cluster = await createMemoryCluster({ datacenters: 1 });
   t.after(() => cluster.stop());
@@ -88,7 +92,10 @@ function documented(language: string, port: number): string {
   return block.replaceAll("127.0.0.1:7110", `127.0.0.1:${port}`);
 }
 
-/** The tab in a key that names its hour must arrive unchanged, or the request would get another idempotency record. */
+/**
+ * The tab in a key that names its hour must arrive unchanged, or the request would get another
+ * idempotency record.
+ */
 async function checkHours(base: string, api: number): Promise<void> {
   const add = (url: string, key: string, delta: number) =>
     fetch(`${url}/v1/proposals`, {
@@ -101,7 +108,10 @@ async function checkHours(base: string, api: number): Promise<void> {
   assert.ok(Math.abs(reported - Date.now() / 1_000) < 60, `${reported}`);
   const key = `${Math.floor(reported / 3_600)}\tof ${base}`;
   assert.equal((await add(base, key, 1)).status, 200);
-  assert.match(await (await add(`http://127.0.0.1:${api}`, key, 2)).text(), /"idempotencyKeyReused"/);
+  assert.match(
+    await (await add(`http://127.0.0.1:${api}`, key, 2)).text(),
+    /"idempotencyKeyReused"/,
+  );
 }
 
 /** As curl sends it: the key percent-encoded in the path. */
@@ -116,7 +126,15 @@ async function checkPaths(base: string): Promise<void> {
 
 test("nginx", { skip: noNginx }, async (t) => {
   const ports = await freePorts(7);
-  const [api, dying, whole, prefixed, repeating, settled, keeping] = ports as [number, number, number, number, number, number, number];
+  const [api, dying, whole, prefixed, repeating, settled, keeping] = ports as [
+    number,
+    number,
+    number,
+    number,
+    number,
+    number,
+    number,
+  ];
   const replica = await serve(t, [api, dying]);
   await startNginx(
     t,
@@ -134,10 +152,16 @@ test("nginx", { skip: noNginx }, async (t) => {
   );
 
   for (const base of [`http://127.0.0.1:${whole}`, `http://127.0.0.1:${prefixed}/epoxy`])
-    await t.test(`the client's keys, at ${new URL(base).pathname}`, (t) => checkClient(t, base, api));
+    await t.test(`the client's keys, at ${new URL(base).pathname}`, (t) =>
+      checkClient(t, base, api),
+    );
 
-  await t.test("keys in paths, with the documented setting", () => checkPaths(`http://127.0.0.1:${whole}`));
-  await t.test("idempotency keys that name their hour", () => checkHours(`http://127.0.0.1:${whole}`, api));
+  await t.test("keys in paths, with the documented setting", () =>
+    checkPaths(`http://127.0.0.1:${whole}`),
+  );
+  await t.test("idempotency keys that name their hour", () =>
+    checkHours(`http://127.0.0.1:${whole}`, api),
+  );
 
   await t.test("a cache gives back what is there now", async () => {
     const url = `http://127.0.0.1:${keeping}/v1/kv/cached`;
@@ -151,13 +175,18 @@ test("nginx", { skip: noNginx }, async (t) => {
 
   await t.test("an ETag that compression made weak: what to send instead", async () => {
     const url = `http://127.0.0.1:${keeping}/v1/kv/compressed`;
-    const put = (headers: Record<string, string>) => fetch(url, { method: "PUT", headers, body: "some text" });
+    const put = (headers: Record<string, string>) =>
+      fetch(url, { method: "PUT", headers, body: "some text" });
     await put({});
-    const etag = (await fetch(url, { headers: { "accept-encoding": "gzip" } })).headers.get("etag") ?? "";
+    const etag =
+      (await fetch(url, { headers: { "accept-encoding": "gzip" } })).headers.get("etag") ?? "";
     assert.equal(etag, 'W/"1"');
     const refused = await put({ "if-match": etag });
     assert.equal(refused.status, 412);
-    const [, reported] = /send (".*") without the W/.exec(((await refused.json()) as { error: { message: string } }).error.message) ?? [];
+    const [, reported] =
+      /send (".*") without the W/.exec(
+        ((await refused.json()) as { error: { message: string } }).error.message,
+      ) ?? [];
     assert.equal((await put({ "if-match": reported ?? "" })).status, 200);
   });
 
@@ -169,15 +198,28 @@ test("nginx", { skip: noNginx }, async (t) => {
     });
     const text = await response.text();
     const { value } = await replica.read(key as Key, "linearizable", 5_000);
-    assert.equal(Buffer.from(value ?? "").toString(), "worker-1", "it was written, whatever the response was");
+    assert.equal(
+      Buffer.from(value ?? "").toString(),
+      "worker-1",
+      "it was written, whatever the response was",
+    );
     return `${response.status} ${text}`;
   };
 
-  await t.test("a condition whose request is repeated: the first attempt's response with a key, no false one without", async () => {
-    assert.match(await create(repeating, "lock-1"), /^412 .*the first attempt may have written: with an Idempotency-Key/);
-    assert.match(await create(repeating, "lock-2", { "idempotency-key": "one-of-a-kind" }), /^200 .*"version":1/);
-    assert.match(await create(settled, "lock-3"), /^502 /);
-  });
+  await t.test(
+    "a condition whose request is repeated: the first attempt's response with a key, no false one without",
+    async () => {
+      assert.match(
+        await create(repeating, "lock-1"),
+        /^412 .*the first attempt may have written: with an Idempotency-Key/,
+      );
+      assert.match(
+        await create(repeating, "lock-2", { "idempotency-key": "one-of-a-kind" }),
+        /^200 .*"version":1/,
+      );
+      assert.match(await create(settled, "lock-3"), /^502 /);
+    },
+  );
 });
 
 test("Apache", { skip: noApache }, async (t) => {
@@ -186,8 +228,12 @@ test("Apache", { skip: noApache }, async (t) => {
   await startApache(t, usual, `ProxyPass / http://127.0.0.1:${api}/`);
   await startApache(t, whole, documented("apache", api));
   await t.test("the client's keys", (t) => checkClient(t, `http://127.0.0.1:${usual}`, api));
-  await t.test("keys in paths, with the documented settings", () => checkPaths(`http://127.0.0.1:${whole}`));
-  await t.test("idempotency keys that name their hour", () => checkHours(`http://127.0.0.1:${usual}`, api));
+  await t.test("keys in paths, with the documented settings", () =>
+    checkPaths(`http://127.0.0.1:${whole}`),
+  );
+  await t.test("idempotency keys that name their hour", () =>
+    checkHours(`http://127.0.0.1:${usual}`, api),
+  );
 });
 
 test("Traefik refuses paths with %2F, %25 and the like, and joins slashes: the client sends none of that", async (t) => {

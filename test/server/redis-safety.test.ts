@@ -1,4 +1,7 @@
-/** What a server finds out about its Redis while that runs, and what it then says: in /readyz, in its metrics and in its log. */
+/**
+ * What a server finds out about its Redis while that runs, and what it then says: in /readyz, in
+ * its metrics and in its log.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Redis } from "ioredis";
@@ -28,7 +31,8 @@ test("a server whose Redis is at maxmemory is not ready and logs that once, unti
   });
   const bars: (string | null)[] = [];
   const safetyCheck = createSafetyCheck(log as never, "Redis", (why) => void bars.push(why));
-  const problems = () => storeProblems({ store, safetyCheck, replica: { report: () => ({ problems: [] }) } } as never);
+  const problems = () =>
+    storeProblems({ store, safetyCheck, replica: { report: () => ({ problems: [] }) } } as never);
   const said = () => problems().map(({ message }) => message);
   void keepChecking(safetyCheck, store, stop.signal, EVERY_MS);
   await until("it was looked at", () => bars.length > 0);
@@ -37,11 +41,18 @@ test("a server whose Redis is at maxmemory is not ready and logs that once, unti
   const used = Number(/^used_memory:(\d+)/m.exec(await operator.info("memory"))?.[1]);
   await operator.config("SET", "maxmemory", `${Math.round(used / 2)}`);
   await until("it is said", () => said().length > 0);
-  assert.match(said().join(), /^Redis is at its maxmemory \(\d+ bytes\) and refuses new writes: raise it with 'CONFIG SET maxmemory /);
+  assert.match(
+    said().join(),
+    /^Redis is at its maxmemory \(\d+ bytes\) and refuses new writes: raise it with 'CONFIG SET maxmemory /,
+  );
   assert.deepEqual([problems()[0]?.code, problemCodesOf(said())], ["storeFull", ["storeFull"]]);
   const looked = bars.length;
   await until("it was looked at again", () => bars.length > looked + 3);
-  assert.deepEqual(new Set(bars), new Set([null]), "it votes and reads all the same: nothing acknowledged is in danger");
+  assert.deepEqual(
+    new Set(bars),
+    new Set([null]),
+    "it votes and reads all the same: nothing acknowledged is in danger",
+  );
   assert.deepEqual(
     lines.filter((line) => line.includes("maxmemory")),
     [`this datacenter takes no writes: ${said()[0]}`],
@@ -61,8 +72,17 @@ test("a check that cannot run is a warning while Redis is reachable, and the oth
   // Without ACL DRYRUN, the durability check opens a second connection.
   await operator.call("ACL", "SETUSER", "epoxy", "on", ">secret", "~*", "+@all", "-acl");
   const lines: string[] = [];
-  const log = { debug() {}, info() {}, warn: (_: object, line: string) => void lines.push(line), error() {} };
-  const store = await openStore({ url: wire.url.replace("//", "//epoxy:secret@"), processId: "test", log });
+  const log = {
+    debug() {},
+    info() {},
+    warn: (_: object, line: string) => void lines.push(line),
+    error() {},
+  };
+  const store = await openStore({
+    url: wire.url.replace("//", "//epoxy:secret@"),
+    processId: "test",
+    log,
+  });
   t.after(async () => {
     stop.abort();
     operator.disconnect();
@@ -72,12 +92,18 @@ test("a check that cannot run is a warning while Redis is reachable, and the oth
   wire.refuses = true;
   void keepChecking(safetyCheck, store, stop.signal, EVERY_MS);
   await until("it warns", () => safetyCheck.failures().length > 0);
-  assert.match(safetyCheck.failures().join(), /^This process cannot check the durability of its store: Redis /);
+  assert.match(
+    safetyCheck.failures().join(),
+    /^This process cannot check the durability of its store: Redis /,
+  );
   await operator.config("SET", "maxmemory", "1");
   await until("it finds Redis full", () => safetyCheck.full() !== null);
   await operator.config("SET", "maxmemory", "0");
   assert.equal(lines.filter((line) => line.includes("cannot check")).length, 1);
 
   wire.cut();
-  await until("only the outage is reported", () => !store.reachable() && safetyCheck.failures().length === 0);
+  await until(
+    "only the outage is reported",
+    () => !store.reachable() && safetyCheck.failures().length === 0,
+  );
 });

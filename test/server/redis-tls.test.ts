@@ -1,4 +1,6 @@
-/** Redis over TLS: what Epoxy sends in the handshake, and what it advises when the handshake fails. */
+/**
+ * Redis over TLS: what Epoxy sends in the handshake, and what it advises when the handshake fails.
+ */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
@@ -47,14 +49,29 @@ async function openWithCa(urls: readonly string[]): Promise<string[]> {
 test("a required client certificate and a wrong host name each get their own advice, and following it works", async (t) => {
   const port = await freePort();
   const redis = await startRedis({
-    args: ["--tls-port", `${port}`, "--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", ca],
+    args: [
+      "--tls-port",
+      `${port}`,
+      "--tls-cert-file",
+      cert,
+      "--tls-key-file",
+      key,
+      "--tls-ca-cert-file",
+      ca,
+    ],
   });
   t.after(() => redis.stop());
   const [required = ""] = await openWithCa([`rediss://localhost:${port}`]);
   assert.match(required, /^Redis requires a client certificate.*set 'tls-auth-clients no'/s);
   await queryRedis(redis.url, [["CONFIG", "SET", "tls-auth-clients", "no"]], 30_000);
-  const [wrongName = "", rightName] = await openWithCa([`rediss://127.0.0.1:${port}`, `rediss://localhost:${port}`]);
-  assert.match(wrongName, /^Redis has a certificate for another host name.*use a name from the certificate/s);
+  const [wrongName = "", rightName] = await openWithCa([
+    `rediss://127.0.0.1:${port}`,
+    `rediss://localhost:${port}`,
+  ]);
+  assert.match(
+    wrongName,
+    /^Redis has a certificate for another host name.*use a name from the certificate/s,
+  );
   assert.equal(rightName, "open");
 });
 
@@ -72,14 +89,26 @@ test("the host name is sent as SNI, and an IP address is not", async (t) => {
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;
   for (const host of ["127.0.0.1", "localhost"])
-    await assert.rejects(queryRedis(`rediss://${host}:${port}?family=4`, [["PING"]], 30_000), /certificate/);
+    await assert.rejects(
+      queryRedis(`rediss://${host}:${port}?family=4`, [["PING"]], 30_000),
+      /certificate/,
+    );
   assert.deepEqual(names, ["localhost"]);
 });
 
 test("a second error of a TLS socket does not end the process, also after a reconnect", async (t) => {
   const port = await freePort();
   const redis = await startRedis({
-    args: ["--tls-port", `${port}`, "--tls-cert-file", cert, "--tls-key-file", key, "--tls-auth-clients", "no"],
+    args: [
+      "--tls-port",
+      `${port}`,
+      "--tls-cert-file",
+      cert,
+      "--tls-key-file",
+      key,
+      "--tls-auth-clients",
+      "no",
+    ],
   });
   const client = createRedis({ host: "localhost", port, tls: { ca: readFileSync(ca) } });
   t.after(() => client.disconnect());

@@ -8,14 +8,20 @@ import { fakeApp } from "./fake-replica.ts";
 
 const textOf = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
 const [api, peerMessages] = textOf("docs/http-api.md").split("## Between datacenters");
-const documented = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].map(([, name]) => name as string).sort();
+const documented = (text: string, pattern: RegExp) =>
+  [...text.matchAll(pattern)].map(([, name]) => name as string).sort();
 
 test("every route is documented", async (t) => {
   const { app } = fakeApp();
   t.after(() => app.close());
-  const { paths } = (await app.inject({ url: "/openapi.json" })).json() as { paths: Record<string, Record<string, { deprecated?: true }>> };
+  const { paths } = (await app.inject({ url: "/openapi.json" })).json() as {
+    paths: Record<string, Record<string, { deprecated?: true }>>;
+  };
   const routes = Object.entries(paths).flatMap(([path, methods]) =>
-    Object.entries(methods).map(([method, { deprecated }]) => ({ route: `${method.toUpperCase()} ${path}`, deprecated })),
+    Object.entries(methods).map(([method, { deprecated }]) => ({
+      route: `${method.toUpperCase()} ${path}`,
+      deprecated,
+    })),
   );
   const listed = documented(api, /^\| `([A-Z]+ \/\S*)`/gm);
   // Every GET route also serves HEAD.
@@ -33,8 +39,12 @@ test("every route is documented", async (t) => {
 test("every request header is documented", async (t) => {
   const { app } = fakeApp();
   t.after(() => app.close());
-  type Operation = { readonly parameters?: readonly { readonly in: string; readonly name: string }[] };
-  const { paths } = (await app.inject({ url: "/openapi.json" })).json() as { paths: Record<string, Record<string, Operation>> };
+  type Operation = {
+    readonly parameters?: readonly { readonly in: string; readonly name: string }[];
+  };
+  const { paths } = (await app.inject({ url: "/openapi.json" })).json() as {
+    paths: Record<string, Record<string, Operation>>;
+  };
   const given = Object.values(paths)
     .flatMap((methods) => Object.values(methods))
     .flatMap(({ parameters = [] }) => parameters);
@@ -54,8 +64,14 @@ test("every command is documented", () => {
       .filter((each) => each.name() !== "help");
   const paths = (command: Command, path: string): { path: string; isLeaf: boolean }[] => {
     const below = visible(command);
-    const aliases = command.aliases().map((alias) => ({ path: path.replace(/\S+$/, alias), isLeaf: false }));
-    return [{ path, isLeaf: below.length === 0 }, ...aliases, ...below.flatMap((each) => paths(each, `${path} ${each.name()}`))];
+    const aliases = command
+      .aliases()
+      .map((alias) => ({ path: path.replace(/\S+$/, alias), isLeaf: false }));
+    return [
+      { path, isLeaf: below.length === 0 },
+      ...aliases,
+      ...below.flatMap((each) => paths(each, `${path} ${each.name()}`)),
+    ];
   };
   const all = paths(buildProgram(), "epoxy");
   const named = documented(textOf("docs/cli.md"), /`(epoxy [a-z][a-z -]*[a-z])`/g);
@@ -72,11 +88,15 @@ test("every command is documented", () => {
 });
 
 test("every peer message is documented", () => {
-  const files = readdirSync(new URL("../../protocol/wire", import.meta.url)).filter((name) => name.endsWith(".bare"));
+  const files = readdirSync(new URL("../../protocol/wire", import.meta.url)).filter((name) =>
+    name.endsWith(".bare"),
+  );
   const schemas = files.map((name) => textOf(`protocol/wire/${name}`)).join("\n");
   // Later formats add their messages in the unions MoreRequest and MoreReply.
   const unions = [...schemas.matchAll(/^type (?:More)?(?:Request|Reply) union \{([^}]*)\}/gm)];
-  const kinds = unions.flatMap(([, body = ""]) => [...body.matchAll(/(\w+) = \d+/g)].map(([, kind]) => kind as string));
+  const kinds = unions.flatMap(([, body = ""]) =>
+    [...body.matchAll(/(\w+) = \d+/g)].map(([, kind]) => kind as string),
+  );
   const inTables = new Set(documented(peerMessages, /`([A-Z]\w+)`/g));
   assert.deepEqual([...inTables].filter((name) => name !== "POST").sort(), kinds.sort());
 });

@@ -1,4 +1,7 @@
-/** Reloading settings from real files: all or nothing, and never silently different from what the files say. */
+/**
+ * Reloading settings from real files: all or nothing, and never silently different from what the
+ * files say.
+ */
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
@@ -7,7 +10,13 @@ import { type Ca, createCa, issue } from "../../cli/secrets/x509.ts";
 import { createConnectPeer } from "../../server/peers/connect.ts";
 import { followSettings } from "../../server/settings/follow.ts";
 import { loadSettings } from "../../server/settings/settings.ts";
-import { configFolder, expired, type Files, intermediateCa, loopback } from "../support/certificates.ts";
+import {
+  configFolder,
+  expired,
+  type Files,
+  intermediateCa,
+  loopback,
+} from "../support/certificates.ts";
 import { until } from "../support/steady-cluster.ts";
 import { useSteadyTimeouts } from "../support/steady-server.ts";
 import { fakeApp } from "./fake-replica.ts";
@@ -32,7 +41,10 @@ function start(t: TestContext, config: object, files: Files = {}, pollMs = NEVER
   useSteadyTimeouts(t);
   const folder = configFolder(t, config, files);
   const lines: string[] = [];
-  const log = pino({ base: null, timestamp: false, formatters: { level: (level) => ({ level }) } }, { write: (line) => lines.push(line) });
+  const log = pino(
+    { base: null, timestamp: false, formatters: { level: (level) => ({ level }) } },
+    { write: (line) => lines.push(line) },
+  );
   const again = () => loadSettings({ flags: { config: folder.config }, environment: {} });
   const stop = new AbortController();
   t.after(() => stop.abort());
@@ -41,16 +53,35 @@ function start(t: TestContext, config: object, files: Files = {}, pollMs = NEVER
     process.emit("SIGHUP");
     return now.settingsProblems();
   };
-  const logged = (level: string) => lines.filter((line) => line.includes(`"level":"${level}"`)).join("");
-  return { ...folder, now, hangUp, logged, tokens: () => now.tokens.now().map(({ token }) => token.reveal()) };
+  const logged = (level: string) =>
+    lines.filter((line) => line.includes(`"level":"${level}"`)).join("");
+  return {
+    ...folder,
+    now,
+    hangUp,
+    logged,
+    tokens: () => now.tokens.now().map(({ token }) => token.reveal()),
+  };
 }
 
 const broken: [string, Files, RegExp][] = [
-  ["only the intermediate CA", { "ca.pem": issuing.cert }, /ca\.pem has the intermediate CA .* without its root/],
+  [
+    "only the intermediate CA",
+    { "ca.pem": issuing.cert },
+    /ca\.pem has the intermediate CA .* without its root/,
+  ],
   ["a certificate of an untrusted CA", leafOf(newRoot), /is not signed by a CA in/],
   ["an expired certificate", leafOf(root, expired), /peer\.pem has expired/],
-  ["a glued chain", { "peer.pem": working["peer.pem"].replace("-\n-", "--") }, /peer\.pem: line \d+ joins two PEM blocks/],
-  ["a bundle whose last CAs OpenSSL skips", { "ca.pem": root.cert + issuing.cert.trim() + newRoot.cert }, /joins two PEM blocks/],
+  [
+    "a glued chain",
+    { "peer.pem": working["peer.pem"].replace("-\n-", "--") },
+    /peer\.pem: line \d+ joins two PEM blocks/,
+  ],
+  [
+    "a bundle whose last CAs OpenSSL skips",
+    { "ca.pem": root.cert + issuing.cert.trim() + newRoot.cert },
+    /joins two PEM blocks/,
+  ],
 ];
 for (const [what, files, reason] of broken)
   test(`a reload with ${what} changes nothing, until the files are corrected`, async (t) => {
@@ -60,26 +91,40 @@ for (const [what, files, reason] of broken)
     server.configure({ ...mutual, ...tokensOf(newToken) });
     assert.match((await server.hangUp()).join(), reason);
     assert.match(server.logged("error"), reason);
-    assert.deepEqual([server.now.peerTls.now() === before, server.tokens(), server.logged("info")], [true, [oldToken], ""]);
+    assert.deepEqual(
+      [server.now.peerTls.now() === before, server.tokens(), server.logged("info")],
+      [true, [oldToken], ""],
+    );
     server.write(working);
     assert.deepEqual([await server.hangUp(), server.tokens()], [[], [newToken]]);
   });
 
 test("a process starts with files that fail the handshake test, warns, and can still renew them and its tokens", async (t) => {
-  const server = start(t, { ...mutual, ...tokensOf(oldToken) }, { ...working, "ca.pem": newRoot.cert });
+  const server = start(
+    t,
+    { ...mutual, ...tokensOf(oldToken) },
+    { ...working, "ca.pem": newRoot.cert },
+  );
   assert.match((await server.now.settingsProblems()).join(), /is not signed by a CA in/);
   assert.match(server.logged("warn"), /is not signed by a CA in/);
   const renewed = leafOf(issuing);
   server.write(renewed);
   server.configure({ ...mutual, ...tokensOf(newToken) });
   await server.hangUp();
-  assert.deepEqual([server.now.peerTls.now()?.cert, server.tokens(), server.logged("error")], [renewed["peer.pem"], [newToken], ""]);
+  assert.deepEqual(
+    [server.now.peerTls.now()?.cert, server.tokens(), server.logged("error")],
+    [renewed["peer.pem"], [newToken], ""],
+  );
 });
 
 test("datacenters connect in both directions at every step of the CA rotation in SECURITY.md", async (t) => {
   const a = start(t, mutual, working);
   const b = start(t, mutual, working);
-  const steps: Files[] = [{ "ca.pem": root.cert + newRoot.cert }, leafOf(newRoot), { "ca.pem": newRoot.cert }];
+  const steps: Files[] = [
+    { "ca.pem": root.cert + newRoot.cert },
+    leafOf(newRoot),
+    { "ca.pem": newRoot.cert },
+  ];
   for (const step of steps)
     for (const datacenter of [a, b]) {
       const before = datacenter.now.peerTls.now();
@@ -87,8 +132,14 @@ test("datacenters connect in both directions at every step of the CA rotation in
       assert.deepEqual(await datacenter.hangUp(), []);
       assert.notEqual(datacenter.now.peerTls.now(), before);
       for (const [from, to] of [[a, b] as const, [b, a] as const]) {
-        const { peers } = await pair(t, { tls: to.now.peerTls, peers: { connect: createConnectPeer(from.now.peerTls) } });
-        assert.equal((await peers.request(two, health, { timeoutMs: 60_000 })).reply.kind, "healthOk");
+        const { peers } = await pair(t, {
+          tls: to.now.peerTls,
+          peers: { connect: createConnectPeer(from.now.peerTls) },
+        });
+        assert.equal(
+          (await peers.request(two, health, { timeoutMs: 60_000 })).reply.kind,
+          "healthOk",
+        );
       }
     }
   assert.equal(a.logged("warn") + b.logged("warn"), "");
@@ -110,8 +161,14 @@ test("a reload does not open the API by removing the last token", async (t) => {
   t.after(() => app.close());
   for (const config of [{ tokens: [] }, {}, { insecure: true }]) {
     server.configure(config);
-    assert.match((await server.hangUp()).join(), /no token is left.*restart to serve without tokens/);
-    assert.equal((await app.inject({ method: "PUT", url: "/v1/kv/a", payload: "1" })).statusCode, 401);
+    assert.match(
+      (await server.hangUp()).join(),
+      /no token is left.*restart to serve without tokens/,
+    );
+    assert.equal(
+      (await app.inject({ method: "PUT", url: "/v1/kv/a", payload: "1" })).statusCode,
+      401,
+    );
   }
 });
 
@@ -127,7 +184,12 @@ test("the log names the changed settings that need a restart, without their valu
   const server = start(t, oneWay, working);
   await server.hangUp();
   assert.equal(server.logged("warn"), "");
-  server.configure({ ...mutual, peerSecrets: ["b".repeat(32)], logLevel: "debug", redis: "redis://:hidden@127.0.0.1:1" });
+  server.configure({
+    ...mutual,
+    peerSecrets: ["b".repeat(32)],
+    logLevel: "debug",
+    redis: "redis://:hidden@127.0.0.1:1",
+  });
   await server.hangUp();
   const { settings, msg } = JSON.parse(server.logged("warn"));
   assert.deepEqual(settings.sort(), ["logLevel", "peerSecrets", "peerTlsCa", "redis"]);
@@ -137,6 +199,8 @@ test("the log names the changed settings that need a restart, without their valu
 
 test("the log says that a changed list of replicas waits for SIGHUP", async (t) => {
   const server = start(t, {}, {}, 5);
-  server.configure({ replicas: [{ name: "dc-1", peerUrl: "http://127.0.0.1:7111", apiUrl: "http://127.0.0.1:7110" }] });
+  server.configure({
+    replicas: [{ name: "dc-1", peerUrl: "http://127.0.0.1:7111", apiUrl: "http://127.0.0.1:7110" }],
+  });
   await until("it is logged", () => /replicas.*SIGHUP/.test(server.logged("warn")));
 });

@@ -1,4 +1,7 @@
-/** The work of a request follows its size and that of its response. These tests count the work, and do not time it. */
+/**
+ * The work of a request follows its size and that of its response. These tests count the work, and
+ * do not time it.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type IncomingMessage, request, type ServerResponse } from "node:http";
@@ -14,16 +17,24 @@ import { virtualServer } from "../support/virtual-servers.ts";
 import { fakeApp } from "./fake-replica.ts";
 
 const MiB = 2 ** 20;
-const times = <T>(count: number, make: (at: number) => T) => Array.from({ length: count }, (_, at) => make(at));
+const times = <T>(count: number, make: (at: number) => T) =>
+  Array.from({ length: count }, (_, at) => make(at));
 const reads = (keys: readonly string[], mode: object = { read: "local" }) => ({
   method: "POST",
   path: "/v1/reads",
   body: { keys, ...mode },
 });
-const proposal = (commands: readonly object[]) => ({ method: "POST", path: "/v1/proposals", body: { commands } });
+const proposal = (commands: readonly object[]) => ({
+  method: "POST",
+  path: "/v1/proposals",
+  body: { commands },
+});
 const gets = times(3, () => ({ kind: "get", key: "large" }));
 
-/** One datacenter in which the key `large` has 1 MiB. Reads find that value under `large/…` too, which saves writing gigabytes. */
+/**
+ * One datacenter in which the key `large` has 1 MiB. Reads find that value under `large/…` too,
+ * which saves writing gigabytes.
+ */
 async function datacenter(t: TestContext, limits = {}) {
   const cluster = await formed(t, { datacenters: 1, limits });
   const { replica, store } = cluster.process(1);
@@ -41,7 +52,9 @@ async function datacenter(t: TestContext, limits = {}) {
     work.peakMiB = Math.max(work.peakMiB, work.loadingMiB);
     await virtualClock.sleep(1);
     work.loadingMiB -= largeIds.length;
-    return Promise.all(ids.map(async (id) => (id.startsWith("large") ? large : (await read(kind, [id]))[0])));
+    return Promise.all(
+      ids.map(async (id) => (id.startsWith("large") ? large : (await read(kind, [id]))[0])),
+    );
   }) as Store["read"];
   const { app, url } = await virtualServer(t, { replica, store });
   async function multiplex(requests: readonly object[]) {
@@ -53,7 +66,12 @@ async function datacenter(t: TestContext, limits = {}) {
       return json;
     };
     const { body } = await app
-      .inject({ method: "POST", url: "/v1/joined", headers: { "content-type": "application/json" }, payload })
+      .inject({
+        method: "POST",
+        url: "/v1/joined",
+        headers: { "content-type": "application/json" },
+        payload,
+      })
       .finally(() => {
         JSON.stringify = stringify;
       });
@@ -68,7 +86,10 @@ async function datacenter(t: TestContext, limits = {}) {
 
 test("a response that is too large for a line is not serialized", async (t) => {
   const { work, multiplex } = await datacenter(t);
-  const { lines } = await multiplex([reads(["large", "large", "large"]), { method: "GET", path: "/v1/kv/large" }]);
+  const { lines } = await multiplex([
+    reads(["large", "large", "large"]),
+    { method: "GET", path: "/v1/kv/large" },
+  ]);
   assert.deepEqual(
     lines,
     times(2, (request) => ({ request, alone: true })),
@@ -77,7 +98,12 @@ test("a response that is too large for a line is not serialized", async (t) => {
 });
 
 describe("reads stop loading values once they exceed the budget", () => {
-  for (const mode of [{ read: "linearizable" }, { read: "local" }, { read: "optimistic" }, { maxAgeMs: 60_000 }]) {
+  for (const mode of [
+    { read: "linearizable" },
+    { read: "local" },
+    { read: "optimistic" },
+    { maxAgeMs: 60_000 },
+  ]) {
     test(JSON.stringify(mode), async (t) => {
       const { app, replica, work, multiplex } = await datacenter(t);
       await replica.readIfFresh("any" as Key, 60_000, 1_000);
@@ -88,7 +114,8 @@ describe("reads stop loading values once they exceed the budget", () => {
         await virtualClock.sleep(1_000);
         return work.loadedMiB;
       };
-      const allAlone = async (requests: readonly object[]) => assert.ok((await multiplex(requests)).lines.every(({ alone }) => alone));
+      const allAlone = async (requests: readonly object[]) =>
+        assert.ok((await multiplex(requests)).lines.every(({ alone }) => alone));
       const query = new URLSearchParams(Object.entries(mode));
       const loaded = [
         await loadedBy(() =>
@@ -101,13 +128,18 @@ describe("reads stop loading values once they exceed the budget", () => {
             ),
           ),
         ),
-        await loadedBy(() => allAlone(times(64, (at) => ({ method: "GET", path: `/v1/kv/large/${at}?${query}` })))),
+        await loadedBy(() =>
+          allAlone(times(64, (at) => ({ method: "GET", path: `/v1/kv/large/${at}?${query}` }))),
+        ),
         await loadedBy(async () => {
           const { body } = reads(
             times(512, (at) => `large/${at}`),
             mode,
           );
-          assert.equal((await app.inject({ method: "POST", url: "/v1/reads", payload: body })).statusCode, 413);
+          assert.equal(
+            (await app.inject({ method: "POST", url: "/v1/reads", payload: body })).statusCode,
+            413,
+          );
         }),
       ];
       // The budget of 4 MiB, and the 32 values that are loading when it runs out.
@@ -148,16 +180,26 @@ test("the results of read-only proposals share the budget, and an executed write
 describe("the checks of leased writes load a bounded number of values at once", () => {
   for (const name of ["a lease of another cluster", "a full lease"]) {
     test(name, async (t) => {
-      const { app, work, multiplex } = await datacenter(t, name === "a full lease" ? { leaseKeysMax: 1 } : {});
+      const { app, work, multiplex } = await datacenter(
+        t,
+        name === "a full lease" ? { leaseKeysMax: 1 } : {},
+      );
       let lease = "1".repeat(32);
-      const setAll = (keys: string[]) => proposal(keys.map((key) => ({ kind: "set", key, value: "", lease })));
+      const setAll = (keys: string[]) =>
+        proposal(keys.map((key) => ({ kind: "set", key, value: "", lease })));
       if (name === "a full lease") {
-        lease = (await app.inject({ method: "POST", url: "/v1/leases", payload: { ttlMs: 60_000 } })).json().id;
+        lease = (
+          await app.inject({ method: "POST", url: "/v1/leases", payload: { ttlMs: 60_000 } })
+        ).json().id;
         await multiplex([setAll(["first"])]);
       }
-      const { lines } = await multiplex(times(8, (part) => setAll(times(200, (at) => `large/${part}/${at}`))));
+      const { lines } = await multiplex(
+        times(8, (part) => setAll(times(200, (at) => `large/${part}/${at}`))),
+      );
       assert.deepEqual(
-        new Set(lines.flatMap(({ body }) => body.error?.code ?? body.results.map(({ error }) => error))),
+        new Set(
+          lines.flatMap(({ body }) => body.error?.code ?? body.results.map(({ error }) => error)),
+        ),
         new Set([name === "a full lease" ? "tooLarge" : "leaseNotFound"]),
       );
       assert.ok(work.peakMiB <= 128, `${work.peakMiB} MiB`);
@@ -183,9 +225,16 @@ test("a client that does not read holds one large line in the server's buffer", 
   replica.state.set("large" as Key, { value: Buffer.alloc(MiB, "x"), version: 1 });
   const url = await app.listen({ host: "127.0.0.1", port: 0 });
   const served = once(app.server, "request");
-  const outgoing = request(`${url}/v1/joined`, { method: "POST", headers: { "content-type": "application/json" } });
+  const outgoing = request(`${url}/v1/joined`, {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+  });
   t.after(() => outgoing.destroy());
-  outgoing.end(JSON.stringify({ requests: times(32, () => proposal([{ kind: "delete", key: "a" }, ...gets])) }));
+  outgoing.end(
+    JSON.stringify({
+      requests: times(32, () => proposal([{ kind: "delete", key: "a" }, ...gets])),
+    }),
+  );
   const [[, response], [incoming]] = (await Promise.all([served, once(outgoing, "response")])) as [
     [unknown, ServerResponse],
     [IncomingMessage],
@@ -217,7 +266,11 @@ test("the optimistic reads of a request query each peer once for a key that is n
   const request = reads(Array(128).fill("new"), { read: "optimistic" });
   for (const [url, payload, values] of [
     ["/v1/reads", request.body, 128],
-    ["/v1/joined", { requests: [request, request, { method: "GET", path: "/v1/kv/new?read=optimistic" }] }, 257],
+    [
+      "/v1/joined",
+      { requests: [request, request, { method: "GET", path: "/v1/kv/new?read=optimistic" }] },
+      257,
+    ],
   ] as const) {
     loads = 0;
     const { body } = await app.inject({ method: "POST", url, payload });

@@ -1,4 +1,7 @@
-/** Fencing tokens, leases and versions across restores, through the routes and the backup format: spec/LEASES.md steps 15 to 17. */
+/**
+ * Fencing tokens, leases and versions across restores, through the routes and the backup format:
+ * spec/LEASES.md steps 15 to 17.
+ */
 
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
@@ -14,14 +17,22 @@ import { createMemoryCluster, type Process, until } from "../support/virtual-clu
 import { fakeApp } from "./fake-replica.ts";
 
 type Grant = { readonly id: string; readonly tokenBase: number };
-const sourceOf = (bytes: Buffer): Source => ({ name: "the backup", read: () => Readable.from([bytes]) });
+const sourceOf = (bytes: Buffer): Source => ({
+  name: "the backup",
+  read: () => Readable.from([bytes]),
+});
 
 function serve(t: TestContext, { replica, store }: Pick<Process, "replica" | "store">) {
   const { app } = fakeApp({ replica, store, clock: virtualClock });
   t.after(() => app.close());
   const post = (url: string, payload: object) => app.inject({ method: "POST", url, payload });
   const put = (key: string, headers: Record<string, string> = {}) =>
-    app.inject({ method: "PUT", url: `/v1/kv/${key}`, headers: { "content-type": "text/plain", ...headers }, payload: "value" });
+    app.inject({
+      method: "PUT",
+      url: `/v1/kv/${key}`,
+      headers: { "content-type": "text/plain", ...headers },
+      payload: "value",
+    });
   const grant = async (): Promise<Grant> => (await post("/v1/leases", { ttlMs: 600_000 })).json();
   return {
     app,
@@ -53,7 +64,9 @@ async function start(
 }
 
 function assertGrowing(tokens: readonly number[]): void {
-  const isGrowing = tokens.every((token, i) => Number.isSafeInteger(token) && token > (tokens[i - 1] ?? 0));
+  const isGrowing = tokens.every(
+    (token, i) => Number.isSafeInteger(token) && token > (tokens[i - 1] ?? 0),
+  );
   assert.ok(isGrowing, `tokens: ${tokens.join(", ")}`);
 }
 
@@ -90,7 +103,9 @@ describe("restores", () => {
     const behind = await start(t, backup, { wallMs: () => virtualClock.wallMs() - 60_000 });
     tokens.push(await behind.token());
     assert.match(behind.cluster.process(1).warnings.join(), /--tokens-above/);
-    const ahead = await start(t, await behind.backup(), { wallMs: () => virtualClock.wallMs() + 300 * 365 * 86_400_000 });
+    const ahead = await start(t, await behind.backup(), {
+      wallMs: () => virtualClock.wallMs() + 300 * 365 * 86_400_000,
+    });
     tokens.push(await ahead.token());
     tokens.push(await (await start(t, backup, { tokensAbove: tokens.at(-1) as number })).token());
     assertGrowing(tokens);
@@ -98,14 +113,27 @@ describe("restores", () => {
 
   test("a backup of an earlier release names only a count of restores, and tokens grow above it under any clock", async (t) => {
     const { store } = (await start(t)).cluster.process(1);
-    const head = { epoxyBackup: 1, cluster: "old", clusterId: "1".repeat(32), replica: 1, epoch: 1, takenAt: "" };
+    const head = {
+      epoxyBackup: 1,
+      cluster: "old",
+      clusterId: "1".repeat(32),
+      replica: 1,
+      epoch: 1,
+      takenAt: "",
+    };
     const backupWith = async (restores: number) =>
-      sourceOf(Buffer.concat(await Readable.from(backupLines(store, { ...head, restores }, defaultLimits)).toArray()));
+      sourceOf(
+        Buffer.concat(
+          await Readable.from(backupLines(store, { ...head, restores }, defaultLimits)).toArray(),
+        ),
+      );
     const backup = await backupWith(3);
     const in1970 = await start(t, backup, { wallMs: () => (virtualClock.wallMs() % 1e9) + 1e9 });
     assertGrowing([4 * 2 ** 32 - 1, await in1970.token(), await (await start(t, backup)).token()]);
     await assert.rejects(checkBackup(await backupWith(2 ** 21)), /base of fencing tokens/);
-    assert.ok(newTokenBase(restoredVersion(TOKEN_BASE_MAX), virtualClock.wallMs()).base + 2 ** 47 < 2 ** 53);
+    assert.ok(
+      newTokenBase(restoredVersion(TOKEN_BASE_MAX), virtualClock.wallMs()).base + 2 ** 47 < 2 ** 53,
+    );
   });
 
   test("a lease of the old cluster keeps its keys and takes no new one", async (t) => {
@@ -116,7 +144,10 @@ describe("restores", () => {
     const refused = await put("lock", { "epoxy-lease": id });
     assert.equal(refused.json().error.code, "leaseNotFound");
     const commands = [{ kind: "set", key: "lock", value: "mine", lease: id }];
-    assert.match((await post("/v1/proposals", { commands: [{ kind: "txn", checks: [], commands }] })).body, /leaseNotFound/);
+    assert.match(
+      (await post("/v1/proposals", { commands: [{ kind: "txn", checks: [], commands }] })).body,
+      /leaseNotFound/,
+    );
     assert.equal((await app.inject("/v1/kv/lock")).statusCode, 404);
     assert.deepEqual((await app.inject(`/v1/leases/${id}`)).json().keys, ["worker"]);
   });
@@ -134,7 +165,10 @@ describe("restores", () => {
     await virtualClock.sleep(5_000);
     const lease = (await app.inject(`/v1/leases/${id}`)).json();
     assert.deepEqual([lease.ttlMs, lease.keys], [ttlMs, ["trial"]]);
-    assert.ok(lease.leftMs < ttlMs && lease.leftMs > ttlMs - (virtualClock.monotonicMs() - restoredMs), `${lease.leftMs} ms are left`);
+    assert.ok(
+      lease.leftMs < ttlMs && lease.leftMs > ttlMs - (virtualClock.monotonicMs() - restoredMs),
+      `${lease.leftMs} ms are left`,
+    );
   });
 
   test("step 15a: a key keeps a lease of the old cluster when it is rewritten, and still expires with it", async (t) => {
@@ -145,7 +179,10 @@ describe("restores", () => {
     const { app, put } = await start(t, await old.backup());
     assert.equal((await put("worker", { ...leased, "if-match": '"1"' })).json().version, 2);
     assert.equal((await put("worker", leased)).json().version, 3);
-    assert.equal((await put("worker", { ...leased, "if-match": '"1"' })).json().error.code, "preconditionFailed");
+    assert.equal(
+      (await put("worker", { ...leased, "if-match": '"1"' })).json().error.code,
+      "preconditionFailed",
+    );
     assert.deepEqual((await app.inject(`/v1/leases/${id}`)).json().keys, ["worker"]);
     await virtualClock.sleep(15_000);
     assert.equal((await app.inject("/v1/kv/worker")).statusCode, 404);
@@ -186,9 +223,13 @@ describe("restores", () => {
     const { cluster, grant } = await start(t, await (await start(t)).backup());
     const { tokenBase } = await grant();
     let isStale = true;
-    // This server's first reads of the members return nothing, as if another process were still storing a snapshot.
+    // This server's first reads of the members return nothing, as if another process were still
+    // storing a snapshot.
     const late = await cluster.start(1, {
-      store: (store) => ({ ...store, read: async (kind, ids) => (isStale && kind === "value" ? [null] : store.read(kind, ids)) }),
+      store: (store) => ({
+        ...store,
+        read: async (kind, ids) => (isStale && kind === "value" ? [null] : store.read(kind, ids)),
+      }),
     });
     await until("it serves", () => late.replica.report().problems.length === 0);
     const server = serve(t, late);
@@ -203,8 +244,16 @@ test("a server that has not joined says so to every lease request", async (t) =>
   t.after(() => cluster.stop());
   const { app, post } = serve(t, cluster.process(1));
   const url = `/v1/leases/${"1".repeat(32)}`;
-  const responses = [post("/v1/leases", { ttlMs: 5_000 }), post(`${url}/renew`, {}), app.inject({ method: "DELETE", url })];
-  for (const response of await Promise.all([...responses, app.inject(url), app.inject("/v1/leases")])) {
+  const responses = [
+    post("/v1/leases", { ttlMs: 5_000 }),
+    post(`${url}/renew`, {}),
+    app.inject({ method: "DELETE", url }),
+  ];
+  for (const response of await Promise.all([
+    ...responses,
+    app.inject(url),
+    app.inject("/v1/leases"),
+  ])) {
     assert.equal(response.statusCode, 503);
     assert.match(response.json().error.message, /joining/);
   }

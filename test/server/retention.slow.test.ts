@@ -1,4 +1,7 @@
-/** Small data that is kept for long retains no larger buffer: Node's Buffer pool, a network chunk, or the rest of a change. */
+/**
+ * Small data that is kept for long retains no larger buffer: Node's Buffer pool, a network chunk,
+ * or the rest of a change.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { get } from "node:http";
@@ -18,14 +21,24 @@ async function serve(t, options = {}) {
   const cluster = await formed(t, { datacenters: 1, ...options });
   const { replica, store } = cluster.process(1);
   const { app } = await virtualServer(t, { replica, store });
-  return { cluster, store, app, watched: createRecentChanges({ replica, store, clock, limits: cluster.limits }) };
+  return {
+    cluster,
+    store,
+    app,
+    watched: createRecentChanges({ replica, store, clock, limits: cluster.limits }),
+  };
 }
 
-const proposal = (command) => ({ method: "POST", url: "/v1/proposals", payload: { commands: [command] } });
+const proposal = (command) => ({
+  method: "POST",
+  url: "/v1/proposals",
+  payload: { commands: [command] },
+});
 const writes = {
   PUT: (key) => ({ method: "PUT", url: `/v1/kv/${key}`, payload: "small" }),
   "proposal in base64": (key) => proposal({ kind: "set", key, value: { base64: "/wA=" } }),
-  "condition on a value": (key) => proposal({ kind: "checkAndSet", key, expectOneOf: [null, "small"], newValue: null }),
+  "condition on a value": (key) =>
+    proposal({ kind: "checkAndSet", key, expectOneOf: [null, "small"], newValue: null }),
   "multiplexed PUT": (key) => ({
     method: "POST",
     url: "/v1/joined",
@@ -35,7 +48,9 @@ const writes = {
 for (const [name, requestOf] of Object.entries(writes))
   test(`a ${name} retains no pool`, async (t) => {
     const { app } = await serve(t);
-    await assertRetainsLittle(async (i) => assert.match((await app.inject(requestOf(`k${i}`))).body, /"instance"/));
+    await assertRetainsLittle(async (i) =>
+      assert.match((await app.inject(requestOf(`k${i}`))).body, /"instance"/),
+    );
   });
 
 test("the cached text of a watch event retains no pool", async (t) => {
@@ -55,7 +70,9 @@ for (const omitPreviousValues of [true, false])
     await cluster.propose(1, { kind: "set", key: "k", value: null });
     const before = await retainedBytes();
     const changes = await watched.after(position);
-    assert.ok((await retainedBytes()) - before < 500_000 + (omitPreviousValues ? 0 : changes[0].bytes));
+    assert.ok(
+      (await retainedBytes()) - before < 500_000 + (omitPreviousValues ? 0 : changes[0].bytes),
+    );
     assert.equal(changes.flatMap(({ events }) => events).length, 1);
   });
 
@@ -85,7 +102,9 @@ test("a write through the gateway, a query that it blocks and the client's resul
 
 test("an event that the client yields does not retain the text of its chunk", async () => {
   async function* chunks(i: number) {
-    yield Buffer.from(`: ${"x".repeat(60_000)}\nevent: put\nid: 0123456789ab:0-${i}\ndata: {"key":"a/key/of/some/length"}\n\n`);
+    yield Buffer.from(
+      `: ${"x".repeat(60_000)}\nevent: put\nid: 0123456789ab:0-${i}\ndata: {"key":"a/key/of/some/length"}\n\n`,
+    );
   }
   await assertRetainsLittle((i) => parseEvents(chunks(i)).next(), "heapUsed");
 });

@@ -1,4 +1,6 @@
-/** Settings as editors, shells and container tools leave them, and the warnings for likely errors. */
+/**
+ * Settings as editors, shells and container tools leave them, and the warnings for likely errors.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { ConfigError, loadSettings } from "../../server/settings/settings.ts";
@@ -8,7 +10,11 @@ const secret = "0123456789abcdef0123456789abcdef";
 const utf16 = (text: string) => Buffer.from(`\ufeff${text}`, "utf16le");
 
 const load = (environment: Environment, file: string | Uint8Array = "{}", flags: Flags = {}) =>
-  loadSettings({ flags: { config: "c.json", ...flags }, environment, readFile: () => Buffer.from(file) });
+  loadSettings({
+    flags: { config: "c.json", ...flags },
+    environment,
+    readFile: () => Buffer.from(file),
+  });
 const problemsOf = (environment: Environment, file?: string | Uint8Array): readonly string[] => {
   try {
     load(environment, file);
@@ -27,7 +33,10 @@ describe("the config file", () => {
   ] as const) {
     test(`saved ${how}`, () => {
       const { name, temporal, peerSecrets } = load({}, saved);
-      assert.deepEqual([name, temporal.uiUrl, peerSecrets[0]?.reveal()], ["paris", "http://é", secret]);
+      assert.deepEqual(
+        [name, temporal.uiUrl, peerSecrets[0]?.reveal()],
+        ["paris", "http://é", secret],
+      );
     });
   }
 
@@ -37,9 +46,17 @@ describe("the config file", () => {
       Buffer.from(text, "latin1"),
       "line 3, column 25: it is not saved as UTF-8, perhaps in a Windows code page; save it as UTF-8",
     ],
-    ["with a comma too many", text.replace("]", "],"), 'it is not JSON: line 4, column 54: there is a comma too many: "}" follows'],
+    [
+      "with a comma too many",
+      text.replace("]", "],"),
+      'it is not JSON: line 4, column 54: there is a comma too many: "}" follows',
+    ],
     ["as YAML", `peerSecrets: ${secret}\n`, "it is not JSON: it looks like YAML"],
-    ["with a field of another name", '{"redisUrl": "redis://a"}', "redisUrl is not a known field; did you mean redis?"],
+    [
+      "with a field of another name",
+      '{"redisUrl": "redis://a"}',
+      "redisUrl is not a known field; did you mean redis?",
+    ],
     [
       "with one in a list",
       `{"tokens": [{ "scop": "read", "scope": "read", "token": "${secret}" }]}`,
@@ -52,7 +69,8 @@ describe("the config file", () => {
     ],
   ];
   for (const [how, saved, says] of broken)
-    test(`${how} is refused in one line`, () => assert.deepEqual(problemsOf({}, saved), [`config file c.json: ${says}`]));
+    test(`${how} is refused in one line`, () =>
+      assert.deepEqual(problemsOf({}, saved), [`config file c.json: ${says}`]));
 });
 
 describe("variables", () => {
@@ -64,13 +82,24 @@ describe("variables", () => {
       EPOXY_TEMPORAL_NAMESPACE: "x",
       EPOXY_WAN: '{"b":1}',
     };
-    for (const wrap of [(text: string) => `"${text}"`, (text: string) => `'${text}'\r`, (text: string) => `${text}\n`])
-      assert.deepEqual(load(Object.fromEntries(Object.entries(plain).map(([name, text]) => [name, wrap(text)]))), load(plain));
+    for (const wrap of [
+      (text: string) => `"${text}"`,
+      (text: string) => `'${text}'\r`,
+      (text: string) => `${text}\n`,
+    ])
+      assert.deepEqual(
+        load(Object.fromEntries(Object.entries(plain).map(([name, text]) => [name, wrap(text)]))),
+        load(plain),
+      );
     assert.equal(load({ EPOXY_API_URL: '""' }).apiUrl, "http://127.0.0.1:7110");
   });
 
   test("an unknown variable is reported with the nearest name", () => {
-    const kubernetes = { EPOXY_PORT: "tcp://10.0.0.1:7110", EPOXY_SERVICE_HOST: "10.0.0.1", EPOXY_PORT_7110_TCP_ADDR: "10.0.0.1" };
+    const kubernetes = {
+      EPOXY_PORT: "tcp://10.0.0.1:7110",
+      EPOXY_SERVICE_HOST: "10.0.0.1",
+      EPOXY_PORT_7110_TCP_ADDR: "10.0.0.1",
+    };
     const { warnings, storeUrl } = load({
       EPOXY_REDIS_URL: "redis://10.9.9.9:6379",
       epoxy_name: "paris",
@@ -87,38 +116,69 @@ describe("variables", () => {
 
   test("another program's variable that overrides the config file is reported", () => {
     const file = '{"redis": "redis://ours:1", "name": "paris", "temporal": "a:1"}';
-    const { storeUrl, sources, warnings } = load({ REDIS_URL: "redis://theirs:1", TEMPORAL_ADDRESS: "a:1", EPOXY_CLUSTER: "eu" }, file, {
-      name: "lima",
-    });
+    const { storeUrl, sources, warnings } = load(
+      { REDIS_URL: "redis://theirs:1", TEMPORAL_ADDRESS: "a:1", EPOXY_CLUSTER: "eu" },
+      file,
+      {
+        name: "lima",
+      },
+    );
     assert.equal(storeUrl, "redis://theirs:1");
-    assert.deepEqual(sources, { name: "--name", cluster: "EPOXY_CLUSTER", redis: "REDIS_URL", temporal: "TEMPORAL_ADDRESS" });
-    assert.deepEqual(warnings, ["REDIS_URL overrules redis of the config file; EPOXY_REDIS would overrule both"]);
-    assert.deepEqual(load({ EPOXY_REDIS: "redis://a:1", REDIS_URL: "redis://theirs:1" }, file).warnings, []);
+    assert.deepEqual(sources, {
+      name: "--name",
+      cluster: "EPOXY_CLUSTER",
+      redis: "REDIS_URL",
+      temporal: "TEMPORAL_ADDRESS",
+    });
+    assert.deepEqual(warnings, [
+      "REDIS_URL overrules redis of the config file; EPOXY_REDIS would overrule both",
+    ]);
+    assert.deepEqual(
+      load({ EPOXY_REDIS: "redis://a:1", REDIS_URL: "redis://theirs:1" }, file).warnings,
+      [],
+    );
   });
 
   test("the wildcard address has three spellings", () => {
     for (const apiListen of [":7110", "*:7110", "0.0.0.0:7110"])
-      assert.deepEqual(load({ EPOXY_API_URL: "http://a" }, "{}", { apiListen, insecure: true }).apiListen, { host: "0.0.0.0", port: 7110 });
+      assert.deepEqual(
+        load({ EPOXY_API_URL: "http://a" }, "{}", { apiListen, insecure: true }).apiListen,
+        { host: "0.0.0.0", port: 7110 },
+      );
   });
 });
 
 describe("secrets and tokens", () => {
-  const secretsOf = (environment: Environment, file?: Uint8Array) => load(environment, file).peerSecrets.map((each) => each.reveal());
+  const secretsOf = (environment: Environment, file?: Uint8Array) =>
+    load(environment, file).peerSecrets.map((each) => each.reveal());
 
   test("a peer secret is used verbatim, because an older version signs with all of it", () => {
-    for (const text of [`${secret}\n`, `"${secret}"`, `${secret}\r`]) assert.deepEqual(secretsOf({ EPOXY_PEER_SECRET: text }), [text]);
+    for (const text of [`${secret}\n`, `"${secret}"`, `${secret}\r`])
+      assert.deepEqual(secretsOf({ EPOXY_PEER_SECRET: text }), [text]);
   });
 
   test("empty quotes count as unset", () => {
-    const { peerSecrets, tokens } = load({ EPOXY_PEER_SECRET: secret, EPOXY_PEER_SECRET_PREVIOUS: '""', EPOXY_READ_TOKEN: "''" });
+    const { peerSecrets, tokens } = load({
+      EPOXY_PEER_SECRET: secret,
+      EPOXY_PEER_SECRET_PREVIOUS: '""',
+      EPOXY_READ_TOKEN: "''",
+    });
     assert.deepEqual([peerSecrets.length, tokens.length], [1, 0]);
   });
 
-  const inFile = (bytes: Uint8Array) => loadSettings({ flags: {}, environment: { EPOXY_PEER_SECRET_FILE: "s" }, readFile: () => bytes });
+  const inFile = (bytes: Uint8Array) =>
+    loadSettings({
+      flags: {},
+      environment: { EPOXY_PEER_SECRET_FILE: "s" },
+      readFile: () => bytes,
+    });
 
   test("a file of secrets in UTF-16 is read", () => {
     const { peerSecrets, warnings } = inFile(utf16(`${secret}\r\n${secret.toUpperCase()}\r\n`));
-    assert.deepEqual([peerSecrets.map((each) => each.reveal()), warnings], [[secret, secret.toUpperCase()], []]);
+    assert.deepEqual(
+      [peerSecrets.map((each) => each.reveal()), warnings],
+      [[secret, secret.toUpperCase()], []],
+    );
   });
 
   test("a file in another encoding that an older version accepted is read as before, with a warning", () => {
@@ -133,11 +193,14 @@ describe("secrets and tokens", () => {
   test("a file that no version accepted is rejected with its line and column", () =>
     assert.throws(
       () => inFile(Buffer.from("caf\xe9", "latin1")),
-      (error: Error) => error instanceof ConfigError && /FILE s: line 1, column 4/.test(error.message),
+      (error: Error) =>
+        error instanceof ConfigError && /FILE s: line 1, column 4/.test(error.message),
     ));
 
   test("a token's trailing newline is stripped, and a token that is too long is rejected", () => {
     assert.equal(load({ EPOXY_READ_TOKEN: `${secret}\n` }).tokens[0]?.token.reveal(), secret);
-    assert.deepEqual(problemsOf({ EPOXY_READ_TOKEN: "t".repeat(4_097) }), ["the read token has 4097 characters; at most 4096"]);
+    assert.deepEqual(problemsOf({ EPOXY_READ_TOKEN: "t".repeat(4_097) }), [
+      "the read token has 4097 characters; at most 4096",
+    ]);
   });
 });

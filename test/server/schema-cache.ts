@@ -1,4 +1,7 @@
-/** Compiling the schemas of the routes is half the cost of building an app, and the tests of one process build hundreds of apps. */
+/**
+ * Compiling the schemas of the routes is half the cost of building an app, and the tests of one
+ * process build hundreds of apps.
+ */
 import type { FastifyInstance } from "fastify";
 
 type Compilers = {
@@ -8,7 +11,9 @@ type Compilers = {
 
 let shared: Compilers | null = null;
 
-function memoized<Route extends { readonly schema: unknown }, Compiled>(compile: (route: Route) => Compiled): (route: Route) => Compiled {
+function memoized<Route extends { readonly schema: unknown }, Compiled>(
+  compile: (route: Route) => Compiled,
+): (route: Route) => Compiled {
   const compiled = new Map<string, Compiled>();
   return (route) => {
     const key = JSON.stringify(route.schema);
@@ -17,9 +22,13 @@ function memoized<Route extends { readonly schema: unknown }, Compiled>(compile:
   };
 }
 
-/** Later apps use the compilers that Fastify made for the first one, with the product's options, and compile each schema once. */
+/**
+ * Later apps use the compilers that Fastify made for the first one, with the product's options, and
+ * compile each schema once.
+ */
 export function withSchemaCache(app: FastifyInstance): FastifyInstance {
-  if (shared !== null) return app.setValidatorCompiler(shared.validator).setSerializerCompiler(shared.serializer);
+  if (shared !== null)
+    return app.setValidatorCompiler(shared.validator).setSerializerCompiler(shared.serializer);
   const scopes = new Set<FastifyInstance>();
   app.addHook("onRoute", function () {
     scopes.add(this);
@@ -27,6 +36,9 @@ export function withSchemaCache(app: FastifyInstance): FastifyInstance {
   return app.addHook("onReady", async () => {
     for (const { validatorCompiler, serializerCompiler } of scopes)
       if (validatorCompiler !== undefined && serializerCompiler !== undefined)
-        shared ??= { validator: memoized(validatorCompiler), serializer: memoized(serializerCompiler) };
+        shared ??= {
+          validator: memoized(validatorCompiler),
+          serializer: memoized(serializerCompiler),
+        };
   });
 }

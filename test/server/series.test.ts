@@ -26,7 +26,11 @@ for (const labelSets of cases) {
     const count = createCounter(ours, config("c_total"));
     const observe = createHistogram(ours, config("h_seconds"), bounds);
     const counter = new Counter({ ...config("c_total"), registers: [theirs] });
-    const histogram = new Histogram({ ...config("h_seconds"), buckets: [...bounds], registers: [theirs] });
+    const histogram = new Histogram({
+      ...config("h_seconds"),
+      buckets: [...bounds],
+      registers: [theirs],
+    });
     assert.equal(await ours.metrics(), await theirs.metrics());
     for (const labels of labelSets) {
       for (const value of values) {
@@ -38,7 +42,11 @@ for (const labelSets of cases) {
     }
     // The console's figures read the samples as objects.
     const samples = async (registry: Registry) =>
-      (await (registry.getSingleMetric("h_seconds") as Histogram).get()).values.map((one) => [one.metricName, one.labels, one.value]);
+      (await (registry.getSingleMetric("h_seconds") as Histogram).get()).values.map((one) => [
+        one.metricName,
+        one.labels,
+        one.value,
+      ]);
     assert.deepEqual(await samples(ours), await samples(theirs));
   });
 }
@@ -48,16 +56,33 @@ test("the runtime metrics have the names, types and order of prom-client's defau
   const theirs = new Registry();
   addRuntimeMetrics(ours);
   collectDefaultMetrics({ register: theirs });
-  const headings = async (registry: Registry) => (await registry.metrics()).split("\n").filter((line) => line.startsWith("#"));
+  const headings = async (registry: Registry) =>
+    (await registry.metrics()).split("\n").filter((line) => line.startsWith("#"));
   assert.deepEqual(await headings(ours), await headings(theirs));
 });
 
 test("the event loop lag does not include the sampling interval", async (t) => {
-  const sampled = { min: 0.099e9, max: 0.35e9, mean: 0.1e9, stddev: 0.05e9, percentile: () => 0.35e9, enable() {}, reset() {} };
-  t.mock.method(process.getBuiltinModule("node:perf_hooks"), "monitorEventLoopDelay", () => sampled);
+  const sampled = {
+    min: 0.099e9,
+    max: 0.35e9,
+    mean: 0.1e9,
+    stddev: 0.05e9,
+    percentile: () => 0.35e9,
+    enable() {},
+    reset() {},
+  };
+  t.mock.method(
+    process.getBuiltinModule("node:perf_hooks"),
+    "monitorEventLoopDelay",
+    () => sampled,
+  );
   const registry = new Registry();
   addRuntimeMetrics(registry);
   const text = await registry.metrics();
-  const ms = (name: string) => Math.round(1_000 * Number(new RegExp(`^nodejs_eventloop_lag_${name}_seconds (.+)$`, "m").exec(text)?.[1]));
+  const ms = (name: string) =>
+    Math.round(
+      1_000 *
+        Number(new RegExp(`^nodejs_eventloop_lag_${name}_seconds (.+)$`, "m").exec(text)?.[1]),
+    );
   assert.deepEqual(["min", "max", "mean", "stddev", "p99"].map(ms), [0, 250, 0, 50, 250]);
 });

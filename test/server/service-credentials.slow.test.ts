@@ -23,12 +23,28 @@ import { fakeReplica, silentLog as log } from "./fake-replica.ts";
 const first = "first/?#%@ password";
 const second = "second/?#%@ password";
 
-/** @param setPassword changes the password in the database, and closes the connections of Epoxy's user */
-async function rotate(t: TestContext, url: string, setPassword: (password: string) => Promise<unknown>): Promise<void> {
+/**
+ * @param setPassword changes the password in the database, and closes the connections of Epoxy's
+ *   user
+ */
+async function rotate(
+  t: TestContext,
+  url: string,
+  setPassword: (password: string) => Promise<unknown>,
+): Promise<void> {
   await setPassword(first);
-  const { settings, live, reload } = followVolume(t, { EPOXY_STORE_FILE: url, EPOXY_STORE_PASSWORD_FILE: `${first}\n` });
+  const { settings, live, reload } = followVolume(t, {
+    EPOXY_STORE_FILE: url,
+    EPOXY_STORE_PASSWORD_FILE: `${first}\n`,
+  });
   const timeouts = { connectMs: hangTimeoutMs, commandTimeoutMs: hangTimeoutMs };
-  const store = await openStore({ url: settings.storeUrl, currentUrl: live.storeUrl.now, processId: "test", log, ...timeouts });
+  const store = await openStore({
+    url: settings.storeUrl,
+    currentUrl: live.storeUrl.now,
+    processId: "test",
+    log,
+    ...timeouts,
+  });
   try {
     await store.transact(increment("n"));
     await setPassword(second);
@@ -45,10 +61,15 @@ async function rotate(t: TestContext, url: string, setPassword: (password: strin
     await store.close();
   }
   const { places } = await servedCluster(t);
-  const files = secretVolume(t, { EPOXY_STORE_FILE: url, EPOXY_STORE_PASSWORD_FILE: second }).environment;
+  const files = secretVolume(t, {
+    EPOXY_STORE_FILE: url,
+    EPOXY_STORE_PASSWORD_FILE: second,
+  }).environment;
   const env = { ...files, EPOXY_STORE: "", EPOXY_TOKEN: adminToken };
   await eventually("doctor logs in with the same files", hangTimeoutMs, async () =>
-    (await runCli(["doctor", "--api", places[0].apiUrl], { env })).stdout.includes("keeps what it acknowledges"),
+    (await runCli(["doctor", "--api", places[0].apiUrl], { env })).stdout.includes(
+      "keeps what it acknowledges",
+    ),
   );
 }
 
@@ -66,17 +87,24 @@ test("PostgreSQL gets the new password at the next connection", async (t) => {
   t.after(() => postgres.stop());
   await rotate(t, Object.assign(new URL(postgres.url), { password: "" }).href, async (password) => {
     await sql(postgres.adminUrl, `ALTER ROLE epoxy PASSWORD ${pg.escapeLiteral(password)}`);
-    await sql(postgres.adminUrl, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'epoxy'");
+    await sql(
+      postgres.adminUrl,
+      "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'epoxy'",
+    );
   });
 });
 
 test("the server's client and the worker send Temporal's new API key", async (t) => {
-  // Temporal's dev server checks no key. This one records it, and responds to every call with an empty message.
+  // Temporal's dev server checks no key. This one records it, and responds to every call with an
+  // empty message.
   const seen = new Set<string>();
   const temporal = createServer().on("stream", (stream, headers) => {
     seen.add(`${headers[":path"]?.split("/").at(-1)} ${headers.authorization}`);
     stream.on("error", () => undefined).resume();
-    stream.respond({ ":status": 200, "content-type": "application/grpc" }, { waitForTrailers: true });
+    stream.respond(
+      { ":status": 200, "content-type": "application/grpc" },
+      { waitForTrailers: true },
+    );
     stream.on("wantTrailers", () => stream.sendTrailers({ "grpc-status": "0" }));
     // Keeps the worker's polls from spinning.
     setTimeout(() => stream.destroyed || stream.end(Buffer.alloc(5)), 50);
@@ -86,11 +114,21 @@ test("the server's client and the worker send Temporal's new API key", async (t)
   // An API key turns TLS on by default.
   process.env["TEMPORAL_TLS"] = "false";
   const address = `127.0.0.1:${(temporal.address() as AddressInfo).port}`;
-  const { settings, live, reload } = followVolume(t, { TEMPORAL_API_KEY_FILE: "first\n" }, { EPOXY_TEMPORAL: address });
+  const { settings, live, reload } = followVolume(
+    t,
+    { TEMPORAL_API_KEY_FILE: "first\n" },
+    { EPOXY_TEMPORAL: address },
+  );
   const current = temporalSettings(settings, live.temporalApiKey);
   const { client, close } = openClient(current, log);
   const stop = new AbortController();
-  const worker = startWorker({ settings: current, replica: fakeReplica(), log, signal: stop.signal, shutdownGraceMs: hangTimeoutMs });
+  const worker = startWorker({
+    settings: current,
+    replica: fakeReplica(),
+    log,
+    signal: stop.signal,
+    shutdownGraceMs: hangTimeoutMs,
+  });
   t.after(async () => {
     stop.abort();
     await Promise.all([worker, close()]);
@@ -100,7 +138,9 @@ test("the server's client and the worker send Temporal's new API key", async (t)
     assert.deepEqual(await reload({ TEMPORAL_API_KEY_FILE: `${key}\n` }), []);
     await eventually(`every connection sends the ${key} key`, hangTimeoutMs, async () => {
       await client.workflowService.getClusterInfo({});
-      return ["GetClusterInfo", "PollActivityTaskQueue", "DescribeNamespace"].every((call) => seen.has(`${call} Bearer ${key}`));
+      return ["GetClusterInfo", "PollActivityTaskQueue", "DescribeNamespace"].every((call) =>
+        seen.has(`${call} Bearer ${key}`),
+      );
     });
   }
 });

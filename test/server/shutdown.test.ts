@@ -17,10 +17,21 @@ async function setUp(t: TestContext, shutdownDelayMs: number) {
   const redis = await startRedis();
   t.after(() => redis.stop());
   const [apiListen, peerListen, temporal] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
-  const flags = { redis: redis.url, apiListen, peerListen, temporal, logLevel: "silent", bootstrap: true };
-  const settings = loadSettings({ flags, environment: { EPOXY_SHUTDOWN_DELAY_MS: String(shutdownDelayMs) } });
+  const flags = {
+    redis: redis.url,
+    apiListen,
+    peerListen,
+    temporal,
+    logLevel: "silent",
+    bootstrap: true,
+  };
+  const settings = loadSettings({
+    flags,
+    environment: { EPOXY_SHUTDOWN_DELAY_MS: String(shutdownDelayMs) },
+  });
   const send = (path: string, init?: RequestInit) => fetch(`http://${apiListen}${path}`, init);
-  const untilReady = () => until("it is ready", async () => (await send("/readyz").catch(() => null))?.status === 200);
+  const untilReady = () =>
+    until("it is ready", async () => (await send("/readyz").catch(() => null))?.status === 200);
   return { settings, send, untilReady };
 }
 
@@ -73,11 +84,19 @@ test("a server whose peer port is in use closes its API and its store", async (t
   await assert.rejects(send("/healthz"));
   const redis = new Redis(settings.storeUrl);
   t.after(() => redis.disconnect());
-  await until("only this test is connected to Redis", async () => /^connected_clients:1\r$/m.test(await redis.info("clients")));
+  await until("only this test is connected to Redis", async () =>
+    /^connected_clients:1\r$/m.test(await redis.info("clients")),
+  );
 });
 
 test("the shutdown delay is a whole number of milliseconds", () => {
-  assert.equal(loadSettings({ flags: { shutdownDelayMs: "5s" }, environment: {} }).shutdownDelayMs, 5_000);
+  assert.equal(
+    loadSettings({ flags: { shutdownDelayMs: "5s" }, environment: {} }).shutdownDelayMs,
+    5_000,
+  );
   for (const shutdownDelayMs of ["-1", "1.5", "2h", "3600001"])
-    assert.throws(() => loadSettings({ flags: { shutdownDelayMs }, environment: {} }), /shutdown-delay-ms must be a whole number/);
+    assert.throws(
+      () => loadSettings({ flags: { shutdownDelayMs }, environment: {} }),
+      /shutdown-delay-ms must be a whole number/,
+    );
 });

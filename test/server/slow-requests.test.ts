@@ -17,7 +17,10 @@ function logged() {
     readonly leftOut?: number;
     readonly trace?: string;
   }[] = [];
-  const log = pino({ base: null, timestamp: false }, { write: (line: string) => void lines.push(JSON.parse(line)) });
+  const log = pino(
+    { base: null, timestamp: false },
+    { write: (line: string) => void lines.push(JSON.parse(line)) },
+  );
   return { lines, log };
 }
 
@@ -26,23 +29,44 @@ test("a slow proposal is logged with its instance and trace; a quick one is not"
   const quick = fakeApp({ log, slowRequestMs: 3_600_000 }).app;
   const slow = fakeApp({ log, slowRequestMs: 0 }).app;
   t.after(() => Promise.all([quick.close(), slow.close()]));
-  const put = { method: "PUT", url: "/v1/kv/secret-key", payload: "v", headers: { traceparent: TRACE } } as const;
+  const put = {
+    method: "PUT",
+    url: "/v1/kv/secret-key",
+    payload: "v",
+    headers: { traceparent: TRACE },
+  } as const;
   await quick.inject(put);
   assert.equal(lines.length, 0);
   const { instance } = (await slow.inject(put)).json();
   assert.equal(lines.length, 1);
   const { ms, ...line } = lines[0] ?? {};
-  assert.deepEqual(line, { level: 40, method: "PUT", route: "/v1/kv/*", status: 200, instance, trace: TRACE, msg: "a slow request" });
+  assert.deepEqual(line, {
+    level: 40,
+    method: "PUT",
+    route: "/v1/kv/*",
+    status: 200,
+    instance,
+    trace: TRACE,
+    msg: "a slow request",
+  });
   assert.ok(Number.isInteger(ms));
   assert.ok(!JSON.stringify(lines).includes("secret-key"), "keys are the users'");
 });
 
 test("an unknown outcome has its instance in the log too, and a malformed trace is ignored", async (t) => {
   const { lines, log } = logged();
-  const propose = () => Promise.reject(new EpoxyError("outcomeUnknown", "not known", { instance: 4097 }));
+  const propose = () =>
+    Promise.reject(new EpoxyError("outcomeUnknown", "not known", { instance: 4097 }));
   const { app } = fakeApp({ log, slowRequestMs: 0, replica: { ...fakeReplica(), propose } });
   t.after(() => app.close());
-  const { error } = (await app.inject({ method: "PUT", url: "/v1/kv/k", payload: "v", headers: { traceparent: "00-0-0-0" } })).json();
+  const { error } = (
+    await app.inject({
+      method: "PUT",
+      url: "/v1/kv/k",
+      payload: "v",
+      headers: { traceparent: "00-0-0-0" },
+    })
+  ).json();
   assert.equal(lines[0]?.instance, error.instance);
   assert.equal(lines[0]?.status, 504);
   assert.ok(!("trace" in (lines[0] ?? {})));

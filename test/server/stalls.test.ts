@@ -1,4 +1,7 @@
-/** A stalled replica reports the cause. The case with Redis and the command line is in stalls.slow.test.ts. */
+/**
+ * A stalled replica reports the cause. The case with Redis and the command line is in
+ * stalls.slow.test.ts.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Epoch } from "../../protocol/types.ts";
@@ -9,8 +12,13 @@ test("an epoch that is frozen without a quorum names that as its cause, and ends
   const replica = cluster.replica(1);
   cluster.isolate(1);
   const { epoch, self } = replica.report();
-  await replica.handle({ header: replica.header(self ?? 0), requests: [{ kind: "freeze", epoch: epoch as Epoch }] });
-  await until("the cause is known", () => /too few voters/.test(replica.report().frozenEpoch?.cause ?? ""));
+  await replica.handle({
+    header: replica.header(self ?? 0),
+    requests: [{ kind: "freeze", epoch: epoch as Epoch }],
+  });
+  await until("the cause is known", () =>
+    /too few voters/.test(replica.report().frozenEpoch?.cause ?? ""),
+  );
   cluster.heal();
   await until("the epoch ends", () => replica.report().frozenEpoch === null);
   assert.ok(replica.report().epoch > epoch);

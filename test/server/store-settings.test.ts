@@ -1,4 +1,7 @@
-/** `store`, `redis` and `failover`: which URL a process gets, and which combinations are refused. No test here needs PostgreSQL. */
+/**
+ * `store`, `redis` and `failover`: which URL a process gets, and which combinations are refused. No
+ * test here needs PostgreSQL.
+ */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { describe, test } from "node:test";
@@ -15,10 +18,21 @@ type Given = { readonly flags?: Flags; readonly env?: Environment; readonly file
 const redis = "redis://epoxy:canary@127.0.0.1:1";
 const otherRedis = "redis://127.0.0.1:2";
 const postgres = "postgres://epoxy:canary@127.0.0.1:1/epoxy";
-const unset = { EPOXY_STORE: "", EPOXY_REDIS: "", REDIS_URL: "", EPOXY_FAILOVER: "", EPOXY_TEMPORAL: "", TEMPORAL_ADDRESS: "" };
+const unset = {
+  EPOXY_STORE: "",
+  EPOXY_REDIS: "",
+  REDIS_URL: "",
+  EPOXY_FAILOVER: "",
+  EPOXY_TEMPORAL: "",
+  TEMPORAL_ADDRESS: "",
+};
 
 function load({ flags = {}, env = {}, file = {} }: Given): Settings {
-  return loadSettings({ flags: { ...flags, config: "c.json" }, environment: env, readFile: () => Buffer.from(JSON.stringify(file)) });
+  return loadSettings({
+    flags: { ...flags, config: "c.json" },
+    environment: env,
+    readFile: () => Buffer.from(JSON.stringify(file)),
+  });
 }
 
 test("store takes every scheme, as a flag, a variable and a field", () => {
@@ -29,15 +43,28 @@ test("store takes every scheme, as a flag, a variable and a field", () => {
     postgres,
     "postgresql:///epoxy?host=/run/postgresql&schema=paris",
   ])
-    for (const given of [{ flags: { store } }, { env: { EPOXY_STORE: store } }, { file: { store } }])
+    for (const given of [
+      { flags: { store } },
+      { env: { EPOXY_STORE: store } },
+      { file: { store } },
+    ])
       assert.equal(load(given).storeUrl, store);
 });
 
 describe("precedence", () => {
   const cases: readonly (readonly [Given, url: string, sources: object, warning?: string])[] = [
-    [{ flags: { store: postgres }, env: { EPOXY_REDIS: redis }, file: { redis } }, postgres, { store: "--store" }],
+    [
+      { flags: { store: postgres }, env: { EPOXY_REDIS: redis }, file: { redis } },
+      postgres,
+      { store: "--store" },
+    ],
     [{ env: { EPOXY_STORE: postgres }, file: { redis } }, postgres, { store: "EPOXY_STORE" }],
-    [{ flags: { redis }, env: { EPOXY_STORE: postgres } }, redis, { redis: "--redis" }, "--redis overrules EPOXY_STORE"],
+    [
+      { flags: { redis }, env: { EPOXY_STORE: postgres } },
+      redis,
+      { redis: "--redis" },
+      "--redis overrules EPOXY_STORE",
+    ],
     [
       { env: { EPOXY_REDIS: redis }, file: { store: postgres } },
       redis,
@@ -45,7 +72,11 @@ describe("precedence", () => {
       "EPOXY_REDIS overrules store of the config file",
     ],
     [{ flags: { store: redis, redis } }, redis, { store: "--store" }],
-    [{ flags: { store: postgres }, file: { store: redis, redis: otherRedis } }, postgres, { store: "--store" }],
+    [
+      { flags: { store: postgres }, file: { store: redis, redis: otherRedis } },
+      postgres,
+      { store: "--store" },
+    ],
     [{ env: { EPOXY_STORE: postgres, REDIS_URL: redis } }, postgres, { store: "EPOXY_STORE" }],
     [{ env: { EPOXY_STORE: "", REDIS_URL: redis } }, redis, { redis: "REDIS_URL" }],
     [
@@ -58,23 +89,44 @@ describe("precedence", () => {
   for (const [given, url, sources, warning] of cases)
     test(JSON.stringify(given), () => {
       const settings = load(given);
-      assert.deepEqual([settings.storeUrl, settings.sources, settings.warnings], [url, sources, warning === undefined ? [] : [warning]]);
+      assert.deepEqual(
+        [settings.storeUrl, settings.sources, settings.warnings],
+        [url, sources, warning === undefined ? [] : [warning]],
+      );
     });
 });
 
 describe("refusals, which never show the password", () => {
   const cases: readonly (readonly [Given, RegExp])[] = [
-    [{ flags: { store: postgres, redis } }, /^--store and --redis have different URLs: give only one of them$/],
-    [{ env: { EPOXY_STORE: otherRedis, EPOXY_REDIS: redis } }, /^EPOXY_STORE and EPOXY_REDIS have different URLs/],
-    [{ file: { store: postgres, redis } }, /^store of the config file and redis of the config file have different URLs/],
-    [{ flags: { redis: postgres } }, /^redis takes only a Redis URL: give a PostgreSQL URL as --store, /],
+    [
+      { flags: { store: postgres, redis } },
+      /^--store and --redis have different URLs: give only one of them$/,
+    ],
+    [
+      { env: { EPOXY_STORE: otherRedis, EPOXY_REDIS: redis } },
+      /^EPOXY_STORE and EPOXY_REDIS have different URLs/,
+    ],
+    [
+      { file: { store: postgres, redis } },
+      /^store of the config file and redis of the config file have different URLs/,
+    ],
+    [
+      { flags: { redis: postgres } },
+      /^redis takes only a Redis URL: give a PostgreSQL URL as --store, /,
+    ],
     [{ env: { REDIS_URL: postgres } }, /^redis takes only a Redis URL/],
-    [{ flags: { store: "mysql://epoxy:canary@127.0.0.1/epoxy" } }, /^store must be a URL like redis:.* or postgres:/],
+    [
+      { flags: { store: "mysql://epoxy:canary@127.0.0.1/epoxy" } },
+      /^store must be a URL like redis:.* or postgres:/,
+    ],
     [{ flags: { store: "" } }, /^store must be a URL like/],
     [{ flags: { store: `${redis}/first` } }, /^store names the database "first"/],
     [{ flags: { store: `${postgres}?sslmode=sometimes` } }, /^store .*sslmode/],
     [{ flags: { store: "postgres://epoxy:12/canary@127.0.0.1/epoxy" } }, /^store /],
-    [{ flags: { store: postgres, failover: "always" } }, /^failover must be synchronous or storage: "always"$/],
+    [
+      { flags: { store: postgres, failover: "always" } },
+      /^failover must be synchronous or storage: "always"$/,
+    ],
     [{ flags: { store: redis, failover: "storage" } }, /^failover is only for PostgreSQL/],
     [{ env: { EPOXY_FAILOVER: "synchronous" } }, /^failover is only for PostgreSQL/],
     [
@@ -98,39 +150,70 @@ describe("refusals, which never show the password", () => {
 
 test("failover becomes a parameter of the URL, which keeps its other parts", () => {
   const failover = "synchronous";
-  for (const store of [postgres, `${postgres}?schema=paris`, `${postgres}?`, `${postgres}?failover=${failover}&schema=paris`])
-    for (const given of [{ flags: { failover } }, { env: { EPOXY_FAILOVER: failover } }, { file: { failover } }] as Given[]) {
+  for (const store of [
+    postgres,
+    `${postgres}?schema=paris`,
+    `${postgres}?`,
+    `${postgres}?failover=${failover}&schema=paris`,
+  ])
+    for (const given of [
+      { flags: { failover } },
+      { env: { EPOXY_FAILOVER: failover } },
+      { file: { failover } },
+    ] as Given[]) {
       const settings = load({ ...given, flags: { ...given.flags, store } });
       assert.equal(settings.failover, failover);
-      assert.deepEqual(parsePostgresUrl(settings.storeUrl), { ...parsePostgresUrl(store), failover });
+      assert.deepEqual(parsePostgresUrl(settings.storeUrl), {
+        ...parsePostgresUrl(store),
+        failover,
+      });
     }
   assert.equal(load({ flags: { store: `${postgres}?failover=storage` } }).failover, "storage");
   assert.equal(load({ flags: { store: postgres } }).failover, null);
 });
 
 test("a change waits for a restart, under the name that the config file uses", () => {
-  const changed = (before: object, after: object) => awaitingRestart(load({ file: before }), load({ file: after }));
+  const changed = (before: object, after: object) =>
+    awaitingRestart(load({ file: before }), load({ file: after }));
   assert.deepEqual(changed({ redis }, { redis: otherRedis }), ["redis"]);
   assert.deepEqual(changed({ redis }, { store: postgres }), ["store"]);
   assert.deepEqual(changed({ redis }, { store: redis }), []);
-  assert.deepEqual(changed({ store: postgres }, { store: postgres, failover: "storage" }), ["failover"]);
+  assert.deepEqual(changed({ store: postgres }, { store: postgres, failover: "storage" }), [
+    "failover",
+  ]);
 });
 
 test("config check shows the store without its password, and a Redis also as redisUrl", async () => {
   const shown = async (...flags: string[]) => {
-    const { stdout, stderr } = await runCli(["config", "check", "--json", ...flags], { env: unset });
+    const { stdout, stderr } = await runCli(["config", "check", "--json", ...flags], {
+      env: unset,
+    });
     assert.doesNotMatch(stdout + stderr, /canary/);
     const { store, storeUrl, redisUrl, failover, sources } = JSON.parse(stdout);
     return [store, storeUrl, redisUrl, failover, sources];
   };
-  assert.deepEqual(await shown("--redis", redis), ["Redis", "redis://127.0.0.1:1", "redis://127.0.0.1:1", null, { redis: "--redis" }]);
-  assert.deepEqual(await shown("--store", `${postgres}?application_name=canary&schema=paris`, "--failover", "storage"), [
-    "PostgreSQL",
-    "postgres://127.0.0.1:1/epoxy?schema=paris",
+  assert.deepEqual(await shown("--redis", redis), [
+    "Redis",
+    "redis://127.0.0.1:1",
+    "redis://127.0.0.1:1",
     null,
-    "storage",
-    { store: "--store", failover: "--failover" },
+    { redis: "--redis" },
   ]);
+  assert.deepEqual(
+    await shown(
+      "--store",
+      `${postgres}?application_name=canary&schema=paris`,
+      "--failover",
+      "storage",
+    ),
+    [
+      "PostgreSQL",
+      "postgres://127.0.0.1:1/epoxy?schema=paris",
+      null,
+      "storage",
+      { store: "--store", failover: "--failover" },
+    ],
+  );
   assert.equal(
     (await shown("--store", "postgres://epoxy:canary@/epoxy?host=/run/postgresql"))[1],
     "postgres:///epoxy?host=/run/postgresql",
@@ -172,6 +255,10 @@ test("the PostgreSQL driver is loaded only for a PostgreSQL URL", async (t) => {
     await inspectStore("${postgres}");
     console.log(withRedis, hasDriver());`;
   const cwd = new URL("../..", import.meta.url);
-  const { stdout } = await promisify(execFile)(process.execPath, ["--import", "tsx", "--input-type=module", "-e", script], { cwd });
+  const { stdout } = await promisify(execFile)(
+    process.execPath,
+    ["--import", "tsx", "--input-type=module", "-e", script],
+    { cwd },
+  );
   assert.equal(stdout, "false true\n");
 });

@@ -1,4 +1,7 @@
-/** A Temporal that responds but denies some calls. It is a stub, because the dev server authorizes every call. */
+/**
+ * A Temporal that responds but denies some calls. It is a stub, because the dev server authorizes
+ * every call.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http2";
@@ -12,7 +15,10 @@ import { noLog } from "../support/log.ts";
 import { hangTimeoutMs, until } from "../support/wait.ts";
 import { fakeReplica } from "./fake-replica.ts";
 
-/** Starts a worker on a Temporal that denies the calls for which `isDenied(method, headers)` is true, or a gRPC status code. */
+/**
+ * Starts a worker on a Temporal that denies the calls for which `isDenied(method, headers)` is
+ * true, or a gRPC status code.
+ */
 async function startOnStub(t, isDenied, reports = [], apiKey = undefined) {
   const errors = [];
   const stop = new AbortController();
@@ -24,7 +30,11 @@ async function startOnStub(t, isDenied, reports = [], apiKey = undefined) {
     const headers = { ":status": 200, "content-type": "application/grpc" };
     const denial = isDenied(method, request);
     const status = denial === true ? GRPC.permissionDenied : denial;
-    if (status) return stream.respond({ ...headers, "grpc-status": status, "grpc-message": "unauthorized" }, { endStream: true });
+    if (status)
+      return stream.respond(
+        { ...headers, "grpc-status": status, "grpc-message": "unauthorized" },
+        { endStream: true },
+      );
     stream.respond(headers, { waitForTrailers: true });
     stream.on("wantTrailers", () => stream.sendTrailers({ "grpc-status": "0" }));
     // Keeps the worker's polls from spinning.
@@ -81,13 +91,18 @@ test("the worker retries the creation of missing search attributes, and is not r
 
 test("the worker and doctor report a denial, and the worker recovers when it ends", async (t) => {
   let isDenied = false;
-  const { address, reports, errors } = await startOnStub(t, (method) => isDenied && method !== "GetSystemInfo");
+  const { address, reports, errors } = await startOnStub(
+    t,
+    (method) => isDenied && method !== "GetSystemInfo",
+  );
 
   isDenied = true;
   const denial = `Temporal at ${address} refuses: unauthorized`;
   await until("the denial is logged", () => errors.includes(denial));
   assert.equal(reports.at(-1), false);
-  const access = (await checkTemporal(address, "default")).find(({ check }) => check === "Temporal namespace");
+  const access = (await checkTemporal(address, "default")).find(
+    ({ check }) => check === "Temporal namespace",
+  );
   assert.deepEqual([access.ok, access.warning, access.found], [true, true, denial]);
 
   isDenied = false;
@@ -102,11 +117,14 @@ test("the worker polls with the previous API key while a reloaded one is invalid
   });
   const apiKey = live(new Secret("first"));
   const sent = [];
-  const record = (method, { authorization }) => void (method === "PollActivityTaskQueue" && sent.push(authorization));
+  const record = (method, { authorization }) =>
+    void (method === "PollActivityTaskQueue" && sent.push(authorization));
   const { errors } = await startOnStub(t, record, [], apiKey);
 
   apiKey.set(new Secret("hidden\u200b\n"));
-  await until("the key is named", () => errors.some((error) => /the API key for Temporal has a character/.test(error)));
+  await until("the key is named", () =>
+    errors.some((error) => /the API key for Temporal has a character/.test(error)),
+  );
   const polls = sent.length;
   await until("it polls again", () => sent.length > polls);
   apiKey.set(new Secret("second"));

@@ -22,7 +22,11 @@ function counted(lateMs = 0) {
 }
 
 test("each timeout expires once and on time, unless it was cancelled", async () => {
-  const timeout = fc.record({ startMs: fc.nat(600), ms: fc.nat(1_000), cancelMs: fc.option(fc.nat(1_200)) });
+  const timeout = fc.record({
+    startMs: fc.nat(600),
+    ms: fc.nat(1_000),
+    cancelMs: fc.option(fc.nat(1_200)),
+  });
   await fc.assert(
     fc.asyncProperty(fc.array(timeout, { maxLength: 20 }), async (timeouts) => {
       const { schedule, after, finish } = counted();
@@ -31,12 +35,15 @@ test("each timeout expires once and on time, unless it was cancelled", async () 
         schedule.after(startMs, () => {
           const cancel = after(ms, () => times.push(schedule.nowMs()));
           // Cancelling twice is allowed.
-          if (cancelMs !== null) for (const extraMs of [0.5, 3]) schedule.after(cancelMs + extraMs, cancel);
+          if (cancelMs !== null)
+            for (const extraMs of [0.5, 3]) schedule.after(cancelMs + extraMs, cancel);
         });
         return times;
       });
       await finish();
-      const expected = timeouts.map(({ startMs, ms, cancelMs }) => (cancelMs !== null && cancelMs < ms ? [] : [startMs + ms]));
+      const expected = timeouts.map(({ startMs, ms, cancelMs }) =>
+        cancelMs !== null && cancelMs < ms ? [] : [startMs + ms],
+      );
       assert.deepEqual(expiries, expected);
     }),
   );
@@ -44,7 +51,8 @@ test("each timeout expires once and on time, unless it was cancelled", async () 
 
 test("timeouts that are cancelled early cost one timer together, and leave none behind", async () => {
   const { schedule, timers, after, finish } = counted();
-  for (const cancel of Array.from({ length: 1_000 }, (_, i) => after(2_000 + i, assert.fail))) cancel();
+  for (const cancel of Array.from({ length: 1_000 }, (_, i) => after(2_000 + i, assert.fail)))
+    cancel();
   await finish();
   assert.deepEqual([timers.set, schedule.count()], [1, 0]);
 });

@@ -1,4 +1,6 @@
-/** TLS at both ports: which clients are served, the errors of the others, and certificate reloads. */
+/**
+ * TLS at both ports: which clients are served, the errors of the others, and certificate reloads.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { request } from "node:https";
@@ -30,14 +32,19 @@ const ours = createCa("ours");
 const others = createCa("others");
 const here = ["127.0.0.1", "localhost"];
 const own = issue(ours, here);
-const tlsOf = ({ cert, key }: Issued, ca: string | null = ours.cert): Tls => ({ cert, key: new Secret(key), ca });
+const tlsOf = ({ cert, key }: Issued, ca: string | null = ours.cert): Tls => ({
+  cert,
+  key: new Secret(key),
+  ca,
+});
 const options = { timeoutMs: 60_000 };
 const small: PeerRequest = { kind: "freeze", epoch: 1 as Epoch };
 const dayMs = 86_400_000;
 
 /** Sends to a peer with this certificate, from a datacenter with that one. */
 async function reasonOf(t: TestContext, there: Tls, client: Tls | "none"): Promise<string> {
-  const connect: ConnectPeer = client === "none" ? buildConnector({ ca: ours.cert }) : createConnectPeer(live(client));
+  const connect: ConnectPeer =
+    client === "none" ? buildConnector({ ca: ours.cert }) : createConnectPeer(live(client));
   const { peers } = await pair(t, { tls: live(there), peers: { connect, clock: steadyClock } });
   return peers.request(two, health, options).then(
     ({ reply }) => reply.kind,
@@ -63,25 +70,63 @@ describe("between datacenters", () => {
       assert.equal((await peers.request(two, small, options)).reply.kind, "ok");
     }
     assert.equal((await peers.request(two, large, options)).reply.kind, "ok");
-    await Promise.all(Array.from({ length: 50 }, (_, i) => peers.request(two, kvGet(`${i}`), options)));
+    await Promise.all(
+      Array.from({ length: 50 }, (_, i) => peers.request(two, kvGet(`${i}`), options)),
+    );
   });
 
   const cases: [string, Tls, Tls | "none", RegExp][] = [
-    ["both have a certificate of one CA", tlsOf(own), tlsOf(issue(ours, ["far.example"])), /^healthOk$/],
+    [
+      "both have a certificate of one CA",
+      tlsOf(own),
+      tlsOf(issue(ours, ["far.example"])),
+      /^healthOk$/,
+    ],
     ["the client has none, and none is needed", tlsOf(own, null), "none", /^healthOk$/],
     ["the client has none", tlsOf(own), "none", /refused: clients need a certificate/],
-    ["the client has one of another CA", tlsOf(own), tlsOf(issue(others, here)), /refused: the client's certificate is refused/],
-    ["it has one of another CA", tlsOf(issue(others, here), null), tlsOf(own), /CA of its certificate is not trusted here/],
-    ["it has one for another name", tlsOf(issue(ours, ["far.example"])), tlsOf(own), /for other names/],
-    ["it has an expired one", tlsOf(issue(ours, here, { fromMs: Date.now() - 9 * dayMs, days: 8 })), tlsOf(own), /expired/],
+    [
+      "the client has one of another CA",
+      tlsOf(own),
+      tlsOf(issue(others, here)),
+      /refused: the client's certificate is refused/,
+    ],
+    [
+      "it has one of another CA",
+      tlsOf(issue(others, here), null),
+      tlsOf(own),
+      /CA of its certificate is not trusted here/,
+    ],
+    [
+      "it has one for another name",
+      tlsOf(issue(ours, ["far.example"])),
+      tlsOf(own),
+      /for other names/,
+    ],
+    [
+      "it has an expired one",
+      tlsOf(issue(ours, here, { fromMs: Date.now() - 9 * dayMs, days: 8 })),
+      tlsOf(own),
+      /expired/,
+    ],
   ];
   for (const [how, there, client, message] of cases)
-    test(`${how}: ${message.source}`, async (t) => assert.match(await reasonOf(t, there, client), message));
+    test(`${how}: ${message.source}`, async (t) =>
+      assert.match(await reasonOf(t, there, client), message));
 });
 
 /** A request as curl makes it, over a connection of its own. */
-async function send(port: number, given: object): Promise<{ status: number; text: string; session: Buffer | undefined }> {
-  const outgoing = request({ host: "127.0.0.1", port, path: "/metrics", ca: ours.cert, agent: false, ...given });
+async function send(
+  port: number,
+  given: object,
+): Promise<{ status: number; text: string; session: Buffer | undefined }> {
+  const outgoing = request({
+    host: "127.0.0.1",
+    port,
+    path: "/metrics",
+    ca: ours.cert,
+    agent: false,
+    ...given,
+  });
   let session: Buffer | undefined;
   outgoing.on("socket", (socket) => socket.on("session", (next: Buffer) => (session = next)));
   const [response] = await once(outgoing.end(), "response");
@@ -92,7 +137,10 @@ async function send(port: number, given: object): Promise<{ status: number; text
 
 async function serve(t: TestContext, tls: ReturnType<typeof live<Tls | null>>, build = buildApp) {
   const warnings: string[] = [];
-  const log = pino({ level: "warn" }, { write: (line) => void warnings.push(JSON.parse(line).error) });
+  const log = pino(
+    { level: "warn" },
+    { write: (line) => void warnings.push(JSON.parse(line).error) },
+  );
   const app = build(fakeDeps({ log }), tls);
   t.after(() => app.close());
   await listen(app, { host: "127.0.0.1", port: 0 }, "the API");
@@ -117,15 +165,29 @@ test("a client without a certificate is refused again when it resumes its sessio
     assert.equal((await send(port, { maxVersion: version, session: refused.session })).status, 401);
     const served = await send(port, { maxVersion: version, cert: own.cert, key: own.key });
     assert.equal(served.status, 200);
-    assert.equal((await send(port, { maxVersion: version, cert: own.cert, key: own.key, session: served.session })).status, 200);
+    assert.equal(
+      (
+        await send(port, {
+          maxVersion: version,
+          cert: own.cert,
+          key: own.key,
+          session: served.session,
+        })
+      ).status,
+      200,
+    );
   }
 });
 
 test("no request of a client with a rejected certificate is handled, and its connection is closed", async (t) => {
   const { port, envelopes } = await pair(t, { tls: live(tlsOf(own)) });
-  const body = Buffer.from(encodeRequest(1, { header: header(two), requests: [health] })).toString("latin1");
-  const post = (more = "") => `POST /v1/epoxy/message HTTP/1.1\r\nhost: localhost\r\n${more}content-length: ${body.length}\r\n\r\n${body}`;
-  const upgrade = (protocol: string) => `connection: upgrade\r\nupgrade: ${protocol}\r\n${VERSIONS_HEADER}: 1\r\n`;
+  const body = Buffer.from(encodeRequest(1, { header: header(two), requests: [health] })).toString(
+    "latin1",
+  );
+  const post = (more = "") =>
+    `POST /v1/epoxy/message HTTP/1.1\r\nhost: localhost\r\n${more}content-length: ${body.length}\r\n\r\n${body}`;
+  const upgrade = (protocol: string) =>
+    `connection: upgrade\r\nupgrade: ${protocol}\r\n${VERSIONS_HEADER}: 1\r\n`;
   const requests = {
     plain: post(),
     pipelined: post().repeat(3),
@@ -137,7 +199,11 @@ test("no request of a client with a rejected certificate is handled, and its con
   };
   for (const certificate of [{}, issue(others, here)])
     for (const [what, text] of Object.entries(requests))
-      assert.deepEqual((await exchange(port, text, certificate)).match(/HTTP\/1.1 \d+/g), ["HTTP/1.1 401"], what);
+      assert.deepEqual(
+        (await exchange(port, text, certificate)).match(/HTTP\/1.1 \d+/g),
+        ["HTTP/1.1 401"],
+        what,
+      );
   assert.deepEqual(envelopes, []);
   assert.match(await exchange(port, post("connection: close\r\n"), own), /^HTTP\/1.1 200/);
   assert.equal(envelopes.length, 1);
@@ -176,8 +242,14 @@ test("a worker serves its metrics over TLS", async (t) => {
 test("the HTTP options apply with TLS too, whichever protocol the client offers", async (t) => {
   const { port, server } = await serve(t, live<Tls | null>(tlsOf(own, null)));
   assert.deepEqual([server.headersTimeout, server.requestTimeout], [30_000, 30_000]);
-  assert.match(await exchange(port, "GET /healthz HTTP/1.1\r\nconnection: close\r\n\r\n"), /must have one Host header/);
-  assert.match(await exchange(port, "GET /healthz HTTP/1.0\r\n\r\n", { ALPNProtocols: ["http/1.0"] }), /^HTTP\/1.1 200/);
+  assert.match(
+    await exchange(port, "GET /healthz HTTP/1.1\r\nconnection: close\r\n\r\n"),
+    /must have one Host header/,
+  );
+  assert.match(
+    await exchange(port, "GET /healthz HTTP/1.0\r\n\r\n", { ALPNProtocols: ["http/1.0"] }),
+    /^HTTP\/1.1 200/,
+  );
 });
 
 describe("plain HTTP on a TLS port", () => {
@@ -186,16 +258,26 @@ describe("plain HTTP on a TLS port", () => {
     connect(port, "127.0.0.1").end().resume();
     await once(server, "tlsClientError");
     assert.deepEqual(warnings, []);
-    const client = createClient({ endpoints: [`http://127.0.0.1:${port}`], maxAttempts: 1, timeoutMs: 60_000 });
+    const client = createClient({
+      endpoints: [`http://127.0.0.1:${port}`],
+      maxAttempts: 1,
+      timeoutMs: 60_000,
+    });
     t.after(() => client.close());
-    await assert.rejects(client.get("a"), /If the server uses TLS, its address must begin with https:/);
+    await assert.rejects(
+      client.get("a"),
+      /If the server uses TLS, its address must begin with https:/,
+    );
     assert.deepEqual(warnings, ["it sent plain HTTP, but this port speaks TLS: use https://"]);
   });
 
   test("a peer names the cause", async (t) => {
     const { peers, port } = await pair(t, { tls: live(tlsOf(own)), peers: { clock: steadyClock } });
     peers.setAddresses(new Map([[two, `http://127.0.0.1:${port}`]]));
-    await assert.rejects(peers.request(two, health, options), /if that port uses TLS, its URL must begin with https:/);
+    await assert.rejects(
+      peers.request(two, health, options),
+      /if that port uses TLS, its URL must begin with https:/,
+    );
   });
 });
 
@@ -229,26 +311,65 @@ describe("the settings say what is wrong with a certificate", () => {
       issued(ours, here, { fromMs: Date.now() - 9 * dayMs, days: 8 }),
       /^the certificate of peer-tls-cert cert has expired on \d{4}-\d\d-\d\d: renew it$/,
     ],
-    ["not valid yet", issued(ours, here, { fromMs: Date.now() + 9 * dayMs }), /is not valid before .*: check the clock/],
+    [
+      "not valid yet",
+      issued(ours, here, { fromMs: Date.now() + 9 * dayMs }),
+      /is not valid before .*: check the clock/,
+    ],
     [
       "another name",
       issued(ours, ["far.example"]),
       /is for DNS:far.example, and not for 127.0.0.1: renew it with this name, or change the URL$/,
     ],
-    ["the key of another one", files({ key: issue(ours, here).key }), /^peer-tls-key key: the key does not fit the certificate/],
-    ["no certificate", files({ cert: own.key }), /^peer-tls-cert cert: it has no certificate in PEM form/],
+    [
+      "the key of another one",
+      files({ key: issue(ours, here).key }),
+      /^peer-tls-key key: the key does not fit the certificate/,
+    ],
+    [
+      "no certificate",
+      files({ cert: own.key }),
+      /^peer-tls-cert cert: it has no certificate in PEM form/,
+    ],
     ["no key", files({ key: own.cert }), /^peer-tls-key key: it has no private key in PEM form/],
     ["no file", { cert: own.cert, ca: ours.cert }, /^peer-tls-key key: no such file/],
-    ["no key given", files(), /^api-tls-cert and api-tls-key belong together: set both$/, { apiTlsCert: "cert" }],
-    ["a URL without it", files(), /^peer-url begins with http:\/\/, but the port speaks TLS/, { peerUrl: "http://127.0.0.1:7111" }],
+    [
+      "no key given",
+      files(),
+      /^api-tls-cert and api-tls-key belong together: set both$/,
+      { apiTlsCert: "cert" },
+    ],
+    [
+      "a URL without it",
+      files(),
+      /^peer-url begins with http:\/\/, but the port speaks TLS/,
+      { peerUrl: "http://127.0.0.1:7111" },
+    ],
   ];
   test("the example of SECURITY.md has no problem", () => {
-    const example = JSON.parse(blocksOf("SECURITY.md").find(({ text }) => text.includes("TlsCa"))?.text ?? "");
-    const contents: Record<string, string> = { "c.json": JSON.stringify(example), [example.peerTlsCa]: ours.cert };
-    for (const name of ["api", "peer"]) Object.assign(contents, { [`${name}.pem`]: own.cert, [`${name}.key`]: own.key });
-    const settings = loadSettings({ flags: { config: "c.json" }, environment: {}, readFile: (path) => Buffer.from(contents[path] ?? "") });
-    assert.deepEqual([settings.warnings, settings.apiUrl, settings.peerUrl], [[], "https://127.0.0.1:7110", "https://127.0.0.1:7111"]);
-    assert.deepEqual([settings.apiTls?.ca, settings.peerTls?.ca, settings.files.length], [null, ours.cert, 6]);
+    const example = JSON.parse(
+      blocksOf("SECURITY.md").find(({ text }) => text.includes("TlsCa"))?.text ?? "",
+    );
+    const contents: Record<string, string> = {
+      "c.json": JSON.stringify(example),
+      [example.peerTlsCa]: ours.cert,
+    };
+    for (const name of ["api", "peer"])
+      Object.assign(contents, { [`${name}.pem`]: own.cert, [`${name}.key`]: own.key });
+    const settings = loadSettings({
+      flags: { config: "c.json" },
+      environment: {},
+      readFile: (path) => Buffer.from(contents[path] ?? ""),
+    });
+    assert.deepEqual(
+      [settings.warnings, settings.apiUrl, settings.peerUrl],
+      [[], "https://127.0.0.1:7110", "https://127.0.0.1:7111"],
+    );
+    assert.deepEqual(
+      [settings.apiTls?.ca, settings.peerTls?.ca, settings.files.length],
+      [null, ours.cert, 6],
+    );
   });
-  for (const [what, given, message, more] of cases) test(what, () => assert.match(load(given, more), message));
+  for (const [what, given, message, more] of cases)
+    test(what, () => assert.match(load(given, more), message));
 });

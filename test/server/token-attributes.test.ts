@@ -16,29 +16,52 @@ const [A, B, C, D] = [..."abcd"].map((letter) => `secret-${letter.repeat(16)}`);
 const ADD = { commands: [{ kind: "add", key: "n", delta: 1 }] };
 
 function load(lines, tokens = []) {
-  const readFile = (path) => Buffer.from(path === "config" ? JSON.stringify({ tokens }) : lines.join("\n"));
-  return loadSettings({ flags: { config: "config" }, environment: { EPOXY_WRITE_TOKEN_FILE: "tokens" }, readFile });
+  const readFile = (path) =>
+    Buffer.from(path === "config" ? JSON.stringify({ tokens }) : lines.join("\n"));
+  return loadSettings({
+    flags: { config: "config" },
+    environment: { EPOXY_WRITE_TOKEN_FILE: "tokens" },
+    readFile,
+  });
 }
 
 async function served(t) {
-  const tokens = live(load([`${A} idempotencyNamespace=a`, `${B} idempotencyNamespace=b`, C]).tokens);
+  const tokens = live(
+    load([`${A} idempotencyNamespace=a`, `${B} idempotencyNamespace=b`, C]).tokens,
+  );
   const { cluster, servers } = await virtualDatacenters(t, { tokens });
   let sent = 0;
   // Each request goes to another datacenter.
   const send = (token, key, method, url, payload) =>
-    servers[sent++ % 3].app.inject({ method, url, payload, headers: { authorization: `Bearer ${token}`, "idempotency-key": key } });
-  return { cluster, tokens, send, add: (token, key) => send(token, key, "POST", "/v1/proposals", ADD) };
+    servers[sent++ % 3].app.inject({
+      method,
+      url,
+      payload,
+      headers: { authorization: `Bearer ${token}`, "idempotency-key": key },
+    });
+  return {
+    cluster,
+    tokens,
+    send,
+    add: (token, key) => send(token, key, "POST", "/v1/proposals", ADD),
+  };
 }
 
 test("the token file of SECURITY.md works for servers and commands, and attributes apply to all entries of a token", (t) => {
   const { text } = blocksOf("SECURITY.md").find(({ text }) => text.includes("name=deploy"));
-  const { tokens, warnings } = load([text, A], [{ scope: "read", token: `"${A}"`, name: "a", idempotencyNamespace: "n" }]);
+  const { tokens, warnings } = load(
+    [text, A],
+    [{ scope: "read", token: `"${A}"`, name: "a", idempotencyNamespace: "n" }],
+  );
   assert.deepEqual(
     tokens.map((each) => `${each.name} ${each.idempotencyNamespace}`),
     ["deploy undefined", "billing billing", "a n", "a n"],
   );
   assert.deepEqual(warnings, []);
-  assert.equal(tokenOf({ tokenFile: join(configFolder(t, {}, { text }).folder, "text") }), "a-secret-of-the-pipeline");
+  assert.equal(
+    tokenOf({ tokenFile: join(configFolder(t, {}, { text }).folder, "text") }),
+    "a-secret-of-the-pipeline",
+  );
 });
 
 test("an attribute without its token grants nothing, and gets a warning that does not quote it", (t) => {
@@ -57,7 +80,10 @@ test("an attribute without its token grants nothing, and gets a warning that doe
       [[A, undefined]],
       text,
     );
-    assert.match(warnings.join(), /a line in EPOXY_WRITE_TOKEN_FILE begins with name=.*grants nothing/);
+    assert.match(
+      warnings.join(),
+      /a line in EPOXY_WRITE_TOKEN_FILE begins with name=.*grants nothing/,
+    );
     assert.doesNotMatch(warnings.join(), /secret-/);
     assert.equal(tokenOf({ tokenFile: join(configFolder(t, {}, { text }).folder, "text") }), A);
   }
@@ -67,7 +93,10 @@ test("an attribute without its token grants nothing, and gets a warning that doe
 test("settings whose only token is an attribute are refused, at the start and at a reload", async (t) => {
   const line = " name=deploy-pipeline\n";
   assert.throws(() => load([line]), /grants nothing/);
-  assert.throws(() => loadSettings({ flags: {}, environment: { EPOXY_ADMIN_TOKEN: line } }), /grants nothing/);
+  assert.throws(
+    () => loadSettings({ flags: {}, environment: { EPOXY_ADMIN_TOKEN: line } }),
+    /grants nothing/,
+  );
   const volume = followVolume(t, { EPOXY_ADMIN_TOKEN_FILE: A });
   assert.deepEqual(await volume.reload({ EPOXY_ADMIN_TOKEN_FILE: `${A}\n${line}` }), []);
   assert.match(volume.logged(), /grants nothing/);
@@ -109,9 +138,15 @@ test("every kind of write executes once in each namespace", async (t) => {
   const hour = Math.floor(virtualClock.wallMs() / 3_600_000);
   const leases = new Set();
   for (const [i, token] of [A, B, C, A, B, C].entries()) {
-    for (const key of ["k", "k".repeat(256), `${hour}\t`.padEnd(256, "k")]) assert.equal((await add(token, key)).statusCode, 200);
-    const requests = [{ method: "POST", path: "/v1/proposals", headers: { "idempotency-key": "k" }, body: ADD }];
-    assert.equal((await send(token, "carrier", "POST", "/v1/joined", { requests })).json().status, 200);
+    for (const key of ["k", "k".repeat(256), `${hour}\t`.padEnd(256, "k")])
+      assert.equal((await add(token, key)).statusCode, 200);
+    const requests = [
+      { method: "POST", path: "/v1/proposals", headers: { "idempotency-key": "k" }, body: ADD },
+    ];
+    assert.equal(
+      (await send(token, "carrier", "POST", "/v1/joined", { requests })).json().status,
+      200,
+    );
     assert.equal(await cluster.read(1, "n"), `${3 * Math.min(i + 1, 3)}`);
     assert.equal((await send(token, "put", "PUT", "/v1/kv/k", token)).json().version, (i % 3) + 1);
     leases.add((await send(token, "grant", "POST", "/v1/leases", { ttlMs: 60_000 })).json().id);
@@ -126,7 +161,8 @@ test("every kind of write executes once in each namespace", async (t) => {
 test("the stored form of a key is stable across releases, and no client can send it", async (t) => {
   const { tokens, add } = await served(t);
   assert.equal(inNamespace("k", tokens.now()), "\x7foxn0uQXhkmnf2lSn6LP4HqygmU704MCaxWYN2uEBrDQ");
-  for (const key of ["k", "1\tk"]) assert.equal((await add(C, inNamespace(key, tokens.now()))).statusCode, 400);
+  for (const key of ["k", "1\tk"])
+    assert.equal((await add(C, inNamespace(key, tokens.now()))).statusCode, 400);
 });
 
 test("naming or rotating a token does not make a retry execute twice", async (t) => {

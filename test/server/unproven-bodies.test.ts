@@ -12,14 +12,23 @@ import { until } from "../support/steady-cluster.ts";
 import { header, health, pair, secret, two } from "./peer-pair.ts";
 
 const path = peerPath(LATEST_VERSION);
-const body = Buffer.from(encodeRequest(LATEST_VERSION, { header: header(two), requests: [health] }));
-const signedBy = (by: Secret) => signPeerRequest({ secrets: [by], path, sender: header(two), wallMs: Date.now(), body });
+const body = Buffer.from(
+  encodeRequest(LATEST_VERSION, { header: header(two), requests: [health] }),
+);
+const signedBy = (by: Secret) =>
+  signPeerRequest({ secrets: [by], path, sender: header(two), wallMs: Date.now(), body });
 /** As version 0.1.0 signs. */
-function asBefore({ "epoxy-body-sha256": _, ...headers }: Record<string, string>): Record<string, string> {
+function asBefore({
+  "epoxy-body-sha256": _,
+  ...headers
+}: Record<string, string>): Record<string, string> {
   return headers;
 }
 
-/** Begins messages of the greatest length, and never ends them. Call it before `pair`: a server that closes waits for its requests. */
+/**
+ * Begins messages of the greatest length, and never ends them. Call it before `pair`: a server that
+ * closes waits for its requests.
+ */
 function strangerOf(t: TestContext) {
   const sockets: Socket[] = [];
   t.after(() => {
@@ -28,7 +37,12 @@ function strangerOf(t: TestContext) {
   return (port: number, headers: Record<string, string>): Socket => {
     const socket = connect(port, "127.0.0.1");
     sockets.push(socket);
-    const all = { host: "x", "content-type": PEER_CONTENT_TYPE, "content-length": fixedLimits.peerMessageBytesMax, ...headers };
+    const all = {
+      host: "x",
+      "content-type": PEER_CONTENT_TYPE,
+      "content-length": fixedLimits.peerMessageBytesMax,
+      ...headers,
+    };
     const lines = Object.entries(all).map(([name, value]) => `${name}: ${value}\r\n`);
     socket.write(`POST ${path} HTTP/1.1\r\n${lines.join("")}\r\n`);
     return socket;
@@ -51,7 +65,11 @@ test("messages signed as by version 0.1.0 are accepted, under one shared size li
   const begin = strangerOf(t);
   const { app, port, envelopes } = await pair(t, { app: { secrets: [secret] } });
   const whole = async (headers: Record<string, string>) => {
-    const sent = { method: "POST", headers: { "content-type": PEER_CONTENT_TYPE, ...headers }, body } as const;
+    const sent = {
+      method: "POST",
+      headers: { "content-type": PEER_CONTENT_TYPE, ...headers },
+      body,
+    } as const;
     return (await fetch(`http://127.0.0.1:${port}${path}`, sent)).status;
   };
   assert.equal(await whole(asBefore(signedBy(secret))), 200);
@@ -63,11 +81,17 @@ test("messages signed as by version 0.1.0 are accepted, under one shared size li
   app.server.on("request", () => arrived++);
   const strangers = Array.from({ length: most }, () => begin(port, unended));
   await until("all have arrived", () => arrived === most);
-  await until("the bound is reached", async () => (await whole(asBefore(signedBy(secret)))) === 503);
+  await until(
+    "the bound is reached",
+    async () => (await whole(asBefore(signedBy(secret)))) === 503,
+  );
   assert.equal(await statusOf(begin(port, unended)), 503);
   assert.equal(await whole(signedBy(secret)), 200, "whoever sends the hash is not bounded");
 
   strangers[0]?.destroy();
-  await until("there is capacity again", async () => (await whole(asBefore(signedBy(secret)))) === 200);
+  await until(
+    "there is capacity again",
+    async () => (await whole(asBefore(signedBy(secret)))) === 200,
+  );
   assert.ok(envelopes.length >= 3);
 });

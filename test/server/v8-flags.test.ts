@@ -14,11 +14,15 @@ const largeHeap = `--max-old-space-size=${OLD_MIB}`;
 
 function node(flags, NODE_OPTIONS, script) {
   const input = `import { getHeapStatistics } from "node:v8"; import { limitHeapGrowth, v8FlagsOf } from "${module}"; ${script}`;
-  const { stdout, stderr, status } = spawnSync(process.execPath, [...flags, "--input-type=module"], {
-    input,
-    encoding: "utf8",
-    env: { ...process.env, NODE_OPTIONS },
-  });
+  const { stdout, stderr, status } = spawnSync(
+    process.execPath,
+    [...flags, "--input-type=module"],
+    {
+      input,
+      encoding: "utf8",
+      env: { ...process.env, NODE_OPTIONS },
+    },
+  );
   assert.deepEqual([status, stderr], [0, ""]);
   return stdout;
 }
@@ -28,19 +32,29 @@ const flagsOf = (role, flags, options) => [
   ...JSON.parse(node(flags, options, `console.log(JSON.stringify(v8FlagsOf("${role}")))`)),
 ];
 const semiSpaceMiB = (flags, options) =>
-  (node(flags, options, "console.log(String(getHeapStatistics().heap_size_limit))") / 2 ** 20 - OLD_MIB) / 3;
+  (node(flags, options, "console.log(String(getHeapStatistics().heap_size_limit))") / 2 ** 20 -
+    OLD_MIB) /
+  3;
 
 /** The factor by which V8 lets a heap of about 40 MB grow before the next full collection. */
 function growth(flags, options, script = "") {
-  const trace = node([...flags, "--expose-gc", "--trace-gc-verbose"], options, `${script}; globalThis.live = new Array(5e6).fill(0); gc()`);
-  const [, size, limit] = [...trace.matchAll(/\[HeapController\] Limit: old size: (\d+) KB, new limit: (\d+) KB/g)].at(-1);
+  const trace = node(
+    [...flags, "--expose-gc", "--trace-gc-verbose"],
+    options,
+    `${script}; globalThis.live = new Array(5e6).fill(0); gc()`,
+  );
+  const [, size, limit] = [
+    ...trace.matchAll(/\[HeapController\] Limit: old size: (\d+) KB, new limit: (\d+) KB/g),
+  ].at(-1);
   return limit / size;
 }
 
 test("a supervised server and worker have small young generations, as have those of the separate systemd units", () => {
   for (const role of ["server", "worker"]) {
     assert.ok(semiSpaceMiB(flagsOf(role, [], largeHeap), largeHeap) <= 16, role);
-    const [, options] = /^Environment=NODE_OPTIONS=(.*)/m.exec(textOf(`deploy/systemd/epoxy-${role}.service`));
+    const [, options] = /^Environment=NODE_OPTIONS=(.*)/m.exec(
+      textOf(`deploy/systemd/epoxy-${role}.service`),
+    );
     assert.equal(semiSpaceMiB([largeHeap], options), 16);
   }
 });
@@ -53,7 +67,16 @@ test("a server's heap grows to twice its live size, with and without a superviso
 test("the user's own flags win, on the command line and in NODE_OPTIONS", () => {
   const options = `${largeHeap} --max_semi_space_size=32`;
   assert.equal(semiSpaceMiB(flagsOf("worker", [], options), options), 32);
-  assert.equal(Math.round(growth(flagsOf("server", ["--heap-growing-percent=200"], largeHeap), largeHeap, "limitHeapGrowth()")), 3);
+  assert.equal(
+    Math.round(
+      growth(
+        flagsOf("server", ["--heap-growing-percent=200"], largeHeap),
+        largeHeap,
+        "limitHeapGrowth()",
+      ),
+    ),
+    3,
+  );
   const sizes = ["--max-heap-size=1100", "--max-old-space-size=1000"];
   assert.deepEqual(flagsOf("worker", sizes, ""), sizes);
 });

@@ -22,13 +22,15 @@ async function fill(client) {
 
 async function serve(t, deps = {}, options = {}) {
   const { servers, urlOf } = await virtualDatacenters(t, deps, undefined, options);
-  const get = (url, token = adminToken) => servers[0].app.inject({ url, headers: { authorization: `Bearer ${token}` } });
+  const get = (url, token = adminToken) =>
+    servers[0].app.inject({ url, headers: { authorization: `Bearer ${token}` } });
   return { client: virtualClient(t, { endpoints: [urlOf(1)], token: adminToken }), get };
 }
 
 async function pagesOf(get, url) {
   const pages = [];
-  for (let cursor = ""; cursor !== null; cursor = pages.at(-1).cursor) pages.push((await get(`${url}&cursor=${cursor}`)).json());
+  for (let cursor = ""; cursor !== null; cursor = pages.at(-1).cursor)
+    pages.push((await get(`${url}&cursor=${cursor}`)).json());
   return pages;
 }
 
@@ -36,13 +38,21 @@ test("each request searches one page of keys, whatever its limit, and says how m
   const { client, get } = await serve(t);
   await fill(client);
   const search = async (query) =>
-    (await pagesOf(get, `/v1/kv?${query}`)).map(({ entries, searched }) => [searched, ...entries.map(({ key }) => key)]);
+    (await pagesOf(get, `/v1/kv?${query}`)).map(({ entries, searched }) => [
+      searched,
+      ...entries.map(({ key }) => key),
+    ]);
   assert.deepEqual(await search("contains=needle"), [
     [1_000, "n/10007"],
     [1_000, "n/11007"],
     [500, "n/12007"],
   ]);
-  assert.deepEqual(await search("contains=needle&limit=1"), [[8, "n/10007"], [1_000, "n/11007"], [1_000, "n/12007"], [492]]);
+  assert.deepEqual(await search("contains=needle&limit=1"), [
+    [8, "n/10007"],
+    [1_000, "n/11007"],
+    [1_000, "n/12007"],
+    [492],
+  ]);
   assert.equal(await client.count({ contains: "hay", read: "linearizable" }), 2_497);
   const inConsole = await pagesOf(get, "/console/keys?prefix=n/&contains=needle");
   assert.deepEqual(
@@ -67,19 +77,29 @@ test("a request searches no more bytes than a page has", async (t) => {
 test("the text is exact bytes, and Consul's header is not searched", async (t) => {
   const { client } = await serve(t);
   await client.put("binary", Uint8Array.of(1, 0xff, 0, 2));
-  await client.put("flagged", encodeConsulValue({ value: Buffer.from("Zürich"), flags: 1n, lockIndex: 0, session: null }));
+  await client.put(
+    "flagged",
+    encodeConsulValue({ value: Buffer.from("Zürich"), flags: 1n, lockIndex: 0, session: null }),
+  );
   await client.put("pattern", "a.*b+c");
-  const find = async (contains) => (await client.list({ contains, keysOnly: true })).entries.map(({ key }) => key).join();
-  const found = await Promise.all([Uint8Array.of(0xff, 0), "Zü", "zü", "consul", ".*b+", "binary"].map(find));
+  const find = async (contains) =>
+    (await client.list({ contains, keysOnly: true })).entries.map(({ key }) => key).join();
+  const found = await Promise.all(
+    [Uint8Array.of(0xff, 0), "Zü", "zü", "consul", ".*b+", "binary"].map(find),
+  );
   assert.deepEqual(found, ["binary", "flagged", "", "", "pattern", ""]);
 });
 
 test("a search that is too long, empty, combined with folders or outside the token's prefix is refused", async (t) => {
-  const { get } = await serve(t, { tokens: [{ scope: "read", token: new Secret(adminToken), prefix: "n/" }] });
+  const { get } = await serve(t, {
+    tokens: [{ scope: "read", token: new Secret(adminToken), prefix: "n/" }],
+  });
   const queries = ["x".repeat(200), "x".repeat(201), "", "x&delimiter=/", "x&tombstones=true"].map(
     (text) => `/v1/kv?prefix=n/&contains=${text}`,
   );
-  const responses = await Promise.all([...queries, "/v1/kv?contains=x", "/console/keys?contains=x"].map((url) => get(url)));
+  const responses = await Promise.all(
+    [...queries, "/v1/kv?contains=x", "/console/keys?contains=x"].map((url) => get(url)),
+  );
   assert.deepEqual(
     responses.map(({ statusCode }) => statusCode),
     [200, 400, 400, 400, 400, 403, 403],
@@ -92,7 +112,11 @@ test("epoxy list --contains prints the matches of all pages, up to --limit", asy
   t.after(() => client.close());
   await fill(client);
   const run = async (...args) =>
-    (await runCli(["list", "n/", "--contains", "needle", ...args, "--api", apiUrl], { env: { EPOXY_TOKEN: adminToken } })).stdout;
+    (
+      await runCli(["list", "n/", "--contains", "needle", ...args, "--api", apiUrl], {
+        env: { EPOXY_TOKEN: adminToken },
+      })
+    ).stdout;
   assert.equal(await run("--keys-only"), "n/10007\nn/11007\nn/12007\n");
   assert.equal(await run("--limit", "2"), "n/10007\t1\ta needle\nn/11007\t1\ta needle\n");
   assert.equal(await run("--count-only"), "3\n");

@@ -29,7 +29,12 @@ async function serve(t: TestContext, deps: Partial<AppDeps> = {}) {
   await app.listen({ host: "127.0.0.1", port: 0 });
   const { port } = app.server.address() as { port: number };
   const url = `http://127.0.0.1:${port}/v1/watch`;
-  return { app, store, url, watch: (query: string, headers: Record<string, string> = {}) => open(`${url}${query}`, headers) };
+  return {
+    app,
+    store,
+    url,
+    watch: (query: string, headers: Record<string, string> = {}) => open(`${url}${query}`, headers),
+  };
 }
 
 function parseEvent(block: string): Event {
@@ -69,7 +74,11 @@ test("a watch streams new puts and deletes under a prefix, in order", async (t) 
   store.push(change(value("a\xff", null, 3)));
   assert.deepEqual(await watcher.take(2), [
     { id: "i:0-1/1", event: "put", data: { key: "a1", value: "é", version: 2, instance: "1.7" } },
-    { id: "i:0-4", event: "delete", data: { key: { base64: "Yf8=" }, value: null, version: 3, instance: "1.7" } },
+    {
+      id: "i:0-4",
+      event: "delete",
+      data: { key: { base64: "Yf8=" }, value: null, version: 3, instance: "1.7" },
+    },
   ]);
   watcher.close();
 });
@@ -84,13 +93,15 @@ test("a watch of one key omits longer keys with that prefix", async (t) => {
     ["i:0-0/1", "i:0-2"],
   );
   watcher.close();
-  for (const query of ["key=a&prefix=a", "key=", "previous=yes"]) assert.equal((await fetch(`${url}?${query}`)).status, 400, query);
+  for (const query of ["key=a&prefix=a", "key=", "previous=yes"])
+    assert.equal((await fetch(`${url}?${query}`)).status, 400, query);
 });
 
 test("on request the stream reports its staleness, after the changes before that were sent", async (t) => {
   const replica = fakeReplica();
   const { store, watch } = await serve(t, { replica });
-  // Every write that was acknowledged anywhere before the ReadIndex request arrives while the stream is open.
+  // Every write that was acknowledged anywhere before the ReadIndex request arrives while the
+  // stream is open.
   const onBarrier = t.mock.fn(() => () => {});
   Object.assign(replica, { onBarrier });
   const withProgress = await watch("?progress=true");
@@ -122,8 +133,13 @@ test("previous values are sent only on request, and only if they are known", asy
   });
   const with_ = await watch("?previous=true&after=i:0-0");
   const without = await watch("?after=i:0-0");
-  const previousOf = async ({ take }: typeof without) => (await take(3)).map(({ data }) => (data as { previous?: object }).previous);
-  assert.deepEqual(await previousOf(with_), [undefined, { value: "1", version: 1 }, { value: null, version: 5 }]);
+  const previousOf = async ({ take }: typeof without) =>
+    (await take(3)).map(({ data }) => (data as { previous?: object }).previous);
+  assert.deepEqual(await previousOf(with_), [
+    undefined,
+    { value: "1", version: 1 },
+    { value: null, version: 5 },
+  ]);
   assert.deepEqual(await previousOf(without), [undefined, undefined, undefined]);
   with_.close();
   without.close();
@@ -168,7 +184,8 @@ test("changes are read once for all watchers, in small pages", async (t) => {
     read.push(...(page?.changes ?? []).map(({ position }) => Number(position.slice(2))));
     return page;
   };
-  // Half of them come back from somewhere, the others have all still before them, or want one key alone.
+  // Half of them come back from somewhere, the others have all still before them, or want one key
+  // alone.
   const queries = Array.from({ length: 24 }, (_, i) =>
     i % 2 === 0 ? `?after=i:0-${i}` : i % 3 === 0 ? "?after=i:0-0" : "?after=i:0-0&prefix=k100",
   );
@@ -230,7 +247,11 @@ test("a delete has its own event, an empty value is a put, and deleting an absen
   const watcher = await watch("?after=i:0-0");
   const events = await watcher.take(2);
   assert.deepEqual(
-    events.map(({ event, data }) => [event, (data as { key: string; value: string | null }).key, (data as { value: string | null }).value]),
+    events.map(({ event, data }) => [
+      event,
+      (data as { key: string; value: string | null }).key,
+      (data as { value: string | null }).value,
+    ]),
     [
       ["delete", "deleted", null],
       ["put", "empty", ""],
@@ -290,11 +311,17 @@ test("a watcher that reads nothing is disconnected with an event that says so, a
 test("unread data is bounded across watchers: the one that has waited longest is disconnected, and resumes without a loss", async (t) => {
   // More than a socket buffers.
   const large = "x".repeat(20_000_000);
-  const { app, store, watch } = await serve(t, { limits: createLimits({ watchUnreadBytesMax: 1.5 * large.length }) });
+  const { app, store, watch } = await serve(t, {
+    limits: createLimits({ watchUnreadBytesMax: 1.5 * large.length }),
+  });
   const sockets: Socket[] = [];
   app.server.on("connection", (socket) => sockets.push(socket));
   // The last two wait for the same text: it counts once.
-  const slow = [await watch("?prefix=a"), await watch("?prefix=b"), await watch("?prefix=b")] as const;
+  const slow = [
+    await watch("?prefix=a"),
+    await watch("?prefix=b"),
+    await watch("?prefix=b"),
+  ] as const;
   for (const { response } of slow) response.pause();
   store.push(change(value("a", large, 1)));
   await until("the first has much to read", () => slow[0].response.socket.bytesRead > 100_000);
@@ -308,7 +335,9 @@ test("unread data is bounded across watchers: the one that has waited longest is
     response.resume();
     assert.equal((await take(1))[0]?.id, "i:0-2");
   }
-  const again = await watch("?prefix=a", { "last-event-id": /^id: (.*)$/m.exec(slow[0].text())?.[1] ?? "" });
+  const again = await watch("?prefix=a", {
+    "last-event-id": /^id: (.*)$/m.exec(slow[0].text())?.[1] ?? "",
+  });
   assert.equal((await again.take(1))[0]?.id, "i:0-1");
 });
 
@@ -326,7 +355,8 @@ test("repeated waits for a slow watcher leak nothing", async (t) => {
 
 test("a wrong position is 400, and closing the server ends every watch", async (t) => {
   const { app, watch } = await serve(t);
-  for (const position of ["yesterday", "i:1-5"]) assert.equal((await watch(`?after=${position}`)).response.statusCode, 400, position);
+  for (const position of ["yesterday", "i:1-5"])
+    assert.equal((await watch(`?after=${position}`)).response.statusCode, 400, position);
   const watcher = await watch("");
   const ended = once(watcher.response, "end");
   await app.close();
@@ -335,7 +365,9 @@ test("a wrong position is 400, and closing the server ends every watch", async (
 
 test("a watch ends when its datacenter no longer votes", async (t) => {
   let status: ReplicaReport["status"] = "active";
-  const { watch } = await serve(t, { replica: fakeReplica({ report: () => fakeReport({ status }) }) });
+  const { watch } = await serve(t, {
+    replica: fakeReplica({ report: () => fakeReport({ status }) }),
+  });
   const watcher = await watch("");
   const ended = once(watcher.response, "end");
   status = "removed";
@@ -344,7 +376,10 @@ test("a watch ends when its datacenter no longer votes", async (t) => {
 
 test("the number of watchers is reported as they come and go, without those that are refused", async (t) => {
   const counts: number[] = [];
-  const { watch } = await serve(t, { limits: createLimits({ watchersMax: 2 }), onWatchers: (count) => counts.push(count) });
+  const { watch } = await serve(t, {
+    limits: createLimits({ watchersMax: 2 }),
+    onWatchers: (count) => counts.push(count),
+  });
   const watchers = [await watch(""), await watch("")];
   assert.equal((await watch("")).response.statusCode, 429);
   for (const watcher of watchers) watcher.close();
@@ -383,15 +418,23 @@ test("the API description states how many changes are retained", async (t) => {
   const { app } = fakeApp();
   t.after(() => app.close());
   const { paths } = (await app.inject({ url: "/openapi.json" })).json();
-  assert.match(paths["/v1/watch"].get.description, new RegExp(`last ${fixedLimits.changesKept} changes are kept`));
+  assert.match(
+    paths["/v1/watch"].get.description,
+    new RegExp(`last ${fixedLimits.changesKept} changes are kept`),
+  );
 });
 
 test("an idle stream sends heartbeats at the promised interval", async (t) => {
   let aheadMs = 0;
-  const { watch } = await serve(t, { clock: { ...steadyClock, monotonicMs: () => steadyClock.monotonicMs() + aheadMs } });
+  const { watch } = await serve(t, {
+    clock: { ...steadyClock, monotonicMs: () => steadyClock.monotonicMs() + aheadMs },
+  });
   const watcher = await watch("");
   const promisedMs = Number(watcher.response.headers["epoxy-heartbeat-ms"]);
-  assert.ok(promisedMs > 0 && promisedMs < 5_000, "the client checks a stream that is idle for 5 s");
+  assert.ok(
+    promisedMs > 0 && promisedMs < 5_000,
+    "the client checks a stream that is idle for 5 s",
+  );
   await until("it is open", () => watcher.text().includes("watching"));
   aheadMs = promisedMs + 1;
   await until("it says that it is there", () => watcher.text().includes("still here"));

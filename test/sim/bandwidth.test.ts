@@ -8,7 +8,8 @@ test("transfers share a link equally, and a cancelled one uses no more bandwidth
   const world = createWorld("line");
   const line = createLimitedLink(world.schedule, 10);
   const there: (readonly [string, number])[] = [];
-  const carry = (name: string, bytes: number) => line.carry(bytes, () => there.push([name, Math.round(world.schedule.nowMs())]));
+  const carry = (name: string, bytes: number) =>
+    line.carry(bytes, () => there.push([name, Math.round(world.schedule.nowMs())]));
   carry("short", 1_000);
   carry("long", 3_000);
   const giveUp = carry("given up", 3_000);

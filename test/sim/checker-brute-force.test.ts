@@ -1,4 +1,7 @@
-/** The checker against every order of small histories, tried one by one through the shipped state machine. */
+/**
+ * The checker against every order of small histories, tried one by one through the shipped state
+ * machine.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { checkHistory } from "../../sim/checker/check-history.ts";
@@ -24,27 +27,70 @@ const small: Shape = {
   ticks: 8,
   omitted: 0.3,
 };
-const shapes: readonly { readonly name: string; readonly shape: Shape; readonly versions?: boolean }[] = [
+const shapes: readonly {
+  readonly name: string;
+  readonly shape: Shape;
+  readonly versions?: boolean;
+}[] = [
   { name: "one key", shape: small },
   { name: "one key, each value its own", shape: { ...small, operations: 7, sameValues: 0 } },
   { name: "one key, conditions on versions", shape: { ...small, onVersion: 0.6 } },
-  { name: "one key, versions compared", shape: { ...small, onVersion: 0.2, omitted: 0.1 }, versions: true },
-  { name: "a counter", shape: { ...small, kinds: { get: 3, set: 1, delete: 1, checkAndSet: 1, add: 5 } } },
-  { name: "a counter, versions compared", shape: { ...small, kinds: { get: 3, set: 1, add: 4 }, omitted: 0.1 }, versions: true },
-  { name: "transactions over three keys", shape: { ...small, keys: 3, kinds: { get: 2, set: 2, checkAndSet: 1, txn: 4 } } },
-  { name: "transactions and counters", shape: { ...small, keys: 2, kinds: { get: 2, set: 1, delete: 1, add: 2, checkAndSet: 1, txn: 4 } } },
+  {
+    name: "one key, versions compared",
+    shape: { ...small, onVersion: 0.2, omitted: 0.1 },
+    versions: true,
+  },
+  {
+    name: "a counter",
+    shape: { ...small, kinds: { get: 3, set: 1, delete: 1, checkAndSet: 1, add: 5 } },
+  },
+  {
+    name: "a counter, versions compared",
+    shape: { ...small, kinds: { get: 3, set: 1, add: 4 }, omitted: 0.1 },
+    versions: true,
+  },
+  {
+    name: "transactions over three keys",
+    shape: { ...small, keys: 3, kinds: { get: 2, set: 2, checkAndSet: 1, txn: 4 } },
+  },
+  {
+    name: "transactions and counters",
+    shape: {
+      ...small,
+      keys: 2,
+      kinds: { get: 2, set: 1, delete: 1, add: 2, checkAndSet: 1, txn: 4 },
+    },
+  },
   {
     name: "transactions, versions compared",
-    shape: { ...small, keys: 2, kinds: { get: 2, set: 1, add: 1, checkAndSet: 1, txn: 4 }, onVersion: 0.4, omitted: 0.1 },
+    shape: {
+      ...small,
+      keys: 2,
+      kinds: { get: 2, set: 1, add: 1, checkAndSet: 1, txn: 4 },
+      onVersion: 0.4,
+      omitted: 0.1,
+    },
     versions: true,
   },
   {
     name: "counters with limits",
-    shape: { ...small, operations: 5, kinds: { get: 3, set: 1, add: 3, txn: 2, proposal: 4 }, limited: 0.7 },
+    shape: {
+      ...small,
+      operations: 5,
+      kinds: { get: 3, set: 1, add: 3, txn: 2, proposal: 4 },
+      limited: 0.7,
+    },
   },
   {
     name: "counters with limits, versions compared",
-    shape: { ...small, operations: 5, keys: 2, kinds: { get: 2, add: 4, txn: 1, proposal: 4 }, limited: 0.7, omitted: 0.1 },
+    shape: {
+      ...small,
+      operations: 5,
+      keys: 2,
+      kinds: { get: 2, add: 4, txn: 1, proposal: 4 },
+      limited: 0.7,
+      omitted: 0.1,
+    },
     versions: true,
   },
   {
@@ -71,7 +117,11 @@ describe("the checker agrees with a brute-force search", () => {
         const expected = hasOrder(history, { versions });
         tally[expected ? "good" : "bad"] += 1;
         const verdict = checkHistory(history, { versions });
-        assert.equal(verdict.verdict, expected ? "ok" : "violation", `HISTORY='${seed}'\n${print(history)}`);
+        assert.equal(
+          verdict.verdict,
+          expected ? "ok" : "violation",
+          `HISTORY='${seed}'\n${print(history)}`,
+        );
         if (verdict.verdict === "violation") {
           assert.equal(
             hasOrder(verdict.operations, { versions }),
@@ -82,8 +132,14 @@ describe("the checker agrees with a brute-force search", () => {
         }
         if (only !== undefined) break;
       }
-      t.diagnostic(`${tally.good} with an order, ${tally.bad} without; shown of these: ${percent(shown)}`);
-      if (only === undefined) assert(Math.min(tally.good, tally.bad) > Number(rounds) / 8, `lopsided: ${JSON.stringify(tally)}`);
+      t.diagnostic(
+        `${tally.good} with an order, ${tally.bad} without; shown of these: ${percent(shown)}`,
+      );
+      if (only === undefined)
+        assert(
+          Math.min(tally.good, tally.bad) > Number(rounds) / 8,
+          `lopsided: ${JSON.stringify(tally)}`,
+        );
     });
   }
 });
@@ -94,18 +150,44 @@ test("a failure that reports the current value is not explained by notACounter",
     { kind: "add", key: "k", delta: 1 },
   ];
   const verdictOf = (result) =>
-    checkHistory([{ client: 1, op: "txn", args: { checks: [], commands }, status: "ok", startNs: 0, endNs: 1, result }]).verdict;
+    checkHistory([
+      {
+        client: 1,
+        op: "txn",
+        args: { checks: [], commands },
+        status: "ok",
+        startNs: 0,
+        endNs: 1,
+        result,
+      },
+    ]).verdict;
   assert.equal(verdictOf({ ok: false }), "ok");
   assert.equal(verdictOf({ ok: false, current: "never written" }), "violation");
 });
 
 test("a write with an unknown outcome can make a transaction fail, and so let the next command of its proposal succeed", () => {
-  const txn = { kind: "txn", checks: [{ key: "a", expectOneOf: [null] }], commands: [{ kind: "set", key: "b", value: "by the txn" }] };
-  const commands = [txn, { kind: "checkAndSet", key: "b", expectOneOf: [null], newValue: "after it" }];
+  const txn = {
+    kind: "txn",
+    checks: [{ key: "a", expectOneOf: [null] }],
+    commands: [{ kind: "set", key: "b", value: "by the txn" }],
+  };
+  const commands = [
+    txn,
+    { kind: "checkAndSet", key: "b", expectOneOf: [null], newValue: "after it" },
+  ];
   const history = [
     { client: 1, op: "set", key: "a", args: { value: "x" }, status: "info", startNs: 0 },
     { client: 2, op: "proposal", args: { commands }, status: "info", startNs: 0 },
-    { client: 3, op: "get", key: "b", args: {}, status: "ok", startNs: 5, endNs: 6, result: { value: "after it" } },
+    {
+      client: 3,
+      op: "get",
+      key: "b",
+      args: {},
+      status: "ok",
+      startNs: 5,
+      endNs: 6,
+      result: { value: "after it" },
+    },
   ];
   assert.deepEqual([hasOrder(history), checkHistory(history).verdict], [true, "ok"]);
 });
@@ -115,7 +197,9 @@ function makeHistory(seed: string, shape: Shape): Operation[] {
   let history = randomHistory(rng, { ...shape, operations: rng.between(2, shape.operations) });
   for (let times = rng.between(0, 3); times > 0; times--) history = spoil(rng, history);
   // A wrong guess must not change the verdict.
-  return history.map((operation) => (rng.chance(0.3) ? { ...operation, likely: rng.between(0, 9) } : operation));
+  return history.map((operation) =>
+    rng.chance(0.3) ? { ...operation, likely: rng.between(0, 9) } : operation,
+  );
 }
 
 function print(history: readonly Operation[]): string {

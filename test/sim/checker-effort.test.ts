@@ -6,13 +6,29 @@ import type { Operation } from "../../sim/checker/history.ts";
 
 test("decides within 1,000 configurations whether 24 writes without a response explain a version", () => {
   const lost = Array.from({ length: 24 }, (_, i): Operation => {
-    return { client: i, op: "set", key: "k", args: { value: `lost ${i}` }, status: "info", startNs: i };
+    return {
+      client: i,
+      op: "set",
+      key: "k",
+      args: { value: `lost ${i}` },
+      status: "info",
+      startNs: i,
+    };
   });
   const observed = (version: number): Operation[] => [
-    { client: "a", op: "checkAndSet", key: "k", args: { newValue: "told", expectVersion: 6 }, result: { ok: true }, ...at(100) },
+    {
+      client: "a",
+      op: "checkAndSet",
+      key: "k",
+      args: { newValue: "told", expectVersion: 6 },
+      result: { ok: true },
+      ...at(100),
+    },
     { client: "a", op: "set", key: "k", args: { value: "last" }, result: { version }, ...at(110) },
   ];
-  const check = (version: number) => checkHistory([...lost, ...observed(version)], { versions: true, configurationsMax: 1_000 }).verdict;
+  const check = (version: number) =>
+    checkHistory([...lost, ...observed(version)], { versions: true, configurationsMax: 1_000 })
+      .verdict;
   assert.equal(check(26), "ok");
   assert.equal(check(27), "violation");
 });

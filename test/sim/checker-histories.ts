@@ -1,5 +1,12 @@
 /** Random histories of a correct store, and mutations of them. */
-import type { Command, Expectation, Operation, Result, SimpleCommand, Value } from "../../sim/checker/history.ts";
+import type {
+  Command,
+  Expectation,
+  Operation,
+  Result,
+  SimpleCommand,
+  Value,
+} from "../../sim/checker/history.ts";
 import type { Rng } from "../../sim/random.ts";
 import { runOperation, type StoreState } from "./checker-store.ts";
 
@@ -28,7 +35,10 @@ export type Shape = {
   readonly omitted: number;
 };
 
-/** Each client has one operation at a time; each that happens does so at one tick of its own, unknown ones also later. */
+/**
+ * Each client has one operation at a time; each that happens does so at one tick of its own,
+ * unknown ones also later.
+ */
 export function randomHistory(rng: Rng, shape: Shape): Operation[] {
   const happening: { at: number; run: () => void }[] = [];
   const history: Operation[] = [];
@@ -43,10 +53,20 @@ export function randomHistory(rng: Rng, shape: Shape): Operation[] {
     const late = status === "info" && rng.chance(0.3) ? rng.between(0, 4 * shape.ticks) : 0;
     const happens = status === "ok" || (status === "info" && rng.chance(0.6));
     const run = () => {
-      const draft = { client, ...randomCall(rng, shape, state, i), status, startNs, endNs } as Operation;
+      const draft = {
+        client,
+        ...randomCall(rng, shape, state, i),
+        status,
+        startNs,
+        endNs,
+      } as Operation;
       const after = runOperation(state, draft);
       if (happens) state = after.state;
-      history.push(status === "ok" ? { ...draft, result: thin(rng, draft.op, after.result, shape.omitted) } : draft);
+      history.push(
+        status === "ok"
+          ? { ...draft, result: thin(rng, draft.op, after.result, shape.omitted) }
+          : draft,
+      );
     };
     happening.push({ at: rng.between(startNs, endNs) + late, run });
   }
@@ -90,7 +110,9 @@ function randomCall(rng: Rng, shape: Shape, state: StoreState, i: number): objec
   }
   if (kind === "proposal") {
     const commands = [0, 1].map((part) =>
-      rng.chance(0.3) ? randomTxn(rng, shape, state, i) : randomSimple(rng, shape, state, `${i}-${part}`),
+      rng.chance(0.3)
+        ? randomTxn(rng, shape, state, i)
+        : randomSimple(rng, shape, state, `${i}-${part}`),
     );
     return { op: "proposal", args: { commands } };
   }
@@ -98,18 +120,32 @@ function randomCall(rng: Rng, shape: Shape, state: StoreState, i: number): objec
   return { op, key, args };
 }
 
-function randomTxn(rng: Rng, shape: Shape, state: StoreState, i: number): Extract<Command, { kind: "txn" }> {
+function randomTxn(
+  rng: Rng,
+  shape: Shape,
+  state: StoreState,
+  i: number,
+): Extract<Command, { kind: "txn" }> {
   const checks = Array.from({ length: rng.between(0, 2) }, () => {
     const key = randomKey(rng, shape);
     return { key, ...randomExpectation(rng, shape, state, key) };
   });
-  const commands = Array.from({ length: rng.between(1, 3) }, (_, part) => randomSimple(rng, shape, state, `${i}.${part}`));
+  const commands = Array.from({ length: rng.between(1, 3) }, (_, part) =>
+    randomSimple(rng, shape, state, `${i}.${part}`),
+  );
   return { kind: "txn", checks, commands };
 }
 
-function randomSimple(rng: Rng, shape: Shape, state: StoreState, name: string, given?: SimpleCommand["kind"]): SimpleCommand {
+function randomSimple(
+  rng: Rng,
+  shape: Shape,
+  state: StoreState,
+  name: string,
+  given?: SimpleCommand["kind"],
+): SimpleCommand {
   const { get = 1, set = 1, checkAndSet = 0, add = 0 } = shape.kinds;
-  const kind = given ?? rng.weighted({ get, set, delete: shape.kinds.delete ?? 0, checkAndSet, add });
+  const kind =
+    given ?? rng.weighted({ get, set, delete: shape.kinds.delete ?? 0, checkAndSet, add });
   const key = randomKey(rng, shape);
   switch (kind) {
     case "set":
@@ -125,9 +161,17 @@ function randomSimple(rng: Rng, shape: Shape, state: StoreState, name: string, g
   }
 }
 
-/** An add by itself is recorded without limits. Shapes without limits draw what they always drew. */
-function randomLimits(rng: Rng, { limited }: Shape, given?: string): { readonly within?: readonly [number, number] } {
-  return limited === undefined || given !== undefined || !rng.chance(limited) ? {} : { within: [0, 2] };
+/**
+ * An add by itself is recorded without limits. Shapes without limits draw what they always drew.
+ */
+function randomLimits(
+  rng: Rng,
+  { limited }: Shape,
+  given?: string,
+): { readonly within?: readonly [number, number] } {
+  return limited === undefined || given !== undefined || !rng.chance(limited)
+    ? {}
+    : { within: [0, 2] };
 }
 
 function randomKey(rng: Rng, { keys }: Shape): string {
@@ -140,9 +184,17 @@ function randomValue(rng: Rng, { sameValues, kinds }: Shape, name: string): stri
 }
 
 /** Half of the conditions match the current state. */
-function randomExpectation(rng: Rng, { onVersion, negated = 0 }: Shape, state: StoreState, key: string): Expectation {
+function randomExpectation(
+  rng: Rng,
+  { onVersion, negated = 0 }: Shape,
+  state: StoreState,
+  key: string,
+): Expectation {
   const now = state.get(key);
-  if (rng.chance(onVersion)) return { expectVersion: Math.max(0, (now?.version ?? 0) - (rng.chance(0.5) ? 0 : rng.between(-1, 1))) };
+  if (rng.chance(onVersion))
+    return {
+      expectVersion: Math.max(0, (now?.version ?? 0) - (rng.chance(0.5) ? 0 : rng.between(-1, 1))),
+    };
   const current: Value = now?.value == null ? null : new TextDecoder().decode(now.value);
   const guesses: Value[] = [null, "a", "b", "1"];
   const values = rng.chance(0.5) ? [current] : [rng.pick(guesses)];
@@ -152,20 +204,31 @@ function randomExpectation(rng: Rng, { onVersion, negated = 0 }: Shape, state: S
 
 function thin(rng: Rng, op: string, result: Result, omitted: number): Result {
   const needed = new Set(op === "get" ? ["value"] : op === "proposal" ? ["results"] : ["ok"]);
-  const kept = Object.entries(result).filter(([field]) => needed.has(field) || !rng.chance(omitted));
+  const kept = Object.entries(result).filter(
+    ([field]) => needed.has(field) || !rng.chance(omitted),
+  );
   // The value of a get inside is needed too, so results are kept whole or not at all.
   return Object.fromEntries(kept) as Result;
 }
 
 function spoilResult(rng: Rng, result: Result, history: readonly Operation[]): Result {
-  const values: Value[] = [null, "a", "1", ...history.flatMap((each) => (each.op === "set" ? [each.args.value] : []))];
+  const values: Value[] = [
+    null,
+    "a",
+    "1",
+    ...history.flatMap((each) => (each.op === "set" ? [each.args.value] : [])),
+  ];
   const spoiled: Change<Result> = { ...result };
   if (spoiled.results !== undefined && spoiled.results.length > 0 && rng.chance(0.7)) {
     const at = rng.between(0, spoiled.results.length - 1);
-    spoiled.results = spoiled.results.with(at, spoilResult(rng, spoiled.results[at] as Result, history));
+    spoiled.results = spoiled.results.with(
+      at,
+      spoilResult(rng, spoiled.results[at] as Result, history),
+    );
     return spoiled;
   }
-  if (spoiled.version !== undefined && rng.chance(0.4)) spoiled.version = Math.max(0, spoiled.version + rng.pick([-1, 1]));
+  if (spoiled.version !== undefined && rng.chance(0.4))
+    spoiled.version = Math.max(0, spoiled.version + rng.pick([-1, 1]));
   else if (spoiled.value !== undefined) spoiled.value = rng.pick(values);
   else if (spoiled.current !== undefined && rng.chance(0.7)) spoiled.current = rng.pick(values);
   else if (spoiled.failed !== undefined && rng.chance(0.5)) spoiled.failed = 1 - spoiled.failed;

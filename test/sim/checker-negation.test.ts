@@ -1,4 +1,7 @@
-/** Conditions of the form "none of these values", which the checker's shortcuts must not take for "one of these values". */
+/**
+ * Conditions of the form "none of these values", which the checker's shortcuts must not take for
+ * "one of these values".
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { checkHistory } from "../../sim/checker/check-history.ts";
@@ -47,7 +50,10 @@ for (const [name, history, isLinearizable] of [
   test(name, () => {
     for (const versions of isLinearizable ? [true, false] : [true]) {
       assert.equal(hasOrder(history, { versions }), isLinearizable);
-      assert.equal(checkHistory(history, { versions }).verdict, isLinearizable ? "ok" : "violation");
+      assert.equal(
+        checkHistory(history, { versions }).verdict,
+        isLinearizable ? "ok" : "violation",
+      );
     }
   });
 }

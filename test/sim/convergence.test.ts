@@ -13,18 +13,32 @@ const MAX_MS = 30_000;
 const EVERY_MS = 100;
 
 function member(number: number, { isLearning = false } = {}): Mirror {
-  const mirror = createMirror(createDatacenter({ number, region: 0, codec: createUnencodedCodec() }));
+  const mirror = createMirror(
+    createDatacenter({ number, region: 0, codec: createUnencodedCodec() }),
+  );
   if (!isLearning) mirror.progress = { executed: [], globalFloor: [] };
   return mirror;
 }
 
 const id = (replica: number, slot: number) => instanceId(replica as ReplicaId, slot as Slot);
 
-/** Polls as often as the simulator does. `openAt` gives a member's open instances. Returns when the first was overdue, or null. */
-function firstOverdue(members: readonly Mirror[], untilMs: number, openAt: (mirror: Mirror, nowMs: number) => readonly number[]) {
+/**
+ * Polls as often as the simulator does. `openAt` gives a member's open instances. Returns when the
+ * first was overdue, or null.
+ */
+function firstOverdue(
+  members: readonly Mirror[],
+  untilMs: number,
+  openAt: (mirror: Mirror, nowMs: number) => readonly number[],
+) {
   const since: OpenSince = new Map();
   for (let nowMs = 0; nowMs <= untilMs; nowMs += EVERY_MS) {
-    for (const mirror of members) mirror.datacenter.disk.open.splice(0, Number.POSITIVE_INFINITY, ...openAt(mirror, nowMs).map(openMember));
+    for (const mirror of members)
+      mirror.datacenter.disk.open.splice(
+        0,
+        Number.POSITIVE_INFINITY,
+        ...openAt(mirror, nowMs).map(openMember),
+      );
     const old = overdue(since, members, { nowMs, maxMs: MAX_MS });
     if (old !== null) return { nowMs, ids: old.ids };
   }
@@ -36,7 +50,10 @@ describe("an instance is overdue", () => {
     const stuck = id(2, 7);
     const openAt = ({ datacenter }: Mirror, nowMs: number) =>
       datacenter.number === 1 ? [id(1, 1 + nowMs / 1_000)] : [id(1, 1 + nowMs / 1_000), stuck];
-    assert.deepEqual(firstOverdue([member(1), member(2)], 60_000, openAt), { nowMs: MAX_MS + EVERY_MS, ids: [stuck] });
+    assert.deepEqual(firstOverdue([member(1), member(2)], 60_000, openAt), {
+      nowMs: MAX_MS + EVERY_MS,
+      ids: [stuck],
+    });
   });
 
   test("also if it is open at one member after another", () => {

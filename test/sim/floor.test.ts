@@ -3,7 +3,14 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { createUnencodedCodec } from "../../proposals/store/record-codec.ts";
 import { encodeMembers } from "../../protocol/members.ts";
-import type { Frontier, Members, RecordKind, Records, ReplicaId, ReplicaState } from "../../protocol/types.ts";
+import type {
+  Frontier,
+  Members,
+  RecordKind,
+  Records,
+  ReplicaId,
+  ReplicaState,
+} from "../../protocol/types.ts";
 import { createDatacenter, type SimDatacenter } from "../../sim/datacenter.ts";
 import { createObserver } from "../../sim/invariants/observer.ts";
 import { createWorld, pause, runUntil, type World } from "../../sim/world.ts";
@@ -13,8 +20,16 @@ function watched() {
   const world = createWorld("floor");
   const observer = createObserver(world);
   const codec = createUnencodedCodec();
-  const datacenters = [1, 2].map((number) => createDatacenter({ number, region: 0, codec })) as [SimDatacenter, SimDatacenter];
-  const write = <K extends RecordKind>(datacenter: SimDatacenter, kind: K, name: string, record: Records[K]) => {
+  const datacenters = [1, 2].map((number) => createDatacenter({ number, region: 0, codec })) as [
+    SimDatacenter,
+    SimDatacenter,
+  ];
+  const write = <K extends RecordKind>(
+    datacenter: SimDatacenter,
+    kind: K,
+    name: string,
+    record: Records[K],
+  ) => {
     const bytes = codec.encode({ kind, name, tag: "a tag of text" }, record);
     const nothing = { adds: [], drops: [] };
     const open = { ...nothing, upTo: [] };
@@ -34,11 +49,17 @@ function watched() {
   for (const datacenter of datacenters) {
     observer.datacenterOpened(datacenter);
     const self = datacenter.number as ReplicaId;
-    write(datacenter, "replica", "m:replica", { self, epoch: 1, frozen: false, reported: null } as unknown as ReplicaState);
+    write(datacenter, "replica", "m:replica", {
+      self,
+      epoch: 1,
+      frozen: false,
+      reported: null,
+    } as unknown as ReplicaState);
   }
   const [first, second] = datacenters;
   progress(second, 8, []);
-  const learnsMembers = () => write(first, "value", "v:", { value: encodeMembers(members), version: 1 });
+  const learnsMembers = () =>
+    write(first, "value", "v:", { value: encodeMembers(members), version: 1 });
   return { world, first, progress, learnsMembers };
 }
 

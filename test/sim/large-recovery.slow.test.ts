@@ -1,6 +1,7 @@
 /**
- * A datacenter is lost while it writes a megabyte, and the others have links of 10 Mbit/s. They still decide the instance, because a
- * recovery is not preempted while its transfer lasts. PROPOSAL 65b. In virtual time.
+ * A datacenter is lost while it writes a megabyte, and the others have links of 10 Mbit/s. They
+ * still decide the instance, because a recovery is not preempted while its transfer lasts.
+ * PROPOSAL 65b. In virtual time.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -22,10 +23,24 @@ type Case = { readonly replicas: number; readonly values: number; readonly endsE
 /** How long the others have something open that the first datacenter began. */
 async function openFor({ replicas, values, endsEpoch }: Case): Promise<number | null> {
   const world = createWorld("large recovery");
-  const sizes = ["requestBytesMax", "batchBytesMax", "pageBytesMax", "fetchBytesMax", "recoveriesBytesMax"] as const;
+  const sizes = [
+    "requestBytesMax",
+    "batchBytesMax",
+    "pageBytesMax",
+    "fetchBytesMax",
+    "recoveriesBytesMax",
+  ] as const;
   for (const size of sizes) world.limits[size] *= SCALE;
   const observer = createObserver(world);
-  const options = { replicas, servers: 1, worker: true, encodes: false, speedup: 1, bandwidths: [null], watch: observer };
+  const options = {
+    replicas,
+    servers: 1,
+    worker: true,
+    encodes: false,
+    speedup: 1,
+    bandwidths: [null],
+    watch: observer,
+  };
   const { form, network, datacenters, desired, drivers, drive } = createCluster(world, options);
   const story = async () => {
     assert.ok(await form());
@@ -35,7 +50,11 @@ async function openFor({ replicas, values, endsEpoch }: Case): Promise<number | 
     for (const other of others) network.partition(other, owner);
     for (let i = 0; i < values; i++)
       void running(owner)[0]
-        ?.replica.propose({ commands: [{ kind: "set", key: `k${i}` as Key, value: VALUE }], idempotencyKey: null, timeoutMs: 10_000 })
+        ?.replica.propose({
+          commands: [{ kind: "set", key: `k${i}` as Key, value: VALUE }],
+          idempotencyKey: null,
+          timeoutMs: 10_000,
+        })
         .catch(() => {});
     await pause(world, 400);
     owner.lost = true;
@@ -51,8 +70,10 @@ async function openFor({ replicas, values, endsEpoch }: Case): Promise<number | 
       drive(others[0]);
     }
     const isOver = ({ number, disk }: SimDatacenter) =>
-      disk.open.length === 0 && (!endsEpoch || (observer.ledger.mirrors.get(number)?.replica?.epoch ?? 0) > epoch);
-    while (!others.every(isOver) && world.schedule.nowMs() - startMs <= BOUND_MS) await pause(world, 100);
+      disk.open.length === 0 &&
+      (!endsEpoch || (observer.ledger.mirrors.get(number)?.replica?.epoch ?? 0) > epoch);
+    while (!others.every(isOver) && world.schedule.nowMs() - startMs <= BOUND_MS)
+      await pause(world, 100);
     return world.schedule.nowMs() - startMs;
   };
   const tookMs = await runUntil(world, story());
@@ -63,7 +84,10 @@ async function openFor({ replicas, values, endsEpoch }: Case): Promise<number | 
 for (const [what, testCase] of [
   ["by two of three", { replicas: 3, values: 1, endsEpoch: false }],
   ["by four of five", { replicas: 5, values: 1, endsEpoch: false }],
-  ["where writes wait for it, since its epoch is over", { replicas: 3, values: 1, endsEpoch: true }],
+  [
+    "where writes wait for it, since its epoch is over",
+    { replicas: 3, values: 1, endsEpoch: true },
+  ],
   ["with three others, one at a time", { replicas: 3, values: 4, endsEpoch: false }],
 ] as const)
   test(`a value of a megabyte is recovered over 10 Mbit/s ${what}`, async () => {

@@ -1,4 +1,7 @@
-/** Leases over time, in virtual time: schedules of spec/LEASES.md that need clocks, deaths and lost messages. */
+/**
+ * Leases over time, in virtual time: schedules of spec/LEASES.md that need clocks, deaths and lost
+ * messages.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command, Expectation, Key, LeaseId } from "../../protocol/types.ts";
@@ -15,7 +18,12 @@ const absent: Expectation = { kind: "oneOf", values: [null] };
 type Stage = Base & {
   readonly grant: (datacenter: number) => Promise<LeaseId>;
   /** The version, or the kind of another result. */
-  readonly attach: (datacenter: number, lease: LeaseId, name: string, expect?: Expectation) => Promise<number | string>;
+  readonly attach: (
+    datacenter: number,
+    lease: LeaseId,
+    name: string,
+    expect?: Expectation,
+  ) => Promise<number | string>;
   /** The executed commands that end a lease: those that took effect, and those that did not. */
   readonly ends: () => { readonly done: number; readonly ineffective: number };
 };
@@ -25,10 +33,22 @@ const play = (name: string, story: (stage: Stage) => Promise<void>) =>
     story({
       ...base,
       grant: async (datacenter) =>
-        (await base.replica(datacenter).grantLease({ ttlMs: TTL_MS, idempotencyKey: null, timeoutMs: 5_000 })).lease,
+        (
+          await base
+            .replica(datacenter)
+            .grantLease({ ttlMs: TTL_MS, idempotencyKey: null, timeoutMs: 5_000 })
+        ).lease,
       async attach(datacenter, lease, key, expect = absent) {
-        const command: Command = { kind: "attach", key: key as Key, lease, expect, value: new TextEncoder().encode(lease) };
-        const { outcome } = await base.replica(datacenter).propose({ commands: [command], idempotencyKey: null, timeoutMs: 5_000 });
+        const command: Command = {
+          kind: "attach",
+          key: key as Key,
+          lease,
+          expect,
+          value: new TextEncoder().encode(lease),
+        };
+        const { outcome } = await base
+          .replica(datacenter)
+          .propose({ commands: [command], idempotencyKey: null, timeoutMs: 5_000 });
         const result = outcome.kind === "results" ? outcome.results[0] : undefined;
         return result?.kind === "written" ? result.version : (result?.kind ?? outcome.kind);
       },
@@ -41,7 +61,11 @@ const play = (name: string, story: (stage: Stage) => Promise<void>) =>
   );
 
 /** Renews all leases at one datacenter until `stop` is called. */
-function renewing({ world, replica }: Stage, datacenter: number, leases: readonly LeaseId[]): { stop: () => void; lost: number } {
+function renewing(
+  { world, replica }: Stage,
+  datacenter: number,
+  leases: readonly LeaseId[],
+): { stop: () => void; lost: number } {
   const state = {
     isOver: false,
     lost: 0,
@@ -72,7 +96,8 @@ async function goneAfter({ world, mirrors, pass }: Stage): Promise<number> {
   const startMs = world.schedule.nowMs();
   const here = () => mirrors().filter(({ datacenter }) => running(datacenter).length > 0);
   while (leaseLeft(here()) !== null) {
-    if (world.schedule.nowMs() - startMs > 60_000) assert.fail(`after a minute ${leaseLeft(here())}`);
+    if (world.schedule.nowMs() - startMs > 60_000)
+      assert.fail(`after a minute ${leaseLeft(here())}`);
     await pass(50);
   }
   return world.schedule.nowMs() - startMs;
@@ -104,16 +129,23 @@ test("H5: an expiry that became a Nop, and is proposed again after a renewal, do
     const lease = await stage.grant(1);
     await stage.pass(300);
     stage.isolate(1);
-    const ended = stage
-      .replica(1)
-      .propose({ commands: [{ kind: "endLease", lease, renewals: 0 }], idempotencyKey: null, timeoutMs: 60_000 });
+    const ended = stage.replica(1).propose({
+      commands: [{ kind: "endLease", lease, renewals: 0 }],
+      idempotencyKey: null,
+      timeoutMs: 60_000,
+    });
     await stage.pass(500);
     const renewals = renewing(stage, 2, [lease]);
     const instances = stage.mirrors().flatMap((mirror) => [...mirror.instances.values()]);
-    const undecided = instances.find(({ phase }) => phase === "preaccepted") ?? assert.fail("the end was not proposed");
+    const undecided =
+      instances.find(({ phase }) => phase === "preaccepted") ??
+      assert.fail("the end was not proposed");
     assert.equal((await stage.replica(2).recover(undecided.id, 10_000)).value, "nop");
     stage.cluster.network.healAll();
-    assert.deepEqual((await ended).outcome, { kind: "results", results: [{ kind: "leaseRenewed", ttlMs: TTL_MS }] });
+    assert.deepEqual((await ended).outcome, {
+      kind: "results",
+      results: [{ kind: "leaseRenewed", ttlMs: TTL_MS }],
+    });
     await stage.pass(GONE_MS);
     assert.equal(renewals.lost, 0);
     renewals.stop();
@@ -125,13 +157,19 @@ test("H6: a lock passes on when its holder stalls, and the next holder has a hig
     const token = await stage.attach(1, first, "lock");
     await stage.pass(TTL_MS * 2 + 5_000);
     const next = await stage.attach(2, await stage.grant(2), "lock");
-    assert.ok(typeof token === "number" && typeof next === "number" && next > token, `${token}, then ${next}`);
+    assert.ok(
+      typeof token === "number" && typeof next === "number" && next > token,
+      `${token}, then ${next}`,
+    );
     assert.equal(await stage.replica(1).renewLease({ lease: first, timeoutMs: 1_000 }), null);
   }));
 
 test("H7: a retried grant gets the first lease, which has expired", () =>
   play("H7", async (stage) => {
-    const send = (datacenter: number) => stage.replica(datacenter).grantLease({ ttlMs: TTL_MS, idempotencyKey: "h7", timeoutMs: 5_000 });
+    const send = (datacenter: number) =>
+      stage
+        .replica(datacenter)
+        .grantLease({ ttlMs: TTL_MS, idempotencyKey: "h7", timeoutMs: 5_000 });
     const first = await send(1);
     await stage.pass(GONE_MS);
     assert.deepEqual(await send(2), first);
@@ -143,13 +181,23 @@ test("H9: a lock whose response was lost is acquired by a retry and released, wh
     const lease = await stage.grant(1);
     const renewals = renewing(stage, 1, [lease]);
     const value = new TextEncoder().encode("task");
-    const commands: readonly Command[] = [{ kind: "attach", key: "lock" as Key, lease, expect: absent, value }];
-    const send = (datacenter: number) => stage.replica(datacenter).propose({ commands, idempotencyKey: "h9", timeoutMs: 5_000 });
+    const commands: readonly Command[] = [
+      { kind: "attach", key: "lock" as Key, lease, expect: absent, value },
+    ];
+    const send = (datacenter: number) =>
+      stage.replica(datacenter).propose({ commands, idempotencyKey: "h9", timeoutMs: 5_000 });
     await send(1);
     const { outcome } = await send(2);
     assert.deepEqual(outcome, { kind: "results", results: [{ kind: "written", version: 1 }] });
-    const giveBack: Command = { kind: "checkAndSet", key: "lock" as Key, expect: { kind: "version", version: 1 }, newValue: null };
-    await stage.replica(2).propose({ commands: [giveBack], idempotencyKey: null, timeoutMs: 5_000 });
+    const giveBack: Command = {
+      kind: "checkAndSet",
+      key: "lock" as Key,
+      expect: { kind: "version", version: 1 },
+      newValue: null,
+    };
+    await stage
+      .replica(2)
+      .propose({ commands: [giveBack], idempotencyKey: null, timeoutMs: 5_000 });
     assert.equal(await stage.attach(3, await stage.grant(3), "lock"), 3);
     renewals.stop();
   }));
@@ -177,9 +225,11 @@ for (const when of ["right after it has ended the lease", "when half of the keys
         names.map(() => 1),
       );
       const startMs = stage.world.schedule.nowMs();
-      const keysAt = ({ disk }: SimDatacenter) => disk.state.filter((name) => name[0] === "x").length;
+      const keysAt = ({ disk }: SimDatacenter) =>
+        disk.state.filter((name) => name[0] === "x").length;
       const most = when.startsWith("right") ? names.length : names.length / 2;
-      const isTime = (datacenter: SimDatacenter) => !datacenter.disk.records.has(`l:${lease}`) && keysAt(datacenter) <= most;
+      const isTime = (datacenter: SimDatacenter) =>
+        !datacenter.disk.records.has(`l:${lease}`) && keysAt(datacenter) <= most;
       while (!stage.cluster.datacenters.some(isTime)) await stage.pass(1);
       const first = stage.cluster.datacenters.find(isTime) as SimDatacenter;
       assert.ok(keysAt(first) > 0);
@@ -194,15 +244,22 @@ test("H14: the keys of many holders that die at once are gone in time", () =>
   play("H14", async (stage) => {
     const count = 2_000;
     const commands = Array.from({ length: count }, (_, i): Command[] => {
-      const lease = `${i.toString(16).padStart(8, "0")}${"1".repeat(18)}${i.toString(16).padStart(6, "0")}` as LeaseId;
+      const lease =
+        `${i.toString(16).padStart(8, "0")}${"1".repeat(18)}${i.toString(16).padStart(6, "0")}` as LeaseId;
       const value = new Uint8Array(1);
       return [
         { kind: "grantLease", lease, ttlMs: TTL_MS },
         { kind: "attach", key: `name ${i}` as Key, lease, expect: null, value },
       ];
     }).flat();
-    const groups = Array.from({ length: commands.length / 200 }, (_, i) => commands.slice(200 * i, 200 * (i + 1)));
-    await Promise.all(groups.map((group) => stage.replica(1).propose({ commands: group, idempotencyKey: null, timeoutMs: 10_000 })));
+    const groups = Array.from({ length: commands.length / 200 }, (_, i) =>
+      commands.slice(200 * i, 200 * (i + 1)),
+    );
+    await Promise.all(
+      groups.map((group) =>
+        stage.replica(1).propose({ commands: group, idempotencyKey: null, timeoutMs: 10_000 }),
+      ),
+    );
     const tookMs = await goneAfter(stage);
     assert.ok(tookMs < GONE_MS + count, `${tookMs} ms`);
     // Other voters may expire the same leases concurrently with a slow one.
@@ -228,8 +285,10 @@ test("L5: a lease outlives a restart of every process and the replacement of eve
       driver.stopped = true;
       assert.ok(driver.settled);
     };
-    // A driver and a holder each need a voter, so the new datacenters vote before the old ones leave.
-    for (let i = 0; i < 3; i++) cluster.desired.wanted.set(cluster.addDatacenter().number, { voter: true });
+    // A driver and a holder each need a voter, so the new datacenters vote before the old ones
+    // leave.
+    for (let i = 0; i < 3; i++)
+      cluster.desired.wanted.set(cluster.addDatacenter().number, { voter: true });
     await reconfigureAt(1);
     renewals.push(renewing(stage, 4, [lease]));
     for (const number of [1, 2, 3]) cluster.desired.wanted.delete(number);

@@ -1,4 +1,7 @@
-/** Each truncation of the log adds a link to the config chain, so a long outage leaves hundreds of them. */
+/**
+ * Each truncation of the log adds a link to the config chain, so a long outage leaves hundreds of
+ * them.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sha256 } from "../../proposals/core/hash.ts";
@@ -11,7 +14,15 @@ import { createWorld, pause, runUntil } from "../../sim/world.ts";
 async function afterEpochs(count: number, story): Promise<void> {
   const world = createWorld("long chain", { limits: { epochEndTimeoutMs: 10 } });
   const watch = { onRequest() {}, onReply() {}, datacenterOpened() {} };
-  const cluster = createCluster(world, { replicas: 3, servers: 1, worker: false, encodes: false, speedup: 1, bandwidths: [null], watch });
+  const cluster = createCluster(world, {
+    replicas: 3,
+    servers: 1,
+    worker: false,
+    encodes: false,
+    speedup: 1,
+    bandwidths: [null],
+    watch,
+  });
   const play = async () => {
     assert.ok(await cluster.form());
     for (const driver of cluster.drivers) driver.stopped = true;
@@ -21,8 +32,16 @@ async function afterEpochs(count: number, story): Promise<void> {
     const [{ executed }] = await first.store.read("progress", [""]);
     const links = [...(await first.replica.chain())];
     for (let i = 0; i < count; i++)
-      links.push(makeLink({ ...links.at(-1), previous: links.at(-1), settled: { frontier: executed, listed: [] } }, sha256));
-    await first.replica.handle({ header: second.replica.header(1), requests: [{ kind: "updateConfig", links }] });
+      links.push(
+        makeLink(
+          { ...links.at(-1), previous: links.at(-1), settled: { frontier: executed, listed: [] } },
+          sha256,
+        ),
+      );
+    await first.replica.handle({
+      header: second.replica.header(1),
+      requests: [{ kind: "updateConfig", links }],
+    });
     await pause(world, 10_000);
     assert.equal(second.replica.report().epoch, links.length);
     await story({ world, cluster, epoch: links.length });

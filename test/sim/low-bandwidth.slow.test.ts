@@ -1,6 +1,6 @@
 /**
- * A partitioned voter returns over a link of 40 Mbit/s, in virtual time. It catches up within twice the transfer time of the missing data,
- * without a resync. PROPOSAL 69 and 70, RECONFIGURE 10c.
+ * A partitioned voter returns over a link of 40 Mbit/s, in virtual time. It catches up within twice
+ * the transfer time of the missing data, without a resync. PROPOSAL 69 and 70, RECONFIGURE 10c.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -17,12 +17,27 @@ const MISSING = 60;
 const SIZE = 1_000_000 * SCALE;
 const BOUND_MS = (2 * MISSING * SIZE) / BYTES_PER_MS;
 
-/** The options say whether the others end an epoch during the partition, and what they write once it has healed. */
-async function comeBack(name: string, { endsEpoch, bytes, everyMs }: { endsEpoch: boolean; bytes: number; everyMs: number }) {
+/**
+ * The options say whether the others end an epoch during the partition, and what they write once it
+ * has healed.
+ */
+async function comeBack(
+  name: string,
+  { endsEpoch, bytes, everyMs }: { endsEpoch: boolean; bytes: number; everyMs: number },
+) {
   const world = createWorld(name);
-  for (const size of ["fetchBytesMax", "pageBytesMax", "requestBytesMax"] as const) world.limits[size] *= SCALE;
+  for (const size of ["fetchBytesMax", "pageBytesMax", "requestBytesMax"] as const)
+    world.limits[size] *= SCALE;
   const observer = createObserver(world);
-  const options = { replicas: 3, servers: 1, worker: false, encodes: false, speedup: 1, bandwidths: [null], watch: observer };
+  const options = {
+    replicas: 3,
+    servers: 1,
+    worker: false,
+    encodes: false,
+    speedup: 1,
+    bandwidths: [null],
+    watch: observer,
+  };
   const { form, network, datacenters, desired, addDatacenter } = createCluster(world, options);
   const isolate = () => {
     for (const other of datacenters)
@@ -33,7 +48,8 @@ async function comeBack(name: string, { endsEpoch, bytes, everyMs }: { endsEpoch
         ])
           network.partition(datacenterAt(a), datacenterAt(b));
   };
-  const datacenterAt = (number: number | undefined) => datacenters[(number ?? 0) - 1] as (typeof datacenters)[number];
+  const datacenterAt = (number: number | undefined) =>
+    datacenters[(number ?? 0) - 1] as (typeof datacenters)[number];
   const put = (i: number, key: string, size: number) =>
     running(datacenterAt(1 + (i % 2)))[0]?.replica.propose({
       commands: [{ kind: "set", key: key as Key, value: new Uint8Array(size) }],
@@ -57,13 +73,20 @@ async function comeBack(name: string, { endsEpoch, bytes, everyMs }: { endsEpoch
     network.healAll();
     const startMs = world.schedule.nowMs();
     const takenMs = () => world.schedule.nowMs() - startMs;
-    const lacks = () => Array.from({ length: MISSING }, (_, i) => `v:k${i}`).some((key) => !datacenterAt(3).disk.records.has(key));
+    const lacks = () =>
+      Array.from({ length: MISSING }, (_, i) => `v:k${i}`).some(
+        (key) => !datacenterAt(3).disk.records.has(key),
+      );
     const isBack = () => !lacks() && observer.ledger.mirrors.get(3)?.replica?.epoch === epochs();
     for (let i = 0; !isBack() && takenMs() <= BOUND_MS; i++) {
       void put(i, `w${i % 50}`, bytes)?.catch(() => {});
       await pause(world, everyMs);
     }
-    return { isBack: isBack(), sentBytes: lines?.outOf.carried() ?? 0, resyncs: world.coverage.counts().get("snapshot: left behind") ?? 0 };
+    return {
+      isBack: isBack(),
+      sentBytes: lines?.outOf.carried() ?? 0,
+      resyncs: world.coverage.counts().get("snapshot: left behind") ?? 0,
+    };
   };
   const result = await runUntil(world, story());
   assert.equal(world.violation, null);
@@ -72,7 +95,10 @@ async function comeBack(name: string, { endsEpoch, bytes, everyMs }: { endsEpoch
 
 for (const [what, others] of [
   ["while others write little, often", { endsEpoch: false, bytes: 5, everyMs: 100 }],
-  ["also where an epoch ended meanwhile and others write 500 kB twice a second", { endsEpoch: true, bytes: 500_000 * SCALE, everyMs: 500 }],
+  [
+    "also where an epoch ended meanwhile and others write 500 kB twice a second",
+    { endsEpoch: true, bytes: 500_000 * SCALE, everyMs: 500 },
+  ],
 ] as const)
   test(`a lagging replica catches up within twice the transfer time, ${what}`, async () => {
     const result = await comeBack(what, others);

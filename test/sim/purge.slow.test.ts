@@ -14,7 +14,10 @@ type Stage = Base & {
   /** The version after the write. */
   readonly write: (datacenter: number, value: string | null) => Promise<number>;
   readonly day: () => number;
-  /** Advances time until all replicas have begun this many more purge days, and a little longer for the purge itself. */
+  /**
+   * Advances time until all replicas have begun this many more purge days, and a little longer for
+   * the purge itself.
+   */
   readonly days: (count: number) => Promise<void>;
   /** Where the key has a record. */
   readonly recordedAt: () => readonly number[];
@@ -39,18 +42,33 @@ const play = (name: string, story: (stage: Stage) => Promise<void>) =>
       const stage: Stage = {
         ...base,
         async write(datacenter, value) {
-          const { outcome } = await replica(datacenter).propose({ commands: [write(value)], idempotencyKey: null, timeoutMs: 5_000 });
+          const { outcome } = await replica(datacenter).propose({
+            commands: [write(value)],
+            idempotencyKey: null,
+            timeoutMs: 5_000,
+          });
           const result = outcome.kind === "results" ? outcome.results[0] : undefined;
-          return result?.kind === "written" ? result.version : assert.fail(`not written: ${outcome.kind}`);
+          return result?.kind === "written"
+            ? result.version
+            : assert.fail(`not written: ${outcome.kind}`);
         },
         day: () => ledger.day,
         async days(count) {
           for (const goal = ledger.day + count; ledger.day < goal; ) await pastHour();
           await pass(3_000);
         },
-        recordedAt: () => base.mirrors().flatMap(({ datacenter }) => (datacenter.disk.records.has(`v:${KEY}`) ? [datacenter.number] : [])),
+        recordedAt: () =>
+          base
+            .mirrors()
+            .flatMap(({ datacenter }) =>
+              datacenter.disk.records.has(`v:${KEY}`) ? [datacenter.number] : [],
+            ),
       };
-      await replica(1).upgradeFormat({ timeoutMs: 10_000, check: async () => {}, forgetting: true });
+      await replica(1).upgradeFormat({
+        timeoutMs: 10_000,
+        check: async () => {},
+        forgetting: true,
+      });
       await pass(2_000);
       await stage.days(1);
       await story(stage);
@@ -69,7 +87,9 @@ test("a tombstone is purged on the day after the next, and the key's next versio
     assert.deepEqual(stage.recordedAt(), []);
     assert.deepEqual(await stage.read(3, KEY), { value: null, version: 0 });
     assert.equal(await stage.write(3, "y"), 7);
-    const purges = [...stage.ledger.initial.values()].filter(({ payload }) => payload.entries[0]?.commands[0]?.kind === "forget");
+    const purges = [...stage.ledger.initial.values()].filter(
+      ({ payload }) => payload.entries[0]?.commands[0]?.kind === "forget",
+    );
     assert.deepEqual(
       purges.map(({ payload }) => [payload.seq, payload.entries.length]),
       [[Number.MAX_SAFE_INTEGER, 2]],
@@ -125,7 +145,9 @@ test("nothing is purged while the owner of a write is unreachable, and the write
     await stage.days(1);
     stage.isolate(3);
     // The write names today's floor, and reaches nobody.
-    const late = stage.replica(3).propose({ commands: [write("late")], idempotencyKey: null, timeoutMs: 600_000 });
+    const late = stage
+      .replica(3)
+      .propose({ commands: [write("late")], idempotencyKey: null, timeoutMs: 600_000 });
     await stage.pass(500);
     await stage.days(2);
     assert.deepEqual(stage.recordedAt(), [1, 2, 3]);
@@ -134,7 +156,10 @@ test("nothing is purged while the owner of a write is unreachable, and the write
     assert.deepEqual(outcome, { kind: "results", results: [{ kind: "written", version: 3 }] });
     await stage.days(2);
     assert.deepEqual(stage.recordedAt(), [1, 2, 3]);
-    assert.deepEqual(await stage.read(1, KEY), { value: new TextEncoder().encode("late"), version: 3 });
+    assert.deepEqual(await stage.read(1, KEY), {
+      value: new TextEncoder().encode("late"),
+      version: 3,
+    });
   }));
 
 test("a write that became a Nop names the floor of the day on which it is proposed again", () =>
@@ -144,19 +169,28 @@ test("a write that became a Nop names the floor of the day on which it is propos
     await stage.days(1);
     const day = stage.day();
     // A one-way partition: it receives messages, but its own are lost.
-    for (const other of [2, 3]) stage.cluster.network.partition(stage.datacenter(1), stage.datacenter(other));
-    const late = stage.replica(1).propose({ commands: [write("late")], idempotencyKey: null, timeoutMs: 600_000 });
+    for (const other of [2, 3])
+      stage.cluster.network.partition(stage.datacenter(1), stage.datacenter(other));
+    const late = stage
+      .replica(1)
+      .propose({ commands: [write("late")], idempotencyKey: null, timeoutMs: 600_000 });
     await stage.pass(500);
     const own = [...stage.ledger.initial].find(
-      ([, { payload }]) => JSON.stringify(payload).includes(`"day":${day}`) && payload.entries[0]?.commands[0]?.kind === "set",
+      ([, { payload }]) =>
+        JSON.stringify(payload).includes(`"day":${day}`) &&
+        payload.entries[0]?.commands[0]?.kind === "set",
     );
     assert.ok(own !== undefined);
     await stage.days(1);
     assert.equal((await stage.replica(2).recover(own[0], 10_000)).value, "nop");
     stage.cluster.network.healAll();
     await late;
-    const last = [...stage.ledger.initial.values()].filter(({ payload }) => payload.entries[0]?.commands[0]?.kind === "set").at(-1);
-    assert.deepEqual(last?.payload.entries.at(-1)?.commands, [{ kind: "above", version: 2, day: day + 1 }]);
+    const last = [...stage.ledger.initial.values()]
+      .filter(({ payload }) => payload.entries[0]?.commands[0]?.kind === "set")
+      .at(-1);
+    assert.deepEqual(last?.payload.entries.at(-1)?.commands, [
+      { kind: "above", version: 2, day: day + 1 },
+    ]);
   }));
 
 test("a reader never sees a purged key's old version after version 0", () =>
@@ -166,14 +200,18 @@ test("a reader never sees a purged key's old version after version 0", () =>
     const versions: number[] = [];
     let isOver = false;
     const reading = (async () => {
-      for (let datacenter = 1; !isOver; datacenter = (datacenter % 3) + 1) versions.push((await stage.read(datacenter, KEY)).version);
+      for (let datacenter = 1; !isOver; datacenter = (datacenter % 3) + 1)
+        versions.push((await stage.read(datacenter, KEY)).version);
     })();
     await stage.days(2);
     isOver = true;
     await reading;
     const first = versions.indexOf(0);
     assert.ok(first > 0);
-    assert.deepEqual([new Set(versions.slice(0, first)), new Set(versions.slice(first))], [new Set([2]), new Set([0])]);
+    assert.deepEqual(
+      [new Set(versions.slice(0, first)), new Set(versions.slice(first))],
+      [new Set([2]), new Set([0])],
+    );
   }));
 
 test("tombstones are purged on the next day if the server that began a purge dies", () =>
@@ -184,7 +222,8 @@ test("tombstones are purged on the next day if the server that began a purge die
     // The floor cannot advance during the partition, so the day begins but nothing is purged.
     stage.isolate(3);
     await stage.days(1);
-    for (const number of [1, 2]) for (const process of running(stage.datacenter(number))) process.kill("the story");
+    for (const number of [1, 2])
+      for (const process of running(stage.datacenter(number))) process.kill("the story");
     for (const number of [1, 2]) stage.cluster.boot(stage.datacenter(number));
     stage.cluster.network.healAll();
     await stage.pass(5_000);
@@ -194,7 +233,11 @@ test("tombstones are purged on the next day if the server that began a purge die
     assert.ok(
       stage
         .mirrors()
-        .every(({ progress }) => progress !== null && covers(progress.executed, [...stage.ledger.executed.keys()][0] as never)),
+        .every(
+          ({ progress }) =>
+            progress !== null &&
+            covers(progress.executed, [...stage.ledger.executed.keys()][0] as never),
+        ),
     );
   }));
 
@@ -205,7 +248,11 @@ test("another datacenter's old value of a key does not come back once its tombst
     await stage.write(1, "x");
     stage.cluster.network.healAll();
     assert.equal((await read()).version, 1);
-    assert.equal((await stage.replica(3).read(KEY, "local", 5_000)).version, 0, "it has not executed the write yet");
+    assert.equal(
+      (await stage.replica(3).read(KEY, "local", 5_000)).version,
+      0,
+      "it has not executed the write yet",
+    );
     await stage.pass(2_000);
     await stage.write(1, null);
     await stage.days(2);

@@ -1,4 +1,7 @@
-/** Consecutive seeds of the simulator, seeds that once failed, and the proof that a seed repeats its run. */
+/**
+ * Consecutive seeds of the simulator, seeds that once failed, and the proof that a seed repeats its
+ * run.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { runSeed } from "../../sim/run.ts";
@@ -12,10 +15,22 @@ const OPERATIONS = 60;
 
 describe("consecutive seeds", { concurrency: SHARDS }, () => {
   for (let shard = 0; shard < SHARDS; shard++) {
-    const options = ["--seeds", `${SEEDS_EACH}`, "--from", `${slowSeed + shard * SEEDS_EACH}`, "--operations", `${OPERATIONS}`];
+    const options = [
+      "--seeds",
+      `${SEEDS_EACH}`,
+      "--from",
+      `${slowSeed + shard * SEEDS_EACH}`,
+      "--operations",
+      `${OPERATIONS}`,
+    ];
     test(`npm run sim -- ${options.join(" ")}`, async (t) => {
-      // The simulator allocates many short-lived objects, so a larger young generation saves garbage collection.
-      const { code, output } = await runNode(["--max-semi-space-size=64", "sim/main.ts", ...options]);
+      // The simulator allocates many short-lived objects, so a larger young generation saves
+      // garbage collection.
+      const { code, output } = await runNode([
+        "--max-semi-space-size=64",
+        "sim/main.ts",
+        ...options,
+      ]);
       t.diagnostic(output.trim().split("\n").slice(-3).join("; "));
       assert.equal(code, 0, output);
     });
@@ -36,12 +51,22 @@ test("no clock is skewed while a server still takes its datacenter for the only 
 });
 
 test("a dead holder does not retry its lease grant", async () => {
-  const { violation } = await runSeed({ seed: 68_003_746, outage: false, replicas: 3, operations: 30, leases: true, bounded: false });
+  const { violation } = await runSeed({
+    seed: 68_003_746,
+    outage: false,
+    replicas: 3,
+    operations: 30,
+    leases: true,
+    bounded: false,
+  });
   assert.equal(violation, null);
 });
 
 test("a request that is timestamped by the heartbeats from before a jump of all clocks may expire", async () => {
-  assert.equal((await runSeed({ seed: 20_210, replicas: 3, operations: 20, load: true })).violation, null);
+  assert.equal(
+    (await runSeed({ seed: 20_210, replicas: 3, operations: 20, load: true })).violation,
+    null,
+  );
 });
 
 test("progress resumes after the backoff of a recovery that the faults interrupted repeatedly", async () => {
@@ -49,11 +74,17 @@ test("progress resumes after the backoff of a recovery that the faults interrupt
 });
 
 test("counters that are read together over slow links are served before the timeout", async () => {
-  assert.equal((await runSeed({ seed: 981_992_910, outage: false, operations: 60 })).violation, null);
+  assert.equal(
+    (await runSeed({ seed: 981_992_910, outage: false, operations: 60 })).violation,
+    null,
+  );
 });
 
 test("progress is not checked while a machine is still suspended", async () => {
-  assert.equal((await runSeed({ seed: 1_154, replicas: 3, operations: 20, load: true })).violation, null);
+  assert.equal(
+    (await runSeed({ seed: 1_154, replicas: 3, operations: 20, load: true })).violation,
+    null,
+  );
 });
 
 test("voters can be removed while the members have more than nine, old and new", async () => {
@@ -65,7 +96,11 @@ test("the final write has time for the slow path to the farthest voter, while fo
 });
 
 test(`npm run sim -- --seeds 3 --from ${slowSeed} --replicas 3 --operations 20 --load`, async (t) => {
-  const { code, output } = await runNode(["--max-semi-space-size=64", "sim/main.ts", ...t.name.split(" ").slice(4)]);
+  const { code, output } = await runNode([
+    "--max-semi-space-size=64",
+    "sim/main.ts",
+    ...t.name.split(" ").slice(4),
+  ]);
   assert.equal(code, 0, output);
   assert.match(output, /round trips: .*\d [1-9]/);
 });
@@ -77,12 +112,18 @@ describe("a seed determines its run", () => {
       const again = await runSeed({ seed, operations: 20, keepsLines: true });
       assert.equal(again.hash, once.hash);
       assert.deepEqual([...again.coverage], [...once.coverage]);
-      assert.deepEqual([again.events, again.virtualMs, again.history.length], [once.events, once.virtualMs, once.history.length]);
+      assert.deepEqual(
+        [again.events, again.virtualMs, again.history.length],
+        [once.events, once.virtualMs, once.history.length],
+      );
     });
   }
 
   test("different seeds give different runs", async () => {
-    const hashes = [(await runSeed({ seed: 3, operations: 20 })).hash, (await runSeed({ seed: 4, operations: 20 })).hash];
+    const hashes = [
+      (await runSeed({ seed: 3, operations: 20 })).hash,
+      (await runSeed({ seed: 4, operations: 20 })).hash,
+    ];
     assert.notEqual(hashes[0], hashes[1]);
   });
 });

@@ -1,4 +1,7 @@
-/** A few fixed seeds of the simulator. seeds.slow.test.ts runs fresh ones, and those that once failed. */
+/**
+ * A few fixed seeds of the simulator. seeds.slow.test.ts runs fresh ones, and those that once
+ * failed.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { replayCommand } from "../../sim/failure-report.ts";

@@ -1,4 +1,7 @@
-/** The campaign's semaphores and ordered locks alone, for longer than one of its rounds, so that queues form and are served under faults. */
+/**
+ * The campaign's semaphores and ordered locks alone, for longer than one of its rounds, so that
+ * queues form and are served under faults.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createWorld } from "../../sim/world.ts";
@@ -17,22 +20,33 @@ for (const limit of [1, 2])
     const world = createWorld(`semaphores ${slowSeed}`, { keepsLines: false });
     const { count, describe } = createTally();
     const calm = { reconfigurations: 0, losses: 0, isLossy: false, isObserved: false };
-    await simulate(world, { ...calm, servers: 1, encodes: false, bulk: { valueBytes: 16, keys: 4 }, count }, async (stack) => {
-      const rng = world.rng.fork("queuers");
-      const clients = connectAll(stack);
-      const stop = new AbortController();
-      const rest = async (msMax: number) => {
-        await stack.runtime.sleep(msMax * rng.next(), [stop.signal]);
-        return !stop.signal.aborted;
-      };
-      const actor = queuers(createHoldings(stack), "job", limit);
-      const running = actor({ stack, rng, prefix: "", stopped: stop.signal, client: () => rng.pick(clients), rest });
-      await injectFaults(stack, world.rng.fork("faults"), { ms: 10_000, longPartition: false });
-      await stack.runtime.sleep(CALM_MS);
-      stop.abort();
-      await running;
-      await Promise.all(clients.map((client) => client.close()));
-    });
+    await simulate(
+      world,
+      { ...calm, servers: 1, encodes: false, bulk: { valueBytes: 16, keys: 4 }, count },
+      async (stack) => {
+        const rng = world.rng.fork("queuers");
+        const clients = connectAll(stack);
+        const stop = new AbortController();
+        const rest = async (msMax: number) => {
+          await stack.runtime.sleep(msMax * rng.next(), [stop.signal]);
+          return !stop.signal.aborted;
+        };
+        const actor = queuers(createHoldings(stack), "job", limit);
+        const running = actor({
+          stack,
+          rng,
+          prefix: "",
+          stopped: stop.signal,
+          client: () => rng.pick(clients),
+          rest,
+        });
+        await injectFaults(stack, world.rng.fork("faults"), { ms: 10_000, longPartition: false });
+        await stack.runtime.sleep(CALM_MS);
+        stop.abort();
+        await running;
+        await Promise.all(clients.map((client) => client.close()));
+      },
+    );
     t.diagnostic(describe());
     assert.equal(world.violation, null);
   });

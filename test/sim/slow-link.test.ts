@@ -1,4 +1,7 @@
-/** A datacenter joins or returns over a slow link, in virtual time and with the default limits (RECONFIGURE 3, PROPOSAL 70). */
+/**
+ * A datacenter joins or returns over a slow link, in virtual time and with the default limits
+ * (RECONFIGURE 3, PROPOSAL 70).
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { REPORTS_POSITION } from "../../proposals/sync/reports.ts";
@@ -13,15 +16,30 @@ test("a snapshot of the largest values and changes arrives at 1 Mbit/s, and no p
   const world = createWorld("slow snapshot");
   const pages: string[] = [];
   const onRequest = (_, { kind, cursor, after }) => {
-    if (kind === "snapshotPage" || (kind === "snapshotChanges" && after !== "" && after !== REPORTS_POSITION))
+    if (
+      kind === "snapshotPage" ||
+      (kind === "snapshotChanges" && after !== "" && after !== REPORTS_POSITION)
+    )
       pages.push(`${kind} ${cursor ?? after}`);
   };
   const watch = { onRequest, onReply() {}, datacenterOpened() {} };
-  const cluster = createCluster(world, { replicas: 1, servers: 1, worker: false, encodes: false, speedup: 1, bandwidths: [null], watch });
+  const cluster = createCluster(world, {
+    replicas: 1,
+    servers: 1,
+    worker: false,
+    encodes: false,
+    speedup: 1,
+    bandwidths: [null],
+    watch,
+  });
   const replicaAt = (index: number) => running(cluster.datacenters[index])[0].replica;
   const value = new Uint8Array(fixedLimits.valueBytesMax);
   const put = (...keys: string[]) =>
-    replicaAt(0).propose({ commands: keys.map((key) => ({ kind: "set", key, value })), idempotencyKey: null, timeoutMs: 10_000 });
+    replicaAt(0).propose({
+      commands: keys.map((key) => ({ kind: "set", key, value })),
+      idempotencyKey: null,
+      timeoutMs: 10_000,
+    });
 
   const story = async () => {
     assert.ok(await cluster.form());
@@ -33,8 +51,12 @@ test("a snapshot of the largest values and changes arrives at 1 Mbit/s, and no p
     while (pages.length < 2 && world.schedule.nowMs() < 60_000) await pause(world, 500);
     // The pages of records have passed these keys, so they arrive as one change.
     await put("a", "b", "c");
-    while (replicaAt(1).report().epoch === 0 && world.schedule.nowMs() < 180_000) await pause(world, 500);
-    return { isComplete: replicaAt(1).report().epoch > 0, missing: [..."abcdefgh"].filter((key) => !learner.disk.records.has(`v:${key}`)) };
+    while (replicaAt(1).report().epoch === 0 && world.schedule.nowMs() < 180_000)
+      await pause(world, 500);
+    return {
+      isComplete: replicaAt(1).report().epoch > 0,
+      missing: [..."abcdefgh"].filter((key) => !learner.disk.records.has(`v:${key}`)),
+    };
   };
   assert.deepEqual(await runUntil(world, story()), { isComplete: true, missing: [] });
   assert.equal(world.violation, null);
@@ -44,14 +66,26 @@ test("a snapshot of the largest values and changes arrives at 1 Mbit/s, and no p
 test("a missed instance of 3 MiB is fetched at 1 Mbit/s", async () => {
   const world = createWorld("slow catch-up");
   const watch = { onRequest() {}, onReply() {}, datacenterOpened() {} };
-  const cluster = createCluster(world, { replicas: 3, servers: 1, worker: false, encodes: false, speedup: 1, bandwidths: [null], watch });
+  const cluster = createCluster(world, {
+    replicas: 3,
+    servers: 1,
+    worker: false,
+    encodes: false,
+    speedup: 1,
+    bandwidths: [null],
+    watch,
+  });
   const story = async () => {
     assert.ok(await cluster.form());
     const [first, , third] = cluster.datacenters;
     for (const driver of cluster.drivers) driver.stopped = true;
     await pause(world, 1_000);
     running(third)[0].kill("an outage");
-    const commands = [..."abc"].map((key) => ({ kind: "set", key, value: new Uint8Array(fixedLimits.valueBytesMax) }));
+    const commands = [..."abc"].map((key) => ({
+      kind: "set",
+      key,
+      value: new Uint8Array(fixedLimits.valueBytesMax),
+    }));
     await running(first)[0].replica.propose({ commands, idempotencyKey: null, timeoutMs: 10_000 });
     // Wait until the Commit is no longer retried.
     await pause(world, 20_000);

@@ -1,4 +1,7 @@
-/** A few actors of the whole-stack campaign at a higher rate, under the faults that expose their bugs. The mutants show that they do. */
+/**
+ * A few actors of the whole-stack campaign at a higher rate, under the faults that expose their
+ * bugs. The mutants show that they do.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { tune } from "../../sim/tuning.ts";
@@ -8,7 +11,13 @@ import { simulate } from "../faults/stack/sim/run.ts";
 import { createTally } from "../faults/stack/tally.ts";
 
 /** Slow stores let writes overtake a scan, and short cuts lose single Commits. */
-async function run(t, only: readonly string[], ms: number, expected: readonly string[], { limits = {}, storeMs = 30 } = {}): Promise<void> {
+async function run(
+  t,
+  only: readonly string[],
+  ms: number,
+  expected: readonly string[],
+  { limits = {}, storeMs = 30 } = {},
+): Promise<void> {
   const world = createWorld("readers");
   const tally = createTally();
   t.after(tune(world, { rng: null, keepsStacks: true }));
@@ -17,7 +26,11 @@ async function run(t, only: readonly string[], ms: number, expected: readonly st
     Object.assign(world.limits, limits);
     const during = async () => {
       for (const datacenter of [1, 2, 3]) void stack.slowStore(datacenter, ms, storeMs);
-      for (const endMs = world.schedule.nowMs() + ms; world.schedule.nowMs() < endMs; await pause(world, 100))
+      for (
+        const endMs = world.schedule.nowMs() + ms;
+        world.schedule.nowMs() < endMs;
+        await pause(world, 100)
+      )
         await stack.cutLinks([world.rng.shuffle([1, 2, 3]).slice(0, 2)], 100);
     };
     await runRound(stack, world.rng.fork("round"), {
@@ -35,7 +48,9 @@ async function run(t, only: readonly string[], ms: number, expected: readonly st
 
 test("snapshots, watches, caches and backups have whole transactions, and consecutive writes in order", (t) =>
   run(t, ["transfers", "snapshots", "caches", "backups"], 25_000, [
-    ...["a snapshot", "a watch after a snapshot", "a cache", "a backup"].map((reader) => `state checked: ${reader}`),
+    ...["a snapshot", "a watch after a snapshot", "a cache", "a backup"].map(
+      (reader) => `state checked: ${reader}`,
+    ),
     ...["transfer: ok", "move of a key: ok", "consecutive write", "snapshot: later page"],
   ]));
 
@@ -43,7 +58,15 @@ test("readers keep the order of writes that follow each other closely", (t) =>
   run(t, ["transfers", "snapshots", "caches"], 8_000, ["consecutive write"], { storeMs: 0 }));
 
 test("a backup that reads one key at a time is consistent", (t) =>
-  run(t, ["transfers", "backups"], 10_000, ["state checked: a backup", "transfer: ok"], { limits: { pageBytesMax: 1 } }));
+  run(t, ["transfers", "backups"], 10_000, ["state checked: a backup", "transfer: ok"], {
+    limits: { pageBytesMax: 1 },
+  }));
 
 test("imports prune, rollbacks restore, and writes are audited", (t) =>
-  run(t, ["deployments", "audited"], 6_000, ["pruning import: ok", "rollback: ok", "audit: write found"], { storeMs: 10 }));
+  run(
+    t,
+    ["deployments", "audited"],
+    6_000,
+    ["pruning import: ok", "rollback: ok", "audit: write found"],
+    { storeMs: 10 },
+  ));

@@ -1,4 +1,7 @@
-/** Enough fixed seeds of the whole-stack campaign to reach every kind of outcome. `npm run faults -- stack` runs more. */
+/**
+ * Enough fixed seeds of the whole-stack campaign to reach every kind of outcome.
+ * `npm run faults -- stack` runs more.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { recoveryCounts } from "../../sim/coverage.ts";

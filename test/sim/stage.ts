@@ -43,7 +43,8 @@ export async function play(
     ...options,
   });
   const datacenter = (number: number) => cluster.datacenters[number - 1] as SimDatacenter;
-  const replica = (number: number) => (running(datacenter(number))[0] ?? assert.fail(`datacenter ${number} is down`)).replica;
+  const replica = (number: number) =>
+    (running(datacenter(number))[0] ?? assert.fail(`datacenter ${number} is down`)).replica;
   const stage: Stage = {
     world,
     cluster,
@@ -53,8 +54,12 @@ export async function play(
     replica,
     read: (number, key) => replica(number).read(key as Key, "linearizable", 5_000),
     executed() {
-      const values = [...observer.ledger.executed.keys()].flatMap((id) => observer.ledger.decided.get(id)?.value ?? "nop");
-      return values.flatMap((value) => (value === "nop" ? [] : value.entries.flatMap((entry) => entry.commands)));
+      const values = [...observer.ledger.executed.keys()].flatMap(
+        (id) => observer.ledger.decided.get(id)?.value ?? "nop",
+      );
+      return values.flatMap((value) =>
+        value === "nop" ? [] : value.entries.flatMap((entry) => entry.commands),
+      );
     },
     pass: (ms) => pause(world, ms),
     isolate(number) {

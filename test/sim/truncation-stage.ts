@@ -19,7 +19,9 @@ const VALUE = new Uint8Array(2_000);
 const WRITE_EVERY_MS = 200;
 
 export function story(name, tell, { limits = {}, ...options } = {}) {
-  test(name, () => play(name, (stage) => tell({ ...stage, ...toolsOf(stage) }), { ...LIMITS, ...limits }, options));
+  test(name, () =>
+    play(name, (stage) => tell({ ...stage, ...toolsOf(stage) }), { ...LIMITS, ...limits }, options),
+  );
 }
 
 function toolsOf({ cluster, datacenter, ledger, pass, read, replica, isolate }) {
@@ -40,13 +42,15 @@ function toolsOf({ cluster, datacenter, ledger, pass, read, replica, isolate }) 
     for (let i = 0; i < count; i++) {
       writes.push(put(writers[i % writers.length], `k${i % 4}`));
       await pass(WRITE_EVERY_MS);
-      for (const [number, { instances }] of ledger.mirrors) most[number] = Math.max(most[number] ?? 0, instances.size);
+      for (const [number, { instances }] of ledger.mirrors)
+        most[number] = Math.max(most[number] ?? 0, instances.size);
     }
     await Promise.all(writes);
     return most;
   };
   const until = async (what, isTrue, withinMs = 60_000) => {
-    for (let ms = 0; !isTrue(); ms += 20) await (ms < withinMs ? pass(20) : assert.fail(`never: ${what}`));
+    for (let ms = 0; !isTrue(); ms += 20)
+      await (ms < withinMs ? pass(20) : assert.fail(`never: ${what}`));
   };
   return {
     mirror,
@@ -58,8 +62,13 @@ function toolsOf({ cluster, datacenter, ledger, pass, read, replica, isolate }) 
       const server = replica(number);
       const { handle } = server;
       server.handle = async (envelope) => {
-        if (!envelope.requests.some((request) => matches(request, envelope.header))) return handle(envelope);
-        const replies = envelope.requests.map(() => ({ kind: "refused", code: "notReady", message: "stalled" }));
+        if (!envelope.requests.some((request) => matches(request, envelope.header)))
+          return handle(envelope);
+        const replies = envelope.requests.map(() => ({
+          kind: "refused",
+          code: "notReady",
+          message: "stalled",
+        }));
         return { ...(await handle({ ...envelope, requests: [] })), replies };
       };
       return () => Object.assign(server, { handle });
@@ -71,14 +80,20 @@ function toolsOf({ cluster, datacenter, ledger, pass, read, replica, isolate }) 
       await write(50);
       await pass(4_000);
     },
-    /** Limits the bandwidth, because the transfer from a nearby source could end between two polls. */
+    /**
+     * Limits the bandwidth, because the transfer from a nearby source could end between two polls.
+     */
     untilMidTransfer(number) {
       cluster.network.limitBandwidth(datacenter(number), 50);
-      return until("the transfer is under way", () => mirror(number).progress === null && mirror(number).keys.has("k01"));
+      return until(
+        "the transfer is under way",
+        () => mirror(number).progress === null && mirror(number).keys.has("k01"),
+      );
     },
     /** Each of these serves, and has every acknowledged write exactly once. */
     async serves(...numbers) {
-      const isReady = (number) => replica(number).report().problems.length === 0 && !replica(number).report().frozen;
+      const isReady = (number) =>
+        replica(number).report().problems.length === 0 && !replica(number).report().frozen;
       await until(`${numbers} serve`, () => numbers.every(isReady));
       for (const number of numbers) {
         await put(number);

@@ -8,20 +8,27 @@ story("below the bound, an absent voter catches up from the log in the same epoc
   const epochs = s.ledger.chain.length;
   s.isolate(3);
   await s.write(12);
-  await s.until("the prefix has passed the unused slots", () => s.datacenter(1).disk.open.length === 0);
+  await s.until(
+    "the prefix has passed the unused slots",
+    () => s.datacenter(1).disk.open.length === 0,
+  );
   await s.pass(4_000);
   const { retainedBytes, boundBytes } = s.replica(1).report().log;
   assert.deepEqual([Math.floor(retainedBytes / 12 / 1_000), boundBytes], [2, BOUND]);
   s.cluster.network.healAll();
   await s.serves(3);
   await s.pass(3_000);
-  assert.deepEqual([s.ledger.chain.length, resyncs(s.world), s.replica(1).report().log.retainedBytes], [epochs, 0, 0]);
+  assert.deepEqual(
+    [s.ledger.chain.length, resyncs(s.world), s.replica(1).report().log.retainedBytes],
+    [epochs, 0, 0],
+  );
 });
 
 story(
   "no write fails while a voter misses twice the stores' capacity, and it returns by itself",
   async (s) => {
-    for (const { disk } of s.cluster.datacenters) Object.assign(disk, { capacityBytes: 200_000, changesBytesMax: 30_000 });
+    for (const { disk } of s.cluster.datacenters)
+      Object.assign(disk, { capacityBytes: 200_000, changesBytesMax: 30_000 });
     s.isolate(3);
     // Only the absent voter knows this instance.
     s.put(3).catch(() => {});
@@ -43,57 +50,71 @@ story(
   { newestFormat: 8 },
 );
 
-story("step 3: nothing is truncated until a slow quorum has activated the next epoch", async (s) => {
-  // This stands for a stall that begins just after the driver has checked for one.
-  s.world.limits.stalledAfterMs = 0;
-  const epochs = s.ledger.chain.length;
-  s.isolate(3);
-  const ends = [s.refuse(2, ({ kind }) => /commit|^accept|updateConfig/i.test(kind) && isLast)];
-  let isLast = false;
-  await s.write(19, [1]);
-  // Voter 2 pre-accepts one more instance, helps to close the epoch, and never learns the decision.
-  isLast = true;
-  ends.push(s.refuse(1, ({ kind }) => kind === "downloadInstances" || kind === "recover"));
-  await s.put(1, "last");
-  await s.until("1 activates", () => s.mirror(1).replica.epoch > epochs);
-  s.isolate(2);
-  for (const end of ends) end();
-  await s.pass(16_000);
-  assert.equal(s.mirror(2).replica.epoch, epochs);
-  s.cluster.network.healAll();
-  s.isolate(2);
-  await s.until("3 leaves its epoch", () => s.mirror(3).replica.epoch !== epochs);
-  lose(s.world, s.datacenter(1));
-  s.cluster.network.healAll();
-  await s.serves(2, 3);
-});
+story(
+  "step 3: nothing is truncated until a slow quorum has activated the next epoch",
+  async (s) => {
+    // This stands for a stall that begins just after the driver has checked for one.
+    s.world.limits.stalledAfterMs = 0;
+    const epochs = s.ledger.chain.length;
+    s.isolate(3);
+    const ends = [s.refuse(2, ({ kind }) => /commit|^accept|updateConfig/i.test(kind) && isLast)];
+    let isLast = false;
+    await s.write(19, [1]);
+    // Voter 2 pre-accepts one more instance, helps to close the epoch, and never learns the
+    // decision.
+    isLast = true;
+    ends.push(s.refuse(1, ({ kind }) => kind === "downloadInstances" || kind === "recover"));
+    await s.put(1, "last");
+    await s.until("1 activates", () => s.mirror(1).replica.epoch > epochs);
+    s.isolate(2);
+    for (const end of ends) end();
+    await s.pass(16_000);
+    assert.equal(s.mirror(2).replica.epoch, epochs);
+    s.cluster.network.healAll();
+    s.isolate(2);
+    await s.until("3 leaves its epoch", () => s.mirror(3).replica.epoch !== epochs);
+    lose(s.world, s.datacenter(1));
+    s.cluster.network.healAll();
+    await s.serves(2, 3);
+  },
+);
 
-story("step 4: the voters at a cut link end the epoch, although the first voter reaches everyone", async (s) => {
-  s.cluster.network.partition(s.datacenter(2), s.datacenter(3));
-  s.cluster.network.partition(s.datacenter(3), s.datacenter(2));
-  const most = await s.write(110, [1]);
-  assert.ok(most[2] < 70 && most[3] < 70, JSON.stringify(most));
-  assert.equal(resyncs(s.world), 0);
-});
+story(
+  "step 4: the voters at a cut link end the epoch, although the first voter reaches everyone",
+  async (s) => {
+    s.cluster.network.partition(s.datacenter(2), s.datacenter(3));
+    s.cluster.network.partition(s.datacenter(3), s.datacenter(2));
+    const most = await s.write(110, [1]);
+    assert.ok(most[2] < 70 && most[3] < 70, JSON.stringify(most));
+    assert.equal(resyncs(s.world), 0);
+  },
+);
 
-story("step 4: a voter that responds but executes nothing is passed, and an idle cluster ends no epoch", async (s) => {
-  const ends = [1, 2].map((number) => s.refuse(number, ({ kind }, { from }) => from === 3 && /download|recover/.test(kind)));
-  ends.push(s.refuse(3, ({ kind }) => /commit|^accept/i.test(kind)));
-  const most = await s.write(100);
-  assert.ok(most[1] < 60 && most[3] < 60, JSON.stringify(most));
-  await s.pass(6_000);
-  const epochs = s.ledger.chain.length;
-  await s.pass(15_000);
-  assert.equal(s.ledger.chain.length, epochs);
-  for (const end of ends) end();
-  await s.serves(3);
-});
+story(
+  "step 4: a voter that responds but executes nothing is passed, and an idle cluster ends no epoch",
+  async (s) => {
+    const ends = [1, 2].map((number) =>
+      s.refuse(number, ({ kind }, { from }) => from === 3 && /download|recover/.test(kind)),
+    );
+    ends.push(s.refuse(3, ({ kind }) => /commit|^accept/i.test(kind)));
+    const most = await s.write(100);
+    assert.ok(most[1] < 60 && most[3] < 60, JSON.stringify(most));
+    await s.pass(6_000);
+    const epochs = s.ledger.chain.length;
+    await s.pass(15_000);
+    assert.equal(s.ledger.chain.length, epochs);
+    for (const end of ends) end();
+    await s.serves(3);
+  },
+);
 
 story("steps 4 and 8: a stalled join, and later the absent learner, fill no store", async (s) => {
   const ends = [1, 2, 3].map((number) => s.refuse(number, ({ kind }) => kind === "snapshotPage"));
   s.cluster.desired.wanted.set(s.cluster.addDatacenter().number, { voter: false });
   s.cluster.drive(s.datacenter(1));
-  const isLevel = () => s.mirror(4).keys.get("count")?.version === s.mirror(1).keys.get("count").version && s.mirror(4).replica.epoch > 0;
+  const isLevel = () =>
+    s.mirror(4).keys.get("count")?.version === s.mirror(1).keys.get("count").version &&
+    s.mirror(4).replica.epoch > 0;
   const stalled = await s.write(90);
   assert.ok(stalled[1] < 60 && stalled[4] < 20, JSON.stringify(stalled));
   for (const end of ends) end();
@@ -115,14 +136,17 @@ story("step 3: a learner with a small store truncates its own log", async (s) =>
   assert.ok(most[1] >= 90 && most[4] < 60, JSON.stringify(most));
 });
 
-story("step 6: a voter resyncs without a quorum or Temporal, after the coordinator's datacenter is lost", async (s) => {
-  await s.leaveBehind(3);
-  lose(s.world, s.datacenter(1));
-  s.cluster.temporal.isDown = true;
-  s.cluster.network.healAll();
-  await s.serves(2, 3);
-  assert.equal(resyncs(s.world), 1);
-});
+story(
+  "step 6: a voter resyncs without a quorum or Temporal, after the coordinator's datacenter is lost",
+  async (s) => {
+    await s.leaveBehind(3);
+    lose(s.world, s.datacenter(1));
+    s.cluster.temporal.isDown = true;
+    s.cluster.network.healAll();
+    await s.serves(2, 3);
+    assert.equal(resyncs(s.world), 1);
+  },
+);
 
 story(
   "step 6: one server drives the transfer, a workflow cannot cancel it, and it resumes after a crash",
@@ -138,7 +162,10 @@ story(
     assert.equal((await copied()).copy, copy);
     await s.serves(3);
   },
-  { servers: 2, limits: { snapshotPageEntries: 1, processHeartbeatMs: 1_000, processGoneMs: 3_000 } },
+  {
+    servers: 2,
+    limits: { snapshotPageEntries: 1, processHeartbeatMs: 1_000, processGoneMs: 3_000 },
+  },
 );
 
 story(
@@ -148,7 +175,9 @@ story(
     s.cluster.network.healAll();
     await s.untilMidTransfer(4);
     const [{ transfer }] = await running(s.datacenter(4))[0].store.read("resync", [""]);
-    const [survivor, ...others] = [1, 2, 3].sort((a, b) => Number(a === transfer.source) - Number(b === transfer.source));
+    const [survivor, ...others] = [1, 2, 3].sort(
+      (a, b) => Number(a === transfer.source) - Number(b === transfer.source),
+    );
     for (const number of others) lose(s.world, s.datacenter(number));
     await s.serves(survivor, 4, 5);
   },

@@ -6,7 +6,12 @@ import { pauseAllowedMs } from "../faults/torture/serving.ts";
 import { play, type Stage } from "./stage.ts";
 
 /** Drives the desired change to its end. @returns the voters of each new epoch */
-async function reconfigure({ cluster, datacenter, ledger, pass }: Stage): Promise<readonly (readonly number[])[]> {
+async function reconfigure({
+  cluster,
+  datacenter,
+  ledger,
+  pass,
+}: Stage): Promise<readonly (readonly number[])[]> {
   const epochs = ledger.chain.length;
   const driver = cluster.drive(datacenter(1));
   for (let waitedMs = 0; waitedMs < 60_000 && !driver.settled; waitedMs += 100) await pass(100);
@@ -57,7 +62,8 @@ test("the simulator brings back a voter that is lost just before an epoch of two
   play("fatal loss", async (stage) => {
     stage.cluster.desired.wanted.delete(3);
     const epochs = reconfigure(stage);
-    for (let ms = 0; ms < 10_000 && !stage.mirrors().some(({ replica }) => replica?.frozen); ms++) await stage.pass(1);
+    for (let ms = 0; ms < 10_000 && !stage.mirrors().some(({ replica }) => replica?.frozen); ms++)
+      await stage.pass(1);
     lose(stage.world, stage.datacenter(2));
     const lostAtMs = new Map([[stage.datacenter(2), stage.world.schedule.nowMs()]]);
     stage.ledger.onLink = () => undoFatalLosses(stage, { lostAtMs });
@@ -68,7 +74,11 @@ test("writes pause for at most eight round trips and 500 ms, while three voters 
   play("grow and shrink", async (stage) => {
     const { cluster, world } = stage;
     for (let i = 0; i < 4; i++) addVoter(stage);
-    const roundTripMs = Math.max(...cluster.datacenters.flatMap((a) => cluster.datacenters.map((b) => cluster.network.roundTripMs(a, b))));
+    const roundTripMs = Math.max(
+      ...cluster.datacenters.flatMap((a) =>
+        cluster.datacenters.map((b) => cluster.network.roundTripMs(a, b)),
+      ),
+    );
     let isOver = false;
     let longestMs = 0;
     // Each datacenter writes up to ten times a second, so the longest write measures the pause.
@@ -90,7 +100,10 @@ test("writes pause for at most eight round trips and 500 ms, while three voters 
       assert.ok(longestMs <= pauseAllowedMs(roundTripMs), pause);
       longestMs = 0;
       await stage.pass(4 * roundTripMs);
-      assert.ok(longestMs > 0 && longestMs <= 2 * roundTripMs, `${voters} voters: a write still took ${longestMs} ms after the change`);
+      assert.ok(
+        longestMs > 0 && longestMs <= 2 * roundTripMs,
+        `${voters} voters: a write still took ${longestMs} ms after the change`,
+      );
     };
     await change(7);
     for (const number of [4, 5, 6, 7]) cluster.desired.wanted.delete(number);

@@ -1,4 +1,7 @@
-/** Data stored by earlier builds opens intact. `make.ts` has made a folder for the build that began each format. */
+/**
+ * Data stored by earlier builds opens intact. `make.ts` has made a folder for the build that began
+ * each format.
+ */
 
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -12,11 +15,23 @@ import { restore } from "../../server/backup/restore.ts";
 import { differences } from "../proposals/damage-suite.ts";
 import type { MemoryCluster } from "../support/memory-cluster.ts";
 import { until } from "../support/wait.ts";
-import { type Database, DELETED, FORGOTTEN, keysOf, look, ONCE, openDatacenters, type SimDatacenter, type Stored } from "./datacenters.ts";
+import {
+  type Database,
+  DELETED,
+  FORGOTTEN,
+  keysOf,
+  look,
+  ONCE,
+  openDatacenters,
+  type SimDatacenter,
+  type Stored,
+} from "./datacenters.ts";
 
 const here = new URL(".", import.meta.url);
 const changelog = readFileSync(new URL("../../CHANGELOG.md", here), "utf8");
-const formats = [...changelog.matchAll(/^\| (.*) \| ([0-9a-f]{7}) \|$/gm)].map(([, format = "", commit = ""]) => ({ format, commit }));
+const formats = [...changelog.matchAll(/^\| (.*) \| ([0-9a-f]{7}) \|$/gm)].map(
+  ([, format = "", commit = ""]) => ({ format, commit }),
+);
 
 /** Tests the builds of those formats in the changelog's table that match. */
 export function testBuilds(format: RegExp, startDatabase: () => Promise<Database>): void {
@@ -26,14 +41,18 @@ export function testBuilds(format: RegExp, startDatabase: () => Promise<Database
 }
 
 function testBuild(name: string, startDatabase: () => Promise<Database>): void {
-  const { takenMs, lengths, ...stored } = JSON.parse(readFileSync(new URL(`${name}/stored.json`, here), "utf8")) as Stored;
+  const { takenMs, lengths, ...stored } = JSON.parse(
+    readFileSync(new URL(`${name}/stored.json`, here), "utf8"),
+  ) as Stored;
   const data = brotliDecompressSync(readFileSync(new URL(`${name}/data.br`, here)));
   const parts = lengths.map((length, i) => {
     const at = lengths.slice(0, i).reduce((sum, each) => sum + each, 0);
     return data.subarray(at, at + length);
   });
   const backup = parts.pop() as Buffer;
-  const { tokenBase } = JSON.parse(backup.subarray(0, backup.indexOf("\n")).toString()) as { tokenBase?: number };
+  const { tokenBase } = JSON.parse(backup.subarray(0, backup.indexOf("\n")).toString()) as {
+    tokenBase?: number;
+  };
   const startMs = performance.now();
   /** Idempotency keys expire after a day. */
   const wallMs = () => Math.round(takenMs + performance.now() - startMs);
@@ -45,9 +64,17 @@ function testBuild(name: string, startDatabase: () => Promise<Database>): void {
       wallMs,
       startDatabase,
     );
-    const [one, two, three, four] = datacenters as [SimDatacenter, SimDatacenter, SimDatacenter, SimDatacenter];
+    const [one, two, three, four] = datacenters as [
+      SimDatacenter,
+      SimDatacenter,
+      SimDatacenter,
+      SimDatacenter,
+    ];
     for (const datacenter of [1, 2, 3])
-      await until(`${datacenter} serves`, () => cluster.replica(datacenter).report().problems.length === 0);
+      await until(
+        `${datacenter} serves`,
+        () => cluster.replica(datacenter).report().problems.length === 0,
+      );
     const [index] = await one.store.read("index", ["kcontested" as Footprint]);
     assert.ok(index?.older !== undefined, "an index with pages, which is format 2 of the records");
     const { keys, ...seen } = await look(one, stored.after);
@@ -57,7 +84,8 @@ function testBuild(name: string, startDatabase: () => Promise<Database>): void {
     assert.deepEqual(await two.client.add("once", 1, { idempotencyKey: ONCE }), stored.once);
 
     if (cluster.replica(1).report().format >= 7) await hasDeletedValuesAndCounts(one);
-    if (cluster.replica(1).report().format >= 9) assert.equal((await two.store.read("resync", [""]))[0].transfer, null);
+    if (cluster.replica(1).report().format >= 9)
+      assert.equal((await two.store.read("resync", [""]))[0].transfer, null);
     if (name === "ed0627d") assert.notEqual((await one.store.read("backup", [""]))[0], null);
     await writeForgotten(two, stored);
     if (tokenBase !== undefined) assert.equal(await tokenBaseAt(two), tokenBase);
@@ -70,10 +98,17 @@ function testBuild(name: string, startDatabase: () => Promise<Database>): void {
       ({ cursor, done } = page);
     }
     const { records } = await one.store.summary();
-    assert.ok(copied < Number(records) / 2, `the snapshot transfer resumes: ${copied} of ${records} records`);
+    assert.ok(
+      copied < Number(records) / 2,
+      `the snapshot transfer resumes: ${copied} of ${records} records`,
+    );
     await cluster.replica(1).changeVoters([1, 2, 3, 4] as ReplicaId[], { timeoutMs: 15_000 });
     assert.equal((await four.client.get("text"))?.value, "new");
-    await until("all hold the same", async () => new Set(await Promise.all(datacenters.map(({ store }) => store.digest()))).size === 1);
+    await until(
+      "all hold the same",
+      async () =>
+        new Set(await Promise.all(datacenters.map(({ store }) => store.digest()))).size === 1,
+    );
     assert.deepEqual(await differences(cluster.replica(1)), []);
     const { format } = cluster.replica(1).report();
     if (one.store.database === "Redis") await movesNames(cluster, one);
@@ -86,9 +121,17 @@ function testBuild(name: string, startDatabase: () => Promise<Database>): void {
     t.after(() => rmSync(folder, { recursive: true }));
     const file = join(folder, "epoxy.backup");
     writeFileSync(file, backup);
-    const { cluster, datacenters } = await openDatacenters(t, [({ url }) => restore(file, url, () => {})], wallMs, startDatabase);
+    const { cluster, datacenters } = await openDatacenters(
+      t,
+      [({ url }) => restore(file, url, () => {})],
+      wallMs,
+      startDatabase,
+    );
     await cluster.begin();
-    assert.deepEqual(asThen(await keysOf(datacenters[0] as SimDatacenter), stored.seen.keys), stored.seen.keys);
+    assert.deepEqual(
+      asThen(await keysOf(datacenters[0] as SimDatacenter), stored.seen.keys),
+      stored.seen.keys,
+    );
     await writeForgotten(datacenters[0] as SimDatacenter, stored);
     assert.ok((await tokenBaseAt(datacenters[0] as SimDatacenter)) > (tokenBase ?? 0));
   });
@@ -96,13 +139,21 @@ function testBuild(name: string, startDatabase: () => Promise<Database>): void {
 
 async function hasDeletedValuesAndCounts({ url, client, store }: SimDatacenter): Promise<void> {
   const { deletions } = await (await fetch(`${url}/v1/deletions`)).json();
-  const [unwatched, leased, watched] = [DELETED, "ended", "deleted since"].map((name) => deletions.find(({ key }) => key === name));
-  assert.deepEqual([unwatched.value, leased.value, leased.lease.length, watched.value], ["was here", "ended", 32, "1"]);
+  const [unwatched, leased, watched] = [DELETED, "ended", "deleted since"].map((name) =>
+    deletions.find(({ key }) => key === name),
+  );
+  assert.deepEqual(
+    [unwatched.value, leased.value, leased.lease.length, watched.value],
+    ["was here", "ended", 32, "1"],
+  );
   const { lease } = await client.get("for a week");
   assert.equal((await store.read("counts", [lease.slice(-2)]))[0].counts[0].lease, lease);
 }
 
-async function releasesLease({ client, store }: SimDatacenter, attachments: number | undefined): Promise<void> {
+async function releasesLease(
+  { client, store }: SimDatacenter,
+  attachments: number | undefined,
+): Promise<void> {
   const { lease } = await client.get("for a week");
   assert.equal((await store.read("lease", [lease]))[0].attachments, attachments);
   assert.equal(await client.revokeLease(lease, { ifUnused: true }), false);
@@ -117,7 +168,10 @@ async function tokenBaseAt({ client }: SimDatacenter): Promise<number> {
 }
 
 /** No version comes again: spec/TOMBSTONES.md. */
-async function writeForgotten({ client }: SimDatacenter, { floor }: Pick<Stored, "floor">): Promise<void> {
+async function writeForgotten(
+  { client }: SimDatacenter,
+  { floor }: Pick<Stored, "floor">,
+): Promise<void> {
   if (floor === undefined) return;
   await client.put(FORGOTTEN, "again");
   assert.equal((await client.get(FORGOTTEN))?.version, floor + 1);
@@ -142,14 +196,19 @@ async function listsLiveKeys({ store }: SimDatacenter): Promise<void> {
   const states = await store.read("value", keys);
   const live = keys.filter((_, i) => states[i]?.value !== null);
   assert.ok(keys.includes(DELETED) && !live.includes(DELETED));
-  await until("lists skip the tombstones", async () => isDeepStrictEqual(await store.recordIds("value", { ...all, live: true }), live));
+  await until("lists skip the tombstones", async () =>
+    isDeepStrictEqual(await store.recordIds("value", { ...all, live: true }), live),
+  );
   assert.deepEqual(await store.recordIds("value", all), keys);
 }
 
 /** Without the fields that responses have gained since. */
 function asThen(now: unknown, then: unknown): unknown {
   if (Array.isArray(now) && Array.isArray(then)) return now.map((each, i) => asThen(each, then[i]));
-  if (typeof now !== "object" || typeof then !== "object" || now === null || then === null) return now;
+  if (typeof now !== "object" || typeof then !== "object" || now === null || then === null)
+    return now;
   const fields = Object.entries(now).filter(([name]) => name in then);
-  return Object.fromEntries(fields.map(([name, value]) => [name, asThen(value, (then as Record<string, unknown>)[name])]));
+  return Object.fromEntries(
+    fields.map(([name, value]) => [name, asThen(value, (then as Record<string, unknown>)[name])]),
+  );
 }

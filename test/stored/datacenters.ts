@@ -1,4 +1,7 @@
-/** Datacenters in this process over real databases, each with its API. `make.ts` runs this file in older builds too. */
+/**
+ * Datacenters in this process over real databases, each with its API. `make.ts` runs this file in
+ * older builds too.
+ */
 
 import { createHash } from "node:crypto";
 import { type Client, createClient, type ListAnswer } from "../../epoxy-client/src/client.ts";
@@ -17,7 +20,12 @@ export type Database = {
   stop(): Promise<void>;
 };
 
-export type SimDatacenter = { readonly database: Database; readonly store: DatabaseStore; readonly url: string; readonly client: Client };
+export type SimDatacenter = {
+  readonly database: Database;
+  readonly store: DatabaseStore;
+  readonly url: string;
+  readonly client: Client;
+};
 
 /** The last key that `make.ts` writes. */
 export const LAST = "last";
@@ -66,9 +74,16 @@ export async function openDatacenters(
 }
 
 type Keys = ListAnswer["entries"];
-export type Seen = { readonly keys: Keys; readonly deletedVersion: number; readonly changes: readonly unknown[] };
+export type Seen = {
+  readonly keys: Keys;
+  readonly deletedVersion: number;
+  readonly changes: readonly unknown[];
+};
 
-/** What is known of a build's data: the dump of each datacenter and a backup, in one compressed file. */
+/**
+ * What is known of a build's data: the dump of each datacenter and a backup, in one compressed
+ * file.
+ */
 export type Stored = {
   readonly takenMs: number;
   /** What clients saw at the first datacenter, and the position at which their watch began. */
@@ -84,16 +99,25 @@ export type Stored = {
   readonly lengths: readonly number[];
 };
 
-/** What clients see at a datacenter: its keys, the version of a deleted one, and the changes after a position. */
+/**
+ * What clients see at a datacenter: its keys, the version of a deleted one, and the changes after a
+ * position.
+ */
 export async function look(datacenter: SimDatacenter, after: string): Promise<Seen> {
-  const deleted = await fetch(`${datacenter.url}/v1/kv/${DELETED}?read=local`, { headers: { accept: "application/json" } });
+  const deleted = await fetch(`${datacenter.url}/v1/kv/${DELETED}?read=local`, {
+    headers: { accept: "application/json" },
+  });
   const { error } = (await deleted.json()) as { error: { version: number } };
   const changes: unknown[] = [];
   for await (const event of datacenter.client.watch({ after })) {
     changes.push(event);
     if (event.data?.key === LAST) break;
   }
-  return { keys: await keysOf(datacenter), deletedVersion: error.version, changes: withHashes(changes) };
+  return {
+    keys: await keysOf(datacenter),
+    deletedVersion: error.version,
+    changes: withHashes(changes),
+  };
 }
 
 export async function keysOf({ client }: SimDatacenter): Promise<Keys> {
@@ -109,6 +133,8 @@ export async function keysOf({ client }: SimDatacenter): Promise<Keys> {
 /** The same with the hashes of long texts in their place. */
 function withHashes<T>(answer: T): T {
   const short = (_: string, value: unknown) =>
-    typeof value === "string" && value.length > 100 ? createHash("sha256").update(value).digest("hex") : value;
+    typeof value === "string" && value.length > 100
+      ? createHash("sha256").update(value).digest("hex")
+      : value;
   return JSON.parse(JSON.stringify(answer, short)) as T;
 }

@@ -1,6 +1,7 @@
 /**
- * Redis gets its index of live keys beside release 0.3.0, under the shipped ACL (decision 33). redis-calls-74b961c.br has the arguments of
- * four EVAL calls of that build. `fill` writes KEYS, all but LIVE as tombstones, and `rewrite` gives the first one a value.
+ * Redis gets its index of live keys beside release 0.3.0, under the shipped ACL (decision 33).
+ * redis-calls-74b961c.br has the arguments of four EVAL calls of that build. `fill` writes KEYS,
+ * all but LIVE as tombstones, and `rewrite` gives the first one a value.
  */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -25,14 +26,16 @@ const calls: Record<string, string[]> = JSON.parse(
 );
 const KEYS = Array.from({ length: 600 }, (_, i) => `jobs/${1_000 + i}`);
 const LIVE = KEYS.filter((key) => key.endsWith("99"));
-const keysOf = (store: DatabaseStore, live: boolean) => store.recordIds("value", { after: null, limit: 1_000, live });
+const keysOf = (store: DatabaseStore, live: boolean) =>
+  store.recordIds("value", { after: null, limit: 1_000, live });
 
 async function start(t: TestContext) {
   const redis = await startShippedRedis();
   t.after(() => redis.stop());
   const admin = new Redis(redis.url);
   t.after(() => admin.disconnect());
-  const old = (name: string) => admin.call("EVAL", ...calls[name].map((text) => Buffer.from(text, "latin1")));
+  const old = (name: string) =>
+    admin.call("EVAL", ...calls[name].map((text) => Buffer.from(text, "latin1")));
   for (const name of ["fill", "move", "move"]) await old(name);
   const store = await openRedisStore({ url: asEpoxyUser(redis.url), processId: "new", log });
   t.after(() => store.close());
@@ -68,12 +71,18 @@ test("a key that is written between the scan and the move of a step ends in the 
   let races = 0;
   t.mock.method(Redis.prototype, "callBuffer", async function (this: Redis, ...command: unknown[]) {
     if (`${command[1]}`.includes("cursorKey") && races++ === 0)
-      await store.transact(putAll(put("jobs/1000", "1", 3), put("jobs/1001", null, 3), put("jobs/1099", null, 3)));
+      await store.transact(
+        putAll(put("jobs/1000", "1", 3), put("jobs/1001", null, 3), put("jobs/1099", null, 3)),
+      );
     return callBuffer.apply(this, command);
   });
   await admin.append("v:jobs/1002", "corrupt");
   await completeLiveIndex(store);
-  assert.deepEqual(await keysOf(store, true), ["jobs/1000", "jobs/1002", ...LIVE.slice(1)], "a corrupt record is not hidden");
+  assert.deepEqual(
+    await keysOf(store, true),
+    ["jobs/1000", "jobs/1002", ...LIVE.slice(1)],
+    "a corrupt record is not hidden",
+  );
 });
 
 test("a step changes nothing while Redis is full, and the migration resumes afterwards", async (t) => {
@@ -91,7 +100,11 @@ test("a step changes nothing while Redis is full, and the migration resumes afte
 
 test("the counts and a purge find the same tombstones before, during and after the migration", async (t) => {
   const { store } = await start(t);
-  const { ctx } = standaloneContext({ store, clock: systemClock, limits: createLimits({ countSleepFactor: 0, pageEntriesMax: 250 }) });
+  const { ctx } = standaloneContext({
+    store,
+    clock: systemClock,
+    limits: createLimits({ countSleepFactor: 0, pageEntriesMax: 250 }),
+  });
   ctx.identity.replica = { ...recordExamples.replica[0], epoch: 1 };
   for (let step = 0; step < 4; step++) {
     const counter = createTombstoneCounter(ctx);

@@ -10,14 +10,20 @@ const ttlMs = 7 * 24 * 3_600_000;
 
 for (const [name, { startDatabase }] of Object.entries({ Redis: redis, PostgreSQL: postgres }))
   test(`a new process continues the count that ${name} has, and deletes it with the lease`, async (t) => {
-    const { cluster, datacenters } = await openDatacenters(t, [async () => {}], Date.now, startDatabase);
+    const { cluster, datacenters } = await openDatacenters(
+      t,
+      [async () => {}],
+      Date.now,
+      startDatabase,
+    );
     const [{ client, database, store }] = datacenters;
     cluster.limits.leaseCheckpointMs = 100;
     await cluster.begin();
     const startMs = performance.now();
     await client.put("k", "v", { ttlMs });
     const { lease } = await client.get("k");
-    const storedMs = async () => (await store.read("counts", [lease.slice(-2)]))[0]?.counts[0].countedMs ?? null;
+    const storedMs = async () =>
+      (await store.read("counts", [lease.slice(-2)]))[0]?.counts[0].countedMs ?? null;
     await until("a count is stored", async () => (await storedMs()) > 1_000);
     await cluster.process(1).stop();
     const beforeMs = await storedMs();

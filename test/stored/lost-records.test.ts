@@ -1,4 +1,7 @@
-/** Commit 10fef30, the first to detect lost records, wrote this mark and this backup after the key `lost` was removed from its store. */
+/**
+ * Commit 10fef30, the first to detect lost records, wrote this mark and this backup after the key
+ * `lost` was removed from its store.
+ */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";

@@ -13,7 +13,11 @@ export async function startDatabase(): Promise<Database> {
     url,
     open: () => openPostgresStore({ ...quietOptions, url }),
     async dump() {
-      const text = execFileSync(join(bin, "pg_dump"), ["--schema=epoxy", "--no-owner", "--inserts", url], { maxBuffer: 2 ** 28 });
+      const text = execFileSync(
+        join(bin, "pg_dump"),
+        ["--schema=epoxy", "--no-owner", "--inserts", url],
+        { maxBuffer: 2 ** 28 },
+      );
       // Without the lines that are meant for psql.
       return Buffer.from(`${text}`.replace(/^\\.*$/gm, ""));
     },

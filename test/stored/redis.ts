@@ -18,10 +18,18 @@ export async function startDatabase(): Promise<Database> {
     async dump() {
       const client = new Redis(url);
       await client.bgrewriteaof();
-      // Polls by itself, because make.ts runs this file in older checkouts, which lack support/wait.ts.
-      while (!/aof_rewrite_in_progress:0[\s\S]*aof_rewrite_scheduled:0/.test(await client.info("persistence"))) await sleep(20);
+      // Polls by itself, because make.ts runs this file in older checkouts, which lack
+      // support/wait.ts.
+      while (
+        !/aof_rewrite_in_progress:0[\s\S]*aof_rewrite_scheduled:0/.test(
+          await client.info("persistence"),
+        )
+      )
+        await sleep(20);
       client.disconnect();
-      return readFileSync(join(files, readdirSync(files).find((name) => name.includes(".base.")) as string));
+      return readFileSync(
+        join(files, readdirSync(files).find((name) => name.includes(".base.")) as string),
+      );
     },
     async load(dump) {
       await redis.kill();

@@ -1,4 +1,6 @@
-/** Commit 39d1df9, the first to mark backups as stale, took this one from a partitioned datacenter. */
+/**
+ * Commit 39d1df9, the first to mark backups as stale, took this one from a partitioned datacenter.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";

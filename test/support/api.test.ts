@@ -6,7 +6,13 @@ import { apiAt, untilServing } from "./api.ts";
 function failingWith(...codes: string[]) {
   return apiAt("http://epoxy.test", async () => {
     const code = codes.shift();
-    return { headers: {}, ms: 0, ...(code ? { status: 503, text: JSON.stringify({ error: { code } }) } : { status: 200, text: "v" }) };
+    return {
+      headers: {},
+      ms: 0,
+      ...(code
+        ? { status: 503, text: JSON.stringify({ error: { code } }) }
+        : { status: 200, text: "v" }),
+    };
   });
 }
 

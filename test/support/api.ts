@@ -1,9 +1,17 @@
-/** A raw HTTP client for tests. Every status is returned as a response, a failed connection throws, and nothing is retried. */
+/**
+ * A raw HTTP client for tests. Every status is returned as a response, a failed connection throws,
+ * and nothing is retried.
+ */
 import { Agent, type IncomingHttpHeaders, request } from "node:http";
 import { request as requestByTls, Agent as TlsAgent } from "node:https";
 import { eventually, hangTimeoutMs, scaled } from "./wait.ts";
 
-export type ApiResponse = { readonly status: number; readonly headers: IncomingHttpHeaders; readonly text: string; readonly ms: number };
+export type ApiResponse = {
+  readonly status: number;
+  readonly headers: IncomingHttpHeaders;
+  readonly text: string;
+  readonly ms: number;
+};
 export type RequestOptions = {
   readonly body?: string | Uint8Array;
   readonly headers?: Readonly<Record<string, string>>;
@@ -19,8 +27,18 @@ export type ResultBody = {
   readonly version?: number;
   readonly current?: unknown;
 };
-export type ProposalBody = { readonly instance: string; readonly path: string; readonly results: readonly ResultBody[] };
-export type ErrorResponse = { readonly error: { readonly code: string; readonly message: string; readonly [detail: string]: unknown } };
+export type ProposalBody = {
+  readonly instance: string;
+  readonly path: string;
+  readonly results: readonly ResultBody[];
+};
+export type ErrorResponse = {
+  readonly error: {
+    readonly code: string;
+    readonly message: string;
+    readonly [detail: string]: unknown;
+  };
+};
 export type ReadMode = "linearizable" | "local" | "optimistic";
 
 /** No response arrived. `sent`: the request may have reached the server. `late`: it timed out. */
@@ -37,7 +55,10 @@ export class NoResponse extends Error {
 
 export type Api = ReturnType<typeof apiAt>;
 
-/** For a request that may wait for a recovery, or behind hundreds of others. A server accepts at most 60 s. */
+/**
+ * For a request that may wait for a recovery, or behind hundreds of others. A server accepts at
+ * most 60 s.
+ */
 export const longTimeout: RequestOptions = {
   headers: { "epoxy-timeout-ms": `${Math.min(scaled(30_000), 60_000)}` },
   timeoutMs: hangTimeoutMs,
@@ -48,7 +69,8 @@ const agents = new Map<string, Agent>();
 
 /** @param send how each request is sent: once, unless given */
 export function apiAt(url: string, send: typeof sendOnce = sendOnce) {
-  const call = (method: string, path: string, options: RequestOptions = {}) => send(url, method, path, options);
+  const call = (method: string, path: string, options: RequestOptions = {}) =>
+    send(url, method, path, options);
   const propose = (commands: readonly object[], options: RequestOptions = {}) =>
     call("POST", "/v1/proposals", {
       ...options,
@@ -60,7 +82,10 @@ export function apiAt(url: string, send: typeof sendOnce = sendOnce) {
     request: call,
     propose,
     /** Proposes one command, requires status 200, and returns its result. */
-    async run(command: object, options: RequestOptions = {}): Promise<ResultBody & { readonly instance: string }> {
+    async run(
+      command: object,
+      options: RequestOptions = {},
+    ): Promise<ResultBody & { readonly instance: string }> {
       const response = await propose([command], options);
       const { instance, results } = bodyOf<ProposalBody>(response, 200);
       return { ...(results[0] as ResultBody), instance };
@@ -71,9 +96,14 @@ export function apiAt(url: string, send: typeof sendOnce = sendOnce) {
       call("GET", `/v1/kv/${encodeURIComponent(key)}?read=${mode}`, options),
     /** The value, or null where it is absent; anything else is an error. */
     async value(key: string, mode: ReadMode = "linearizable"): Promise<string | null> {
-      const response = await call("GET", `/v1/kv/${encodeURIComponent(key)}?read=${mode}`, longTimeout);
+      const response = await call(
+        "GET",
+        `/v1/kv/${encodeURIComponent(key)}?read=${mode}`,
+        longTimeout,
+      );
       if (response.status === 404) return null;
-      if (response.status !== 200) throw new Error(`${url} GET ${key} (${mode}): ${response.status} ${response.text}`);
+      if (response.status !== 200)
+        throw new Error(`${url} GET ${key} (${mode}): ${response.status} ${response.text}`);
       return response.text;
     },
     async isReady(): Promise<boolean> {
@@ -87,8 +117,9 @@ export function apiAt(url: string, send: typeof sendOnce = sendOnce) {
 }
 
 /**
- * Waits until each server is ready and has served a linearizable read. A test calls it after a fault that it caused, and so opts in to
- * retrying `noQuorum`. Readiness alone proves too little, because a resumed server assumes for a while that it still has its quorum.
+ * Waits until each server is ready and has served a linearizable read. A test calls it after a
+ * fault that it caused, and so opts in to retrying `noQuorum`. Readiness alone proves too little,
+ * because a resumed server assumes for a while that it still has its quorum.
  */
 export async function untilServing(...apis: readonly Api[]): Promise<void> {
   for (const api of apis) {
@@ -107,7 +138,9 @@ export function errorCodeOf(response: ApiResponse, status: number): string {
 /** Parses the JSON body. @throws Error with the response if it has another status */
 export function bodyOf<T>(response: ApiResponse, status: number): T {
   if (response.status !== status)
-    throw new Error(`expected ${status}, got ${response.status} after ${Math.round(response.ms)} ms: ${response.text.slice(0, 500)}`);
+    throw new Error(
+      `expected ${status}, got ${response.status} after ${Math.round(response.ms)} ms: ${response.text.slice(0, 500)}`,
+    );
   return JSON.parse(response.text) as T;
 }
 
@@ -122,7 +155,8 @@ export function sendOnce(
   const { hostname, port, protocol } = new URL(url);
   const isTls = protocol === "https:";
   const kept = { keepAlive: true, maxSockets: Infinity };
-  const agent = agents.get(`${url} ${ca}`) ?? (isTls ? new TlsAgent({ ...kept, ca }) : new Agent(kept));
+  const agent =
+    agents.get(`${url} ${ca}`) ?? (isTls ? new TlsAgent({ ...kept, ca }) : new Agent(kept));
   agents.set(`${url} ${ca}`, agent);
   const length = body === undefined ? {} : { "content-length": String(Buffer.byteLength(body)) };
   return new Promise((resolve, reject) => {
@@ -149,7 +183,10 @@ export function sendOnce(
       outgoing.destroy();
       reject(new NoResponse(`${method} ${url}${path}: ${error.message}`, connected, late));
     };
-    const timer = setTimeout(() => fail(new Error(`no response after ${timeoutMs} ms`), true), timeoutMs);
+    const timer = setTimeout(
+      () => fail(new Error(`no response after ${timeoutMs} ms`), true),
+      timeoutMs,
+    );
     outgoing.once("error", fail);
     outgoing.once("socket", (socket) => {
       connected = !socket.connecting;

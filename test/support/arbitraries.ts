@@ -3,7 +3,14 @@ import { footprints } from "../../protocol/conflict.ts";
 import { makeDeps } from "../../protocol/deps.ts";
 import { frontierOf } from "../../protocol/frontier.ts";
 import { instanceId } from "../../protocol/ids.ts";
-import type { PeerReply, PeerRequest, ReplicaStatus, ReplyEnvelope, RequestEnvelope, SyncState } from "../../protocol/messages.ts";
+import type {
+  PeerReply,
+  PeerRequest,
+  ReplicaStatus,
+  ReplyEnvelope,
+  RequestEnvelope,
+  SyncState,
+} from "../../protocol/messages.ts";
 import type {
   Ballot,
   Bytes,
@@ -39,8 +46,12 @@ import type {
 import { fc } from "./fast-check.ts";
 
 /** A record in which every field is there and the prototype is Object's, as decoders make them. */
-function struct<T extends object>(fields: { readonly [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> {
-  return fc.record(fields as { [K in keyof T]: fc.Arbitrary<T[K]> }, { noNullPrototype: true }) as unknown as fc.Arbitrary<T>;
+function struct<T extends object>(
+  fields: { readonly [K in keyof T]: fc.Arbitrary<T[K]> },
+): fc.Arbitrary<T> {
+  return fc.record(fields as { [K in keyof T]: fc.Arbitrary<T[K]> }, {
+    noNullPrototype: true,
+  }) as unknown as fc.Arbitrary<T>;
 }
 function variant<K extends string, T extends object>(
   kind: K,
@@ -50,19 +61,30 @@ function variant<K extends string, T extends object>(
 }
 const few = <T>(element: fc.Arbitrary<T>, maxLength = 4) => fc.array(element, { maxLength });
 const orNull = <T>(value: fc.Arbitrary<T>) => fc.option(value, { nil: null });
-const hex = (digits: number) => fc.string({ unit: fc.constantFrom(..."0123456789abcdef"), minLength: digits, maxLength: digits });
+const hex = (digits: number) =>
+  fc.string({ unit: fc.constantFrom(..."0123456789abcdef"), minLength: digits, maxLength: digits });
 const hex32 = hex(32);
 const hex64 = hex(64);
 const orEmpty = (text: fc.Arbitrary<string>) => fc.oneof(fc.constant(""), text);
 
 export const anyUint = fc.oneof(fc.nat(300), fc.maxSafeNat());
-export const anyReplicaId = fc.oneof(fc.integer({ min: 1, max: 9 }), fc.integer({ min: 1, max: 8191 })).map((id) => id as ReplicaId);
-export const anySlot = fc.oneof(fc.integer({ min: 1, max: 300 }), fc.integer({ min: 1, max: 2 ** 40 - 1 })).map((slot) => slot as Slot);
+export const anyReplicaId = fc
+  .oneof(fc.integer({ min: 1, max: 9 }), fc.integer({ min: 1, max: 8191 }))
+  .map((id) => id as ReplicaId);
+export const anySlot = fc
+  .oneof(fc.integer({ min: 1, max: 300 }), fc.integer({ min: 1, max: 2 ** 40 - 1 }))
+  .map((slot) => slot as Slot);
 export const anyEpoch = fc
   .oneof(fc.integer({ min: 1, max: 300 }), fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }))
   .map((epoch) => epoch as Epoch);
-export const anyInstanceId: fc.Arbitrary<InstanceId> = fc.tuple(anyReplicaId, anySlot).map(([replica, slot]) => instanceId(replica, slot));
-export const anyBallot: fc.Arbitrary<Ballot> = struct<Ballot>({ epoch: anyEpoch, counter: anyUint, replica: anyReplicaId });
+export const anyInstanceId: fc.Arbitrary<InstanceId> = fc
+  .tuple(anyReplicaId, anySlot)
+  .map(([replica, slot]) => instanceId(replica, slot));
+export const anyBallot: fc.Arbitrary<Ballot> = struct<Ballot>({
+  epoch: anyEpoch,
+  counter: anyUint,
+  replica: anyReplicaId,
+});
 export const anyFrontier: fc.Arbitrary<Frontier> = fc
   .array(fc.tuple(anyReplicaId, anySlot), { maxLength: 6 })
   .map((columns) => frontierOf(new Map(columns)));
@@ -70,7 +92,9 @@ export const anyDeps: fc.Arbitrary<Deps> = fc
   .tuple(anyFrontier, fc.array(anyInstanceId, { maxLength: 8 }))
   .map(([floor, ids]) => makeDeps(floor, ids));
 
-export const anyBytes: fc.Arbitrary<Bytes> = fc.uint8Array({ maxLength: 40 }).map((bytes) => new Uint8Array(bytes));
+export const anyBytes: fc.Arbitrary<Bytes> = fc
+  .uint8Array({ maxLength: 40 })
+  .map((bytes) => new Uint8Array(bytes));
 export const anyKey: fc.Arbitrary<Key> = fc
   .oneof(
     fc.constantFrom("", "a", "b"),
@@ -94,13 +118,21 @@ export const anySimpleCommand: fc.Arbitrary<SimpleCommand> = fc.oneof(
   variant("add", { key: anyKey, delta: anyDelta }),
   variant("addWithin", { key: anyKey, delta: anyDelta, min: anyDelta, max: anyDelta }),
   variant("get", { key: anyKey }),
-  variant("attach", { key: anyKey, lease: hex32.map((id) => id as LeaseId), expect: orNull(anyExpectation), value: anyBytes }),
+  variant("attach", {
+    key: anyKey,
+    lease: hex32.map((id) => id as LeaseId),
+    expect: orNull(anyExpectation),
+    value: anyBytes,
+  }),
 );
 const anyBucket = fc.nat(255);
 export const anyLeaseId: fc.Arbitrary<LeaseId> = hex32.map((id) => id as LeaseId);
 export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   { weight: 5, arbitrary: anySimpleCommand },
-  variant("txn", { checks: few(struct<Check>({ key: anyKey, expect: anyExpectation })), commands: few(anySimpleCommand) }),
+  variant("txn", {
+    checks: few(struct<Check>({ key: anyKey, expect: anyExpectation })),
+    commands: few(anySimpleCommand),
+  }),
   variant("closeBucket", { hour: anyUint, bucket: anyBucket }),
   variant("grantLease", { lease: anyLeaseId, ttlMs: anyUint }),
   variant("renewLease", { lease: anyLeaseId }),
@@ -109,10 +141,18 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   variant("deleteLeased", { key: anyKey, lease: anyLeaseId }),
 );
 /** Characters up to 255, which an HTTP header can carry. */
-export const anyIdempotencyKey: fc.Arbitrary<string> = anyBytes.map((bytes) => String.fromCharCode(...bytes));
+export const anyIdempotencyKey: fc.Arbitrary<string> = anyBytes.map((bytes) =>
+  String.fromCharCode(...bytes),
+);
 const anyIdempotency = struct({ key: anyIdempotencyKey, fingerprint: hex64, stampMs: anyUint });
-export const anyEntry: fc.Arbitrary<Entry> = struct<Entry>({ commands: few(anyCommand), idempotency: orNull(anyIdempotency) });
-export const anyPayload: fc.Arbitrary<Payload> = struct<Payload>({ seq: anyUint, entries: few(anyEntry, 3) });
+export const anyEntry: fc.Arbitrary<Entry> = struct<Entry>({
+  commands: few(anyCommand),
+  idempotency: orNull(anyIdempotency),
+});
+export const anyPayload: fc.Arbitrary<Payload> = struct<Payload>({
+  seq: anyUint,
+  entries: few(anyEntry, 3),
+});
 export const anyValue: fc.Arbitrary<Value> = fc.oneof(fc.constant("nop" as const), anyPayload);
 export const anyFootprint: fc.Arbitrary<Footprint> = anyPayload.map(
   (payload) => footprints(payload).keys().next().value ?? ("k" as Footprint),
@@ -142,9 +182,21 @@ export const anyOutcome: fc.Arbitrary<EntryOutcome> = fc.oneof(
   variant("idempotencyKeyExpired", {}),
 );
 
-const leasedState = struct<Required<Omit<KeyState, "note">>>({ value: anyBytes, version: anyUint, lease: anyLeaseId });
-const notedState = struct<Required<Omit<KeyState, "lease">>>({ value: maybeBytes, version: anyUint, note: anyUint });
-const anyKeyState: fc.Arbitrary<KeyState> = fc.oneof(struct<KeyState>({ value: maybeBytes, version: anyUint }), leasedState, notedState);
+const leasedState = struct<Required<Omit<KeyState, "note">>>({
+  value: anyBytes,
+  version: anyUint,
+  lease: anyLeaseId,
+});
+const notedState = struct<Required<Omit<KeyState, "lease">>>({
+  value: maybeBytes,
+  version: anyUint,
+  note: anyUint,
+});
+const anyKeyState: fc.Arbitrary<KeyState> = fc.oneof(
+  struct<KeyState>({ value: maybeBytes, version: anyUint }),
+  leasedState,
+  notedState,
+);
 const anyLease = fc.oneof(
   struct<LeaseState>({ ttlMs: anyUint, renewals: anyUint }),
   struct<LeaseState>({ ttlMs: anyUint, renewals: anyUint, attachments: anyUint }),
@@ -165,7 +217,10 @@ export const anyStateWrite: fc.Arbitrary<Write> = fc.oneof(
   }),
   variant("lease", { id: hex32, record: orNull(anyLease) }),
 );
-export const anyChange: fc.Arbitrary<Change> = struct<Change>({ instance: anyInstanceId, writes: few(anyStateWrite) });
+export const anyChange: fc.Arbitrary<Change> = struct<Change>({
+  instance: anyInstanceId,
+  writes: few(anyStateWrite),
+});
 
 const anySettled = struct<Settled>({ frontier: anyFrontier, listed: few(anyInstanceId) });
 const anyMember = struct({
@@ -177,12 +232,19 @@ const anyMember = struct({
   incarnation: orNull(hex32),
   leaving: fc.boolean(),
 });
-const anyVoters = fc.uniqueArray(anyReplicaId, { minLength: 1, maxLength: 9 }).map((ids) => ids.sort((a, b) => a - b));
+const anyVoters = fc
+  .uniqueArray(anyReplicaId, { minLength: 1, maxLength: 9 })
+  .map((ids) => ids.sort((a, b) => a - b));
 export const anyChainLink: fc.Arbitrary<ChainLink> = struct<ChainLink>({
   epoch: anyEpoch,
   voters: anyVoters,
   settled: anySettled,
-  members: struct({ coordinator: anyReplicaId, nextId: anyReplicaId, members: few(anyMember), removed: few(anyReplicaId) }),
+  members: struct({
+    coordinator: anyReplicaId,
+    nextId: anyReplicaId,
+    members: few(anyMember),
+    removed: few(anyReplicaId),
+  }),
   previousHash: orEmpty(hex64),
   hash: hex64,
 });
@@ -190,7 +252,12 @@ const links = few(anyChainLink, 2);
 const maybeEpoch = fc.oneof(fc.constant(0 as const), anyEpoch);
 const maybeReplica = fc.oneof(fc.constant(0 as const), anyReplicaId);
 const anyStatus = fc.constantFrom<ReplicaStatus>("joining", "learning", "active", "removed");
-const anyPhase = fc.constantFrom("initial" as const, "preaccepted" as const, "accepted" as const, "committed" as const);
+const anyPhase = fc.constantFrom(
+  "initial" as const,
+  "preaccepted" as const,
+  "accepted" as const,
+  "committed" as const,
+);
 const syncFields: { readonly [K in keyof SyncState]: fc.Arbitrary<SyncState[K]> } = {
   executed: anyFrontier,
   advertisedFloor: anyFrontier,
@@ -203,18 +270,37 @@ const syncFields: { readonly [K in keyof SyncState]: fc.Arbitrary<SyncState[K]> 
 
 export const anyRequest: fc.Arbitrary<PeerRequest> = fc.oneof(
   variant("preAccept", { epoch: anyEpoch, id: anyInstanceId, payload: anyPayload, deps: anyDeps }),
-  variant("accept", { epoch: anyEpoch, id: anyInstanceId, ballot: anyBallot, value: anyValue, deps: anyDeps }),
+  variant("accept", {
+    epoch: anyEpoch,
+    id: anyInstanceId,
+    ballot: anyBallot,
+    value: anyValue,
+    deps: anyDeps,
+  }),
   variant("commit", { epoch: anyEpoch, id: anyInstanceId, value: anyValue, deps: anyDeps }),
   variant("shortCommit", { epoch: anyEpoch, id: anyInstanceId, payloadHash: hex64, deps: anyDeps }),
   variant("recover", { epoch: anyEpoch, id: anyInstanceId, ballot: anyBallot }),
-  variant("validate", { epoch: anyEpoch, id: anyInstanceId, ballot: anyBallot, payload: anyPayload, deps: anyDeps }),
+  variant("validate", {
+    epoch: anyEpoch,
+    id: anyInstanceId,
+    ballot: anyBallot,
+    payload: anyPayload,
+    deps: anyDeps,
+  }),
   variant("waiting", { epoch: anyEpoch, id: anyInstanceId, count: anyUint }),
   variant("readIndex", { epoch: anyEpoch, footprints: few(anyFootprint) }),
   variant("sync", syncFields),
-  variant("downloadInstances", { ranges: few(struct({ replica: anyReplicaId, from: anySlot, to: anySlot })) }),
+  variant("downloadInstances", {
+    ranges: few(struct({ replica: anyReplicaId, from: anySlot, to: anySlot })),
+  }),
   variant("kvGet", { key: anyKey }),
   variant("healthCheck", {}),
-  variant("beginLearning", { learnId: anyText, clusterName: anyText, links, sources: few(anyReplicaId) }),
+  variant("beginLearning", {
+    learnId: anyText,
+    clusterName: anyText,
+    links,
+    sources: few(anyReplicaId),
+  }),
   variant("abortLearning", { learnId: anyText }),
   variant("updateReplicaStatus", { replica: anyReplicaId, status: anyStatus, learnId: anyText }),
   variant("coordinatorRequest", { name: anyText, argument: anyText }),
@@ -233,7 +319,10 @@ export const anyRequest: fc.Arbitrary<PeerRequest> = fc.oneof(
 );
 
 /** The owner's initial payload and dependencies, or neither. */
-const initial = orNull(fc.tuple(anyPayload, anyDeps)).map((both) => ({ initPayload: both?.[0] ?? null, initDeps: both?.[1] ?? null }));
+const initial = orNull(fc.tuple(anyPayload, anyDeps)).map((both) => ({
+  initPayload: both?.[0] ?? null,
+  initDeps: both?.[1] ?? null,
+}));
 const anyRecoverOk: fc.Arbitrary<PeerReply> = fc
   .tuple(
     variant("recoverOk", {
@@ -252,7 +341,11 @@ export const anyReply: fc.Arbitrary<PeerReply> = fc.oneof(
   variant("preAcceptOk", { id: anyInstanceId, deps: anyDeps }),
   variant("acceptOk", { id: anyInstanceId, ballot: anyBallot }),
   anyRecoverOk,
-  variant("validateOk", { id: anyInstanceId, ballot: anyBallot, conflicts: few(struct({ id: anyInstanceId, committed: fc.boolean() })) }),
+  variant("validateOk", {
+    id: anyInstanceId,
+    ballot: anyBallot,
+    conflicts: few(struct({ id: anyInstanceId, committed: fc.boolean() })),
+  }),
   variant("committed", { id: anyInstanceId, value: anyValue, deps: anyDeps }),
   variant("settled", { id: anyInstanceId }),
   variant("nack", { id: anyInstanceId, ballot: anyBallot }),
@@ -261,11 +354,26 @@ export const anyReply: fc.Arbitrary<PeerReply> = fc.oneof(
   variant("staleEpoch", { links }),
   variant("frozen", { epoch: anyEpoch }),
   variant("notVoting", { epoch: maybeEpoch, status: anyStatus }),
-  variant("readIndexOk", { ids: few(anyInstanceId), hasAdders: fc.boolean(), globalFloor: anyFrontier }),
+  variant("readIndexOk", {
+    ids: few(anyInstanceId),
+    hasAdders: fc.boolean(),
+    globalFloor: anyFrontier,
+  }),
   variant("syncOk", syncFields),
-  variant("instances", { instances: few(struct({ id: anyInstanceId, epoch: anyEpoch, value: anyValue, deps: anyDeps }), 2) }),
+  variant("instances", {
+    instances: few(
+      struct({ id: anyInstanceId, epoch: anyEpoch, value: anyValue, deps: anyDeps }),
+      2,
+    ),
+  }),
   anyKeyState.map((state) => ({ kind: "kvValue", ...state }) as const),
-  variant("healthOk", { clusterId: orEmpty(hex32), replica: maybeReplica, incarnation: orEmpty(hex32), status: anyStatus, build: anyText }),
+  variant("healthOk", {
+    clusterId: orEmpty(hex32),
+    replica: maybeReplica,
+    incarnation: orEmpty(hex32),
+    status: anyStatus,
+    build: anyText,
+  }),
   variant("coordinatorReply", { generation: anyUint, id: anyUint }),
   variant("config", { links }),
   variant("freezeOk", { reported: anySettled }),
@@ -278,7 +386,14 @@ export const anyReply: fc.Arbitrary<PeerReply> = fc.oneof(
     serves: fc.boolean(),
     hasLoss: fc.boolean(),
     records: orNull(
-      few(struct({ name: anyKey, condition: fc.constantFrom("intact", "lost", "corrupt"), version: anyUint, hash: anyUint })),
+      few(
+        struct({
+          name: anyKey,
+          condition: fc.constantFrom("intact", "lost", "corrupt"),
+          version: anyUint,
+          hash: anyUint,
+        }),
+      ),
     ),
     next: orNull(anyKey),
     executed: orNull(struct({ prefix: anyFrontier, listed: few(anyInstanceId) })),
@@ -329,15 +444,27 @@ const instanceFields = struct<InstanceFields>({
   resubmittedAs: orNull(anyInstanceId),
 });
 /** Often decided as the owner chose. */
-const anyInstance: fc.Arbitrary<InstanceRecord> = fc.tuple(instanceFields, initial, fc.boolean()).map(([fields, chosen, asChosen]) => {
-  if (!asChosen || chosen.initDeps === null) return { ...fields, ...chosen };
-  return { ...fields, ...chosen, value: structuredClone(chosen.initPayload), deps: chosen.initDeps };
-});
+const anyInstance: fc.Arbitrary<InstanceRecord> = fc
+  .tuple(instanceFields, initial, fc.boolean())
+  .map(([fields, chosen, asChosen]) => {
+    if (!asChosen || chosen.initDeps === null) return { ...fields, ...chosen };
+    return {
+      ...fields,
+      ...chosen,
+      value: structuredClone(chosen.initPayload),
+      deps: chosen.initDeps,
+    };
+  });
 
 export const anyRecord: { readonly [K in keyof Records]: fc.Arbitrary<Records[K]> } = {
   instance: anyInstance,
   index: struct({
-    entries: few(struct({ id: anyInstanceId, access: fc.constantFrom("read" as const, "write" as const, "add" as const) })),
+    entries: few(
+      struct({
+        id: anyInstanceId,
+        access: fc.constantFrom("read" as const, "write" as const, "add" as const),
+      }),
+    ),
   }),
   value: anyKeyState,
   row: anyIdempotencyRecord,
@@ -353,7 +480,11 @@ export const anyRecord: { readonly [K in keyof Records]: fc.Arbitrary<Records[K]
     reported: orNull(anySettled),
   }),
   chain: struct({ links }),
-  close: struct({ epoch: anyEpoch, promised: anyBallot, accepted: orNull(struct({ ballot: anyBallot, link: anyChainLink })) }),
+  close: struct({
+    epoch: anyEpoch,
+    promised: anyBallot,
+    accepted: orNull(struct({ ballot: anyBallot, link: anyChainLink })),
+  }),
   progress: struct({ executed: anyFrontier, globalFloor: anyFrontier }),
   slots: struct({ next: anySlot, epoch: anyEpoch }),
   peers: struct({ seen: few(struct({ replica: anyReplicaId, counter: anyUint })) }),
@@ -364,7 +495,11 @@ export const anyRecord: { readonly [K in keyof Records]: fc.Arbitrary<Records[K]
     ends: few(struct({ epoch: anyEpoch, digest: hex32 })),
   }),
   copied: struct({ copy: anyUint, upTo: anyText }),
-  reports: struct({ members: few(struct({ replica: anyReplicaId, epoch: anyUint, floor: anyFrontier, capacityBytes: anyUint })) }),
+  reports: struct({
+    members: few(
+      struct({ replica: anyReplicaId, epoch: anyUint, floor: anyFrontier, capacityBytes: anyUint }),
+    ),
+  }),
   resync: struct({
     transfer: orNull(struct({ driver: anyText, source: anyReplicaId, cursor: anyText })),
     discarded: struct({ executed: anyFrontier, globalFloor: anyFrontier }),
@@ -373,6 +508,11 @@ export const anyRecord: { readonly [K in keyof Records]: fc.Arbitrary<Records[K]
   previous: struct({ untilMs: anyUint }),
   loss: struct({ suspendsVoting: fc.boolean(), names: few(anyKey) }),
   backup: struct({ takenAtMs: anyUint }),
-  counts: struct({ copiedIn: maybeEpoch, counts: few(struct({ lease: anyLeaseId, renewals: anyUint, countedMs: anyUint })) }),
-  processes: struct({ processes: few(struct({ name: anyText, build: anyText, format: anyUint, beat: anyUint })) }),
+  counts: struct({
+    copiedIn: maybeEpoch,
+    counts: few(struct({ lease: anyLeaseId, renewals: anyUint, countedMs: anyUint })),
+  }),
+  processes: struct({
+    processes: few(struct({ name: anyText, build: anyText, format: anyUint, beat: anyUint })),
+  }),
 };

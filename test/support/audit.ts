@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 
-/** An audit log in memory. The tests put "secret" into their values and tokens, so no line may have that word. */
+/**
+ * An audit log in memory. The tests put "secret" into their values and tokens, so no line may have
+ * that word.
+ */
 export function recordAudit() {
   const lines: string[] = [];
   const take = () => {
@@ -16,14 +19,22 @@ export function recordAudit() {
   return { auditLog: async (fields: object) => void lines.push(JSON.stringify(fields)), take, one };
 }
 
-/** Collects the routes of the Fastify applications that are created from now on, each with a URL that it matches. */
+/**
+ * Collects the routes of the Fastify applications that are created from now on, each with a URL
+ * that it matches.
+ */
 export function recordRoutes(t) {
   const routes = [];
   const onCreated = ({ fastify }) =>
     fastify.addHook("onRoute", ({ method: methods, url, config }) => {
       for (const method of [methods].flat())
         if (method !== "OPTIONS")
-          routes.push({ method, url: url.replace(/\*|:\w+/g, "1"), name: `${method} ${url}`, scope: config?.scope });
+          routes.push({
+            method,
+            url: url.replace(/\*|:\w+/g, "1"),
+            name: `${method} ${url}`,
+            scope: config?.scope,
+          });
     });
   subscribe("fastify.initialization", onCreated);
   t.after(() => unsubscribe("fastify.initialization", onCreated));

@@ -16,18 +16,36 @@ import { until } from "./steady-cluster.ts";
  * @param config the fields of its config file
  * @returns "serves", or the message with which it refused to start
  */
-export async function startWithBootstrap(t: TestContext, redis: string, config: object): Promise<string> {
+export async function startWithBootstrap(
+  t: TestContext,
+  redis: string,
+  config: object,
+): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-"));
   t.after(() => rmSync(folder, { recursive: true }));
   const file = join(folder, "epoxy.json");
   const [apiListen, peerListen, temporal] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
-  writeFileSync(file, JSON.stringify({ name: "dc-1", bootstrap: true, redis, apiListen, peerListen, temporal, ...config }));
+  writeFileSync(
+    file,
+    JSON.stringify({
+      name: "dc-1",
+      bootstrap: true,
+      redis,
+      apiListen,
+      peerListen,
+      temporal,
+      ...config,
+    }),
+  );
   let outcome = "";
-  const running = runServer(loadSettings({ flags: { config: file, logLevel: "silent" }, environment: {} })).catch((error: Error) => {
+  const running = runServer(
+    loadSettings({ flags: { config: file, logLevel: "silent" }, environment: {} }),
+  ).catch((error: Error) => {
     outcome = error.message;
   });
   await until("it serves or refuses", async () => {
-    if ((await fetch(`http://${apiListen}/readyz`).catch(() => null))?.status === 200) outcome = "serves";
+    if ((await fetch(`http://${apiListen}/readyz`).catch(() => null))?.status === 200)
+      outcome = "serves";
     return outcome !== "";
   });
   process.emit("SIGTERM");

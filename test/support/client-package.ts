@@ -1,7 +1,19 @@
-/** What every way to install `epoxy-client` must give: a package that runs in Node and in bundles, with its types. */
+/**
+ * What every way to install `epoxy-client` must give: a package that runs in Node and in bundles,
+ * with its types.
+ */
 import assert from "node:assert/strict";
 import { execFileSync, spawn, spawnSync } from "node:child_process";
-import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { after, before, describe, test } from "node:test";
@@ -23,7 +35,9 @@ export const nodeBundles: Readonly<Record<string, BuildOptions>> = {
     format: "esm",
     minify: true,
     conditions: ["production"],
-    banner: { js: 'import { createRequire } from "node:module"; const require = createRequire(import.meta.url);' },
+    banner: {
+      js: 'import { createRequire } from "node:module"; const require = createRequire(import.meta.url);',
+    },
   },
 };
 
@@ -41,7 +55,14 @@ async function main(url) {
 }`;
 const names = "{ createClient, fromWire, NothingHappened }";
 const print = "main(process.argv[2]).then((said) => console.log(JSON.stringify(said)));";
-const expected = ["hello", [0, 255], null, true, "preconditionFailed", 'put has no option "ifversion". Did you mean ifVersion?'];
+const expected = [
+  "hello",
+  [0, 255],
+  null,
+  true,
+  "preconditionFailed",
+  'put has no option "ifversion". Did you mean ifVersion?',
+];
 
 /** Every type that a program meets, and none of Node's. */
 const typed = `
@@ -60,16 +81,34 @@ export const isNothing = (error: unknown): boolean => error instanceof NothingHa
 
 /** Bundles `text`, a program in `folder`, and returns the path of the result. */
 export async function bundle(folder: string, text: string, options: BuildOptions): Promise<string> {
-  const outfile = join(mkdtempSync(join(folder, "bundle-")), options.format === "cjs" ? "main.cjs" : "main.mjs");
-  await build({ stdin: { contents: text, resolveDir: folder }, bundle: true, outfile, logLevel: "silent", ...options });
+  const outfile = join(
+    mkdtempSync(join(folder, "bundle-")),
+    options.format === "cjs" ? "main.cjs" : "main.mjs",
+  );
+  await build({
+    stdin: { contents: text, resolveDir: folder },
+    bundle: true,
+    outfile,
+    logLevel: "silent",
+    ...options,
+  });
   return outfile;
 }
 
-/** Packs the package as `npm pack` does, and unpacks it into the `node_modules` of `folder`, beside its dependency. */
+/**
+ * Packs the package as `npm pack` does, and unpacks it into the `node_modules` of `folder`, beside
+ * its dependency.
+ */
 export function installPacked(folder: string): void {
   const target = join(folder, "node_modules", "epoxy-client");
   mkdirSync(target, { recursive: true });
-  execFileSync("tar", ["-xzf", npmPack(packageFolder, folder), "-C", target, "--strip-components=1"]);
+  execFileSync("tar", [
+    "-xzf",
+    npmPack(packageFolder, folder),
+    "-C",
+    target,
+    "--strip-components=1",
+  ]);
   symlinkSync(join(root, "node_modules", "undici"), join(folder, "node_modules", "undici"));
 }
 
@@ -88,7 +127,10 @@ export function describeClientPackage(name: string, install: (folder: string) =>
       for (const each of [folder, elsewhere]) rmSync(each, { recursive: true, force: true });
     });
 
-    /** Runs the program in a child process, against a server in this one. Node 22.12 warns that requiring an ES module is new. */
+    /**
+     * Runs the program in a child process, against a server in this one. Node 22.12 warns that
+     * requiring an ES module is new.
+     */
     async function run(t: Parameters<typeof startFront>[0], file: string): Promise<void> {
       const { url } = await startFront(t);
       const child = spawn(process.execPath, ["--disable-warning=ExperimentalWarning", file, url], {
@@ -110,7 +152,9 @@ export function describeClientPackage(name: string, install: (folder: string) =>
     };
 
     test("brings no package except undici", () => {
-      const installed = readdirSync(join(folder, "node_modules")).filter((each) => !each.startsWith("."));
+      const installed = readdirSync(join(folder, "node_modules")).filter(
+        (each) => !each.startsWith("."),
+      );
       assert.deepEqual(installed, ["epoxy-client", "undici"]);
     });
 
@@ -120,14 +164,19 @@ export function describeClientPackage(name: string, install: (folder: string) =>
     });
 
     test("uses the installed undici in Node, so that an update of it takes effect", () => {
-      const probe = 'require("epoxy-client"); console.log(require.resolve("undici") in require.cache);';
+      const probe =
+        'require("epoxy-client"); console.log(require.resolve("undici") in require.cache);';
       const args = ["--disable-warning=ExperimentalWarning", save("probe.cjs", probe)];
       assert.equal(execFileSync(process.execPath, args, { encoding: "utf8" }), "true\n");
     });
 
     for (const [kind, options] of Object.entries(nodeBundles)) {
       test(`runs without its package in a bundle for Node: ${kind}`, async (t) => {
-        const made = await bundle(folder, `import ${names} from "epoxy-client";${body}${print}`, options);
+        const made = await bundle(
+          folder,
+          `import ${names} from "epoxy-client";${body}${print}`,
+          options,
+        );
         const moved = join(elsewhere, basename(made));
         copyFileSync(made, moved);
         await run(t, moved);
@@ -135,8 +184,16 @@ export function describeClientPackage(name: string, install: (folder: string) =>
     }
 
     test("is bundled for browsers without anything of Node", async (t) => {
-      const browser = { format: "esm", platform: "browser", define: { Buffer: "undefined" } } as const;
-      const made = await bundle(folder, `import ${names} from "epoxy-client";${body}${print}`, browser);
+      const browser = {
+        format: "esm",
+        platform: "browser",
+        define: { Buffer: "undefined" },
+      } as const;
+      const made = await bundle(
+        folder,
+        `import ${names} from "epoxy-client";${body}${print}`,
+        browser,
+      );
       assert.doesNotMatch(readFileSync(made, "utf8"), /\bfrom "|\brequire\(/);
       // Node has fetch too.
       await run(t, made);
@@ -146,16 +203,27 @@ export function describeClientPackage(name: string, install: (folder: string) =>
       mkdirSync(join(folder, "typed"));
       writeFileSync(join(folder, "typed", "package.json"), '{ "type": "module" }');
       writeFileSync(join(folder, "typed", "main.ts"), typed);
-      const strict = ["--strict", "--exactOptionalPropertyTypes", "--noUncheckedIndexedAccess", "--noEmit", "--target", "es2023"];
+      const strict = [
+        "--strict",
+        "--exactOptionalPropertyTypes",
+        "--noUncheckedIndexedAccess",
+        "--noEmit",
+        "--target",
+        "es2023",
+      ];
       const lib = ["--lib", "es2023,dom", "--types", ""];
       for (const resolution of [
         ["--module", "nodenext"],
         ["--module", "preserve", "--moduleResolution", "bundler"],
       ]) {
-        const { stdout, status } = spawnSync(process.execPath, [tsc, ...strict, ...lib, ...resolution, "typed/main.ts"], {
-          cwd: folder,
-          encoding: "utf8",
-        });
+        const { stdout, status } = spawnSync(
+          process.execPath,
+          [tsc, ...strict, ...lib, ...resolution, "typed/main.ts"],
+          {
+            cwd: folder,
+            encoding: "utf8",
+          },
+        );
         assert.equal(status, 0, stdout);
       }
     });

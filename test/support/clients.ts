@@ -1,6 +1,13 @@
-/** The real client on the clocks of tests, so that its timeouts do not depend on the machine's speed. */
+/**
+ * The real client on the clocks of tests, so that its timeouts do not depend on the machine's
+ * speed.
+ */
 import type { TestContext } from "node:test";
-import { assembleClient, type ClientOptions, checkClientOptions } from "../../epoxy-client/src/assemble.ts";
+import {
+  assembleClient,
+  type ClientOptions,
+  checkClientOptions,
+} from "../../epoxy-client/src/assemble.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
 import { type Runtime, systemRuntime } from "../../epoxy-client/src/core/runtime.ts";
 import { type After, sleepBy } from "../../epoxy-client/src/core/waiting.ts";
@@ -13,7 +20,10 @@ import { steadyClock } from "./steady-clock.ts";
 import { virtualClock } from "./virtual-clock.ts";
 import { connectTo } from "./virtual-network.ts";
 
-function timersOf(nowMs: () => number, after: After): Pick<Runtime, "nowMs" | "stopwatch" | "after" | "sleep"> {
+function timersOf(
+  nowMs: () => number,
+  after: After,
+): Pick<Runtime, "nowMs" | "stopwatch" | "after" | "sleep"> {
   const stopwatch = () => {
     const startMs = nowMs();
     return () => nowMs() - startMs;
@@ -21,13 +31,19 @@ function timersOf(nowMs: () => number, after: After): Pick<Runtime, "nowMs" | "s
   return { nowMs, stopwatch, after, sleep: sleepBy(after) };
 }
 
-export const steadyRuntime: Runtime = { ...systemRuntime, ...timersOf(steadyClock.monotonicMs, steadyClock.after) };
+export const steadyRuntime: Runtime = {
+  ...systemRuntime,
+  ...timersOf(steadyClock.monotonicMs, steadyClock.after),
+};
 
 /** As `createClient`, over real sockets and on the steady clock. */
 export function steadyClient(options: ClientOptions, runtime: Partial<Runtime> = {}): Client {
   checkClientOptions(options);
   const { next: random } = createRng(`${seed}/client`);
-  return assembleClient(options, { agent: createAgent(options), runtime: { ...steadyRuntime, random, ...runtime } });
+  return assembleClient(options, {
+    agent: createAgent(options),
+    runtime: { ...steadyRuntime, random, ...runtime },
+  });
 }
 
 const runtimesMade = new WeakMap<TestContext, number>();
@@ -40,15 +56,30 @@ export function virtualRuntime(t: TestContext): Runtime {
   // As in Node, a timer takes at least a millisecond.
   const after: After = (ms, then) => virtualClock.after(Math.max(1, ms), then);
   const atEndOfTurn = (then: () => void) => void virtualClock.after(0, then);
-  return { ...timersOf(virtualClock.monotonicMs, after), atEndOfTurn, random: rng.next, randomId: rng.id };
+  return {
+    ...timersOf(virtualClock.monotonicMs, after),
+    atEndOfTurn,
+    random: rng.next,
+    randomId: rng.id,
+  };
 }
 
 export function virtualAgent(runtime: Runtime): Agent {
-  return createSimAgent(runtime, { setup: () => ({ ms: 1, dropsIdle: false }), connect: connectTo });
+  return createSimAgent(runtime, {
+    setup: () => ({ ms: 1, dropsIdle: false }),
+    connect: connectTo,
+  });
 }
 
-/** A client on the virtual network. It is closed with the test, because its timers would keep the virtual clock running for ever. */
-export function virtualClient(t: TestContext, options: ClientOptions, ports: Partial<Ports> = {}): Client {
+/**
+ * A client on the virtual network. It is closed with the test, because its timers would keep the
+ * virtual clock running for ever.
+ */
+export function virtualClient(
+  t: TestContext,
+  options: ClientOptions,
+  ports: Partial<Ports> = {},
+): Client {
   const { runtime = virtualRuntime(t), agent = virtualAgent(runtime) } = ports;
   const client = assembleClient(options, { runtime, agent });
   t.after(() => client.close());

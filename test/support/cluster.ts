@@ -1,4 +1,7 @@
-/** A local cluster of real processes for a test. It runs `epoxy dev` as a child, and addresses datacenters by number. */
+/**
+ * A local cluster of real processes for a test. It runs `epoxy dev` as a child, and addresses
+ * datacenters by number.
+ */
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
@@ -42,7 +45,11 @@ export type TestClusterOptions = {
   readonly env?: Readonly<Record<string, string>>;
 };
 export type Part = "server" | "worker" | "redis";
-export type Restarted = { readonly datacenter: number; readonly process: string; readonly pid: number };
+export type Restarted = {
+  readonly datacenter: number;
+  readonly process: string;
+  readonly pid: number;
+};
 
 export type TestCluster = {
   readonly port: number;
@@ -70,13 +77,27 @@ export type TestCluster = {
   log(name: string, lines?: number): string;
 };
 
-/** Resolves when the cluster is ready. @throws Error with what `epoxy dev` said when it is not in time */
+/**
+ * Resolves when the cluster is ready.
+ * @throws Error with what `epoxy dev` said when it is not in time
+ */
 export async function startCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   const { datacenters = 3, servers = 1, readyMs = scaled(120_000) } = options;
   const folder = options.data ?? mkdtempSync(join(dataRoot, "epoxy-cluster-"));
   if (options.data === undefined) deleteAtExit(folder);
   const port = options.port ?? (await freeBase());
-  const args = ["dev", "--json", "--datacenters", `${datacenters}`, "--servers", `${servers}`, "--port", `${port}`, "--data", folder];
+  const args = [
+    "dev",
+    "--json",
+    "--datacenters",
+    `${datacenters}`,
+    "--servers",
+    `${servers}`,
+    "--port",
+    `${port}`,
+    "--data",
+    folder,
+  ];
   if (options.noRestart === true) args.push("--no-restart");
   if (options.tls === true) args.push("--tls");
   if (options.store !== undefined) args.push("--store", options.store);
@@ -84,7 +105,10 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
   if (options.learners !== undefined) args.push("--learners", `${options.learners}`);
   const startMs = performance.now();
   const env = { ...process.env, ...options.env };
-  const child = spawn(process.execPath, [options.program ?? launcher, ...args], { stdio: ["ignore", "pipe", "pipe"], env });
+  const child = spawn(process.execPath, [options.program ?? launcher, ...args], {
+    stdio: ["ignore", "pipe", "pipe"],
+    env,
+  });
   killAtExit(child);
   const restarted: Restarted[] = [];
   const view = await firstLine(child, readyMs, (event) => restarted.push(event));
@@ -92,7 +116,11 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
 }
 
 /** Everything that `epoxy dev` writes after its first line is an event. */
-function firstLine(child: ChildProcess, readyMs: number, onRestarted: (event: Restarted) => void): Promise<ClusterView> {
+function firstLine(
+  child: ChildProcess,
+  readyMs: number,
+  onRestarted: (event: Restarted) => void,
+): Promise<ClusterView> {
   let said = "";
   child.stderr?.on("data", (chunk: Buffer) => {
     said = `${said}${chunk}`.slice(-8_000);
@@ -118,7 +146,9 @@ function firstLine(child: ChildProcess, readyMs: number, onRestarted: (event: Re
   });
 }
 
-type Running = Pick<TestCluster, "folder" | "port" | "view" | "restarted" | "startedMs"> & { readonly child: ChildProcess };
+type Running = Pick<TestCluster, "folder" | "port" | "view" | "restarted" | "startedMs"> & {
+  readonly child: ChildProcess;
+};
 
 function handleOf(running: Running): TestCluster {
   const { child, folder, port, view, restarted, startedMs } = running;
@@ -130,12 +160,19 @@ function handleOf(running: Running): TestCluster {
   const pidsOf = (datacenter: number, part: Part): number[] => {
     const { pids } = view.datacenters[datacenter - 1] ?? { pids: null };
     if (pids === null) throw new RangeError(`there is no datacenter ${datacenter}`);
-    const later = restarted.filter((event) => event.datacenter === datacenter && event.process === part).map(({ pid }) => pid);
-    return [...[pids[part] ?? []].flat(), ...later].filter((pid) => isRunning(pid) && isChildOf(devPid, pid));
+    const later = restarted
+      .filter((event) => event.datacenter === datacenter && event.process === part)
+      .map(({ pid }) => pid);
+    return [...[pids[part] ?? []].flat(), ...later].filter(
+      (pid) => isRunning(pid) && isChildOf(devPid, pid),
+    );
   };
   const pids = (datacenter: number, ...parts: Part[]): number[] =>
-    (parts.length === 0 ? (["server", "worker", "redis"] as const) : parts).flatMap((part) => pidsOf(datacenter, part));
-  const signal = (name: NodeJS.Signals, datacenter: number, ...parts: Part[]) => sendAll(name, pids(datacenter, ...parts));
+    (parts.length === 0 ? (["server", "worker", "redis"] as const) : parts).flatMap((part) =>
+      pidsOf(datacenter, part),
+    );
+  const signal = (name: NodeJS.Signals, datacenter: number, ...parts: Part[]) =>
+    sendAll(name, pids(datacenter, ...parts));
   const family = () => [devPid, ...below(devPid)].filter(isRunning);
   const wake = () => sendAll("SIGCONT", family());
 
@@ -145,7 +182,10 @@ function handleOf(running: Running): TestCluster {
     const all = family();
     child.kill("SIGTERM");
     const timeout = new AbortController();
-    const code = await Promise.race([gone, sleep(hangTimeoutMs, null, { signal: timeout.signal }).catch(() => null)]);
+    const code = await Promise.race([
+      gone,
+      sleep(hangTimeoutMs, null, { signal: timeout.signal }).catch(() => null),
+    ]);
     timeout.abort();
     // The watchdog exits a moment after `epoxy dev`.
     for (let i = 0; i < 600 && all.some(isRunning); i++) await sleep(100);
@@ -162,7 +202,9 @@ function handleOf(running: Running): TestCluster {
     const place = `127.0.0.1:${port + 10 * datacenter + offset}`;
     if (view.ca === undefined) return apiAt(`http://${place}`);
     const ca = readFileSync(view.ca, "utf8");
-    return apiAt(`https://${place}`, (url, method, path, options) => sendOnce(url, method, path, { ...options, ca }));
+    return apiAt(`https://${place}`, (url, method, path, options) =>
+      sendOnce(url, method, path, { ...options, ca }),
+    );
   };
   return {
     port,
@@ -183,7 +225,8 @@ function handleOf(running: Running): TestCluster {
         const { left } = await stop();
         sendAll("SIGKILL", left);
       }
-      if (process.env["EPOXY_TEST_KEEP"] === undefined) rmSync(folder, { recursive: true, force: true });
+      if (process.env["EPOXY_TEST_KEEP"] === undefined)
+        rmSync(folder, { recursive: true, force: true });
       else console.log(`kept ${folder}`);
     },
     log: (name, lines = 20) =>
@@ -200,7 +243,9 @@ export async function freeBase(): Promise<number> {
   for (let i = 0; i < portRanges; i++) {
     const base = firstPort + portStep * ((process.pid + i) % portRanges);
     if (!(await reserve(base))) continue;
-    const taken = await Promise.all(Array.from({ length: portsEach }, (_, i) => portIsTaken(base + i)));
+    const taken = await Promise.all(
+      Array.from({ length: portsEach }, (_, i) => portIsTaken(base + i)),
+    );
     if (!taken.includes(true)) return base;
   }
   throw new Error("no free range of ports");

@@ -1,13 +1,24 @@
-/** A reverse proxy that serves the API below /epoxy/. It records the requests, counts the open event streams, and injects faults. */
+/**
+ * A reverse proxy that serves the API below /epoxy/. It records the requests, counts the open event
+ * streams, and injects faults.
+ */
 import { once } from "node:events";
 import { createServer, request, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 
-/** `hold`: the request is never forwarded. `loseResponse`: it is executed, and then the connection breaks. `url` replaces the request's. */
+/**
+ * `hold`: the request is never forwarded. `loseResponse`: it is executed, and then the connection
+ * breaks. `url` replaces the request's.
+ */
 type Handling = "forward" | "hold" | "loseResponse" | { readonly url: string };
 
 export async function startProxy(t: { after(run: () => unknown): void }, target: string) {
-  const seen = { strayPaths: [] as string[], requests: [] as string[], idempotencyKeys: new Set(), streams: 0 };
+  const seen = {
+    strayPaths: [] as string[],
+    requests: [] as string[],
+    idempotencyKeys: new Set(),
+    streams: 0,
+  };
   const faults = { handle: (_method: string, _url: string): Handling => "forward" };
   const streams = new Set<ServerResponse>();
   const server = createServer((incoming, outgoing) => {
@@ -22,11 +33,15 @@ export async function startProxy(t: { after(run: () => unknown): void }, target:
     const handling = faults.handle(method, url);
     if (handling === "hold") return;
     if (url.startsWith("/v1/watch")) seen.streams = streams.add(outgoing).size;
-    const forwarded = request(target + (typeof handling === "string" ? url : handling.url), { method, headers }, (response) => {
-      if (handling === "loseResponse") return void outgoing.destroy();
-      outgoing.writeHead(response.statusCode ?? 502, response.headers).flushHeaders();
-      response.pipe(outgoing);
-    });
+    const forwarded = request(
+      target + (typeof handling === "string" ? url : handling.url),
+      { method, headers },
+      (response) => {
+        if (handling === "loseResponse") return void outgoing.destroy();
+        outgoing.writeHead(response.statusCode ?? 502, response.headers).flushHeaders();
+        response.pipe(outgoing);
+      },
+    );
     incoming.pipe(forwarded.on("error", () => outgoing.destroy()));
     outgoing.on("close", () => {
       streams.delete(outgoing);
@@ -39,5 +54,10 @@ export async function startProxy(t: { after(run: () => unknown): void }, target:
   const cutStreams = (): void => {
     for (const stream of streams) stream.destroy();
   };
-  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/epoxy`, seen, faults, cutStreams };
+  return {
+    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/epoxy`,
+    seen,
+    faults,
+    cutStreams,
+  };
 }

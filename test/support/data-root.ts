@@ -15,7 +15,9 @@ function hasRoom(folder: string): boolean {
 }
 
 /**
- * A memory file system, unless TMPDIR is set. All datacenters of a test share one disk, so one slow fsync would stall them all and cost the
- * cluster its quorum. No test needs a real disk: test/faults/torture/disk emulates power loss.
+ * A memory file system, unless TMPDIR is set. All datacenters of a test share one disk, so one slow
+ * fsync would stall them all and cost the cluster its quorum. No test needs a real disk:
+ * test/faults/torture/disk emulates power loss.
  */
-export const dataRoot = process.env["TMPDIR"] === undefined && hasRoom(MEMORY_FOLDER) ? MEMORY_FOLDER : tmpdir();
+export const dataRoot =
+  process.env["TMPDIR"] === undefined && hasRoom(MEMORY_FOLDER) ? MEMORY_FOLDER : tmpdir();

@@ -1,4 +1,7 @@
-/** One more datacenter beside a test cluster: its own store, one server, one worker. It waits as `joining` until somebody adds it. */
+/**
+ * One more datacenter beside a test cluster: its own store, one server, one worker. It waits as
+ * `joining` until somebody adds it.
+ */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { asEpoxyUser } from "../../cli/dev/redis-files.ts";
@@ -23,7 +26,10 @@ export type TestNodes = {
 };
 export type TestDatacenter = TestNodes & { readonly redis: TestRedis };
 
-/** A datacenter on Redis, which `end` stops too. `redis`: one that is there already; `serverArgs`: of its server besides. */
+/**
+ * A datacenter on Redis, which `end` stops too. `redis`: one that is there already; `serverArgs`:
+ * of its server besides.
+ */
 export async function startDatacenter(
   cluster: TestCluster,
   name: string,
@@ -31,7 +37,12 @@ export async function startDatacenter(
 ): Promise<TestDatacenter> {
   const redis = given.redis ?? (await startShippedRedis());
   try {
-    const nodes = await startNodes(cluster, name, ["--redis", asEpoxyUser(redis.url)], given.serverArgs);
+    const nodes = await startNodes(
+      cluster,
+      name,
+      ["--redis", asEpoxyUser(redis.url)],
+      given.serverArgs,
+    );
     return { ...nodes, redis, end: () => nodes.end().then(() => redis.stop()) };
   } catch (error) {
     await redis.stop();
@@ -39,7 +50,10 @@ export async function startDatacenter(
   }
 }
 
-/** Starts a server and a worker on the store that `storeArgs` name. Resolves when the server responds and the worker has started. */
+/**
+ * Starts a server and a worker on the store that `storeArgs` name. Resolves when the server
+ * responds and the worker has started.
+ */
 export async function startNodes(
   cluster: TestCluster,
   name: string,
@@ -50,13 +64,28 @@ export async function startNodes(
   const apiUrl = `http://127.0.0.1:${apiPort}`;
   const peerUrl = `http://127.0.0.1:${peerPort}`;
   const { address, namespace } = cluster.view.temporal;
-  const shared = ["--name", name, "--api-url", apiUrl, "--peer-url", peerUrl, ...storeArgs, "--temporal", address];
+  const shared = [
+    "--name",
+    name,
+    "--api-url",
+    apiUrl,
+    "--peer-url",
+    peerUrl,
+    ...storeArgs,
+    "--temporal",
+    address,
+  ];
   let said = "";
   const run = (...args: string[]): ChildProcess => {
-    const child = spawn(process.execPath, [launcher, ...args, ...shared, "--temporal-namespace", namespace], {
-      stdio: ["ignore", "pipe", "pipe"],
-    });
-    for (const stream of [child.stdout, child.stderr]) stream?.on("data", (chunk: Buffer) => (said += chunk));
+    const child = spawn(
+      process.execPath,
+      [launcher, ...args, ...shared, "--temporal-namespace", namespace],
+      {
+        stdio: ["ignore", "pipe", "pipe"],
+      },
+    );
+    for (const stream of [child.stdout, child.stderr])
+      stream?.on("data", (chunk: Buffer) => (said += chunk));
     const endWithUs = () => void child.kill("SIGKILL");
     process.once("exit", endWithUs);
     child.once("exit", () => process.off("exit", endWithUs));
@@ -75,16 +104,29 @@ export async function startNodes(
   const start = async () => {
     const logStart = said.length;
     children = [
-      run("server", "--api-listen", `127.0.0.1:${apiPort}`, "--peer-listen", `127.0.0.1:${peerPort}`, ...serverArgs),
+      run(
+        "server",
+        "--api-listen",
+        `127.0.0.1:${apiPort}`,
+        "--peer-listen",
+        `127.0.0.1:${peerPort}`,
+        ...serverArgs,
+      ),
       run("worker"),
     ];
     try {
-      await eventually(`${name} responds`, hangTimeoutMs, async () => (await api.request("GET", "/healthz")).status === 200);
+      await eventually(
+        `${name} responds`,
+        hangTimeoutMs,
+        async () => (await api.request("GET", "/healthz")).status === 200,
+      );
       // Otherwise the worker would still load its modules while a test's writers take the CPU.
       await eventually(
         `${name}'s worker has started`,
         hangTimeoutMs,
-        () => /waiting until the coordinator adds|the worker runs/.test(said.slice(logStart)) || children[1].exitCode !== null,
+        () =>
+          /waiting until the coordinator adds|the worker runs/.test(said.slice(logStart)) ||
+          children[1].exitCode !== null,
       );
     } catch (error) {
       await end();
@@ -93,7 +135,17 @@ export async function startNodes(
   };
   await start();
   const signal = (name: NodeJS.Signals, part?: "server" | "worker") => {
-    for (const [i, child] of children.entries()) if (part === undefined || part === ["server", "worker"][i]) child.kill(name);
+    for (const [i, child] of children.entries())
+      if (part === undefined || part === ["server", "worker"][i]) child.kill(name);
   };
-  return { name, api, peerUrl, apiUrl, log: () => said, signal, restart: (whileStopped) => end().then(whileStopped).then(start), end };
+  return {
+    name,
+    api,
+    peerUrl,
+    apiUrl,
+    log: () => said,
+    signal,
+    restart: (whileStopped) => end().then(whileStopped).then(start),
+    end,
+  };
 }

@@ -1,4 +1,7 @@
-/** A deleted folder that takes three proposals to restore. The first trims all of its deletions from the change stream. */
+/**
+ * A deleted folder that takes three proposals to restore. The first trims all of its deletions from
+ * the change stream.
+ */
 import type { TestContext } from "node:test";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { steadyClient } from "./clients.ts";
@@ -11,8 +14,11 @@ export async function deletedFolder(t: TestContext) {
   const [replica] = replicas;
   const client = steadyClient({ endpoints: [apiUrl], token: adminToken });
   t.after(() => client.close());
-  const commands = numbered("docs/", 1_100).map((key) => ({ kind: "set", key, value: `was ${key}` }) as const);
-  for (let at = 0; at < commands.length; at += 500) await client.propose(commands.slice(at, at + 500));
+  const commands = numbered("docs/", 1_100).map(
+    (key) => ({ kind: "set", key, value: `was ${key}` }) as const,
+  );
+  for (let at = 0; at < commands.length; at += 500)
+    await client.propose(commands.slice(at, at + 500));
   await client.deletePrefix("docs/");
   const { propose } = replica;
   let allowed = Number.POSITIVE_INFINITY;
@@ -31,7 +37,8 @@ export async function deletedFolder(t: TestContext) {
     values: Object.fromEntries(commands.map(({ key, value }) => [key, value])),
     async stored() {
       const found = {};
-      for await (const { key, value } of client.listAll({ read: "linearizable" })) found[String(key)] = value;
+      for await (const { key, value } of client.listAll({ read: "linearizable" }))
+        found[String(key)] = value;
       return found;
     },
     /** @returns the function that ends the fault */

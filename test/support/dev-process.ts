@@ -1,4 +1,7 @@
-/** `epoxy dev` as a user runs it, in its own temporary directory, so that a test can see what it leaves behind. */
+/**
+ * `epoxy dev` as a user runs it, in its own temporary directory, so that a test can see what it
+ * leaves behind.
+ */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
@@ -16,7 +19,10 @@ export type DevProcess = {
   readonly output: { stdout: string; stderr: string };
   /** Resolves with the exit code. */
   readonly exited: Promise<number | null>;
-  /** Has no timeout of its own, because `epoxy dev` exits if it cannot start. @throws Error if it exits without printing this */
+  /**
+   * Has no timeout of its own, because `epoxy dev` exits if it cannot start.
+   * @throws Error if it exits without printing this
+   */
   untilPrinted(pattern: RegExp): Promise<void>;
   /** The temporary folders and control sockets of this cluster that exist now. */
   folders(): string[];
@@ -29,7 +35,12 @@ export function temporaryFolder(t: TestContext): string {
   return folder;
 }
 
-export function runDev(t: TestContext, port: number, args: readonly string[] = [], env: NodeJS.ProcessEnv = {}): DevProcess {
+export function runDev(
+  t: TestContext,
+  port: number,
+  args: readonly string[] = [],
+  env: NodeJS.ProcessEnv = {},
+): DevProcess {
   const temporary = mkdtempSync(join(tmpdir(), "epoxy-test-"));
   deleteAtExit(temporary);
   const child = spawn(process.execPath, [launcher, "dev", "--port", `${port}`, ...args], {
@@ -57,11 +68,17 @@ export function runDev(t: TestContext, port: number, args: readonly string[] = [
     exited,
     async untilPrinted(pattern) {
       while (!pattern.test(output.stdout)) {
-        if (hasExited) throw new Error(`epoxy dev exited without printing ${pattern}:\n${output.stdout}${output.stderr}`);
+        if (hasExited)
+          throw new Error(
+            `epoxy dev exited without printing ${pattern}:\n${output.stdout}${output.stderr}`,
+          );
         await sleep(50);
       }
     },
     // Without a build, tsx keeps its cache in the same directory.
-    folders: () => [...readdirSync(temporary).filter((name) => name.startsWith("epoxy-")), ...controlFolders(port, controlRoots())],
+    folders: () => [
+      ...readdirSync(temporary).filter((name) => name.startsWith("epoxy-")),
+      ...controlFolders(port, controlRoots()),
+    ],
   };
 }

@@ -1,12 +1,15 @@
-/** Extracts the code from documents: their fenced blocks and their inline code spans. Also checks the output that they promise. */
+/**
+ * Extracts the code from documents: their fenced blocks and their inline code spans. Also checks
+ * the output that they promise.
+ */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
 /**
  * The words after the language of a fence say what the tests do with the block:
- * nothing (it is run), `stays up` (its commands are started and run beside what follows), `not run: WHY` (its syntax is checked),
- * `on MACHINE` (`npm run test:guide` runs it there).
+ * nothing (it is run), `stays up` (its commands are started and run beside what follows),
+ * `not run: WHY` (its syntax is checked), `on MACHINE` (`npm run test:guide` runs it there).
  */
 export type Block = {
   readonly page: string;
@@ -23,18 +26,31 @@ export const repository = fileURLToPath(new URL("../..", import.meta.url));
 export const textOf = (page: string): string => readFileSync(`${repository}/${page}`, "utf8");
 
 /** Every page under docs/, at any depth, as a path from the repository's root. */
-export const docPages: readonly string[] = readdirSync(`${repository}/docs`, { recursive: true, encoding: "utf8" })
+export const docPages: readonly string[] = readdirSync(`${repository}/docs`, {
+  recursive: true,
+  encoding: "utf8",
+})
   .filter((name) => name.endsWith(".md"))
   .map((name) => `docs/${name}`)
   .sort();
 
-/** @throws Error when a fence has an unknown word after its language, or leaves out why it is not run */
+/**
+ * @throws Error when a fence has an unknown word after its language, or leaves out why it is not
+ *   run
+ */
 export function blocksOf(page: string): Block[] {
   return [...textOf(page).matchAll(/^```(\w+)(.*)\n([\s\S]*?)^```$/gm)].map((found) => {
     const [, language = "", words = "", text = ""] = found;
     const line = textOf(page).slice(0, found.index).split("\n").length;
     const where = /^ on (.+)$/.exec(words)?.[1] ?? null;
-    return { page, line, language, how: where === null ? howOf(words.trim(), `${page}:${line}`) : "not run", where, text };
+    return {
+      page,
+      line,
+      language,
+      how: where === null ? howOf(words.trim(), `${page}:${line}`) : "not run",
+      where,
+      text,
+    };
   });
 }
 
@@ -42,18 +58,28 @@ function howOf(words: string, where: string): Block["how"] {
   if (words === "") return "run";
   if (words === "stays up") return "stays up";
   if (/^not run: \S/.test(words)) return "not run";
-  throw new Error(`${where}: a fence says nothing, "stays up", "on MACHINE" or "not run: WHY" after its language, not "${words}"`);
+  throw new Error(
+    `${where}: a fence says nothing, "stays up", "on MACHINE" or "not run: WHY" after its language, not "${words}"`,
+  );
 }
 
 /** Code in sentences and tables. */
 export function spansOf(page: string): string[] {
   const prose = textOf(page).replaceAll(/^```[\s\S]*?^```$/gm, "");
-  return [...prose.matchAll(/`([^`\n]+)`/g)].map(([, code]) => (code as string).replaceAll("\\|", "|"));
+  return [...prose.matchAll(/`([^`\n]+)`/g)].map(([, code]) =>
+    (code as string).replaceAll("\\|", "|"),
+  );
 }
 
-/** The simple commands of a line of shell, as words: no comments, variables before a command or redirections. */
+/**
+ * The simple commands of a line of shell, as words: no comments, variables before a command or
+ * redirections.
+ */
 export function commandsOf(line: string): string[][] {
-  const tokens = line.match(/(?:"[^"]*"|'[^']*'|\\.|[^\s"'\\|&;<>()#]|(?<=\S)#)+|\|\||&&|[|&;()]|[<>]+\s*\S+|#.*/g) ?? [];
+  const tokens =
+    line.match(
+      /(?:"[^"]*"|'[^']*'|\\.|[^\s"'\\|&;<>()#]|(?<=\S)#)+|\|\||&&|[|&;()]|[<>]+\s*\S+|#.*/g,
+    ) ?? [];
   const commands: string[][] = [[]];
   for (const token of tokens) {
     if (token.startsWith("#")) break;
@@ -61,7 +87,9 @@ export function commandsOf(line: string): string[][] {
     if (/^(\|\||&&|[|&;()])$/.test(token)) commands.push([]);
     else commands.at(-1)?.push(token.replaceAll(/"([^"]*)"|'([^']*)'|\\(.)/g, "$1$2$3"));
   }
-  return commands.map((words) => words.slice(words.findIndex((word) => !/^[A-Z_]+=/.test(word)))).filter((words) => words.length > 0);
+  return commands
+    .map((words) => words.slice(words.findIndex((word) => !/^[A-Z_]+=/.test(word))))
+    .filter((words) => words.length > 0);
 }
 
 /** Compares a program's output with its `=>` comments. */
@@ -72,5 +100,7 @@ export function checkOutput(page: string, text: string, stdout: string): void {
 
 export function patternOf(expected: string): RegExp {
   const parts = expected.trim().split("…");
-  return new RegExp(`^${parts.map((part) => part.replaceAll(/[.*+?^${}()|[\]\\]/g, "\\$&")).join("[\\s\\S]*")}$`);
+  return new RegExp(
+    `^${parts.map((part) => part.replaceAll(/[.*+?^${}()|[\]\\]/g, "\\$&")).join("[\\s\\S]*")}$`,
+  );
 }

@@ -1,7 +1,17 @@
-/** What every way to install the package must give: the client with its types, the command, the documents. */
+/**
+ * What every way to install the package must give: the client with its types, the command, the
+ * documents.
+ */
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
-import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { after, before, describe, type TestContext, test } from "node:test";
@@ -12,7 +22,10 @@ import { bundle, nodeBundles } from "./client-package.ts";
 export const root = fileURLToPath(new URL("../..", import.meta.url));
 const tsc = join(root, "node_modules", "typescript", "bin", "tsc");
 
-/** Uses every export, and types of what they take and give. It has no top-level await, which a CommonJS bundle cannot have. */
+/**
+ * Uses every export, and types of what they take and give. It has no top-level await, which a
+ * CommonJS bundle cannot have.
+ */
 const program = `
 import {
   type Client, createClient, fromWire, NothingHappened, OutcomeUnknown, type ProposalAnswer, RequestError, type Reservation, toWire, type WatchEvent,
@@ -42,7 +55,10 @@ export function describeInstalled(name: string, install: (folder: string) => voi
     let folder = "";
     before(() => {
       folder = mkdtempSync(join(tmpdir(), "epoxy-package-"));
-      writeFileSync(join(folder, "package.json"), JSON.stringify({ name: "fresh", type: "module", private: true }));
+      writeFileSync(
+        join(folder, "package.json"),
+        JSON.stringify({ name: "fresh", type: "module", private: true }),
+      );
       install(folder);
       writeFileSync(join(folder, "main.ts"), program);
     });
@@ -51,10 +67,14 @@ export function describeInstalled(name: string, install: (folder: string) => voi
     // As strict as what `tsc --init` writes.
     const strict = ["--strict", "--exactOptionalPropertyTypes", "--noUncheckedIndexedAccess"];
     const compile = (...options: string[]) =>
-      spawnSync(process.execPath, [tsc, ...strict, "--target", "es2023", "--types", "node", ...options, "main.ts"], {
-        cwd: folder,
-        encoding: "utf8",
-      });
+      spawnSync(
+        process.execPath,
+        [tsc, ...strict, "--target", "es2023", "--types", "node", ...options, "main.ts"],
+        {
+          cwd: folder,
+          encoding: "utf8",
+        },
+      );
 
     test("its types compile under Node and bundler resolution", () => {
       const node = compile("--module", "nodenext");
@@ -65,16 +85,35 @@ export function describeInstalled(name: string, install: (folder: string) => voi
 
     async function run(t: TestContext, file: string): Promise<void> {
       const stub = await startStub(({ url, method }) => {
-        if (url.includes("refused")) return { status: 412, body: { error: { code: "preconditionFailed", message: "no" } } };
-        if (method === "GET") return { status: 404, body: { error: { code: "notFound", message: "absent", version: 0 } } };
-        return { status: 200, body: { instance: "1.7", path: "fast", results: [{ ok: true, version: 1 }] } };
+        if (url.includes("refused"))
+          return { status: 412, body: { error: { code: "preconditionFailed", message: "no" } } };
+        if (method === "GET")
+          return {
+            status: 404,
+            body: { error: { code: "notFound", message: "absent", version: 0 } },
+          };
+        return {
+          status: 200,
+          body: { instance: "1.7", path: "fast", results: [{ ok: true, version: 1 }] },
+        };
       });
       t.after(() => stub.close());
       // An asynchronous child, because this process has to serve its requests.
-      const child = spawn(process.execPath, [file, stub.url], { cwd: folder, stdio: ["ignore", "pipe", "inherit"] });
+      const child = spawn(process.execPath, [file, stub.url], {
+        cwd: folder,
+        stdio: ["ignore", "pipe", "inherit"],
+      });
       let said = "";
       for await (const chunk of child.stdout) said += chunk;
-      assert.deepEqual(JSON.parse(said), ["fast", true, "bytes", "nothing", true, false, "function"]);
+      assert.deepEqual(JSON.parse(said), [
+        "fast",
+        true,
+        "bytes",
+        "nothing",
+        true,
+        false,
+        "function",
+      ]);
     }
 
     test("its exports work as an ES module", (t) => run(t, "main.js"));
@@ -91,12 +130,30 @@ export function describeInstalled(name: string, install: (folder: string) => voi
     }
 
     test("its command runs, and nothing else of it can be imported", () => {
-      const node = (...args: string[]) => spawnSync(process.execPath, args, { cwd: folder, encoding: "utf8" });
-      const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { version: string };
-      assert.equal(node(join(folder, "node_modules", "epoxy", "cli", "epoxy.mjs"), "--version").stdout, `${version}\n`);
-      assert.match(node("--input-type=module", "-e", 'await import("epoxy/server")').stderr, /ERR_PACKAGE_PATH_NOT_EXPORTED/);
-      for (const file of ["README.md", "LICENSE", "CHANGELOG.md", "docs/guides/README.md", "dist/console-bundle/index.html"]) {
-        assert.ok(existsSync(join(folder, "node_modules", "epoxy", file)), `${file} is in the package`);
+      const node = (...args: string[]) =>
+        spawnSync(process.execPath, args, { cwd: folder, encoding: "utf8" });
+      const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
+        version: string;
+      };
+      assert.equal(
+        node(join(folder, "node_modules", "epoxy", "cli", "epoxy.mjs"), "--version").stdout,
+        `${version}\n`,
+      );
+      assert.match(
+        node("--input-type=module", "-e", 'await import("epoxy/server")').stderr,
+        /ERR_PACKAGE_PATH_NOT_EXPORTED/,
+      );
+      for (const file of [
+        "README.md",
+        "LICENSE",
+        "CHANGELOG.md",
+        "docs/guides/README.md",
+        "dist/console-bundle/index.html",
+      ]) {
+        assert.ok(
+          existsSync(join(folder, "node_modules", "epoxy", file)),
+          `${file} is in the package`,
+        );
       }
     });
   });

@@ -1,4 +1,7 @@
-/** Cleans up after a test process that ends without running its `after` hooks, as on a timeout, Ctrl-C or `kill -9`. */
+/**
+ * Cleans up after a test process that ends without running its `after` hooks, as on a timeout,
+ * Ctrl-C or `kill -9`.
+ */
 import type { ChildProcess } from "node:child_process";
 import { createWatchdog, type Watchdog } from "../../cli/dev/watchdog.ts";
 

@@ -24,7 +24,10 @@ const HUGE = [
   "8100",
 ];
 
-/** Flips bits, changes, truncates, inserts or removes bytes, or writes huge lengths. The result may equal the input. */
+/**
+ * Flips bits, changes, truncates, inserts or removes bytes, or writes huge lengths. The result may
+ * equal the input.
+ */
 export function mutate(bytes: Uint8Array, random: Random): Uint8Array {
   const at = random(bytes.length + 1);
   const head = bytes.subarray(0, at);
@@ -33,7 +36,8 @@ export function mutate(bytes: Uint8Array, random: Random): Uint8Array {
     case 0:
     case 1: {
       const flipped = Uint8Array.from(bytes);
-      for (let i = random(3); i >= 0; i--) flipped[random(bytes.length)] = (flipped[random(bytes.length)] ?? 0) ^ (1 << random(8));
+      for (let i = random(3); i >= 0; i--)
+        flipped[random(bytes.length)] = (flipped[random(bytes.length)] ?? 0) ^ (1 << random(8));
       return flipped;
     }
     case 2: {
@@ -48,7 +52,11 @@ export function mutate(bytes: Uint8Array, random: Random): Uint8Array {
     case 5:
       return Buffer.concat([head, bytes.subarray(Math.min(bytes.length, at + 1 + random(4)))]);
     case 6:
-      return Buffer.concat([head, Buffer.from(HUGE[random(HUGE.length)] ?? "", "hex"), bytes.subarray(Math.min(bytes.length, at + 1))]);
+      return Buffer.concat([
+        head,
+        Buffer.from(HUGE[random(HUGE.length)] ?? "", "hex"),
+        bytes.subarray(Math.min(bytes.length, at + 1)),
+      ]);
     default:
       return random(4) === 0 ? noise : Buffer.concat([head, bytes.subarray(random(bytes.length))]);
   }

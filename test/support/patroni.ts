@@ -1,11 +1,26 @@
-/** A real Patroni cluster with the files of deploy/postgres, and an address that follows its primary. Its DCS is Patroni's own Raft. */
+/**
+ * A real Patroni cluster with the files of deploy/postgres, and an address that follows its
+ * primary. Its DCS is Patroni's own Raft.
+ */
 import type { ChildProcess } from "node:child_process";
 import { once } from "node:events";
-import { closeSync, copyFileSync, existsSync, openSync, readFileSync, realpathSync, writeFileSync } from "node:fs";
+import {
+  closeSync,
+  copyFileSync,
+  existsSync,
+  openSync,
+  readFileSync,
+  realpathSync,
+  writeFileSync,
+} from "node:fs";
 import { mkdtemp, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { epoxyRoleUrl, postgresPassword, postgresProgramsFor } from "../../cli/dev/postgres-files.ts";
+import {
+  epoxyRoleUrl,
+  postgresPassword,
+  postgresProgramsFor,
+} from "../../cli/dev/postgres-files.ts";
 import { killPostgres } from "../../cli/dev/postgres-processes.mjs";
 import { spawnCommand } from "../../cli/dev/spawn.ts";
 import { giveToPostgresUser, postgresUser } from "../../cli/dev/unprivileged.ts";
@@ -18,14 +33,27 @@ import { startPostgresProxy } from "./postgres-proxy.ts";
 import { scaled, until } from "./wait.ts";
 
 /** For `skip`: false where Patroni is installed, else why the test cannot run. */
-export const noPatroni: string | false = findPatroni() === null && "Patroni is missing: npm run setup -- --test-tools installs it";
+export const noPatroni: string | false =
+  findPatroni() === null && "Patroni is missing: npm run setup -- --test-tools installs it";
 
 /** A failover first waits for the leader key to expire. */
 const failoverTimeoutMs = scaled(120_000);
 const POLL_MS = 200;
-/** Strict synchronous mode, as docs/operating/stores.md gives it. A failover waits for `ttl`, which is the shortest that Patroni allows. */
-const WITH_STANDBY = { ttl: 20, loop_wait: 1, retry_timeout: 9, synchronous_mode: true, synchronous_mode_strict: true };
-/** A slow machine must not cost the only node its leader key, since that would start a new timeline too. */
+/**
+ * Strict synchronous mode, as docs/operating/stores.md gives it. A failover waits for `ttl`, which
+ * is the shortest that Patroni allows.
+ */
+const WITH_STANDBY = {
+  ttl: 20,
+  loop_wait: 1,
+  retry_timeout: 9,
+  synchronous_mode: true,
+  synchronous_mode_strict: true,
+};
+/**
+ * A slow machine must not cost the only node its leader key, since that would start a new timeline
+ * too.
+ */
 const ALONE = { ttl: 600, loop_wait: 1, retry_timeout: 240 };
 
 export type TestPatroni = {
@@ -34,7 +62,10 @@ export type TestPatroni = {
   /** Stops Patroni and PostgreSQL cleanly on every node and starts them again, as a reboot does. */
   reboot(): Promise<void>;
   switchOver(): Promise<void>;
-  /** Kills the primary and its Patroni. Once the standby has been promoted, the old primary comes back as its standby. */
+  /**
+   * Kills the primary and its Patroni. Once the standby has been promoted, the old primary comes
+   * back as its standby.
+   */
   failOver(): Promise<void>;
   /** The primary's timeline. */
   timeline(): Promise<number>;
@@ -49,15 +80,28 @@ export type Node = {
   readonly advertised?: { readonly api: string; readonly postgres: string };
 };
 
-/** One node, or two in strict synchronous mode. Every operation resolves when the cluster has a primary and its standby again. */
+/**
+ * One node, or two in strict synchronous mode. Every operation resolves when the cluster has a
+ * primary and its standby again.
+ */
 export async function startPatroni(size: 1 | 2): Promise<TestPatroni> {
   const folder = await mkdtemp(join(dataRoot, "epoxy-patroni-"));
   deleteAtExit(folder);
   const [raftPort, ...ports] = await freePorts(1 + 2 * size);
-  const nodes = Array.from({ length: size }, (_, i) => ({ name: `node${i}`, port: ports[2 * i], api: `127.0.0.1:${ports[2 * i + 1]}` }));
+  const nodes = Array.from({ length: size }, (_, i) => ({
+    name: `node${i}`,
+    port: ports[2 * i],
+    api: `127.0.0.1:${ports[2 * i + 1]}`,
+  }));
   const raft = `127.0.0.1:${raftPort}`;
-  writeFileSync(join(folder, "raft.yml"), JSON.stringify({ raft: { self_addr: raft, data_dir: join(folder, "raft") } }));
-  writeFiles(folder, nodes, size > 1 ? WITH_STANDBY : ALONE, () => ({ scope: "epoxy", raft: { partner_addrs: [raft] } }));
+  writeFileSync(
+    join(folder, "raft.yml"),
+    JSON.stringify({ raft: { self_addr: raft, data_dir: join(folder, "raft") } }),
+  );
+  writeFiles(folder, nodes, size > 1 ? WITH_STANDBY : ALONE, () => ({
+    scope: "epoxy",
+    raft: { partner_addrs: [raft] },
+  }));
   const processes = createProcesses(folder);
   const address = await followPrimary(nodes);
   const waitFor = (what: string, holds: () => Promise<boolean>) =>
@@ -83,7 +127,8 @@ export async function startPatroni(size: 1 | 2): Promise<TestPatroni> {
     url: epoxyRoleUrl(address.port),
     async reboot() {
       const { primary, standby } = await settled();
-      for (const node of [standby, primary]) if (node !== undefined) await processes.shutDown(node.name);
+      for (const node of [standby, primary])
+        if (node !== undefined) await processes.shutDown(node.name);
       for (const { name } of nodes) processes.start(name);
       await settled();
     },
@@ -93,7 +138,10 @@ export async function startPatroni(size: 1 | 2): Promise<TestPatroni> {
       // Patroni refuses it until the DCS shows the standby as healthy.
       await waitFor("the standby is the primary", async () => {
         if ((await findNode(nodes, "primary")) === standby) return true;
-        await fetch(`http://${primary.api}/switchover`, { method: "POST", body }).then((response) => response.text(), String);
+        await fetch(`http://${primary.api}/switchover`, { method: "POST", body }).then(
+          (response) => response.text(),
+          String,
+        );
         return false;
       });
       await settled();
@@ -101,26 +149,37 @@ export async function startPatroni(size: 1 | 2): Promise<TestPatroni> {
     async failOver() {
       const { primary, standby } = await settled();
       await processes.kill(primary.name);
-      await waitFor("the standby is promoted", async () => (await findNode(nodes, "primary")) === standby);
+      await waitFor(
+        "the standby is promoted",
+        async () => (await findNode(nodes, "primary")) === standby,
+      );
       processes.start(primary.name);
       await settled();
     },
-    timeline: async () => (await (await fetch(`http://${(await settled()).primary.api}/patroni`)).json()).timeline,
+    timeline: async () =>
+      (await (await fetch(`http://${(await settled()).primary.api}/patroni`)).json()).timeline,
     stop,
   };
 }
 
 /** The node that passes one of Patroni's health checks for load balancers. */
-async function findNode(nodes: readonly Node[], check: "primary" | "synchronous"): Promise<Node | undefined> {
+async function findNode(
+  nodes: readonly Node[],
+  check: "primary" | "synchronous",
+): Promise<Node | undefined> {
   for (const node of nodes) {
-    const response = await fetch(`http://${node.api}/${check}`, { method: "HEAD" }).catch(() => null);
+    const response = await fetch(`http://${node.api}/${check}`, { method: "HEAD" }).catch(
+      () => null,
+    );
     if (response?.ok) return node;
   }
   return undefined;
 }
 
 /** Does what HAProxy does in front of Patroni. */
-async function followPrimary(nodes: readonly Node[]): Promise<{ port: number; stop(): Promise<void> }> {
+async function followPrimary(
+  nodes: readonly Node[],
+): Promise<{ port: number; stop(): Promise<void> }> {
   let target = nodes[0];
   const proxy = await startPostgresProxy(target.port);
   let isStopped = false;
@@ -148,7 +207,13 @@ export function createProcesses(folder: string) {
   const children = new Map<string, ChildProcess>();
   const end = async (name: string, signal: NodeJS.Signals) => {
     const child = children.get(name);
-    if (child !== undefined && child.exitCode === null && child.signalCode === null && child.kill(signal)) await once(child, "exit");
+    if (
+      child !== undefined &&
+      child.exitCode === null &&
+      child.signalCode === null &&
+      child.kill(signal)
+    )
+      await once(child, "exit");
   };
   const logOf = (name: string) => join(folder, `${name}.log`);
   return {
@@ -156,7 +221,10 @@ export function createProcesses(folder: string) {
       const log = openSync(logOf(name), "a");
       const command = join(programs, name === "raft" ? "patroni_raft_controller" : "patroni");
       const env = { PATH: "/usr/bin:/bin", LC_ALL: "C", HOME: folder };
-      const child = spawnCommand({ command, args: [`${name}.yml`], env, options: { ...postgresUser(), cwd: folder } }, log);
+      const child = spawnCommand(
+        { command, args: [`${name}.yml`], env, options: { ...postgresUser(), cwd: folder } },
+        log,
+      );
       closeSync(log);
       // A PostgreSQL that outlives its Patroni stops when its folder is deleted.
       killAtExit(child);
@@ -172,7 +240,10 @@ export function createProcesses(folder: string) {
       // Its process id may be reused.
       await rm(lockFile, { force: true });
     },
-    logs: () => [...children.keys()].map((name) => `${name}:\n${readFileSync(logOf(name), "utf8").slice(-4000)}`).join("\n"),
+    logs: () =>
+      [...children.keys()]
+        .map((name) => `${name}:\n${readFileSync(logOf(name), "utf8").slice(-4000)}`)
+        .join("\n"),
   };
 }
 
@@ -182,12 +253,21 @@ export function createProcesses(folder: string) {
  * @param dynamic the settings that Patroni keeps in its DCS
  * @param dcsOf the scope and the DCS of the node with this index
  */
-export function writeFiles(folder: string, nodes: readonly Node[], dynamic: object, dcsOf: (index: number) => object): void {
+export function writeFiles(
+  folder: string,
+  nodes: readonly Node[],
+  dynamic: object,
+  dcsOf: (index: number) => object,
+): void {
   const bin = postgresProgramsFor(folder);
   const shipped = (name: string) => join(packageRoot, "deploy", "postgres", name);
-  const write = (name: string, config: object) => writeFileSync(join(folder, `${name}.yml`), JSON.stringify(config));
+  const write = (name: string, config: object) =>
+    writeFileSync(join(folder, `${name}.yml`), JSON.stringify(config));
   copyFileSync(shipped("epoxy.conf"), join(folder, "epoxy.conf"));
-  writeFileSync(join(folder, "setup.sql"), readFileSync(shipped("setup.sql"), "utf8").replace("'SECRET'", `'${postgresPassword}'`));
+  writeFileSync(
+    join(folder, "setup.sql"),
+    readFileSync(shipped("setup.sql"), "utf8").replace("'SECRET'", `'${postgresPassword}'`),
+  );
   for (const [index, { name, port, api, advertised }] of nodes.entries())
     write(name, {
       ...dcsOf(index),
@@ -207,9 +287,19 @@ export function writeFiles(folder: string, nodes: readonly Node[], dynamic: obje
         bin_dir: bin,
         pgpass: join(folder, `${name}.pgpass`),
         custom_conf: join(folder, "epoxy.conf"),
-        authentication: { superuser: { username: "postgres", password: "admin" }, replication: { username: "copier", password: "copier" } },
-        pg_hba: ["host all all 127.0.0.1/32 scram-sha-256", "host replication all 127.0.0.1/32 scram-sha-256"],
-        parameters: { unix_socket_directories: "", shared_buffers: "32MB", dynamic_shared_memory_type: "mmap" },
+        authentication: {
+          superuser: { username: "postgres", password: "admin" },
+          replication: { username: "copier", password: "copier" },
+        },
+        pg_hba: [
+          "host all all 127.0.0.1/32 scram-sha-256",
+          "host replication all 127.0.0.1/32 scram-sha-256",
+        ],
+        parameters: {
+          unix_socket_directories: "",
+          shared_buffers: "32MB",
+          dynamic_shared_memory_type: "mmap",
+        },
         basebackup: [{ checkpoint: "fast" }],
         remove_data_directory_on_rewind_failure: true,
       },

@@ -15,7 +15,8 @@ import { until } from "./wait.ts";
 const startAttempts = 3;
 
 /** For `skip`: false where PgBouncer is installed, else why the test cannot run. */
-export const noPgBouncer: string | false = findPgBouncer() === null && "PgBouncer is missing: npm run setup -- --test-tools installs it";
+export const noPgBouncer: string | false =
+  findPgBouncer() === null && "PgBouncer is missing: npm run setup -- --test-tools installs it";
 
 export type TestPgBouncer = {
   /** The server's `url`, through the pool. */
@@ -75,7 +76,10 @@ async function startOn(port: number, server: TestPostgres): Promise<TestPgBounce
   };
 }
 
-/** With round robin, consecutive transactions of a client run in different sessions, so a dependence on session state shows. */
+/**
+ * With round robin, consecutive transactions of a client run in different sessions, so a dependence
+ * on session state shows.
+ */
 function configuration(port: number, user: string, serverPort: number): string {
   return `[databases]
 * = host=127.0.0.1 port=${serverPort}

@@ -1,6 +1,6 @@
 /**
- * Loopback ports for tests. They are below the ephemeral ports, which the kernel could give to another socket before a server listens,
- * or while it is down.
+ * Loopback ports for tests. They are below the ephemeral ports, which the kernel could give to
+ * another socket before a server listens, or while it is down.
  */
 import { randomInt } from "node:crypto";
 import { createSocket } from "node:dgram";
@@ -13,8 +13,8 @@ const portCount = 4_000;
 const reserved = new Set<number>();
 
 /**
- * Reserves a port until this process exits; false if another test process has reserved it. The lock is a UDP port, at an offset because
- * Consul listens on both protocols.
+ * Reserves a port until this process exits; false if another test process has reserved it. The lock
+ * is a UDP port, at an offset because Consul listens on both protocols.
  */
 export async function reserve(port: number): Promise<boolean> {
   if (reserved.has(port)) return true;
@@ -40,4 +40,5 @@ export async function freePort(): Promise<number> {
   throw new Error(`all ${portCount} ports from ${firstPort} are taken`);
 }
 
-export const freePorts = (count: number): Promise<number[]> => Promise.all(Array.from({ length: count }, freePort));
+export const freePorts = (count: number): Promise<number[]> =>
+  Promise.all(Array.from({ length: count }, freePort));

@@ -5,11 +5,16 @@ import pg from "pg";
 import type { TestPostgres } from "./postgres.ts";
 import { until } from "./wait.ts";
 
-/** Runs SQL on a connection of its own. Without `values` it may have several statements. @returns the rows of the last one */
+/**
+ * Runs SQL on a connection of its own. Without `values` it may have several statements.
+ * @returns the rows of the last one
+ */
 export async function sql(url: string, text: string, values?: unknown[]): Promise<unknown[][]> {
   const client = await connectTo(url);
   try {
-    const results = [await client.query({ text, rowMode: "array", ...(values === undefined ? {} : { values }) })].flat();
+    const results = [
+      await client.query({ text, rowMode: "array", ...(values === undefined ? {} : { values }) }),
+    ].flat();
     return results.at(-1)?.rows ?? [];
   } finally {
     await client.end();
@@ -36,18 +41,27 @@ export function withParameters(url: string, parameters: Readonly<Record<string, 
 }
 
 /**
- * Changes a setting of a running server. Resolves when the postmaster has reloaded it, so every session has it from its next statement on.
+ * Changes a setting of a running server. Resolves when the postmaster has reloaded it, so every
+ * session has it from its next statement on.
  *
  * @param value as `SHOW` prints it
  */
-export async function alterSystem({ adminUrl }: TestPostgres, name: string, value: string): Promise<void> {
+export async function alterSystem(
+  { adminUrl }: TestPostgres,
+  name: string,
+  value: string,
+): Promise<void> {
   await sql(adminUrl, `ALTER SYSTEM SET ${name} = ${pg.escapeLiteral(value)}`);
   await sql(adminUrl, "SELECT pg_reload_conf()");
-  await until(`${name} is '${value}'`, async () => (await sqlValue(adminUrl, `SHOW ${name}`)) === value);
+  await until(
+    `${name} is '${value}'`,
+    async () => (await sqlValue(adminUrl, `SHOW ${name}`)) === value,
+  );
 }
 
 /**
- * Copies the data directory of the stopped server, as a disk snapshot does, and starts the server again.
+ * Copies the data directory of the stopped server, as a disk snapshot does, and starts the server
+ * again.
  *
  * @returns a function that restarts the server from the copy, on the same timeline
  */

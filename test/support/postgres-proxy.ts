@@ -1,4 +1,7 @@
-/** A TCP proxy in front of a real PostgreSQL, without TLS. It frames the protocol's messages, so that a fault hits one chosen request. */
+/**
+ * A TCP proxy in front of a real PostgreSQL, without TLS. It frames the protocol's messages, so
+ * that a fault hits one chosen request.
+ */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 
@@ -15,17 +18,29 @@ export type PostgresProxy = {
   /** Forwards nothing until `heal`, not even on new connections. Nothing is lost. */
   silence(): void;
   heal(): void;
-  /** Holds back the next request that matches, and all that follow it on its connection. Resolves when the request has arrived whole. */
+  /**
+   * Holds back the next request that matches, and all that follow it on its connection. Resolves
+   * when the request has arrived whole.
+   */
   holdRequest(pattern: RegExp): Promise<HeldRequest>;
-  /** Discards the response to the next request that matches, and all later ones on its connection. Resolves when the server has responded. */
+  /**
+   * Discards the response to the next request that matches, and all later ones on its connection.
+   * Resolves when the server has responded.
+   */
   loseResponse(pattern: RegExp): Promise<void>;
-  /** Translates the severity ERROR, as a server with a Czech `lc_messages` does. Few machines have the locale for a real one. */
+  /**
+   * Translates the severity ERROR, as a server with a Czech `lc_messages` does. Few machines have
+   * the locale for a real one.
+   */
   translateErrors(): void;
   stop(): Promise<void>;
 };
 
 export type HeldRequest = {
-  /** Forwards the request, even if the client has disconnected. Resolves when the server has responded, or has closed the connection. */
+  /**
+   * Forwards the request, even if the client has disconnected. Resolves when the server has
+   * responded, or has closed the connection.
+   */
   deliver(): Promise<void>;
   /** Closes the connection without forwarding the request. */
   drop(): void;
@@ -43,7 +58,10 @@ type Connection = {
   onIdle(): void;
 };
 
-/** Sync ends a request of the extended protocol, and Query is a whole request. The server ends each response with ReadyForQuery. */
+/**
+ * Sync ends a request of the extended protocol, and Query is a whole request. The server ends each
+ * response with ReadyForQuery.
+ */
 const requestEnds = [..."SQ"].map((type) => type.charCodeAt(0));
 const readyForQuery = "Z".charCodeAt(0);
 /** The codes of SSLRequest and GSSENCRequest. */
@@ -58,7 +76,12 @@ export async function startPostgresProxy(firstTarget: number): Promise<PostgresP
   let isTranslating = false;
   const listener = createServer({ noDelay: true }, (client) => {
     if (isPartitioned) return void client.destroy();
-    const connection = relay(client, connect({ host: "127.0.0.1", port: target, noDelay: true }), traps, () => isTranslating);
+    const connection = relay(
+      client,
+      connect({ host: "127.0.0.1", port: target, noDelay: true }),
+      traps,
+      () => isTranslating,
+    );
     connections.add(connection);
     if (isSilent) client.pause();
     connection.server.once("close", () => connections.delete(connection));
@@ -81,21 +104,32 @@ export async function startPostgresProxy(firstTarget: number): Promise<PostgresP
     },
     silence() {
       isSilent = true;
-      for (const { client, server } of connections) for (const socket of [client, server]) socket.pause();
+      for (const { client, server } of connections)
+        for (const socket of [client, server]) socket.pause();
     },
     heal() {
       isPartitioned = false;
       isSilent = false;
-      for (const { client, server } of connections) for (const socket of [client, server]) socket.resume();
+      for (const { client, server } of connections)
+        for (const socket of [client, server]) socket.resume();
     },
-    holdRequest: (pattern) => new Promise((resolve) => traps.push({ pattern, spring: (connection) => hold(connection, resolve) })),
+    holdRequest: (pattern) =>
+      new Promise((resolve) =>
+        traps.push({ pattern, spring: (connection) => hold(connection, resolve) }),
+      ),
     loseResponse: (pattern) =>
-      new Promise((onIdle) => traps.push({ pattern, spring: (connection) => Object.assign(connection, { losesResponses: true, onIdle }) })),
+      new Promise((onIdle) =>
+        traps.push({
+          pattern,
+          spring: (connection) => Object.assign(connection, { losesResponses: true, onIdle }),
+        }),
+      ),
     translateErrors() {
       isTranslating = true;
     },
     async stop() {
-      for (const { client, server } of connections) for (const socket of [client, server]) socket.destroy();
+      for (const { client, server } of connections)
+        for (const socket of [client, server]) socket.destroy();
       await new Promise((resolve) => listener.close(resolve));
     },
   };
@@ -124,9 +158,22 @@ function forward(connection: Connection, message: Buffer): void {
   connection.server.write(message);
 }
 
-function relay(client: Socket, server: Socket, traps: Trap[], isTranslating: () => boolean): Connection {
+function relay(
+  client: Socket,
+  server: Socket,
+  traps: Trap[],
+  isTranslating: () => boolean,
+): Connection {
   // The startup message is the first request.
-  const connection: Connection = { client, server, held: null, losesResponses: false, inFlight: 1, onRequestEnd() {}, onIdle() {} };
+  const connection: Connection = {
+    client,
+    server,
+    held: null,
+    losesResponses: false,
+    inFlight: 1,
+    onRequestEnd() {},
+    onIdle() {},
+  };
   for (const socket of [client, server]) socket.on("error", () => undefined);
   client.once("close", () => connection.held === null && server.destroy());
   server.once("close", () => client.destroySoon());
@@ -147,7 +194,8 @@ function relay(client: Socket, server: Socket, traps: Trap[], isTranslating: () 
   };
   const onResponse = (message: Buffer) => {
     // The severity is the first field of an ErrorResponse.
-    if (isTranslating() && /^E.{4}SERROR/s.test(message.toString("latin1", 0, 11))) message.write("CHYBA", 6);
+    if (isTranslating() && /^E.{4}SERROR/s.test(message.toString("latin1", 0, 11)))
+      message.write("CHYBA", 6);
     if (!connection.losesResponses) client.write(message);
     if (message[0] === readyForQuery && --connection.inFlight === 0) connection.onIdle();
   };
@@ -157,7 +205,12 @@ function relay(client: Socket, server: Socket, traps: Trap[], isTranslating: () 
 }
 
 /** A message is a type byte, which startup messages lack, and a length that includes itself. */
-function readMessages(from: Socket, to: Socket, hasType: () => boolean, onMessage: (message: Buffer) => void): void {
+function readMessages(
+  from: Socket,
+  to: Socket,
+  hasType: () => boolean,
+  onMessage: (message: Buffer) => void,
+): void {
   let rest: Buffer = Buffer.alloc(0);
   from.on("data", (chunk: Buffer) => {
     rest = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);

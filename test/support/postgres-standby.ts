@@ -20,16 +20,34 @@ export type TestStandby = TestPostgres & {
 
 let standbys = 0;
 
-/** Starts an asynchronous standby from a base backup. @param settings as `startPostgres` takes them */
-export async function startStandby(primary: TestPostgres, settings: PostgresSettings = {}): Promise<TestStandby> {
+/**
+ * Starts an asynchronous standby from a base backup.
+ * @param settings as `startPostgres` takes them
+ */
+export async function startStandby(
+  primary: TestPostgres,
+  settings: PostgresSettings = {},
+): Promise<TestStandby> {
   const name = `standby_${++standbys}`;
   const link = await startPostgresProxy(primary.port);
   const fill = async (data: string) => {
     const source = `${link.through(primary.adminUrl)}?application_name=${name}`;
-    const words = ["--pgdata", data, "--dbname", source, "--write-recovery-conf", "--checkpoint=fast", "--no-sync", "--no-manifest"];
+    const words = [
+      "--pgdata",
+      data,
+      "--dbname",
+      source,
+      "--write-recovery-conf",
+      "--checkpoint=fast",
+      "--no-sync",
+      "--no-manifest",
+    ];
     await promisify(execFile)(join(primary.bin, "pg_basebackup"), words);
   };
-  const server = await startPostgres({ settings: { ...settings, wal_retrieve_retry_interval: "100ms" }, fill }).catch(async (error) => {
+  const server = await startPostgres({
+    settings: { ...settings, wal_retrieve_retry_interval: "100ms" },
+    fill,
+  }).catch(async (error) => {
     await link.stop();
     throw error;
   });
@@ -38,13 +56,18 @@ export async function startStandby(primary: TestPostgres, settings: PostgresSett
     link,
     async catchUp() {
       const written = await sqlValue(primary.adminUrl, "SELECT pg_current_wal_flush_lsn()");
-      const hasReplayed = () => sqlValue(server.adminUrl, "SELECT pg_last_wal_replay_lsn() >= $1", [written]);
+      const hasReplayed = () =>
+        sqlValue(server.adminUrl, "SELECT pg_last_wal_replay_lsn() >= $1", [written]);
       await until(`${name} has caught up`, async () => (await hasReplayed()) === true);
     },
     async makeSynchronous() {
       await alterSystem(primary, "synchronous_standby_names", name);
       const state = () =>
-        sql(primary.adminUrl, "SELECT FROM pg_stat_replication WHERE application_name = $1 AND sync_state = 'sync'", [name]);
+        sql(
+          primary.adminUrl,
+          "SELECT FROM pg_stat_replication WHERE application_name = $1 AND sync_state = 'sync'",
+          [name],
+        );
       await until(`${name} is synchronous`, async () => (await state()).length > 0);
     },
     async promote() {

@@ -43,7 +43,10 @@ export type TestPostgres = {
   kill(): Promise<void>;
   /** A fast shutdown, which writes a checkpoint and keeps the files. */
   shutDown(): Promise<void>;
-  /** Starts it with the same files on the same port, after killing it if it runs. `more` applies to this start only. */
+  /**
+   * Starts it with the same files on the same port, after killing it if it runs. `more` applies to
+   * this start only.
+   */
   restart(more?: PostgresSettings): Promise<void>;
   /** Ends it and removes its files. */
   stop(): Promise<void>;
@@ -52,12 +55,21 @@ export type TestPostgres = {
 export type StartPostgresOptions = {
   /** These override the shipped settings: `{ fsync: "off" }`. */
   readonly settings?: PostgresSettings;
-  /** Fills the data directory in place of initdb, as with a base backup. The directory does not exist yet. */
+  /**
+   * Fills the data directory in place of initdb, as with a base backup. The directory does not
+   * exist yet.
+   */
   readonly fill?: (data: string) => Promise<void>;
 };
 
-/** Starts PostgreSQL on a free port of the loopback. @throws Error where it is not installed or does not come up */
-export async function startPostgres({ settings = {}, fill }: StartPostgresOptions = {}): Promise<TestPostgres> {
+/**
+ * Starts PostgreSQL on a free port of the loopback.
+ * @throws Error where it is not installed or does not come up
+ */
+export async function startPostgres({
+  settings = {},
+  fill,
+}: StartPostgresOptions = {}): Promise<TestPostgres> {
   const folder = await mkdtemp(join(dataRoot, "epoxy-postgres-"));
   deleteAtExit(folder);
   await fill?.(postgresData(folder));
@@ -71,7 +83,11 @@ export async function startPostgres({ settings = {}, fill }: StartPostgresOption
   }
 }
 
-type Place = { readonly folder: string; readonly port: number; readonly settings: PostgresSettings };
+type Place = {
+  readonly folder: string;
+  readonly port: number;
+  readonly settings: PostgresSettings;
+};
 
 function handleFor(place: Place, first: ChildProcess): TestPostgres {
   const { folder, port, settings } = place;
@@ -107,10 +123,15 @@ async function launch(place: Place): Promise<ChildProcess> {
   const { folder, port } = place;
   const deadlineMs = performance.now() + hangTimeoutMs;
   let child = spawnServer(place);
-  while (!["ready", "standby"].includes(postmasterStatus({ pid: child.pid as number, data: postgresData(folder) }) ?? "")) {
+  while (
+    !["ready", "standby"].includes(
+      postmasterStatus({ pid: child.pid as number, data: postgresData(folder) }) ?? "",
+    )
+  ) {
     const isLate = performance.now() > deadlineMs;
     // The backends of a postmaster that a test killed by its id take a moment to exit.
-    if (hasEnded(child) && !isLate && logOf(folder).includes("pre-existing shared memory block")) child = spawnServer(place);
+    if (hasEnded(child) && !isLate && logOf(folder).includes("pre-existing shared memory block"))
+      child = spawnServer(place);
     else if (hasEnded(child) || isLate) {
       await end(child, folder);
       throw new Error(`PostgreSQL on port ${port} did not come up:\n${logOf(folder).slice(-4000)}`);
@@ -123,7 +144,10 @@ async function launch(place: Place): Promise<ChildProcess> {
 function spawnServer(place: Place): ChildProcess {
   const log = openSync(join(place.folder, "log"), "w");
   try {
-    const child = spawnCommand(writePostgresFiles({ ...place, adminPassword, isTemporary: true }), log);
+    const child = spawnCommand(
+      writePostgresFiles({ ...place, adminPassword, isTemporary: true }),
+      log,
+    );
     killAtExit(child, postgresData(place.folder));
     return child;
   } finally {
@@ -141,5 +165,8 @@ function hasEnded(child: ChildProcess): boolean {
 
 async function end(child: ChildProcess, folder: string): Promise<void> {
   if (hasEnded(child)) return;
-  await Promise.all([once(child, "exit"), killPostgres({ pid: child.pid as number, data: postgresData(folder) })]);
+  await Promise.all([
+    once(child, "exit"),
+    killPostgres({ pid: child.pid as number, data: postgresData(folder) }),
+  ]);
 }

@@ -1,4 +1,7 @@
-/** Detects pauses of this process of a second or more. They suggest that the whole machine stalled, so timings then are meaningless. */
+/**
+ * Detects pauses of this process of a second or more. They suggest that the whole machine stalled,
+ * so timings then are meaningless.
+ */
 
 const everyMs = 100;
 const leastMs = 1_000;

@@ -1,4 +1,7 @@
-/** nginx and Apache as ordinary processes on the loopback, each with a configuration of the test's own. */
+/**
+ * nginx and Apache as ordinary processes on the loopback, each with a configuration of the test's
+ * own.
+ */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -20,25 +23,56 @@ type Test = { after(end: () => unknown): void };
 
 /** @param servers the contents of `http { }` */
 export async function startNginx(t: Test, port: number, servers: string): Promise<void> {
-  const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map((name) => `${name}_temp_path ${name};`).join(" ");
+  const temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+    .map((name) => `${name}_temp_path ${name};`)
+    .join(" ");
   const file = `daemon off; master_process off; pid nginx.pid; error_log error.log;
 events { }
 http { access_log off; ${temporary}
 ${servers}
 }`;
-  await start(t, { program: nginx as string, words: (folder) => ["-p", folder, "-c", "proxy.conf"], file, port });
+  await start(t, {
+    program: nginx as string,
+    words: (folder) => ["-p", folder, "-c", "proxy.conf"],
+    file,
+    port,
+  });
 }
 
 /** @param lines the configuration of the one server */
 export async function startApache(t: Test, port: number, lines: string): Promise<void> {
-  const modules = ["/usr/lib/apache2/modules", "/usr/lib64/httpd/modules", "/usr/libexec/apache2"].find((folder) => existsSync(folder));
+  const modules = [
+    "/usr/lib/apache2/modules",
+    "/usr/lib64/httpd/modules",
+    "/usr/libexec/apache2",
+  ].find((folder) => existsSync(folder));
   const load = ["mpm_event", "unixd", "authz_core", "proxy", "proxy_http"].flatMap((name) => {
     const path = join(modules ?? "", `mod_${name}.so`);
     return existsSync(path) ? [`LoadModule ${name}_module ${path}`] : [];
   });
-  const file = [...load, "ServerName localhost", "User #65534", "Group #65534", "PidFile apache.pid", "ErrorLog error.log"];
-  const words = (folder: string) => ["-X", "-d", folder, "-f", "proxy.conf", "-C", `DefaultRuntimeDir ${folder}`];
-  await start(t, { program: apache as string, words, file: [...file, `Listen 127.0.0.1:${port}`, lines, ""].join("\n"), port });
+  const file = [
+    ...load,
+    "ServerName localhost",
+    "User #65534",
+    "Group #65534",
+    "PidFile apache.pid",
+    "ErrorLog error.log",
+  ];
+  const words = (folder: string) => [
+    "-X",
+    "-d",
+    folder,
+    "-f",
+    "proxy.conf",
+    "-C",
+    `DefaultRuntimeDir ${folder}`,
+  ];
+  await start(t, {
+    program: apache as string,
+    words,
+    file: [...file, `Listen 127.0.0.1:${port}`, lines, ""].join("\n"),
+    port,
+  });
 }
 
 type Start = {
@@ -65,7 +99,10 @@ async function start(t: Test, { program, words, file, port }: Start): Promise<vo
   });
   await until(`${program} listens`, async () => {
     const log = join(folder, "error.log");
-    if (hasEnded(child)) throw new Error(`${program} has ended: ${said}${existsSync(log) ? readFileSync(log, "utf8") : ""}`);
+    if (hasEnded(child))
+      throw new Error(
+        `${program} has ended: ${said}${existsSync(log) ? readFileSync(log, "utf8") : ""}`,
+      );
     return isOpen(port);
   });
 }

@@ -1,7 +1,23 @@
-/** Sends requests and records the history. Each outcome is ok, fail (guaranteed to have no effect) or info (unknown). */
+/**
+ * Sends requests and records the history. Each outcome is ok, fail (guaranteed to have no effect)
+ * or info (unknown).
+ */
 import { randomUUID } from "node:crypto";
-import type { Delta, Expectation, Operation, Result, Status, Value } from "../../sim/checker/history.ts";
-import { type Api, type ApiResponse, NoResponse, type ReadMode, type RequestOptions } from "./api.ts";
+import type {
+  Delta,
+  Expectation,
+  Operation,
+  Result,
+  Status,
+  Value,
+} from "../../sim/checker/history.ts";
+import {
+  type Api,
+  type ApiResponse,
+  NoResponse,
+  type ReadMode,
+  type RequestOptions,
+} from "./api.ts";
 
 export type Recorder = {
   readonly operations: Operation[];
@@ -12,7 +28,12 @@ export type Recorder = {
   get(client: string, api: Api, key: string, mode?: ReadMode): Promise<Operation>;
   set(client: string, api: Api, key: string, value: string): Promise<Operation>;
   delete(client: string, api: Api, key: string): Promise<Operation>;
-  checkAndSet(client: string, api: Api, key: string, change: Expectation & { readonly newValue: Value }): Promise<Operation>;
+  checkAndSet(
+    client: string,
+    api: Api,
+    key: string,
+    change: Expectation & { readonly newValue: Value },
+  ): Promise<Operation>;
   add(client: string, api: Api, key: string, delta: Delta): Promise<Operation>;
 };
 
@@ -27,14 +48,23 @@ type Details = {
 const refusals = [400, 401, 403, 411, 413, 415, 422, 429, 503, 507];
 const documented = [200, 404, 412, 504, ...refusals];
 
-/** @param timeoutMs the server's timeout. The client waits twice as long, and then records an unknown outcome */
+/**
+ * @param timeoutMs the server's timeout. The client waits twice as long, and then records an
+ *   unknown outcome
+ */
 export function createRecorder(timeoutMs: number): Recorder {
   const operations: Operation[] = [];
   const undocumented: string[] = [];
   const interrupted: string[] = [];
-  const options: RequestOptions = { timeoutMs: 2 * timeoutMs, headers: { "epoxy-timeout-ms": `${timeoutMs}` } };
+  const options: RequestOptions = {
+    timeoutMs: 2 * timeoutMs,
+    headers: { "epoxy-timeout-ms": `${timeoutMs}` },
+  };
   /** Every write has an idempotency key, as in the client library. */
-  const write = (): RequestOptions => ({ ...options, headers: { ...options.headers, "idempotency-key": randomUUID() } });
+  const write = (): RequestOptions => ({
+    ...options,
+    headers: { ...options.headers, "idempotency-key": randomUUID() },
+  });
 
   async function record<O extends object>(
     call: O,
@@ -43,7 +73,13 @@ export function createRecorder(timeoutMs: number): Recorder {
   ): Promise<Operation> {
     const startNs = process.hrtime.bigint();
     const { status, result } = await outcomeOf(send, read, { undocumented, interrupted });
-    const operation = { ...call, status, result, startNs, endNs: process.hrtime.bigint() } as unknown as Operation;
+    const operation = {
+      ...call,
+      status,
+      result,
+      startNs,
+      endNs: process.hrtime.bigint(),
+    } as unknown as Operation;
     operations.push(operation);
     return operation;
   }
@@ -54,9 +90,18 @@ export function createRecorder(timeoutMs: number): Recorder {
     get(client, api, key, mode = "linearizable") {
       const op = mode === "linearizable" ? "get" : mode === "local" ? "getLocal" : "getOptimistic";
       const headers = { ...options.headers, accept: "application/json" };
-      return record({ client, op, key }, () => api.get(key, mode, { ...options, headers }), readResult);
+      return record(
+        { client, op, key },
+        () => api.get(key, mode, { ...options, headers }),
+        readResult,
+      );
     },
-    set: (client, api, key, value) => record({ client, op: "set", key, args: { value } }, () => api.put(key, value, write()), writeResult),
+    set: (client, api, key, value) =>
+      record(
+        { client, op: "set", key, args: { value } },
+        () => api.put(key, value, write()),
+        writeResult,
+      ),
     delete: (client, api, key) =>
       record(
         { client, op: "delete", key, args: {} },
@@ -85,7 +130,8 @@ async function outcomeOf(
 ): Promise<Outcome> {
   try {
     const response = await send();
-    if (!documented.includes(response.status)) anomalies.undocumented.push(`${response.status} ${response.text.slice(0, 300)}`);
+    if (!documented.includes(response.status))
+      anomalies.undocumented.push(`${response.status} ${response.text.slice(0, 300)}`);
     if ([200, 404, 412].includes(response.status)) return { status: "ok", result: read(response) };
     return { status: refusals.includes(response.status) ? "fail" : "info", result: null };
   } catch (error) {
@@ -97,7 +143,9 @@ async function outcomeOf(
 
 function readResult({ status, text }: ApiResponse): Result {
   const body = JSON.parse(text) as Details & { readonly value: Value };
-  return status === 404 ? { value: null, version: body.error.version ?? 0 } : { value: body.value, version: body.version ?? 0 };
+  return status === 404
+    ? { value: null, version: body.error.version ?? 0 }
+    : { value: body.value, version: body.version ?? 0 };
 }
 
 function writeResult({ text }: ApiResponse): Result {

@@ -40,21 +40,38 @@ export type StartRedisOptions = {
   readonly configuration?: (folder: string) => string;
 };
 
-/** Installs the files of deploy/redis as an operator does: the default user cannot log in. @returns the path of the configuration */
+/**
+ * Installs the files of deploy/redis as an operator does: the default user cannot log in.
+ * @returns the path of the configuration
+ */
 export function deployed(folder: string, { data = folder, port = 6379 } = {}): string {
   return writeRedisFiles({ folder, data, port, allowsAnonymous: false });
 }
 
-/** A Redis as `epoxy dev` runs it. Epoxy connects with `asEpoxyUser(redis.url)`, and the test itself with `redis.url`. */
+/**
+ * A Redis as `epoxy dev` runs it. Epoxy connects with `asEpoxyUser(redis.url)`, and the test itself
+ * with `redis.url`.
+ */
 export function startShippedRedis(args: readonly string[] = []): Promise<TestRedis> {
-  return startRedis({ args, configuration: (folder) => writeRedisFiles({ folder, data: folder, port: 6379, allowsAnonymous: true }) });
+  return startRedis({
+    args,
+    configuration: (folder) =>
+      writeRedisFiles({ folder, data: folder, port: 6379, allowsAnonymous: true }),
+  });
 }
 
-/** Starts redis-server on a free port of the loopback. @throws Error where it is not installed or does not come up */
-export async function startRedis({ args: more = [], configuration }: StartRedisOptions = {}): Promise<TestRedis> {
+/**
+ * Starts redis-server on a free port of the loopback.
+ * @throws Error where it is not installed or does not come up
+ */
+export async function startRedis({
+  args: more = [],
+  configuration,
+}: StartRedisOptions = {}): Promise<TestRedis> {
   const folder = await mkdtemp(join(dataRoot, "epoxy-redis-"));
   deleteAtExit(folder);
-  const args = configuration === undefined ? [...durable(folder), ...more] : [configuration(folder), ...more];
+  const args =
+    configuration === undefined ? [...durable(folder), ...more] : [configuration(folder), ...more];
   let lastError: unknown = null;
   for (let i = 0; i < startAttempts; i++) {
     const port = await freePort();
@@ -68,12 +85,20 @@ export async function startRedis({ args: more = [], configuration }: StartRedisO
   throw lastError;
 }
 
-/** Makes AOF rewrites of the Redis with this data folder fail at their start: a folder takes the name of the new manifest. */
+/**
+ * Makes AOF rewrites of the Redis with this data folder fail at their start: a folder takes the
+ * name of the new manifest.
+ */
 export function blockAofRewrites(folder: string): void {
   mkdirSync(join(folder, "appendonlydir", "temp-appendonly.aof.manifest"));
 }
 
-type Running = { process: ChildProcess; readonly port: number; readonly folder: string; readonly args: readonly string[] };
+type Running = {
+  process: ChildProcess;
+  readonly port: number;
+  readonly folder: string;
+  readonly args: readonly string[];
+};
 
 function handleFor(running: Running): TestRedis {
   const { port, folder, args } = running;
@@ -95,7 +120,14 @@ function handleFor(running: Running): TestRedis {
 }
 
 function durable(folder: string): string[] {
-  const settings = { bind: "127.0.0.1", dir: folder, save: "", appendonly: "yes", appendfsync: "always", "maxmemory-policy": "noeviction" };
+  const settings = {
+    bind: "127.0.0.1",
+    dir: folder,
+    save: "",
+    appendonly: "yes",
+    appendfsync: "always",
+    "maxmemory-policy": "noeviction",
+  };
   return Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value]);
 }
 
@@ -136,7 +168,9 @@ function respondsToPing(port: number): Promise<boolean> {
     socket.setTimeout(1000, () => finish(false));
     socket.once("error", () => finish(false));
     socket.once("connect", () => socket.write("PING\r\n"));
-    socket.once("data", (data) => finish(data.toString().startsWith("+PONG") || data.toString().startsWith("-NOAUTH")));
+    socket.once("data", (data) =>
+      finish(data.toString().startsWith("+PONG") || data.toString().startsWith("-NOAUTH")),
+    );
     socket.once("close", () => finish(false));
   });
 }

@@ -20,8 +20,14 @@ export async function retainedBytes(figure: Figure = "arrayBuffers"): Promise<nu
   return process.memoryUsage()[figure];
 }
 
-/** Repeats `round` and keeps its results. Each round gets a new pool, as it would among other requests. */
-export async function assertRetainsLittle(round: (i: number) => unknown, figure: Figure = "arrayBuffers"): Promise<void> {
+/**
+ * Repeats `round` and keeps its results. Each round gets a new pool, as it would among other
+ * requests.
+ */
+export async function assertRetainsLittle(
+  round: (i: number) => unknown,
+  figure: Figure = "arrayBuffers",
+): Promise<void> {
   const { poolSize } = Buffer;
   Buffer.poolSize = POOL_BYTES;
   try {

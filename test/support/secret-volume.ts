@@ -10,7 +10,10 @@ import type { Environment } from "../../server/settings/sources.ts";
 import type { Files } from "./certificates.ts";
 import { useSteadyTimeouts } from "./steady-server.ts";
 
-/** Each file has the name of the variable that points to it. `update` swaps the symlink `..data`, as the kubelet does. */
+/**
+ * Each file has the name of the variable that points to it. `update` swaps the symlink `..data`, as
+ * the kubelet does.
+ */
 export function secretVolume(t: TestContext, first: Files) {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-"));
   t.after(() => rmSync(folder, { recursive: true }));
@@ -19,7 +22,8 @@ export function secretVolume(t: TestContext, first: Files) {
   const publish = (files: Files, link: string) => {
     current = files;
     const version = mkdtempSync(join(folder, "..version"));
-    for (const [name, content] of Object.entries(files)) writeFileSync(join(version, name), content);
+    for (const [name, content] of Object.entries(files))
+      writeFileSync(join(version, name), content);
     symlinkSync(basename(version), link);
   };
   publish(first, data);
@@ -29,7 +33,9 @@ export function secretVolume(t: TestContext, first: Files) {
     /** null removes a file. */
     update(change: Readonly<Record<string, Files[string] | null>>): void {
       const old = readlinkSync(data);
-      const files = Object.entries({ ...current, ...change }).flatMap(([name, content]) => (content === null ? [] : [[name, content]]));
+      const files = Object.entries({ ...current, ...change }).flatMap(([name, content]) =>
+        content === null ? [] : [[name, content]],
+      );
       publish(Object.fromEntries(files), `${data}_tmp`);
       renameSync(`${data}_tmp`, data);
       rmSync(join(folder, old), { recursive: true });
@@ -38,7 +44,12 @@ export function secretVolume(t: TestContext, first: Files) {
 }
 
 /** Without `pollMs`, it reloads only in `reload`, which returns the problems of the settings. */
-export function followVolume(t: TestContext, files: Files, variables: Environment = {}, pollMs = 3_600_000) {
+export function followVolume(
+  t: TestContext,
+  files: Files,
+  variables: Environment = {},
+  pollMs = 3_600_000,
+) {
   useSteadyTimeouts(t);
   const stop = new AbortController();
   t.after(() => stop.abort());

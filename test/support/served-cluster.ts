@@ -1,4 +1,7 @@
-/** An in-process cluster on real sockets: real replicas over memory stores, each behind the two ports of its server. */
+/**
+ * An in-process cluster on real sockets: real replicas over memory stores, each behind the two
+ * ports of its server.
+ */
 
 import type { TestContext } from "node:test";
 import type { Replica, ReplicaReport } from "../../proposals/api.ts";
@@ -14,7 +17,10 @@ export const adminToken = "the-administrators-token";
 export const peerSecret = new Secret("the secret of this cluster's datacenters");
 const tokens = [{ scope: "admin" as const, token: new Secret(adminToken) }];
 
-/** Where the members' list says that a datacenter is. A test may change it, as anyone can who may change the members. */
+/**
+ * Where the members' list says that a datacenter is. A test may change it, as anyone can who may
+ * change the members.
+ */
 export type Place = { peerUrl: string; apiUrl: string };
 
 export async function servedCluster(
@@ -33,18 +39,30 @@ export async function servedCluster(
     ...members,
     members: members.members.map((member) => ({ ...member, ...places[member.id - 1] })),
   });
-  const placed = (report: ReplicaReport): ReplicaReport => ({ ...report, members: report.members && placedIn(report.members) });
+  const placed = (report: ReplicaReport): ReplicaReport => ({
+    ...report,
+    members: report.members && placedIn(report.members),
+  });
   for (const datacenter of [1, 2, 3]) {
     const real = cluster.replica(datacenter);
     const replica: Replica = {
       ...real,
       report: () => placed(real.report()),
       reportNow: async () => placed(await real.reportNow()),
-      changeMembers: async (change, timeoutMs) => placedIn(await real.changeMembers(change, timeoutMs)),
+      changeMembers: async (change, timeoutMs) =>
+        placedIn(await real.changeMembers(change, timeoutMs)),
     };
     replicas.push(replica);
     const { store } = cluster.process(datacenter);
-    const deps = fakeDeps({ limits, formats, tokens, peerSecrets: [peerSecret], store, ...change, replica });
+    const deps = fakeDeps({
+      limits,
+      formats,
+      tokens,
+      peerSecrets: [peerSecret],
+      store,
+      ...change,
+      replica,
+    });
     const app = withSchemaCache(buildApp(deps, apiTls));
     t.after(() => {
       // A browser tab may still be open, and `close` would wait for its connections.

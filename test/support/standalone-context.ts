@@ -1,4 +1,7 @@
-/** The context of one replica process over empty storage. No peer replies, and its clock advances only when the test moves it. */
+/**
+ * The context of one replica process over empty storage. No peer replies, and its clock advances
+ * only when the test moves it.
+ */
 import type { Context } from "../../proposals/core/context.ts";
 import type { Peer } from "../../proposals/core/health.ts";
 import { createParts, type Parts } from "../../proposals/parts.ts";
@@ -21,7 +24,11 @@ export function standaloneContext(change: Partial<Ports> = {}): {
     limits,
     formats,
     store: openMemoryStore({ limits, formats, disk: createMemoryDisk(), processId: "test" }),
-    peers: { request: () => new Promise(() => {}), requestUrl: () => new Promise(() => {}), setAddresses: quiet } as unknown as Peers,
+    peers: {
+      request: () => new Promise(() => {}),
+      requestUrl: () => new Promise(() => {}),
+      setAddresses: quiet,
+    } as unknown as Peers,
     clock: {
       monotonicMs: () => at.ms,
       wallMs: () => at.ms,

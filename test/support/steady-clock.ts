@@ -1,7 +1,8 @@
 /**
- * A real-time clock for tests that use real sockets. It stops while this process is descheduled or blocked, so one turn of the event loop
- * takes at most `TURN_MS_MAX` on it. An exchange between two sockets of this process takes a few turns, so no timeout fires merely because
- * the machine is slow. A test that needs no real I/O uses a virtual clock instead, which also skips the waits.
+ * A real-time clock for tests that use real sockets. It stops while this process is descheduled or
+ * blocked, so one turn of the event loop takes at most `TURN_MS_MAX` on it. An exchange between two
+ * sockets of this process takes a few turns, so no timeout fires merely because the machine is
+ * slow. A test that needs no real I/O uses a virtual clock instead, which also skips the waits.
  */
 import type { Clock } from "../../proposals/ports.ts";
 import { sleepBy } from "../../proposals/timers.ts";

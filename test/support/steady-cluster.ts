@@ -6,6 +6,8 @@ import { scaled, untilOn } from "./wait.ts";
 
 const steady = { clock: steadyClock, random: systemRandom };
 
-export const formed: typeof virtual.formed = (t, options) => virtual.formed(t, { ...steady, ...options });
-export const createMemoryCluster: typeof virtual.createMemoryCluster = (options) => virtual.createMemoryCluster({ ...steady, ...options });
+export const formed: typeof virtual.formed = (t, options) =>
+  virtual.formed(t, { ...steady, ...options });
+export const createMemoryCluster: typeof virtual.createMemoryCluster = (options) =>
+  virtual.createMemoryCluster({ ...steady, ...options });
 export const until = untilOn(steadyClock, scaled(30_000));

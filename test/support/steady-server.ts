@@ -7,11 +7,21 @@ let users = 0;
 
 function timeout(ms: number): AbortSignal {
   const controller = new AbortController();
-  steadyClock.after(ms, () => controller.abort(new DOMException("The operation was aborted due to timeout", "TimeoutError")), "mayEnd");
+  steadyClock.after(
+    ms,
+    () =>
+      controller.abort(
+        new DOMException("The operation was aborted due to timeout", "TimeoutError"),
+      ),
+    "mayEnd",
+  );
   return controller.signal;
 }
 
-/** Puts `AbortSignal.timeout` on the steady clock until the test ends. Requests between the consoles and stream upgrades use it. */
+/**
+ * Puts `AbortSignal.timeout` on the steady clock until the test ends. Requests between the consoles
+ * and stream upgrades use it.
+ */
 export function useSteadyTimeouts(t: { after(run: () => unknown): void }): void {
   users++;
   AbortSignal.timeout = timeout;

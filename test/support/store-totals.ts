@@ -1,7 +1,13 @@
 /** Compares the stores of a cluster's datacenters directly, without the servers. */
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
-import { addHash, type DigestSum, digestOfSum, hashOfLease, hashOfState } from "../../proposals/store/digest.ts";
+import {
+  addHash,
+  type DigestSum,
+  digestOfSum,
+  hashOfLease,
+  hashOfState,
+} from "../../proposals/store/digest.ts";
 import { parseStateName, recordName, SETS } from "../../proposals/store/keys.ts";
 import { isPostgresUrl, parsePostgresUrl } from "../../proposals/store/postgres/url.ts";
 import { createChecksumCodec } from "../../proposals/store/record-codec.ts";
@@ -12,18 +18,27 @@ import { defaultLimits } from "../../protocol/limits.ts";
 import type { KeyState, LeaseState } from "../../protocol/types.ts";
 import { eventually, hangTimeoutMs } from "./wait.ts";
 
-/** What the table `head` keeps. Commits only add to these totals, so nothing else would notice a wrong sum or a lost row. */
+/**
+ * What the table `head` keeps. Commits only add to these totals, so nothing else would notice a
+ * wrong sum or a lost row.
+ */
 type Totals = { digest: bigint; records: number; tombstones: number; tombstoneKeyBytes: number };
 
 /**
- * Waits until all stores have the same digest, and the totals that each PostgreSQL store keeps equal those of its rows. They may differ
- * while writes are in flight or leases expire.
+ * Waits until all stores have the same digest, and the totals that each PostgreSQL store keeps
+ * equal those of its rows. They may differ while writes are in flight or leases expire.
  * @throws Error with the last difference
  */
 export async function untilStoresAgree(urls: readonly string[]): Promise<void> {
   const check = async () => {
-    const digests = await Promise.all(urls.map((url) => (isPostgresUrl(url) ? postgresDigest(url) : redisDigest(url))));
-    assert.equal(new Set(digests).size, 1, `the digests are ${digests.map((digest) => digest.toString(16)).join(", ")}`);
+    const digests = await Promise.all(
+      urls.map((url) => (isPostgresUrl(url) ? postgresDigest(url) : redisDigest(url))),
+    );
+    assert.equal(
+      new Set(digests).size,
+      1,
+      `the digests are ${digests.map((digest) => digest.toString(16)).join(", ")}`,
+    );
     return true;
   };
   await eventually("the stores agree", hangTimeoutMs, check, 250);
@@ -32,13 +47,29 @@ export async function untilStoresAgree(urls: readonly string[]): Promise<void> {
 /** @throws Error if the totals differ from those of the rows */
 async function postgresDigest(url: string): Promise<bigint> {
   // Imported on demand, because it loads the PostgreSQL driver.
-  const { query } = (await import("../../proposals/store/postgres/inspect.ts")).inspectPostgres(url, hangTimeoutMs);
+  const { query } = (await import("../../proposals/store/postgres/inspect.ts")).inspectPostgres(
+    url,
+    hangTimeoutMs,
+  );
   const { schema } = parsePostgresUrl(url);
-  const [head = []] = await query(`SELECT digest::text, records, tombstones, tombstone_key_bytes FROM ${schema}.head`);
+  const [head = []] = await query(
+    `SELECT digest::text, records, tombstones, tombstone_key_bytes FROM ${schema}.head`,
+  );
   const [records = 0, tombstones = 0, tombstoneKeyBytes = 0] = head.slice(1).map(Number);
-  const kept: Totals = { digest: BigInt(head[0] as string), records, tombstones, tombstoneKeyBytes };
-  const counted = totalsOf((await query(`SELECT name, tag || body, tombstone FROM ${schema}.data`)) as Row[]);
-  assert.deepEqual(kept, counted, `PostgreSQL keeps the totals ${inspect(kept)}, but its rows have ${inspect(counted)}`);
+  const kept: Totals = {
+    digest: BigInt(head[0] as string),
+    records,
+    tombstones,
+    tombstoneKeyBytes,
+  };
+  const counted = totalsOf(
+    (await query(`SELECT name, tag || body, tombstone FROM ${schema}.data`)) as Row[],
+  );
+  assert.deepEqual(
+    kept,
+    counted,
+    `PostgreSQL keeps the totals ${inspect(kept)}, but its rows have ${inspect(counted)}`,
+  );
   return kept.digest;
 }
 
@@ -67,7 +98,12 @@ function totalsOf(rows: readonly Row[]): Totals {
 }
 
 async function redisDigest(url: string): Promise<bigint> {
-  const redis = createRedis({ ...parseRedisUrl(url), enableReadyCheck: false, retryStrategy: () => null, disableClientInfo: true });
+  const redis = createRedis({
+    ...parseRedisUrl(url),
+    enableReadyCheck: false,
+    retryStrategy: () => null,
+    disableClientInfo: true,
+  });
   // The command fails with the same error.
   redis.on("error", () => undefined);
   try {

@@ -11,8 +11,14 @@ export type RelayOptions = {
   readonly onResponse?: (chunk: Buffer) => unknown;
 };
 
-/** @param target the port, or a function that chooses it for each connection. `null` refuses the connection */
-export async function startTcpRelay(target: number | (() => number | null), { path, onRequest, onResponse }: RelayOptions = {}) {
+/**
+ * @param target the port, or a function that chooses it for each connection. `null` refuses the
+ *   connection
+ */
+export async function startTcpRelay(
+  target: number | (() => number | null),
+  { path, onRequest, onResponse }: RelayOptions = {},
+) {
   const sockets = new Set<Socket>();
   let stalled = new Set<Socket>();
   const forward = (from: Socket, to: Socket, onChunk: RelayOptions["onRequest"]) => {
@@ -33,7 +39,10 @@ export async function startTcpRelay(target: number | (() => number | null), { pa
     forward(client, upstream, onRequest);
     forward(upstream, client, onResponse);
   });
-  await once(server.listen(path === undefined ? { host: "127.0.0.1", port: 0 } : { path }), "listening");
+  await once(
+    server.listen(path === undefined ? { host: "127.0.0.1", port: 0 } : { path }),
+    "listening",
+  );
   const cut = () => {
     for (const socket of sockets) socket.destroy();
   };

@@ -13,7 +13,8 @@ type Part = {
 };
 const history = (...parts: readonly Part[]): Operation[] =>
   parts.map(
-    ({ at: [startNs, endNs], ...part }) => ({ client: "a", key: "k", status: "ok", ...part, startNs, endNs }) as unknown as Operation,
+    ({ at: [startNs, endNs], ...part }) =>
+      ({ client: "a", key: "k", status: "ok", ...part, startNs, endNs }) as unknown as Operation,
   );
 
 const set = (value: string, version: number, at: readonly [number, number]): Part => ({
@@ -22,20 +23,59 @@ const set = (value: string, version: number, at: readonly [number, number]): Par
   result: { ok: true, version },
   at,
 });
-const get = (value: string | null, version: number, at: readonly [number, number]): Part => ({ op: "get", result: { value, version }, at });
+const get = (value: string | null, version: number, at: readonly [number, number]): Part => ({
+  op: "get",
+  result: { value, version },
+  at,
+});
 
-const cases: readonly { readonly name: string; readonly parts: readonly Part[]; readonly says: RegExp | null }[] = [
-  { name: "one after the other", parts: [set("a", 1, [0, 1]), get("a", 1, [2, 3]), set("b", 2, [4, 5])], says: null },
-  { name: "at once, in any order", parts: [set("a", 2, [0, 9]), set("b", 1, [0, 9]), get("b", 1, [0, 9])], says: null },
-  { name: "a stale read", parts: [set("a", 1, [0, 1]), get(null, 0, [2, 3])], says: /began after the end of/ },
-  { name: "a stale read after a read", parts: [set("a", 1, [0, 9]), get("a", 1, [1, 2]), get(null, 0, [3, 4])], says: /began after/ },
-  { name: "two of one version", parts: [set("a", 1, [0, 9]), set("b", 1, [0, 9])], says: /version 1 is both/ },
-  { name: "a lost write", parts: [set("a", 1, [0, 1]), set("b", 1, [2, 3])], says: /version 1 is both/ },
+const cases: readonly {
+  readonly name: string;
+  readonly parts: readonly Part[];
+  readonly says: RegExp | null;
+}[] = [
+  {
+    name: "one after the other",
+    parts: [set("a", 1, [0, 1]), get("a", 1, [2, 3]), set("b", 2, [4, 5])],
+    says: null,
+  },
+  {
+    name: "at once, in any order",
+    parts: [set("a", 2, [0, 9]), set("b", 1, [0, 9]), get("b", 1, [0, 9])],
+    says: null,
+  },
+  {
+    name: "a stale read",
+    parts: [set("a", 1, [0, 1]), get(null, 0, [2, 3])],
+    says: /began after the end of/,
+  },
+  {
+    name: "a stale read after a read",
+    parts: [set("a", 1, [0, 9]), get("a", 1, [1, 2]), get(null, 0, [3, 4])],
+    says: /began after/,
+  },
+  {
+    name: "two of one version",
+    parts: [set("a", 1, [0, 9]), set("b", 1, [0, 9])],
+    says: /version 1 is both/,
+  },
+  {
+    name: "a lost write",
+    parts: [set("a", 1, [0, 1]), set("b", 1, [2, 3])],
+    says: /version 1 is both/,
+  },
   { name: "a value of nobody", parts: [get("x", 1, [0, 1])], says: /nobody wrote x/ },
-  { name: "a value twice", parts: [set("a", 1, [0, 1]), get("a", 3, [2, 3])], says: /at versions 1 and 3/ },
+  {
+    name: "a value twice",
+    parts: [set("a", 1, [0, 1]), get("a", 3, [2, 3])],
+    says: /at versions 1 and 3/,
+  },
   {
     name: "a refused write that is seen",
-    parts: [{ op: "set", args: { value: "a" }, status: "fail", result: null, at: [0, 1] }, get("a", 1, [2, 3])],
+    parts: [
+      { op: "set", args: { value: "a" }, status: "fail", result: null, at: [0, 1] },
+      get("a", 1, [2, 3]),
+    ],
     says: /refused and seen/,
   },
   {
@@ -52,7 +92,12 @@ const cases: readonly { readonly name: string; readonly parts: readonly Part[]; 
     name: "a check-and-set over something else",
     parts: [
       set("a", 1, [0, 1]),
-      { op: "checkAndSet", args: { expectOneOf: [null], newValue: "b" }, result: { ok: true, version: 2 }, at: [2, 3] },
+      {
+        op: "checkAndSet",
+        args: { expectOneOf: [null], newValue: "b" },
+        result: { ok: true, version: 2 },
+        at: [2, 3],
+      },
     ],
     says: /it changed a/,
   },
@@ -60,13 +105,21 @@ const cases: readonly { readonly name: string; readonly parts: readonly Part[]; 
     name: "a check-and-set that fails although its condition was met",
     parts: [
       set("a", 1, [0, 1]),
-      { op: "checkAndSet", args: { expectOneOf: ["a"], newValue: "b" }, result: { ok: false, current: "a", version: 1 }, at: [2, 3] },
+      {
+        op: "checkAndSet",
+        args: { expectOneOf: ["a"], newValue: "b" },
+        result: { ok: false, current: "a", version: 1 },
+        at: [2, 3],
+      },
     ],
     says: /its condition was met, but it failed/,
   },
   {
     name: "a local read may be old",
-    parts: [set("a", 1, [0, 1]), { op: "getLocal", result: { value: null, version: 0 }, at: [2, 3] }],
+    parts: [
+      set("a", 1, [0, 1]),
+      { op: "getLocal", result: { value: null, version: 0 }, at: [2, 3] },
+    ],
     says: null,
   },
 ];

@@ -1,18 +1,37 @@
 /**
- * A cluster in this process: real replicas over memory stores, and a network that tests can partition. It runs on the virtual clock with
- * seeded randomness, so every run is the same.
+ * A cluster in this process: real replicas over memory stores, and a network that tests can
+ * partition. It runs on the virtual clock with seeded randomness, so every run is the same.
  */
 import assert from "node:assert/strict";
 import type { ProposeResult, Replica } from "../../proposals/api.ts";
-import { type Clock, type Peers, PeerUnreachable, type Random, type Store, type StorePermissions } from "../../proposals/ports.ts";
+import {
+  type Clock,
+  type Peers,
+  PeerUnreachable,
+  type Random,
+  type Store,
+  type StorePermissions,
+} from "../../proposals/ports.ts";
 import { createReplica } from "../../proposals/replica.ts";
 import { createStop, type StopSignal } from "../../proposals/stop.ts";
-import { createMemoryDisk, type MemoryDisk, type MemoryHooks, type MemoryStore, openMemoryStore } from "../../proposals/store/memory.ts";
+import {
+  createMemoryDisk,
+  type MemoryDisk,
+  type MemoryHooks,
+  type MemoryStore,
+  openMemoryStore,
+} from "../../proposals/store/memory.ts";
 import { defaultFormats } from "../../protocol/format.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import type { PeerRequest, ReplyEnvelope, RequestEnvelope } from "../../protocol/messages.ts";
 import type { Command, EntryOutcome, Key, KeyState, ReplicaId } from "../../protocol/types.ts";
-import { decodeReply, decodeRequest, encodeReply, encodeRequest, LATEST_VERSION } from "../../protocol/wire/versioned.ts";
+import {
+  decodeReply,
+  decodeRequest,
+  encodeReply,
+  encodeRequest,
+  LATEST_VERSION,
+} from "../../protocol/wire/versioned.ts";
 import { createLimits } from "../../sim/limits.ts";
 import { createRng } from "../../sim/random.ts";
 import { seed } from "./seed.ts";
@@ -23,7 +42,10 @@ import { scaled, untilOn } from "./wait.ts";
 export type Process = {
   readonly replica: Replica;
   readonly store: MemoryStore;
-  /** Errors that would have crashed a real process. `stop` fails if any are left, so a test that causes one must remove it. */
+  /**
+   * Errors that would have crashed a real process. `stop` fails if any are left, so a test that
+   * causes one must remove it.
+   */
   readonly fatal: unknown[];
   /** The learning requests that its replica workflow received. */
   readonly learnings: string[];
@@ -39,8 +61,9 @@ export type Process = {
 };
 
 /**
- * What happens to one request in transit. `replyLost`: it is processed, but its reply is dropped. `refused`: it is rejected, as by an older
- * build that does not know it. A number: its latency in ms.
+ * What happens to one request in transit. `replyLost`: it is processed, but its reply is dropped.
+ * `refused`: it is rejected, as by an older build that does not know it. A number: its latency in
+ * ms.
  */
 export type Transit = "deliver" | "lost" | "replyLost" | "refused" | number;
 export type Intercept = (message: {
@@ -53,13 +76,24 @@ export type Intercept = (message: {
 
 /** Guards against a hang only: a slow machine must not look like a fault. */
 const defaultTimeoutMs = 30_000;
-/** The virtual time that a request takes to arrive. At zero, a test that writes in a loop would keep the clock from advancing. */
+/**
+ * The virtual time that a request takes to arrive. At zero, a test that writes in a loop would keep
+ * the clock from advancing.
+ */
 const LATENCY_MS = 1;
 
-/** Part of a cluster's seed, so that two clusters of one test get different ids, and earlier tests have no influence. */
+/**
+ * Part of a cluster's seed, so that two clusters of one test get different ids, and earlier tests
+ * have no influence.
+ */
 let clustersRunning = 0;
 
-type SimDatacenter = { readonly number: number; disk: MemoryDisk; processes: Process[]; hooks: MemoryHooks };
+type SimDatacenter = {
+  readonly number: number;
+  disk: MemoryDisk;
+  processes: Process[];
+  hooks: MemoryHooks;
+};
 type StartOptions = {
   readonly name?: string;
   readonly loops?: "all" | "sync";
@@ -77,14 +111,23 @@ type StartOptions = {
 export type MemoryCluster = Awaited<ReturnType<typeof createMemoryCluster>>;
 
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
-export const set = (key: string, value: string): Command => ({ kind: "set", key: key as Key, value: bytes(value) });
-export const textOf = ({ value }: KeyState): string | null => (value === null ? null : new TextDecoder().decode(value));
-export const kindOf = (outcome: EntryOutcome): string => (outcome.kind === "results" ? (outcome.results[0]?.kind ?? "none") : outcome.kind);
+export const set = (key: string, value: string): Command => ({
+  kind: "set",
+  key: key as Key,
+  value: bytes(value),
+});
+export const textOf = ({ value }: KeyState): string | null =>
+  value === null ? null : new TextDecoder().decode(value);
+export const kindOf = (outcome: EntryOutcome): string =>
+  outcome.kind === "results" ? (outcome.results[0]?.kind ?? "none") : outcome.kind;
 
 /** A formed cluster, by default of three voters. It stops with the test. */
 export async function formed(
   t: { after(fn: () => unknown): void },
-  { voters, ...options }: Partial<Parameters<typeof createMemoryCluster>[0]> & { readonly voters?: number } = {},
+  {
+    voters,
+    ...options
+  }: Partial<Parameters<typeof createMemoryCluster>[0]> & { readonly voters?: number } = {},
 ): Promise<MemoryCluster> {
   const { datacenters = 3 } = options;
   const cluster = await createMemoryCluster({ ...options, datacenters });
@@ -93,7 +136,10 @@ export async function formed(
   return cluster;
 }
 
-/** Creates empty datacenters numbered from 1; `form` makes them a cluster. If they join in order, their numbers are their replica ids. */
+/**
+ * Creates empty datacenters numbered from 1; `form` makes them a cluster. If they join in order,
+ * their numbers are their replica ids.
+ */
 export async function createMemoryCluster({
   datacenters: count,
   clock = virtualClock,
@@ -110,9 +156,15 @@ export async function createMemoryCluster({
   readonly clock?: Clock;
   readonly random?: Random;
   readonly wallMs?: (datacenter: number) => number;
-  /** The CPU load that every process reports. They all run in this process, so the real load would be meaningless. */
+  /**
+   * The CPU load that every process reports. They all run in this process, so the real load would
+   * be meaningless.
+   */
   readonly busyShare?: () => number;
-  /** Whether a learner fetches its snapshot automatically, as its replica workflow does. Otherwise the test drives the transfer. */
+  /**
+   * Whether a learner fetches its snapshot automatically, as its replica workflow does. Otherwise
+   * the test drives the transfer.
+   */
   readonly learns?: boolean;
   readonly omitPreviousValues?: boolean;
   readonly limits?: Partial<Limits>;
@@ -125,16 +177,21 @@ export async function createMemoryCluster({
   /** The fatal errors of all processes, including dead ones. */
   const fatal: unknown[][] = [];
   clustersRunning++;
-  const until = untilOn(clock, clock === virtualClock ? defaultTimeoutMs : scaled(defaultTimeoutMs));
+  const until = untilOn(
+    clock,
+    clock === virtualClock ? defaultTimeoutMs : scaled(defaultTimeoutMs),
+  );
   // On the real clock one turn of the event loop is enough to let other work go first.
-  const travel = () => (clock === virtualClock ? clock.sleep(LATENCY_MS) : new Promise(setImmediate));
+  const travel = () =>
+    clock === virtualClock ? clock.sleep(LATENCY_MS) : new Promise(setImmediate);
   let isStopped = false;
   const blockedLinks = new Set<string>();
   let intercept: Intercept = () => "deliver";
   let autoLearns = learns;
 
   const urlOf = (datacenter: number) => `http://site-${datacenter}.test`;
-  const datacenterAt = (url: string) => datacenters.get(Number(/^http:\/\/site-(\d+)\.test$/.exec(url)?.[1])) ?? null;
+  const datacenterAt = (url: string) =>
+    datacenters.get(Number(/^http:\/\/site-(\d+)\.test$/.exec(url)?.[1])) ?? null;
   const isUp = (from: number, to: number) => !blockedLinks.has(`${from}>${to}`);
 
   function peersOf(datacenter: SimDatacenter, replica: () => Replica): Peers {
@@ -152,28 +209,60 @@ export async function createMemoryCluster({
         throw new PeerUnreachable(`${url} did not reply`);
       };
       const from = (replica().report().self ?? 0) as ReplicaId;
-      const transit = intercept({ from, to: (there?.number ?? 0) as ReplicaId, request, traces: [...(traces ?? [])] });
+      const transit = intercept({
+        from,
+        to: (there?.number ?? 0) as ReplicaId,
+        request,
+        traces: [...(traces ?? [])],
+      });
       if (typeof transit === "number") await clock.sleep(transit, signal);
       const process = there?.processes.findLast(({ hasPeerPort }) => hasPeerPort);
-      if (there === null || process === undefined || !isUp(datacenter.number, there.number) || transit === "lost") return never();
-      const envelope = decodeRequest(LATEST_VERSION, encodeRequest(LATEST_VERSION, { header: replica().header(to), requests: [request] }));
+      if (
+        there === null ||
+        process === undefined ||
+        !isUp(datacenter.number, there.number) ||
+        transit === "lost"
+      )
+        return never();
+      const envelope = decodeRequest(
+        LATEST_VERSION,
+        encodeRequest(LATEST_VERSION, { header: replica().header(to), requests: [request] }),
+      );
       const replyEnvelope = await within(clock, replyOf(process, envelope), timeoutMs, signal);
-      if (replyEnvelope === null || !isUp(there.number, datacenter.number) || transit === "replyLost") return never();
-      const { header, replies } = decodeReply(LATEST_VERSION, encodeReply(LATEST_VERSION, replyEnvelope));
-      if (transit === "refused") return { header, reply: { kind: "refused" as const, code: "badRequest", message: "not known here" } };
+      if (
+        replyEnvelope === null ||
+        !isUp(there.number, datacenter.number) ||
+        transit === "replyLost"
+      )
+        return never();
+      const { header, replies } = decodeReply(
+        LATEST_VERSION,
+        encodeReply(LATEST_VERSION, replyEnvelope),
+      );
+      if (transit === "refused")
+        return {
+          header,
+          reply: { kind: "refused" as const, code: "badRequest", message: "not known here" },
+        };
       return { header, reply: replies[0] as (typeof replies)[number] };
     };
     // Quorum calls rely on a request ending at its timeout, however long its transit takes.
     const send: typeof exchange = async (url, to, request, options) => {
       const timeoutMs = options.idleTimeoutMs ?? options.timeoutMs;
-      const response = await within(clock, exchange(url, to, request, { ...options, timeoutMs }), timeoutMs, undefined);
+      const response = await within(
+        clock,
+        exchange(url, to, request, { ...options, timeoutMs }),
+        timeoutMs,
+        undefined,
+      );
       if (response === null) throw new PeerUnreachable(`${url} did not reply`);
       return response;
     };
     return {
       request: (to, request, options) => {
         const url = addresses.get(to);
-        if (url === undefined) return Promise.reject(new PeerUnreachable(`replica ${to} has no address here`));
+        if (url === undefined)
+          return Promise.reject(new PeerUnreachable(`replica ${to} has no address here`));
         return send(url, to, request, options);
       },
       requestUrl: (url, to, request, options) => send(url, to, request, options),
@@ -211,18 +300,37 @@ export async function createMemoryCluster({
     const broken: unknown[] = [];
     fatal.push(broken);
     const learnings: string[] = [];
-    const logged: Pick<Process, "errors" | "warnings" | "infos"> = { errors: [], warnings: [], infos: [] };
-    const logTo = (messages: string[]) => (_fields: object, message: string) => void messages.push(message);
+    const logged: Pick<Process, "errors" | "warnings" | "infos"> = {
+      errors: [],
+      warnings: [],
+      infos: [],
+    };
+    const logTo = (messages: string[]) => (_fields: object, message: string) =>
+      void messages.push(message);
     const quiet = () => {};
-    const log = { debug: quiet, info: logTo(logged.infos), warn: logTo(logged.warnings), error: logTo(logged.errors) };
+    const log = {
+      debug: quiet,
+      info: logTo(logged.infos),
+      warn: logTo(logged.warnings),
+      error: logTo(logged.errors),
+    };
     const verbose = globalThis.process.env as { EPOXY_TEST_LOG?: string };
     if (verbose.EPOXY_TEST_LOG !== undefined) {
       for (const level of ["debug", "info", "warn", "error"] as const)
         log[level] = ((fields: object, message: string) =>
-          console.log(`${Math.round(clock.monotonicMs())} site-${number} ${level} ${message}`, fields)) as never;
+          console.log(
+            `${Math.round(clock.monotonicMs())} site-${number} ${level} ${message}`,
+            fields,
+          )) as never;
     }
     const workflows = {
-      beginLearning: async ({ learnId, sources }: { readonly learnId: string; readonly sources: readonly ReplicaId[] }) => {
+      beginLearning: async ({
+        learnId,
+        sources,
+      }: {
+        readonly learnId: string;
+        readonly sources: readonly ReplicaId[];
+      }) => {
         learnings.push(learnId);
         if (autoLearns) void transferSnapshot(() => replica, sources).catch(() => {});
       },
@@ -243,7 +351,14 @@ export async function createMemoryCluster({
         log,
         meter: meter ?? { count: quiet, observe: quiet },
       },
-      { build: "test", processName: name, loops, verifyIntervalMs, omitPreviousValues, onFatal: (error) => broken.push(error) },
+      {
+        build: "test",
+        processName: name,
+        loops,
+        verifyIntervalMs,
+        omitPreviousValues,
+        onFatal: (error) => broken.push(error),
+      },
     );
     const leave = () => {
       datacenter.processes = datacenter.processes.filter((one) => one !== process);
@@ -271,7 +386,10 @@ export async function createMemoryCluster({
   }
 
   /** Fetches a snapshot page by page from the first source, as the replica workflow does. */
-  async function transferSnapshot(replica: () => Replica, sources: readonly ReplicaId[]): Promise<void> {
+  async function transferSnapshot(
+    replica: () => Replica,
+    sources: readonly ReplicaId[],
+  ): Promise<void> {
     for (let cursor = "", done = false; !done; )
       ({ cursor, done } = await replica().learnPage({ source: sources[0] as ReplicaId, cursor }));
   }
@@ -301,18 +419,36 @@ export async function createMemoryCluster({
       leaving: false,
     };
     const members = await first.changeMembers(
-      (now) => ({ ...now, nextId: (now.nextId + 1) as ReplicaId, members: [...now.members, { ...member, id: now.nextId }] }),
+      (now) => ({
+        ...now,
+        nextId: (now.nextId + 1) as ReplicaId,
+        members: [...now.members, { ...member, id: now.nextId }],
+      }),
       5_000,
     );
     const id = (members.nextId - 1) as ReplicaId;
-    await first.requestLearning({ id, url: urlOf(datacenter), learnId: `learn-${datacenter}`, sources: [1 as ReplicaId] });
-    if (autoLearns) await until(`datacenter ${datacenter} has learned`, () => replicaOf(datacenter).report().epoch > 0);
+    await first.requestLearning({
+      id,
+      url: urlOf(datacenter),
+      learnId: `learn-${datacenter}`,
+      sources: [1 as ReplicaId],
+    });
+    if (autoLearns)
+      await until(
+        `datacenter ${datacenter} has learned`,
+        () => replicaOf(datacenter).report().epoch > 0,
+      );
     return id;
   }
 
   /** Bootstraps a cluster with datacenter 1 as its only member. */
   async function begin(): Promise<void> {
-    await replicaOf(1).bootstrap({ clusterName: "test", name: "dc-1", peerUrl: urlOf(1), apiUrl: urlOf(1) });
+    await replicaOf(1).bootstrap({
+      clusterName: "test",
+      name: "dc-1",
+      peerUrl: urlOf(1),
+      apiUrl: urlOf(1),
+    });
     await until("site 1 serves", () => replicaOf(1).report().problems.length === 0);
   }
 
@@ -340,14 +476,19 @@ export async function createMemoryCluster({
         { timeoutMs: 15_000 },
       );
       for (let datacenter = 1; datacenter <= voters; datacenter++)
-        await until(`site ${datacenter} serves`, () => replicaOf(datacenter).report().problems.length === 0);
+        await until(
+          `site ${datacenter} serves`,
+          () => replicaOf(datacenter).report().problems.length === 0,
+        );
     },
     /** Blocks messages between two datacenters, in this direction only. */
     partition: (from: number, to: number) => void blockedLinks.add(`${from}>${to}`),
     /** Partitions a datacenter from all others, in both directions. */
     isolate(datacenter: number): void {
       for (const other of datacenters.keys())
-        if (other !== datacenter) for (const link of [`${datacenter}>${other}`, `${other}>${datacenter}`]) blockedLinks.add(link);
+        if (other !== datacenter)
+          for (const link of [`${datacenter}>${other}`, `${other}>${datacenter}`])
+            blockedLinks.add(link);
     },
     heal: () => blockedLinks.clear(),
     /** From now on as with `learns: false`. */
@@ -357,16 +498,28 @@ export async function createMemoryCluster({
     intercept(next: Intercept | null): void {
       intercept = next ?? (() => "deliver");
     },
-    propose: (datacenter: number, command: Command, timeoutMs = defaultTimeoutMs): Promise<ProposeResult> =>
+    propose: (
+      datacenter: number,
+      command: Command,
+      timeoutMs = defaultTimeoutMs,
+    ): Promise<ProposeResult> =>
       replicaOf(datacenter).propose({ commands: [command], idempotencyKey: null, timeoutMs }),
-    read: async (datacenter: number, key: string, timeoutMs = defaultTimeoutMs): Promise<string | null> =>
+    read: async (
+      datacenter: number,
+      key: string,
+      timeoutMs = defaultTimeoutMs,
+    ): Promise<string | null> =>
       textOf(await replicaOf(datacenter).read(key as Key, "linearizable", timeoutMs)),
     local: async (datacenter: number, key: string): Promise<string | null> =>
       textOf(await replicaOf(datacenter).read(key as Key, "local", 1_000)),
     async stop(): Promise<void> {
       if (!isStopped) clustersRunning--;
       isStopped = true;
-      await Promise.all([...datacenters.values()].flatMap((datacenter) => datacenter.processes.map((process) => process.stop())));
+      await Promise.all(
+        [...datacenters.values()].flatMap((datacenter) =>
+          datacenter.processes.map((process) => process.stop()),
+        ),
+      );
       assert.deepEqual(fatal.flat(), [], "no invariant was broken");
     },
   };
@@ -376,7 +529,12 @@ export async function createMemoryCluster({
 const replyOf = ({ replica }: Process, envelope: RequestEnvelope): Promise<ReplyEnvelope | null> =>
   replica.handle(envelope).catch(() => null);
 
-async function within<T>(clock: Clock, promise: Promise<T>, ms: number, signal: StopSignal | undefined): Promise<T | null> {
+async function within<T>(
+  clock: Clock,
+  promise: Promise<T>,
+  ms: number,
+  signal: StopSignal | undefined,
+): Promise<T | null> {
   const over = createStop();
   signal?.addEventListener("abort", over.abort);
   try {

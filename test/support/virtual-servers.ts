@@ -13,7 +13,11 @@ import { type Host, listen } from "./virtual-network.ts";
 export type VirtualServer = Host & { readonly app: FastifyInstance };
 
 /** @param prepare may add hooks before the routes are built */
-export async function virtualServer(t: TestContext, deps: DepsChange, prepare?: (app: FastifyInstance) => void): Promise<VirtualServer> {
+export async function virtualServer(
+  t: TestContext,
+  deps: DepsChange,
+  prepare?: (app: FastifyInstance) => void,
+): Promise<VirtualServer> {
   const random = createRng(`${seed}/routes ${deps.replica?.report().self}`);
   const { app } = fakeApp({ clock: virtualClock, random, ...deps });
   t.after(() => app.close());
@@ -22,7 +26,10 @@ export async function virtualServer(t: TestContext, deps: DepsChange, prepare?: 
   return Object.assign(listen(t, app.server), { app });
 }
 
-/** Three datacenters with one server each. The servers have no peer ports, so the console cannot query another datacenter. */
+/**
+ * Three datacenters with one server each. The servers have no peer ports, so the console cannot
+ * query another datacenter.
+ */
 export async function virtualDatacenters(
   t: TestContext,
   deps: DepsChange = {},
@@ -36,11 +43,19 @@ export async function virtualDatacenters(
     return virtualServer(t, { limits, formats, ...deps, replica, store }, prepare);
   };
   const servers = await Promise.all([serverAt(1), serverAt(2), serverAt(3)]);
-  return { cluster, servers, urlOf: (datacenter: number) => (servers[datacenter - 1] as VirtualServer).url };
+  return {
+    cluster,
+    servers,
+    urlOf: (datacenter: number) => (servers[datacenter - 1] as VirtualServer).url,
+  };
 }
 
 /** Records each request, and responds as `respond` says. */
-export function virtualStub(t: TestContext, respond: (seen: Seen) => Reply, oneWayMs?: number): Host & { readonly seen: Seen[] } {
+export function virtualStub(
+  t: TestContext,
+  respond: (seen: Seen) => Reply,
+  oneWayMs?: number,
+): Host & { readonly seen: Seen[] } {
   const seen: Seen[] = [];
   const server = createServer((request, response) => {
     const { method = "", url = "", headers } = request;
@@ -52,7 +67,9 @@ export function virtualStub(t: TestContext, respond: (seen: Seen) => Reply, oneW
       const reply = respond(received);
       if (reply === "reset") return void request.socket.destroy();
       const text = typeof reply.body === "string" ? reply.body : JSON.stringify(reply.body ?? {});
-      response.writeHead(reply.status, { "content-type": "application/json", ...reply.headers }).end(text);
+      response
+        .writeHead(reply.status, { "content-type": "application/json", ...reply.headers })
+        .end(text);
     });
   });
   return Object.assign(listen(t, server, oneWayMs), { seen });

@@ -23,5 +23,7 @@ test("eventually retries a condition that throws, and reports its last error on 
   let attempts = 0;
   await eventually("it is ready", hangTimeoutMs, () => ++attempts === 3 || refused(), 1);
   assert.equal(attempts, 3);
-  await assert.rejects(eventually("it is ready", 1, refused, 1), { message: "not within 1 ms: it is ready (connection refused)" });
+  await assert.rejects(eventually("it is ready", 1, refused, 1), {
+    message: "not within 1 ms: it is ready (connection refused)",
+  });
 });

@@ -1,4 +1,7 @@
-/** Datacenters that wait for `epoxy init`: real replicas over memory stores, behind real ports. The test takes the coordinator's steps. */
+/**
+ * Datacenters that wait for `epoxy init`: real replicas over memory stores, behind real ports. The
+ * test takes the coordinator's steps.
+ */
 import type { Socket } from "node:net";
 import type { TestContext } from "node:test";
 import { buildConnector } from "undici";
@@ -15,7 +18,8 @@ import { createMemoryCluster, until } from "./steady-cluster.ts";
 import { useSteadyTimeouts } from "./steady-server.ts";
 
 export const peerUrlOf = (datacenter: number) => `http://site-${datacenter}.test`;
-export const listOf = (...datacenters: number[]) => datacenters.map((each) => `dc-${each}=${peerUrlOf(each)}`);
+export const listOf = (...datacenters: number[]) =>
+  datacenters.map((each) => `dc-${each}=${peerUrlOf(each)}`);
 
 /** For tests that need not spend real time on the wait of `epoxy init` for heartbeats. */
 export const withoutWait = { initListenMs: 0 };
@@ -41,7 +45,9 @@ export async function waitingDatacenters(t: TestContext, count = 3, limits = {})
     const port = Number(peerPorts.get(`site-${number}.test`));
     peerPorts.delete(`site-${number}.test`);
     const open = [...sockets].filter(({ remotePort }) => remotePort === port);
-    await Promise.all(open.map((socket) => new Promise((resolve) => socket.once("close", resolve).destroy())));
+    await Promise.all(
+      open.map((socket) => new Promise((resolve) => socket.once("close", resolve).destroy())),
+    );
   }
 
   /** Starts a server, or a new one with other settings. */
@@ -66,13 +72,25 @@ export async function waitingDatacenters(t: TestContext, count = 3, limits = {})
     peerPorts.set(`site-${number}.test`, new URL(await listenForPeers(t, deps)).port);
   }
   async function startWorker(number: number): Promise<void> {
-    const { store } = await cluster.start(number, { name: `worker ${number}`, loops: "sync", hasPeerPort: false });
+    const { store } = await cluster.start(number, {
+      name: `worker ${number}`,
+      loops: "sync",
+      hasPeerPort: false,
+    });
     await until("the worker has written a heartbeat", async () =>
-      ((await store.read("processes", [""]))[0]?.processes ?? []).some(({ name }) => name.startsWith("worker")),
+      ((await store.read("processes", [""]))[0]?.processes ?? []).some(({ name }) =>
+        name.startsWith("worker"),
+      ),
     );
   }
-  /** Restarts the datacenter on an empty store. @param prepare runs before any process has started on it */
-  async function loseDisk(number: number, { hasWorker = true, prepare = async () => {} } = {}): Promise<void> {
+  /**
+   * Restarts the datacenter on an empty store.
+   * @param prepare runs before any process has started on it
+   */
+  async function loseDisk(
+    number: number,
+    { hasWorker = true, prepare = async () => {} } = {},
+  ): Promise<void> {
     for (const process of [...cluster.datacenter(number).processes]) await process.kill();
     cluster.datacenter(number).disk = createMemoryDisk();
     await prepare();
@@ -83,13 +101,20 @@ export async function waitingDatacenters(t: TestContext, count = 3, limits = {})
   /** Gives these datacenters their snapshots, and makes them and the first replica the voters. */
   async function join(first: number, others: readonly number[]): Promise<void> {
     const founder = cluster.replica(first);
-    await until("the first replica votes", () => founder.changeMembers(() => null, 60_000).then(Boolean, () => false));
+    await until("the first replica votes", () =>
+      founder.changeMembers(() => null, 60_000).then(Boolean, () => false),
+    );
     const ids: ReplicaId[] = [];
     for (const number of others) {
       const url = peerUrlOf(number);
       const { incarnation } = await founder.healthCheck(url);
       const { members } = await founder.changeMembers(
-        (now) => ({ ...now, members: now.members.map((member) => (member.peerUrl === url ? { ...member, incarnation } : member)) }),
+        (now) => ({
+          ...now,
+          members: now.members.map((member) =>
+            member.peerUrl === url ? { ...member, incarnation } : member,
+          ),
+        }),
         60_000,
       );
       const id = members.find(({ peerUrl }) => peerUrl === url)?.id as ReplicaId;
@@ -109,7 +134,8 @@ export async function waitingDatacenters(t: TestContext, count = 3, limits = {})
     await founder.changeVoters([...founder.report().voters, ...ids].sort(), { timeoutMs: 60_000 });
   }
 
-  for (let number = 1; number <= count; number++) await Promise.all([startWorker(number), serve(number)]);
+  for (let number = 1; number <= count; number++)
+    await Promise.all([startWorker(number), serve(number)]);
   const apiUrlOf = (number: number) => apiUrls.get(number) as string;
   return {
     cluster,
@@ -118,13 +144,27 @@ export async function waitingDatacenters(t: TestContext, count = 3, limits = {})
     join,
     closePeerPort,
     run: (at: number, ...args: string[]) =>
-      runCli([...args, "--api", apiUrlOf(at), "--timeout", "60"], { env: { EPOXY_TOKEN: adminToken } }),
+      runCli([...args, "--api", apiUrlOf(at), "--timeout", "60"], {
+        env: { EPOXY_TOKEN: adminToken },
+      }),
     /** The clusters that the stores belong to, with null for none. */
-    clusterIds: () => Promise.all(Array.from({ length: count }, async (_, i) => (await cluster.replica(i + 1).reportNow()).clusterId)),
+    clusterIds: () =>
+      Promise.all(
+        Array.from(
+          { length: count },
+          async (_, i) => (await cluster.replica(i + 1).reportNow()).clusterId,
+        ),
+      ),
     serving: (...numbers: number[]) =>
-      until("they serve", () => numbers.every((number) => cluster.replica(number).report().problems.length === 0)),
+      until("they serve", () =>
+        numbers.every((number) => cluster.replica(number).report().problems.length === 0),
+      ),
     status: async (at: number, method: string, path: string) => {
-      const init = { method, headers: { authorization: `Bearer ${adminToken}` }, ...(method === "PUT" ? { body: "x" } : {}) };
+      const init = {
+        method,
+        headers: { authorization: `Bearer ${adminToken}` },
+        ...(method === "PUT" ? { body: "x" } : {}),
+      };
       const response = await fetch(`${apiUrlOf(at)}${path}`, init);
       await response.body?.cancel();
       return response.status;

@@ -1,7 +1,16 @@
-/** One message and record of every kind, with every kind of command and result in them. Their bytes are in test/vectors. */
+/**
+ * One message and record of every kind, with every kind of command and result in them. Their bytes
+ * are in test/vectors.
+ */
 
 import { instanceId } from "../../protocol/ids.ts";
-import type { PeerReply, PeerRequest, ReplyHeader, RequestHeader, SyncState } from "../../protocol/messages.ts";
+import type {
+  PeerReply,
+  PeerRequest,
+  ReplyHeader,
+  RequestHeader,
+  SyncState,
+} from "../../protocol/messages.ts";
 import type {
   Ballot,
   ChainLink,
@@ -34,18 +43,30 @@ const frontier: Frontier = [
   [r(2), 1 as Slot],
   [r(8191), (2 ** 40 - 1) as Slot],
 ];
-const deps: Deps = { floor: frontier, explicit: [id(1, 1001), id(1, 1009), id(2, 300), id(3, 2 ** 40 - 1)] };
+const deps: Deps = {
+  floor: frontier,
+  explicit: [id(1, 1001), id(1, 1009), id(2, 300), id(3, 2 ** 40 - 1)],
+};
 const noDeps: Deps = { floor: [], explicit: [] };
 const ballot: Ballot = { epoch, counter: 2 ** 53 - 1, replica: r(2) };
 const ownBallot: Ballot = { epoch, counter: 0, replica: r(1) };
 const digits16 = "00112233445566778899aabbccddeeff";
 const digits32 = digits16.repeat(2);
-const idempotency: Idempotency = { key: "order-\u00e9-17", fingerprint: digits32, stampMs: 1_790_000_000_123 };
+const idempotency: Idempotency = {
+  key: "order-\u00e9-17",
+  fingerprint: digits32,
+  stampMs: 1_790_000_000_123,
+};
 
 const commands: Command[] = [
   { kind: "set", key, value: bytes(0, 1, 255) },
   { kind: "set", key: "" as Key, value: null },
-  { kind: "checkAndSet", key, expect: { kind: "oneOf", values: [null, bytes(), bytes(7)] }, newValue: bytes(9) },
+  {
+    kind: "checkAndSet",
+    key,
+    expect: { kind: "oneOf", values: [null, bytes(), bytes(7)] },
+    newValue: bytes(9),
+  },
   { kind: "checkAndSet", key, expect: { kind: "version", version: 2 ** 53 - 1 }, newValue: null },
   { kind: "delete", key },
   { kind: "add", key, delta: -(2n ** 63n) },
@@ -72,7 +93,13 @@ const leasePayload: Payload = {
     {
       commands: [
         { kind: "attach", key, lease, expect: null, value: bytes(1) },
-        { kind: "txn", checks: [], commands: [{ kind: "attach", key, lease, expect: { kind: "version", version: 0 }, value: bytes() }] },
+        {
+          kind: "txn",
+          checks: [],
+          commands: [
+            { kind: "attach", key, lease, expect: { kind: "version", version: 0 }, value: bytes() },
+          ],
+        },
         { kind: "grantLease", lease, ttlMs: 15_000 },
         { kind: "renewLease", lease },
         { kind: "endLease", lease, renewals: 7 },
@@ -89,8 +116,18 @@ const listedPayload: Payload = {
   entries: [
     {
       commands: [
-        { kind: "checkAndSet", key, expect: { kind: "listed", isListed: false, values: [null], versions: [] }, newValue: bytes(1) },
-        { kind: "checkAndSet", key, expect: { kind: "listed", isListed: true, values: [bytes(7)], versions: [3, 300] }, newValue: null },
+        {
+          kind: "checkAndSet",
+          key,
+          expect: { kind: "listed", isListed: false, values: [null], versions: [] },
+          newValue: bytes(1),
+        },
+        {
+          kind: "checkAndSet",
+          key,
+          expect: { kind: "listed", isListed: true, values: [bytes(7)], versions: [3, 300] },
+          newValue: null,
+        },
       ],
       idempotency: null,
     },
@@ -102,7 +139,11 @@ const withinPayload: Payload = {
     {
       commands: [
         { kind: "addWithin", key, delta: -3n, min: -(2n ** 63n), max: 2n ** 63n - 1n },
-        { kind: "txn", checks: [], commands: [{ kind: "addWithin", key, delta: 1n, min: 0n, max: 512n }] },
+        {
+          kind: "txn",
+          checks: [],
+          commands: [{ kind: "addWithin", key, delta: 1n, min: 0n, max: 512n }],
+        },
       ],
       idempotency: null,
     },
@@ -134,7 +175,10 @@ const payload: Payload = {
     { commands: [{ kind: "get", key }], idempotency },
   ],
 };
-const small: Payload = { seq: 0, entries: [{ commands: [{ kind: "delete", key }], idempotency: null }] };
+const small: Payload = {
+  seq: 0,
+  entries: [{ commands: [{ kind: "delete", key }], idempotency: null }],
+};
 
 const results: EntryOutcome = {
   kind: "results",
@@ -145,7 +189,11 @@ const results: EntryOutcome = {
     { kind: "added" },
     {
       kind: "txn",
-      results: [{ kind: "written", version: 1 }, { kind: "added" }, { kind: "expectedValueDoesNotMatch", current: null, version: 5 }],
+      results: [
+        { kind: "written", version: 1 },
+        { kind: "added" },
+        { kind: "expectedValueDoesNotMatch", current: null, version: 5 },
+      ],
     },
     { kind: "expectedValueDoesNotMatch", current: bytes(3), version: 9 },
     { kind: "checkFailed", failed: 1, current: null, version: 0 },
@@ -153,8 +201,17 @@ const results: EntryOutcome = {
     { kind: "bucketClosed" },
   ],
 };
-const outcomes: EntryOutcome[] = [results, { kind: "idempotencyKeyReused" }, { kind: "idempotencyKeyExpired" }];
-const idempotencyRecord: Records["row"] = { fingerprint: digits32, stampMs: 1_790_000_000_123, instance: id(2, 5), outcome: results };
+const outcomes: EntryOutcome[] = [
+  results,
+  { kind: "idempotencyKeyReused" },
+  { kind: "idempotencyKeyExpired" },
+];
+const idempotencyRecord: Records["row"] = {
+  fingerprint: digits32,
+  stampMs: 1_790_000_000_123,
+  instance: id(2, 5),
+  outcome: results,
+};
 const writes: Write[] = [
   { kind: "value", id: key, record: { value: bytes(1), version: 4 } },
   { kind: "value", id: key, record: { value: null, version: 5 } },
@@ -174,15 +231,37 @@ export const link: ChainLink = {
     coordinator: r(1),
     nextId: r(301),
     members: [
-      { id: r(1), name: "dc-1", peerUrl: "http://a:1", apiUrl: "http://a:2", voter: true, incarnation: digits16, leaving: false },
-      { id: r(300), name: "Z\u00fcrich", peerUrl: "", apiUrl: "", voter: false, incarnation: null, leaving: true },
+      {
+        id: r(1),
+        name: "dc-1",
+        peerUrl: "http://a:1",
+        apiUrl: "http://a:2",
+        voter: true,
+        incarnation: digits16,
+        leaving: false,
+      },
+      {
+        id: r(300),
+        name: "Z\u00fcrich",
+        peerUrl: "",
+        apiUrl: "",
+        voter: false,
+        incarnation: null,
+        leaving: true,
+      },
     ],
     removed: [r(2), r(7)],
   },
   previousHash: digits32,
   hash: digits32,
 };
-const firstLink: ChainLink = { ...link, epoch: 1 as Epoch, voters: [r(1)], settled: { frontier: [], listed: [] }, previousHash: "" };
+const firstLink: ChainLink = {
+  ...link,
+  epoch: 1 as Epoch,
+  voters: [r(1)],
+  settled: { frontier: [], listed: [] },
+  previousHash: "",
+};
 const sync: SyncState = {
   executed: frontier,
   advertisedFloor: [],
@@ -193,12 +272,34 @@ const sync: SyncState = {
   digest: digits16,
 };
 
-export const requestHeader: RequestHeader = { clusterId: digits16, from: r(1), to: r(2), incarnation: digits16, epoch, counter: 1234 };
+export const requestHeader: RequestHeader = {
+  clusterId: digits16,
+  from: r(1),
+  to: r(2),
+  incarnation: digits16,
+  epoch,
+  counter: 1234,
+};
 /** The header of a replica that has no identity yet. */
-export const learnerHeader: RequestHeader = { clusterId: "", from: r(0), to: 0, incarnation: "", epoch: 0 as Epoch, counter: 0 };
-export const replyHeader: ReplyHeader = { from: r(2), incarnation: digits16, epoch, status: "learning", counter: 5 };
+export const learnerHeader: RequestHeader = {
+  clusterId: "",
+  from: r(0),
+  to: 0,
+  incarnation: "",
+  epoch: 0 as Epoch,
+  counter: 0,
+};
+export const replyHeader: ReplyHeader = {
+  from: r(2),
+  incarnation: digits16,
+  epoch,
+  status: "learning",
+  counter: 5,
+};
 
-export const requestExamples: { readonly [K in PeerRequest["kind"]]: PeerRequest & { readonly kind: K } } = {
+export const requestExamples: {
+  readonly [K in PeerRequest["kind"]]: PeerRequest & { readonly kind: K };
+} = {
   preAccept: { kind: "preAccept", epoch, id: id(1, 1010), payload, deps },
   accept: { kind: "accept", epoch, id: id(1, 1010), ballot, value: "nop", deps: noDeps },
   commit: { kind: "commit", epoch, id: id(1, 1010), value: small, deps },
@@ -206,15 +307,37 @@ export const requestExamples: { readonly [K in PeerRequest["kind"]]: PeerRequest
   recover: { kind: "recover", epoch, id: id(1, 1010), ballot },
   validate: { kind: "validate", epoch, id: id(1, 1010), ballot, payload: small, deps },
   waiting: { kind: "waiting", epoch, id: id(1, 1010), count: 2 },
-  readIndex: { kind: "readIndex", epoch, footprints: ["k", `k${key}`, "iorder-17", "b497222.17"] as Footprint[] },
+  readIndex: {
+    kind: "readIndex",
+    epoch,
+    footprints: ["k", `k${key}`, "iorder-17", "b497222.17"] as Footprint[],
+  },
   sync: { kind: "sync", ...sync },
-  downloadInstances: { kind: "downloadInstances", ranges: [{ replica: r(3), from: 1, to: 2 ** 40 - 1 }] },
+  downloadInstances: {
+    kind: "downloadInstances",
+    ranges: [{ replica: r(3), from: 1, to: 2 ** 40 - 1 }],
+  },
   kvGet: { kind: "kvGet", key },
   healthCheck: { kind: "healthCheck" },
-  beginLearning: { kind: "beginLearning", learnId: "learn-1", clusterName: "default", links: [firstLink, link], sources: [r(1), r(2)] },
+  beginLearning: {
+    kind: "beginLearning",
+    learnId: "learn-1",
+    clusterName: "default",
+    links: [firstLink, link],
+    sources: [r(1), r(2)],
+  },
   abortLearning: { kind: "abortLearning", learnId: "learn-1" },
-  updateReplicaStatus: { kind: "updateReplicaStatus", replica: r(4), status: "active", learnId: "learn-1" },
-  coordinatorRequest: { kind: "coordinatorRequest", name: "addReplica", argument: '{"name":"dc-4"}' },
+  updateReplicaStatus: {
+    kind: "updateReplicaStatus",
+    replica: r(4),
+    status: "active",
+    learnId: "learn-1",
+  },
+  coordinatorRequest: {
+    kind: "coordinatorRequest",
+    name: "addReplica",
+    argument: '{"name":"dc-4"}',
+  },
   updateConfig: { kind: "updateConfig", links: [link] },
   fetchConfig: { kind: "fetchConfig", afterEpoch: 0 },
   freeze: { kind: "freeze", epoch },
@@ -225,7 +348,9 @@ export const requestExamples: { readonly [K in PeerRequest["kind"]]: PeerRequest
   inspect,
 };
 
-export const replyExamples: { readonly [K in PeerReply["kind"]]: PeerReply & { readonly kind: K } } = {
+export const replyExamples: {
+  readonly [K in PeerReply["kind"]]: PeerReply & { readonly kind: K };
+} = {
   preAcceptOk: { kind: "preAcceptOk", id: id(1, 1010), deps },
   acceptOk: { kind: "acceptOk", id: id(1, 1010), ballot: ownBallot },
   recoverOk: {
@@ -239,7 +364,12 @@ export const replyExamples: { readonly [K in PeerReply["kind"]]: PeerReply & { r
     initPayload: payload,
     initDeps: deps,
   },
-  validateOk: { kind: "validateOk", id: id(1, 1010), ballot, conflicts: [{ id: id(2, 301), committed: true }] },
+  validateOk: {
+    kind: "validateOk",
+    id: id(1, 1010),
+    ballot,
+    conflicts: [{ id: id(2, 301), committed: true }],
+  },
   committed: { kind: "committed", id: id(1, 1010), value: "nop", deps: noDeps },
   settled: { kind: "settled", id: id(1, 1) },
   nack: { kind: "nack", id: id(1, 1010), ballot },
@@ -248,11 +378,23 @@ export const replyExamples: { readonly [K in PeerReply["kind"]]: PeerReply & { r
   staleEpoch: { kind: "staleEpoch", links: [link] },
   frozen: { kind: "frozen", epoch },
   notVoting: { kind: "notVoting", epoch: 0, status: "joining" },
-  readIndexOk: { kind: "readIndexOk", ids: [id(2, 300), id(1, 1010)], hasAdders: true, globalFloor: frontier },
+  readIndexOk: {
+    kind: "readIndexOk",
+    ids: [id(2, 300), id(1, 1010)],
+    hasAdders: true,
+    globalFloor: frontier,
+  },
   syncOk: { kind: "syncOk", ...sync, seenIncarnation: digits16, chainEpoch: epoch },
   instances: { kind: "instances", instances: [{ id: id(1, 1010), epoch, value: small, deps }] },
   kvValue: { kind: "kvValue", value: bytes(0), version: 200 },
-  healthOk: { kind: "healthOk", clusterId: "", replica: 0, incarnation: digits16, status: "joining", build: "0.1.0" },
+  healthOk: {
+    kind: "healthOk",
+    clusterId: "",
+    replica: 0,
+    incarnation: digits16,
+    status: "joining",
+    build: "0.1.0",
+  },
   coordinatorReply: { kind: "coordinatorReply", generation: 4, id: 0 },
   config: { kind: "config", links: [firstLink] },
   freezeOk: { kind: "freezeOk", reported: link.settled },
@@ -270,10 +412,34 @@ export const replyExamples: { readonly [K in PeerReply["kind"]]: PeerReply & { r
   refused: { kind: "refused", code: "notReady", message: "joining" },
 };
 
-export const leaseRequest: PeerRequest = { kind: "commit", epoch, id: id(1, 1010), value: leasePayload, deps };
-export const listedRequest: PeerRequest = { kind: "commit", epoch, id: id(1, 1010), value: listedPayload, deps };
-export const withinRequest: PeerRequest = { kind: "commit", epoch, id: id(1, 1010), value: withinPayload, deps };
-export const purgeRequest: PeerRequest = { kind: "commit", epoch, id: id(1, 1010), value: purgePayload, deps };
+export const leaseRequest: PeerRequest = {
+  kind: "commit",
+  epoch,
+  id: id(1, 1010),
+  value: leasePayload,
+  deps,
+};
+export const listedRequest: PeerRequest = {
+  kind: "commit",
+  epoch,
+  id: id(1, 1010),
+  value: listedPayload,
+  deps,
+};
+export const withinRequest: PeerRequest = {
+  kind: "commit",
+  epoch,
+  id: id(1, 1010),
+  value: withinPayload,
+  deps,
+};
+export const purgeRequest: PeerRequest = {
+  kind: "commit",
+  epoch,
+  id: id(1, 1010),
+  value: purgePayload,
+  deps,
+};
 export const purgeReplies: readonly PeerReply[] = [
   { kind: "kvValue", value: null, version: 200, note: 20 },
   {
@@ -286,10 +452,18 @@ export const purgeReplies: readonly PeerReply[] = [
   },
 ];
 /** Of format 8 of the cluster. */
-const releases = [null, 2].map((attachments) => ({ kind: "releaseLease", lease, renewals: 1, attachments }) as const);
+const releases = [null, 2].map(
+  (attachments) => ({ kind: "releaseLease", lease, renewals: 1, attachments }) as const,
+);
 const countingLease = { ttlMs: 15_000, renewals: 1, attachments: 2 };
-export const releaseRequest: PeerRequest = { ...leaseRequest, value: { seq: 1, entries: [{ commands: releases, idempotency: null }] } };
-export const releaseChange: Change = { instance: id(1, 1010), writes: [{ kind: "lease", id: lease, record: countingLease }] };
+export const releaseRequest: PeerRequest = {
+  ...leaseRequest,
+  value: { seq: 1, entries: [{ commands: releases, idempotency: null }] },
+};
+export const releaseChange: Change = {
+  instance: id(1, 1010),
+  writes: [{ kind: "lease", id: lease, record: countingLease }],
+};
 export const leaseReplies: readonly PeerReply[] = [
   { kind: "kvValue", value: bytes(0), version: 200, lease },
   {
@@ -336,7 +510,14 @@ export const recordExamples: { readonly [K in keyof Records]: readonly Records[K
       path: null,
       outcomes: null,
     },
-    { ...instance, value: "nop", deps: noDeps, waitingCount: 3, path: "recovered", resubmittedAs: id(1, 1011) },
+    {
+      ...instance,
+      value: "nop",
+      deps: noDeps,
+      waitingCount: 3,
+      path: "recovered",
+      resubmittedAs: id(1, 1011),
+    },
     { ...instance, phase: "accepted", value: small, path: "slow" },
     { ...instance, value: leasePayload, initPayload: leasePayload, outcomes: [leaseResults] },
     { ...instance, value: listedPayload, initPayload: listedPayload },
@@ -365,8 +546,24 @@ export const recordExamples: { readonly [K in keyof Records]: readonly Records[K
   row: [idempotencyRecord],
   bucket: [{ closed: true }],
   replica: [
-    { clusterId: digits16, clusterName: "default", self: r(1), incarnation: digits16, epoch, frozen: false, reported: null },
-    { clusterId: digits16, clusterName: "default", self: r(1), incarnation: digits16, epoch, frozen: true, reported: link.settled },
+    {
+      clusterId: digits16,
+      clusterName: "default",
+      self: r(1),
+      incarnation: digits16,
+      epoch,
+      frozen: false,
+      reported: null,
+    },
+    {
+      clusterId: digits16,
+      clusterName: "default",
+      self: r(1),
+      incarnation: digits16,
+      epoch,
+      frozen: true,
+      reported: link.settled,
+    },
   ],
   chain: [{ links: [firstLink, link] }],
   close: [
@@ -379,16 +576,30 @@ export const recordExamples: { readonly [K in keyof Records]: readonly Records[K
   disk: [{ incarnation: digits16 }],
   ends: [
     { copiedIn: 0, differed: null, ends: [] },
-    { copiedIn: 3 as Epoch, differed: { epoch: 3 as Epoch, from: [r(1), r(2)] }, ends: [{ epoch: 3 as Epoch, digest: digits16 }] },
+    {
+      copiedIn: 3 as Epoch,
+      differed: { epoch: 3 as Epoch, from: [r(1), r(2)] },
+      ends: [{ epoch: 3 as Epoch, digest: digits16 }],
+    },
   ],
   copied: [{ copy: 7, upTo: "kname\u00ff" }],
-  reports: [{ members: [{ replica: 3 as ReplicaId, epoch: 4, floor: [], capacityBytes: 2 ** 30 }] }],
-  resync: [{ transfer: null, discarded: { executed: [], globalFloor: [] }, gaps: [{ replica: 1 as ReplicaId, from: 7, to: 900 }] }],
+  reports: [
+    { members: [{ replica: 3 as ReplicaId, epoch: 4, floor: [], capacityBytes: 2 ** 30 }] },
+  ],
+  resync: [
+    {
+      transfer: null,
+      discarded: { executed: [], globalFloor: [] },
+      gaps: [{ replica: 1 as ReplicaId, from: 7, to: 900 }],
+    },
+  ],
   previous: [{ untilMs: 1_790_000_000_000 }],
   loss: [{ suspendsVoting: false, names: ["kcolor"] }],
   backup: [{ takenAtMs: 1_790_000_000_000 }],
   counts: [{ copiedIn: 3 as Epoch, counts: [{ lease, renewals: 2, countedMs: 604_800_000 }] }],
-  processes: [{ processes: [{ name: "server 4711 on paris-1", build: "0.1.0", format: 1, beat: 12 }] }],
+  processes: [
+    { processes: [{ name: "server 4711 on paris-1", build: "0.1.0", format: 1, beat: 12 }] },
+  ],
 };
 
 export const changeExample = change;

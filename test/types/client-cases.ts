@@ -1,13 +1,31 @@
-/** Users' code that must compile, and code that must not. types.test.ts compiles this file; nothing runs it. */
+/**
+ * Users' code that must compile, and code that must not. types.test.ts compiles this file; nothing
+ * runs it.
+ */
 import type * as epoxy from "../../epoxy-client/src/client.ts";
-import type { Client, Holding, Lease, LeaseHandle, LockHandle } from "../../epoxy-client/src/client.ts";
+import type {
+  Client,
+  Holding,
+  Lease,
+  LeaseHandle,
+  LockHandle,
+} from "../../epoxy-client/src/client.ts";
 
 const kept = new Map<string | Uint8Array, string | Uint8Array>();
 
-/** A program's own test double fits the type, although it accepts only strings and Uint8Arrays as keys and values. */
+/**
+ * A program's own test double fits the type, although it accepts only strings and Uint8Arrays as
+ * keys and values.
+ */
 export const testDouble: Pick<Client, "put" | "delete"> = {
-  put: async (key: string | Uint8Array, value: string | Uint8Array) => ({ version: kept.set(key, value).size, instance: "1.7" }),
-  delete: async (key: string | Uint8Array) => ({ version: Number(kept.delete(key)), instance: "1.7" }),
+  put: async (key: string | Uint8Array, value: string | Uint8Array) => ({
+    version: kept.set(key, value).size,
+    instance: "1.7",
+  }),
+  delete: async (key: string | Uint8Array) => ({
+    version: Number(kept.delete(key)),
+    instance: "1.7",
+  }),
 };
 
 export async function misuse(client: Client): Promise<void> {
@@ -22,7 +40,14 @@ export async function misuse(client: Client): Promise<void> {
 }
 
 const { signal } = new AbortController();
-const leaseDouble: Lease = { id: "1", ttlMs: 1, tokenBase: 0, signal, isSure: () => true, end: async () => {} };
+const leaseDouble: Lease = {
+  id: "1",
+  ttlMs: 1,
+  tokenBase: 0,
+  signal,
+  isSure: () => true,
+  end: async () => {},
+};
 const holdingDouble: Holding = { token: 1, signal, isSure: () => true, end: async () => {} };
 
 /** Doubles written for 0.1.0 lack `isValid`, `revoke` and `release`. */
@@ -44,10 +69,15 @@ export async function deprecatedNames(client: Client): Promise<[Lease, Holding]>
 export async function currentNames(client: Client): Promise<[LeaseHandle, LockHandle]> {
   const lease = await client.lease({ ttlMs: 1 });
   const { isValid, release } = await client.elect("key", "value");
-  await Promise.all([lease.isValid() && lease.revoke(), isValid() && release({ timeoutMs: 1 }), client.revokeLease(lease.id)]);
+  await Promise.all([
+    lease.isValid() && lease.revoke(),
+    isValid() && release({ timeoutMs: 1 }),
+    client.revokeLease(lease.id),
+  ]);
   await client.update("key", () => "value", { maxAttempts: 1 });
   await client.lock("key", async (held) => held.isValid() && (await held.release()));
-  for (const each of await Promise.all([1, 2].map((ttlMs) => client.lease({ ttlMs })))) await each.revoke();
+  for (const each of await Promise.all([1, 2].map((ttlMs) => client.lease({ ttlMs }))))
+    await each.revoke();
   const [first] = await Promise.all([client.lease(), client.lease().catch(() => null)]);
   await first.revoke();
   // @ts-expect-error A lease is revoked, and a lock is released.
@@ -83,8 +113,15 @@ export const responseTypes: Same<
   ]
 > = true;
 
-/** Credentials may be functions, and code that reads them from the options as strings still compiles. */
-export function credentials(create: typeof epoxy.createClient, options: epoxy.ClientOptions, given: Parameters<typeof create>[0]) {
+/**
+ * Credentials may be functions, and code that reads them from the options as strings still
+ * compiles.
+ */
+export function credentials(
+  create: typeof epoxy.createClient,
+  options: epoxy.ClientOptions,
+  given: Parameters<typeof create>[0],
+) {
   create({ ...options, token: () => "token", ca: "pem", cert: () => "pem", key: () => "pem" });
   // @ts-expect-error The function is synchronous.
   create({ ...options, token: async () => "token" });
@@ -97,14 +134,25 @@ export const wrap =
   (options: epoxy.ClientOptions) =>
     create({ ...options, timeoutMs: 1_000 });
 
-/** A double of the whole client needs none of the later methods, and may have its own members of those names. */
-export function wholeDouble(methods: Omit<epoxy.FullClient, "history" | "rollback" | "snapshot" | "watchBatches">) {
+/**
+ * A double of the whole client needs none of the later methods, and may have its own members of
+ * those names.
+ */
+export function wholeDouble(
+  methods: Omit<epoxy.FullClient, "history" | "rollback" | "snapshot" | "watchBatches">,
+) {
   const recording = { ...methods, history: ["put"] };
-  const doubles: [Client, ReturnType<typeof epoxy.createClient>, typeof epoxy.createClient] = [recording, methods, () => methods];
+  const doubles: [Client, ReturnType<typeof epoxy.createClient>, typeof epoxy.createClient] = [
+    recording,
+    methods,
+    () => methods,
+  ];
   return doubles;
 }
 
-export async function laterMethods(create: typeof epoxy.createClient): Promise<[epoxy.KeyHistory, epoxy.RollbackResponse]> {
+export async function laterMethods(
+  create: typeof epoxy.createClient,
+): Promise<[epoxy.KeyHistory, epoxy.RollbackResponse]> {
   const client = create({ endpoints: [] });
   const { rollback } = create({ endpoints: [] });
   return [await client.history("key"), await rollback("key", 1)];

@@ -1,4 +1,7 @@
-/** Adds a kind of command to a copy of the source, and expects a type error in each file that must handle it. */
+/**
+ * Adds a kind of command to a copy of the source, and expects a type error in each file that must
+ * handle it.
+ */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
@@ -48,10 +51,16 @@ test("the compiler names every file that a new kind of command needs", (t) => {
   writeFileSync(types, readFileSync(types, "utf8").replace("export type SimpleCommand =", added));
   // The last file adds fields to the types of Fastify.
   const files = [...MUST_CHANGE, "server/http/slow-requests.ts"];
-  writeFileSync(join(copy, "check.json"), JSON.stringify({ extends: "./tsconfig.json", files, include: [] }));
+  writeFileSync(
+    join(copy, "check.json"),
+    JSON.stringify({ extends: "./tsconfig.json", files, include: [] }),
+  );
 
   const tsc = join(repository, "node_modules/typescript/bin/tsc");
-  const { stdout } = spawnSync(process.execPath, [tsc, "-p", "check.json"], { cwd: copy, encoding: "utf8" });
+  const { stdout } = spawnSync(process.execPath, [tsc, "-p", "check.json"], {
+    cwd: copy,
+    encoding: "utf8",
+  });
   const named = new Set(stdout.match(/^[^\s(]+(?=\(\d+,\d+\): error)/gm));
   assert.deepEqual([...named].sort(), MUST_CHANGE, stdout);
 });

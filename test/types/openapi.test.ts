@@ -1,4 +1,7 @@
-/** The TypeScript client's types agree with /openapi.json. The document's schemas are written as types, and the compiler compares the two. */
+/**
+ * The TypeScript client's types agree with /openapi.json. The document's schemas are written as
+ * types, and the compiler compares the two.
+ */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -9,8 +12,16 @@ import type { Schema } from "../../server/routes/openapi/components.ts";
 import { repository } from "../support/doc-blocks.ts";
 import { nameOf, servedDocument } from "../support/openapi.ts";
 
-/** The client's type and the document's schema. Whatever the client can send, the document must allow. */
-const REQUESTS = { CommandJson: "Command", SimpleCommandJson: "SimpleCommand", NewMember: "AddedMember", FoundingMember: "FoundingMember" };
+/**
+ * The client's type and the document's schema. Whatever the client can send, the document must
+ * allow.
+ */
+const REQUESTS = {
+  CommandJson: "Command",
+  SimpleCommandJson: "SimpleCommand",
+  NewMember: "AddedMember",
+  FoundingMember: "FoundingMember",
+};
 /** Whatever the document allows, the client's type must describe. */
 const RESPONSES = [
   "WriteResponse",
@@ -39,13 +50,20 @@ type NeverSent<T> = T extends client.RejoinResponse ? "id" : "results.results.re
 `;
 
 function typeOf(schema: Schema): string {
-  const { $ref, oneOf, required = [], nullable } = schema as { $ref?: string; oneOf?: Schema[]; required?: string[]; nullable?: true };
+  const {
+    $ref,
+    oneOf,
+    required = [],
+    nullable,
+  } = schema as { $ref?: string; oneOf?: Schema[]; required?: string[]; nullable?: true };
   if (nullable) return `${typeOf({ ...schema, nullable: false })} | null`;
   if ($ref !== undefined) return nameOf($ref);
   if (oneOf !== undefined) return oneOf.map(typeOf).join(" | ");
-  if (schema.enum !== undefined) return schema.enum.map((value) => JSON.stringify(value)).join(" | ");
+  if (schema.enum !== undefined)
+    return schema.enum.map((value) => JSON.stringify(value)).join(" | ");
   if (schema.items !== undefined) return `readonly (${typeOf(schema.items)})[]`;
-  if (schema.type !== "object") return schema.type === "integer" ? "number" : (schema.type ?? "unknown");
+  if (schema.type !== "object")
+    return schema.type === "integer" ? "number" : (schema.type ?? "unknown");
   const fields = Object.entries(schema.properties ?? {}).map(
     ([name, field]) => `${name}${required.includes(name) ? "" : "?"}: ${typeOf(field)}`,
   );
@@ -54,12 +72,18 @@ function typeOf(schema: Schema): string {
 
 test("the client's types of requests and responses agree with the document", async (t) => {
   const { schemas } = (await servedDocument()).components;
-  const narrower = Object.entries({ ...REQUESTS, ...NARROWED }).map(([own, schema]) => [`client.${own}`, schema]);
+  const narrower = Object.entries({ ...REQUESTS, ...NARROWED }).map(([own, schema]) => [
+    `client.${own}`,
+    schema,
+  ]);
   const wider = RESPONSES.map((name) => [`client.${name}`, name]);
   const comparisons = [
     ...narrower,
     ...wider.map(([own, schema]) => [schema, own]),
-    ...[...narrower, ...wider].map(([own, schema]) => [`Exclude<Fields<${own}>, NeverSent<${own}>>`, `Fields<${schema}>`]),
+    ...[...narrower, ...wider].map(([own, schema]) => [
+      `Exclude<Fields<${own}>, NeverSent<${own}>>`,
+      `Fields<${schema}>`,
+    ]),
     ['Omit<InstanceResponse, "commands">', "client.InstanceResponse"],
     ["keyof client.InstanceResponse", "keyof InstanceResponse"],
     ['Command["kind"]', 'client.CommandJson["kind"]'],
@@ -76,9 +100,22 @@ test("the client's types of requests and responses agree with the document", asy
   const folder = mkdtempSync(join(tmpdir(), "epoxy-openapi-types-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   writeFileSync(join(folder, "compare.mts"), lines.join("\n"));
-  const options = ["--strict", "--noEmit", "--skipLibCheck", "--allowImportingTsExtensions", "--module", "nodenext", "--target", "es2023"];
+  const options = [
+    "--strict",
+    "--noEmit",
+    "--skipLibCheck",
+    "--allowImportingTsExtensions",
+    "--module",
+    "nodenext",
+    "--target",
+    "es2023",
+  ];
   const types = ["--types", "node", "--typeRoots", join(repository, "node_modules/@types")];
   const tsc = join(repository, "node_modules/typescript/bin/tsc");
-  const { status, stdout } = spawnSync(process.execPath, [tsc, ...options, ...types, "compare.mts"], { cwd: folder, encoding: "utf8" });
+  const { status, stdout } = spawnSync(
+    process.execPath,
+    [tsc, ...options, ...types, "compare.mts"],
+    { cwd: folder, encoding: "utf8" },
+  );
   assert.equal(status, 0, stdout);
 });

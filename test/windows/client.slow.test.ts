@@ -11,7 +11,11 @@ const putWithTtl =
   async ({ client, key }) =>
     codeOf(client.put(key, "2", { ttlMs: DAY_MS, ...optionsOf(key) }));
 
-testWindows("put that replaces a TTL", { inServer: true, clean: { ttlMs: 3_600_000 }, operate: putWithTtl(() => ({})) });
+testWindows("put that replaces a TTL", {
+  inServer: true,
+  clean: { ttlMs: 3_600_000 },
+  operate: putWithTtl(() => ({})),
+});
 testWindows("put with a TTL that is refused", { operate: putWithTtl(() => ({ ifAbsent: true })) });
 testWindows("put with a TTL and an idempotency key that is refused", {
   operate: putWithTtl((key) => ({ ifAbsent: true, idempotencyKey: key })),
@@ -19,9 +23,13 @@ testWindows("put with a TTL and an idempotency key that is refused", {
 const retried = putWithTtl((key) => ({ idempotencyKey: key }));
 testWindows("put with a TTL that is retried", { prepare: retried, operate: retried });
 
-testWindows("update", { operate: async ({ client, key }) => (await client.update(key, (value) => value && `${value}0`)).value });
+testWindows("update", {
+  operate: async ({ client, key }) =>
+    (await client.update(key, (value) => value && `${value}0`)).value,
+});
 testWindows("update that deletes", {
-  operate: async ({ client, key }) => (await client.update(key, (value) => (value === "1" ? null : value))).value,
+  operate: async ({ client, key }) =>
+    (await client.update(key, (value) => (value === "1" ? null : value))).value,
 });
 
 const free = ({ client, key }) => client.delete(key);
@@ -29,13 +37,26 @@ const abandoned = ({ client, key }) => client.put(key, markerOf(3));
 
 const reserve = async ({ client, key }) => (await client.reserve(key, "2")).isMine || TOLD;
 testWindows("reserve", { prepare: free, operate: reserve });
-testWindows("reserve over an abandoned marker", { prepare: abandoned, clean: { prepare: free }, operate: reserve });
+testWindows("reserve over an abandoned marker", {
+  prepare: abandoned,
+  clean: { prepare: free },
+  operate: reserve,
+});
 
 // A move of more than one page has a transaction for each key.
 testWindows("a page of a large move", {
   targets: ["from/a", "to/a"],
   async operate({ client, prefix }) {
-    const mover = { client, move: { from: `${prefix}from/`, to: `${prefix}to/`, isPrefix: true, isCopy: false, ifExists: "skip" } };
+    const mover = {
+      client,
+      move: {
+        from: `${prefix}from/`,
+        to: `${prefix}to/`,
+        isPrefix: true,
+        isCopy: false,
+        ifExists: "skip",
+      },
+    };
     const report = await applyMove(mover, { skipped: {}, isAtomic: false });
     return skippedCount(report) + report.added === 0 ? "done" : TOLD;
   },

@@ -13,7 +13,9 @@ import { TOLD } from "./interleave.ts";
 import { testWindows } from "./keys.ts";
 
 // The virtual clock would not wait for a command to be loaded.
-await Promise.all(["cas", "del", "move", "undelete"].map((name) => import(`../../cli/commands/${name}.ts`)));
+await Promise.all(
+  ["cas", "del", "move", "undelete"].map((name) => import(`../../cli/commands/${name}.ts`)),
+);
 
 /** In `line`, `from/` and `to/` stand for the folders of the run. */
 function testCommand(line, options = {}) {
@@ -27,7 +29,13 @@ function testCommand(line, options = {}) {
           done();
         },
       });
-      const io = { stdin: Readable.from([]), stdout, stderr: stdout, env: {}, createClient: connect };
+      const io = {
+        stdin: Readable.from([]),
+        stdout,
+        stderr: stdout,
+        env: {},
+        createClient: connect,
+      };
       await withIo(io, () => run(line.replace(/(from|to)\//g, `${prefix}$&`).split(" ")));
       assert.ok([exit.done, exit.conditionNotMet].includes(io.exitCode), printed);
       return io.exitCode === exit.done ? "done" : TOLD;
@@ -51,15 +59,18 @@ for (const ifAbsent of [true, false])
   testWindows(`an import that ${ifAbsent ? "keeps" : "overwrites"} keys`, {
     targets: ["from/a", "from/b"],
     async operate({ client, prefix }) {
-      await writeEntries([["a", "b"].map((name) => ({ key: `${prefix}from/${name}`, value: "2" }))], {
-        ifAbsent,
-        commandsMax: 1,
-        requestsMax: 1,
-        toShortWire: (text) => text,
-        onProgress() {},
-        read: createImportReader(client, { prefix, keyCount: 2 }),
-        propose: async (commands) => (await client.propose(commands)).results,
-      });
+      await writeEntries(
+        [["a", "b"].map((name) => ({ key: `${prefix}from/${name}`, value: "2" }))],
+        {
+          ifAbsent,
+          commandsMax: 1,
+          requestsMax: 1,
+          toShortWire: (text) => text,
+          onProgress() {},
+          read: createImportReader(client, { prefix, keyCount: 2 }),
+          propose: async (commands) => (await client.propose(commands)).results,
+        },
+      );
     },
   });
 
@@ -70,7 +81,13 @@ testWindows("an import with --prune", {
   async operate({ client, prefix }) {
     const source = createKeySet();
     for (const name of ["a", "b"]) source.set(`${prefix}from/${name}`, "2");
-    const plan = await planImport(client, source, { prefix: `${prefix}from/`, overwrite: true, prune: true });
-    return applyPlan(client, plan).catch((error) => (error.exitCode === exit.conditionNotMet ? TOLD : Promise.reject(error)));
+    const plan = await planImport(client, source, {
+      prefix: `${prefix}from/`,
+      overwrite: true,
+      prune: true,
+    });
+    return applyPlan(client, plan).catch((error) =>
+      error.exitCode === exit.conditionNotMet ? TOLD : Promise.reject(error),
+    );
   },
 });

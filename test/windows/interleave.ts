@@ -1,4 +1,7 @@
-/** Runs a rival write between every two steps of an operation, and compares each result with those of the two serial orders (README.md). */
+/**
+ * Runs a rival write between every two steps of an operation, and compares each result with those
+ * of the two serial orders (README.md).
+ */
 import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
 import type { Agent } from "../../epoxy-client/src/transport/http.ts";
@@ -8,16 +11,27 @@ export type Run = { readonly prefix: string; step(name: string): Promise<void> }
 export type Operation<Fixture> = {
   /** Writes the keys that the operation and its rivals find. */
   prepare(run: Run): Promise<Fixture>;
-  /** For an operation that also cleans up, apart from its own effect: an equivalent start, with nothing to clean up. */
+  /**
+   * For an operation that also cleans up, apart from its own effect: an equivalent start, with
+   * nothing to clean up.
+   */
   prepareClean?(run: Run): Promise<Fixture>;
-  /** Resolves to what the caller learns, or to `TOLD`, once the operation has taken its last step. */
+  /**
+   * Resolves to what the caller learns, or to `TOLD`, once the operation has taken its last step.
+   */
   operate(fixture: Fixture): Promise<unknown>;
-  /** The final state, without the names and ids that differ between runs. Each field is compared by itself. */
+  /**
+   * The final state, without the names and ids that differ between runs. Each field is compared by
+   * itself.
+   */
   observe(fixture: Fixture): Promise<Record<string, unknown>>;
   /** Waits for the background work that could still delete a key. */
   settle(): Promise<void>;
 };
-/** Resolves to whether the write was acknowledged. False means that it was refused, and changed nothing. A text is its response. */
+/**
+ * Resolves to whether the write was acknowledged. False means that it was refused, and changed
+ * nothing. A text is its response.
+ */
 export type Rival<Fixture> = (fixture: Fixture, datacenter: number) => Promise<boolean | string>;
 
 /** The caller was told of a refusal, or of a partial result. */
@@ -27,35 +41,55 @@ const RIVAL_DATACENTERS = [1, 3];
 
 let runs = 0;
 
-/** @returns the number of interleavings. @throws AssertionError with those that no serial order explains */
-export async function checkWindows<Fixture>(operation: Operation<Fixture>, rivals: Record<string, Rival<Fixture>>): Promise<number> {
+/**
+ * @returns the number of interleavings.
+ * @throws AssertionError with those that no serial order explains
+ */
+export async function checkWindows<Fixture>(
+  operation: Operation<Fixture>,
+  rivals: Record<string, Rival<Fixture>>,
+): Promise<number> {
   const faults: string[] = [];
   let count = 0;
   const alone = await execute(operation, async () => false, "after");
-  assert.ok(alone.steps.length > 1 && alone.result !== TOLD, "without a rival, the operation completes in several steps");
+  assert.ok(
+    alone.steps.length > 1 && alone.result !== TOLD,
+    "without a rival, the operation completes in several steps",
+  );
   for (const [name, rival] of Object.entries(rivals)) {
     const at = (datacenter: number, when: When, prepare = operation.prepare) =>
       execute({ ...operation, prepare }, (fixture) => rival(fixture, datacenter), when);
     const serials = [alone];
     for (const prepare of [operation.prepare, operation.prepareClean].filter(Boolean))
-      for (const when of ["before", "after", "instead"] as const) serials.push(await at(1, when, prepare));
+      for (const when of ["before", "after", "instead"] as const)
+        serials.push(await at(1, when, prepare));
     const [, first, last] = serials;
     const interleaved = [];
     for (const datacenter of RIVAL_DATACENTERS)
       for (const step of alone.steps.keys()) {
         const run = await at(datacenter, step);
-        interleaved.push(Object.assign(run, { name: `${name} at datacenter ${datacenter}, before step ${step} (${run.steps[step]})` }));
+        interleaved.push(
+          Object.assign(run, {
+            name: `${name} at datacenter ${datacenter}, before step ${step} (${run.steps[step]})`,
+          }),
+        );
       }
     await operation.settle();
-    for (const run of [...serials, ...interleaved]) run.state ??= await operation.observe(run.fixture);
+    for (const run of [...serials, ...interleaved])
+      run.state ??= await operation.observe(run.fixture);
     for (const run of interleaved) {
       const allowed = serials.filter(
-        (serial) => serial.isAcknowledged === run.isAcknowledged && (run.result === TOLD || isDeepStrictEqual(serial.result, run.result)),
+        (serial) =>
+          serial.isAcknowledged === run.isAcknowledged &&
+          (run.result === TOLD || isDeepStrictEqual(serial.result, run.result)),
       );
       for (const key of new Set([run, first, last].flatMap(({ state }) => Object.keys(state))))
         if (!allowed.some(({ state }) => isDeepStrictEqual(state[key], run.state[key]))) {
-          const show = ({ result, isAcknowledged, state }) => JSON.stringify({ result, isAcknowledged, [key]: state[key] ?? null });
-          faults.push(`${run.name}: ${show(run)}, but rival first: ${show(first)}, rival last: ${show(last)}`);
+          const show = ({ result, isAcknowledged, state }) =>
+            JSON.stringify({ result, isAcknowledged, [key]: state[key] ?? null });
+          faults.push(
+            `${run.name}: ${show(run)}, but rival first: ${show(first)}, rival last: ${show(last)}`,
+          );
         }
     }
     count += interleaved.length;
@@ -67,7 +101,11 @@ export async function checkWindows<Fixture>(operation: Operation<Fixture>, rival
 /** When the rival runs. A number is the step that waits for it. */
 type When = "before" | "after" | "instead" | number;
 
-async function execute<Fixture>(operation: Operation<Fixture>, rival: (fixture: Fixture) => Promise<boolean | string>, when: When) {
+async function execute<Fixture>(
+  operation: Operation<Fixture>,
+  rival: (fixture: Fixture) => Promise<boolean | string>,
+  when: When,
+) {
   const steps: string[] = [];
   let isOperating = false;
   let written: Promise<boolean | string> | undefined;
@@ -86,7 +124,13 @@ async function execute<Fixture>(operation: Operation<Fixture>, rival: (fixture: 
   isOperating = true;
   const result = when === "instead" ? TOLD : await operation.operate(fixture);
   isOperating = false;
-  return { fixture, steps, result, isAcknowledged: await (written ?? rival(fixture)), state: undefined };
+  return {
+    fixture,
+    steps,
+    result,
+    isAcknowledged: await (written ?? rival(fixture)),
+    state: undefined,
+  };
 }
 
 /** Makes each request of a client a step. */
@@ -95,7 +139,9 @@ export function steppingAgent(agent: Agent, step: Run["step"]): Agent {
   return {
     ...agent,
     dispatch(request, progress) {
-      const sent = step(`${request.method} ${new URL(request.url).pathname}`).then(() => agent.dispatch(request, progress));
+      const sent = step(`${request.method} ${new URL(request.url).pathname}`).then(() =>
+        agent.dispatch(request, progress),
+      );
       waiting.add(sent);
       void sent.then(() => waiting.delete(sent));
       return (cause) => void sent.then((abort) => abort(cause));

@@ -22,7 +22,10 @@ testWindows("the sweep of unused leases", {
   operate: () => sleep(2_000),
 });
 
-testWindows("the revocation of a lease", { inServer, operate: async ({ client, lease }) => void (await client.revokeLease(lease)) });
+testWindows("the revocation of a lease", {
+  inServer,
+  operate: async ({ client, lease }) => void (await client.revokeLease(lease)),
+});
 
 testWindows("the expiry of a lease", {
   inServer,
@@ -46,12 +49,19 @@ testWindows("the purge of tombstones", {
   inServer,
   async prepare({ cluster, client, key }) {
     const replica = cluster.replica(1);
-    if (!replica.report().forgetting) await replica.upgradeFormat({ timeoutMs: 10_000, check: async () => {}, forgetting: true });
+    if (!replica.report().forgetting)
+      await replica.upgradeFormat({ timeoutMs: 10_000, check: async () => {}, forgetting: true });
     await client.delete(key);
   },
   operate({ cluster }) {
     const { replica, store } = cluster.process(1);
-    const ctx = { store, clock: virtualClock, limits: cluster.limits, stop: new AbortController(), log: { info() {} } };
+    const ctx = {
+      store,
+      clock: virtualClock,
+      limits: cluster.limits,
+      stop: new AbortController(),
+      log: { info() {} },
+    };
     return purgeOld(ctx, replica, { day: 2, floor: 100 });
   },
 });

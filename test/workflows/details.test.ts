@@ -13,12 +13,30 @@ const unreachable: ReplicaProgress = {
   ratePerSecond: null,
   error: "http://h9:1 is unreachable: a | b",
 };
-const learning: ReplicaProgress = { id: 4, name: "dc-4", stage: "learning", since: 60_000, lag: 900, ratePerSecond: 90, error: null };
+const learning: ReplicaProgress = {
+  id: 4,
+  name: "dc-4",
+  stage: "learning",
+  since: 60_000,
+  lag: 900,
+  ratePerSecond: 90,
+  error: null,
+};
 
 test("the details name each replica's stage, lag, time left and error, and what to do", () => {
-  const now = { generation: 3, settledGeneration: 2, phase: "learning", since: 0, detail: "x", replicas: [unreachable, learning] } as const;
+  const now = {
+    generation: 3,
+    settledGeneration: 2,
+    phase: "learning",
+    since: 0,
+    detail: "x",
+    replicas: [unreachable, learning],
+  } as const;
   const text = coordinatorDetails(null, now, [{ at: 0, generation: 3, text: "add dc-9" }]);
-  assert.match(text, /\| new dc-9 \| health check \| 1970-01-01 00:00:00 \| - \| - \| http:\/\/h9:1 is unreachable: a +b \|/);
+  assert.match(
+    text,
+    /\| new dc-9 \| health check \| 1970-01-01 00:00:00 \| - \| - \| http:\/\/h9:1 is unreachable: a +b \|/,
+  );
   assert.match(text, /\| 4 dc-4 \| learning \| 1970-01-01 00:01:00 \| 900 \| 10 s \| - \|/);
   assert.match(text, /What to do:\n\n- \*\*dc-9\*\*: It does not respond/);
   assert.match(text, /Last changes:\n\n- 1970-01-01 00:00:00 \(3\) add dc-9/);
@@ -55,8 +73,19 @@ test("the code of a failure decides the advice, whatever its message says", () =
   ];
   for (const [errorCode, advice] of cases) {
     const replicas = [{ ...learning, error: "Temporal at …", errorCode }];
-    const now = { generation: 3, settledGeneration: 2, phase: "learning", since: 0, detail: "x", replicas } as const;
-    assert.match(coordinatorDetails(null, now, []).split("What to do:")[1] ?? "", advice, errorCode);
+    const now = {
+      generation: 3,
+      settledGeneration: 2,
+      phase: "learning",
+      since: 0,
+      detail: "x",
+      replicas,
+    } as const;
+    assert.match(
+      coordinatorDetails(null, now, []).split("What to do:")[1] ?? "",
+      advice,
+      errorCode,
+    );
   }
 });
 
@@ -77,21 +106,40 @@ test("a transfer that has restarted needs no action, unlike one that fails", () 
 
 test("without a specific code, the message of a blocked change decides the advice", () => {
   const cases: [string, RegExp][] = [
-    ["too few datacenters can be reached to decide anything; nothing was proposed", /Too few voters respond/],
+    [
+      "too few datacenters can be reached to decide anything; nothing was proposed",
+      /Too few voters respond/,
+    ],
     ["too few datacenters responded to the read in time", /Too few voters respond/],
     ["the members could not be changed in time", /Too few voters respond/],
     ["the read could not be ordered in time; local reads still work", /Too few voters respond/],
-    ["the change of voters did not finish in time: too few of the old or new voters respond", /Too few voters respond/],
+    [
+      "the change of voters did not finish in time: too few of the old or new voters respond",
+      /Too few voters respond/,
+    ],
     [
       "of the voters 1, 2, 4 at least 2 must be there, and 2, 4 cannot be reached, are receiving a snapshot or are far behind; nothing was changed",
       /Start them, or remove/,
     ],
-    ["Temporal at 10.4.0.1:7233 cannot be reached: connect ECONNREFUSED 10.4.0.1:7233", /cannot use its own Temporal/],
-    ["this Redis holds replica 3 of cluster c: a joining replica needs an empty one", /Empty its Redis/],
+    [
+      "Temporal at 10.4.0.1:7233 cannot be reached: connect ECONNREFUSED 10.4.0.1:7233",
+      /cannot use its own Temporal/,
+    ],
+    [
+      "this Redis holds replica 3 of cluster c: a joining replica needs an empty one",
+      /Empty its Redis/,
+    ],
   ];
   for (const [error, advice] of cases) {
     const replicas = [{ ...learning, error }];
-    const now = { generation: 3, settledGeneration: 2, phase: "learning", since: 0, detail: "x", replicas } as const;
+    const now = {
+      generation: 3,
+      settledGeneration: 2,
+      phase: "learning",
+      since: 0,
+      detail: "x",
+      replicas,
+    } as const;
     assert.match(coordinatorDetails(null, now, []).split("What to do:")[1] ?? "", advice, error);
   }
 });

@@ -1,6 +1,6 @@
 /**
- * All suites that need a Temporal share one, in this order: the first needs it empty, and the last removes its search attributes for a
- * while.
+ * All suites that need a Temporal share one, in this order: the first needs it empty, and the last
+ * removes its search attributes for a while.
  * One alone: `node --import tsx --test test/workflows/one-temporal/replica.ts`.
  */
 import "./one-temporal/clock-check.ts";

@@ -21,19 +21,42 @@ test("after a Temporal outage the worker polls for work as soon as it is back", 
   const port = await freeBase();
   const address = `127.0.0.1:${port}`;
   const start = (): ChildProcess => {
-    const flags = ["--ip", "127.0.0.1", "--port", `${port}`, "--headless", "--db-filename", join(folder, "temporal.db")];
-    return spawn(temporalCli(), ["server", "start-dev", "--log-level", "never", ...flags], { stdio: "ignore" });
+    const flags = [
+      "--ip",
+      "127.0.0.1",
+      "--port",
+      `${port}`,
+      "--headless",
+      "--db-filename",
+      join(folder, "temporal.db"),
+    ];
+    return spawn(temporalCli(), ["server", "start-dev", "--log-level", "never", ...flags], {
+      stdio: "ignore",
+    });
   };
   const reported: string[] = [];
   const notify = (_: object, text = "") => void reported.push(text);
   const log = { debug() {}, info: notify, warn: notify, error: notify };
   const cluster = createFakeCluster([1, 2, 3]);
   const settings = { cluster: "away", address, namespace: "default" };
-  const server = createTemporal({ settings, self: () => 1 as never, clusterId: () => "c1", ownTerm: async () => 0, log });
+  const server = createTemporal({
+    settings,
+    self: () => 1 as never,
+    clusterId: () => "c1",
+    ownTerm: async () => 0,
+    log,
+  });
   const ends = new AbortController();
   let process = start();
-  const worker = startWorker({ settings, replica: fakeReplica(cluster, 1), log, signal: ends.signal, shutdownGraceMs: 100 });
-  const moved = (to: string) => server.workflows.coordinatorUpdate("updateReplica", { id: 2, apiUrl: to });
+  const worker = startWorker({
+    settings,
+    replica: fakeReplica(cluster, 1),
+    log,
+    signal: ends.signal,
+    shutdownGraceMs: 100,
+  });
+  const moved = (to: string) =>
+    server.workflows.coordinatorUpdate("updateReplica", { id: 2, apiUrl: to });
   const accepted = (to: string) =>
     eventually(`${to} is accepted`, temporalTimeoutMs, () =>
       moved(to).then(
@@ -42,13 +65,19 @@ test("after a Temporal outage the worker polls for work as soon as it is back", 
       ),
     );
   try {
-    await eventually("the worker runs", temporalTimeoutMs, () => reported.includes("the worker runs"));
+    await eventually("the worker runs", temporalTimeoutMs, () =>
+      reported.includes("the worker runs"),
+    );
     await accepted("http://10.0.1.2:7110");
     process.kill("SIGKILL");
     await once(process, "exit");
     await sleep(7_000);
     process = start();
-    await eventually("it works again", temporalTimeoutMs, () => reported.filter((text) => text === "the worker runs").length === 2);
+    await eventually(
+      "it works again",
+      temporalTimeoutMs,
+      () => reported.filter((text) => text === "the worker runs").length === 2,
+    );
     await accepted(newMember(2).apiUrl);
   } finally {
     ends.abort();

@@ -18,13 +18,18 @@ export function createClient(path: string): Client {
     if (missing === 0) {
       const text = buffer.toString("latin1", 0, Math.min(length, 1_024));
       if (!text.startsWith("HTTP/1.1 200")) onFailure(new Error(`a request failed: ${text}`));
-      missing = text.indexOf("\r\n\r\n") + 4 + Number.parseInt(text.slice(text.indexOf(LENGTH) + LENGTH.length), 10);
+      missing =
+        text.indexOf("\r\n\r\n") +
+        4 +
+        Number.parseInt(text.slice(text.indexOf(LENGTH) + LENGTH.length), 10);
     }
     missing -= length;
     if (missing === 0) onComplete();
     return true;
   }
-  const socket = connect({ path, onread: { buffer, callback: onBytes } }).on("error", (error) => onFailure(error));
+  const socket = connect({ path, onread: { buffer, callback: onBytes } }).on("error", (error) =>
+    onFailure(error),
+  );
   return {
     run: (next, onResponse) =>
       new Promise((resolve, reject) => {

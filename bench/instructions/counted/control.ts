@@ -17,7 +17,10 @@ export type Plan = {
 };
 
 export type Control =
-  /** Forward the commands to Redis, and the replies back. Has the total that each datacenter has written. */
+  /**
+   * Forward the commands to Redis, and the replies back. Has the total that each datacenter has
+   * written.
+   */
   | { readonly kind: "flush"; readonly bytesWritten: readonly number[] }
   /** A fork has ended: take its count, and that of Redis. */
   | { readonly kind: "count" };
@@ -30,7 +33,8 @@ export function sendControl(control: Control): void {
   message[0] = control.kind === "flush" ? 0 : 1;
   if (control.kind === "flush") message.set(control.bytesWritten, 1);
   writeSync(CHANNEL, message);
-  if (readSync(CHANNEL, message, 0, 1, null) === 0) throw new Error("the benchmark's main process has ended");
+  if (readSync(CHANNEL, message, 0, 1, null) === 0)
+    throw new Error("the benchmark's main process has ended");
 }
 
 export function decodeControl(bytes: Uint8Array): Control {

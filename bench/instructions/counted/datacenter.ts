@@ -1,4 +1,7 @@
-/** A server as run-server.ts starts it, with a token and a peer secret, but on the virtual clock, on Unix sockets and without Temporal. */
+/**
+ * A server as run-server.ts starts it, with a token and a peer secret, but on the virtual clock, on
+ * Unix sockets and without Temporal.
+ */
 import { connect } from "node:net";
 import { join } from "node:path";
 import type { Replica } from "../../../proposals/api.ts";
@@ -30,7 +33,10 @@ export type Datacenter = {
   readonly replica: Replica;
 };
 
-/** The log and the stream of changes are trimmed from the first second on, as they are in a server that has run for long. */
+/**
+ * The log and the stream of changes are trimmed from the first second on, as they are in a server
+ * that has run for long.
+ */
 const limits = { ...defaultLimits, keepDecidedMs: 500 };
 const CHANGES_MAX = 100;
 /** For timeouts that run by the real clock, against which valgrind is slow. */
@@ -40,7 +46,12 @@ const secrets = live([new Secret("the peer secret of the benchmark")]);
 
 const noTemporal = (): Promise<never> => Promise.reject(new Error("the benchmark has no Temporal"));
 const ignore = (): Promise<void> => Promise.resolve();
-const workflows: Workflows = { beginLearning: ignore, abortLearning: ignore, replicaStatusChanged: ignore, coordinatorUpdate: noTemporal };
+const workflows: Workflows = {
+  beginLearning: ignore,
+  abortLearning: ignore,
+  replicaStatusChanged: ignore,
+  coordinatorUpdate: noTemporal,
+};
 
 export async function startDatacenter(
   { folder, storeUrls, omitPreviousValues }: Plan,
@@ -50,19 +61,38 @@ export async function startDatacenter(
   const { clock } = lockstep;
   const name = `dc-${index + 1}`;
   const rng = createRng(name);
-  const random: Random = { next: () => rng.next(), id: () => rng.next().toString(16).slice(2).padEnd(32, "0") };
+  const random: Random = {
+    next: () => rng.next(),
+    id: () => rng.next().toString(16).slice(2).padEnd(32, "0"),
+  };
   const log = createLogger({ level: "error" });
   const { meter, registry } = createMetrics(() => replica.report());
-  const store = await lockstep.withStoreSocket(() => openTimedStore(storeUrls[index] ?? "", clock, log));
+  const store = await lockstep.withStoreSocket(() =>
+    openTimedStore(storeUrls[index] ?? "", clock, log),
+  );
   const connectPeer: ConnectPeer = ({ hostname }, callback) => {
     const socket = connect(join(folder, `${hostname}.sock`), () => callback(null, socket));
   };
-  const peers = createHttpPeers({ connect: connectPeer, header: (to) => replica.header(to), clock, meter, log, secrets, wan: null });
+  const peers = createHttpPeers({
+    connect: connectPeer,
+    header: (to) => replica.header(to),
+    clock,
+    meter,
+    log,
+    secrets,
+    wan: null,
+  });
   const onFatal = (error: Error): never => {
     throw error;
   };
   const ports = { limits, formats, store, peers, clock, random, workflows, log, meter };
-  const replica: Replica = createReplica(ports, { build: BUILD, processName: `server ${name}`, loops: "all", omitPreviousValues, onFatal });
+  const replica: Replica = createReplica(ports, {
+    build: BUILD,
+    processName: `server ${name}`,
+    loops: "all",
+    omitPreviousValues,
+    onFatal,
+  });
   const peerUrl = `http://${name}`;
   const apiUrl = `http://api.${name}`;
   const apiPath = join(folder, `api.${name}.sock`);
@@ -88,11 +118,22 @@ export async function startDatacenter(
   };
   await replica.start();
   await buildApp(deps).listen({ path: apiPath });
-  await buildPeerApp({ ...deps, secrets, wan: null, handleQuery: createQueryHandler(deps) }).listen({ path: join(folder, `${name}.sock`) });
+  await buildPeerApp({ ...deps, secrets, wan: null, handleQuery: createQueryHandler(deps) }).listen(
+    { path: join(folder, `${name}.sock`) },
+  );
   return { name, peerUrl, apiUrl, apiPath, replica };
 }
 
 function openTimedStore(url: string, clock: Clock, log: AppDeps["log"]): Promise<Store> {
   const timeouts = { commandTimeoutMs: REAL_TIMEOUT_MS, connectMs: REAL_TIMEOUT_MS };
-  return openStore({ url, limits, formats, log, processId: "server", changesMax: CHANGES_MAX, later: clock.after, ...timeouts });
+  return openStore({
+    url,
+    limits,
+    formats,
+    log,
+    processId: "server",
+    changesMax: CHANGES_MAX,
+    later: clock.after,
+    ...timeouts,
+  });
 }

@@ -1,6 +1,7 @@
 /**
- * Makes the process deterministic. Its sockets all end in this thread or at the relay to Redis, so the order of events depends on no
- * speed. Virtual time passes when a request is complete, and skips to the next timer when nothing else happens.
+ * Makes the process deterministic. Its sockets all end in this thread or at the relay to Redis, so
+ * the order of events depends on no speed. Virtual time passes when a request is complete, and
+ * skips to the next timer when nothing else happens.
  */
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import type { Socket } from "node:net";
@@ -17,13 +18,19 @@ export type Lockstep = {
   /** Lets this much virtual time pass, at the end of this turn of the event loop. */
   spend(ms: number): void;
   setBusyShare(share: number): void;
-  /** The clock is paused until this is called, because the start of a server waits for real timers and threads. */
+  /**
+   * The clock is paused until this is called, because the start of a server waits for real timers
+   * and threads.
+   */
   startClock(): void;
 };
 
 type Timer = { readonly atMs: number; readonly run: () => void };
 
-/** More turns of the event loop than lie between two commands to Redis while a request is in progress. */
+/**
+ * More turns of the event loop than lie between two commands to Redis while a request is in
+ * progress.
+ */
 const IDLE_TURNS = 8;
 const START_WALL_MS = Date.UTC(2027, 0, 1, 0, 10);
 /** Added to the delay of Node's timers, so that none fires. */
@@ -106,7 +113,8 @@ export function startLockstep(): Lockstep {
       busyShare: () => busyShare,
     },
     async withStoreSocket(open) {
-      const take = (message: unknown): void => void sockets.push((message as { readonly socket: Socket }).socket);
+      const take = (message: unknown): void =>
+        void sockets.push((message as { readonly socket: Socket }).socket);
       subscribe("net.client.socket", take);
       try {
         return await open();

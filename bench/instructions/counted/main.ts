@@ -1,4 +1,7 @@
-/** The counted process: three datacenters, and the clients of each workload in turn. bench/instructions.ts starts it. */
+/**
+ * The counted process: three datacenters, and the clients of each workload in turn.
+ * bench/instructions.ts starts it.
+ */
 import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { Session } from "node:inspector/promises";
@@ -45,7 +48,10 @@ async function profiled(file: string, work: () => Promise<void>): Promise<void> 
   writeFileSync(file, JSON.stringify(profile));
 }
 
-/** Optimized code runs, but no more is compiled. A server's compiler comes to rest only after minutes, which valgrind would make hours. */
+/**
+ * Optimized code runs, but no more is compiled. A server's compiler comes to rest only after
+ * minutes, which valgrind would make hours.
+ */
 async function withoutOptimizing(work: () => Promise<void>): Promise<void> {
   setFlagsFromString("--max-optimized-bytecode-size=0");
   await work();
@@ -53,7 +59,9 @@ async function withoutOptimizing(work: () => Promise<void>): Promise<void> {
 }
 
 async function runWorkload(datacenters: readonly Datacenter[], workload: Workload): Promise<void> {
-  const clients = Array.from({ length: workload.clients }, (_, index) => createClient(datacenters[index % DATACENTERS]?.apiPath ?? ""));
+  const clients = Array.from({ length: workload.clients }, (_, index) =>
+    createClient(datacenters[index % DATACENTERS]?.apiPath ?? ""),
+  );
   const send = async (requests: Buffer[]): Promise<void> => {
     const next = () => requests.pop();
     const onResponse = () => lockstep.spend(workload.requestMs);
@@ -64,17 +72,23 @@ async function runWorkload(datacenters: readonly Datacenter[], workload: Workloa
   await send([firstRequest]);
   const lastQuarter = warmUp.splice(0, warmUp.length / 4);
   await send(warmUp);
-  // The dead buffers of batches would force a major collection during the count. It discards optimized code, so batches come last.
+  // The dead buffers of batches would force a major collection during the count. It discards
+  // optimized code, so batches come last.
   if (workload.name === "batch") globalThis.gc?.();
   await send(lastQuarter);
   const measure = (): Promise<void> => withoutOptimizing(() => send(measured));
-  await (plan.profiles === null ? counted(measure) : profiled(join(plan.profiles, `${workload.name}.cpuprofile`), measure));
+  await (plan.profiles === null
+    ? counted(measure)
+    : profiled(join(plan.profiles, `${workload.name}.cpuprofile`), measure));
   for (const client of clients) client.close();
-  console.error(`  ${workload.name} ended at ${lockstep.clock.monotonicMs().toFixed(1)} ms of virtual time`);
+  console.error(
+    `  ${workload.name} ended at ${lockstep.clock.monotonicMs().toFixed(1)} ms of virtual time`,
+  );
 }
 
 const datacenters: Datacenter[] = [];
-for (let index = 0; index < DATACENTERS; index++) datacenters.push(await startDatacenter(plan, lockstep, index));
+for (let index = 0; index < DATACENTERS; index++)
+  datacenters.push(await startDatacenter(plan, lockstep, index));
 // The first request of a process waits for the compilation of its HTTP parser.
 for (const { replica, peerUrl } of datacenters) await replica.healthCheck(peerUrl);
 lockstep.startClock();

@@ -13,19 +13,35 @@ function newKey(): string {
   return createHash("sha256").update(String(keysMade++)).digest("hex").slice(0, 16);
 }
 
-function encode(method: string, path: string, body: string | null = null, type = "application/octet-stream"): Buffer {
-  const content = body === null ? "" : `content-type: ${type}\r\ncontent-length: ${body.length}\r\n`;
-  return Buffer.from(`${method} ${path} HTTP/1.1\r\nhost: epoxy.test\r\nauthorization: Bearer ${TOKEN}\r\n${content}\r\n${body ?? ""}`);
+function encode(
+  method: string,
+  path: string,
+  body: string | null = null,
+  type = "application/octet-stream",
+): Buffer {
+  const content =
+    body === null ? "" : `content-type: ${type}\r\ncontent-length: ${body.length}\r\n`;
+  return Buffer.from(
+    `${method} ${path} HTTP/1.1\r\nhost: epoxy.test\r\nauthorization: Bearer ${TOKEN}\r\n${content}\r\n${body ?? ""}`,
+  );
 }
 
 /** Writes the key that the reads ask for. */
 export const firstRequest: Buffer = encode("PUT", `/v1/kv/${READ_KEY}`, VALUE);
 
-/** @param overwrite repeats the first quarter of the warm-up, so that every later write replaces a value */
-export function requestsOf(workload: Workload, overwrite: boolean): { warmUp: Buffer[]; measured: Buffer[] } {
+/**
+ * @param overwrite repeats the first quarter of the warm-up, so that every later write replaces a
+ *   value
+ */
+export function requestsOf(
+  workload: Workload,
+  overwrite: boolean,
+): { warmUp: Buffer[]; measured: Buffer[] } {
   const repeated = overwrite ? newRequests(workload, Math.ceil(workload.warmUp / 4)) : null;
   const take = (count: number): Buffer[] =>
-    repeated === null ? newRequests(workload, count) : Array.from({ length: count }, (_, i) => repeated[i % repeated.length] as Buffer);
+    repeated === null
+      ? newRequests(workload, count)
+      : Array.from({ length: count }, (_, i) => repeated[i % repeated.length] as Buffer);
   return { warmUp: take(workload.warmUp), measured: take(workload.measured) };
 }
 

@@ -10,7 +10,10 @@ import type { ChangeRow, Row, ValueStart } from "./feed.ts";
 
 type Undeleting = { onUndelete(row: ChangeRow): void };
 
-export function ChangeTable({ rows, onUndelete }: Undeleting & { readonly rows: readonly Row[] }): JSX.Element {
+export function ChangeTable({
+  rows,
+  onUndelete,
+}: Undeleting & { readonly rows: readonly Row[] }): JSX.Element {
   return (
     <table class="stacked change-table" aria-label="Changes">
       <thead>
@@ -39,10 +42,15 @@ function TableRow({ row, onUndelete }: Undeleting & { readonly row: Row }): JSX.
       <tr>
         <td class="muted">{`${formatTime(row.atMs)} ${formatZone(row.atMs)}`}</td>
         <td>
-          <Badge tone={row.kind === "gap" ? "warning" : row.kind === "put" ? "neutral" : "bad"}>{row.kind}</Badge>
+          <Badge tone={row.kind === "gap" ? "warning" : row.kind === "put" ? "neutral" : "bad"}>
+            {row.kind}
+          </Badge>
         </td>
         {row.kind === "gap" ? (
-          <td colSpan={4}>Changes may be missing here, because the stream could not continue where it was interrupted.</td>
+          <td colSpan={4}>
+            Changes may be missing here, because the stream could not continue where it was
+            interrupted.
+          </td>
         ) : (
           <ChangeCells row={row} onUndelete={onUndelete} />
         )}
@@ -68,7 +76,12 @@ function ChangeCells({ row, onUndelete }: Undeleting & { readonly row: ChangeRow
       <td data-label="New value">
         <Preview value={row.value} />
         {row.deleted !== null && may("write", row.key) && (
-          <button type="button" class="small" aria-label={`Undelete ${labelOf(row.key, 100)}`} onClick={() => onUndelete(row)}>
+          <button
+            type="button"
+            class="small"
+            aria-label={`Undelete ${labelOf(row.key, 100)}`}
+            onClick={() => onUndelete(row)}
+          >
             Undelete
           </button>
         )}

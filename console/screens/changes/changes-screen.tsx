@@ -22,7 +22,11 @@ export function ChangesScreen({ route }: { readonly route: Route }): JSX.Element
   const only = textParameter(route, "only") === "deletes" ? "deletes" : undefined;
   const tabs = [
     { label: "All changes", href: hrefOf("changes", { prefix }), isCurrent: only === undefined },
-    { label: "Only deletes", href: hrefOf("changes", { prefix, only: "deletes" }), isCurrent: only === "deletes" },
+    {
+      label: "Only deletes",
+      href: hrefOf("changes", { prefix, only: "deletes" }),
+      isCurrent: only === "deletes",
+    },
   ];
   return (
     <>
@@ -52,7 +56,13 @@ function PrefixForm({ prefix, only }: Filter): JSX.Element {
   };
   return (
     <form class="actions" onSubmit={submit}>
-      <input aria-label="Prefix" placeholder="Prefix" autocapitalize="off" value={text} onInput={(e) => setText(e.currentTarget.value)} />
+      <input
+        aria-label="Prefix"
+        placeholder="Prefix"
+        autocapitalize="off"
+        value={text}
+        onInput={(e) => setText(e.currentTarget.value)}
+      />
       <button type="submit">Follow</button>
     </form>
   );
@@ -62,7 +72,10 @@ function Changes({ prefix, only }: Filter): JSX.Element {
   const [isPaused, setPaused] = useState(false);
   const [chosen, setChosen] = useState<ChangeRow | null>(null);
   const [restored, setRestored] = useState<WireBytes | null>(null);
-  const feed = useFeed(prefix, { onlyDeletes: only === "deletes", isPaused: isPaused || chosen !== null });
+  const feed = useFeed(prefix, {
+    onlyDeletes: only === "deletes",
+    isPaused: isPaused || chosen !== null,
+  });
   const { rows, isLive, waiting } = feed;
   const count = rows[0]?.number ?? 0;
   const close = (key: WireBytes | null): void => {
@@ -74,8 +87,8 @@ function Changes({ prefix, only }: Filter): JSX.Element {
       <ErrorNotice error={feed.error} />
       {!feed.hasPrevious && (
         <Notice tone="neutral">
-          This cluster's format has no previous values, so deleted keys cannot be restored here. Run <code>epoxy members upgrade</code> to
-          get them.
+          This cluster's format has no previous values, so deleted keys cannot be restored here. Run{" "}
+          <code>epoxy members upgrade</code> to get them.
         </Notice>
       )}
       {restored !== null && (
@@ -86,7 +99,9 @@ function Changes({ prefix, only }: Filter): JSX.Element {
       <div class="card">
         <div class="card-header">
           <p class="actions muted">
-            <Badge tone={isPaused ? "warning" : isLive ? "good" : "neutral"}>{isPaused ? "Paused" : isLive ? "Live" : "Connecting"}</Badge>
+            <Badge tone={isPaused ? "warning" : isLive ? "good" : "neutral"}>
+              {isPaused ? "Paused" : isLive ? "Live" : "Connecting"}
+            </Badge>
             <span>
               {count > rows.length && `The latest ${rows.length} of `}
               {plural(count, "event")}
@@ -97,9 +112,15 @@ function Changes({ prefix, only }: Filter): JSX.Element {
             {isPaused ? "Resume" : "Pause"}
           </button>
         </div>
-        {rows.length === 0 ? <Empty>Changes appear here from now on.</Empty> : <ChangeTable rows={rows} onUndelete={setChosen} />}
+        {rows.length === 0 ? (
+          <Empty>Changes appear here from now on.</Empty>
+        ) : (
+          <ChangeTable rows={rows} onUndelete={setChosen} />
+        )}
       </div>
-      {chosen !== null && <UndeleteDialog row={chosen} onClose={() => close(null)} onDone={() => close(chosen.key)} />}
+      {chosen !== null && (
+        <UndeleteDialog row={chosen} onClose={() => close(null)} onDone={() => close(chosen.key)} />
+      )}
     </>
   );
 }

@@ -2,7 +2,12 @@
 
 import type { WatchEvent, WireBytes } from "../../../epoxy-client/src/client.ts";
 import { lengthOf, toWire } from "../../../epoxy-client/src/core/bytes.ts";
-import { type ConsulHeader, consulValueOf, headerOf, isConsulRecord } from "../../../input/consul-entries.ts";
+import {
+  type ConsulHeader,
+  consulValueOf,
+  headerOf,
+  isConsulRecord,
+} from "../../../input/consul-entries.ts";
 import { lineOf } from "../../core/bytes.ts";
 
 export const ROWS_MAX = 200;
@@ -22,7 +27,10 @@ export type ChangeRow = {
   readonly deleted: WireBytes | null;
 };
 /** `number` counts the rows from 1. `atMs`: when the tab received the event. */
-export type Row = (ChangeRow | { readonly kind: "gap" }) & { readonly number: number; readonly atMs: number };
+export type Row = (ChangeRow | { readonly kind: "gap" }) & {
+  readonly number: number;
+  readonly atMs: number;
+};
 
 export class Feed {
   /** The oldest first. */
@@ -43,10 +51,15 @@ export class Feed {
 
   add(event: WatchEvent, atMs: number): void {
     // The first gap only says that the stream is open.
-    const isRedundant = event.event === "gap" && (!this.#isOpen || this.#rows.at(-1)?.kind === "gap");
+    const isRedundant =
+      event.event === "gap" && (!this.#isOpen || this.#rows.at(-1)?.kind === "gap");
     this.#isOpen = true;
     if (isRedundant) return;
-    const row: Row = { ...(event.event === "gap" ? { kind: "gap" } : changeOf(event)), number: ++this.#count, atMs };
+    const row: Row = {
+      ...(event.event === "gap" ? { kind: "gap" } : changeOf(event)),
+      number: ++this.#count,
+      atMs,
+    };
     this.#rows.push(row);
     this.#characters += charactersOf(row);
     while (this.#rows.length > ROWS_MAX || this.#characters > KEPT_CHARACTERS_MAX)
@@ -54,9 +67,19 @@ export class Feed {
   }
 }
 
-function changeOf({ event: kind, data: { key, version, value, previous } }: Exclude<WatchEvent, { event: "gap" }>): ChangeRow {
+function changeOf({
+  event: kind,
+  data: { key, version, value, previous },
+}: Exclude<WatchEvent, { event: "gap" }>): ChangeRow {
   const deleted = kind === "delete" && !isConsulRecord(key) ? (previous?.value ?? null) : null;
-  return { kind, key, version, value: previewOf(value), previous: previous && previewOf(previous.value), deleted };
+  return {
+    kind,
+    key,
+    version,
+    value: previewOf(value),
+    previous: previous && previewOf(previous.value),
+    deleted,
+  };
 }
 
 function charactersOf(row: Row): number {
@@ -67,7 +90,10 @@ function charactersOf(row: Row): number {
 function previewOf(stored: WireBytes | null): ValueStart | null {
   if (stored === null) return null;
   const consul = consulValueOf(stored);
-  return { text: startOf(consul === null ? stored : toWire(consul.value)), consul: consul && headerOf(consul) };
+  return {
+    text: startOf(consul === null ? stored : toWire(consul.value)),
+    consul: consul && headerOf(consul),
+  };
 }
 
 function startOf(value: WireBytes): string {
@@ -76,5 +102,10 @@ function startOf(value: WireBytes): string {
     return lineOf({ base64 }) + (base64 === value.base64 ? "" : "…");
   }
   // Copied character by character, because a slice would keep the whole value in memory.
-  return lineOf(value.length <= PREVIEW_CHARACTERS ? value : [...value.slice(0, PREVIEW_CHARACTERS + 1)].join(""), PREVIEW_CHARACTERS);
+  return lineOf(
+    value.length <= PREVIEW_CHARACTERS
+      ? value
+      : [...value.slice(0, PREVIEW_CHARACTERS + 1)].join(""),
+    PREVIEW_CHARACTERS,
+  );
 }

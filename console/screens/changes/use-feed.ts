@@ -16,7 +16,10 @@ export type LiveFeed = WatchState & {
   readonly hasPrevious: boolean;
 };
 
-/** The stream stays open during a pause. The component must be mounted again for another prefix or filter. */
+/**
+ * The stream stays open during a pause. The component must be mounted again for another prefix or
+ * filter.
+ */
 export function useFeed(
   prefix: WireBytes,
   { onlyDeletes, isPaused }: { readonly onlyDeletes: boolean; readonly isPaused: boolean },
@@ -29,7 +32,8 @@ export function useFeed(
   };
   const watch = useWatch({ prefix, previous: hasPrevious }, add, { whileHidden: true });
   // A token for some keys gets no overview with the format, so only the refusal tells.
-  const isFormatTooOld = watch.error instanceof RequestError && reasonOf(watch.error) === "formatTooOld";
+  const isFormatTooOld =
+    watch.error instanceof RequestError && reasonOf(watch.error) === "formatTooOld";
   useEffect(() => {
     if (isFormatTooOld) setHasPrevious(false);
   }, [isFormatTooOld]);
@@ -41,5 +45,11 @@ export function useFeed(
   const shownCount = shown.current[0]?.number ?? 0;
   if (!isPaused && count > shownCount) shown.current = feed.rows();
   const waiting = isPaused ? Math.max(0, count - shownCount) : 0;
-  return { isLive: watch.isLive, error: isFormatTooOld ? null : watch.error, rows: shown.current, waiting, hasPrevious };
+  return {
+    isLive: watch.isLive,
+    error: isFormatTooOld ? null : watch.error,
+    rows: shown.current,
+    waiting,
+    hasPrevious,
+  };
 }

@@ -22,7 +22,14 @@ export function DatacenterCard({ datacenter }: Props): JSX.Element {
     ["Peer address", datacenter.peerUrl],
     ["Store", own === null ? null : (own.store ?? "Redis")],
     ["Build", own?.build],
-    ["Worker", own?.hasWorker == null ? null : own.hasWorker ? "Running" : "None: membership changes need one"],
+    [
+      "Worker",
+      own?.hasWorker == null
+        ? null
+        : own.hasWorker
+          ? "Running"
+          : "None: membership changes need one",
+    ],
   ] as const;
   return (
     <Card title={name} actions={<Badge tone={tone}>{label}</Badge>}>
@@ -46,7 +53,8 @@ export function DatacenterCard({ datacenter }: Props): JSX.Element {
                 .toSorted((a, b) => a.name.localeCompare(b.name))
                 .map((process) => (
                   <p key={process.name}>
-                    {process.name.replace(RANDOM_SUFFIX, "")} {process.build !== own.build && <span class="muted">({process.build})</span>}
+                    {process.name.replace(RANDOM_SUFFIX, "")}{" "}
+                    {process.build !== own.build && <span class="muted">({process.build})</span>}
                   </p>
                 ))}
             </dd>
@@ -65,14 +73,17 @@ function Actions({ datacenter }: Props): JSX.Element {
       type="button"
       class={`small ${style}`}
       aria-label={`${label} ${name}`}
-      onClick={() => navigate(hrefOf("datacenters", { action: label.toLowerCase(), id: String(id) }))}
+      onClick={() =>
+        navigate(hrefOf("datacenters", { action: label.toLowerCase(), id: String(id) }))
+      }
     >
       {label}
     </button>
   );
   return (
     <div class="actions">
-      {(!isAvailable(datacenter) || own?.id === null) && button("Rejoin", datacenter.condition === "lostData" ? "primary" : "")}
+      {(!isAvailable(datacenter) || own?.id === null) &&
+        button("Rejoin", datacenter.condition === "lostData" ? "primary" : "")}
       {button("Replace")}
       {button("Remove", "danger")}
     </div>

@@ -1,4 +1,7 @@
-/** The members, and changes to them. The URL names the open dialog: `?action=add`, or `?action=remove&id=2`. */
+/**
+ * The members, and changes to them. The URL names the open dialog: `?action=add`, or
+ * `?action=remove&id=2`.
+ */
 import { plural } from "../../core/format.ts";
 import "./datacenters.css";
 import type { JSX } from "preact";
@@ -27,8 +30,11 @@ export function DatacentersScreen({ route }: { readonly route: Route }): JSX.Ele
     return (
       <>
         <PageHeader title="Datacenters" />
-        {data === undefined && (error === null ? <Empty>Loading…</Empty> : <ErrorNotice error={error} />)}
-        {data !== undefined && <Empty>This datacenter is in no cluster yet. Add it from the console of a member.</Empty>}
+        {data === undefined &&
+          (error === null ? <Empty>Loading…</Empty> : <ErrorNotice error={error} />)}
+        {data !== undefined && (
+          <Empty>This datacenter is in no cluster yet. Add it from the console of a member.</Empty>
+        )}
       </>
     );
   const onAccepted = ({ generation }: ChangeResponse): void => {
@@ -38,14 +44,19 @@ export function DatacentersScreen({ route }: { readonly route: Route }): JSX.Ele
   };
   const tolerance = toleranceOf(datacenters);
   const add = (
-    <button type="button" class="primary" onClick={() => navigate(hrefOf("datacenters", { action: "add" }))}>
+    <button
+      type="button"
+      class="primary"
+      onClick={() => navigate(hrefOf("datacenters", { action: "add" }))}
+    >
       Add a datacenter
     </button>
   );
   return (
     <>
       <PageHeader title="Datacenters" actions={session.may("admin") ? add : undefined}>
-        {tolerance.available} of {plural(tolerance.voters, "voter")} available. {describeTolerance(tolerance)}.
+        {tolerance.available} of {plural(tolerance.voters, "voter")} available.{" "}
+        {describeTolerance(tolerance)}.
       </PageHeader>
       <ChangeCard datacenters={datacenters} accepted={accepted} onAccepted={onAccepted} />
       <div class="datacenter-cards">
@@ -53,7 +64,14 @@ export function DatacentersScreen({ route }: { readonly route: Route }): JSX.Ele
           <DatacenterCard key={datacenter.id} datacenter={datacenter} />
         ))}
       </div>
-      {session.may("admin") && <OpenDialog key={JSON.stringify(route)} route={route} datacenters={datacenters} onAccepted={onAccepted} />}
+      {session.may("admin") && (
+        <OpenDialog
+          key={JSON.stringify(route)}
+          route={route}
+          datacenters={datacenters}
+          onAccepted={onAccepted}
+        />
+      )}
     </>
   );
 }
@@ -62,7 +80,11 @@ function close(): void {
   navigate(hrefOf("datacenters"), { replace: true });
 }
 
-type DialogProps = { readonly route: Route; readonly datacenters: readonly Datacenter[]; onAccepted(response: ChangeResponse): void };
+type DialogProps = {
+  readonly route: Route;
+  readonly datacenters: readonly Datacenter[];
+  onAccepted(response: ChangeResponse): void;
+};
 
 function OpenDialog({ route, ...given }: DialogProps): JSX.Element | null {
   const kind = textParameter(route, "action");
@@ -70,6 +92,11 @@ function OpenDialog({ route, ...given }: DialogProps): JSX.Element | null {
   const common = { ...given, onClose: close };
   if (kind === "add") return <JoinDialog join={{ kind }} {...common} />;
   if (kind !== "replace" && kind !== "rejoin" && kind !== "remove") return null;
-  if (target === undefined) return <Notice tone="neutral">The datacenter that this URL names is not a member.</Notice>;
-  return kind === "remove" ? <RemoveDialog target={target} {...common} /> : <JoinDialog join={{ kind, target }} {...common} />;
+  if (target === undefined)
+    return <Notice tone="neutral">The datacenter that this URL names is not a member.</Notice>;
+  return kind === "remove" ? (
+    <RemoveDialog target={target} {...common} />
+  ) : (
+    <JoinDialog join={{ kind, target }} {...common} />
+  );
 }

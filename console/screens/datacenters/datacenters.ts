@@ -9,7 +9,10 @@ export type Datacenter = Member & {
   readonly own: OwnView | null;
   readonly health: Assessment["members"][number];
   readonly votes: boolean;
-  /** `lostData`: it is a voter, but runs with an empty store. `unknown`: its peers reach it, but its report is missing. */
+  /**
+   * `lostData`: it is a voter, but runs with an empty store. `unknown`: its peers reach it, but its
+   * report is missing.
+   */
   readonly condition: "up" | "down" | "lostData" | "notReady" | "unknown";
   /** Why it does not serve clients. */
   readonly problem: string | null;
@@ -18,11 +21,17 @@ export type Datacenter = Member & {
   readonly isHere: boolean;
 };
 
-export function datacentersOf({ cluster, datacenters }: ClusterState, { members }: Assessment): readonly Datacenter[] {
+export function datacentersOf(
+  { cluster, datacenters }: ClusterState,
+  { members }: Assessment,
+): readonly Datacenter[] {
   return cluster.replicas.map((member, i) => {
     const health = members[i] as Assessment["members"][number];
     const own = datacenters.find(({ id }) => id === member.id)?.own ?? null;
-    const place = { isCoordinator: member.id === cluster.coordinator, isHere: member.id === cluster.replica.id };
+    const place = {
+      isCoordinator: member.id === cluster.coordinator,
+      isHere: member.id === cluster.replica.id,
+    };
     return { ...member, ...stateOf(health, own), ...place, own, health, votes: health.votes };
   });
 }
@@ -31,11 +40,16 @@ function stateOf(
   { condition, votes, problems }: Assessment["members"][number],
   own: OwnView | null,
 ): Pick<Datacenter, "condition" | "problem"> {
-  if (votes && own?.id === null) return { condition: "lostData", problem: "its store is empty, so it cannot vote until it rejoins" };
+  if (votes && own?.id === null)
+    return {
+      condition: "lostData",
+      problem: "its store is empty, so it cannot vote until it rejoins",
+    };
   const problem = problems.join("; ");
   if (condition === "down") return { condition, problem: `it does not respond (${problem})` };
   if (condition === "not ready") return { condition: "notReady", problem };
-  if (condition === "not reached by peers") return { condition: "notReady", problem: "the other voters do not reach its peer address" };
+  if (condition === "not reached by peers")
+    return { condition: "notReady", problem: "the other voters do not reach its peer address" };
   if (condition === "unreachable") return { condition: "unknown", problem };
   // A voter that is catching up, or only lacks a quorum, still counts towards one.
   return { condition: "up", problem: condition === "ready" ? null : problem };
@@ -48,7 +62,11 @@ export function isAvailable({ condition }: Pick<Datacenter, "condition">): boole
 /** The state of the coordinator's workflow; null if no datacenter could query it. */
 export function reconfigurationOf(datacenters: readonly Datacenter[]): ReconfigurationView | null {
   const reported = datacenters.flatMap(({ own }) => own?.reconfiguration ?? []);
-  return datacenters.find(({ isCoordinator }) => isCoordinator)?.own?.reconfiguration ?? reported[0] ?? null;
+  return (
+    datacenters.find(({ isCoordinator }) => isCoordinator)?.own?.reconfiguration ??
+    reported[0] ??
+    null
+  );
 }
 
 /** Why the coordinator cannot carry out a change; null if no reason is known. */
@@ -61,7 +79,9 @@ export function coordinatorProblemOf(datacenters: readonly Datacenter[]): string
 }
 
 /** The address comes from another datacenter's settings, so any other scheme is dropped. */
-export function workflowLinkOf(reconfiguration: Pick<ReconfigurationView, "workflowUrl"> | null): string | null {
+export function workflowLinkOf(
+  reconfiguration: Pick<ReconfigurationView, "workflowUrl"> | null,
+): string | null {
   const url = reconfiguration?.workflowUrl ?? "";
   return /^https?:\/\//i.test(url) ? url : null;
 }

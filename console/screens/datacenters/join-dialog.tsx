@@ -1,4 +1,7 @@
-/** Adds, replaces or rejoins a datacenter. Each begins with a check of the datacenter that will join. */
+/**
+ * Adds, replaces or rejoins a datacenter. Each begins with a check of the datacenter that will
+ * join.
+ */
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import type { ChangeResponse, Client, NewMember } from "../../../epoxy-client/src/client.ts";
@@ -13,20 +16,28 @@ import { ForecastView } from "./forecast.tsx";
 import { forecastOf } from "./tolerance.ts";
 
 export type Join =
-  { readonly kind: "add"; readonly target?: undefined } | { readonly kind: "replace" | "rejoin"; readonly target: Datacenter };
+  | { readonly kind: "add"; readonly target?: undefined }
+  | { readonly kind: "replace" | "rejoin"; readonly target: Datacenter };
 type Props = {
   readonly join: Join;
   readonly datacenters: readonly Datacenter[];
   onAccepted(response: ChangeResponse): void;
   onClose(): void;
 };
-type Fields = { readonly name: string; readonly peerUrl: string; readonly apiUrl: string; readonly isLearner: boolean };
+type Fields = {
+  readonly name: string;
+  readonly peerUrl: string;
+  readonly apiUrl: string;
+  readonly isLearner: boolean;
+};
 
 const VERBS = { add: "Add", replace: "Replace", rejoin: "Rejoin" } as const;
 const EXPLANATIONS = {
   add: "Start the new datacenter with an empty store first. It receives a snapshot while the cluster keeps serving.",
-  replace: "Start the new datacenter with an empty store first. The old one is removed once the new one has joined, and may be down.",
-  rejoin: "Start the datacenter with an empty store first. Its lost replica is removed, and it joins again under a new id.",
+  replace:
+    "Start the new datacenter with an empty store first. The old one is removed once the new one has joined, and may be down.",
+  rejoin:
+    "Start the datacenter with an empty store first. Its lost replica is removed, and it joins again under a new id.",
 } as const;
 
 export function JoinDialog({ join, datacenters, onAccepted, onClose }: Props): JSX.Element {
@@ -39,19 +50,30 @@ export function JoinDialog({ join, datacenters, onAccepted, onClose }: Props): J
   const action = useAction();
   // A result is valid only for the name and address that were checked.
   const result = checked?.of === JSON.stringify(listed) ? checked : null;
-  const taken = datacenters.find((each) => kind !== "rejoin" && each.name === listed.name && each.id !== target?.id);
-  const hasPassed = result?.checks.every(({ problem }) => problem === null) === true && taken === undefined;
+  const taken = datacenters.find(
+    (each) => kind !== "rejoin" && each.name === listed.name && each.id !== target?.id,
+  );
+  const hasPassed =
+    result?.checks.every(({ problem }) => problem === null) === true && taken === undefined;
   const check = (): void =>
     action.run(async () => {
       setChecked(null);
-      setChecked({ ...(await session.get<CandidateCheck>("/console/candidate", listed)), of: JSON.stringify(listed) });
+      setChecked({
+        ...(await session.get<CandidateCheck>("/console/candidate", listed)),
+        of: JSON.stringify(listed),
+      });
     });
   const submit = (): void => {
-    const member = { ...listed, apiUrl: fields.apiUrl.trim() || (result?.apiUrl ?? ""), voter: !fields.isLearner };
+    const member = {
+      ...listed,
+      apiUrl: fields.apiUrl.trim() || (result?.apiUrl ?? ""),
+      voter: !fields.isLearner,
+    };
     action.run(async () => onAccepted(await send(session.client, join, member)));
   };
   useEffect(() => (kind === "rejoin" ? check() : undefined), []);
-  const coordinatorProblem = kind === "rejoin" && target.isCoordinator ? null : coordinatorProblemOf(datacenters);
+  const coordinatorProblem =
+    kind === "rejoin" && target.isCoordinator ? null : coordinatorProblemOf(datacenters);
   const title = `${VERBS[kind]} ${target?.name ?? "a datacenter"}`;
   // Two buttons, so that a double click or a repeated Enter on the check cannot change the members.
   const buttons = (
@@ -66,13 +88,25 @@ export function JoinDialog({ join, datacenters, onAccepted, onClose }: Props): J
     <Dialog title={title} onClose={onClose} onSubmit={check} actions={buttons}>
       <p class="muted">{EXPLANATIONS[kind]}</p>
       {kind !== "rejoin" && (
-        <Form fields={fields} reportedApiUrl={result?.apiUrl ?? null} canBeLearner={kind === "add"} onChange={setFields} />
+        <Form
+          fields={fields}
+          reportedApiUrl={result?.apiUrl ?? null}
+          canBeLearner={kind === "add"}
+          onChange={setFields}
+        />
       )}
       {taken !== undefined && !action.isBusy && (
-        <Notice tone="bad">{taken.name} is a member already. If it has lost its data, use Rejoin instead.</Notice>
+        <Notice tone="bad">
+          {taken.name} is a member already. If it has lost its data, use Rejoin instead.
+        </Notice>
       )}
       {result !== null && <Checks checks={result.checks} />}
-      <ForecastView forecast={forecastOf(datacenters, { removes: target?.id ?? null, addsVoter: target?.votes ?? !fields.isLearner })} />
+      <ForecastView
+        forecast={forecastOf(datacenters, {
+          removes: target?.id ?? null,
+          addsVoter: target?.votes ?? !fields.isLearner,
+        })}
+      />
       {coordinatorProblem !== null && (
         <Notice tone="warning">
           <Sentence text={coordinatorProblem} />
@@ -83,7 +117,11 @@ export function JoinDialog({ join, datacenters, onAccepted, onClose }: Props): J
   );
 }
 
-function send(client: Client, { kind, target }: Join, { voter = true, ...member }: NewMember): Promise<ChangeResponse> {
+function send(
+  client: Client,
+  { kind, target }: Join,
+  { voter = true, ...member }: NewMember,
+): Promise<ChangeResponse> {
   if (kind === "add") return client.addReplica({ ...member, voter });
   // A replacement inherits the role of the datacenter that it replaces.
   return kind === "replace" ? client.replaceReplica(target.id, member) : client.rejoin(target.name);
@@ -98,7 +136,11 @@ type FormProps = {
 
 function Form({ fields, reportedApiUrl, canBeLearner, onChange }: FormProps): JSX.Element {
   const set = (change: Partial<Fields>): void => onChange((last) => ({ ...last, ...change }));
-  const input = (name: "name" | "peerUrl" | "apiUrl", label: string, placeholder: string): JSX.Element => (
+  const input = (
+    name: "name" | "peerUrl" | "apiUrl",
+    label: string,
+    placeholder: string,
+  ): JSX.Element => (
     <label class="field">
       {label}
       <input
@@ -121,8 +163,12 @@ function Form({ fields, reportedApiUrl, canBeLearner, onChange }: FormProps): JS
       </div>
       {canBeLearner && (
         <label>
-          <input type="checkbox" checked={fields.isLearner} onChange={(event) => set({ isLearner: event.currentTarget.checked })} /> Add as
-          a learner, which does not vote
+          <input
+            type="checkbox"
+            checked={fields.isLearner}
+            onChange={(event) => set({ isLearner: event.currentTarget.checked })}
+          />{" "}
+          Add as a learner, which does not vote
         </label>
       )}
     </>
@@ -135,7 +181,9 @@ function Checks({ checks }: Pick<CandidateCheck, "checks">): JSX.Element {
       <ul class="candidate-checks" aria-label="Checks">
         {checks.map(({ title, problem }) => (
           <li key={title}>
-            <Badge tone={problem === null ? "good" : "bad"}>{problem === null ? "Passed" : "Failed"}</Badge>
+            <Badge tone={problem === null ? "good" : "bad"}>
+              {problem === null ? "Passed" : "Failed"}
+            </Badge>
             <div>
               {title}
               {problem !== null && (

@@ -27,16 +27,22 @@ export function RemoveDialog({ target, datacenters, onAccepted, onClose }: Props
   const submit = (): void => {
     if (isConfirmed) action.run(async () => onAccepted(await client.removeReplica(target.id)));
   };
-  const button = { label: `Remove ${target.name}`, isDanger: true, isDisabled: !isConfirmed || action.isBusy };
+  const button = {
+    label: `Remove ${target.name}`,
+    isDanger: true,
+    isDisabled: !isConfirmed || action.isBusy,
+  };
   return (
     <Dialog title={`Remove ${target.name}`} onClose={onClose} onSubmit={submit} submit={button}>
       <p class="muted">
-        It can come back only with an empty store. It keeps its data, the peer secret and the tokens, so rotate those unless you still
-        control its machines.
+        It can come back only with an empty store. It keeps its data, the peer secret and the
+        tokens, so rotate those unless you still control its machines.
       </p>
       <ForecastView forecast={forecast} />
       {target.isHere && (
-        <Notice tone="warning">This datacenter serves this page. Open the console of another one to follow the change.</Notice>
+        <Notice tone="warning">
+          This datacenter serves this page. Open the console of another one to follow the change.
+        </Notice>
       )}
       {coordinatorProblem !== null && (
         <Notice tone="warning">
@@ -45,7 +51,12 @@ export function RemoveDialog({ target, datacenters, onAccepted, onClose }: Props
       )}
       <label class="field">
         Type {target.name} to confirm
-        <input value={typed} autocomplete="off" autocapitalize="off" onInput={(event) => setTyped(event.currentTarget.value)} />
+        <input
+          value={typed}
+          autocomplete="off"
+          autocapitalize="off"
+          onInput={(event) => setTyped(event.currentTarget.value)}
+        />
       </label>
       <ErrorNotice error={action.error} />
     </Dialog>

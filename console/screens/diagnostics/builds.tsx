@@ -21,7 +21,9 @@ export function Builds({ state }: { readonly state: ClusterState }): JSX.Element
   );
   return (
     <Card title="Builds and formats" actions={canUpgrade && may("admin") ? upgrade : undefined}>
-      {upgradedTo !== null && <Notice tone="good">The cluster was upgraded to format {upgradedTo}.</Notice>}
+      {upgradedTo !== null && (
+        <Notice tone="good">The cluster was upgraded to format {upgradedTo}.</Notice>
+      )}
       <p>
         The cluster has <strong>format {format}</strong>
         {canUpgrade
@@ -56,7 +58,13 @@ export function Builds({ state }: { readonly state: ClusterState }): JSX.Element
           })}
         </tbody>
       </table>
-      {isOpen && <UpgradeDialog format={newestFormat} onClose={() => setOpen(false)} onUpgraded={setUpgradedTo} />}
+      {isOpen && (
+        <UpgradeDialog
+          format={newestFormat}
+          onClose={() => setOpen(false)}
+          onUpgraded={setUpgradedTo}
+        />
+      )}
     </Card>
   );
 }

@@ -18,7 +18,11 @@ export function DiagnosticsScreen({ route }: { readonly route: Route }): JSX.Ele
   const instance = textParameter(route, "instance");
   const wanted = instance === "" ? textParameter(route, "tab") : "instances";
   const current = Object.hasOwn(TABS, wanted) ? wanted : "checks";
-  const tabs = Object.entries(TABS).map(([tab, label]) => ({ label, href: hrefOf("diagnostics", { tab }), isCurrent: tab === current }));
+  const tabs = Object.entries(TABS).map(([tab, label]) => ({
+    label,
+    href: hrefOf("diagnostics", { tab }),
+    isCurrent: tab === current,
+  }));
   return (
     <>
       <PageHeader title="Diagnostics" />

@@ -6,7 +6,11 @@ import { Clause, Sentence } from "../../ui/health.tsx";
 import { Card } from "../../ui/layout.tsx";
 import { Badge } from "../../ui/notice.tsx";
 
-export function Findings({ health: { findings, problems, waiting } }: { readonly health: Assessment }): JSX.Element {
+export function Findings({
+  health: { findings, problems, waiting },
+}: {
+  readonly health: Assessment;
+}): JSX.Element {
   const rows = [
     ...problems.map((finding) => ({ ...finding, result: <Badge tone="bad">problem</Badge> })),
     ...waiting.map((finding) => ({ ...finding, result: <Badge tone="neutral">not ready</Badge> })),
@@ -15,10 +19,14 @@ export function Findings({ health: { findings, problems, waiting } }: { readonly
       .map((finding) => ({ ...finding, result: <Badge tone="good">ok</Badge> })),
   ];
   return (
-    <Card title={problems.length === 0 ? "No problems found" : `${plural(problems.length, "problem")} found`}>
+    <Card
+      title={
+        problems.length === 0 ? "No problems found" : `${plural(problems.length, "problem")} found`
+      }
+    >
       <p class="muted">
-        These are the checks of <code>epoxy doctor</code>, as this server sees them. Run the command to also check the API addresses and
-        certificates from your machine.
+        These are the checks of <code>epoxy doctor</code>, as this server sees them. Run the command
+        to also check the API addresses and certificates from your machine.
       </p>
       <table class="stacked findings">
         <thead>

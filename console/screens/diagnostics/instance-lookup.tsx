@@ -1,4 +1,7 @@
-/** One instance as each datacenter has it. It is not polled, because a response includes the values that the instance writes. */
+/**
+ * One instance as each datacenter has it. It is not polled, because a response includes the values
+ * that the instance writes.
+ */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { InstanceResponse } from "../../../epoxy-client/src/core/types.ts";
@@ -25,7 +28,9 @@ export function InstanceLookup({ name, state }: Props): JSX.Element {
   const [lookups, setLookups] = useState(0);
   const lookUp = (event: Event): void => {
     event.preventDefault();
-    const instance = String(new FormData(event.currentTarget as HTMLFormElement).get("instance")).trim();
+    const instance = String(
+      new FormData(event.currentTarget as HTMLFormElement).get("instance"),
+    ).trim();
     if (instance === name) setLookups(lookups + 1);
     else navigate(hrefOf("diagnostics", { instance }));
   };
@@ -49,7 +54,9 @@ export function InstanceLookup({ name, state }: Props): JSX.Element {
       {NAME.test(name) ? (
         <Copies key={`${name} ${lookups}`} name={name} state={state} />
       ) : (
-        <Notice tone={name === "" ? "neutral" : "bad"}>An instance is named by the id of its datacenter and its slot, as in 1.42.</Notice>
+        <Notice tone={name === "" ? "neutral" : "bad"}>
+          An instance is named by the id of its datacenter and its slot, as in 1.42.
+        </Notice>
       )}
     </Card>
   );
@@ -62,12 +69,20 @@ function Copies({ name, state }: Props): JSX.Element {
     [name],
   );
   const { isAllowed, isBusy, notice, recover } = useRecovery(reload);
-  if (data === undefined) return error === null ? <Empty>Querying the datacenters…</Empty> : <ErrorNotice error={error} />;
+  if (data === undefined)
+    return error === null ? (
+      <Empty>Querying the datacenters…</Empty>
+    ) : (
+      <ErrorNotice error={error} />
+    );
   if (data.datacenters.every((copy) => copy.instance === null && copy.error === null))
     return (
       <>
         {notice}
-        <Empty>No datacenter has this instance. Either all have executed and pruned it, or it never existed.</Empty>
+        <Empty>
+          No datacenter has this instance. Either all have executed and pruned it, or it never
+          existed.
+        </Empty>
       </>
     );
   return (
@@ -87,10 +102,14 @@ function Copies({ name, state }: Props): JSX.Element {
         <tbody>
           {data.datacenters.map(({ id, instance, error: failure }) => (
             <tr key={id}>
-              <th scope="row">{state.cluster.replicas.find((member) => member.id === id)?.name ?? id}</th>
+              <th scope="row">
+                {state.cluster.replicas.find((member) => member.id === id)?.name ?? id}
+              </th>
               {instance === null ? (
                 <td colSpan={4} class="muted">
-                  {failure === null ? "Not in its log." : `Not known: ${sentenceOf(failure.message)}`}
+                  {failure === null
+                    ? "Not in its log."
+                    : `Not known: ${sentenceOf(failure.message)}`}
                 </td>
               ) : (
                 <Cells instance={instance} />
@@ -104,7 +123,9 @@ function Copies({ name, state }: Props): JSX.Element {
           <button type="button" disabled={isBusy} onClick={() => recover(name)}>
             Recover
           </button>
-          <span class="muted">Recovery decides the instance now. It does not change one that is decided.</span>
+          <span class="muted">
+            Recovery decides the instance now. It does not change one that is decided.
+          </span>
         </div>
       )}
     </>
@@ -114,7 +135,10 @@ function Copies({ name, state }: Props): JSX.Element {
 function Cells({ instance }: { readonly instance: NonNullable<Copy["instance"]> }): JSX.Element {
   const { status, path, epoch, seq, ballot, deps, commands, nop, resubmittedAs } = instance;
   const link = (name: string) => <a href={hrefOf("diagnostics", { instance: name })}>{name}</a>;
-  const dependencies = [...(deps?.floor ?? []).map((name) => <>all up to {link(name)}</>), ...(deps?.explicit ?? []).map(link)];
+  const dependencies = [
+    ...(deps?.floor ?? []).map((name) => <>all up to {link(name)}</>),
+    ...(deps?.explicit ?? []).map(link),
+  ];
   const described = (commands ?? []).map((command) => (
     <>
       {command.kind} {"key" in command && <KeyLink name={command.key} />}
@@ -123,15 +147,27 @@ function Cells({ instance }: { readonly instance: NonNullable<Copy["instance"]> 
   return (
     <>
       <td>
-        <Badge tone={status === "executed" || status === "committed" ? "good" : "warning"}>{status}</Badge>
-        <p class="muted">{[`epoch ${epoch}`, seq != null && `seq ${seq}`, path && `path: ${path}`].filter(Boolean).join(", ")}</p>
+        <Badge tone={status === "executed" || status === "committed" ? "good" : "warning"}>
+          {status}
+        </Badge>
+        <p class="muted">
+          {[`epoch ${epoch}`, seq != null && `seq ${seq}`, path && `path: ${path}`]
+            .filter(Boolean)
+            .join(", ")}
+        </p>
         {resubmittedAs !== undefined && <p>Resubmitted as {link(resubmittedAs)}</p>}
       </td>
       <td data-label="Ballot">
-        {ballot === undefined || ballot.counter === 0 ? "the owner's" : `${ballot.counter} of datacenter ${ballot.replica}`}
+        {ballot === undefined || ballot.counter === 0
+          ? "the owner's"
+          : `${ballot.counter} of datacenter ${ballot.replica}`}
       </td>
-      <td data-label="Depends on">{dependencies.length === 0 ? "nothing" : <Listed items={dependencies} />}</td>
-      <td data-label="Commands">{nop === true ? "Nop" : commands == null ? "not known there" : <Listed items={described} />}</td>
+      <td data-label="Depends on">
+        {dependencies.length === 0 ? "nothing" : <Listed items={dependencies} />}
+      </td>
+      <td data-label="Commands">
+        {nop === true ? "Nop" : commands == null ? "not known there" : <Listed items={described} />}
+      </td>
     </>
   );
 }

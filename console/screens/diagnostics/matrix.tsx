@@ -6,12 +6,19 @@ import { formatDuration } from "../../core/format.ts";
 import { Card, Empty } from "../../ui/layout.tsx";
 import { Badge } from "../../ui/notice.tsx";
 
-export function Matrix({ state: { cluster, datacenters } }: { readonly state: ClusterState }): JSX.Element {
+export function Matrix({
+  state: { cluster, datacenters },
+}: {
+  readonly state: ClusterState;
+}): JSX.Element {
   const { replicas } = cluster;
   const cell = (from: Member, to: Member) => {
-    const peer = datacenters.find(({ id }) => id === from.id)?.own?.peers.find(({ id }) => id === to.id);
+    const peer = datacenters
+      .find(({ id }) => id === from.id)
+      ?.own?.peers.find(({ id }) => id === to.id);
     if (peer === undefined) return <span class="muted">not known</span>;
-    if (!peer.reachable) return <Badge tone={to.status === "active" ? "bad" : "neutral"}>no reply</Badge>;
+    if (!peer.reachable)
+      return <Badge tone={to.status === "active" ? "bad" : "neutral"}>no reply</Badge>;
     return peer.roundTripMs === null ? "…" : formatDuration(peer.roundTripMs);
   };
   if (replicas.length < 2) return <Empty>There is no other datacenter.</Empty>;
@@ -34,7 +41,11 @@ export function Matrix({ state: { cluster, datacenters } }: { readonly state: Cl
             <tr key={from.id}>
               <th scope="row">{from.name}</th>
               {replicas.map((to) => (
-                <td key={to.id} class={to === from ? "number muted self" : "number"} data-label={`To ${to.name}`}>
+                <td
+                  key={to.id}
+                  class={to === from ? "number muted self" : "number"}
+                  data-label={`To ${to.name}`}
+                >
                   {to === from ? "–" : cell(from, to)}
                 </td>
               ))}

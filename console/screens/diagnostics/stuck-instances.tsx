@@ -5,7 +5,12 @@ import { hrefOf } from "../../core/router.ts";
 import { Card, Empty } from "../../ui/layout.tsx";
 import { useRecovery } from "./use-recovery.tsx";
 
-type Stuck = { readonly instance: string; readonly names: readonly string[]; readonly sinceMs: number; readonly recoveries: number };
+type Stuck = {
+  readonly instance: string;
+  readonly names: readonly string[];
+  readonly sinceMs: number;
+  readonly recoveries: number;
+};
 
 export function StuckInstances({ state }: { readonly state: ClusterState }): JSX.Element {
   const { isAllowed, isBusy, notice, recover } = useRecovery();
@@ -13,8 +18,8 @@ export function StuckInstances({ state }: { readonly state: ClusterState }): JSX
   return (
     <Card title="Stuck instances">
       <p class="muted">
-        An instance is an entry of the replicated log. One that stays undecided blocks later writes to its keys. The voters recover it by
-        themselves once they have a quorum.
+        An instance is an entry of the replicated log. One that stays undecided blocks later writes
+        to its keys. The voters recover it by themselves once they have a quorum.
       </p>
       {notice}
       {rows.length === 0 ? (
@@ -65,7 +70,8 @@ export function StuckInstances({ state }: { readonly state: ClusterState }): JSX
 function stuckIn({ cluster, datacenters }: ClusterState): Stuck[] {
   const rows = new Map<string, Stuck>();
   for (const { id, name } of cluster.replicas)
-    for (const { instance, sinceMs, recoveries } of datacenters.find((each) => each.id === id)?.own?.stuck ?? []) {
+    for (const { instance, sinceMs, recoveries } of datacenters.find((each) => each.id === id)?.own
+      ?.stuck ?? []) {
       const row = rows.get(instance) ?? { names: [], sinceMs: 0, recoveries: 0 };
       rows.set(instance, {
         instance,

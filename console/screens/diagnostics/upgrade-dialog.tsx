@@ -1,4 +1,7 @@
-/** Shows whether every datacenter supports the new format. The server checks that again before it upgrades. */
+/**
+ * Shows whether every datacenter supports the new format. The server checks that again before it
+ * upgrades.
+ */
 import type { JSX } from "preact";
 import { useCluster } from "../../core/cluster.ts";
 import { useHealth } from "../../core/health.ts";
@@ -15,9 +18,14 @@ export function UpgradeDialog({ format, onClose, onUpgraded }: Props): JSX.Eleme
   const health = useHealth();
   const { isBusy, error, run } = useAction();
   const checks = (health?.members ?? []).map(({ id, name, reachable, knowsFormat }) => {
-    if (!reachable) return { id, ok: false, text: `${name} does not respond. Start it, or remove it.` };
+    if (!reachable)
+      return { id, ok: false, text: `${name} does not respond. Start it, or remove it.` };
     if (knowsFormat < format)
-      return { id, ok: false, text: `${name} has a process that supports only format ${knowsFormat}. Restart it with the newer build.` };
+      return {
+        id,
+        ok: false,
+        text: `${name} has a process that supports only format ${knowsFormat}. Restart it with the newer build.`,
+      };
     return { id, ok: true, text: `${name} supports format ${format}.` };
   });
   const hasQuorum = health?.summary.state !== "unavailable";
@@ -28,9 +36,18 @@ export function UpgradeDialog({ format, onClose, onUpgraded }: Props): JSX.Eleme
       reload();
       onClose();
     });
-  const button = { label: isBusy ? "Upgrading…" : "Upgrade", isDanger: true, isDisabled: !isReady || isBusy };
+  const button = {
+    label: isBusy ? "Upgrading…" : "Upgrade",
+    isDanger: true,
+    isDisabled: !isReady || isBusy,
+  };
   return (
-    <Dialog title={`Upgrade to format ${format}`} onClose={onClose} onSubmit={upgrade} submit={button}>
+    <Dialog
+      title={`Upgrade to format ${format}`}
+      onClose={onClose}
+      onSubmit={upgrade}
+      submit={button}
+    >
       <ul class="upgrade-checks">
         {checks.map(({ id, ok, text }) => (
           <li key={id}>
@@ -40,8 +57,8 @@ export function UpgradeDialog({ format, onClose, onUpgraded }: Props): JSX.Eleme
       </ul>
       {!hasQuorum && <Notice tone="bad">An upgrade needs a quorum.</Notice>}
       <Notice tone="warning">
-        <strong>This cannot be undone.</strong> Builds that do not support format {format} can no longer run in this cluster. Writes pause
-        briefly.
+        <strong>This cannot be undone.</strong> Builds that do not support format {format} can no
+        longer run in this cluster. Writes pause briefly.
       </Notice>
       <ErrorNotice error={error} />
     </Dialog>

@@ -22,10 +22,17 @@ export function useRecovery(onRecovered?: () => void): Recovery {
     run(async () => {
       setText(`Recovering ${instance}…`);
       const { status, nop } = await client.recover(instance);
-      setText(`Instance ${instance} is ${status}${nop === true ? " as a Nop: its commands were abandoned" : ""}.`);
+      setText(
+        `Instance ${instance} is ${status}${nop === true ? " as a Nop: its commands were abandoned" : ""}.`,
+      );
       reload();
       onRecovered?.();
     });
   const progress = text === "" ? null : <Notice tone={isBusy ? "neutral" : "good"}>{text}</Notice>;
-  return { isAllowed: may("admin"), isBusy, notice: error === null ? progress : <ErrorNotice error={error} />, recover };
+  return {
+    isAllowed: may("admin"),
+    isBusy,
+    notice: error === null ? progress : <ErrorNotice error={error} />,
+    recover,
+  };
 }

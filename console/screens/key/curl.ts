@@ -37,7 +37,8 @@ export function curlCommands(target: Target): Commands {
 }
 
 function withKeyInBody(curl: string, { apiUrl, key, version, lease }: Target): Commands {
-  const post = (data: string, path: string): string => `${curl} -H 'Content-Type: application/json' -d ${data} ${quote(apiUrl + path)}`;
+  const post = (data: string, path: string): string =>
+    `${curl} -H 'Content-Type: application/json' -d ${data} ${quote(apiUrl + path)}`;
   const condition = version === null ? { expectOneOf: [null] } : { expectVersion: version };
   const fields = inAscii({ kind: "checkAndSet", key, ...condition, lease }).slice(0, -1);
   const body = `printf %s ${quote(`{"commands":[${fields},"newValue":{"base64":"`)} "$encoded" '"}}]}'`;
@@ -51,7 +52,10 @@ function withKeyInBody(curl: string, { apiUrl, key, version, lease }: Target): C
 
 /** A terminal or an editor could change other characters. */
 function inAscii(json: unknown): string {
-  return JSON.stringify(json).replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
+  return JSON.stringify(json).replace(
+    /[^ -~]/g,
+    (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
 }
 
 function quote(word: string): string {

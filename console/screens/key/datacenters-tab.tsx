@@ -10,19 +10,31 @@ import { Preview } from "./value-view.tsx";
 
 const POLL_MS = 2_000;
 const FAILURES = {
-  olderBuild: { tone: "neutral", label: "Older build", advice: "Its build cannot be queried for a key. Read the key at its own API." },
-  unreachable: { tone: "bad", label: "Unreachable", advice: "It is stopped, or cannot be reached from here." },
+  olderBuild: {
+    tone: "neutral",
+    label: "Older build",
+    advice: "Its build cannot be queried for a key. Read the key at its own API.",
+  },
+  unreachable: {
+    tone: "bad",
+    label: "Unreachable",
+    advice: "It is stopped, or cannot be reached from here.",
+  },
   refused: { tone: "warning", label: "Not serving", advice: null },
 } as const;
 
 export function DatacentersTab({ name }: { readonly name: WireBytes }): JSX.Element {
   const { get } = useSession();
-  const load = (signal: AbortSignal) => get<{ datacenters: readonly CopyAt[] }>("/console/key/datacenters", { key: name }, signal);
+  const load = (signal: AbortSignal) =>
+    get<{ datacenters: readonly CopyAt[] }>("/console/key/datacenters", { key: name }, signal);
   const { data, error } = useLoad(load, [name], POLL_MS);
-  const copies = data?.datacenters.flatMap((each) => (each.status === "read" ? [each.copy] : [])) ?? [];
+  const copies =
+    data?.datacenters.flatMap((each) => (each.status === "read" ? [each.copy] : [])) ?? [];
   return (
     <Card title="The value in each datacenter">
-      <p class="muted">These are local reads. A datacenter is behind until it has executed the newest write.</p>
+      <p class="muted">
+        These are local reads. A datacenter is behind until it has executed the newest write.
+      </p>
       <ErrorNotice error={error} />
       {data === undefined && error === null && <Empty>Loading…</Empty>}
       {data !== undefined && (
@@ -40,7 +52,11 @@ export function DatacentersTab({ name }: { readonly name: WireBytes }): JSX.Elem
             {data.datacenters.map((each) => (
               <tr key={each.id}>
                 <th scope="row">{each.name}</th>
-                {each.status === "read" ? <CopyCells copy={each.copy} copies={copies} /> : <FailureCells {...each} />}
+                {each.status === "read" ? (
+                  <CopyCells copy={each.copy} copies={copies} />
+                ) : (
+                  <FailureCells {...each} />
+                )}
               </tr>
             ))}
           </tbody>
@@ -50,14 +66,24 @@ export function DatacentersTab({ name }: { readonly name: WireBytes }): JSX.Elem
   );
 }
 
-function CopyCells({ copy, copies }: { readonly copy: KeyCopy; readonly copies: readonly KeyCopy[] }): JSX.Element {
+function CopyCells({
+  copy,
+  copies,
+}: {
+  readonly copy: KeyCopy;
+  readonly copies: readonly KeyCopy[];
+}): JSX.Element {
   const isBehind = copies.some(({ version }) => version > copy.version);
   // Adds commute, so datacenters can have different sums at the same version for a moment.
-  const differs = copies.some(({ version, sha256 }) => version === copy.version && sha256 !== copy.sha256);
+  const differs = copies.some(
+    ({ version, sha256 }) => version === copy.version && sha256 !== copy.sha256,
+  );
   return (
     <>
       <td>
-        <Badge tone={isBehind || differs ? "warning" : "good"}>{isBehind ? "Behind" : differs ? "Differs" : "Up to date"}</Badge>
+        <Badge tone={isBehind || differs ? "warning" : "good"}>
+          {isBehind ? "Behind" : differs ? "Differs" : "Up to date"}
+        </Badge>
       </td>
       <td class="number" data-label="Version">
         {copy.version}
@@ -72,7 +98,13 @@ function CopyCells({ copy, copies }: { readonly copy: KeyCopy; readonly copies: 
   );
 }
 
-function FailureCells({ status, message }: { readonly status: keyof typeof FAILURES; readonly message: string }): JSX.Element {
+function FailureCells({
+  status,
+  message,
+}: {
+  readonly status: keyof typeof FAILURES;
+  readonly message: string;
+}): JSX.Element {
   const { tone, label, advice } = FAILURES[status];
   return (
     <>

@@ -9,7 +9,14 @@ import { Card } from "../../ui/layout.tsx";
 import { ErrorNotice, Notice } from "../../ui/notice.tsx";
 import type { Draft } from "./use-draft.ts";
 import type { LiveKey } from "./use-key.ts";
-import { checkSize, formatJson, fromEditable, lineBreakOf, modeFor, toEditable } from "./value-text.ts";
+import {
+  checkSize,
+  formatJson,
+  fromEditable,
+  lineBreakOf,
+  modeFor,
+  toEditable,
+} from "./value-text.ts";
 import { WriteDialog } from "./write-dialog.tsx";
 
 type Props = { readonly live: LiveKey; readonly draft: Draft; onChange(draft: Draft | null): void };
@@ -28,7 +35,8 @@ export function EditCard({ live, draft, onChange }: Props): JSX.Element {
   const close = () => onChange(null);
   const isJson = mode === "text" && /^\s*[{[]/.test(text);
   const { state = base } = live;
-  // An absent key is created on the condition of its absence. Its version falls to 0 when its tombstone is purged.
+  // An absent key is created on the condition of its absence. Its version falls to 0 when its
+  // tombstone is purged.
   const isOutdated = state.version !== base.version && (state.value ?? base.value) !== null;
   return (
     <Card
@@ -37,13 +45,25 @@ export function EditCard({ live, draft, onChange }: Props): JSX.Element {
     >
       {isOutdated && (
         <Notice tone="warning">
-          The key was {state.value === null ? "deleted" : `changed to version ${state.version}`} after you began. Your draft is unchanged.
+          The key was {state.value === null ? "deleted" : `changed to version ${state.version}`}{" "}
+          after you began. Your draft is unchanged.
         </Notice>
       )}
-      <Editor key={replacements} label="Value" text={text} isJson={isJson} lineBreak={lineBreakOf(text)} onChange={edit} />
+      <Editor
+        key={replacements}
+        label="Value"
+        text={text}
+        isJson={isJson}
+        lineBreak={lineBreakOf(text)}
+        onChange={edit}
+      />
       <ErrorNotice error={error} />
       <div class="actions">
-        <button type="button" class="primary" onClick={() => run(async () => setReviewed(fromEditable(text, mode)))}>
+        <button
+          type="button"
+          class="primary"
+          onClick={() => run(async () => setReviewed(fromEditable(text, mode)))}
+        >
           Review and save
         </button>
         <button type="button" onClick={draft.isEdited ? () => setDiscarding(true) : close}>
@@ -52,7 +72,14 @@ export function EditCard({ live, draft, onChange }: Props): JSX.Element {
         <span class="muted">Ctrl+F or ⌘F in the editor searches the whole value.</span>
       </div>
       {reviewed !== null && (
-        <WriteDialog live={live} base={base} value={reviewed} verb="Save" onClose={() => setReviewed(null)} onWritten={close} />
+        <WriteDialog
+          live={live}
+          base={base}
+          value={reviewed}
+          verb="Save"
+          onClose={() => setReviewed(null)}
+          onWritten={close}
+        />
       )}
       {isDiscarding && <DiscardDialog onClose={() => setDiscarding(false)} onDiscard={close} />}
     </Card>
@@ -73,10 +100,18 @@ function Tools({ draft, isJson, run, onEdit, onReplace }: ToolsProps): JSX.Eleme
   const other = draft.mode === "text" ? "hex" : "text";
   const format = async (): Promise<void> => {
     const formatted = formatJson(draft.text);
-    if (formatted === null) throw new Error("the text is not valid JSON, or is nested too deeply, so it was not formatted");
+    if (formatted === null)
+      throw new Error(
+        "the text is not valid JSON, or is nested too deeply, so it was not formatted",
+      );
     onEdit(formatted);
   };
-  const switchMode = async () => onReplace({ ...draft, mode: other, text: toEditable(fromEditable(draft.text, draft.mode), other) });
+  const switchMode = async () =>
+    onReplace({
+      ...draft,
+      mode: other,
+      text: toEditable(fromEditable(draft.text, draft.mode), other),
+    });
   const upload = async (): Promise<void> => {
     const input = picker.current as HTMLInputElement;
     const file = input.files?.[0];
@@ -85,7 +120,12 @@ function Tools({ draft, isJson, run, onEdit, onReplace }: ToolsProps): JSX.Eleme
     if (file === undefined) return;
     checkSize(file.size);
     const value = toWire(new Uint8Array(await file.arrayBuffer()));
-    onReplace({ ...draft, mode: modeFor(value), text: toEditable(value, modeFor(value)), isEdited: true });
+    onReplace({
+      ...draft,
+      mode: modeFor(value),
+      text: toEditable(value, modeFor(value)),
+      isEdited: true,
+    });
   };
   return (
     <>
@@ -105,10 +145,22 @@ function Tools({ draft, isJson, run, onEdit, onReplace }: ToolsProps): JSX.Eleme
   );
 }
 
-function DiscardDialog({ onClose, onDiscard }: { onClose(): void; onDiscard(): void }): JSX.Element {
+function DiscardDialog({
+  onClose,
+  onDiscard,
+}: {
+  onClose(): void;
+  onDiscard(): void;
+}): JSX.Element {
   const discard = { label: "Discard", isDanger: true };
   return (
-    <Dialog title="Discard your draft?" closeLabel="Keep editing" onClose={onClose} onSubmit={onDiscard} submit={discard}>
+    <Dialog
+      title="Discard your draft?"
+      closeLabel="Keep editing"
+      onClose={onClose}
+      onSubmit={onDiscard}
+      submit={discard}
+    >
       <p>The text in the editor will be lost.</p>
     </Dialog>
   );

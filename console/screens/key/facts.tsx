@@ -37,7 +37,15 @@ export function Facts({
       </div>
       <div>
         <dt>Lease</dt>
-        <dd>{lease === undefined ? "None" : may("read") ? <a href={hrefOf("leases", { lease })}>{leaseText}</a> : leaseText}</dd>
+        <dd>
+          {lease === undefined ? (
+            "None"
+          ) : may("read") ? (
+            <a href={hrefOf("leases", { lease })}>{leaseText}</a>
+          ) : (
+            leaseText
+          )}
+        </dd>
       </div>
       <TtlFact name={live.key} state={state} />
       <ConsulFacts header={consul} />

@@ -21,14 +21,25 @@ import { type KeyState, useKey } from "./use-key.ts";
 import { AbsentCard, ValueCard } from "./value-tab.tsx";
 import { WriteDialog } from "./write-dialog.tsx";
 
-const TABS = { "": "Value", history: "History", datacenters: "Datacenters", dependencies: "Dependencies" };
+const TABS = {
+  "": "Value",
+  history: "History",
+  datacenters: "Datacenters",
+  dependencies: "Dependencies",
+};
 const TITLE_CHARACTERS_MAX = 300;
 
 export function KeyScreen({ route }: { readonly route: Route }): JSX.Element {
   const { may } = useSession();
   const name = route.parameters["key"] ?? "";
-  if (name === "") return <PageHeader title="Key">This URL names no key. Enter one under “Go to key”.</PageHeader>;
-  if (!may("read", name)) return <PageHeader title={labelOf(name, TITLE_CHARACTERS_MAX)}>Your token may not read this key.</PageHeader>;
+  if (name === "")
+    return <PageHeader title="Key">This URL names no key. Enter one under “Go to key”.</PageHeader>;
+  if (!may("read", name))
+    return (
+      <PageHeader title={labelOf(name, TITLE_CHARACTERS_MAX)}>
+        Your token may not read this key.
+      </PageHeader>
+    );
   return <OneKey key={binaryOf(name)} name={name} route={route} />;
 }
 
@@ -41,7 +52,11 @@ function OneKey({ name, route }: { readonly name: WireBytes; readonly route: Rou
   const [moved, setMoved] = useState<ComponentChildren>(null);
   const { state } = live;
   const tab = Object.keys(TABS).find((each) => each === textParameter(route, "tab")) ?? "";
-  const tabs = Object.entries(TABS).map(([id, label]) => ({ label, href: hrefOf("key", { key: name, tab: id }), isCurrent: id === tab }));
+  const tabs = Object.entries(TABS).map(([id, label]) => ({
+    label,
+    href: hrefOf("key", { key: name, tab: id }),
+    isCurrent: id === tab,
+  }));
   const close = (): void => setDialog(null);
   const finishMove = (message: ComponentChildren): void => {
     close();
@@ -80,7 +95,10 @@ function OneKey({ name, route }: { readonly name: WireBytes; readonly route: Rou
   );
   return (
     <>
-      <Breadcrumbs prefix={fromBinary(binaryOf(name).replace(/(?<![^/])[^/]+$/, ""))} isCurrent={false} />
+      <Breadcrumbs
+        prefix={fromBinary(binaryOf(name).replace(/(?<![^/])[^/]+$/, ""))}
+        isCurrent={false}
+      />
       <PageHeader title={labelOf(name, TITLE_CHARACTERS_MAX)} actions={actions} />
       <ErrorNotice error={live.error} />
       {moved !== null && <Notice tone="good">{moved}</Notice>}
@@ -89,7 +107,9 @@ function OneKey({ name, route }: { readonly name: WireBytes; readonly route: Rou
         <>
           <Facts live={live} state={state} hasDraft={draft?.isEdited === true} />
           <Tabs label="Views of the key" tabs={tabs} />
-          {tab === "" && draft !== null && <EditCard live={live} draft={draft} onChange={setDraft} />}
+          {tab === "" && draft !== null && (
+            <EditCard live={live} draft={draft} onChange={setDraft} />
+          )}
           {tab === "" && state.value !== null && draft?.base.version !== state.version && (
             <ValueCard
               name={name}
@@ -105,8 +125,19 @@ function OneKey({ name, route }: { readonly name: WireBytes; readonly route: Rou
           {tab === "datacenters" && <DatacentersTab name={name} />}
           {tab === "dependencies" && <GraphTab name={name} />}
           {dialog === "curl" && <CurlDialog live={live} state={state} onClose={close} />}
-          {dialog === "move" && <MoveDialog from={name} isPrefix={false} onClose={close} onDone={finishMove} />}
-          {dialog === "delete" && <WriteDialog live={live} base={state} value={null} verb="Delete" onClose={close} onWritten={close} />}
+          {dialog === "move" && (
+            <MoveDialog from={name} isPrefix={false} onClose={close} onDone={finishMove} />
+          )}
+          {dialog === "delete" && (
+            <WriteDialog
+              live={live}
+              base={state}
+              value={null}
+              verb="Delete"
+              onClose={close}
+              onWritten={close}
+            />
+          )}
         </>
       )}
     </>

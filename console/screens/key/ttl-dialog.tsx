@@ -29,9 +29,12 @@ export function TtlDialog({ name, state, onClose }: Props): JSX.Element {
   const { isBusy, error, run } = useAction();
   const withIdempotencyKey = useIdempotencyKey();
   const write = async (ttlMs: number | undefined): Promise<void> => {
-    await withIdempotencyKey([ttlMs], (idempotencyKey) => client.put(name, value, { ifVersion: version, ttlMs, idempotencyKey }));
+    await withIdempotencyKey([ttlMs], (idempotencyKey) =>
+      client.put(name, value, { ifVersion: version, ttlMs, idempotencyKey }),
+    );
     // A put with a TTL does this itself. If it fails, the lease expires without a key.
-    if (ttlMs === undefined && lease !== undefined) await client.revokeLease(lease, { ifUnused: true }).catch(() => false);
+    if (ttlMs === undefined && lease !== undefined)
+      await client.revokeLease(lease, { ifUnused: true }).catch(() => false);
     onClose();
   };
   const actions = (
@@ -48,7 +51,12 @@ export function TtlDialog({ name, state, onClose }: Props): JSX.Element {
   );
   const submit = (): void => run(async () => write(ttlOf(duration)));
   return (
-    <Dialog title={`TTL of ${labelOf(name, 80)}`} onClose={onClose} onSubmit={submit} actions={actions}>
+    <Dialog
+      title={`TTL of ${labelOf(name, 80)}`}
+      onClose={onClose}
+      onSubmit={submit}
+      actions={actions}
+    >
       <label class="field">
         Delete the key after
         <input
@@ -60,20 +68,26 @@ export function TtlDialog({ name, state, onClose }: Props): JSX.Element {
         />
       </label>
       <p class="muted">
-        Enter a duration such as 90s, 1.5h or 2 days. The TTL counts from now, and is at most 7 days. The value is written again if the key
-        still has version {version}.
+        Enter a duration such as 90s, 1.5h or 2 days. The TTL counts from now, and is at most 7
+        days. The value is written again if the key still has version {version}.
       </p>
       {(mayBeHeld(lease) || isLock({ key: name, value, lease })) && (
         <Notice tone="warning">
-          This key may be a lock. Changing its TTL takes it from its holder, and it is then no longer released when that holder fails.
+          This key may be a lock. Changing its TTL takes it from its holder, and it is then no
+          longer released when that holder fails.
         </Notice>
       )}
       {error instanceof NothingHappened && error.code === "preconditionFailed" ? (
-        <Notice tone="bad">The key has changed since this dialog was opened, so nothing was written. Close it, and check the key.</Notice>
+        <Notice tone="bad">
+          The key has changed since this dialog was opened, so nothing was written. Close it, and
+          check the key.
+        </Notice>
       ) : (
         <ErrorNotice error={error} />
       )}
-      {error instanceof OutcomeUnknown && <p>A retry with the same TTL is safe: the change is applied at most once.</p>}
+      {error instanceof OutcomeUnknown && (
+        <p>A retry with the same TTL is safe: the change is applied at most once.</p>
+      )}
     </Dialog>
   );
 }

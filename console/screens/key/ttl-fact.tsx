@@ -10,8 +10,16 @@ import type { KeyState } from "./use-key.ts";
 
 const POLL_MS = 2_000;
 
-/** The time until a key expires, and the button that changes it. For a list of the class `facts`. */
-export function TtlFact({ name, state }: { readonly name: WireBytes; readonly state: KeyState }): JSX.Element | null {
+/**
+ * The time until a key expires, and the button that changes it. For a list of the class `facts`.
+ */
+export function TtlFact({
+  name,
+  state,
+}: {
+  readonly name: WireBytes;
+  readonly state: KeyState;
+}): JSX.Element | null {
   const mayWrite = useSession().may("write", name);
   const [isOpen, setOpen] = useState(false);
   const { value, lease } = state;
@@ -26,7 +34,9 @@ export function TtlFact({ name, state }: { readonly name: WireBytes; readonly st
             Set TTL
           </button>
         )}
-        {isOpen && <TtlDialog name={name} state={{ ...state, value }} onClose={() => setOpen(false)} />}
+        {isOpen && (
+          <TtlDialog name={name} state={{ ...state, value }} onClose={() => setOpen(false)} />
+        )}
       </dd>
     </div>
   );
@@ -34,8 +44,17 @@ export function TtlFact({ name, state }: { readonly name: WireBytes; readonly st
 
 function TimeLeft({ id }: { readonly id: string }): JSX.Element {
   const session = useSession();
-  const { data: lease, error } = useLoad((signal) => readLease(session, id, { limit: 1 }, signal), [id], POLL_MS);
+  const { data: lease, error } = useLoad(
+    (signal) => readLease(session, id, { limit: 1 }, signal),
+    [id],
+    POLL_MS,
+  );
   // A token may read a lease only if it may read all of its keys.
-  if (lease === undefined) return <span class="muted">{error === null ? "Loading…" : "Unknown"}</span>;
-  return lease === null ? <span>Expiring</span> : <Countdown ttlMs={lease.ttlMs} leftMs={lease.leftMs} receivedMs={lease.receivedMs} />;
+  if (lease === undefined)
+    return <span class="muted">{error === null ? "Loading…" : "Unknown"}</span>;
+  return lease === null ? (
+    <span>Expiring</span>
+  ) : (
+    <Countdown ttlMs={lease.ttlMs} leftMs={lease.leftMs} receivedMs={lease.receivedMs} />
+  );
 }

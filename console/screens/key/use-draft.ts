@@ -1,4 +1,6 @@
-/** Unsaved edits. They are kept in memory for the session, so that following a link loses no text. */
+/**
+ * Unsaved edits. They are kept in memory for the session, so that following a link loses no text.
+ */
 import { useState } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
 import { withoutHeader } from "../../../epoxy-client/src/history/consul-header.ts";

@@ -1,7 +1,14 @@
-/** The versions of a key that have been found so far. New ones are added at the front, and older ones on request. */
+/**
+ * The versions of a key that have been found so far. New ones are added at the front, and older
+ * ones on request.
+ */
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
-import { type HistoryPage, joinPages, readHistoryPage } from "../../../epoxy-client/src/history/history.ts";
+import {
+  type HistoryPage,
+  joinPages,
+  readHistoryPage,
+} from "../../../epoxy-client/src/history/history.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
 import { useLoad } from "../../core/use-load.ts";
@@ -29,7 +36,8 @@ export function useHistory(key: WireBytes, version: number): History {
     setFound((known) => withNewest(known, page));
     return { version };
   }, []);
-  const isStale = newest.error !== null || (newest.data !== undefined && newest.data.version !== version);
+  const isStale =
+    newest.error !== null || (newest.data !== undefined && newest.data.version !== version);
   useEffect(() => {
     const timer = isStale ? setTimeout(newest.reload, REFRESH_MS) : undefined;
     return () => clearTimeout(timer);
@@ -46,13 +54,20 @@ export function useHistory(key: WireBytes, version: number): History {
       cursor = page.versions.length === 0 ? page.cursor : null;
     }
   };
-  return { found, error: newest.error ?? older.error, isSearching: older.isBusy, searchOlder: () => older.run(search) };
+  return {
+    found,
+    error: newest.error ?? older.error,
+    isSearching: older.isBusy,
+    searchOlder: () => older.run(search),
+  };
 }
 
 /** The known versions are kept only if the page reaches them, so the list never has a hole. */
 function withNewest(known: HistoryPage | undefined, page: HistoryPage): HistoryPage {
   const first = known?.versions[0];
-  const at = page.versions.findIndex(({ cursor, version }) => cursor === first?.cursor && version === first.version);
+  const at = page.versions.findIndex(
+    ({ cursor, version }) => cursor === first?.cursor && version === first.version,
+  );
   if (known === undefined || at === -1 || known.versions.length >= MERGED_MAX) return page;
   return { ...known, versions: [...page.versions.slice(0, at), ...known.versions] };
 }

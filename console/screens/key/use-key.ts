@@ -1,4 +1,7 @@
-/** The state of one key in the serving datacenter, kept current by a watch, and conditional writes to it. */
+/**
+ * The state of one key in the serving datacenter, kept current by a watch, and conditional writes
+ * to it.
+ */
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
 import { NothingHappened } from "../../../epoxy-client/src/core/errors.ts";
@@ -15,10 +18,12 @@ export type LiveKey = {
   readonly error: unknown;
   readonly watch: WatchState;
   /**
-   * Writes the value, or deletes the key for null, if the key is still as in `base`. The key keeps its lease.
+   * Writes the value, or deletes the key for null, if the key is still as in `base`. The key keeps
+   * its lease.
    *
    * @returns null, or the key's state if there is a conflict
-   * @throws RequestError. After `OutcomeUnknown`, a call with the same arguments uses the same idempotency key
+   * @throws RequestError. After `OutcomeUnknown`, a call with the same arguments uses the same
+   *   idempotency key
    */
   write(base: KeyState, value: WireBytes | null): Promise<KeyState | null>;
 };
@@ -46,7 +51,8 @@ export function useKey(key: WireBytes): LiveKey {
   const refresh = async (signal?: AbortSignal): Promise<KeyState> => {
     const before = newest.current;
     const found = await readState(client, key, { read: "local", signal });
-    // Purging a tombstone lowers the version, so a read also replaces a higher version unless it raced with an event.
+    // Purging a tombstone lowers the version, so a read also replaces a higher version unless it
+    // raced with an event.
     if (newest.current === before) newest.current = found;
     else advance(found);
     render();
@@ -58,14 +64,16 @@ export function useKey(key: WireBytes): LiveKey {
     advance(data);
     timer.current ??= setTimeout(render, RENDER_EVERY_MS);
   });
-  // A learner refuses watches, and a read that failed after a gap leaves the state stale although the stream is open.
+  // A learner refuses watches, and a read that failed after a gap leaves the state stale although
+  // the stream is open.
   const isPolling = watch.error !== null || error !== null;
   useEffect(() => {
     const poll = isPolling ? setTimeout(reload, POLL_MS) : undefined;
     return () => clearTimeout(poll);
   }, [isPolling, loaded, error]);
   const write: LiveKey["write"] = async (base, value) => {
-    // A dialog may stay open while the tombstone is purged, so an absent key only has to be absent still.
+    // A dialog may stay open while the tombstone is purged, so an absent key only has to be absent
+    // still.
     const expected = base.value === null ? { value: null, version: 0 } : base;
     try {
       const written = await withIdempotencyKey([base.version, value], (idempotencyKey) =>

@@ -13,14 +13,23 @@ import { formatsOf, ValueView } from "./value-view.tsx";
 
 const FORMAT_LABELS = { json: "JSON", text: "Text", hex: "Hex" };
 
-type Props = { readonly name: WireBytes; readonly title: string; readonly stored: WireBytes; readonly wantedFormat: string };
+type Props = {
+  readonly name: WireBytes;
+  readonly title: string;
+  readonly stored: WireBytes;
+  readonly wantedFormat: string;
+};
 
 export function ValueCard({ name, title, stored, wantedFormat }: Props): JSX.Element {
   const value = useMemo(() => withoutHeader(stored), [stored]);
   const formats = useMemo(() => formatsOf(value), [value]);
   const format = formats.find((each) => each === wantedFormat) ?? formats[0] ?? "hex";
   const links = formats.map((each) => (
-    <a key={each} href={hrefOf("key", { key: name, format: each })} aria-current={each === format ? "true" : undefined}>
+    <a
+      key={each}
+      href={hrefOf("key", { key: name, format: each })}
+      aria-current={each === format ? "true" : undefined}
+    >
       {FORMAT_LABELS[each]}
     </a>
   ));
@@ -33,18 +42,28 @@ export function ValueCard({ name, title, stored, wantedFormat }: Props): JSX.Ele
         </nav>
       }
     >
-      {typeof value !== "string" && <p class="muted">The value is not UTF-8, so it is shown as hex.</p>}
+      {typeof value !== "string" && (
+        <p class="muted">The value is not UTF-8, so it is shown as hex.</p>
+      )}
       <ValueView key={format} value={value} format={format} />
     </Card>
   );
 }
 
-type AbsentProps = { readonly name: WireBytes; readonly version: number; readonly onCreate: (() => void) | null };
+type AbsentProps = {
+  readonly name: WireBytes;
+  readonly version: number;
+  readonly onCreate: (() => void) | null;
+};
 
 export function AbsentCard({ name, version, onCreate }: AbsentProps): JSX.Element {
   const { get } = useSession();
   const prefix = fromBinary(binaryOf(name).replace(/\/?$/, "/"));
-  const below = useLoad((signal) => get<ListResponse>("/v1/kv", { prefix, limit: "1", keysOnly: "true", read: "local" }, signal), [prefix]);
+  const below = useLoad(
+    (signal) =>
+      get<ListResponse>("/v1/kv", { prefix, limit: "1", keysOnly: "true", read: "local" }, signal),
+    [prefix],
+  );
   return (
     <Card title={version === 0 ? "This key does not exist" : "This key was deleted"}>
       <p class="muted">
@@ -65,7 +84,9 @@ export function AbsentCard({ name, version, onCreate }: AbsentProps): JSX.Elemen
           <button type="button" class="primary" onClick={onCreate}>
             Create this key
           </button>
-          {version > 0 && !isConsulRecord(name) && <a href={hrefOf("key", { key: name, tab: "history" })}>Restore an earlier value</a>}
+          {version > 0 && !isConsulRecord(name) && (
+            <a href={hrefOf("key", { key: name, tab: "history" })}>Restore an earlier value</a>
+          )}
         </div>
       )}
     </Card>

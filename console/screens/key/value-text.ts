@@ -1,5 +1,10 @@
 /** The forms in which a value is shown and edited. None of them changes its content. */
-import { fromWire, isWellFormed, toWire, type WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
+import {
+  fromWire,
+  isWellFormed,
+  toWire,
+  type WireBytes,
+} from "../../../epoxy-client/src/core/bytes.ts";
 
 export type EditMode = "text" | "hex";
 
@@ -25,14 +30,19 @@ function jsonErrorOf(text: string): string | null {
   }
 }
 
-/** The syntax error of a value that replaces a JSON object or array; null if it is JSON too. Other JSON, such as `42`, is plain text. */
+/**
+ * The syntax error of a value that replaces a JSON object or array; null if it is JSON too. Other
+ * JSON, such as `42`, is plain text.
+ */
 export function brokenJsonError(before: WireBytes | null, after: WireBytes): string | null {
-  if (typeof before !== "string" || !/^\s*[{[]/.test(before) || jsonErrorOf(before) !== null) return null;
+  if (typeof before !== "string" || !/^\s*[{[]/.test(before) || jsonErrorOf(before) !== null)
+    return null;
   return typeof after === "string" ? jsonErrorOf(after) : "it is not UTF-8";
 }
 
 /**
- * Indents JSON by copying its tokens, because parsing and printing would round large numbers and drop duplicate names.
+ * Indents JSON by copying its tokens, because parsing and printing would round large numbers and
+ * drop duplicate names.
  *
  * @returns null if the text is not JSON, or is nested too deeply
  */
@@ -54,7 +64,10 @@ export function formatJson(text: string): string | null {
   return text.endsWith("\n") ? formatted + lineBreak : formatted;
 }
 
-function rowsOf(bytes: Uint8Array, format: (hex: string, row: Uint8Array, offset: number) => string): string {
+function rowsOf(
+  bytes: Uint8Array,
+  format: (hex: string, row: Uint8Array, offset: number) => string,
+): string {
   const rows: string[] = [];
   for (let offset = 0; offset < bytes.length; offset += ROW_BYTES) {
     const row = bytes.subarray(offset, offset + ROW_BYTES);
@@ -79,7 +92,8 @@ export function modeFor(...values: readonly (WireBytes | null)[]): EditMode {
 export function toEditable(value: WireBytes | null, mode: EditMode): string {
   if (value === null) return "";
   if (mode === "hex") return rowsOf(fromWire(value), (hex) => hex);
-  if (typeof value !== "string") throw new Error("the value is not UTF-8, so it can be edited only as hex");
+  if (typeof value !== "string")
+    throw new Error("the value is not UTF-8, so it can be edited only as hex");
   return value;
 }
 
@@ -93,12 +107,20 @@ export function fromEditable(text: string, mode: EditMode): WireBytes {
 }
 
 export function checkSize(bytes: number): void {
-  if (bytes > VALUE_BYTES_MAX) throw new Error(`the value has ${bytes} bytes, and the limit is ${VALUE_BYTES_MAX}: make it smaller`);
+  if (bytes > VALUE_BYTES_MAX)
+    throw new Error(
+      `the value has ${bytes} bytes, and the limit is ${VALUE_BYTES_MAX}: make it smaller`,
+    );
 }
 
 function parseHex(text: string): Uint8Array {
   const wrong = text.split("\n").findIndex((line) => /\S/.test(line.replace(/[0-9a-f]{2}/gi, "")));
-  if (wrong !== -1) throw new Error(`the hex in line ${wrong + 1} is not valid: write each byte as two digits, such as 0a`);
+  if (wrong !== -1)
+    throw new Error(
+      `the hex in line ${wrong + 1} is not valid: write each byte as two digits, such as 0a`,
+    );
   const digits = text.replace(/\s/g, "");
-  return new Uint8Array(digits.length / 2).map((_, at) => Number.parseInt(digits.slice(2 * at, 2 * at + 2), 16));
+  return new Uint8Array(digits.length / 2).map((_, at) =>
+    Number.parseInt(digits.slice(2 * at, 2 * at + 2), 16),
+  );
 }

@@ -20,13 +20,22 @@ const COLOURED_MAX = PART.json;
 /** The formats that can show the value, the best first. */
 export function formatsOf(value: WireBytes): readonly Format[] {
   if (typeof value !== "string") return ["hex"];
-  return /^\s*[{[]/.test(value) && formatJson(value) !== null ? ["json", "text", "hex"] : ["text", "hex"];
+  return /^\s*[{[]/.test(value) && formatJson(value) !== null
+    ? ["json", "text", "hex"]
+    : ["text", "hex"];
 }
 
-export function ValueView({ value, format }: { readonly value: WireBytes; readonly format: Format }): JSX.Element {
+export function ValueView({
+  value,
+  format,
+}: {
+  readonly value: WireBytes;
+  readonly format: Format;
+}): JSX.Element {
   const [parts, setParts] = useState(1);
   const { whole, isCrlf } = useMemo(() => {
-    if (format === "hex" || typeof value !== "string") return { whole: fromWire(value), isCrlf: false };
+    if (format === "hex" || typeof value !== "string")
+      return { whole: fromWire(value), isCrlf: false };
     const text = (format === "json" ? formatJson(value) : null) ?? value;
     const isCrlf = lineBreakOf(text) === "\r\n";
     return { whole: isCrlf ? text.replaceAll("\r\n", "\n") : text, isCrlf };
@@ -53,7 +62,8 @@ export function ValueView({ value, format }: { readonly value: WireBytes; readon
             Show all
           </button>
           <span class="muted">
-            The first {Math.floor((100 * end) / whole.length) || "<1"}% of the value is shown. The browser searches only that part.
+            The first {Math.floor((100 * end) / whole.length) || "<1"}% of the value is shown. The
+            browser searches only that part.
           </span>
         </div>
       )}
@@ -62,13 +72,29 @@ export function ValueView({ value, format }: { readonly value: WireBytes; readon
   );
 }
 
-/** A selection in the view has its escapes and its formatting. These buttons give the value itself. */
-function ExactValue({ value, note }: { readonly value: WireBytes; readonly note: string }): JSX.Element {
-  const [copied, setCopied] = useState<{ readonly value: string; readonly result: string } | null>(null);
+/**
+ * A selection in the view has its escapes and its formatting. These buttons give the value itself.
+ */
+function ExactValue({
+  value,
+  note,
+}: {
+  readonly value: WireBytes;
+  readonly note: string;
+}): JSX.Element {
+  const [copied, setCopied] = useState<{ readonly value: string; readonly result: string } | null>(
+    null,
+  );
   const copy = async (text: string): Promise<void> =>
-    setCopied({ value: text, result: (await copyText(text)) ? "Copied" : "The browser refused to copy: download the value instead." });
+    setCopied({
+      value: text,
+      result: (await copyText(text))
+        ? "Copied"
+        : "The browser refused to copy: download the value instead.",
+    });
   // "Copy as curl" writes the file with this name.
-  const download = (): void => saveFile(new Blob([fromWire(value).slice()], { type: "application/octet-stream" }), "value");
+  const download = (): void =>
+    saveFile(new Blob([fromWire(value).slice()], { type: "application/octet-stream" }), "value");
   return (
     <div class="actions">
       {/* A clipboard holds text, which ends at a NUL on some systems. */}
@@ -96,16 +122,27 @@ function coloured(json: string): ComponentChildren[] {
   let end = 0;
   for (const { 0: token, index } of json.matchAll(JSON_TOKEN)) {
     if (/^[{}[\],:]$/.test(token)) continue;
-    const kind = json[index + token.length] === ":" ? "name" : token.startsWith('"') ? "string" : "literal";
-    parts.push(visible(json.slice(end, index)), <span class={`json-${kind}`}>{visible(token)}</span>);
+    const kind =
+      json[index + token.length] === ":" ? "name" : token.startsWith('"') ? "string" : "literal";
+    parts.push(
+      visible(json.slice(end, index)),
+      <span class={`json-${kind}`}>{visible(token)}</span>,
+    );
     end = index + token.length;
   }
   return [...parts, visible(json.slice(end))];
 }
 
 /** The beginning of a value in a table. */
-export function Preview({ value, valueBytes }: { readonly value: WireBytes | null; readonly valueBytes: number | null }): JSX.Element {
-  if (value === null || valueBytes === 0) return <span class="muted">{value === null ? "No value" : "Empty"}</span>;
+export function Preview({
+  value,
+  valueBytes,
+}: {
+  readonly value: WireBytes | null;
+  readonly valueBytes: number | null;
+}): JSX.Element {
+  if (value === null || valueBytes === 0)
+    return <span class="muted">{value === null ? "No value" : "Empty"}</span>;
   return (
     <>
       <span class="bytes">{lineOf(withoutHeader(value), 80)}</span>

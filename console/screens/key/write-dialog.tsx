@@ -1,9 +1,17 @@
-/** The review of a conditional write: its diff, then a conflict or an unknown outcome if there is one. */
+/**
+ * The review of a conditional write: its diff, then a conflict or an unknown outcome if there is
+ * one.
+ */
 import type { JSX } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { areSame, type WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
 import { OutcomeUnknown } from "../../../epoxy-client/src/core/errors.ts";
-import { flagsOf, restoredValue, withHeader, withoutHeader } from "../../../epoxy-client/src/history/consul-header.ts";
+import {
+  flagsOf,
+  restoredValue,
+  withHeader,
+  withoutHeader,
+} from "../../../epoxy-client/src/history/consul-header.ts";
 import { consulValueOf } from "../../../input/consul-entries.ts";
 import { labelOf } from "../../core/bytes.ts";
 import { useAction } from "../../core/use-action.ts";
@@ -22,7 +30,10 @@ type Props = {
   readonly base: KeyState;
   /** Without the Consul gateway's header. null deletes the key. */
   readonly value: WireBytes | null;
-  /** For a restore: the earlier value as it was stored. Otherwise the key keeps its Consul flags, even if it is deleted during the edit. */
+  /**
+   * For a restore: the earlier value as it was stored. Otherwise the key keeps its Consul flags,
+   * even if it is deleted during the edit.
+   */
   readonly past?: WireBytes;
   readonly verb: "Save" | "Restore" | "Delete";
   readonly valueLabel?: string;
@@ -30,8 +41,21 @@ type Props = {
   onWritten(): void;
 };
 
-export function WriteDialog({ live, value, past, verb, valueLabel = "Your value", onClose, onWritten, ...given }: Props): JSX.Element {
-  const [{ base, isConflict, hadLease }, setCondition] = useState({ base: given.base, isConflict: false, hadLease: false });
+export function WriteDialog({
+  live,
+  value,
+  past,
+  verb,
+  valueLabel = "Your value",
+  onClose,
+  onWritten,
+  ...given
+}: Props): JSX.Element {
+  const [{ base, isConflict, hadLease }, setCondition] = useState({
+    base: given.base,
+    isConflict: false,
+    hadLease: false,
+  });
   const { isBusy, error, run } = useAction();
   const flags = flagsOf(base.value ?? given.base.value);
   const stored = useMemo(() => {
@@ -50,14 +74,25 @@ export function WriteDialog({ live, value, past, verb, valueLabel = "Your value"
     // The user may have gone back and typed more, which `onWritten` would discard.
     if (!isOpen.current) return;
     if (current === null) onWritten();
-    else setCondition({ base: current, isConflict: true, hadLease: hadLease || base.lease !== undefined });
+    else
+      setCondition({
+        base: current,
+        isConflict: true,
+        hadLease: hadLease || base.lease !== undefined,
+      });
   };
   // After a conflict the same button overwrites, so it must not keep the focus.
   const conflict = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => conflict.current?.focus(), [base]);
-  const jsonError = useMemo(() => (value === null ? null : brokenJsonError(baseValue, value)), [baseValue, value]);
+  const jsonError = useMemo(
+    () => (value === null ? null : brokenJsonError(baseValue, value)),
+    [baseValue, value],
+  );
   const isUnknown = error instanceof OutcomeUnknown;
-  const afterConflict = base.value === null ? "Create the key again" : `${value === null ? "Delete" : "Overwrite"} version ${base.version}`;
+  const afterConflict =
+    base.value === null
+      ? "Create the key again"
+      : `${value === null ? "Delete" : "Overwrite"} version ${base.version}`;
   const button = (
     <button
       type="submit"
@@ -65,7 +100,15 @@ export function WriteDialog({ live, value, past, verb, valueLabel = "Your value"
       aria-busy={isBusy}
       onClick={ignoreRepeatedClick}
     >
-      {isBusy ? "Writing…" : isUnknown ? "Retry" : isConflict ? afterConflict : jsonError === null ? verb : `${verb} anyway`}
+      {isBusy
+        ? "Writing…"
+        : isUnknown
+          ? "Retry"
+          : isConflict
+            ? afterConflict
+            : jsonError === null
+              ? verb
+              : `${verb} anyway`}
     </button>
   );
   const isGone = value === null && base.value === null;
@@ -81,29 +124,40 @@ export function WriteDialog({ live, value, past, verb, valueLabel = "Your value"
       {isConflict && (
         <div ref={conflict} class="key-conflict" tabIndex={-1}>
           <Notice tone="warning">
-            <strong>Conflict.</strong> The key was {base.value === null ? "deleted" : `changed to version ${base.version}`} in the meantime,
-            so this request wrote nothing.
+            <strong>Conflict.</strong> The key was{" "}
+            {base.value === null ? "deleted" : `changed to version ${base.version}`} in the
+            meantime, so this request wrote nothing.
           </Notice>
         </div>
       )}
       {value !== null && base.lease === undefined && (
-        <LeaseWarning name={live.key} earlierLease={hadLease ? "ended" : verb === "Restore" ? "unknown" : "none"} />
+        <LeaseWarning
+          name={live.key}
+          earlierLease={hadLease ? "ended" : verb === "Restore" ? "unknown" : "none"}
+        />
       )}
       {jsonError !== null && (
         <Notice tone="warning">
-          <strong>The new value is not valid JSON,</strong> and version {base.version} is. Programs that read this key may fail: {jsonError}
+          <strong>The new value is not valid JSON,</strong> and version {base.version} is. Programs
+          that read this key may fail: {jsonError}
         </Notice>
       )}
       {stored !== null && <Comparison base={base} stored={stored} valueLabel={valueLabel} />}
       {value === null && baseValue !== null && (
         <>
-          <p>This deletes version {base.version}. It can be restored only while it is in the history.</p>
+          <p>
+            This deletes version {base.version}. It can be restored only while it is in the history.
+          </p>
           <ConsulNote header={consulValueOf(base.value)} />
           <ValueView value={baseValue} format={modeFor(baseValue)} />
         </>
       )}
       <ErrorNotice error={error} />
-      {isUnknown && <p>A retry is safe. It uses the same idempotency key, so the change is applied at most once.</p>}
+      {isUnknown && (
+        <p>
+          A retry is safe. It uses the same idempotency key, so the change is applied at most once.
+        </p>
+      )}
     </Dialog>
   );
 }
@@ -113,25 +167,39 @@ function ignoreRepeatedClick(event: MouseEvent): void {
   if (event.detail > 1) event.preventDefault();
 }
 
-type ComparisonProps = { readonly base: KeyState; readonly stored: WireBytes; readonly valueLabel: string };
+type ComparisonProps = {
+  readonly base: KeyState;
+  readonly stored: WireBytes;
+  readonly valueLabel: string;
+};
 
 function Comparison({ base, stored, valueLabel }: ComparisonProps): JSX.Element {
   const { before, after, isSame } = useMemo(() => {
     const old = withoutHeader(base.value);
     const value = withoutHeader(stored);
     const mode = modeFor(old, value);
-    return { before: toEditable(old, mode), after: toEditable(value, mode), isSame: areSame(base.value, stored) };
+    return {
+      before: toEditable(old, mode),
+      after: toEditable(value, mode),
+      isSame: areSame(base.value, stored),
+    };
   }, [base, stored]);
   const consulEffect = useMemo(() => consulEffectOf(base.value, stored), [base, stored]);
   return (
     <>
-      {isSame && <Notice tone="neutral">Both values are the same. Writing changes only the version.</Notice>}
+      {isSame && (
+        <Notice tone="neutral">Both values are the same. Writing changes only the version.</Notice>
+      )}
       <Diff
-        before={{ label: base.value === null ? "No value" : `Version ${base.version}`, text: before }}
+        before={{
+          label: base.value === null ? "No value" : `Version ${base.version}`,
+          text: before,
+        }}
         after={{ label: valueLabel, text: after }}
       />
       <p class="muted">
-        The value is written only if the key {base.value === null ? "is still absent" : `still has version ${base.version}`}.
+        The value is written only if the key{" "}
+        {base.value === null ? "is still absent" : `still has version ${base.version}`}.
         {base.lease !== undefined && " The key keeps its lease. It will expire with that lease."}
       </p>
       {consulEffect !== null && <p class="muted">{consulEffect}</p>}
@@ -145,6 +213,9 @@ function consulEffectOf(replaced: WireBytes | null, stored: WireBytes): string |
   if (before === null && after === null) return null;
   const from = before?.flags ?? 0n;
   const to = after?.flags ?? 0n;
-  const lock = after?.session == null ? "is written without a lock" : `stays locked by session ${after.session}`;
+  const lock =
+    after?.session == null
+      ? "is written without a lock"
+      : `stays locked by session ${after.session}`;
   return `Consul's flags ${from === to ? "stay" : `change from ${from} to`} ${to}, and the key ${lock}.`;
 }

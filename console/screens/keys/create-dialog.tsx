@@ -21,7 +21,9 @@ export function CreateDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
   const withIdempotencyKey = useIdempotencyKey();
   const create = async (): Promise<void> => {
     setSentKey(key);
-    await withIdempotencyKey([key, value], (idempotencyKey) => client.put(key, value, { ifAbsent: true, idempotencyKey }));
+    await withIdempotencyKey([key, value], (idempotencyKey) =>
+      client.put(key, value, { ifAbsent: true, idempotencyKey }),
+    );
     onDone(
       <>
         Created <KeyLink name={key} />.
@@ -33,21 +35,36 @@ export function CreateDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
     <Dialog title="Create a key" onClose={onClose} onSubmit={() => run(create)} submit={submit}>
       <label class="field">
         Key
-        <input class="bytes" required autocomplete="off" autocapitalize="off" value={key} onInput={(e) => setKey(e.currentTarget.value)} />
+        <input
+          class="bytes"
+          required
+          autocomplete="off"
+          autocapitalize="off"
+          value={key}
+          onInput={(e) => setKey(e.currentTarget.value)}
+        />
       </label>
       <label class="field">
         Value
-        <textarea class="bytes" rows={8} spellcheck={false} value={value} onInput={(e) => setValue(e.currentTarget.value)} />
+        <textarea
+          class="bytes"
+          rows={8}
+          spellcheck={false}
+          value={value}
+          onInput={(e) => setValue(e.currentTarget.value)}
+        />
       </label>
       {hasHiddenCharacters(key) && (
         <Notice tone="warning">
-          The key has spaces or characters that are easy to overlook. They are part of its name: <span class="bytes">{labelOf(key)}</span>
+          The key has spaces or characters that are easy to overlook. They are part of its name:{" "}
+          <span class="bytes">{labelOf(key)}</span>
         </Notice>
       )}
       <LeaseWarning name={key} earlierLease="none" />
       {error instanceof NothingHappened && error.code === "preconditionFailed" ? (
         <Notice tone="bad">
-          <KeyLink name={sentKey} /> exists already, and was not changed. Open it to edit its value, or choose another name.
+          <KeyLink name={sentKey} /> exists already, and was not changed. Open it to edit its value,
+          or choose another name.
         </Notice>
       ) : (
         <ErrorNotice error={error} />

@@ -23,7 +23,11 @@ export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
   const count = useLoad(async (signal) => {
     let total = 0;
     for (let cursor: string | null = ""; cursor !== null; ) {
-      const page: CountPage = await session.get("/v1/kv", { prefix, cursor, countOnly: "true" }, signal);
+      const page: CountPage = await session.get(
+        "/v1/kv",
+        { prefix, cursor, countOnly: "true" },
+        signal,
+      );
       total += page.count;
       cursor = page.cursor;
       setCounted(total);
@@ -40,30 +44,55 @@ export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
       progress: setDeleted,
       onSkipped: (more) => (skipped += more),
     });
-    const kept = skipped === 0 ? "" : ` Kept ${plural(skipped, "key")} that other clients wrote meanwhile.`;
+    const kept =
+      skipped === 0 ? "" : ` Kept ${plural(skipped, "key")} that other clients wrote meanwhile.`;
     onDone(`Deleted ${plural(total, "key")}.${kept}`);
   };
   const submit = { label: "Delete", isDanger: true, isDisabled: !isConfirmed || isBusy };
-  const stop = (): void => onDone(`Stopped after at least ${plural(deleted, "key")}. A request in flight may still delete more.`);
+  const stop = (): void =>
+    onDone(
+      `Stopped after at least ${plural(deleted, "key")}. A request in flight may still delete more.`,
+    );
   return (
-    <Dialog title="Delete a prefix" onClose={onClose} onStop={isBusy && stop} onSubmit={() => isConfirmed && run(remove)} submit={submit}>
+    <Dialog
+      title="Delete a prefix"
+      onClose={onClose}
+      onStop={isBusy && stop}
+      onSubmit={() => isConfirmed && run(remove)}
+      submit={submit}
+    >
       {count.error === null && (
         <Notice tone={count.data ? "warning" : "neutral"}>
-          {count.data === undefined ? `Counting… ${plural(counted, "key")} so far` : <strong>{plural(count.data, "key")}</strong>} with the
-          prefix <span class="bytes">{name}</span>
+          {count.data === undefined ? (
+            `Counting… ${plural(counted, "key")} so far`
+          ) : (
+            <strong>{plural(count.data, "key")}</strong>
+          )}{" "}
+          with the prefix <span class="bytes">{name}</span>
         </Notice>
       )}
       <ErrorNotice error={count.error} />
       <p>
-        All of them are deleted in every datacenter, including those in subfolders. The deletion is not atomic. They can be undeleted only
-        for a while, so export them first to keep a copy.
+        All of them are deleted in every datacenter, including those in subfolders. The deletion is
+        not atomic. They can be undeleted only for a while, so export them first to keep a copy.
       </p>
-      <p>Neither an undelete nor an import restores a key with a TTL or lease, and an export does not record its TTL. A backup does.</p>
+      <p>
+        Neither an undelete nor an import restores a key with a TTL or lease, and an export does not
+        record its TTL. A backup does.
+      </p>
       <label class="field">
         Type the prefix to confirm
-        <input class="bytes" autocomplete="off" autocapitalize="off" value={typed} onInput={(e) => setTyped(e.currentTarget.value)} />
+        <input
+          class="bytes"
+          autocomplete="off"
+          autocapitalize="off"
+          value={typed}
+          onInput={(e) => setTyped(e.currentTarget.value)}
+        />
       </label>
-      {isBusy && <p role="status">Deleting… {`${formatCount(deleted)} of ${formatCount(counted)}`}</p>}
+      {isBusy && (
+        <p role="status">Deleting… {`${formatCount(deleted)} of ${formatCount(counted)}`}</p>
+      )}
       <ErrorNotice error={error} />
     </Dialog>
   );

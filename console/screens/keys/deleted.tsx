@@ -1,7 +1,16 @@
-/** The deleted keys of a prefix, the newest first. The search continues until it has a page of them, or is stopped. */
+/**
+ * The deleted keys of a prefix, the newest first. The search continues until it has a page of them,
+ * or is stopped.
+ */
 import type { JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { type DeletedKey, type DeletedPage, findDeleted, obstacles, restore } from "../../../epoxy-client/src/bulk/undelete.ts";
+import {
+  type DeletedKey,
+  type DeletedPage,
+  findDeleted,
+  obstacles,
+  restore,
+} from "../../../epoxy-client/src/bulk/undelete.ts";
 import { withoutHeader } from "../../../epoxy-client/src/history/consul-header.ts";
 import { binaryOf, labelOf, lineOf } from "../../core/bytes.ts";
 import { formatDateTime, plural } from "../../core/format.ts";
@@ -14,7 +23,11 @@ import { Empty, KeyLink } from "../../ui/layout.tsx";
 import { Badge, ErrorNotice } from "../../ui/notice.tsx";
 import type { ListingProps } from "./key-table.tsx";
 
-type Found = Omit<DeletedPage, "keys"> & { readonly keys: readonly DeletedKey[]; readonly pages: number; readonly isComplete: boolean };
+type Found = Omit<DeletedPage, "keys"> & {
+  readonly keys: readonly DeletedKey[];
+  readonly pages: number;
+  readonly isComplete: boolean;
+};
 
 const ROWS_TOGETHER = 100;
 const PREVIEW_CHARACTERS_MAX = 200;
@@ -22,14 +35,28 @@ const PREVIEW_CHARACTERS_MAX = 200;
 export function Deleted({ place: { prefix } }: ListingProps): JSX.Element {
   const { client } = useSession();
   const signal = useCloseSignal();
-  const pages = useMemo(() => findDeleted(client, { name: prefix, isPrefix: true, read: "local", signal }), []);
-  const [found, setFound] = useState<Found>({ keys: [], searchedToMs: null, reachMs: null, unnamed: 0, pages: 0, isComplete: false });
+  const pages = useMemo(
+    () => findDeleted(client, { name: prefix, isPrefix: true, read: "local", signal }),
+    [],
+  );
+  const [found, setFound] = useState<Found>({
+    keys: [],
+    searchedToMs: null,
+    reachMs: null,
+    unnamed: 0,
+    pages: 0,
+    isComplete: false,
+  });
   const [rowsMax, setRowsMax] = useState(ROWS_TOGETHER);
   const isWanted = !found.isComplete && found.keys.length <= rowsMax;
   const step = async (): Promise<void> => {
     if (!isWanted) return;
     const { done, value } = await pages.next();
-    setFound(done ? { ...found, isComplete: true } : { ...found, ...value, keys: [...found.keys, ...value.keys], pages: found.pages + 1 });
+    setFound(
+      done
+        ? { ...found, isComplete: true }
+        : { ...found, ...value, keys: [...found.keys, ...value.keys], pages: found.pages + 1 },
+    );
   };
   const { error } = useLoad(step, [found.pages, isWanted]);
   const isRunning = isWanted && error === null;
@@ -40,8 +67,12 @@ export function Deleted({ place: { prefix } }: ListingProps): JSX.Element {
         <p role="status" aria-busy={isRunning}>
           {isRunning ? "Searching… Found" : found.isComplete ? "Found" : "Found at least"}{" "}
           {plural(found.keys.length + found.unnamed, "deleted key")}
-          {isRunning && found.searchedToMs !== null && ` since ${formatDateTime(found.searchedToMs)}`}.{" "}
-          {found.reachMs !== null && `This datacenter's change stream reaches back to ${formatDateTime(found.reachMs)}.`}
+          {isRunning &&
+            found.searchedToMs !== null &&
+            ` since ${formatDateTime(found.searchedToMs)}`}
+          .{" "}
+          {found.reachMs !== null &&
+            `This datacenter's change stream reaches back to ${formatDateTime(found.reachMs)}.`}
         </p>
         <a href={hrefOf("keys", { prefix })}>Back to the keys</a>
       </div>
@@ -78,21 +109,37 @@ function Row({ deleted }: { readonly deleted: DeletedKey }): JSX.Element {
   const { key, atMs, value } = deleted;
   const [state, setState] = useState<DeletedKey["obstacle"] | "restored">(deleted.obstacle);
   const { isBusy, error, run } = useAction();
-  const preview = useMemo(() => (value === null ? "" : lineOf(withoutHeader(value), PREVIEW_CHARACTERS_MAX)), [value]);
-  const undelete = async (): Promise<void> => setState((await restore(client, [deleted]))[0]?.obstacle ?? "restored");
+  const preview = useMemo(
+    () => (value === null ? "" : lineOf(withoutHeader(value), PREVIEW_CHARACTERS_MAX)),
+    [value],
+  );
+  const undelete = async (): Promise<void> =>
+    setState((await restore(client, [deleted]))[0]?.obstacle ?? "restored");
   return (
     <tr>
       <td>
         <KeyLink name={key} />
       </td>
-      <td data-label="Deleted">{atMs === null ? <em class="muted">earlier</em> : formatDateTime(atMs)}</td>
-      <td data-label="Last value">{value === null ? <em class="muted">not known</em> : <span class="bytes">{preview}</span>}</td>
+      <td data-label="Deleted">
+        {atMs === null ? <em class="muted">earlier</em> : formatDateTime(atMs)}
+      </td>
+      <td data-label="Last value">
+        {value === null ? <em class="muted">not known</em> : <span class="bytes">{preview}</span>}
+      </td>
       <td data-label="State">
         {state !== null && (
-          <Badge tone={state === "restored" ? "good" : "neutral"}>{state === "restored" ? state : obstacles[state]}</Badge>
+          <Badge tone={state === "restored" ? "good" : "neutral"}>
+            {state === "restored" ? state : obstacles[state]}
+          </Badge>
         )}
         {state === null && may("write", key) && (
-          <button type="button" class="small" aria-label={`Undelete ${labelOf(key, 100)}`} aria-busy={isBusy} onClick={() => run(undelete)}>
+          <button
+            type="button"
+            class="small"
+            aria-label={`Undelete ${labelOf(key, 100)}`}
+            aria-busy={isBusy}
+            onClick={() => run(undelete)}
+          >
             Undelete
           </button>
         )}

@@ -28,7 +28,9 @@ export function ExportDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
       parts.push(part);
       bytes += part.size;
       if (bytes > EXPORT_BYTES_MAX)
-        throw new Error(`the export is larger than ${formatBytes(EXPORT_BYTES_MAX)}, so nothing was saved: use epoxy export`);
+        throw new Error(
+          `the export is larger than ${formatBytes(EXPORT_BYTES_MAX)}, so nothing was saved: use epoxy export`,
+        );
       setProgress(`${plural(keys, "key")}, ${formatBytes(bytes)}`);
     };
     setWarning(null);
@@ -45,10 +47,12 @@ export function ExportDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
     <Dialog title="Export keys" onClose={onClose} onSubmit={() => run(download)} submit={submit}>
       <p>
         Saves all keys{prefix !== "" && " with the prefix "}
-        <span class="bytes">{labelOf(prefix)}</span> as JSON lines. It is not a snapshot: keys that are written meanwhile may be missing.
+        <span class="bytes">{labelOf(prefix)}</span> as JSON lines. It is not a snapshot: keys that
+        are written meanwhile may be missing.
       </p>
       <p class="muted">
-        The limit is {formatBytes(EXPORT_BYTES_MAX)}. For more, use <code>epoxy export</code>, which writes the same format.
+        The limit is {formatBytes(EXPORT_BYTES_MAX)}. For more, use <code>epoxy export</code>, which
+        writes the same format.
       </p>
       {isBusy && <p role="status">Exporting… {progress}</p>}
       {warning !== null && <Notice tone="warning">{warning}</Notice>}

@@ -13,11 +13,20 @@ import { useCloseSignal } from "../../core/use-close-signal.ts";
 import { useLoad } from "../../core/use-load.ts";
 import { Dialog } from "../../ui/dialog.tsx";
 import { ErrorNotice, Notice } from "../../ui/notice.tsx";
-import { ALLOW_INCOMPLETE, IMPORT_BYTES_MAX, type ImportOptions, type ImportPlan } from "./import-plan.ts";
+import {
+  ALLOW_INCOMPLETE,
+  IMPORT_BYTES_MAX,
+  type ImportOptions,
+  type ImportPlan,
+} from "./import-plan.ts";
 import type { PrefixDialogProps } from "./prefix-dialog.ts";
 
 /** `choice` counts the files that were chosen, since two of them may have the same name. */
-type Fields = ImportOptions & { readonly file: File | undefined; readonly choice: number; readonly overwrites: boolean };
+type Fields = ImportOptions & {
+  readonly file: File | undefined;
+  readonly choice: number;
+  readonly overwrites: boolean;
+};
 
 const PREVIEW_KEYS = 5;
 
@@ -39,9 +48,18 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
     if (file === undefined) return undefined;
     const { readImport } = await import("./read-import.ts").catch((cause: unknown) => {
       // An upgrade of the server renames the chunks.
-      throw new Error("the code for imports could not be loaded: check the connection, and reload the page", { cause });
+      throw new Error(
+        "the code for imports could not be loaded: check the connection, and reload the page",
+        { cause },
+      );
     });
-    return readImport(file, { format, allowIncomplete, prefix, signal, mayWrite: (key) => may("write", key) });
+    return readImport(file, {
+      format,
+      allowIncomplete,
+      prefix,
+      signal,
+      mayWrite: (key) => may("write", key),
+    });
   };
   const plan = useLoad(read, [choice, format, allowIncomplete, prefix]);
   const entries = plan.data?.entries ?? [];
@@ -76,19 +94,32 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
     <Dialog
       title="Import keys"
       onClose={onClose}
-      onStop={isBusy && (() => onDone(`Stopped after ${progress}. A request in flight may still write more.`))}
+      onStop={
+        isBusy &&
+        (() => onDone(`Stopped after ${progress}. A request in flight may still write more.`))
+      }
       onSubmit={() => entries.length > 0 && run(write)}
       submit={submit}
     >
       <p class="muted">
-        An export of Epoxy, Consul or etcd, plain or gzipped, with up to {formatBytes(IMPORT_BYTES_MAX)} of text. For more, use{" "}
-        <code>epoxy import</code>. Keys get the names that they have in the file, after the prefix if you give one.
+        An export of Epoxy, Consul or etcd, plain or gzipped, with up to{" "}
+        {formatBytes(IMPORT_BYTES_MAX)} of text. For more, use <code>epoxy import</code>. Keys get
+        the names that they have in the file, after the prefix if you give one.
       </p>
-      <ImportFields fields={fields} isDisabled={isBusy} onChange={(change) => setFields((last) => ({ ...last, ...change }))} />
+      <ImportFields
+        fields={fields}
+        isDisabled={isBusy}
+        onChange={(change) => setFields((last) => ({ ...last, ...change }))}
+      />
       {overwrites && (
-        <Notice tone="warning">An overwritten key loses its lease. If it has one, as a lock does, it will no longer expire.</Notice>
+        <Notice tone="warning">
+          An overwritten key loses its lease. If it has one, as a lock does, it will no longer
+          expire.
+        </Notice>
       )}
-      {file !== undefined && plan.data === undefined && plan.error === null && <p role="status">Checking the file…</p>}
+      {file !== undefined && plan.data === undefined && plan.error === null && (
+        <p role="status">Checking the file…</p>
+      )}
       <ErrorNotice error={plan.error} />
       {plan.data !== undefined && <Preview plan={plan.data} />}
       {isBusy && <p role="status">Importing… {progress}</p>}
@@ -105,7 +136,8 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
 function Different({ count, keys }: ImportCounts["different"]): JSX.Element {
   return (
     <>
-      The file has another value for {plural(count, "key")}. To write the file's values, import it again with "Overwrite keys that exist".
+      The file has another value for {plural(count, "key")}. To write the file's values, import it
+      again with "Overwrite keys that exist".
       {keys.map((key) => (
         <p key={binaryOf(key)} class="bytes">
           {labelOf(key, 100)}
@@ -116,18 +148,31 @@ function Different({ count, keys }: ImportCounts["different"]): JSX.Element {
   );
 }
 
-type FieldsProps = { readonly fields: Fields; readonly isDisabled: boolean; onChange(change: Partial<Fields>): void };
+type FieldsProps = {
+  readonly fields: Fields;
+  readonly isDisabled: boolean;
+  onChange(change: Partial<Fields>): void;
+};
 
 function ImportFields({ fields, isDisabled, onChange }: FieldsProps): JSX.Element {
   return (
     <fieldset class="stack import-fields" disabled={isDisabled}>
       <label class="field">
         File
-        <input type="file" onChange={(e) => onChange({ file: e.currentTarget.files?.[0], choice: fields.choice + 1 })} />
+        <input
+          type="file"
+          onChange={(e) =>
+            onChange({ file: e.currentTarget.files?.[0], choice: fields.choice + 1 })
+          }
+        />
       </label>
       <label class="field">
         Format
-        <select onChange={(e) => onChange({ format: entryFormats.find((format) => format === e.currentTarget.value) })}>
+        <select
+          onChange={(e) =>
+            onChange({ format: entryFormats.find((format) => format === e.currentTarget.value) })
+          }
+        >
           <option value="">Recognize by its fields</option>
           {entryFormats.map((format) => (
             <option key={format}>{format}</option>
@@ -136,13 +181,26 @@ function ImportFields({ fields, isDisabled, onChange }: FieldsProps): JSX.Elemen
       </label>
       <label class="field">
         Prefix for all keys
-        <input class="bytes" autocomplete="off" autocapitalize="off" onInput={(e) => onChange({ prefix: e.currentTarget.value })} />
+        <input
+          class="bytes"
+          autocomplete="off"
+          autocapitalize="off"
+          onInput={(e) => onChange({ prefix: e.currentTarget.value })}
+        />
       </label>
       <label>
-        <input type="checkbox" onChange={(e) => onChange({ overwrites: e.currentTarget.checked })} /> Overwrite keys that exist
+        <input
+          type="checkbox"
+          onChange={(e) => onChange({ overwrites: e.currentTarget.checked })}
+        />{" "}
+        Overwrite keys that exist
       </label>
       <label>
-        <input type="checkbox" onChange={(e) => onChange({ allowIncomplete: e.currentTarget.checked })} /> {ALLOW_INCOMPLETE}
+        <input
+          type="checkbox"
+          onChange={(e) => onChange({ allowIncomplete: e.currentTarget.checked })}
+        />{" "}
+        {ALLOW_INCOMPLETE}
       </label>
     </fieldset>
   );
@@ -152,13 +210,17 @@ function Preview({ plan: { entries, warnings } }: { readonly plan: ImportPlan })
   return (
     <>
       <Notice tone="neutral">
-        <strong>The file has {entries.length === 0 ? "no keys" : plural(entries.length, "key")} to import.</strong>
+        <strong>
+          The file has {entries.length === 0 ? "no keys" : plural(entries.length, "key")} to import.
+        </strong>
         {entries.slice(0, PREVIEW_KEYS).map(({ key }) => (
           <p key={binaryOf(key)} class="bytes">
             {labelOf(key, 100)}
           </p>
         ))}
-        {entries.length > PREVIEW_KEYS && <p>and {formatCount(entries.length - PREVIEW_KEYS)} more</p>}
+        {entries.length > PREVIEW_KEYS && (
+          <p>and {formatCount(entries.length - PREVIEW_KEYS)} more</p>
+        )}
       </Notice>
       {warnings.map((warning) => (
         <Notice key={warning} tone="warning">

@@ -5,6 +5,13 @@ import type { Entry, EntryFormat } from "../../../input/entry-formats.ts";
 export const IMPORT_BYTES_MAX: number = 32 * 1024 * 1024;
 export const ALLOW_INCOMPLETE = "Accept an incomplete export";
 
-export type ImportOptions = { readonly format: EntryFormat | undefined; readonly allowIncomplete: boolean; readonly prefix: string };
+export type ImportOptions = {
+  readonly format: EntryFormat | undefined;
+  readonly allowIncomplete: boolean;
+  readonly prefix: string;
+};
 /** `entries` has each key once, and no key with a lease. `warnings`: what cannot be kept. */
-export type ImportPlan = { readonly entries: readonly Entry[]; readonly warnings: readonly string[] };
+export type ImportPlan = {
+  readonly entries: readonly Entry[];
+  readonly warnings: readonly string[];
+};

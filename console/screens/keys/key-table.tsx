@@ -16,11 +16,22 @@ export type ListingProps = { readonly place: Place; readonly trail: Trail };
 const NAME_CHARACTERS_MAX = 200;
 const ICONS = { folder: "M1.5 3h5l1.5 2h6.5v8h-13z", key: "M3.5 1.5h6l3 3v10h-9zM6 8h4M6 11h4" };
 
-export function KeyTable({ prefix, rows }: { readonly prefix: WireBytes; readonly rows: readonly KeyRow[] }): JSX.Element {
+export function KeyTable({
+  prefix,
+  rows,
+}: {
+  readonly prefix: WireBytes;
+  readonly rows: readonly KeyRow[];
+}): JSX.Element {
   const folderLength = binaryOf(prefix).lastIndexOf("/") + 1;
-  const timeLeft = useTimeLeft(rows.flatMap((row) => (row.kind === "key" ? (row.lease ?? []) : [])));
+  const timeLeft = useTimeLeft(
+    rows.flatMap((row) => (row.kind === "key" ? (row.lease ?? []) : [])),
+  );
   const body = useMemo(
-    () => rows.map((row) => <Row key={binaryOf(row.key)} row={row} folderLength={folderLength} timeLeft={timeLeft} />),
+    () =>
+      rows.map((row) => (
+        <Row key={binaryOf(row.key)} row={row} folderLength={folderLength} timeLeft={timeLeft} />
+      )),
     [rows, folderLength, timeLeft],
   );
   return (
@@ -38,7 +49,11 @@ export function KeyTable({ prefix, rows }: { readonly prefix: WireBytes; readonl
   );
 }
 
-type RowProps = { readonly row: KeyRow; readonly folderLength: number; readonly timeLeft: ReturnType<typeof useTimeLeft> };
+type RowProps = {
+  readonly row: KeyRow;
+  readonly folderLength: number;
+  readonly timeLeft: ReturnType<typeof useTimeLeft>;
+};
 
 function Row({ row, folderLength, timeLeft }: RowProps): JSX.Element {
   // A key may be named as its folder is. It then keeps its whole name.
@@ -47,7 +62,11 @@ function Row({ row, folderLength, timeLeft }: RowProps): JSX.Element {
   return (
     <tr>
       <td>
-        <a href={key === null ? hrefOf("keys", { prefix: row.key }) : hrefOf("key", { key: row.key })}>
+        <a
+          href={
+            key === null ? hrefOf("keys", { prefix: row.key }) : hrefOf("key", { key: row.key })
+          }
+        >
           <svg class={`icon-${row.kind}`} viewBox="0 0 16 16" aria-hidden="true">
             <path d={ICONS[row.kind]} />
           </svg>
@@ -57,7 +76,11 @@ function Row({ row, folderLength, timeLeft }: RowProps): JSX.Element {
       </td>
       <td class="number">{key && formatBytes(key.valueBytes)}</td>
       <td class="number">{key?.version}</td>
-      <td class="number">{key?.lease !== undefined && <Lease id={key.lease} timeLeft={timeLeft?.get(key.lease) ?? "Loading…"} />}</td>
+      <td class="number">
+        {key?.lease !== undefined && (
+          <Lease id={key.lease} timeLeft={timeLeft?.get(key.lease) ?? "Loading…"} />
+        )}
+      </td>
     </tr>
   );
 }
@@ -67,7 +90,11 @@ function Lease({ id, timeLeft }: { readonly id: string; readonly timeLeft: strin
   return useSession().may("read") ? <a href={hrefOf("leases", { lease: id })}>{text}</a> : text;
 }
 
-export function Pager({ place, trail, next }: ListingProps & { readonly next: string | null }): JSX.Element | null {
+export function Pager({
+  place,
+  trail,
+  next,
+}: ListingProps & { readonly next: string | null }): JSX.Element | null {
   if (place.cursor === "" && next === null) return null;
   const hrefAt = (cursor: string): string => hrefOf("keys", { ...place, cursor });
   const previous = trail.get(hrefAt(place.cursor));

@@ -20,7 +20,9 @@ import { Search } from "./search.tsx";
 import { SearchForm } from "./search-form.tsx";
 import { UndeleteDialog } from "./undelete-dialog.tsx";
 
-const MovePrefixDialog = ({ prefix, ...rest }: PrefixDialogProps): JSX.Element => <MoveDialog from={prefix} isPrefix {...rest} />;
+const MovePrefixDialog = ({ prefix, ...rest }: PrefixDialogProps): JSX.Element => (
+  <MoveDialog from={prefix} isPrefix {...rest} />
+);
 const DIALOGS = {
   move: MovePrefixDialog,
   create: CreateDialog,
@@ -34,7 +36,12 @@ export function KeysScreen({ route }: { readonly route: Route }): JSX.Element {
   const { may, mayWriteSome } = useSession();
   const prefix = usePrefix(route);
   const text = (name: string): string => textParameter(route, name);
-  const place = { prefix, search: text("search"), contains: text("contains"), cursor: text("cursor") };
+  const place = {
+    prefix,
+    search: text("search"),
+    contains: text("contains"),
+    cursor: text("cursor"),
+  };
   const showsDeleted = text("show") === "deleted";
   const [dialog, setDialog] = useState<keyof typeof DIALOGS | null>(null);
   const [result, setResult] = useState<ComponentChildren>(null);
@@ -82,7 +89,11 @@ export function KeysScreen({ route }: { readonly route: Route }): JSX.Element {
       {showsDeleted ? (
         <PageHeader
           title="Deleted keys"
-          actions={may("write", prefix) && prefix !== "" && button("undelete", "Undelete prefix", "primary")}
+          actions={
+            may("write", prefix) &&
+            prefix !== "" &&
+            button("undelete", "Undelete prefix", "primary")
+          }
         />
       ) : (
         <PageHeader title="Keys" actions={actions} />
@@ -95,7 +106,14 @@ export function KeysScreen({ route }: { readonly route: Route }): JSX.Element {
         </div>
         <Listing key={JSON.stringify([place, actionsDone])} place={place} trail={trail} />
       </div>
-      {Shown !== null && <Shown key={binaryOf(prefix)} prefix={prefix} onClose={() => setDialog(null)} onDone={finish} />}
+      {Shown !== null && (
+        <Shown
+          key={binaryOf(prefix)}
+          prefix={prefix}
+          onClose={() => setDialog(null)}
+          onDone={finish}
+        />
+      )}
     </>
   );
 }

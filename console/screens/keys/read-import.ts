@@ -8,7 +8,12 @@ import { repeatedKeysWarning } from "../../../input/repeated-keys.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { binaryOf, labelOf } from "../../core/bytes.ts";
 import { formatBytes } from "../../core/format.ts";
-import { ALLOW_INCOMPLETE, IMPORT_BYTES_MAX, type ImportOptions, type ImportPlan } from "./import-plan.ts";
+import {
+  ALLOW_INCOMPLETE,
+  IMPORT_BYTES_MAX,
+  type ImportOptions,
+  type ImportPlan,
+} from "./import-plan.ts";
 
 type Chunks = AsyncIterable<Uint8Array>;
 type Reading = ImportOptions & { readonly signal: AbortSignal; mayWrite(key: EntryBytes): boolean };
@@ -18,15 +23,21 @@ const CHUNK_BYTES = 256 * 1024;
 const SLICE_MS = 50;
 
 /** @throws InputError */
-export async function readImport(file: Blob, { signal, mayWrite, ...options }: Reading): Promise<ImportPlan> {
+export async function readImport(
+  file: Blob,
+  { signal, mayWrite, ...options }: Reading,
+): Promise<ImportPlan> {
   const decoder = new EntryDecoder({ limits: fixedLimits, ...options });
   const byKey = new Map<string, Entry>();
   let repeated = 0;
   try {
-    for await (const values of jsonValuesOf(limited(decompressed(chunksOf(file), gunzipped), signal))) {
+    for await (const values of jsonValuesOf(
+      limited(decompressed(chunksOf(file), gunzipped), signal),
+    )) {
       for (const entry of values.flatMap((value) => decoder.decode(value))) {
         if (entry.isLeased) continue;
-        if (!mayWrite(entry.key)) throw new InputError(`this token may not write its key ${labelOf(entry.key, 100)}`);
+        if (!mayWrite(entry.key))
+          throw new InputError(`this token may not write its key ${labelOf(entry.key, 100)}`);
         const name = binaryOf(entry.key);
         if (byKey.has(name)) repeated++;
         byKey.set(name, entry);
@@ -36,7 +47,9 @@ export async function readImport(file: Blob, { signal, mayWrite, ...options }: R
     if (repeated > 0) warnings.push(repeatedKeysWarning(repeated));
     return { entries: [...byKey.values()], warnings };
   } catch (error) {
-    throw error instanceof InputError ? new InputError(`the file cannot be imported: ${withoutFlags(error.message)}`) : error;
+    throw error instanceof InputError
+      ? new InputError(`the file cannot be imported: ${withoutFlags(error.message)}`)
+      : error;
   }
 }
 
@@ -45,12 +58,16 @@ function withoutFlags(message: string): string {
   return message
     .replace("give --allow-incomplete", `select "${ALLOW_INCOMPLETE}"`)
     .replace("--format gives", "you chose")
-    .replace(/([Gg])ive --format/, (_, initial: string) => `${initial === "G" ? "C" : "c"}hoose the format`)
+    .replace(
+      /([Gg])ive --format/,
+      (_, initial: string) => `${initial === "G" ? "C" : "c"}hoose the format`,
+    )
     .replaceAll("--format ", "");
 }
 
 async function* chunksOf(file: Blob): Chunks {
-  for (let at = 0; at < file.size; at += CHUNK_BYTES) yield new Uint8Array(await file.slice(at, at + CHUNK_BYTES).arrayBuffer());
+  for (let at = 0; at < file.size; at += CHUNK_BYTES)
+    yield new Uint8Array(await file.slice(at, at + CHUNK_BYTES).arrayBuffer());
 }
 
 async function* limited(chunks: Chunks, signal: AbortSignal): Chunks {
@@ -59,7 +76,10 @@ async function* limited(chunks: Chunks, signal: AbortSignal): Chunks {
   for await (const chunk of chunks) {
     signal.throwIfAborted();
     bytes += chunk.length;
-    if (bytes > IMPORT_BYTES_MAX) throw new InputError(`it has more than ${formatBytes(IMPORT_BYTES_MAX)} of text. Use epoxy import`);
+    if (bytes > IMPORT_BYTES_MAX)
+      throw new InputError(
+        `it has more than ${formatBytes(IMPORT_BYTES_MAX)} of text. Use epoxy import`,
+      );
     yield chunk;
     if (performance.now() - sliceStartMs < SLICE_MS) continue;
     await new Promise((resolve) => setTimeout(resolve));
@@ -72,16 +92,21 @@ async function* gunzipped(chunks: Chunks): Chunks {
   const compressed = new ReadableStream({
     async pull(controller) {
       const { done, value } = await source.next();
-      // Small pieces bound the memory: a piece is decompressed at once, and may grow a thousandfold.
+      // Small pieces bound the memory: a piece is decompressed at once, and may grow a
+      // thousandfold.
       if (done) controller.close();
-      else for (let at = 0; at < value.length; at += 16_384) controller.enqueue(value.subarray(at, at + 16_384));
+      else
+        for (let at = 0; at < value.length; at += 16_384)
+          controller.enqueue(value.subarray(at, at + 16_384));
     },
   });
   const reader = compressed.pipeThrough<Uint8Array>(new DecompressionStream("gzip")).getReader();
   try {
     for (let next = await reader.read(); !next.done; next = await reader.read()) yield next.value;
   } catch {
-    throw new InputError("its gzip data is truncated or corrupt, or is several files in one. Decompress it first, or export it again");
+    throw new InputError(
+      "its gzip data is truncated or corrupt, or is several files in one. Decompress it first, or export it again",
+    );
   } finally {
     await reader.cancel().catch(() => undefined);
   }

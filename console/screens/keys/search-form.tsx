@@ -3,7 +3,11 @@ import { useLayoutEffect, useState } from "preact/hooks";
 import { hrefOf, navigate } from "../../core/router.ts";
 import type { Place } from "./place.ts";
 
-export function SearchForm({ place: { prefix, search, contains } }: { readonly place: Place }): JSX.Element {
+export function SearchForm({
+  place: { prefix, search, contains },
+}: {
+  readonly place: Place;
+}): JSX.Element {
   const [text, setText] = useState("");
   const [isInValues, setInValues] = useState(false);
   useLayoutEffect(() => {

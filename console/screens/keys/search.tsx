@@ -1,4 +1,7 @@
-/** The server examines a bounded number of names or values for each request. The search continues until it has a page of matches, or is stopped. */
+/**
+ * The server examines a bounded number of names or values for each request. The search continues
+ * until it has a page of matches, or is stopped.
+ */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { KeysPage } from "../../../server/console/keys-page.ts";
@@ -19,8 +22,17 @@ export function Search({ place, trail }: ListingProps): JSX.Element {
   const isComplete = found.cursor === null || found.rows.length >= MATCHES_MIN;
   const step = async (signal: AbortSignal): Promise<void> => {
     if (isStopped || isComplete) return;
-    const page = await session.get<KeysPage>("/console/keys", { ...place, cursor: found.cursor ?? "" }, signal);
-    if (!signal.aborted) setFound({ rows: [...found.rows, ...page.rows], scanned: found.scanned + page.scanned, cursor: page.cursor });
+    const page = await session.get<KeysPage>(
+      "/console/keys",
+      { ...place, cursor: found.cursor ?? "" },
+      signal,
+    );
+    if (!signal.aborted)
+      setFound({
+        rows: [...found.rows, ...page.rows],
+        scanned: found.scanned + page.scanned,
+        cursor: page.cursor,
+      });
   };
   const { error, reload } = useLoad(step, [found.cursor, isStopped]);
   const isRunning = !isComplete && !isStopped && error === null;
@@ -29,11 +41,16 @@ export function Search({ place, trail }: ListingProps): JSX.Element {
     <>
       <div class="card-header">
         <p role="status" aria-busy={isRunning}>
-          {state} {plural(found.rows.length, "key")} among {plural(found.scanned, place.contains === "" ? "name" : "value")}.
+          {state} {plural(found.rows.length, "key")} among{" "}
+          {plural(found.scanned, place.contains === "" ? "name" : "value")}.
         </p>
         <div class="actions">
           {!isComplete && (
-            <button type="button" class="small" onClick={() => (error === null ? setStopped(!isStopped) : reload())}>
+            <button
+              type="button"
+              class="small"
+              onClick={() => (error === null ? setStopped(!isStopped) : reload())}
+            >
               {isRunning ? "Stop" : "Continue"}
             </button>
           )}

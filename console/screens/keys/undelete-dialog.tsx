@@ -13,7 +13,8 @@ import { ErrorNotice, Notice } from "../../ui/notice.tsx";
 import type { PrefixDialogProps } from "./prefix-dialog.ts";
 import { openBrowserSpool } from "./undelete-spool.ts";
 
-const FUTURE = "The time is in the future. A time without a zone is local: add Z for UTC, or enter a duration such as 15m.";
+const FUTURE =
+  "The time is in the future. A time without a zone is local: add Z for UTC, or enter a duration such as 15m.";
 const RESUME =
   "Undelete this prefix again in this browser to continue. The browser keeps the remaining values of a large folder until then.";
 
@@ -25,10 +26,16 @@ export function UndeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): 
   const [isInMemory, setInMemory] = useState(false);
   const { isBusy, error, run } = useAction();
   // A duration counts from when it was typed, so a retry selects the same keys.
-  const sinceMs = useMemo(() => (since.trim() === "" ? undefined : parseTime(since, Date.now())), [since]);
+  const sinceMs = useMemo(
+    () => (since.trim() === "" ? undefined : parseTime(since, Date.now())),
+    [since],
+  );
   const isFuture = (sinceMs ?? 0) > Date.now();
   const undelete = async (): Promise<void> => {
-    if (sinceMs === null) throw new Error("the time is not valid: enter a duration such as 1h30m, or a time such as 2026-03-01 14:05");
+    if (sinceMs === null)
+      throw new Error(
+        "the time is not valid: enter a duration such as 1h30m, or a time such as 2026-03-01 14:05",
+      );
     const report = await undeleteAll({
       client,
       selection: { name: prefix, isPrefix: true, read: "linearizable", sinceMs, signal },
@@ -37,16 +44,29 @@ export function UndeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): 
     });
     const warnings = [...(isFuture ? [FUTURE] : []), ...warningsOf(report)];
     const isComplete = report.restored > 0 && warnings.length === 0;
-    onDone([`Restored ${plural(report.restored, "key")}.`, ...warnings].join(" "), isComplete ? "good" : "warning");
+    onDone(
+      [`Restored ${plural(report.restored, "key")}.`, ...warnings].join(" "),
+      isComplete ? "good" : "warning",
+    );
   };
   const submit = { label: "Undelete", isDisabled: isBusy };
   const stop = (): void =>
-    onDone(`Stopped after at least ${plural(restored, "key")}. A request in flight may still restore more. ${RESUME}`, "warning");
+    onDone(
+      `Stopped after at least ${plural(restored, "key")}. A request in flight may still restore more. ${RESUME}`,
+      "warning",
+    );
   return (
-    <Dialog title="Undelete a prefix" onClose={onClose} onStop={isBusy && stop} onSubmit={() => run(undelete)} submit={submit}>
+    <Dialog
+      title="Undelete a prefix"
+      onClose={onClose}
+      onStop={isBusy && stop}
+      onSubmit={() => run(undelete)}
+      submit={submit}
+    >
       <p>
-        Restores the last values of the deleted keys with the prefix <span class="bytes">{labelOf(prefix)}</span>. No newer write is
-        overwritten. A key stays deleted if it {obstacles.lease}, {obstacles.lock} or {obstacles.unknown}.
+        Restores the last values of the deleted keys with the prefix{" "}
+        <span class="bytes">{labelOf(prefix)}</span>. No newer write is overwritten. A key stays
+        deleted if it {obstacles.lease}, {obstacles.lock} or {obstacles.unknown}.
       </p>
       <p>Without a time, keys that were moved away or deleted long ago come back too.</p>
       <label class="field">
@@ -62,9 +82,17 @@ export function UndeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): 
       {typeof sinceMs === "number" && <p class="muted">Since {formatDateTime(sinceMs)}</p>}
       {isFuture && <Notice tone="warning">{FUTURE}</Notice>}
       {isInMemory && (
-        <Notice tone="warning">The browser cannot store the values, so an interruption may lose some. Keep this tab open.</Notice>
+        <Notice tone="warning">
+          The browser cannot store the values, so an interruption may lose some. Keep this tab open.
+        </Notice>
       )}
-      {isBusy && <p role="status">{restored === 0 ? `Searching… ${plural(found, "key")}` : `Restoring… ${plural(restored, "key")}`}</p>}
+      {isBusy && (
+        <p role="status">
+          {restored === 0
+            ? `Searching… ${plural(found, "key")}`
+            : `Restoring… ${plural(restored, "key")}`}
+        </p>
+      )}
       <ErrorNotice error={error} />
       {error !== null && found > 0 && <p>{RESUME}</p>}
     </Dialog>
@@ -72,7 +100,10 @@ export function UndeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): 
 }
 
 function warningsOf({ skipped, unnamed, unselected }: UndeleteReport): string[] {
-  const warnings = skipped + unnamed === 0 ? [] : [`Not restored: ${plural(skipped + unnamed, "key")}. The list has the reasons.`];
+  const warnings =
+    skipped + unnamed === 0
+      ? []
+      : [`Not restored: ${plural(skipped + unnamed, "key")}. The list has the reasons.`];
   if (unselected === null) return warnings;
   return [
     ...warnings,

@@ -9,7 +9,9 @@ const STORE = "batches";
 export function openBrowserSpool(name: string, onFailure: () => void): Spool {
   return {
     async ids() {
-      const ids = await transact((store) => store.getAllKeys(IDBKeyRange.bound(`${name}/`, `${name}/\uffff`))).catch(() => []);
+      const ids = await transact((store) =>
+        store.getAllKeys(IDBKeyRange.bound(`${name}/`, `${name}/\uffff`)),
+      ).catch(() => []);
       return ids.map(String);
     },
     add(batch) {

@@ -1,4 +1,7 @@
-/** The time that the leases of a table have left. It counts down locally, so that a page of keys with TTLs costs few requests. */
+/**
+ * The time that the leases of a table have left. It counts down locally, so that a page of keys
+ * with TTLs costs few requests.
+ */
 import { useRef } from "preact/hooks";
 import { formatDuration } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";
@@ -21,7 +24,9 @@ export function useTimeLeft(ids: readonly string[]): ReadonlyMap<string, string>
   const tick = async (signal: AbortSignal): Promise<ReadonlyMap<string, string>> => {
     for (const id of readings.keys()) if (!shown.current.has(id)) readings.delete(id);
     const refreshMsOf = (id: string): number => readings.get(id)?.refreshMs ?? 0;
-    const due = [...shown.current].filter((id) => refreshMsOf(id) <= performance.now()).sort((a, b) => refreshMsOf(a) - refreshMsOf(b));
+    const due = [...shown.current]
+      .filter((id) => refreshMsOf(id) <= performance.now())
+      .sort((a, b) => refreshMsOf(a) - refreshMsOf(b));
     for (const id of due.slice(0, READS_PER_TICK)) {
       // A token may read a lease only if it may read all of its keys.
       const leftMs = await readLease(session, id, { limit: 1 }, signal).then(

@@ -6,7 +6,10 @@ import { formatDuration } from "../../core/format.ts";
 type Props = {
   readonly ttlMs: number;
   readonly leftMs: number;
-  /** When `leftMs` was received, by `performance.now()`. The browser's date may differ from the server's. */
+  /**
+   * When `leftMs` was received, by `performance.now()`. The browser's date may differ from the
+   * server's.
+   */
   readonly receivedMs: number;
 };
 

@@ -19,17 +19,26 @@ const KEYS_SHOWN = 3;
 export function LeaseList({ after }: { readonly after: string }): JSX.Element {
   const session = useSession();
   const load = async (signal: AbortSignal) => {
-    const view = await session.get<LeasesView>("/console/leases", { after: after || undefined }, signal);
+    const view = await session.get<LeasesView>(
+      "/console/leases",
+      { after: after || undefined },
+      signal,
+    );
     return { ...view, receivedMs: performance.now() };
   };
   const { data, error } = useLoad(load, [after], POLL_MS);
   const pages = (
     <>
       {after !== "" && <a href={hrefOf("leases")}>First page</a>}
-      {data?.hasMore === true && <a href={hrefOf("leases", { after: data.leases.at(-1)?.id })}>Next page</a>}
+      {data?.hasMore === true && (
+        <a href={hrefOf("leases", { after: data.leases.at(-1)?.id })}>Next page</a>
+      )}
     </>
   );
-  const none = after === "" ? "There are no leases. Locks, elections and keys with a TTL create them." : "There are no more leases.";
+  const none =
+    after === ""
+      ? "There are no leases. Locks, elections and keys with a TTL create them."
+      : "There are no more leases.";
   return (
     <>
       <PageHeader title="Leases and locks" actions={<Find />}>
@@ -37,9 +46,13 @@ export function LeaseList({ after }: { readonly after: string }): JSX.Element {
       </PageHeader>
       <ErrorNotice error={error} />
       <Card title="Leases" actions={pages}>
-        {data === undefined && <Empty>{error === null ? "Loading…" : "The leases could not be loaded."}</Empty>}
+        {data === undefined && (
+          <Empty>{error === null ? "Loading…" : "The leases could not be loaded."}</Empty>
+        )}
         {data?.leases.length === 0 && <Empty>{none}</Empty>}
-        {data !== undefined && data.leases.length > 0 && <Table leases={data.leases} receivedMs={data.receivedMs} />}
+        {data !== undefined && data.leases.length > 0 && (
+          <Table leases={data.leases} receivedMs={data.receivedMs} />
+        )}
       </Card>
     </>
   );
@@ -50,7 +63,9 @@ function Find(): JSX.Element {
   const find = (event: Event): void => {
     event.preventDefault();
     const text = input.current?.value ?? "";
-    navigate(hrefOf("leases", LEASE_ID.test(text.trim()) ? { lease: text.trim() } : { lock: text }));
+    navigate(
+      hrefOf("leases", LEASE_ID.test(text.trim()) ? { lease: text.trim() } : { lock: text }),
+    );
   };
   return (
     <form class="actions" onSubmit={find}>
@@ -67,7 +82,10 @@ function Find(): JSX.Element {
   );
 }
 
-function Table({ leases, receivedMs }: Pick<LeasesView, "leases"> & { readonly receivedMs: number }): JSX.Element {
+function Table({
+  leases,
+  receivedMs,
+}: Pick<LeasesView, "leases"> & { readonly receivedMs: number }): JSX.Element {
   return (
     <table class="stacked leases">
       <thead>
@@ -96,10 +114,16 @@ function Table({ leases, receivedMs }: Pick<LeasesView, "leases"> & { readonly r
   );
 }
 
-function Keys({ keys, hasMoreKeys }: Pick<LeasesView["leases"][number], "keys" | "hasMoreKeys">): JSX.Element {
+function Keys({
+  keys,
+  hasMoreKeys,
+}: Pick<LeasesView["leases"][number], "keys" | "hasMoreKeys">): JSX.Element {
   const parts = keys.flatMap((key) => parseLockKey(key) ?? []);
   const [part] = parts;
-  const others = keys.filter((key) => parseLockKey(key) === null && (part === undefined || binaryOf(key) !== binaryOf(part.name)));
+  const others = keys.filter(
+    (key) =>
+      parseLockKey(key) === null && (part === undefined || binaryOf(key) !== binaryOf(part.name)),
+  );
   const hidden = others.length - KEYS_SHOWN;
   return (
     <>
@@ -117,7 +141,9 @@ function Keys({ keys, hasMoreKeys }: Pick<LeasesView["leases"][number], "keys" |
           <KeyLink name={key} />
         </p>
       ))}
-      {(hasMoreKeys || hidden > 0) && <p class="muted">{hasMoreKeys ? "and more" : `and ${hidden} more`}</p>}
+      {(hasMoreKeys || hidden > 0) && (
+        <p class="muted">{hasMoreKeys ? "and more" : `and ${hidden} more`}</p>
+      )}
     </>
   );
 }

@@ -20,7 +20,11 @@ const OWNER_CHARACTERS_MAX = 100;
 
 export function LockCard({ name }: { readonly name: WireBytes }): JSX.Element {
   const session = useSession();
-  const { data: lock, error } = useLoad((signal) => readLock(session, name, signal), [name], POLL_MS);
+  const { data: lock, error } = useLoad(
+    (signal) => readLock(session, name, signal),
+    [name],
+    POLL_MS,
+  );
   const isSemaphore = lock !== undefined && lock.limit > 1;
   return (
     <Card title={`${isSemaphore ? "Semaphore" : "Lock"} ${labelOf(name, 100)}`}>
@@ -36,24 +40,41 @@ function ConsulStatus({ consul }: { readonly consul: ConsulValue }): JSX.Element
       <dl class="facts">
         <ConsulFacts header={consul} />
       </dl>
-      <p class="muted">A Consul client wrote this key. Epoxy's own locks on this name wait until the key is deleted.</p>
+      <p class="muted">
+        A Consul client wrote this key. Epoxy's own locks on this name wait until the key is
+        deleted.
+      </p>
     </>
   );
 }
 
-function Status({ lock: { limit, holders, waiters, fencingToken } }: { readonly lock: Lock }): JSX.Element {
-  if (holders.length + waiters.length === 0) return <Empty>No client holds this name, and none is in its queue.</Empty>;
+function Status({
+  lock: { limit, holders, waiters, fencingToken },
+}: {
+  readonly lock: Lock;
+}): JSX.Element {
+  if (holders.length + waiters.length === 0)
+    return <Empty>No client holds this name, and none is in its queue.</Empty>;
   const [first] = holders;
   const consul = first?.lease === null ? consulValueOf(first.owner) : null;
   if (consul !== null) return <ConsulStatus consul={consul} />;
   const rows = [
-    ...holders.slice(0, ROWS_MAX).map((each) => ({ ...each, holds: true, state: limit > 1 ? `Holds slot ${each.slot}` : "Holder" })),
-    ...waiters.slice(0, ROWS_MAX).map((each, i) => ({ ...each, holds: false, state: `Waiter ${i + 1}` })),
+    ...holders.slice(0, ROWS_MAX).map((each) => ({
+      ...each,
+      holds: true,
+      state: limit > 1 ? `Holds slot ${each.slot}` : "Holder",
+    })),
+    ...waiters
+      .slice(0, ROWS_MAX)
+      .map((each, i) => ({ ...each, holds: false, state: `Waiter ${i + 1}` })),
   ];
   const facts = [
     ["Holders", `${holders.length} of ${limit}`],
     ["Waiters in the queue", formatCount(waiters.length)],
-    [limit > 1 ? "Newest fencing token" : "Fencing token", fencingToken === null ? "Not known" : String(fencingToken)],
+    [
+      limit > 1 ? "Newest fencing token" : "Fencing token",
+      fencingToken === null ? "Not known" : String(fencingToken),
+    ],
   ];
   return (
     <>
@@ -66,7 +87,10 @@ function Status({ lock: { limit, holders, waiters, fencingToken } }: { readonly 
         ))}
       </dl>
       {holders.some(({ lease }) => lease === null) && (
-        <Notice tone="warning">The key has no lease, so it never expires. No client can acquire it until the key is deleted.</Notice>
+        <Notice tone="warning">
+          The key has no lease, so it never expires. No client can acquire it until the key is
+          deleted.
+        </Notice>
       )}
       <table class="stacked">
         <thead>
@@ -90,7 +114,9 @@ function Status({ lock: { limit, holders, waiters, fencingToken } }: { readonly 
           ))}
         </tbody>
       </table>
-      {rows.length < holders.length + waiters.length && <p class="muted">Only the first {ROWS_MAX} holders and waiters are listed.</p>}
+      {rows.length < holders.length + waiters.length && (
+        <p class="muted">Only the first {ROWS_MAX} holders and waiters are listed.</p>
+      )}
     </>
   );
 }

@@ -22,7 +22,11 @@ export async function readLease(
   // The id comes from the URL, and becomes part of a path.
   if (!LEASE_ID.test(id)) return null;
   try {
-    const page = await session.get<LeasePage>(`/v1/leases/${id}`, { limit: String(limit), cursor: cursor || undefined }, signal);
+    const page = await session.get<LeasePage>(
+      `/v1/leases/${id}`,
+      { limit: String(limit), cursor: cursor || undefined },
+      signal,
+    );
     return { ...page, receivedMs: performance.now() };
   } catch (error) {
     if (error instanceof RequestError && error.code === "leaseNotFound") return null;

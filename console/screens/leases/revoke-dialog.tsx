@@ -16,15 +16,24 @@ const KEYS_MAX = 1_000;
 /** Reads the lease's keys again, and revokes it only after they were shown. */
 export function RevokeDialog({ id, onRevoked, onClose }: Props): JSX.Element {
   const session = useSession();
-  const { data: lease, error } = useLoad((signal) => readLease(session, id, { limit: KEYS_MAX }, signal), [id]);
+  const { data: lease, error } = useLoad(
+    (signal) => readLease(session, id, { limit: KEYS_MAX }, signal),
+    [id],
+  );
   const action = useAction();
   const submit = (): void => action.run(() => session.client.revokeLease(id).then(onRevoked));
-  const button = { label: "Revoke the lease", isDanger: true, isDisabled: lease == null || action.isBusy };
+  const button = {
+    label: "Revoke the lease",
+    isDanger: true,
+    isDisabled: lease == null || action.isBusy,
+  };
   return (
     <Dialog title="Revoke this lease" onClose={onClose} onSubmit={submit} submit={button}>
       <p class="bytes muted">{id}</p>
       {lease === undefined && error === null && <Empty>Loading its keys…</Empty>}
-      {lease === null && <Notice tone="neutral">The lease has expired or was revoked already.</Notice>}
+      {lease === null && (
+        <Notice tone="neutral">The lease has expired or was revoked already.</Notice>
+      )}
       {lease != null && <Consequences lease={lease} />}
       <ErrorNotice error={action.error ?? error} />
     </Dialog>
@@ -32,7 +41,8 @@ export function RevokeDialog({ id, onRevoked, onClose }: Props): JSX.Element {
 }
 
 function Consequences({ lease: { keys, cursor } }: { readonly lease: LeasePage }): JSX.Element {
-  if (keys.length === 0) return <p>No key is attached to it now. Its holder can no longer renew it or attach keys.</p>;
+  if (keys.length === 0)
+    return <p>No key is attached to it now. Its holder can no longer renew it or attach keys.</p>;
   return (
     <>
       <p>
@@ -48,8 +58,8 @@ function Consequences({ lease: { keys, cursor } }: { readonly lease: LeasePage }
         ))}
       </ul>
       <Notice tone="warning">
-        If a key is a lock, another client can acquire it at once, while its holder may still be working. Only the fencing token protects
-        against that.
+        If a key is a lock, another client can acquire it at once, while its holder may still be
+        working. Only the fencing token protects against that.
       </Notice>
     </>
   );

@@ -1,4 +1,7 @@
-/** A line chart of the traffic history. The legend gives the latest values as text, or those under the pointer. */
+/**
+ * A line chart of the traffic history. The legend gives the latest values as text, or those under
+ * the pointer.
+ */
 import "uplot/dist/uPlot.min.css";
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
@@ -31,12 +34,17 @@ export function Chart(props: Props): JSX.Element {
     const element = box.current as HTMLDivElement;
     const target = element.querySelector(".plot") as HTMLElement;
     const created = new uPlot(
-      { ...optionsOf(element, props), hooks: { setCursor: [({ cursor }) => setPointed(cursor.idx ?? null)] } },
+      {
+        ...optionsOf(element, props),
+        hooks: { setCursor: [({ cursor }) => setPointed(cursor.idx ?? null)] },
+      },
       [[]],
       target,
     );
     plot.current = created;
-    const observer = new ResizeObserver(() => created.setSize({ width: target.clientWidth, height: HEIGHT }));
+    const observer = new ResizeObserver(() =>
+      created.setSize({ width: target.clientWidth, height: HEIGHT }),
+    );
     observer.observe(target);
     const scheme = matchMedia("(prefers-color-scheme: dark)");
     scheme.onchange = () => created.redraw();
@@ -46,7 +54,10 @@ export function Chart(props: Props): JSX.Element {
       created.destroy();
     };
   }, [lines.length]);
-  useEffect(() => plot.current?.setData([samples.map(({ wallMs }) => wallMs / 1_000), ...values]), [props.samples, lines]);
+  useEffect(
+    () => plot.current?.setData([samples.map(({ wallMs }) => wallMs / 1_000), ...values]),
+    [props.samples, lines],
+  );
   return (
     <div ref={box} class="chart">
       <div class="plot" aria-hidden="true" />
@@ -56,7 +67,8 @@ export function Chart(props: Props): JSX.Element {
           const value = values[i]?.at(pointed ?? -1) ?? null;
           return (
             <li key={label}>
-              <span class="swatch" /> {label} <strong>{value === null ? "–" : format(value)}</strong>
+              <span class="swatch" /> {label}{" "}
+              <strong>{value === null ? "–" : format(value)}</strong>
             </li>
           );
         })}
@@ -69,15 +81,25 @@ export function Chart(props: Props): JSX.Element {
 /** An empty sample ends each line where the tab did not poll. */
 function withGaps(samples: readonly Sample[]): Sample[] {
   return samples.flatMap((sample, i) =>
-    sample.wallMs - (samples[i - 1] ?? sample).wallMs > GAP_MS ? [{ wallMs: sample.wallMs - 1, rates: {} }, sample] : [sample],
+    sample.wallMs - (samples[i - 1] ?? sample).wallMs > GAP_MS
+      ? [{ wallMs: sample.wallMs - 1, rates: {} }, sample]
+      : [sample],
   );
 }
 
 /** A canvas knows no CSS variables, so each redraw reads the colours from the elements. */
-function optionsOf(element: HTMLElement, { lines, format, isFilled = false }: Props): uPlot.Options {
+function optionsOf(
+  element: HTMLElement,
+  { lines, format, isFilled = false }: Props,
+): uPlot.Options {
   const style = getComputedStyle(element);
-  const axis = { stroke: () => style.color, font: `11px ${style.fontFamily}`, ticks: { show: false } };
-  const colorOf = (line: number) => getComputedStyle(element.querySelectorAll(".swatch")[line] ?? element).color;
+  const axis = {
+    stroke: () => style.color,
+    font: `11px ${style.fontFamily}`,
+    ticks: { show: false },
+  };
+  const colorOf = (line: number) =>
+    getComputedStyle(element.querySelectorAll(".swatch")[line] ?? element).color;
   const time = (seconds: number) => formatTime(seconds * 1_000);
   return {
     width: element.clientWidth,
@@ -90,8 +112,20 @@ function optionsOf(element: HTMLElement, { lines, format, isFilled = false }: Pr
       y: { range: (_, __, max) => [0, (max || 1) * 1.15] },
     },
     axes: [
-      { ...axis, size: 20, space: 90, grid: { show: false }, values: (_, ticks) => ticks.map(time) },
-      { ...axis, size: 56, space: 22, grid: { stroke: () => style.borderTopColor, width: 1 }, values: (_, ticks) => ticks.map(format) },
+      {
+        ...axis,
+        size: 20,
+        space: 90,
+        grid: { show: false },
+        values: (_, ticks) => ticks.map(time),
+      },
+      {
+        ...axis,
+        size: 56,
+        space: 22,
+        grid: { stroke: () => style.borderTopColor, width: 1 },
+        values: (_, ticks) => ticks.map(format),
+      },
     ],
     series: [
       {},
@@ -108,5 +142,7 @@ function optionsOf(element: HTMLElement, { lines, format, isFilled = false }: Pr
 
 function isolatedPoints({ data }: uPlot, series: number): number[] {
   const values = Array.from(data[series] ?? []);
-  return values.flatMap((value, i) => (value != null && values[i - 1] == null && values[i + 1] == null ? [i] : []));
+  return values.flatMap((value, i) =>
+    value != null && values[i - 1] == null && values[i + 1] == null ? [i] : [],
+  );
 }

@@ -10,7 +10,11 @@ import { verdictOfMember } from "../../ui/health.tsx";
 import { Card } from "../../ui/layout.tsx";
 import { Badge } from "../../ui/notice.tsx";
 
-type Props = { readonly members: Assessment["members"]; readonly state: ClusterState; readonly latest: Sample | undefined };
+type Props = {
+  readonly members: Assessment["members"];
+  readonly state: ClusterState;
+  readonly latest: Sample | undefined;
+};
 
 const COLUMNS = ["Writes/s", "Reads/s", "Write p50", "Write p99", "Fast path", "Log lag", "Keys"];
 
@@ -40,15 +44,23 @@ export function DatacenterTable({ members, state, latest }: Props): JSX.Element 
   );
 }
 
-function Row({ member, state, latest }: Omit<Props, "members"> & { readonly member: Props["members"][number] }): JSX.Element {
+function Row({
+  member,
+  state,
+  latest,
+}: Omit<Props, "members"> & { readonly member: Props["members"][number] }): JSX.Element {
   const ownOf = (wanted: number | null) => state.datacenters.find(({ id }) => id === wanted)?.own;
   const here = state.cluster.replica.id;
   const figures = ownOf(member.id)?.figures;
   const rates = latest?.rates[member.id];
   // Under load, a member that does not count as lagging still trails by a heartbeat.
-  const trails = member.id === here ? 0 : ownOf(here)?.peers.find(({ id, reachable }) => id === member.id && reachable)?.lag;
+  const trails =
+    member.id === here
+      ? 0
+      : ownOf(here)?.peers.find(({ id, reachable }) => id === member.id && reachable)?.lag;
   const lag = member.lag === undefined ? trails : member.lag.instances;
-  const shown = (value: number | null | undefined, format = formatCount) => (value == null ? "–" : format(value));
+  const shown = (value: number | null | undefined, format = formatCount) =>
+    value == null ? "–" : format(value);
   const cells = [
     shown(rates?.writes),
     shown(figures?.reads === undefined ? null : rates?.reads),
@@ -70,7 +82,13 @@ function Row({ member, state, latest }: Omit<Props, "members"> & { readonly memb
           {cell}
         </td>
       ))}
-      <td>{member.store === null ? "–" : <StoreUsage name={member.name} store={member.store} usage={figures?.usage} />}</td>
+      <td>
+        {member.store === null ? (
+          "–"
+        ) : (
+          <StoreUsage name={member.name} store={member.store} usage={figures?.usage} />
+        )}
+      </td>
     </tr>
   );
 }
@@ -96,7 +114,13 @@ function StoreUsage({
       {capacityBytes !== null && (
         <>
           <span class="muted"> of {formatBytes(capacityBytes)}</span>
-          <meter aria-label={`Store usage of ${name}`} value={usedBytes / capacityBytes} low={0.8} high={0.9} optimum={0} />
+          <meter
+            aria-label={`Store usage of ${name}`}
+            value={usedBytes / capacityBytes}
+            low={0.8}
+            high={0.9}
+            optimum={0}
+          />
         </>
       )}
     </>

@@ -11,8 +11,16 @@ type Props = { readonly members: Assessment["members"] };
 
 export function LagCard({ members }: Props): JSX.Element | null {
   const rows = [
-    ...members.map(({ name, lag }) => ({ name, text: lag && describeLag(lag), doneShare: lag?.doneShare })),
-    ...members.map(({ name, space }) => ({ name, text: space && describeRetainedLog(space), doneShare: null })),
+    ...members.map(({ name, lag }) => ({
+      name,
+      text: lag && describeLag(lag),
+      doneShare: lag?.doneShare,
+    })),
+    ...members.map(({ name, space }) => ({
+      name,
+      text: space && describeRetainedLog(space),
+      doneShare: null,
+    })),
   ];
   if (!rows.some(({ text }) => text)) return null;
   return (
@@ -27,7 +35,9 @@ export function LagCard({ members }: Props): JSX.Element | null {
                   <p>
                     <Sentence text={text} />
                   </p>
-                  {doneShare != null && <progress aria-label={`Progress of ${name}`} value={doneShare} />}
+                  {doneShare != null && (
+                    <progress aria-label={`Progress of ${name}`} value={doneShare} />
+                  )}
                 </div>
               </li>
             ),
@@ -38,9 +48,14 @@ export function LagCard({ members }: Props): JSX.Element | null {
 }
 
 export function ContentsCard({ members }: Props): JSX.Element | null {
-  const stores = members.flatMap(({ id, name, space }) => (space?.contents == null ? [] : [{ id, name, contents: space.contents }]));
+  const stores = members.flatMap(({ id, name, space }) =>
+    space?.contents == null ? [] : [{ id, name, contents: space.contents }],
+  );
   if (stores.length === 0) return null;
-  const columns = CONTENTS.map(([content, label]) => ({ content, label: label.charAt(0).toUpperCase() + label.slice(1) }));
+  const columns = CONTENTS.map(([content, label]) => ({
+    content,
+    label: label.charAt(0).toUpperCase() + label.slice(1),
+  }));
   return (
     <Card title="Store contents (estimated)">
       <table class="stacked contents">

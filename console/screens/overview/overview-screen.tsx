@@ -28,7 +28,9 @@ export function OverviewScreen({ route }: { readonly route: Route }): JSX.Elemen
   return (
     <>
       <PageHeader title="Overview">
-        {members.length > 0 ? `Cluster ${cluster.name} · epoch ${cluster.epoch} · coordinator in ${coordinatorName(cluster)}` : undefined}
+        {members.length > 0
+          ? `Cluster ${cluster.name} · epoch ${cluster.epoch} · coordinator in ${coordinatorName(cluster)}`
+          : undefined}
       </PageHeader>
       <Headline health={health} isStale={error !== null} />
       {members.length > 0 && (
@@ -36,7 +38,10 @@ export function OverviewScreen({ route }: { readonly route: Route }): JSX.Elemen
           {health.problems.length > 0 && <Problems health={health} />}
           <LagCard members={members} />
           <div class="overview-panels">
-            <Card title="Round trips" actions={<a href={hrefOf("diagnostics", { tab: "network" })}>Matrix</a>}>
+            <Card
+              title="Round trips"
+              actions={<a href={hrefOf("diagnostics", { tab: "network" })}>Matrix</a>}
+            >
               <Topology members={members} state={data} />
             </Card>
             <TrafficChart samples={samples} />
@@ -50,8 +55,16 @@ export function OverviewScreen({ route }: { readonly route: Route }): JSX.Elemen
   );
 }
 
-function Headline({ health, isStale }: { readonly health: Assessment; readonly isStale: boolean }): JSX.Element {
-  const { tone, label } = isStale ? { tone: "neutral", label: "Last known state" } : verdictOf(health);
+function Headline({
+  health,
+  isStale,
+}: {
+  readonly health: Assessment;
+  readonly isStale: boolean;
+}): JSX.Element {
+  const { tone, label } = isStale
+    ? { tone: "neutral", label: "Last known state" }
+    : verdictOf(health);
   const { cluster, summary } = health;
   return (
     <div class={`headline ${tone}`}>
@@ -60,7 +73,8 @@ function Headline({ health, isStale }: { readonly health: Assessment; readonly i
       </p>
       {(cluster.reconfiguration?.phase ?? "settled") !== "settled" && (
         <p>
-          In progress: {describeChange(cluster)}. <a href={hrefOf("datacenters")}>Follow the change</a>
+          In progress: {describeChange(cluster)}.{" "}
+          <a href={hrefOf("datacenters")}>Follow the change</a>
         </p>
       )}
     </div>

@@ -30,13 +30,25 @@ export function LatencyChart({
   route,
 }: Sampled & { readonly members: Assessment["members"]; readonly route: Route }): JSX.Element {
   const quantile = textParameter(route, "latency") === "p99" ? "p99" : "p50";
-  const tabs = ["p50", "p99"].map((label) => ({ label, href: hrefOf("overview", { latency: label }), isCurrent: label === quantile }));
+  const tabs = ["p50", "p99"].map((label) => ({
+    label,
+    href: hrefOf("overview", { latency: label }),
+    isCurrent: label === quantile,
+  }));
   const lines = members
     .filter(({ votes }) => votes)
-    .map(({ id, name }) => ({ label: name, valueIn: (sample: Sample) => sample.rates[id]?.[quantile] ?? null }));
+    .map(({ id, name }) => ({
+      label: name,
+      valueIn: (sample: Sample) => sample.rates[id]?.[quantile] ?? null,
+    }));
   return (
     <Card title="Write latency" actions={<Tabs label="Percentile" tabs={tabs} />}>
-      <Chart samples={samples} lines={lines} format={formatDuration} empty="No writes were measured." />
+      <Chart
+        samples={samples}
+        lines={lines}
+        format={formatDuration}
+        empty="No writes were measured."
+      />
     </Card>
   );
 }

@@ -26,16 +26,25 @@ type ExportReport = {
   readonly warnings: readonly string[];
 };
 
-export async function exportPrefix(client: Pick<Client, "list">, { prefix, read, signal, onPage }: ExportOptions): Promise<ExportReport> {
+export async function exportPrefix(
+  client: Pick<Client, "list">,
+  { prefix, read, signal, onPage }: ExportOptions,
+): Promise<ExportReport> {
   let stale: string | null = null;
   async function readPage(cursor: string | undefined): Promise<ListResponse> {
     const query = { prefix, cursor, signal, limit: PAGE_ENTRIES };
     if (read === "local" || stale !== null) return client.list(query);
     try {
-      // Every page needs the read barrier, because a failover or a load balancer can send it to another datacenter.
+      // Every page needs the read barrier, because a failover or a load balancer can send it to
+      // another datacenter.
       return await client.list({ ...query, read: "linearizable" });
     } catch (error) {
-      if (read === "linearizable" || !(error instanceof RequestError) || error.code === "unreachable") throw error;
+      if (
+        read === "linearizable" ||
+        !(error instanceof RequestError) ||
+        error.code === "unreachable"
+      )
+        throw error;
       stale = `This export is stale, and may lack acknowledged writes of any age, because a linearizable read failed (${error.message}). Repeat it at a datacenter that has a quorum.`;
       return client.list(query);
     }
@@ -57,7 +66,8 @@ export async function exportSnapshot(
 ): Promise<ExportReport> {
   const { entries, position } = await client.snapshot({ prefix, read, signal });
   async function* pages(): AsyncGenerator<readonly KeyResponse[]> {
-    for (let at = 0; at < entries.length; at += SNAPSHOT_PAGE_ENTRIES) yield entries.slice(at, at + SNAPSHOT_PAGE_ENTRIES);
+    for (let at = 0; at < entries.length; at += SNAPSHOT_PAGE_ENTRIES)
+      yield entries.slice(at, at + SNAPSHOT_PAGE_ENTRIES);
   }
   return { ...(await exportPages(pages(), onPage)), stale: null, position };
 }

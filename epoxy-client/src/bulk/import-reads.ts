@@ -4,15 +4,20 @@ import type { Client } from "../client.ts";
 import type { Bytes, WireBytes } from "../core/bytes.ts";
 import type { KeyResponse } from "../core/types.ts";
 
-type Destination = { readonly prefix: Bytes; readonly keyCount: number; readonly signal?: AbortSignal };
+type Destination = {
+  readonly prefix: Bytes;
+  readonly keyCount: number;
+  readonly signal?: AbortSignal;
+};
 
 /** Fewer keys are read about as fast as the prefix is listed. */
 const manyKeys = 256;
 const listTimeoutMs = 2_000;
 
 /**
- * Returns a function that reads keys linearizably. Reading each key costs more than writing it in a batch, so one list replaces all reads
- * if the prefix is empty. That list may fail, for example because the token covers only a part of the prefix.
+ * Returns a function that reads keys linearizably. Reading each key costs more than writing it in a
+ * batch, so one list replaces all reads if the prefix is empty. That list may fail, for example
+ * because the token covers only a part of the prefix.
  */
 export function createImportReader(
   client: Pick<Client, "get" | "list">,
@@ -20,10 +25,14 @@ export function createImportReader(
 ): (keys: readonly WireBytes[]) => Promise<(KeyResponse | null)[]> {
   let isEmpty = keyCount < manyKeys ? Promise.resolve(false) : undefined;
   return async (keys) => {
-    isEmpty ??= client.list({ prefix, limit: 1, read: "linearizable", timeoutMs: listTimeoutMs, signal }).then(
-      ({ entries, cursor }) => entries.length === 0 && cursor === null,
-      () => false,
-    );
-    return (await isEmpty) ? keys.map(() => null) : Promise.all(keys.map((key) => client.get(key, { signal })));
+    isEmpty ??= client
+      .list({ prefix, limit: 1, read: "linearizable", timeoutMs: listTimeoutMs, signal })
+      .then(
+        ({ entries, cursor }) => entries.length === 0 && cursor === null,
+        () => false,
+      );
+    return (await isEmpty)
+      ? keys.map(() => null)
+      : Promise.all(keys.map((key) => client.get(key, { signal })));
   };
 }

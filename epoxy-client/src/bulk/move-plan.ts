@@ -10,9 +10,15 @@ export type Move = {
   readonly isPrefix: boolean;
   /** Whether the source stays. */
   readonly isCopy: boolean;
-  /** What happens if a destination exists with another value or lease: nothing is changed at all, it is replaced, or its source stays. */
+  /**
+   * What happens if a destination exists with another value or lease: nothing is changed at all, it
+   * is replaced, or its source stays.
+   */
   readonly ifExists: "refuse" | "overwrite" | "skip";
-  /** Includes keys with a lease other than a TTL. A lock with a named owner is such a key (spec/LEASES.md step 19), so only the user can tell. */
+  /**
+   * Includes keys with a lease other than a TTL. A lock with a named owner is such a key
+   * (spec/LEASES.md step 19), so only the user can tell.
+   */
   readonly includesLeased: boolean;
 };
 
@@ -32,7 +38,11 @@ export type Outcome = "create" | "overwrite" | "same" | SkipReason;
 
 export type Pair = { readonly source: KeyResponse; readonly to: WireBytes };
 /** `version` is that of the destination, or null if it is absent. */
-export type Step = Pair & { readonly outcome: Outcome; readonly version: number | null; readonly destinationLease?: string | undefined };
+export type Step = Pair & {
+  readonly outcome: Outcome;
+  readonly version: number | null;
+  readonly destinationLease?: string | undefined;
+};
 
 export function isSkipped(outcome: Outcome): outcome is SkipReason {
   return outcome in skipReasons;
@@ -48,20 +58,23 @@ export function planStep(move: Move, pair: Pair, destination: KeyResponse | null
 }
 
 function outcomeOf(move: Move, { source, to }: Pair, destination: KeyResponse | null): Outcome {
-  if (isLock(source) || isReserved(to) || (destination !== null && isLock(destination))) return "lock";
-  if (!move.includesLeased && (mayBeHeld(source.lease) || mayBeHeld(destination?.lease))) return "leased";
+  if (isLock(source) || isReserved(to) || (destination !== null && isLock(destination)))
+    return "lock";
+  if (!move.includesLeased && (mayBeHeld(source.lease) || mayBeHeld(destination?.lease)))
+    return "leased";
   if (destination === null) return "create";
   if (destination.lease === source.lease && areSame(destination.value, source.value)) return "same";
   return move.ifExists === "overwrite" ? "overwrite" : "exists";
 }
 
 /**
- * One transaction for all steps. It checks the versions that they were planned on, so it destroys no write that it has not seen, however
- * late it is executed.
+ * One transaction for all steps. It checks the versions that they were planned on, so it destroys
+ * no write that it has not seen, however late it is executed.
  */
 export function txnOf({ isCopy }: Move, steps: readonly Step[]): TxnJson {
-  // The copy of one key needs no check of its source, which may change too often to pass one. For several keys, the checks make a snapshot.
-  // A lease may be released as soon as its key has another one (spec/LEASES.md step 29).
+  // The copy of one key needs no check of its source, which may change too often to pass one. For
+  // several keys, the checks make a snapshot. A lease may be released as soon as its key has
+  // another one (spec/LEASES.md step 29).
   const checksSources = !isCopy || steps.length > 1 || steps[0]?.source.lease !== undefined;
   return {
     kind: "txn",
@@ -70,7 +83,9 @@ export function txnOf({ isCopy }: Move, steps: readonly Step[]): TxnJson {
       version === null ? { key: to, expectOneOf: [null] } : { key: to, expectVersion: version },
     ]),
     commands: steps.flatMap(({ source: { key, value, lease }, to, outcome }) => [
-      ...(outcome === "same" ? [] : [{ kind: "set", key: to, value: shortest(value), ...(lease && { lease }) } as const]),
+      ...(outcome === "same"
+        ? []
+        : [{ kind: "set", key: to, value: shortest(value), ...(lease && { lease }) } as const]),
       ...(isCopy ? [] : [{ kind: "delete", key } as const]),
     ]),
   };

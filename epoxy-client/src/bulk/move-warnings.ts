@@ -1,4 +1,7 @@
-/** What a copy or move does that its user may not expect. A warning changes neither the keys that are written nor the exit code. */
+/**
+ * What a copy or move does that its user may not expect. A warning changes neither the keys that
+ * are written nor the exit code.
+ */
 import { areSame, fromWire, type WireBytes } from "../core/bytes.ts";
 import type { Mover } from "./move-pages.ts";
 import { isSkipped, type Move, type Step } from "./move-plan.ts";
@@ -6,26 +9,39 @@ import { isSkipped, type Move, type Step } from "./move-plan.ts";
 /** Each text completes "3 keys with a warning: ". */
 export const keyWarnings = {
   splitsName: "the prefix ends within a name. To select one folder, end both prefixes with a slash",
-  gainsTtl: "a permanent destination gets the TTL or lease of its source, and is deleted when that expires. Remove the TTL to keep it",
-  losesTtl: "the destination loses its TTL or lease, and never expires. Set its TTL again if it needs one",
+  gainsTtl:
+    "a permanent destination gets the TTL or lease of its source, and is deleted when that expires. Remove the TTL to keep it",
+  losesTtl:
+    "the destination loses its TTL or lease, and never expires. Set its TTL again if it needs one",
   sharesTtl: "the destination gets the lease of its source, and is deleted when that expires",
 } as const;
 export type KeyWarning = keyof typeof keyWarnings;
 
 const slash = "/".charCodeAt(0);
 
-export function warningsOf({ from, isCopy }: Move, { source, outcome, destinationLease }: Step): KeyWarning[] {
+export function warningsOf(
+  { from, isCopy }: Move,
+  { source, outcome, destinationLease }: Step,
+): KeyWarning[] {
   if (isSkipped(outcome)) return [];
-  const warnings: KeyWarning[] = splitsName(fromWire(from), fromWire(source.key)) ? ["splitsName"] : [];
-  if (source.lease === undefined) return destinationLease === undefined ? warnings : [...warnings, "losesTtl"];
+  const warnings: KeyWarning[] = splitsName(fromWire(from), fromWire(source.key))
+    ? ["splitsName"]
+    : [];
+  if (source.lease === undefined)
+    return destinationLease === undefined ? warnings : [...warnings, "losesTtl"];
   if (outcome === "overwrite" && destinationLease === undefined) return [...warnings, "gainsTtl"];
   // A key that moves to a new name only keeps its TTL.
-  return isCopy || (outcome === "overwrite" && destinationLease !== source.lease) ? [...warnings, "sharesTtl"] : warnings;
+  return isCopy || (outcome === "overwrite" && destinationLease !== source.lease)
+    ? [...warnings, "sharesTtl"]
+    : warnings;
 }
 
 /** A prefix that ends with punctuation, such as `user:`, is taken to end with its separator. */
 export function splitsName(prefix: Uint8Array, key: Uint8Array): boolean {
-  return /[a-z\d\x80-\xff]/i.test(String.fromCharCode(prefix.at(-1) ?? slash)) && (key[prefix.length] ?? slash) !== slash;
+  return (
+    /[a-z\d\x80-\xff]/i.test(String.fromCharCode(prefix.at(-1) ?? slash)) &&
+    (key[prefix.length] ?? slash) !== slash
+  );
 }
 
 /** A prefix is only text, which users of `cp` do not expect. Null if both names agree. */
@@ -36,10 +52,23 @@ export function slashWarning({ from, to, isPrefix }: Move): string | null {
     : "Only one of the two ends with a slash. The destination is taken as it is, and no slash or name is added.";
 }
 
-/** Whether the source is a single key with the name of a folder, as Consul's UI creates, and that folder has other keys. @throws RequestError */
-export async function leavesContents({ client, move: { from, isPrefix }, signal }: Mover): Promise<boolean> {
+/**
+ * Whether the source is a single key with the name of a folder, as Consul's UI creates, and that
+ * folder has other keys.
+ * @throws RequestError
+ */
+export async function leavesContents({
+  client,
+  move: { from, isPrefix },
+  signal,
+}: Mover): Promise<boolean> {
   if (isPrefix || !isFolder(from)) return false;
-  for await (const { key } of client.listAll({ prefix: from, keysOnly: true, read: "linearizable", signal }))
+  for await (const { key } of client.listAll({
+    prefix: from,
+    keysOnly: true,
+    read: "linearizable",
+    signal,
+  }))
     if (!areSame(key, from)) return true;
   return false;
 }

@@ -1,7 +1,8 @@
 /**
- * Copies or moves a key or a prefix, for `epoxy cp`, `epoxy mv` and the console. It is no method of the client. `previewMove` reads the
- * whole source and changes nothing. `applyMove` reads it again, so neither holds more than a page. No state is kept between runs: each key
- * moves in one transaction, and a second run finds only the keys that are left.
+ * Copies or moves a key or a prefix, for `epoxy cp`, `epoxy mv` and the console. It is no method of
+ * the client. `previewMove` reads the whole source and changes nothing. `applyMove` reads it again,
+ * so neither holds more than a page. No state is kept between runs: each key moves in one
+ * transaction, and a second run finds only the keys that are left.
  */
 import { InputError } from "../../../input/input-error.ts";
 import { areSame, fromWire, type WireBytes } from "../core/bytes.ts";
@@ -12,14 +13,19 @@ import { isSkipped, type Move, type Pair, type SkipReason, type Step, txnOf } fr
 import { type KeyWarning, warningsOf } from "./move-warnings.ts";
 
 export type MoveReport = {
-  /** The keys that are at their destination, with those that replaced another value and those that were there before. */
+  /**
+   * The keys that are at their destination, with those that replaced another value and those that
+   * were there before.
+   */
   done: number;
   overwritten: number;
   same: number;
   /** The number of keys that are skipped for each reason, and the first of them. */
   readonly skipped: { [Reason in SkipReason]?: { count: number; readonly keys: WireBytes[] } };
   /** The number of keys with each warning, and the first of them. Absent if there is no warning. */
-  warnings?: { [Warning in KeyWarning]?: { count: number; readonly from: WireBytes; readonly to: WireBytes } };
+  warnings?: {
+    [Warning in KeyWarning]?: { count: number; readonly from: WireBytes; readonly to: WireBytes };
+  };
   /** The keys that were written below the source's prefix after the move had passed them. */
   added: number;
   /** Whether it is one transaction. */
@@ -52,13 +58,21 @@ export function skippedCount({ skipped }: MoveReport): number {
   return Object.values(skipped).reduce((sum, { count }) => sum + count, 0);
 }
 
-/** @throws MoveConflict, and after any number of pages InputError or RequestError. It can then be run again */
-export async function applyMove(mover: Mover, preview: MoveReport, onPage?: OnPage): Promise<MoveReport> {
+/**
+ * @throws MoveConflict, and after any number of pages InputError or RequestError. It can then be
+ *   run again
+ */
+export async function applyMove(
+  mover: Mover,
+  preview: MoveReport,
+  onPage?: OnPage,
+): Promise<MoveReport> {
   const { client, move, signal } = mover;
   if (isRefused(move, preview)) throw conflict("a destination exists with another value or lease");
   const plan = await createPlanner(mover);
   const write = (page: Page) => {
-    if (preview.isAtomic && !page.isWhole) throw conflict("the keys no longer fit into one transaction");
+    if (preview.isAtomic && !page.isWhole)
+      throw conflict("the keys no longer fit into one transaction");
     return writePage(mover, page.pairs, preview.isAtomic, plan);
   };
   const report = { ...(await reportOn(mover, write, onPage)), isAtomic: preview.isAtomic };
@@ -72,14 +86,27 @@ function checkNames({ from, to, isPrefix }: Move): void {
   const destination = fromWire(to);
   const shared = Math.min(source.length, destination.length);
   if (isPrefix && source.subarray(0, shared).every((byte, at) => byte === destination[at]))
-    throw new InputError("the prefixes overlap, since one begins with the other: move the keys to a temporary prefix first");
+    throw new InputError(
+      "the prefixes overlap, since one begins with the other: move the keys to a temporary prefix first",
+    );
   if (shared === 0 || Math.max(source.length, destination.length) > keyBytesMax)
     throw new InputError(`the source and the destination must have 1 to ${keyBytesMax} bytes`);
   if (areSame(from, to)) throw new InputError("the source and the destination are the same key");
 }
 
-async function reportOn(mover: Mover, stepsOf: (page: Page) => Promise<readonly Step[]>, onPage?: OnPage): Promise<MoveReport> {
-  const report: MoveReport = { done: 0, overwritten: 0, same: 0, skipped: {}, added: 0, isAtomic: true };
+async function reportOn(
+  mover: Mover,
+  stepsOf: (page: Page) => Promise<readonly Step[]>,
+  onPage?: OnPage,
+): Promise<MoveReport> {
+  const report: MoveReport = {
+    done: 0,
+    overwritten: 0,
+    same: 0,
+    skipped: {},
+    added: 0,
+    isAtomic: true,
+  };
   for await (const page of pagesOf(mover)) {
     const steps = await stepsOf(page);
     for (const step of steps) count(report, mover.move, step);
@@ -108,8 +135,9 @@ function count(report: MoveReport, move: Move, step: Step): void {
 }
 
 /**
- * Optimistic concurrency control: a key whose check fails is read and planned again. Unless the move is atomic, each key has a transaction
- * of its own within the page's proposal, so that a contended key does not hold up the others.
+ * Optimistic concurrency control: a key whose check fails is read and planned again. Unless the
+ * move is atomic, each key has a transaction of its own within the page's proposal, so that a
+ * contended key does not hold up the others.
  */
 async function writePage(
   { client, move, signal }: Mover,
@@ -120,17 +148,24 @@ async function writePage(
   const settled: Step[] = [];
   const settle = (steps: readonly Step[], outcome?: SkipReason) =>
     settled.push(...steps.map((step) => (outcome ? { ...step, outcome } : step)));
-  const isUnchanged = ({ outcome }: Step) => isSkipped(outcome) || (outcome === "same" && move.isCopy && !isAtomic);
+  const isUnchanged = ({ outcome }: Step) =>
+    isSkipped(outcome) || (outcome === "same" && move.isCopy && !isAtomic);
   let pending = await plan(pairs, false);
   for (let attempt = 1; ; ) {
-    if (isAtomic && move.ifExists === "refuse" && pending.some(({ outcome }) => outcome === "exists"))
+    if (
+      isAtomic &&
+      move.ifExists === "refuse" &&
+      pending.some(({ outcome }) => outcome === "exists")
+    )
       throw conflict("a destination was written meanwhile");
     settle(pending.filter(isUnchanged));
     pending = pending.filter((step) => !isUnchanged(step));
     if (pending.length === 0) return settled;
     const groups = isAtomic ? [pending] : pending.map((step) => [step]);
     const txns = groups.map((steps) => txnOf(move, steps));
-    const response = await client.propose(txns, { signal }).catch((error: unknown) => withoutRefusedLease(error, pending));
+    const response = await client
+      .propose(txns, { signal })
+      .catch((error: unknown) => withoutRefusedLease(error, pending));
     if (Array.isArray(response)) {
       pending = response;
       continue;
@@ -144,7 +179,8 @@ async function writePage(
       return [];
     });
     if (attempt++ < attemptsMax) pending = await plan(failed, true);
-    else if (isAtomic && failed.length > 0) throw conflict(`a key changed during each of ${attemptsMax} attempts`);
+    else if (isAtomic && failed.length > 0)
+      throw conflict(`a key changed during each of ${attemptsMax} attempts`);
     else return [...settled, ...failed.map((step): Step => ({ ...step, outcome: "contended" }))];
   }
 }
@@ -152,9 +188,14 @@ async function writePage(
 /** Skips the keys of the lease that a request was refused for. @throws any other error */
 function withoutRefusedLease(error: unknown, steps: readonly Step[]): Step[] {
   if (!(error instanceof NothingHappened)) throw error;
-  const isRefused = ({ source }: Step) => source.lease !== undefined && source.lease === error.details["lease"];
+  const isRefused = ({ source }: Step) =>
+    source.lease !== undefined && source.lease === error.details["lease"];
   if (!steps.some(isRefused)) throw error;
-  return steps.map((step) => (isRefused(step) ? { ...step, outcome: error.status === 403 ? "leaseForbidden" : "leaseFull" } : step));
+  return steps.map((step) =>
+    isRefused(step)
+      ? { ...step, outcome: error.status === 403 ? "leaseForbidden" : "leaseFull" }
+      : step,
+  );
 }
 
 function conflict(cause: string): MoveConflict {

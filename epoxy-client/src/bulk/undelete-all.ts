@@ -1,7 +1,8 @@
 /**
- * Restores all deleted keys of a selection, for `epoxy undelete` and the console. Each write is appended to the change stream, and may trim
- * a deletion that is not restored yet. So the search ends before the first write, and the values wait in a spool that survives an
- * interruption (spec/KEYS.md, "Deleted values").
+ * Restores all deleted keys of a selection, for `epoxy undelete` and the console. Each write is
+ * appended to the change stream, and may trim a deletion that is not restored yet. So the search
+ * ends before the first write, and the values wait in a spool that survives an interruption
+ * (spec/KEYS.md, "Deleted values").
  */
 import { hexOf, utf8Length } from "../../../input/bytes.ts";
 import type { Client } from "../client.ts";
@@ -25,7 +26,10 @@ export type Undeleter = {
   readonly client: Pick<Client, "raw" | "get" | "propose">;
   readonly selection: Selection;
   openSpool(name: string): Spool;
-  /** Called after each page of the search, and after each batch with the keys that it did not restore. */
+  /**
+   * Called after each page of the search, and after each batch with the keys that it did not
+   * restore.
+   */
   onProgress(report: UndeleteReport, skipped: Batch): unknown;
 };
 export type UndeleteReport = {
@@ -36,26 +40,50 @@ export type UndeleteReport = {
   unnamed: number;
   searchedToMs: number | null;
   reachMs: number | null;
-  /** The values of an interrupted run that stay in the spool, because they were deleted before `sinceMs`. */
+  /**
+   * The values of an interrupted run that stay in the spool, because they were deleted before
+   * `sinceMs`.
+   */
   unselected: { readonly count: number; readonly oldestMs: number } | null;
 };
-/** `batches` are in the spool or in memory. `earlier` has the ids of those that interrupted runs left. */
-type Found = { readonly spool: Spool; readonly earlier: readonly string[]; readonly batches: readonly (string | Batch)[] };
+/**
+ * `batches` are in the spool or in memory. `earlier` has the ids of those that interrupted runs
+ * left.
+ */
+type Found = {
+  readonly spool: Spool;
+  readonly earlier: readonly string[];
+  readonly batches: readonly (string | Batch)[];
+};
 
 /** A batch fits into one proposal. */
 const batchKeysMax = 512;
 const batchBytesMax = 3 * 1024 * 1024;
 /** The reads in flight. Each may return 1 MiB. */
 const readsMax = 32;
-const noSpool: Spool = { ids: async () => [], add: async () => null, read: async () => [], remove: async () => {} };
+const noSpool: Spool = {
+  ids: async () => [],
+  add: async () => null,
+  read: async () => [],
+  remove: async () => {},
+};
 
 /** @throws RequestError. It can then be run again */
 export async function undeleteAll(undeleter: Undeleter): Promise<UndeleteReport> {
   const { client, selection, onProgress } = undeleter;
-  const report: UndeleteReport = { found: 0, restored: 0, skipped: 0, unnamed: 0, searchedToMs: null, reachMs: null, unselected: null };
+  const report: UndeleteReport = {
+    found: 0,
+    restored: 0,
+    skipped: 0,
+    unnamed: 0,
+    searchedToMs: null,
+    reachMs: null,
+    unselected: null,
+  };
   const { spool, earlier, batches } = await search(undeleter, report);
   for (const id of earlier) await resume(undeleter, spool, id, report);
-  // The search has also found the keys that were just resumed: in its batches, or else among the unnamed ones.
+  // The search has also found the keys that were just resumed: in its batches, or else among the
+  // unnamed ones.
   let resumedUnnamed = report.restored;
   for (const batch of batches) {
     const all = typeof batch === "string" ? await spool.read(batch) : batch;
@@ -70,10 +98,14 @@ export async function undeleteAll(undeleter: Undeleter): Promise<UndeleteReport>
   return { ...report, unnamed: Math.max(0, report.unnamed - Math.max(0, resumedUnnamed)) };
 }
 
-async function search({ client, selection, openSpool, onProgress }: Undeleter, report: UndeleteReport): Promise<Found> {
+async function search(
+  { client, selection, openSpool, onProgress }: Undeleter,
+  report: UndeleteReport,
+): Promise<Found> {
   let spool = noSpool;
   let earlier: readonly string[] = [];
-  // A restored cluster issues versions again, so a spool is valid only in the cluster that the responses name.
+  // A restored cluster issues versions again, so a spool is valid only in the cluster that the
+  // responses name.
   const raw: Client["raw"] = async (path, options) => {
     const response = await client.raw(path, options);
     const clusterId = clusterIdOf(response);
@@ -96,7 +128,8 @@ async function search({ client, selection, openSpool, onProgress }: Undeleter, r
       for (const found of keys) {
         const key = found.obstacle === null ? found : { ...found, value: null };
         const size = utf8Length(JSON.stringify(key));
-        if (batch.length === batchKeysMax || (batch.length > 0 && bytes + size > batchBytesMax)) await flush();
+        if (batch.length === batchKeysMax || (batch.length > 0 && bytes + size > batchBytesMax))
+          await flush();
         batch.push(key);
         bytes += size;
       }
@@ -114,14 +147,23 @@ async function search({ client, selection, openSpool, onProgress }: Undeleter, r
   return { spool, earlier, batches };
 }
 
-/** Restores a batch of an interrupted run, as far as this run selects it. The new search reports the tombstones that stay. */
-async function resume(undeleter: Undeleter, spool: Spool, id: string, report: UndeleteReport): Promise<void> {
+/**
+ * Restores a batch of an interrupted run, as far as this run selects it. The new search reports the
+ * tombstones that stay.
+ */
+async function resume(
+  undeleter: Undeleter,
+  spool: Spool,
+  id: string,
+  report: UndeleteReport,
+): Promise<void> {
   const { sinceMs = 0, signal } = undeleter.selection;
   const restorable = (await spool.read(id)).filter(({ obstacle }) => obstacle === null);
   const pending = await stillAbsent(undeleter, restorable);
   const selected = pending.filter(({ atMs }) => (atMs ?? 0) >= sinceMs);
   const failed = await restore(undeleter.client, selected, signal);
-  // A purged key may have been written and deleted since, so it is not restored. The spool may have the only copy of its value.
+  // A purged key may have been written and deleted since, so it is not restored. The spool may have
+  // the only copy of its value.
   const purged = await filterKeys(failed, (found) => isPurged(undeleter, found));
   report.restored += selected.length - failed.length;
   report.skipped += purged.length;
@@ -129,7 +171,10 @@ async function resume(undeleter: Undeleter, spool: Spool, id: string, report: Un
   if (selected.length < pending.length)
     report.unselected = {
       count: (report.unselected?.count ?? 0) + pending.length - selected.length,
-      oldestMs: Math.min(report.unselected?.oldestMs ?? sinceMs, ...pending.map(({ atMs }) => atMs ?? 0)),
+      oldestMs: Math.min(
+        report.unselected?.oldestMs ?? sinceMs,
+        ...pending.map(({ atMs }) => atMs ?? 0),
+      ),
     };
   await undeleter.onProgress(
     report,
@@ -137,23 +182,33 @@ async function resume(undeleter: Undeleter, spool: Spool, id: string, report: Un
   );
 }
 
-/** Drops the keys that are restored already. Their conditions would fail, and each failure would store the value in the change stream. */
+/**
+ * Drops the keys that are restored already. Their conditions would fail, and each failure would
+ * store the value in the change stream.
+ */
 function stillAbsent({ client, selection: { signal } }: Undeleter, keys: Batch): Promise<Batch> {
   return filterKeys(keys, async ({ key }) => (await client.get(key, { signal })) === null);
 }
 
 /** Only the error has the version of an absent key. */
-async function isPurged({ client, selection: { signal } }: Undeleter, { key }: DeletedKey): Promise<boolean> {
+async function isPurged(
+  { client, selection: { signal } }: Undeleter,
+  { key }: DeletedKey,
+): Promise<boolean> {
   try {
     await client.get(key, { mustExist: true, signal });
     return false;
   } catch (error) {
-    if (error instanceof NothingHappened && error.code === "notFound") return error.details["version"] === 0;
+    if (error instanceof NothingHappened && error.code === "notFound")
+      return error.details["version"] === 0;
     throw error;
   }
 }
 
-async function filterKeys(keys: Batch, isKept: (found: DeletedKey) => Promise<boolean>): Promise<Batch> {
+async function filterKeys(
+  keys: Batch,
+  isKept: (found: DeletedKey) => Promise<boolean>,
+): Promise<Batch> {
   const kept: DeletedKey[] = [];
   for (let at = 0; at < keys.length; at += readsMax) {
     const part = keys.slice(at, at + readsMax);

@@ -1,42 +1,61 @@
 import { isStrictMode, reportMisuse } from "./strict-mode.ts";
 
-/** Keys and values are bytes. In JSON, a string stands for its UTF-8 bytes, and bytes that are not UTF-8 are `{"base64":…}`. */
+/**
+ * Keys and values are bytes. In JSON, a string stands for its UTF-8 bytes, and bytes that are not
+ * UTF-8 are `{"base64":…}`.
+ */
 export type WireBytes = string | { readonly base64: string };
 export type Bytes = string | Uint8Array;
 
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /**
- * Converts text, bytes, or the `{"base64":…}` of a response to bytes. Plain JavaScript callers may pass any other type by accident, and
- * that must not be coerced and stored.
+ * Converts text, bytes, or the `{"base64":…}` of a response to bytes. Plain JavaScript callers may
+ * pass any other type by accident, and that must not be coerced and stored.
  * @param what the name of the value, for the message
  * @throws TypeError for any other type
  */
 export function toBytes(given: Bytes | WireBytes, what: string): Uint8Array {
   if (typeof given === "string") return new TextEncoder().encode(utf8Text(given, what));
   // Not `instanceof`, because a test runner may have its own Uint8Array class.
-  if (ArrayBuffer.isView(given)) return new Uint8Array(given.buffer, given.byteOffset, given.byteLength);
-  if (Object.prototype.toString.call(given) === "[object ArrayBuffer]") return new Uint8Array(given as unknown as ArrayBuffer);
-  if (typeof given === "object" && given !== null && typeof given.base64 === "string") return fromWire(given);
+  if (ArrayBuffer.isView(given))
+    return new Uint8Array(given.buffer, given.byteOffset, given.byteLength);
+  if (Object.prototype.toString.call(given) === "[object ArrayBuffer]")
+    return new Uint8Array(given as unknown as ArrayBuffer);
+  if (typeof given === "object" && given !== null && typeof given.base64 === "string")
+    return fromWire(given);
   throw new TypeError(`${what} must be text or bytes (a Uint8Array), not ${kindOf(given)}`);
 }
 
-/** As `toBytes`, but text is encoded into Node's shared buffer pool, which is faster. The result must not reach the application. */
+/**
+ * As `toBytes`, but text is encoded into Node's shared buffer pool, which is faster. The result
+ * must not reach the application.
+ */
 export function toPooledBytes(given: Bytes | WireBytes, what: string): Uint8Array {
-  return hasBuffer && typeof given === "string" ? Buffer.from(utf8Text(given, what)) : toBytes(given, what);
+  return hasBuffer && typeof given === "string"
+    ? Buffer.from(utf8Text(given, what))
+    : toBytes(given, what);
 }
 
-/** Matches a lone surrogate, as left by splitting text within a character. `isWellFormed` is missing in browsers from before 2024. */
+/**
+ * Matches a lone surrogate, as left by splitting text within a character. `isWellFormed` is missing
+ * in browsers from before 2024.
+ */
 const HALF = /\p{Surrogate}/u;
 
 export function isWellFormed(text: string): boolean {
   return !HALF.test(text);
 }
 
-/** The text as UTF-8 would round-trip it. Encoders replace a lone surrogate with U+FFFD, so different keys may collide. */
+/**
+ * The text as UTF-8 would round-trip it. Encoders replace a lone surrogate with U+FFFD, so
+ * different keys may collide.
+ */
 function utf8Text(text: string, what: string): string {
   if (isWellFormed(text)) return text;
-  reportMisuse(`${halved(what)}${isStrictMode() ? "" : ". U+FFFD is sent in its place, as for all such text"}`);
+  reportMisuse(
+    `${halved(what)}${isStrictMode() ? "" : ". U+FFFD is sent in its place, as for all such text"}`,
+  );
   return text.replace(new RegExp(HALF, "gu"), "\ufffd");
 }
 
@@ -77,7 +96,10 @@ export function wireOf(value: Bytes | WireBytes, what: string): WireBytes {
   return textOf(bytes) ?? inBase64(bytes);
 }
 
-/** Chooses the shorter of both forms, because the size of a request is limited and JSON needs six bytes for a control character. */
+/**
+ * Chooses the shorter of both forms, because the size of a request is limited and JSON needs six
+ * bytes for a control character.
+ */
 export function toShortWire(bytes: Uint8Array): WireBytes {
   const text = textOf(bytes);
   const escapes = text === null ? 0 : JSON.stringify(text).length - text.length - 2;
@@ -88,7 +110,10 @@ export function toShortWire(bytes: Uint8Array): WireBytes {
 const hasBuffer = typeof Buffer === "function";
 
 function inBase64(bytes: Uint8Array): WireBytes {
-  if (hasBuffer) return { base64: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("base64") };
+  if (hasBuffer)
+    return {
+      base64: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("base64"),
+    };
   return { base64: btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join("")) };
 }
 
@@ -99,26 +124,39 @@ export function fromWire(value: WireBytes): Uint8Array {
 }
 
 export function areSame(one: WireBytes | null, other: WireBytes | null): boolean {
-  if (one === null || other === null || (typeof one === "string" && typeof other === "string")) return one === other;
+  if (one === null || other === null || (typeof one === "string" && typeof other === "string"))
+    return one === other;
   const a = fromWire(one);
   const b = fromWire(other);
   return a.length === b.length && a.every((byte, at) => byte === b[at]);
 }
 
-/** Encodes every byte for a URL, except the unreserved characters. Slashes are encoded too. @throws TypeError */
+/**
+ * Encodes every byte for a URL, except the unreserved characters. Slashes are encoded too.
+ * @throws TypeError
+ */
 export function percentEncode(given: Bytes | WireBytes, what: string): string {
   let path = "";
   for (const byte of toBytes(given, what)) {
     const char = String.fromCharCode(byte);
-    path += /[A-Za-z0-9_.~-]/.test(char) ? char : `%${byte.toString(16).toUpperCase().padStart(2, "0")}`;
+    path += /[A-Za-z0-9_.~-]/.test(char)
+      ? char
+      : `%${byte.toString(16).toUpperCase().padStart(2, "0")}`;
   }
   return path;
 }
 
-/** The query string of the parameters that are not undefined. Their values may be any bytes. @throws TypeError */
-export function queryOf(parameters: Readonly<Record<string, Bytes | WireBytes | undefined>>): string {
+/**
+ * The query string of the parameters that are not undefined. Their values may be any bytes.
+ * @throws TypeError
+ */
+export function queryOf(
+  parameters: Readonly<Record<string, Bytes | WireBytes | undefined>>,
+): string {
   return Object.entries(parameters)
-    .flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${percentEncode(value, name)}`]))
+    .flatMap(([name, value]) =>
+      value === undefined ? [] : [`${name}=${percentEncode(value, name)}`],
+    )
     .join("&");
 }
 

@@ -10,7 +10,10 @@ export type Failure = {
   readonly answer?: unknown;
 };
 
-/** The error of a request. Catch its two subclasses separately, because the caller must react differently to each. */
+/**
+ * The error of a request. Catch its two subclasses separately, because the caller must react
+ * differently to each.
+ */
 export abstract class RequestError extends Error {
   readonly code: string;
   readonly status: number | null;
@@ -20,7 +23,10 @@ export abstract class RequestError extends Error {
   readonly response: unknown;
   /** @deprecated Use `response`. */
   readonly answer: unknown;
-  /** `nothing`: the request was not applied and never will be. `unknown`: it may have been applied, or may still be. */
+  /**
+   * `nothing`: the request was not applied and never will be. `unknown`: it may have been applied,
+   * or may still be.
+   */
   abstract readonly outcome: "nothing" | "unknown";
   constructor(failure: Failure, options?: ErrorOptions) {
     super(failure.message, options);
@@ -40,8 +46,8 @@ export class NothingHappened extends RequestError {
 }
 
 /**
- * The request may have been applied, or may still be, even minutes later. Do not treat this as a failure. `details.instance` names the
- * instance, if it is known.
+ * The request may have been applied, or may still be, even minutes later. Do not treat this as a
+ * failure. `details.instance` names the instance, if it is known.
  */
 export class OutcomeUnknown extends RequestError {
   override readonly name = "OutcomeUnknown";

@@ -1,11 +1,17 @@
-/** The client's source of time and randomness. It is a port, so that the simulator can run the real client in virtual time. */
+/**
+ * The client's source of time and randomness. It is a port, so that the simulator can run the real
+ * client in virtual time.
+ */
 import { stopwatch } from "./elapsed.ts";
 import { type After, after, type Sleep, sleepBy } from "./waiting.ts";
 
 export type Runtime = {
   /** A monotonic time. It may stop while the machine is suspended. */
   nowMs(): number;
-  /** Starts to count. The returned function gives the milliseconds since, including the time that the machine was suspended. */
+  /**
+   * Starts to count. The returned function gives the milliseconds since, including the time that
+   * the machine was suspended.
+   */
   stopwatch(): () => number;
   readonly after: After;
   readonly sleep: Sleep;
@@ -17,8 +23,12 @@ export type Runtime = {
   randomId(): string;
 };
 
-/** Captured at load time, because a service's tests may install fake timers later. Browsers have no setImmediate. */
-const immediate: (then: () => void) => unknown = typeof setImmediate === "function" ? setImmediate : (then) => setTimeout(then, 0);
+/**
+ * Captured at load time, because a service's tests may install fake timers later. Browsers have no
+ * setImmediate.
+ */
+const immediate: (then: () => void) => unknown =
+  typeof setImmediate === "function" ? setImmediate : (then) => setTimeout(then, 0);
 
 export const systemRuntime: Runtime = {
   nowMs: () => performance.now(),

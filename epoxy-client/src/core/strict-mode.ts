@@ -1,6 +1,7 @@
 /**
- * Strict mode, for usage errors that 0.1.0 accepted: an unknown or misleading option, or text with a lone surrogate. `epoxy-client` throws
- * for them. Existing programs that use `epoxy/client` may contain one, so there it only logs a warning, once, and the call continues.
+ * Strict mode, for usage errors that 0.1.0 accepted: an unknown or misleading option, or text with
+ * a lone surrogate. `epoxy-client` throws for them. Existing programs that use `epoxy/client` may
+ * contain one, so there it only logs a warning, once, and the call continues.
  */
 const warnedMax = 1_000;
 const warned = new Set<string>();

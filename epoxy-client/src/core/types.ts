@@ -10,14 +10,27 @@ export type Expect =
   | { readonly expectVersion: number };
 
 export type SimpleCommandJson =
-  | { readonly kind: "set"; readonly key: WireBytes; readonly value: WireBytes | null; readonly lease?: string }
-  | ({ readonly kind: "checkAndSet"; readonly key: WireBytes; readonly newValue: WireBytes | null; readonly lease?: string } & Expect)
+  | {
+      readonly kind: "set";
+      readonly key: WireBytes;
+      readonly value: WireBytes | null;
+      readonly lease?: string;
+    }
+  | ({
+      readonly kind: "checkAndSet";
+      readonly key: WireBytes;
+      readonly newValue: WireBytes | null;
+      readonly lease?: string;
+    } & Expect)
   | { readonly kind: "delete"; readonly key: WireBytes }
   | {
       readonly kind: "add";
       readonly key: WireBytes;
       readonly delta: number | string;
-      /** With a limit, the result has the sum as its `value`. Past it, the result is that of a checkAndSet whose condition is not met. */
+      /**
+       * With a limit, the result has the sum as its `value`. Past it, the result is that of a
+       * checkAndSet whose condition is not met.
+       */
       readonly min?: number | string;
       readonly max?: number | string;
     }
@@ -38,7 +51,12 @@ export type ResultJson =
       readonly results?: readonly ResultJson[];
       readonly lease?: string;
     }
-  | { readonly ok: false; readonly error: "expectedValueDoesNotMatch"; readonly current: WireBytes | null; readonly version: number }
+  | {
+      readonly ok: false;
+      readonly error: "expectedValueDoesNotMatch";
+      readonly current: WireBytes | null;
+      readonly version: number;
+    }
   | {
       readonly ok: false;
       readonly error: "checkFailed";
@@ -47,8 +65,16 @@ export type ResultJson =
       readonly version: number;
     }
   | { readonly ok: false; readonly error: "notACounter" }
-  /** Only for a command with a lease. It has no other fields: they are named so that older programs compile. */
-  | { readonly ok: false; readonly error: "leaseNotFound"; readonly current?: undefined; readonly version?: undefined };
+  /**
+   * Only for a command with a lease. It has no other fields: they are named so that older programs
+   * compile.
+   */
+  | {
+      readonly ok: false;
+      readonly error: "leaseNotFound";
+      readonly current?: undefined;
+      readonly version?: undefined;
+    };
 
 export type ProposalResponse = {
   readonly instance: string;
@@ -57,7 +83,12 @@ export type ProposalResponse = {
 };
 export type WriteResponse = { readonly version: number; readonly instance: string };
 /** A key that has a value. `lease`: the id of the lease that it is attached to, if any. */
-export type KeyResponse = { readonly key: WireBytes; readonly value: WireBytes; readonly version: number; readonly lease?: string };
+export type KeyResponse = {
+  readonly key: WireBytes;
+  readonly value: WireBytes;
+  readonly version: number;
+  readonly lease?: string;
+};
 /** `read`: how a read with `maxAgeMs` was served. Other reads do not have it. */
 export type Served = { readonly read?: "local" | "linearizable" };
 export type ListResponse = Served & {
@@ -78,7 +109,14 @@ export type Member = {
 };
 export type Reconfiguration = {
   readonly generation: number;
-  readonly phase: "checking" | "learning" | "freezing" | "closing" | "draining" | "activating" | "settled";
+  readonly phase:
+    | "checking"
+    | "learning"
+    | "freezing"
+    | "closing"
+    | "draining"
+    | "activating"
+    | "settled";
   /** When the cluster last became settled, or stopped being settled, in milliseconds since 1970. */
   readonly since: number;
   readonly detail: string;
@@ -93,7 +131,10 @@ export type ReconfigurationStep = {
   readonly code: string;
   /** The stage in words. */
   readonly stage: string;
-  /** How many log entries it is behind the voters. null: it is not learning, or that is not known yet. */
+  /**
+   * How many log entries it is behind the voters. null: it is not learning, or that is not known
+   * yet.
+   */
   readonly lag: number | null;
   /** The last error of this stage, which is being retried. */
   readonly error: string | null;
@@ -103,13 +144,22 @@ export type ClusterResponse = {
   readonly clusterId: string | null;
   readonly name: string | null;
   readonly epoch: number;
-  /** Which records, commands and voting rules the cluster may use. Older servers omit it, and their clusters have format 1. */
+  /**
+   * Which records, commands and voting rules the cluster may use. Older servers omit it, and their
+   * clusters have format 1.
+   */
   readonly format?: number;
   /** Whether tombstones are purged after a day or two. Older servers omit it, and purge none. */
   readonly forgetsDeletedKeys?: boolean;
-  /** The tombstones in the responding datacenter, and about how many bytes of its store they take. null: not counted yet. */
+  /**
+   * The tombstones in the responding datacenter, and about how many bytes of its store they take.
+   * null: not counted yet.
+   */
   readonly deletedKeys?: { readonly count: number; readonly bytes: number } | null;
-  /** The database of the responding datacenter's store. Other datacenters may use the other one. Older servers omit it, and use Redis. */
+  /**
+   * The database of the responding datacenter's store. Other datacenters may use the other one.
+   * Older servers omit it, and use Redis.
+   */
   readonly store?: "Redis" | "PostgreSQL";
   readonly coordinator: number | null;
   readonly replica: { readonly id: number | null; readonly status: string };
@@ -133,14 +183,21 @@ export type InitResponse = {
   readonly waitingFor: readonly string[];
 };
 export type RejoinResponse = ChangeResponse & {
-  /** `inProgress`: an earlier request began it. `notNeeded`: the datacenter has its data and serves. */
+  /**
+   * `inProgress`: an earlier request began it. `notNeeded`: the datacenter has its data and serves.
+   */
   readonly status: "started" | "inProgress" | "notNeeded";
   /** The id that the datacenter had with its lost data. */
   readonly replaces?: number;
   /** Whether the coordinator has moved to the datacenter that received the request. */
   readonly tookOver: boolean;
 };
-export type NewMember = { readonly name: string; readonly peerUrl: string; readonly apiUrl: string; readonly voter?: boolean };
+export type NewMember = {
+  readonly name: string;
+  readonly peerUrl: string;
+  readonly apiUrl: string;
+  readonly voter?: boolean;
+};
 
 /** One instance as one replica knows it. */
 export type InstanceResponse = {
@@ -150,15 +207,18 @@ export type InstanceResponse = {
   /** null: this replica does not know the commands. */
   readonly commands?: readonly CommandJson[] | null;
   readonly nop?: boolean;
-  /** The instances that this one depends on: in each column, all up to the one in `floor`, and those in `explicit`. */
+  /**
+   * The instances that this one depends on: in each column, all up to the one in `floor`, and those
+   * in `explicit`.
+   */
   readonly deps?: { readonly floor: readonly string[]; readonly explicit: readonly string[] };
   readonly seq?: number | null;
   readonly resubmittedAs?: string;
 };
 
 /**
- * `put` and `delete`: the key was changed. A delete is reported even if the key was absent before. `gap`: changes before this point may be
- * missing, so list the keys again.
+ * `put` and `delete`: the key was changed. A delete is reported even if the key was absent before.
+ * `gap`: changes before this point may be missing, so list the keys again.
  */
 export type WatchEvent = {
   /** Opaque. As `after` of a new watch, it continues after this event. */
@@ -168,16 +228,33 @@ export type WatchEvent = {
   | { readonly event: "delete"; readonly data: ChangedKey<null> }
   | { readonly event: "gap"; readonly data: null }
 );
-/** Every write that was acknowledged, anywhere, more than `ageMs` before this event precedes it in the stream. */
-export type ProgressEvent = { readonly id: string; readonly event: "progress"; readonly data: { readonly ageMs: number } };
-/** The puts and deletes of one or more whole transactions, in order. As `after` of a new watch, `id` continues after all of them. */
-export type BatchEvent = { readonly id: string; readonly event: "batch"; readonly data: readonly Exclude<WatchEvent, { event: "gap" }>[] };
+/**
+ * Every write that was acknowledged, anywhere, more than `ageMs` before this event precedes it in
+ * the stream.
+ */
+export type ProgressEvent = {
+  readonly id: string;
+  readonly event: "progress";
+  readonly data: { readonly ageMs: number };
+};
+/**
+ * The puts and deletes of one or more whole transactions, in order. As `after` of a new watch, `id`
+ * continues after all of them.
+ */
+export type BatchEvent = {
+  readonly id: string;
+  readonly event: "batch";
+  readonly data: readonly Exclude<WatchEvent, { event: "gap" }>[];
+};
 export type ChangedKey<Value> = {
   readonly key: WireBytes;
   readonly value: Value;
   readonly version: number;
   readonly instance: string;
   readonly lease?: string;
-  /** The key's previous state, if the watch requested it. Absent if the datacenter did not keep it: see the option `previous`. */
+  /**
+   * The key's previous state, if the watch requested it. Absent if the datacenter did not keep it:
+   * see the option `previous`.
+   */
   readonly previous?: { readonly value: WireBytes | null; readonly version: number };
 };

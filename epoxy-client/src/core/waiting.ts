@@ -5,8 +5,9 @@ const callbacks = new WeakMap<AbortSignal, Set<() => void>>();
 const timerMsMax = 2 ** 31 - 1;
 
 /**
- * Runs `then` when the signal is aborted, unless the returned function was called before. All callers share one listener on a signal,
- * because services use one signal for many calls, and Node warns about more than ten listeners.
+ * Runs `then` when the signal is aborted, unless the returned function was called before. All
+ * callers share one listener on a signal, because services use one signal for many calls, and Node
+ * warns about more than ten listeners.
  */
 export function onAbort(signal: AbortSignal, then: () => void): () => void {
   const waiting = callbacks.get(signal) ?? new Set();
@@ -26,7 +27,11 @@ type KeepAlive = "lives" | "mayEnd";
 /** Starts a timer, and returns the function that cancels it. */
 export type After = (ms: number, then: () => void, process?: KeepAlive) => () => void;
 /** Resolves after the time, or as soon as a signal is aborted. Never rejects. */
-export type Sleep = (ms: number, signals?: readonly (AbortSignal | undefined)[], process?: KeepAlive) => Promise<void>;
+export type Sleep = (
+  ms: number,
+  signals?: readonly (AbortSignal | undefined)[],
+  process?: KeepAlive,
+) => Promise<void>;
 
 export const after: After = (ms, then, process = "lives") => {
   // A deadline may have passed, and Node warns of a negative delay.
@@ -43,7 +48,10 @@ export function sleepBy(start: After): Sleep {
         for (const cancel of cancels) cancel();
         resolve();
       };
-      const cancels = [start(ms, end, process), ...signals.flatMap((signal) => (signal === undefined ? [] : [onAbort(signal, end)]))];
+      const cancels = [
+        start(ms, end, process),
+        ...signals.flatMap((signal) => (signal === undefined ? [] : [onAbort(signal, end)])),
+      ];
     });
   };
 }

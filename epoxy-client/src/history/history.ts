@@ -17,7 +17,10 @@ export type HistoryEntry = {
   /** The datacenter that proposed the write, and when it did. */
   readonly origin: string | null;
   readonly atMs: number | null;
-  /** Whether `atMs` is only the start of the hour, as for some writes from before format 7 of the cluster. */
+  /**
+   * Whether `atMs` is only the start of the hour, as for some writes from before format 7 of the
+   * cluster.
+   */
   readonly isHourOnly: boolean;
   /** Starts a search of the HTTP route at this version. */
   readonly cursor: string;
@@ -36,7 +39,10 @@ export type HistoryOptions = CallOptions & {
   readonly version?: number | undefined;
   /** Returns at most 512 bytes of each value. */
   readonly preview?: boolean | undefined;
-  /** Default: `linearizable`, which includes every write that was acknowledged before, in any datacenter. */
+  /**
+   * Default: `linearizable`, which includes every write that was acknowledged before, in any
+   * datacenter.
+   */
   readonly read?: "linearizable" | "local" | undefined;
 };
 export type KeyHistory = {
@@ -45,7 +51,10 @@ export type KeyHistory = {
   readonly versions: readonly HistoryEntry[];
   /** Whether the search ended at `limit`, so that older versions may still be kept. */
   readonly more: boolean;
-  /** The time to which the datacenter's change stream reaches back; null if it is empty, or its oldest change has no time. */
+  /**
+   * The time to which the datacenter's change stream reaches back; null if it is empty, or its
+   * oldest change has no time.
+   */
   readonly reachMs: number | null;
 };
 export type HistoryReader = { raw(path: string, options: CallOptions): Promise<EndpointResponse> };
@@ -54,8 +63,18 @@ const limitDefault = 20;
 const restartsMax = 3;
 
 /** @throws RequestError, TypeError */
-export async function readHistory(client: HistoryReader, name: Bytes | WireBytes, options: HistoryOptions = {}): Promise<KeyHistory> {
-  checkOptions("history", options, { ...callNames, limit: true, version: true, preview: true, read: true });
+export async function readHistory(
+  client: HistoryReader,
+  name: Bytes | WireBytes,
+  options: HistoryOptions = {},
+): Promise<KeyHistory> {
+  checkOptions("history", options, {
+    ...callNames,
+    limit: true,
+    version: true,
+    preview: true,
+    read: true,
+  });
   const key = wireOf(name, "a key");
   const limit = checkInteger("limit", options.limit ?? limitDefault, 1);
   let found: HistoryPage = { versions: [], cursor: "" };
@@ -65,29 +84,60 @@ export async function readHistory(client: HistoryReader, name: Bytes | WireBytes
       found = joinPages(found, await readHistoryPage(client, key, page));
     } catch (error) {
       // The client has failed over, and each datacenter has its own change stream.
-      if (!(error instanceof NothingHappened && error.details["where"] === "query.cursor") || restarts++ === restartsMax) throw error;
+      if (
+        !(error instanceof NothingHappened && error.details["where"] === "query.cursor") ||
+        restarts++ === restartsMax
+      )
+        throw error;
       found = { versions: [], cursor: "" };
     }
   }
-  return { key, versions: entriesOf(found).slice(0, limit), more: found.cursor !== null, reachMs: found.reachMs ?? null };
+  return {
+    key,
+    versions: entriesOf(found).slice(0, limit),
+    more: found.cursor !== null,
+    reachMs: found.reachMs ?? null,
+  };
 }
 
 /** @throws RequestError, TypeError */
 export async function readHistoryPage(
   client: HistoryReader,
   key: WireBytes,
-  { cursor, read, limit, version, preview, ...options }: HistoryOptions & { readonly cursor?: string | undefined },
+  {
+    cursor,
+    read,
+    limit,
+    version,
+    preview,
+    ...options
+  }: HistoryOptions & { readonly cursor?: string | undefined },
 ): Promise<HistoryPage> {
-  const query = queryOf({ key, cursor, read, limit: limit?.toString(), version: version?.toString(), preview: preview?.toString() });
-  const response = await client.raw(`/v1/history?${query}`, callOptionsOf(options)).catch((error: unknown) => {
-    if (!(error instanceof NothingHappened && error.code === "notFound")) throw error;
-    const message = `${error.endpoint} does not serve /v1/history: check the address, upgrade that server, or use an upgraded datacenter`;
-    throw new NothingHappened({ ...error, message, answer: undefined }, { cause: error });
+  const query = queryOf({
+    key,
+    cursor,
+    read,
+    limit: limit?.toString(),
+    version: version?.toString(),
+    preview: preview?.toString(),
   });
+  const response = await client
+    .raw(`/v1/history?${query}`, callOptionsOf(options))
+    .catch((error: unknown) => {
+      if (!(error instanceof NothingHappened && error.code === "notFound")) throw error;
+      const message = `${error.endpoint} does not serve /v1/history: check the address, upgrade that server, or use an upgraded datacenter`;
+      throw new NothingHappened({ ...error, message, answer: undefined }, { cause: error });
+    });
   const page = jsonWith<HistoryPage>("versions")(response);
   if (page !== undefined) return page;
   const message = `the response of ${response.endpoint} is not a history: check the address, and any proxy before it`;
-  throw new NothingHappened({ code: "foreignAnswer", message, status: response.status, endpoint: response.endpoint, details: {} });
+  throw new NothingHappened({
+    code: "foreignAnswer",
+    message,
+    status: response.status,
+    endpoint: response.endpoint,
+    details: {},
+  });
 }
 
 export function joinPages(newer: HistoryPage, older: HistoryPage): HistoryPage {
@@ -105,7 +155,9 @@ export function entriesOf({ versions, earlier }: HistoryPage): readonly HistoryE
 
 /** Continues a sentence about a datacenter's change stream. */
 export function describeReach(reachMs: number | null): string {
-  return reachMs === null ? "is empty, or begins with a change without a time" : `reaches back to ${new Date(reachMs).toISOString()}`;
+  return reachMs === null
+    ? "is empty, or begins with a change without a time"
+    : `reaches back to ${new Date(reachMs).toISOString()}`;
 }
 
 /** @throws TypeError */

@@ -1,4 +1,7 @@
-/** Writes a value whose header names a Consul session, so that a session that has ended cannot delete it (spec/CONSUL.md step 12a). */
+/**
+ * Writes a value whose header names a Consul session, so that a session that has ended cannot
+ * delete it (spec/CONSUL.md step 12a).
+ */
 
 import { consulValueOf } from "../../../input/consul-entries.ts";
 import { CONSUL_PREFIX, encodeConsulValue } from "../../../input/consul-value.ts";
@@ -11,9 +14,12 @@ type Written = { readonly value: WireBytes; readonly version: number };
 type Edit = Written & WriteOptions & { readonly key: WireBytes };
 
 /**
- * Replaces the key's `version`. The value keeps its holder only if that session exists at the commit.
+ * Replaces the key's `version`. The value keeps its holder only if that session exists at the
+ * commit.
  *
- * @returns null, with nothing written, if the value names no session or the token may not read sessions. @throws RequestError
+ * @returns null, with nothing written, if the value names no session or the token may not read
+ *   sessions.
+ * @throws RequestError
  */
 export async function writeHeld(
   client: Pick<ReturnType<typeof createCommands>, "propose">,

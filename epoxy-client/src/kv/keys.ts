@@ -1,6 +1,7 @@
 /**
- * The client's calls that read and write one key. Proxies normalize paths: they decode them, merge slashes and resolve dots. So a key is
- * sent in the path only if normalization cannot change it, and otherwise in the body.
+ * The client's calls that read and write one key. Proxies normalize paths: they decode them, merge
+ * slashes and resolve dots. So a key is sent in the path only if normalization cannot change it,
+ * and otherwise in the body.
  */
 import {
   areSame,
@@ -16,7 +17,14 @@ import {
 } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import { checkOptions, type Names, reportNoCondition } from "../core/options.ts";
-import type { CommandJson, KeyResponse, ProposalResponse, ReadMode, Served, WriteResponse } from "../core/types.ts";
+import type {
+  CommandJson,
+  KeyResponse,
+  ProposalResponse,
+  ReadMode,
+  Served,
+  WriteResponse,
+} from "../core/types.ts";
 import { type Call, type EndpointResponse, jsonWith, parseFailure } from "../transport/outcome.ts";
 import {
   type CallOptions,
@@ -36,8 +44,12 @@ import {
 import { type MaxAgeOption, markedLinearizable, maxAgeOf, withFallback } from "./max-age.ts";
 import { type PutWithTtl, type TtlOption, ttlOf } from "./ttl.ts";
 
-export type ReadOptions = CallOptions & MaxAgeOption & { readonly read?: ReadMode | undefined; readonly mustExist?: boolean | undefined };
-/** `ifVersion`: the version that was read, or null if the key was absent, which means the same as `ifAbsent`. */
+export type ReadOptions = CallOptions &
+  MaxAgeOption & { readonly read?: ReadMode | undefined; readonly mustExist?: boolean | undefined };
+/**
+ * `ifVersion`: the version that was read, or null if the key was absent, which means the same as
+ * `ifAbsent`.
+ */
 export type Condition = {
   readonly ifAbsent?: boolean | undefined;
   readonly ifExists?: boolean | undefined;
@@ -49,10 +61,16 @@ export type PutOptions = WriteOptions & Condition & LeaseOption & TtlOption;
 /** A key that is absent has a version too: deleting it does not reset the version. */
 type Read = Pick<KeyResponse, "key" | "version" | "lease"> & { readonly value: WireBytes | null };
 export type Found = Read & Served & { readonly endpoint: string };
-export type ReadKeyOptions = CallOptions & MaxAgeOption & { readonly read?: ReadMode | undefined; readonly maxAttempts?: number };
+export type ReadKeyOptions = CallOptions &
+  MaxAgeOption & { readonly read?: ReadMode | undefined; readonly maxAttempts?: number };
 
 const readNames: Names<ReadOptions> = { ...callNames, read: true, maxAgeMs: true, mustExist: true };
-const conditionNames: Names<WriteOptions & Condition> = { ...writeNames, ifAbsent: true, ifExists: true, ifVersion: true };
+const conditionNames: Names<WriteOptions & Condition> = {
+  ...writeNames,
+  ifAbsent: true,
+  ifExists: true,
+  ifVersion: true,
+};
 const putNames: Names<PutOptions> = { ...conditionNames, lease: true, ttlMs: true };
 
 const entryOf = jsonWith<Read>("key", "value", "version");
@@ -62,13 +80,22 @@ const writtenOf = jsonWith<WriteResponse>("version", "instance");
 /** The path of a key, or null if a proxy could change the key in a path. @throws TypeError */
 function plainPath(key: Bytes | WireBytes): string | null {
   const text = wireOf(key, "a key");
-  return typeof text === "string" && /^[A-Za-z0-9_.~-]+$/.test(text) && !isDotSegment(text) ? `/v1/kv/${text}` : null;
+  return typeof text === "string" && /^[A-Za-z0-9_.~-]+$/.test(text) && !isDotSegment(text)
+    ? `/v1/kv/${text}`
+    : null;
 }
 
 export function createKeys(invoke: Invoke, putWithTtl: PutWithTtl) {
-  const readKey = async (key: Bytes | WireBytes, options: ReadKeyOptions): Promise<Found> => invoke(reading(key, options));
-  const write = (call: string, key: Bytes | WireBytes, value: Uint8Array | null, options: PutOptions) => {
-    if (Object.hasOwn(options, "ifVersion") && conditionOf(options) === undefined) reportNoCondition(call);
+  const readKey = async (key: Bytes | WireBytes, options: ReadKeyOptions): Promise<Found> =>
+    invoke(reading(key, options));
+  const write = (
+    call: string,
+    key: Bytes | WireBytes,
+    value: Uint8Array | null,
+    options: PutOptions,
+  ) => {
+    if (Object.hasOwn(options, "ifVersion") && conditionOf(options) === undefined)
+      reportNoCondition(call);
     const ttlMs = value === null ? undefined : ttlOf(options);
     if (value === null || ttlMs === undefined) return invoke(writing(key, value, options));
     // Copies, because the program may reuse its buffers while the lease is granted.
@@ -80,7 +107,8 @@ export function createKeys(invoke: Invoke, putWithTtl: PutWithTtl) {
         ttlMs,
         content: [fromWire(wire), bytes, fromWire(String(conditionOf(options)))],
         write: (given) => invoke(writing(wire, bytes, { ...given, ifAbsent, ifExists, ifVersion })),
-        currentLease: async (given) => (await readKey(wire, { ...given, read: "local", maxAttempts: 1 })).lease,
+        currentLease: async (given) =>
+          (await readKey(wire, { ...given, read: "local", maxAttempts: 1 })).lease,
       },
       options,
     );
@@ -91,10 +119,18 @@ export function createKeys(invoke: Invoke, putWithTtl: PutWithTtl) {
      * Returns null if the key is absent.
      * @throws NothingHappened `notFound` instead of returning null, if `mustExist` is given
      */
-    async get(key: Bytes | WireBytes, options: ReadOptions = {}): Promise<(KeyResponse & Served) | null> {
+    async get(
+      key: Bytes | WireBytes,
+      options: ReadOptions = {},
+    ): Promise<(KeyResponse & Served) | null> {
       checkOptions("get", options, readNames);
       const { endpoint, value, ...found } = await invoke(
-        reading(key, { timeoutMs: options.timeoutMs, signal: options.signal, read: options.read, maxAgeMs: options.maxAgeMs }),
+        reading(key, {
+          timeoutMs: options.timeoutMs,
+          signal: options.signal,
+          read: options.read,
+          maxAgeMs: options.maxAgeMs,
+        }),
       );
       if (value !== null) return Object.assign(found, { value });
       if (options.mustExist !== true) return null;
@@ -103,34 +139,63 @@ export function createKeys(invoke: Invoke, putWithTtl: PutWithTtl) {
       const error = { code: "notFound", message: "there is no such key", ...details };
       throw new NothingHappened({ ...error, status: 404, endpoint, details, answer: { error } });
     },
-    /** @throws NothingHappened `preconditionFailed`, with the value of the key, if the condition is not met */
-    async put(key: Bytes | WireBytes, value: Bytes | WireBytes, options: PutOptions = {}): Promise<WriteResponse> {
+    /**
+     * @throws NothingHappened `preconditionFailed`, with the value of the key, if the condition is
+     *   not met
+     */
+    async put(
+      key: Bytes | WireBytes,
+      value: Bytes | WireBytes,
+      options: PutOptions = {},
+    ): Promise<WriteResponse> {
       checkOptions("put", options, putNames);
       return write("put", key, toPooledBytes(value, "a value"), options);
     },
-    async delete(key: Bytes | WireBytes, options: WriteOptions & Condition = {}): Promise<WriteResponse> {
+    async delete(
+      key: Bytes | WireBytes,
+      options: WriteOptions & Condition = {},
+    ): Promise<WriteResponse> {
       checkOptions("delete", options, conditionNames);
       return write("delete", key, null, options);
     },
   };
 }
 
-type ReadRequest = Pick<Call<Found>, "method" | "path" | "headers" | "body" | "take" | "older" | "mayBeAbsent">;
+type ReadRequest = Pick<
+  Call<Found>,
+  "method" | "path" | "headers" | "body" | "take" | "older" | "mayBeAbsent"
+>;
 
 function reading(key: Bytes | WireBytes, options: ReadKeyOptions): Call<Found> {
   const maxAgeMs = maxAgeOf(options);
   if (maxAgeMs === undefined) return readCall(key, options, options.read);
-  return withFallback(readCall(key, options, undefined, maxAgeMs), () => readCall(key, options, "linearizable"));
+  return withFallback(readCall(key, options, undefined, maxAgeMs), () =>
+    readCall(key, options, "linearizable"),
+  );
 }
 
-function readCall(key: Bytes | WireBytes, options: ReadKeyOptions, read: ReadMode | undefined, maxAgeMs?: number): Call<Found> {
+function readCall(
+  key: Bytes | WireBytes,
+  options: ReadKeyOptions,
+  read: ReadMode | undefined,
+  maxAgeMs?: number,
+): Call<Found> {
   const { maxAttempts } = options;
-  const query = maxAgeMs !== undefined ? `?maxAgeMs=${maxAgeMs}` : read !== undefined ? `?read=${read}` : "";
+  const query =
+    maxAgeMs !== undefined ? `?maxAgeMs=${maxAgeMs}` : read !== undefined ? `?read=${read}` : "";
   const path = plainPath(key);
   const wire = toWire(key);
   const { timeoutMs, signal } = callOptionsOf(options);
   const needs = read === "local" ? "local" : "shared";
-  const call = ({ method, path, headers, body, take, older, mayBeAbsent = false }: ReadRequest): Call<Found> => {
+  const call = ({
+    method,
+    path,
+    headers,
+    body,
+    take,
+    older,
+    mayBeAbsent = false,
+  }: ReadRequest): Call<Found> => {
     return {
       method,
       path,
@@ -169,7 +234,9 @@ function readCall(key: Bytes | WireBytes, options: ReadKeyOptions, read: ReadMod
     },
     older() {
       if (!isDotSegment(wire)) return call(byPath(`/v1/kv/${percentEncode(key, "a key")}`));
-      return maxAgeMs === undefined ? call(byProposal(wire)) : markedLinearizable(call(byProposal(wire)));
+      return maxAgeMs === undefined
+        ? call(byProposal(wire))
+        : markedLinearizable(call(byProposal(wire)));
     },
   });
 }
@@ -189,10 +256,16 @@ function keyOf(response: EndpointResponse, key: WireBytes): Found | undefined {
   const { endpoint } = response;
   if (response.status === 404) {
     const { version, read } = parseFailure(response).details;
-    return foundAt(endpoint, { key, value: null, version: Number(version) }, read as Served["read"]);
+    return foundAt(
+      endpoint,
+      { key, value: null, version: Number(version) },
+      read as Served["read"],
+    );
   }
   const found = entryOf(response);
-  return found === undefined || !areSame(found.key ?? key, key) ? undefined : foundAt(endpoint, found);
+  return found === undefined || !areSame(found.key ?? key, key)
+    ? undefined
+    : foundAt(endpoint, found);
 }
 
 function byProposal(key: WireBytes): ReadRequest {
@@ -204,12 +277,22 @@ function byProposal(key: WireBytes): ReadRequest {
       const [result] = jsonWith<ProposalResponse>("results")(response)?.results ?? [];
       if (result?.ok !== true) return undefined;
       const { value = null, version = 0, lease } = result;
-      return { key, value, version, ...(lease === undefined ? {} : { lease }), endpoint: response.endpoint };
+      return {
+        key,
+        value,
+        version,
+        ...(lease === undefined ? {} : { lease }),
+        endpoint: response.endpoint,
+      };
     },
   };
 }
 
-function writing(key: Bytes | WireBytes, value: Uint8Array | null, options: WriteOptions & Condition & LeaseOption): Call<WriteResponse> {
+function writing(
+  key: Bytes | WireBytes,
+  value: Uint8Array | null,
+  options: WriteOptions & Condition & LeaseOption,
+): Call<WriteResponse> {
   const lease = value === null ? undefined : leaseOf(options).lease;
   // A server that does not know leases refuses them in a command, but would ignore a header.
   const path = lease === undefined ? plainPath(key) : null;
@@ -217,23 +300,42 @@ function writing(key: Bytes | WireBytes, value: Uint8Array | null, options: Writ
   const newer = condition === "exists" ? "ifExists" : undefined;
   const byPath = (at: string): Call<WriteResponse> => {
     const headers = headerOf(condition);
-    if (value === null) return keyedCall({ method: "DELETE", path: at, headers, take: writtenOf, newer }, options);
+    if (value === null)
+      return keyedCall({ method: "DELETE", path: at, headers, take: writtenOf, newer }, options);
     headers["content-type"] = "application/octet-stream";
-    return keyedCall({ method: "PUT", path: at, headers, body: value, take: writtenOf, newer }, options);
+    return keyedCall(
+      { method: "PUT", path: at, headers, body: value, take: writtenOf, newer },
+      options,
+    );
   };
   if (path !== null) return byPath(path);
   const wire = toWire(key);
   const command = commandOf(wire, value === null ? null : toShortWire(value), condition);
   // Every part is valid already, so this needs none of the checks of `jsonBody`.
-  const body = JSON.stringify({ commands: [lease === undefined ? command : { ...command, lease: checkText(lease, "lease") }] });
-  const older = isDotSegment(wire) || lease !== undefined ? undefined : () => byPath(`/v1/kv/${percentEncode(key, "a key")}`);
+  const body = JSON.stringify({
+    commands: [lease === undefined ? command : { ...command, lease: checkText(lease, "lease") }],
+  });
+  const older =
+    isDotSegment(wire) || lease !== undefined
+      ? undefined
+      : () => byPath(`/v1/kv/${percentEncode(key, "a key")}`);
   return keyedCall<WriteResponse>(
-    { method: "POST", path: "/v1/proposals", headers: jsonHeaders, body, take: writtenBy, newer, older },
+    {
+      method: "POST",
+      path: "/v1/proposals",
+      headers: jsonHeaders,
+      body,
+      take: writtenBy,
+      newer,
+      older,
+    },
     options,
   );
 }
 
-/** The version that the key must have. undefined: write in any case. null: the key must be absent. */
+/**
+ * The version that the key must have. undefined: write in any case. null: the key must be absent.
+ */
 type Wanted = number | null | "exists" | undefined;
 
 /** @throws TypeError, NothingHappened */
@@ -243,13 +345,22 @@ function conditionOf({ ifAbsent, ifExists, ifVersion }: Condition): Wanted {
   const names = (["ifAbsent", "ifExists", "ifVersion"] as const).filter((name) => given[name]);
   if (names.length > 1) {
     const message = `${names.join(" and ")} cannot be given together: leave one of them out`;
-    throw new NothingHappened({ code: "badRequest", message, status: null, endpoint: "", details: {} });
+    throw new NothingHappened({
+      code: "badRequest",
+      message,
+      status: null,
+      endpoint: "",
+      details: {},
+    });
   }
   if (given.ifExists) return "exists";
   if (ifVersion === undefined || ifVersion === null) return given.ifAbsent ? null : ifVersion;
   // Digits as text are accepted, because versions from forms and headers are text.
   const version = /^\d{1,16}$/.test(String(ifVersion)) ? Number(ifVersion) : Number.NaN;
-  if (!Number.isSafeInteger(version)) throw new TypeError(`ifVersion must be a version that was read, or null, not ${String(ifVersion)}`);
+  if (!Number.isSafeInteger(version))
+    throw new TypeError(
+      `ifVersion must be a version that was read, or null, not ${String(ifVersion)}`,
+    );
   return version;
 }
 
@@ -259,10 +370,19 @@ function headerOf(wanted: Wanted): Record<string, string> {
   return { "if-match": wanted === "exists" ? "*" : `"${wanted}"` };
 }
 
-/** The command that the server would make of the request by path. With the same idempotency key, both then count as one request. */
+/**
+ * The command that the server would make of the request by path. With the same idempotency key,
+ * both then count as one request.
+ */
 function commandOf(key: WireBytes, value: WireBytes | null, wanted: Wanted): CommandJson {
-  if (wanted === undefined) return value === null ? { kind: "delete", key } : { kind: "set", key, value };
-  const expect = wanted === null ? { expectOneOf: [null] } : wanted === "exists" ? { expectNoneOf: [null] } : { expectVersion: wanted };
+  if (wanted === undefined)
+    return value === null ? { kind: "delete", key } : { kind: "set", key, value };
+  const expect =
+    wanted === null
+      ? { expectOneOf: [null] }
+      : wanted === "exists"
+        ? { expectNoneOf: [null] }
+        : { expectVersion: wanted };
   return { kind: "checkAndSet", key, ...expect, newValue: value };
 }
 

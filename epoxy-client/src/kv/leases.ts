@@ -1,8 +1,10 @@
 /**
- * Leases that renew themselves, every third of their TTL, until they are revoked or lost, or the client closes.
+ * Leases that renew themselves, every third of their TTL, until they are revoked or lost, or the
+ * client closes.
  *
- * Validity counts from when the last successful grant or renewal was sent, so the holder gives up before the cluster can expire the lease
- * (spec/LEASES.md step 7). A lease that has become invalid stays so, even if a late renewal succeeds.
+ * Validity counts from when the last successful grant or renewal was sent, so the holder gives up
+ * before the cluster can expire the lease (spec/LEASES.md step 7). A lease that has become invalid
+ * stays so, even if a late renewal succeeds.
  */
 
 import { kindOf, percentEncode } from "../core/bytes.ts";
@@ -11,23 +13,43 @@ import { checkOptions, type Names } from "../core/options.ts";
 import type { Runtime } from "../core/runtime.ts";
 import { onAbort } from "../core/waiting.ts";
 import { type Call, jsonWith } from "../transport/outcome.ts";
-import { type CallOptions, callNames, callOptionsOf, type Invoke, jsonBody, keyedCall, type WriteOptions } from "./commands.ts";
+import {
+  type CallOptions,
+  callNames,
+  callOptionsOf,
+  type Invoke,
+  jsonBody,
+  keyedCall,
+  type WriteOptions,
+} from "./commands.ts";
 
 export type LeaseOptions = CallOptions & {
-  /** How long the lease lasts without a renewal, from 2,000 to 604,800,000 (7 days). Default: 15,000. */
+  /**
+   * How long the lease lasts without a renewal, from 2,000 to 604,800,000 (7 days). Default:
+   * 15,000.
+   */
   readonly ttlMs?: number | undefined;
 };
 export type RevokeOptions = CallOptions & {
-  /** Revokes the lease only if `put` with `ttlMs` granted it and it has no keys, as after its key was deleted. */
+  /**
+   * Revokes the lease only if `put` with `ttlMs` granted it and it has no keys, as after its key
+   * was deleted.
+   */
   readonly ifUnused?: boolean | undefined;
 };
-/** A `LeaseHandle` without the methods added in 0.2.0. Programs build objects of this type, so it must not gain required members. */
+/**
+ * A `LeaseHandle` without the methods added in 0.2.0. Programs build objects of this type, so it
+ * must not gain required members.
+ */
 export type Lease = {
   readonly id: string;
   readonly ttlMs: number;
   /** The fencing token of a key with this lease is this plus the version of the key. */
   readonly tokenBase: number;
-  /** Aborted a tenth of `ttlMs` before the lease stops being valid, and when it is revoked. Its `reason` is a `LossReason`. */
+  /**
+   * Aborted a tenth of `ttlMs` before the lease stops being valid, and when it is revoked. Its
+   * `reason` is a `LossReason`.
+   */
   readonly signal: AbortSignal;
   /** @deprecated Use `isValid` of `LeaseHandle` or `LockHandle`. */
   isSure(): boolean;
@@ -37,34 +59,42 @@ export type Lease = {
 /** A lease that the client renews in the background, as `client.lease()` returns it. */
 export type LeaseHandle = Lease & {
   /**
-   * True until 98% of the TTL has passed since the last successful renewal was sent. The margin covers clock drift. Once false, it stays
-   * false.
+   * True until 98% of the TTL has passed since the last successful renewal was sent. The margin
+   * covers clock drift. Once false, it stays false.
    */
   isValid(): boolean;
   /**
-   * Revokes the lease. Its keys are deleted when this resolves. If it fails, they expire within `ttlMs` and a few seconds.
+   * Revokes the lease. Its keys are deleted when this resolves. If it fails, they expire within
+   * `ttlMs` and a few seconds.
    * @throws NothingHappened, OutcomeUnknown
    */
   revoke(options?: CallOptions): Promise<void>;
 };
 /**
- * A method that resolves to a `Handle`, and that a program's test double may implement by returning only a `Base`. The signature is
- * repeated because TypeScript ignores type parameters when it compares a function with an overloaded one.
+ * A method that resolves to a `Handle`, and that a program's test double may implement by returning
+ * only a `Base`. The signature is repeated because TypeScript ignores type parameters when it
+ * compares a function with an overloaded one.
  */
 export type HandleMethod<Args extends unknown[], Base, Handle extends Base> = {
   <Result extends Base = Handle>(...args: Args): Promise<Result>;
   <Result extends Base = Handle>(...args: Args): Promise<Result>;
 };
-/** The `reason` of a lease's or a lock's signal. It is an AbortError, as `fetch` and other consumers of a signal expect. */
+/**
+ * The `reason` of a lease's or a lock's signal. It is an AbortError, as `fetch` and other consumers
+ * of a signal expect.
+ */
 export type LossReason = Error & {
   readonly name: "AbortError";
   /**
-   * `ended`, `closed`: this program called `revoke()`, `release()` or `close()`. `expiring`: renewals failed or came too late, and `cause` has the last
-   * error, if any. `revoked`: the cluster no longer has the lease. `deleted`, `replaced`: another write took the key of a lock.
+   * `ended`, `closed`: this program called `revoke()`, `release()` or `close()`. `expiring`:
+   * renewals failed or came too late, and `cause` has the last error, if any. `revoked`: the
+   * cluster no longer has the lease. `deleted`, `replaced`: another write took the key of a lock.
    */
   readonly why: "ended" | "closed" | "expiring" | "revoked" | "deleted" | "replaced";
 };
-/** A lease with the control that locks need: `lose` invalidates it locally and stops its renewals. */
+/**
+ * A lease with the control that locks need: `lose` invalidates it locally and stops its renewals.
+ */
 export type KeptLease = {
   readonly lease: LeaseHandle;
   lose(why: LossReason["why"], message: string): void;
@@ -78,7 +108,10 @@ const ttlDefaultMs = 15_000;
 /** Allows for 2% of clock drift. */
 const validShare = 0.98;
 const signalShare = 0.88;
-/** Timeouts and polling intervals are shares of the TTL, but of this at most. Otherwise one lost response could cost days of a long lease. */
+/**
+ * Timeouts and polling intervals are shares of the TTL, but of this at most. Otherwise one lost
+ * response could cost days of a long lease.
+ */
 const paceMsMax = 3_600_000;
 
 type Needs = {
@@ -115,23 +148,48 @@ export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, 
   // Lease ids are never reused, so a delayed retry cannot revoke another holder's lease.
   const end = async (send: Invoke, id: string, options: RevokeOptions): Promise<boolean> => {
     // A path of its own, because an older server would ignore a parameter and revoke the lease.
-    const route = options?.ifUnused === true ? ({ method: "POST", path: `${pathOf(id)}/release` } as const) : null;
-    const request = { method: "DELETE", path: pathOf(id), ...route, effect: "idempotent", needs: "shared", hedge: "write" } as const;
-    return (await send({ ...callOptionsOf(options), ...request, take: jsonWith<{ ended: boolean }>("ended") })).ended;
+    const route =
+      options?.ifUnused === true
+        ? ({ method: "POST", path: `${pathOf(id)}/release` } as const)
+        : null;
+    const request = {
+      method: "DELETE",
+      path: pathOf(id),
+      ...route,
+      effect: "idempotent",
+      needs: "shared",
+      hedge: "write",
+    } as const;
+    return (
+      await send({
+        ...callOptionsOf(options),
+        ...request,
+        take: jsonWith<{ ended: boolean }>("ended"),
+      })
+    ).ended;
   };
   const keepLease = async (options: LeaseOptions): Promise<KeptLease> => {
     const ttlMs = options.ttlMs ?? ttlDefaultMs;
-    if (typeof ttlMs !== "number") throw new TypeError(`ttlMs must be a number of milliseconds, not ${kindOf(ttlMs)}`);
+    if (typeof ttlMs !== "number")
+      throw new TypeError(`ttlMs must be a number of milliseconds, not ${kindOf(ttlMs)}`);
     const { timeoutMs = timeoutDefaultMs, signal } = callOptionsOf(options);
     const passedMs = runtime.stopwatch();
-    const keeper = { renew, end: (id: string, given: CallOptions) => end(invokeRelease, id, given), closed, runtime };
+    const keeper = {
+      renew,
+      end: (id: string, given: CallOptions) => end(invokeRelease, id, given),
+      closed,
+      runtime,
+    };
     for (;;) {
       const sinceGrantMs = runtime.stopwatch();
-      const granted = await invoke(grantCall<Granted>({ ttlMs }, { timeoutMs: timeoutMs - passedMs(), signal }));
+      const granted = await invoke(
+        grantCall<Granted>({ ttlMs }, { timeoutMs: timeoutMs - passedMs(), signal }),
+      );
       if (sinceGrantMs() < ttlMs / 3) return keep(granted, sinceGrantMs, keeper);
       // The response was slow, so the lease may have expired meanwhile.
       const sinceRenewalMs = runtime.stopwatch();
-      if (await renew(granted.id, { timeoutMs: timeoutMs - passedMs(), signal })) return keep(granted, sinceRenewalMs, keeper);
+      if (await renew(granted.id, { timeoutMs: timeoutMs - passedMs(), signal }))
+        return keep(granted, sinceRenewalMs, keeper);
     }
   };
   const revokeById =
@@ -155,31 +213,47 @@ export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, 
       return renew(id, options);
     },
     /**
-     * Revokes a lease of which only the id is known. Its keys are deleted when this resolves. false: it had expired or been revoked before,
-     * possibly by an earlier attempt of this call, or `ifUnused` has spared it.
+     * Revokes a lease of which only the id is known. Its keys are deleted when this resolves.
+     * false: it had expired or been revoked before, possibly by an earlier attempt of this call, or
+     * `ifUnused` has spared it.
      * @throws NothingHappened, OutcomeUnknown
      */
     revokeLease: revokeById("revokeLease"),
     /** @deprecated Use `revokeLease`. */
     endLease: revokeById("endLease"),
     /**
-     * Grants a lease, and renews it until it is revoked or the client is closed. One lease is enough for all keys of a process.
-     * @throws NothingHappened, OutcomeUnknown. A lease that was granted without the client learning of it expires by itself
+     * Grants a lease, and renews it until it is revoked or the client is closed. One lease is
+     * enough for all keys of a process.
+     * @throws NothingHappened, OutcomeUnknown. A lease that was granted without the client learning
+     *   of it expires by itself
      */
     lease: lease as HandleMethod<Parameters<typeof lease>, Lease, LeaseHandle>,
   };
 }
 
 type Request = (id: string, options: CallOptions) => Promise<boolean>;
-type Keeper = Pick<Needs, "closed" | "runtime"> & { readonly renew: Request; readonly end: Request };
+type Keeper = Pick<Needs, "closed" | "runtime"> & {
+  readonly renew: Request;
+  readonly end: Request;
+};
 
-export function grantCall<T extends { readonly id: string }>(body: object, options: WriteOptions): Call<T> {
-  const call = keyedCall({ method: "POST", path: "/v1/leases", ...jsonBody(body), take: jsonWith<T>("id") }, options);
+export function grantCall<T extends { readonly id: string }>(
+  body: object,
+  options: WriteOptions,
+): Call<T> {
+  const call = keyedCall(
+    { method: "POST", path: "/v1/leases", ...jsonBody(body), take: jsonWith<T>("id") },
+    options,
+  );
   return { ...call, canMultiplex: false };
 }
 
 /** @param sinceSentMs the time since the grant or renewal that started the current TTL was sent */
-function keep(granted: Granted, sinceSentMs: () => number, { renew, end, closed, runtime }: Keeper): KeptLease {
+function keep(
+  granted: Granted,
+  sinceSentMs: () => number,
+  { renew, end, closed, runtime }: Keeper,
+): KeptLease {
   const { id, ttlMs } = granted;
   const paceMs = Math.min(ttlMs, paceMsMax);
   const doubt = new AbortController();
@@ -217,12 +291,15 @@ function keep(granted: Granted, sinceSentMs: () => number, { renew, end, closed,
       const waitMs = ttlMs / 3 - passedMs();
       await runtime.sleep(Math.min(waitMs, paceMs / 3), [signal], "mayEnd");
       if (signal.aborted) return;
-      // A long wait is split, because timers do not count the time during which the machine was suspended.
+      // A long wait is split, because timers do not count the time during which the machine was
+      // suspended.
       if (waitMs > paceMs / 3) continue;
       const sentMs = runtime.stopwatch();
       try {
-        if (!(await renew(id, { timeoutMs: paceMs / 4, signal }))) return lose("revoked", "the lease was revoked, or has expired");
-        // A late response must not make the lease valid again: its holder may already have been signalled to stop.
+        if (!(await renew(id, { timeoutMs: paceMs / 4, signal })))
+          return lose("revoked", "the lease was revoked, or has expired");
+        // A late response must not make the lease valid again: its holder may already have been
+        // signalled to stop.
         if (signal.aborted || !isValid()) return checkExpiry();
         passedMs = sentMs;
         failure = undefined;

@@ -14,56 +14,99 @@ export type ListOptions = CallOptions &
     /** The cursor of the previous page; null for the first page. */
     readonly cursor?: string | null | undefined;
     /**
-     * `local`, the default: what the responding datacenter has executed. `linearizable`: the page has every write that was acknowledged,
-     * anywhere, before the call. That takes one more round trip.
+     * `local`, the default: what the responding datacenter has executed. `linearizable`: the page
+     * has every write that was acknowledged, anywhere, before the call. That takes one more round
+     * trip.
      */
     readonly read?: "local" | "linearizable" | undefined;
     /**
-     * Lists one level of a tree, for example with "/". Keys that have the delimiter after the prefix are not among the entries. `folders` has what
-     * they begin with, up to the delimiter.
+     * Lists one level of a tree, for example with "/". Keys that have the delimiter after the
+     * prefix are not among the entries. `folders` has what they begin with, up to the delimiter.
      */
     readonly delimiter?: string | undefined;
     /** Leaves the values out. */
     readonly keysOnly?: boolean | undefined;
-    /** Lists only the keys whose value contains these bytes, at most 200. The server reads every value of the prefix to find them. */
+    /**
+     * Lists only the keys whose value contains these bytes, at most 200. The server reads every
+     * value of the prefix to find them.
+     */
     readonly contains?: Bytes | WireBytes | undefined;
   };
 export type ListAllOptions = Omit<ListOptions, "limit" | "cursor" | "delimiter">;
 export type CountOptions = Omit<ListOptions, "limit" | "cursor" | "keysOnly">;
 export type { DeletePrefixOptions } from "./delete-prefix.ts";
 
-type EntryOf<Options extends ListOptions> = Options extends { readonly keysOnly: true } ? Omit<KeyResponse, "value"> : KeyResponse;
+type EntryOf<Options extends ListOptions> = Options extends { readonly keysOnly: true }
+  ? Omit<KeyResponse, "value">
+  : KeyResponse;
 /** A page, typed according to its options. */
 export type ListPage<Options extends ListOptions> = Omit<ListResponse, "entries"> & {
   readonly entries: readonly EntryOf<Options>[];
-} & (Options extends { readonly delimiter: string } ? { readonly folders: readonly WireBytes[] } : unknown);
+} & (Options extends { readonly delimiter: string }
+    ? { readonly folders: readonly WireBytes[] }
+    : unknown);
 
-const allNames: Names<ListAllOptions> = { ...callNames, prefix: true, read: true, maxAgeMs: true, keysOnly: true, contains: true };
-const countNames: Names<CountOptions> = { ...callNames, prefix: true, read: true, maxAgeMs: true, delimiter: true, contains: true };
+const allNames: Names<ListAllOptions> = {
+  ...callNames,
+  prefix: true,
+  read: true,
+  maxAgeMs: true,
+  keysOnly: true,
+  contains: true,
+};
+const countNames: Names<CountOptions> = {
+  ...callNames,
+  prefix: true,
+  read: true,
+  maxAgeMs: true,
+  delimiter: true,
+  contains: true,
+};
 const listNames: Names<ListOptions> = { ...countNames, limit: true, cursor: true, keysOnly: true };
 const pageEntries = 1_000;
 
 export function createLists(invoke: Invoke) {
-  const fetchPage = <T extends Served>(given: ListOptions, field: keyof T & string, countOnly?: "true"): Promise<T> => {
+  const fetchPage = <T extends Served>(
+    given: ListOptions,
+    field: keyof T & string,
+    countOnly?: "true",
+  ): Promise<T> => {
     const maxAgeMs = maxAgeOf(given);
-    if (maxAgeMs === undefined) return invoke(pageCall<T>(given, field, { read: given.read, countOnly }));
+    if (maxAgeMs === undefined)
+      return invoke(pageCall<T>(given, field, { read: given.read, countOnly }));
     const bounded = pageCall<T>(given, field, { maxAgeMs: String(maxAgeMs), countOnly });
-    return invoke(withFallback(bounded, () => ({ ...pageCall<T>(given, field, { read: "linearizable", countOnly }), newer: "maxAgeMs" })));
+    return invoke(
+      withFallback(bounded, () => ({
+        ...pageCall<T>(given, field, { read: "linearizable", countOnly }),
+        newer: "maxAgeMs",
+      })),
+    );
   };
   return {
     /**
-     * One page of the keys, in byte order. The last page has the cursor null. An empty page is not always the last one: `listAll` goes through all
-     * of them. Two keys of a page may be from different moments.
+     * One page of the keys, in byte order. The last page has the cursor null. An empty page is not
+     * always the last one: `listAll` goes through all of them. Two keys of a page may be from
+     * different moments.
      */
-    async list<const Options extends ListOptions = ListOptions>(given = {} as Options): Promise<ListPage<Options>> {
+    async list<const Options extends ListOptions = ListOptions>(
+      given = {} as Options,
+    ): Promise<ListPage<Options>> {
       checkOptions<ListOptions>("list", given, listNames, 'list({ prefix: "doc/" })');
       return fetchPage<ListPage<Options>>(given, "entries");
     },
-    /** All keys in byte order, for `for await`. They are fetched page by page, and `timeoutMs` applies to each page. */
-    async *listAll<const Options extends ListAllOptions = ListAllOptions>(given = {} as Options): AsyncGenerator<EntryOf<Options>> {
+    /**
+     * All keys in byte order, for `for await`. They are fetched page by page, and `timeoutMs`
+     * applies to each page.
+     */
+    async *listAll<const Options extends ListAllOptions = ListAllOptions>(
+      given = {} as Options,
+    ): AsyncGenerator<EntryOf<Options>> {
       checkOptions<ListAllOptions>("listAll", given, allNames, 'listAll({ prefix: "doc/" })');
       for (let cursor: string | null | undefined; cursor !== null; ) {
-        const page: ListPage<Options> = await fetchPage<ListPage<Options>>({ ...given, limit: pageEntries, cursor }, "entries");
+        const page: ListPage<Options> = await fetchPage<ListPage<Options>>(
+          { ...given, limit: pageEntries, cursor },
+          "entries",
+        );
         yield* page.entries;
         cursor = page.cursor;
       }
@@ -73,7 +116,11 @@ export function createLists(invoke: Invoke) {
       checkOptions("count", given, countNames, 'count({ prefix: "doc/" })');
       let count = 0;
       for (let cursor: string | null | undefined; cursor !== null; ) {
-        const page: CountResponse = await fetchPage<CountResponse>({ ...given, cursor }, "count", "true");
+        const page: CountResponse = await fetchPage<CountResponse>(
+          { ...given, cursor },
+          "count",
+          "true",
+        );
         count += page.count;
         cursor = page.cursor;
       }
@@ -84,19 +131,43 @@ export function createLists(invoke: Invoke) {
 }
 
 type CountResponse = Served & { readonly count: number; readonly cursor: string | null };
-type PageQuery = Pick<ListOptions, "read"> & { readonly maxAgeMs?: string; readonly countOnly: "true" | undefined };
+type PageQuery = Pick<ListOptions, "read"> & {
+  readonly maxAgeMs?: string;
+  readonly countOnly: "true" | undefined;
+};
 
-function pageCall<T extends object>(given: ListOptions, field: keyof T & string, { read, maxAgeMs, countOnly }: PageQuery): Call<T> {
+function pageCall<T extends object>(
+  given: ListOptions,
+  field: keyof T & string,
+  { read, maxAgeMs, countOnly }: PageQuery,
+): Call<T> {
   const { prefix, limit, cursor, delimiter, keysOnly, contains } = given;
   const older = { prefix, limit: limit?.toString(), cursor: cursor ?? undefined };
   // Older servers refuse these, so a call that does without them works there.
-  const newer = { contains, read, delimiter, keysOnly: keysOnly === true ? "true" : undefined, countOnly };
-  const [first] = Object.entries(newer).flatMap(([name, value]) => (value === undefined ? [] : [name]));
+  const newer = {
+    contains,
+    read,
+    delimiter,
+    keysOnly: keysOnly === true ? "true" : undefined,
+    countOnly,
+  };
+  const [first] = Object.entries(newer).flatMap(([name, value]) =>
+    value === undefined ? [] : [name],
+  );
   const path = `/v1/kv?${queryOf({ ...older, maxAgeMs, ...newer })}`;
   const needs = read === "linearizable" ? "shared" : "local";
   const hedge = read === "linearizable" ? "list" : undefined;
   const isLocal = (read ?? "local") === "local" && maxAgeMs === undefined;
-  const linearizable = isLocal ? () => pageCall<T>(given, field, { read: "linearizable", countOnly }) : undefined;
+  const linearizable = isLocal
+    ? () => pageCall<T>(given, field, { read: "linearizable", countOnly })
+    : undefined;
   const routing = { effect: "read", needs, hedge, linearizable } as const;
-  return { method: "GET", path, ...callOptionsOf(given), ...routing, newer: first, take: jsonWith<T>(field) };
+  return {
+    method: "GET",
+    path,
+    ...callOptionsOf(given),
+    ...routing,
+    newer: first,
+    take: jsonWith<T>(field),
+  };
 }

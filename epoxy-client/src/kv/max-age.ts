@@ -1,4 +1,7 @@
-/** Reads with a bounded age: the option `maxAgeMs`, and the fallback for servers that do not know it. */
+/**
+ * Reads with a bounded age: the option `maxAgeMs`, and the fallback for servers that do not know
+ * it.
+ */
 import { kindOf } from "../core/bytes.ts";
 import { RequestError } from "../core/errors.ts";
 import type { Served } from "../core/types.ts";
@@ -6,8 +9,9 @@ import type { Call } from "../transport/outcome.ts";
 
 export type MaxAgeOption = {
   /**
-   * The result includes every write that was acknowledged, anywhere, more than this many milliseconds ago. The read is local if the
-   * datacenter is known to be that fresh, and otherwise linearizable. It cannot be combined with `read`.
+   * The result includes every write that was acknowledged, anywhere, more than this many
+   * milliseconds ago. The read is local if the datacenter is known to be that fresh, and otherwise
+   * linearizable. It cannot be combined with `read`.
    */
   readonly maxAgeMs?: number | undefined;
 };
@@ -16,18 +20,30 @@ export type MaxAgeOption = {
 const maxAgeMsMax = 3_600_000;
 
 /** @throws TypeError */
-export function maxAgeOf({ maxAgeMs, read }: MaxAgeOption & { readonly read?: unknown }): number | undefined {
+export function maxAgeOf({
+  maxAgeMs,
+  read,
+}: MaxAgeOption & { readonly read?: unknown }): number | undefined {
   if (maxAgeMs === undefined || maxAgeMs === null) return undefined;
   if (!Number.isInteger(maxAgeMs) || maxAgeMs < 0 || maxAgeMs > maxAgeMsMax) {
     const given = typeof maxAgeMs === "number" ? maxAgeMs : kindOf(maxAgeMs);
-    throw new TypeError(`maxAgeMs must be a whole number of milliseconds from 0 to ${maxAgeMsMax}, not ${given}`);
+    throw new TypeError(
+      `maxAgeMs must be a whole number of milliseconds from 0 to ${maxAgeMsMax}, not ${given}`,
+    );
   }
-  if (read !== undefined && read !== null) throw new TypeError("maxAgeMs chooses the read mode itself: leave out either read or maxAgeMs");
+  if (read !== undefined && read !== null)
+    throw new TypeError("maxAgeMs chooses the read mode itself: leave out either read or maxAgeMs");
   return maxAgeMs;
 }
 
-/** @param linearizable the same read for a server that refuses `maxAgeMs`. A linearizable read meets every bound */
-export function withFallback<T extends Served>(bounded: Call<T>, linearizable: () => Call<T>): Call<T> {
+/**
+ * @param linearizable the same read for a server that refuses `maxAgeMs`. A linearizable read meets
+ *   every bound
+ */
+export function withFallback<T extends Served>(
+  bounded: Call<T>,
+  linearizable: () => Call<T>,
+): Call<T> {
   return {
     ...bounded,
     needs: "bounded",
@@ -43,7 +59,9 @@ export function markedLinearizable<T extends Served>(call: Call<T>): Call<T> {
     older: older && (() => markedLinearizable(older())),
     take(response) {
       const result = take(response);
-      return result === undefined || result instanceof RequestError ? result : { ...result, read: "linearizable" };
+      return result === undefined || result instanceof RequestError
+        ? result
+        : { ...result, read: "linearizable" };
     },
   };
 }

@@ -1,23 +1,34 @@
 /**
- * `put` with `ttlMs`: grants a lease that is never renewed in the background, and writes the key with it.
+ * `put` with `ttlMs`: grants a lease that is never renewed in the background, and writes the key
+ * with it.
  *
- * The lease id is part of the write, so a retry with the same idempotency key must use the same lease. The grant therefore has an
- * idempotency key too, derived from the whole request. If the lease expires before the write is executed, the write is recorded as
- * `leaseNotFound` and can never be applied. It then starts over as the next generation, whose idempotency keys are derived in the same way.
- * Every retry passes through the same generations, so at most one of them writes.
+ * The lease id is part of the write, so a retry with the same idempotency key must use the same
+ * lease. The grant therefore has an idempotency key too, derived from the whole request. If the
+ * lease expires before the write is executed, the write is recorded as `leaseNotFound` and can
+ * never be applied. It then starts over as the next generation, whose idempotency keys are derived
+ * in the same way. Every retry passes through the same generations, so at most one of them writes.
  *
- * Afterwards the key's previous lease is offered for release, or a key whose TTL is set often would pile up leases (LEASES 29a).
+ * Afterwards the key's previous lease is offered for release, or a key whose TTL is set often would
+ * pile up leases (LEASES 29a).
  */
 import { kindOf } from "../core/bytes.ts";
 import { NothingHappened, OutcomeUnknown } from "../core/errors.ts";
 import type { WriteResponse } from "../core/types.ts";
 import { type Call, jsonWith } from "../transport/outcome.ts";
 import { call, remember, stillUnknown, type Transport } from "../transport/transport.ts";
-import { type CallOptions, callOptionsOf, type LeaseOption, type WriteOptions } from "./commands.ts";
+import {
+  type CallOptions,
+  callOptionsOf,
+  type LeaseOption,
+  type WriteOptions,
+} from "./commands.ts";
 import { grantCall, type RevokeOptions } from "./leases.ts";
 
 export type TtlOption = {
-  /** The key is deleted after this time, from 2,000 to 604,800,000 (7 days). It gets a lease of its own, so `lease` must be absent. */
+  /**
+   * The key is deleted after this time, from 2,000 to 604,800,000 (7 days). It gets a lease of its
+   * own, so `lease` must be absent.
+   */
   readonly ttlMs?: number | undefined;
 };
 
@@ -31,31 +42,59 @@ export type TtlWrite = {
 };
 export type PutWithTtl = (what: TtlWrite, options: WriteOptions) => Promise<WriteResponse>;
 
-type Leases = Record<"renewLease" | "revokeLease", (id: string, options: RevokeOptions) => Promise<boolean>>;
-/** Servers up to 0.3.0 lack `canRelease`. Their release can delete a key that is attached meanwhile. */
+type Leases = Record<
+  "renewLease" | "revokeLease",
+  (id: string, options: RevokeOptions) => Promise<boolean>
+>;
+/**
+ * Servers up to 0.3.0 lack `canRelease`. Their release can delete a key that is attached meanwhile.
+ */
 type Granted = { readonly id: string; readonly canRelease?: boolean };
 
-/** The cluster has recorded another outcome for the idempotency key, so no call has written the key with this lease. */
-const recordedRefusals: ReadonlySet<string> = new Set(["preconditionFailed", "idempotencyKeyReused"]);
-/** No retry needs the lease. But another endpoint, or another token, may have let an earlier call write the key. */
-const finalRefusals: ReadonlySet<string> = new Set([...recordedRefusals, "badRequest", "tooLarge", "forbidden"]);
+/**
+ * The cluster has recorded another outcome for the idempotency key, so no call has written the key
+ * with this lease.
+ */
+const recordedRefusals: ReadonlySet<string> = new Set([
+  "preconditionFailed",
+  "idempotencyKeyReused",
+]);
+/**
+ * No retry needs the lease. But another endpoint, or another token, may have let an earlier call
+ * write the key.
+ */
+const finalRefusals: ReadonlySet<string> = new Set([
+  ...recordedRefusals,
+  "badRequest",
+  "tooLarge",
+  "forbidden",
+]);
 const leaseLimits: readonly unknown[] = ["leaseLimit", "longLeaseLimit"];
 /** The timeout for revoking the lease of a call that was aborted or has timed out. */
 const lateRevokeMs = 1_000;
 const releaseMs = 3_000;
-/** The longest call for a TTL of more than an hour. Later its lease may be released as unused (spec/LEASES.md step 30). */
+/**
+ * The longest call for a TTL of more than an hour. Later its lease may be released as unused
+ * (spec/LEASES.md step 30).
+ */
 const longLease = { ttlMsAbove: 3_600_000, timeoutMsMax: 300_000 };
 
 /** @throws TypeError */
 export function ttlOf({ ttlMs, lease }: TtlOption & LeaseOption): number | undefined {
   if (ttlMs === undefined || ttlMs === null) return undefined;
   if (!Number.isInteger(ttlMs))
-    throw new TypeError(`ttlMs must be a whole number of milliseconds, not ${typeof ttlMs === "number" ? ttlMs : kindOf(ttlMs)}`);
-  if (lease !== undefined && lease !== null) throw new TypeError("ttlMs grants a lease itself: leave out either lease or ttlMs");
+    throw new TypeError(
+      `ttlMs must be a whole number of milliseconds, not ${typeof ttlMs === "number" ? ttlMs : kindOf(ttlMs)}`,
+    );
+  if (lease !== undefined && lease !== null)
+    throw new TypeError("ttlMs grants a lease itself: leave out either lease or ttlMs");
   return ttlMs;
 }
 
-/** Whether a holder may be renewing the lease. That of a `put` with a TTL has no holder, which its id shows (spec/LEASES.md step 2). */
+/**
+ * Whether a holder may be renewing the lease. That of a `put` with a TTL has no holder, which its
+ * id shows (spec/LEASES.md step 2).
+ */
 export function mayBeHeld(lease: string | undefined): boolean {
   return lease !== undefined && !lease.startsWith("ffffff", 8);
 }
@@ -66,13 +105,20 @@ export function createPutWithTtl(transport: Transport, leases: Leases): PutWithT
     const key = options.idempotencyKey == null ? undefined : String(options.idempotencyKey);
     const earlier = unsettled.get(key);
     try {
-      const written = await writeGenerations(transport, leases, what, { ...callOptionsOf(options), idempotencyKey: key });
+      const written = await writeGenerations(transport, leases, what, {
+        ...callOptionsOf(options),
+        idempotencyKey: key,
+      });
       unsettled.delete(key);
       return written;
     } catch (error) {
       if (key === undefined) throw error;
-      // As for any write, the refusal of a retry does not settle the unknown outcome of an earlier call.
-      const isRefusal = error instanceof NothingHappened && error.code !== "preconditionFailed" && error.code !== "badRequest";
+      // As for any write, the refusal of a retry does not settle the unknown outcome of an earlier
+      // call.
+      const isRefusal =
+        error instanceof NothingHappened &&
+        error.code !== "preconditionFailed" &&
+        error.code !== "badRequest";
       const thrown = isRefusal && earlier !== undefined ? stillUnknown(earlier, error) : error;
       if (thrown instanceof OutcomeUnknown) remember(unsettled, key, earlier ?? thrown);
       throw thrown;
@@ -80,7 +126,12 @@ export function createPutWithTtl(transport: Transport, leases: Leases): PutWithT
   };
 }
 
-async function writeGenerations(transport: Transport, leases: Leases, what: TtlWrite, options: WriteOptions): Promise<WriteResponse> {
+async function writeGenerations(
+  transport: Transport,
+  leases: Leases,
+  what: TtlWrite,
+  options: WriteOptions,
+): Promise<WriteResponse> {
   const { signal, idempotencyKey } = options;
   const timeoutMs = Math.min(
     options.timeoutMs ?? transport.timeoutMs,
@@ -90,34 +141,45 @@ async function writeGenerations(transport: Transport, leases: Leases, what: TtlW
   const left = () => ({ timeoutMs: timeoutMs - passedMs(), signal });
   const derived = idempotencyKey === undefined ? undefined : derivedKeys(idempotencyKey, what);
   let previous: string | undefined;
-  // Only a refused grant waits for this read. If it fails or is late, the previous lease expires by itself.
+  // Only a refused grant waits for this read. If it fails or is late, the previous lease expires by
+  // itself.
   const readPrevious = what.currentLease(left()).then(
     (lease) => (previous = mayBeHeld(lease) ? undefined : lease),
     () => undefined,
   );
   for (let generation = 0; ; generation++) {
     const grant = (replaces?: string): Call<Granted> =>
-      grantForKeyCall(what.ttlMs, replaces, { ...left(), idempotencyKey: derived?.(`lease-${generation}`) });
+      grantForKeyCall(what.ttlMs, replaces, {
+        ...left(),
+        idempotencyKey: derived?.(`lease-${generation}`),
+      });
     // LEASES 29b. Only a server that gives such a reason for a refusal knows `replaces`.
     const atLimit = async (error: unknown): Promise<Granted> => {
-      if (!(error instanceof NothingHappened) || !leaseLimits.includes(error.details["reason"])) throw error;
+      if (!(error instanceof NothingHappened) || !leaseLimits.includes(error.details["reason"]))
+        throw error;
       return call(transport, grant(await readPrevious));
     };
     const first = call(transport, { ...grant(), finalReasons: leaseLimits });
     const { id: lease, canRelease = false } = await first.catch(atLimit).catch(notWritten);
     try {
-      // An earlier call may have granted the lease long ago. Its TTL is restarted, unless that call has written the key too.
-      if (derived !== undefined && (await what.currentLease(left()).catch(() => undefined)) !== lease)
+      // An earlier call may have granted the lease long ago. Its TTL is restarted, unless that call
+      // has written the key too.
+      if (
+        derived !== undefined &&
+        (await what.currentLease(left()).catch(() => undefined)) !== lease
+      )
         await leases.renewLease(lease, left()).catch(notWritten);
       const writeKey = generation === 0 ? idempotencyKey : derived?.(`put-${generation}`);
       const written = await what.write({ ...left(), lease, idempotencyKey: writeKey });
       // The write has succeeded, so the caller neither waits for this nor learns of its failure.
-      if (canRelease && previous !== undefined && previous !== lease) call(transport, releaseCall(previous)).catch(() => false);
+      if (canRelease && previous !== undefined && previous !== lease)
+        call(transport, releaseCall(previous)).catch(() => false);
       return written;
     } catch (error) {
       if (!(error instanceof NothingHappened)) throw error;
       if (error.code === "leaseNotFound") continue;
-      // Without an idempotency key the lease is private to this call. With one, an earlier call may have written a key with it.
+      // Without an idempotency key the lease is private to this call. With one, an earlier call may
+      // have written a key with it.
       if (derived === undefined) await revokeUnused(leases, lease, left());
       else if ((canRelease ? finalRefusals : recordedRefusals).has(error.code))
         await revokeUnused(leases, lease, { ...left(), ifUnused: canRelease });
@@ -126,20 +188,43 @@ async function writeGenerations(transport: Transport, leases: Leases, what: TtlW
   }
 }
 
-function grantForKeyCall(ttlMs: number, replaces: string | undefined, options: WriteOptions): Call<Granted> {
+function grantForKeyCall(
+  ttlMs: number,
+  replaces: string | undefined,
+  options: WriteOptions,
+): Call<Granted> {
   const withBody = (body: object) => grantCall<Granted>(body, options);
-  return { ...withBody({ ttlMs, forKey: true, replaces }), without: { option: "forKey", call: () => withBody({ ttlMs }) } };
+  return {
+    ...withBody({ ttlMs, forKey: true, replaces }),
+    without: { option: "forKey", call: () => withBody({ ttlMs }) },
+  };
 }
 
 function releaseCall(lease: string): Call<{ ended: boolean }> {
   const path = `/v1/leases/${lease}/release?keepShort=true`;
-  return { method: "POST", path, effect: "idempotent", needs: "shared", timeoutMs: releaseMs, take: jsonWith<{ ended: boolean }>("ended") };
+  return {
+    method: "POST",
+    path,
+    effect: "idempotent",
+    needs: "shared",
+    timeoutMs: releaseMs,
+    take: jsonWith<{ ended: boolean }>("ended"),
+  };
 }
 
-/** A lease that cannot be revoked expires by itself. A call that was aborted or has timed out does not wait for the response. */
-async function revokeUnused(leases: Leases, lease: string, left: RevokeOptions & { readonly timeoutMs: number }): Promise<void> {
+/**
+ * A lease that cannot be revoked expires by itself. A call that was aborted or has timed out does
+ * not wait for the response.
+ */
+async function revokeUnused(
+  leases: Leases,
+  lease: string,
+  left: RevokeOptions & { readonly timeoutMs: number },
+): Promise<void> {
   const isOver = left.timeoutMs <= 0 || left.signal?.aborted === true;
-  const revoked = leases.revokeLease(lease, isOver ? { timeoutMs: lateRevokeMs, ifUnused: left.ifUnused } : left).catch(() => false);
+  const revoked = leases
+    .revokeLease(lease, isOver ? { timeoutMs: lateRevokeMs, ifUnused: left.ifUnused } : left)
+    .catch(() => false);
   if (!isOver) await revoked;
 }
 
@@ -147,18 +232,30 @@ async function revokeUnused(leases: Leases, lease: string, left: RevokeOptions &
 function notWritten(error: unknown): never {
   if (!(error instanceof OutcomeUnknown)) throw error;
   throw new NothingHappened(
-    { ...error, message: `the key was not written, because its lease was not confirmed (${error.code}): try again` },
+    {
+      ...error,
+      message: `the key was not written, because its lease was not confirmed (${error.code}): try again`,
+    },
     { cause: error },
   );
 }
 
-/** They begin with the given key, shortened to leave room, so the hash only has to tell apart requests that share that beginning. */
-function derivedKeys(idempotencyKey: string, { ttlMs, content }: TtlWrite): (step: string) => string {
+/**
+ * They begin with the given key, shortened to leave room, so the hash only has to tell apart
+ * requests that share that beginning.
+ */
+function derivedKeys(
+  idempotencyKey: string,
+  { ttlMs, content }: TtlWrite,
+): (step: string) => string {
   const hash = hashOf([new TextEncoder().encode(`${ttlMs} ${idempotencyKey}`), ...content]);
   return (step) => `${idempotencyKey.slice(0, 200)}/ttl/${hash}/${step}`;
 }
 
-/** Two 32-bit multiplicative hashes, because Web Crypto is missing on pages without HTTPS. Retries depend on it, so it must never change. */
+/**
+ * Two 32-bit multiplicative hashes, because Web Crypto is missing on pages without HTTPS. Retries
+ * depend on it, so it must never change.
+ */
 function hashOf(parts: readonly Uint8Array[]): string {
   let low = 0x811c9dc5;
   let high = 0x9e3779b9;

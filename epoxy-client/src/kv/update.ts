@@ -1,5 +1,6 @@
 /**
- * Optimistic read-modify-write: writes the new value only if no other client has changed the key since the read, and retries if one has.
+ * Optimistic read-modify-write: writes the new value only if no other client has changed the key
+ * since the read, and retries if one has.
  */
 
 import { areSame, type Bytes, toWire, type WireBytes, wireOf } from "../core/bytes.ts";
@@ -7,12 +8,23 @@ import { NothingHappened } from "../core/errors.ts";
 import { checkOptions, maxAttemptsOf } from "../core/options.ts";
 import type { Runtime } from "../core/runtime.ts";
 import type { KeyResponse, WriteResponse } from "../core/types.ts";
-import { type CallOptions, callNames, callOptionsOf, type LeaseOption, leaseOf, type WriteOptions } from "./commands.ts";
+import {
+  type CallOptions,
+  callNames,
+  callOptionsOf,
+  type LeaseOption,
+  leaseOf,
+  type WriteOptions,
+} from "./commands.ts";
 import type { Condition, Found, ReadKeyOptions } from "./keys.ts";
 
 type Operations = {
   readKey(key: Bytes | WireBytes, options: ReadKeyOptions): Promise<Found>;
-  put(key: Bytes | WireBytes, value: Bytes | WireBytes, options: WriteOptions & Condition & LeaseOption): Promise<WriteResponse>;
+  put(
+    key: Bytes | WireBytes,
+    value: Bytes | WireBytes,
+    options: WriteOptions & Condition & LeaseOption,
+  ): Promise<WriteResponse>;
   delete(key: Bytes | WireBytes, options: WriteOptions & Condition): Promise<WriteResponse>;
 };
 export type UpdateOptions = CallOptions & {
@@ -24,33 +36,49 @@ export type UpdateOptions = CallOptions & {
   readonly lease?: LeaseOption["lease"];
 };
 /**
- * Computes the new value of a key from its present value, which is null if the key is absent. Return null to delete the key, or the present
- * value to leave it as it is.
+ * Computes the new value of a key from its present value, which is null if the key is absent.
+ * Return null to delete the key, or the present value to leave it as it is.
  */
-export type Change<Next extends Bytes | WireBytes | null = Bytes | WireBytes | null> = (value: WireBytes | null) => Next | Promise<Next>;
+export type Change<Next extends Bytes | WireBytes | null = Bytes | WireBytes | null> = (
+  value: WireBytes | null,
+) => Next | Promise<Next>;
 /** The value is null only if the function of the update can return null. */
-export type UpdateResponse<Next> = Omit<KeyResponse, "value"> & { readonly value: WireBytes | Extract<Next, null> };
+export type UpdateResponse<Next> = Omit<KeyResponse, "value"> & {
+  readonly value: WireBytes | Extract<Next, null>;
+};
 
 type State = Pick<Found, "value" | "version" | "lease">;
 
 const maxAttemptsDefault = 1_000;
 const backoffMsMax = 1_000;
 
-export function createUpdate({ readKey, put, delete: remove }: Operations, timeoutDefaultMs: number, runtime: Runtime) {
+export function createUpdate(
+  { readKey, put, delete: remove }: Operations,
+  timeoutDefaultMs: number,
+  runtime: Runtime,
+) {
   /**
-   * Atomically replaces the value of a key with one that `change` computes from it. `change` runs again for each attempt, so it must have
-   * no side effects. Returns the key with its new value. The key keeps its lease, even if it is deleted between two attempts. A key
-   * that is absent from the start is created without one, unless `lease` is given.
+   * Atomically replaces the value of a key with one that `change` computes from it. `change` runs
+   * again for each attempt, so it must have no side effects. Returns the key with its new value.
+   * The key keeps its lease, even if it is deleted between two attempts. A key that is absent from
+   * the start is created without one, unless `lease` is given.
    * @throws NothingHappened `leaseNotFound` if that lease has expired or was revoked
-   * @throws NothingHappened `preconditionFailed` if other clients changed the key during every attempt
-   * @throws OutcomeUnknown if the new value may have been written, or may still be. Repeating the call can then apply the change twice
+   * @throws NothingHappened `preconditionFailed` if other clients changed the key during every
+   *   attempt
+   * @throws OutcomeUnknown if the new value may have been written, or may still be. Repeating the
+   *   call can then apply the change twice
    */
   return async function update<Next extends Bytes | WireBytes | null>(
     key: Bytes | WireBytes,
     change: Change<Next>,
     options: UpdateOptions = {},
   ): Promise<UpdateResponse<Next>> {
-    checkOptions("update", options, { ...callNames, maxAttempts: true, triesMax: true, lease: true });
+    checkOptions("update", options, {
+      ...callNames,
+      maxAttempts: true,
+      triesMax: true,
+      lease: true,
+    });
     const { timeoutMs = timeoutDefaultMs, signal } = callOptionsOf(options);
     const maxAttempts = maxAttemptsOf("update", options) ?? maxAttemptsDefault;
     const deadlineMs = runtime.nowMs() + timeoutMs;
@@ -60,24 +88,37 @@ export function createUpdate({ readKey, put, delete: remove }: Operations, timeo
     let keptLease: string | undefined;
     for (let attempt = 1; ; attempt++) {
       const { value, version } = found;
-      // The key may be absent because its lease has ended. Writing it without that lease would make it permanent.
+      // The key may be absent because its lease has ended. Writing it without that lease would make
+      // it permanent.
       if (value !== null) keptLease = found.lease;
       const given = await change(value);
-      const next = (given === null ? null : wireOf(given, "the result of update's function")) as UpdateResponse<Next>["value"];
+      const next = (
+        given === null ? null : wireOf(given, "the result of update's function")
+      ) as UpdateResponse<Next>["value"];
       const lease = next === null ? undefined : (givenLease ?? keptLease);
       const entry = { key: toWire(key), value: next, ...(lease === undefined ? {} : { lease }) };
       if (areSame(next, value) && lease === found.lease) return { ...entry, version };
       const condition = { ...left(), ifVersion: value === null ? null : version };
       const sentMs = runtime.nowMs();
       try {
-        const written = await (next === null ? remove(key, condition) : put(key, next, { ...condition, lease }));
+        const written = await (next === null
+          ? remove(key, condition)
+          : put(key, next, { ...condition, lease }));
         return { ...entry, version: written.version };
       } catch (error) {
         if (!(error instanceof NothingHappened) || error.code !== "preconditionFailed") throw error;
-        if (attempt >= maxAttempts || left().timeoutMs <= 0) throw attemptsExhausted(error, attempt);
+        if (attempt >= maxAttempts || left().timeoutMs <= 0)
+          throw attemptsExhausted(error, attempt);
         // Most conflicts are between two writers, so the first retry is immediate.
-        if (attempt > 1) await runtime.sleep(runtime.random() * backoffMs(attempt, runtime.nowMs() - sentMs, left().timeoutMs), [signal]);
-        const { current, version: now } = error.details as { current: WireBytes | null; version: number };
+        if (attempt > 1)
+          await runtime.sleep(
+            runtime.random() * backoffMs(attempt, runtime.nowMs() - sentMs, left().timeoutMs),
+            [signal],
+          );
+        const { current, version: now } = error.details as {
+          current: WireBytes | null;
+          version: number;
+        };
         found = await withLease(readKey, key, { value: current, version: now }, left);
       }
     }
@@ -85,21 +126,33 @@ export function createUpdate({ readKey, put, delete: remove }: Operations, timeo
 }
 
 /**
- * Only one of the writers that read the same version succeeds, so without backoff N writers make N²/2 writes. The backoff is exponential in
- * units of the last write's latency, which suits one datacenter as well as several regions. It leaves time for more attempts.
+ * Only one of the writers that read the same version succeeds, so without backoff N writers make
+ * N²/2 writes. The backoff is exponential in units of the last write's latency, which suits one
+ * datacenter as well as several regions. It leaves time for more attempts.
  */
 function backoffMs(attempts: number, writeMs: number, leftMs: number): number {
   return Math.min(Math.max(1, writeMs) * 2 ** attempts, backoffMsMax, leftMs / 10);
 }
 
-/** A failed condition returns the value and version, but not the lease. A local read has it if it finds the same version. */
-async function withLease(readKey: Operations["readKey"], key: Bytes | WireBytes, state: State, left: () => CallOptions): Promise<State> {
+/**
+ * A failed condition returns the value and version, but not the lease. A local read has it if it
+ * finds the same version.
+ */
+async function withLease(
+  readKey: Operations["readKey"],
+  key: Bytes | WireBytes,
+  state: State,
+  left: () => CallOptions,
+): Promise<State> {
   if (state.value === null) return state;
   const local = await readKey(key, { ...left(), read: "local" });
   return local.version === state.version ? { ...local, value: state.value } : readKey(key, left());
 }
 
-function attemptsExhausted({ code, status, endpoint, details, answer }: NothingHappened, attempts: number): NothingHappened {
+function attemptsExhausted(
+  { code, status, endpoint, details, answer }: NothingHappened,
+  attempts: number,
+): NothingHappened {
   const message = `other clients changed the key during ${attempts === 1 ? "the only attempt" : `each of ${attempts} attempts`}: nothing was written, so try again`;
   return new NothingHappened({ code, message, status, endpoint, details, answer });
 }

@@ -1,4 +1,7 @@
-/** Acquires a slot of a semaphore, or a lock in the order of arrival (spec/LEASES.md steps 19 to 24). */
+/**
+ * Acquires a slot of a semaphore, or a lock in the order of arrival (spec/LEASES.md steps 19 to
+ * 24).
+ */
 
 import type { WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
@@ -7,7 +10,15 @@ import type { LeaseHandle } from "../kv/leases.ts";
 import { type Acquirer, type ElectOptions, type Wanted, waitOf } from "./acquire.ts";
 import type { Held, LockHandle } from "./holdings.ts";
 import { limitIn, markerOf, numberedKey, recordOf, slotOf } from "./lock-keys.ts";
-import { enqueue, type Place, PlaceLost, type Session, setRecord, untilHead, versionAt } from "./lock-queue.ts";
+import {
+  enqueue,
+  type Place,
+  PlaceLost,
+  type Session,
+  setRecord,
+  untilHead,
+  versionAt,
+} from "./lock-queue.ts";
 import { listSlots, listWaiting } from "./lock-status.ts";
 import type { Turn } from "./lock-turns.ts";
 import {
@@ -23,13 +34,24 @@ import {
 } from "./lock-waits.ts";
 import { backoffAfter, isOutage } from "./outages.ts";
 
-/** `limit` is 1 for a lock. `turn` is null for an ordered call, which waits in the cluster's queue instead. */
+/**
+ * `limit` is 1 for a lock. `turn` is null for an ordered call, which waits in the cluster's queue
+ * instead.
+ */
 export type Mode = { readonly limit: number; readonly turn: Turn | null };
-type Acquired = { readonly version: number; readonly slot?: Omit<NonNullable<Held["slot"]>, "clear"> };
+type Acquired = {
+  readonly version: number;
+  readonly slot?: Omit<NonNullable<Held["slot"]>, "clear">;
+};
 type Retry = <T>(send: () => Promise<T>, lease?: LeaseHandle) => Promise<T>;
 
 /** @throws NothingHappened, OutcomeUnknown, TypeError */
-export async function acquireShared(acquirer: Acquirer, wanted: Wanted, mode: Mode, options: ElectOptions): Promise<LockHandle> {
+export async function acquireShared(
+  acquirer: Acquirer,
+  wanted: Wanted,
+  mode: Mode,
+  options: ElectOptions,
+): Promise<LockHandle> {
   const { transport, holdings } = acquirer;
   const { key, kind } = wanted;
   const call = callOptionsOf(options);
@@ -45,12 +67,17 @@ export async function acquireShared(acquirer: Acquirer, wanted: Wanted, mode: Mo
       name: key,
       owner: wanted.value,
       lease,
-      wait: () => ({ ms: leftMs(), signals: [call.signal, lease.signal], onRetry: options.onRetry }),
+      wait: () => ({
+        ms: leftMs(),
+        signals: [call.signal, lease.signal],
+        onRetry: options.onRetry,
+      }),
       read: (send) => retry(() => send(call), lease),
       async write(txn) {
         const write = { ...call, idempotencyKey: transport.requestKeys.make() };
         const [result] = (await retry(() => acquirer.txn(txn, write), lease)).results;
-        if (result === undefined || (!result.ok && result.error === "leaseNotFound")) throw new PlaceLost();
+        if (result === undefined || (!result.ok && result.error === "leaseNotFound"))
+          throw new PlaceLost();
         return result;
       },
     };
@@ -58,10 +85,12 @@ export async function acquireShared(acquirer: Acquirer, wanted: Wanted, mode: Mo
       const place = mode.turn === null ? await waitInQueue(session, waitMs) : null;
       const { version, slot } = await contend(session, acquirer.txn, mode, place);
       if (lease.signal.aborted) throw new PlaceLost();
-      const clear = (given = {}) => clearMarker(acquirer.txnOnRelease, key, mode.limit, callOptionsOf(given));
+      const clear = (given = {}) =>
+        clearMarker(acquirer.txnOnRelease, key, mode.limit, callOptionsOf(given));
       return holdings.add({ ...own, key, kind, version, slot: slot && { ...slot, clear } });
     } catch (error) {
-      // Revoking the lease leaves the queue, and undoes a write with an unknown outcome, even if that write comes later.
+      // Revoking the lease leaves the queue, and undoes a write with an unknown outcome, even if
+      // that write comes later.
       const revoked = holdings.track(lease.revoke().catch(() => undefined));
       if (!(error instanceof PlaceLost)) throw error;
       await revoked;
@@ -70,7 +99,11 @@ export async function acquireShared(acquirer: Acquirer, wanted: Wanted, mode: Mo
 }
 
 /** Retries a request during outages until the wait is over. */
-function createRetry({ transport: { runtime, closed } }: Acquirer, options: ElectOptions, leftMs: () => number): Retry {
+function createRetry(
+  { transport: { runtime, closed } }: Acquirer,
+  options: ElectOptions,
+  leftMs: () => number,
+): Retry {
   let hasResponded = false;
   return async (send, lease) => {
     for (let failures = 0; ; failures++) {
@@ -82,7 +115,10 @@ function createRetry({ transport: { runtime, closed } }: Acquirer, options: Elec
       } catch (error) {
         if (leftMs() <= 0 || !(isOutage(error, hasResponded) || isKeyExpired(error))) throw error;
         options.onRetry?.(error);
-        await runtime.sleep(Math.min(leftMs(), backoffAfter(failures, runtime)), [callOptionsOf(options).signal, closed]);
+        await runtime.sleep(Math.min(leftMs(), backoffAfter(failures, runtime)), [
+          callOptionsOf(options).signal,
+          closed,
+        ]);
         if (lease !== undefined && isKeyExpired(error)) throw new PlaceLost();
       }
     }
@@ -101,7 +137,12 @@ async function waitInQueue(session: Session, waitMs: number): Promise<Place | nu
   return place;
 }
 
-async function contend(session: Session, txn: Txn, mode: Mode, place: Place | null): Promise<Acquired> {
+async function contend(
+  session: Session,
+  txn: Txn,
+  mode: Mode,
+  place: Place | null,
+): Promise<Acquired> {
   const { name } = session;
   const { limit, turn } = mode;
   for (;;) {
@@ -117,12 +158,18 @@ async function contend(session: Session, txn: Txn, mode: Mode, place: Place | nu
     // A slot may be free by the time that this call gets the turn.
     if (await turn?.take(wait)) continue;
     const jitter = turn?.jitterMs ?? null;
-    await (theirs === null ? untilUnlocked(session, name, wait, jitter) : untilFewerSlots(session, name, limit, wait, jitter));
+    await (theirs === null
+      ? untilUnlocked(session, name, wait, jitter)
+      : untilFewerSlots(session, name, limit, wait, jitter));
   }
 }
 
 /** Steps 19 and 23. */
-async function tryAcquire(session: Session, mode: Mode, place: Place | null): Promise<Acquired | Blocked> {
+async function tryAcquire(
+  session: Session,
+  mode: Mode,
+  place: Place | null,
+): Promise<Acquired | Blocked> {
   const { limit } = mode;
   const { name, owner, lease } = session;
   const marker = markerOf(limit);
@@ -136,18 +183,32 @@ async function tryAcquire(session: Session, mode: Mode, place: Place | null): Pr
       ...(place === null ? [] : [{ key: place.key, expectVersion: place.version }]),
     ];
     const commands = [
-      { kind: "set", key: name, ...(slot === null ? { value: owner, lease: lease.id } : { value: marker }) } as const,
+      {
+        kind: "set",
+        key: name,
+        ...(slot === null ? { value: owner, lease: lease.id } : { value: marker }),
+      } as const,
       ...(slot === null ? [] : [setRecord(slot.key, { owner, limit }, lease)]),
-      ...(place === null ? [] : [setRecord(place.key, { owner, ticket: place.ticket, served: true }, lease)]),
+      ...(place === null
+        ? []
+        : [setRecord(place.key, { owner, ticket: place.ticket, served: true }, lease)]),
     ];
     const result = await session.write({ checks, commands });
-    if (result.ok) return { version: versionAt(result, 0), ...(slot && { slot: { ...slot, marker, version: versionAt(result, 1) } }) };
-    if (result.error === "checkFailed" && result.failed === 0) return { current: result.current, version: result.version };
-    if (result.error !== "checkFailed" || checks[result.failed]?.key !== slot?.key) throw new PlaceLost();
+    if (result.ok)
+      return {
+        version: versionAt(result, 0),
+        ...(slot && { slot: { ...slot, marker, version: versionAt(result, 1) } }),
+      };
+    if (result.error === "checkFailed" && result.failed === 0)
+      return { current: result.current, version: result.version };
+    if (result.error !== "checkFailed" || checks[result.failed]?.key !== slot?.key)
+      throw new PlaceLost();
   }
 }
 
-/** Chooses at random, so that concurrent clients rarely collide. Returns null if all slots are held. */
+/**
+ * Chooses at random, so that concurrent clients rarely collide. Returns null if all slots are held.
+ */
 async function findFreeSlot(session: Session, { limit, turn }: Mode): Promise<number | null> {
   const slots = await session.read((call) => listSlots(session, session.name, call));
   for (const { value, lease } of slots) {
@@ -160,8 +221,21 @@ async function findFreeSlot(session: Session, { limit, turn }: Mode): Promise<nu
   return free[Math.floor(session.transport.runtime.random() * free.length)] ?? null;
 }
 
-function mismatchError(name: WireBytes, ours: number, limit: number, isPermanent = false): NothingHappened {
-  const advice = isPermanent ? `, and has ${permanentSlotsAdvice(name)}` : ": use the same limit, or try again when it has no holders";
+function mismatchError(
+  name: WireBytes,
+  ours: number,
+  limit: number,
+  isPermanent = false,
+): NothingHappened {
+  const advice = isPermanent
+    ? `, and has ${permanentSlotsAdvice(name)}`
+    : ": use the same limit, or try again when it has no holders";
   const message = `the semaphore ${JSON.stringify(name)} is held with the limit ${limit}, not ${ours}${advice}`;
-  return new NothingHappened({ code: "limitMismatch", message, status: null, endpoint: "", details: { limit } });
+  return new NothingHappened({
+    code: "limitMismatch",
+    message,
+    status: null,
+    endpoint: "",
+    details: { limit },
+  });
 }

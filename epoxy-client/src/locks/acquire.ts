@@ -1,4 +1,7 @@
-/** Acquires a lock or leadership: writes the key with a new lease if it is absent, and otherwise waits out other holders and outages. */
+/**
+ * Acquires a lock or leadership: writes the key with a new lease if it is absent, and otherwise
+ * waits out other holders and outages.
+ */
 import { kindOf, type WireBytes } from "../core/bytes.ts";
 import { OutcomeUnknown } from "../core/errors.ts";
 import type { Expect, ProposalResponse, ResultJson } from "../core/types.ts";
@@ -7,14 +10,28 @@ import type { KeptLease, LeaseOptions } from "../kv/leases.ts";
 import type { Held, Holdings, LockHandle } from "./holdings.ts";
 import { limitIn } from "./lock-keys.ts";
 import type { Turn } from "./lock-turns.ts";
-import { clearMarker, isKeyExpired, stillHeld, type Txn, untilFewerSlots, untilUnlocked, type Watcher } from "./lock-waits.ts";
+import {
+  clearMarker,
+  isKeyExpired,
+  stillHeld,
+  type Txn,
+  untilFewerSlots,
+  untilUnlocked,
+  type Watcher,
+} from "./lock-waits.ts";
 import { backoffAfter, isOutage, type RetryOption } from "./outages.ts";
 
 export type ElectOptions = LeaseOptions &
   RetryOption & {
-    /** How long to wait for another holder or an outage; 0 for a single attempt. By default the call waits until it has the key. */
+    /**
+     * How long to wait for another holder or an outage; 0 for a single attempt. By default the call
+     * waits until it has the key.
+     */
     readonly waitMs?: number | undefined;
-    /** Waits in a queue, and is served in the order of arrival among the waiters that have this option. */
+    /**
+     * Waits in a queue, and is served in the order of arrival among the waiters that have this
+     * option.
+     */
     readonly ordered?: boolean | undefined;
   };
 export type Acquirer = Watcher & {
@@ -23,12 +40,22 @@ export type Acquirer = Watcher & {
   /** Like `txn`, but it still works while the client closes. */
   readonly txnOnRelease: Txn;
   keepLease(options: LeaseOptions): Promise<KeptLease>;
-  checkAndSet(key: WireBytes, expect: Expect, newValue: WireBytes, options: CommandOptions & LeaseOption): Promise<ProposalResponse>;
+  checkAndSet(
+    key: WireBytes,
+    expect: Expect,
+    newValue: WireBytes,
+    options: CommandOptions & LeaseOption,
+  ): Promise<ProposalResponse>;
 };
 export type Wanted = Pick<Held, "key" | "kind"> & { readonly value: WireBytes };
 
 /** @throws NothingHappened, OutcomeUnknown, TypeError */
-export async function acquire(acquirer: Acquirer, wanted: Wanted, turn: Turn, options: ElectOptions): Promise<LockHandle> {
+export async function acquire(
+  acquirer: Acquirer,
+  wanted: Wanted,
+  turn: Turn,
+  options: ElectOptions,
+): Promise<LockHandle> {
   const { transport, holdings } = acquirer;
   const { runtime, closed } = transport;
   const { key, kind } = wanted;
@@ -43,19 +70,28 @@ export async function acquire(acquirer: Acquirer, wanted: Wanted, turn: Turn, op
       let isSemaphore: boolean;
       try {
         attempt = await claim.attempt();
-        const limit = attempt.result?.ok === false && "current" in attempt.result ? limitIn(attempt.result.current ?? null) : null;
+        const limit =
+          attempt.result?.ok === false && "current" in attempt.result
+            ? limitIn(attempt.result.current ?? null)
+            : null;
         isSemaphore = limit !== null;
-        // The last holder of a semaphore may have died and left its marker (spec/LEASES.md step 20).
+        // The last holder of a semaphore may have died and left its marker (spec/LEASES.md
+        // step 20).
         if (limit !== null && (await clearMarker(acquirer.txn, key, limit, call))) continue;
       } catch (error) {
-        if (leftMs() <= 0 || !(isOutage(error, claim.hasResponded()) || isKeyExpired(error))) throw error;
+        if (leftMs() <= 0 || !(isOutage(error, claim.hasResponded()) || isKeyExpired(error)))
+          throw error;
         options.onRetry?.(error);
-        await runtime.sleep(Math.min(leftMs(), backoffAfter(failures++, runtime)), [call.signal, closed]);
+        await runtime.sleep(Math.min(leftMs(), backoffAfter(failures++, runtime)), [
+          call.signal,
+          closed,
+        ]);
         continue;
       }
       failures = 0;
       const { own, result } = attempt;
-      if (result?.ok === true && !own.lease.signal.aborted) return holdings.add({ ...own, key, kind, version: Number(result.version) });
+      if (result?.ok === true && !own.lease.signal.aborted)
+        return holdings.add({ ...own, key, kind, version: Number(result.version) });
       if (result?.ok === false && result.error === "expectedValueDoesNotMatch") {
         if (leftMs() <= 0) throw await stillHeld(acquirer, key, 1, result, call.signal);
         await turn.take(wait());
@@ -64,33 +100,44 @@ export async function acquire(acquirer: Acquirer, wanted: Wanted, turn: Turn, op
           ? untilFewerSlots(acquirer, key, 1, wait(), turn.jitterMs)
           : untilUnlocked(acquirer, key, wait(), turn.jitterMs));
       } else {
-        // The lease was lost before the write's response arrived. If the write was applied, revoking the lease frees the key.
+        // The lease was lost before the write's response arrived. If the write was applied,
+        // revoking the lease frees the key.
         await claim.abandon();
       }
     }
   } catch (error) {
-    // If the write's outcome is unknown, the key may belong to this lease. Revoking the lease removes it, even if the write comes later.
+    // If the write's outcome is unknown, the key may belong to this lease. Revoking the lease
+    // removes it, even if the write comes later.
     void holdings.track(claim.abandon());
     throw error;
   }
 }
 
-/** Digits as text are accepted, because the value often comes from an environment variable. @throws TypeError */
+/**
+ * Digits as text are accepted, because the value often comes from an environment variable.
+ * @throws TypeError
+ */
 export function waitOf({ waitMs = Number.POSITIVE_INFINITY }: ElectOptions): number {
   if (!Number.isNaN(Number(waitMs))) return Number(waitMs);
   const given = typeof waitMs === "number" ? "NaN" : kindOf(waitMs);
-  throw new TypeError(`waitMs must be a number of milliseconds, not ${given}: to wait without a limit, leave it out`);
+  throw new TypeError(
+    `waitMs must be a number of milliseconds, not ${given}: to wait without a limit, leave it out`,
+  );
 }
 
 type Attempt = { readonly own: KeptLease; readonly result: ResultJson | undefined };
 
 /** The lease of a waiter, and its conditional write. */
-function createClaim({ transport, holdings, keepLease, checkAndSet }: Acquirer, { key, value }: Wanted, options: LeaseOptions) {
+function createClaim(
+  { transport, holdings, keepLease, checkAndSet }: Acquirer,
+  { key, value }: Wanted,
+  options: LeaseOptions,
+) {
   let own: KeptLease | null = null;
   let hasResponded = false;
   /**
-   * The idempotency key of a write with an unknown outcome. That write is repeated until its result is known. A new write could fail
-   * against our own earlier one, and we would wait for ourselves.
+   * The idempotency key of a write with an unknown outcome. That write is repeated until its result
+   * is known. A new write could fail against our own earlier one, and we would wait for ourselves.
    */
   let unresolved: string | null = null;
   const abandon = async (): Promise<void> => {
@@ -109,7 +156,10 @@ function createClaim({ transport, holdings, keepLease, checkAndSet }: Acquirer, 
       const write = { ...callOptionsOf(options), lease: own.lease, idempotencyKey };
       unresolved = null;
       try {
-        return { own, result: (await checkAndSet(key, { expectOneOf: [null] }, value, write)).results[0] };
+        return {
+          own,
+          result: (await checkAndSet(key, { expectOneOf: [null] }, value, write)).results[0],
+        };
       } catch (error) {
         if (isKeyExpired(error)) await abandon();
         else if (error instanceof OutcomeUnknown) unresolved = idempotencyKey;

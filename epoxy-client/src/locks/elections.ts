@@ -15,41 +15,73 @@ import { asHeldBySelf } from "./lock-waits.ts";
 import type { RetryOption } from "./outages.ts";
 
 export type LockOptions = ElectOptions & {
-  /** How many clients may hold the name at once, from 1 to 500. Above 1 it is a semaphore. Default: 1. */
+  /**
+   * How many clients may hold the name at once, from 1 to 500. Above 1 it is a semaphore. Default:
+   * 1.
+   */
   readonly limit?: number | undefined;
   /** Names this holder or waiter in `lockStatus`. Default: "locked". */
   readonly owner?: string | undefined;
 };
 type Work<T> = (held: LockHandle) => T | Promise<T>;
 
-const electNames: Names<ElectOptions> = { ...callNames, ttlMs: true, waitMs: true, onRetry: true, ordered: true };
+const electNames: Names<ElectOptions> = {
+  ...callNames,
+  ttlMs: true,
+  waitMs: true,
+  onRetry: true,
+  ordered: true,
+};
 const lockNames: Names<LockOptions> = { ...electNames, limit: true, owner: true };
 
 export function createElections(parts: Acquirer) {
   const { transport, holdings, readKey } = parts;
   const acquirer = { ...parts, turnOf: createTurns(transport) };
-  async function elect(name: Bytes | WireBytes, value: Bytes | WireBytes, options: ElectOptions = {}): Promise<LockHandle> {
+  async function elect(
+    name: Bytes | WireBytes,
+    value: Bytes | WireBytes,
+    options: ElectOptions = {},
+  ): Promise<LockHandle> {
     checkOptions("elect", options, electNames);
     return holdings.track(
-      acquireAs(acquirer, { key: wireOf(name, "a key"), value: wireOf(value, "a value"), kind: "leadership" }, 1, options),
+      acquireAs(
+        acquirer,
+        { key: wireOf(name, "a key"), value: wireOf(value, "a value"), kind: "leadership" },
+        1,
+        options,
+      ),
     );
   }
   return {
     /**
-     * Waits until the key is absent, and writes this value there. The key is deleted when its holder releases it, closes the client or
-     * dies.
-     * @throws NothingHappened `held` if another client still holds the key after `waitMs`. The last error if an outage lasts until then
+     * Waits until the key is absent, and writes this value there. The key is deleted when its
+     * holder releases it, closes the client or dies.
+     * @throws NothingHappened `held` if another client still holds the key after `waitMs`. The last
+     *   error if an outage lasts until then
      */
     elect: elect as HandleMethod<Parameters<typeof elect>, Holding, LockHandle>,
     /**
-     * The value of the present leader, or null without one, and then each new one, until the signal is aborted. It waits out outages.
+     * The value of the present leader, or null without one, and then each new one, until the signal
+     * is aborted. It waits out outages.
      * @throws NothingHappened if a request is refused
      */
-    async *leader(name: Bytes | WireBytes, options: Pick<CallOptions, "signal"> & RetryOption = {}): AsyncGenerator<WireBytes | null> {
+    async *leader(
+      name: Bytes | WireBytes,
+      options: Pick<CallOptions, "signal"> & RetryOption = {},
+    ): AsyncGenerator<WireBytes | null> {
       checkOptions("leader", options, { signal: true, onRetry: true });
-      const following = { signal: callOptionsOf(options).signal, onRetry: options.onRetry, hasResponded: false };
+      const following = {
+        signal: callOptionsOf(options).signal,
+        onRetry: options.onRetry,
+        hasResponded: false,
+      };
       let wasVacant = false;
-      for await (const { value } of followKey(transport, readKey, wireOf(name, "a key"), following)) {
+      for await (const { value } of followKey(
+        transport,
+        readKey,
+        wireOf(name, "a key"),
+        following,
+      )) {
         // The marker of a semaphore names no leader.
         const isVacant = value === null || limitIn(value) !== null;
         if (!isVacant || !wasVacant) yield isVacant ? null : value;
@@ -57,17 +89,29 @@ export function createElections(parts: Acquirer) {
       }
     },
     /**
-     * Runs `work` while holding the lock: `lock(name, work)` or `lock(name, options, work)`. `work` must stop when its `signal` is aborted,
-     * and send its fencing `token` to the protected resource, since no lock can stop a process that resumes after a pause.
-     * @throws NothingHappened `held` if another client still holds the lock after `waitMs`. The last error if an outage lasts until then.
-     * `limitMismatch` if the semaphore is held with another `limit`
+     * Runs `work` while holding the lock: `lock(name, work)` or `lock(name, options, work)`. `work`
+     * must stop when its `signal` is aborted, and send its fencing `token` to the protected
+     * resource, since no lock can stop a process that resumes after a pause.
+     * @throws NothingHappened `held` if another client still holds the lock after `waitMs`. The
+     *   last error if an outage lasts until then. `limitMismatch` if the semaphore is held with
+     *   another `limit`
      */
-    async lock<T>(name: Bytes | WireBytes, ...given: [work: Work<T>] | [options: LockOptions, work: Work<T>]): Promise<T> {
+    async lock<T>(
+      name: Bytes | WireBytes,
+      ...given: [work: Work<T>] | [options: LockOptions, work: Work<T>]
+    ): Promise<T> {
       const [options, work]: [LockOptions, Work<T>] = given.length === 1 ? [{}, given[0]] : given;
       checkOptions("lock", options, lockNames);
-      if (typeof work !== "function") throw new TypeError("lock needs the function that runs under the lock: lock(name, options, work)");
+      if (typeof work !== "function")
+        throw new TypeError(
+          "lock needs the function that runs under the lock: lock(name, options, work)",
+        );
       const run = async () => {
-        const wanted = { key: wireOf(name, "a key"), value: wireOf(options.owner ?? defaultOwner, "owner"), kind: "lock" } as const;
+        const wanted = {
+          key: wireOf(name, "a key"),
+          value: wireOf(options.owner ?? defaultOwner, "owner"),
+          kind: "lock",
+        } as const;
         const held = await acquireAs(acquirer, wanted, options.limit ?? 1, options);
         try {
           return await work(held);
@@ -79,7 +123,8 @@ export function createElections(parts: Acquirer) {
       return holdings.track(run());
     },
     /**
-     * Who holds a lock, a semaphore or a leadership, and who waits in its queue. It needs only permission to read.
+     * Who holds a lock, a semaphore or a leadership, and who waits in its queue. It needs only
+     * permission to read.
      * @throws NothingHappened
      */
     async lockStatus(name: Bytes | WireBytes, options: CallOptions = {}): Promise<LockStatus> {
@@ -97,24 +142,40 @@ async function acquireAs(
   options: ElectOptions,
 ): Promise<LockHandle> {
   const ordered = options.ordered ?? false;
-  if (typeof ordered !== "boolean") throw new TypeError(`ordered must be true or false, not ${kindOf(ordered)}`);
+  if (typeof ordered !== "boolean")
+    throw new TypeError(`ordered must be true or false, not ${kindOf(ordered)}`);
   if (!Number.isInteger(limit) || limit < 1 || limit > limitMax)
-    throw new TypeError(`limit must be an integer from 1 to ${limitMax}, not ${typeof limit === "number" ? limit : kindOf(limit)}`);
-  if (limitIn(wanted.value) !== null) throw new TypeError(`the value ${wanted.value} is reserved for semaphores: choose another one`);
+    throw new TypeError(
+      `limit must be an integer from 1 to ${limitMax}, not ${typeof limit === "number" ? limit : kindOf(limit)}`,
+    );
+  if (limitIn(wanted.value) !== null)
+    throw new TypeError(`the value ${wanted.value} is reserved for semaphores: choose another one`);
   const isPlain = limit === 1 && !ordered;
   const { length } = fromWire(wanted.key);
   if (!isPlain && (length < 1 || length > nameBytesMax))
-    throw new TypeError(`the name of a semaphore or an ordered lock must have 1 to ${nameBytesMax} bytes, not ${length}`);
+    throw new TypeError(
+      `the name of a semaphore or an ordered lock must have 1 to ${nameBytesMax} bytes, not ${length}`,
+    );
   const explain = (error: unknown): never => {
-    throw acquirer.holdings.countOf(wanted.key) >= limit ? asHeldBySelf(error, wanted.key, limit) : error;
+    throw acquirer.holdings.countOf(wanted.key) >= limit
+      ? asHeldBySelf(error, wanted.key, limit)
+      : error;
   };
-  if (ordered) return acquireShared(acquirer, wanted, { limit, turn: null }, options).catch(explain);
+  if (ordered)
+    return acquireShared(acquirer, wanted, { limit, turn: null }, options).catch(explain);
   const onRetry: ElectOptions["onRetry"] = (error) => {
     turn.report(error);
     options.onRetry?.(error);
   };
-  const reporting = { ...callOptionsOf(options), ttlMs: options.ttlMs, waitMs: options.waitMs, onRetry };
+  const reporting = {
+    ...callOptionsOf(options),
+    ttlMs: options.ttlMs,
+    waitMs: options.waitMs,
+    onRetry,
+  };
   const turn = acquirer.turnOf(wanted.key, limit);
-  const acquiring = isPlain ? acquire(acquirer, wanted, turn, reporting) : acquireShared(acquirer, wanted, { limit, turn }, reporting);
+  const acquiring = isPlain
+    ? acquire(acquirer, wanted, turn, reporting)
+    : acquireShared(acquirer, wanted, { limit, turn }, reporting);
   return acquiring.finally(turn.leave).catch(explain);
 }

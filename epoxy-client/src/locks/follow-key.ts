@@ -1,4 +1,7 @@
-/** Follows the state of one key across outages and partitions, for `leader` and for clients that wait for a lock. */
+/**
+ * Follows the state of one key across outages and partitions, for `leader` and for clients that
+ * wait for a lock.
+ */
 import { areSame, type WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import type { ProgressEvent, WatchEvent } from "../core/types.ts";
@@ -18,15 +21,24 @@ export type FollowOptions = RetryOption & {
   readonly hasResponded: boolean;
 };
 
-/** A datacenter with a quorum sends a progress event each second. A partitioned one sends only heartbeats. */
+/**
+ * A datacenter with a quorum sends a progress event each second. A partitioned one sends only
+ * heartbeats.
+ */
 const progressTimeoutMs = 5_000;
 
 /**
- * Yields the current state of the key, and then each new one, until the signal is aborted or the client is closed.
+ * Yields the current state of the key, and then each new one, until the signal is aborted or the
+ * client is closed.
  *
  * @throws NothingHappened if a request is refused
  */
-export async function* followKey(transport: Transport, readKey: Reader, key: WireBytes, options: FollowOptions): AsyncGenerator<KeyState> {
+export async function* followKey(
+  transport: Transport,
+  readKey: Reader,
+  key: WireBytes,
+  options: FollowOptions,
+): AsyncGenerator<KeyState> {
   const { runtime, endpoints, closed } = transport;
   const { signal, onRetry } = options;
   const isOver = () => closed.aborted || signal?.aborted === true;
@@ -36,15 +48,19 @@ export async function* followKey(transport: Transport, readKey: Reader, key: Wir
   let mustRead = false;
   for (let failures = 0; !isOver(); failures++) {
     const [url = ""] = endpoints.order();
-    // Every other attempt after a failure is a plain read, so that a client that cannot watch (the server's limit) still polls.
-    const events: AsyncIterable<Seen> | Seen[] = mustRead ? ["gap"] : eventsAt(transport, readKey, url, { key, signal, isLegacy });
+    // Every other attempt after a failure is a plain read, so that a client that cannot watch (the
+    // server's limit) still polls.
+    const events: AsyncIterable<Seen> | Seen[] = mustRead
+      ? ["gap"]
+      : eventsAt(transport, readKey, url, { key, signal, isLegacy });
     try {
       for await (const seen of events) {
         if (seen === "progress") {
           failures = 0;
           continue;
         }
-        // A linearizable read always counts, even with a lower version: a purged tombstone has version 0. The stream may lag behind it.
+        // A linearizable read always counts, even with a lower version: a purged tombstone has
+        // version 0. The stream may lag behind it.
         if (seen !== "gap" && last !== null && seen.version <= last.version) continue;
         const state: KeyState = seen === "gap" ? await readKey(key, { signal }) : seen;
         const isNews = last === null || !isSameState(last, state);
@@ -56,7 +72,8 @@ export async function* followKey(transport: Transport, readKey: Reader, key: Wir
     } catch (error) {
       if (isOver()) return;
       // Servers of the first release refuse the parameters `key` and `progress`.
-      const isTooOld: boolean = !isLegacy && !mustRead && error instanceof NothingHappened && error.status === 400;
+      const isTooOld: boolean =
+        !isLegacy && !mustRead && error instanceof NothingHappened && error.status === 400;
       isLegacy = isTooOld;
       if (isTooOld) continue;
       if (!isOutage(error, hasResponded)) throw error;
@@ -81,12 +98,19 @@ type Watched = {
 };
 
 /**
- * The events of the key, or with `isPrefix` of all keys that begin with it, at one datacenter, starting with a gap. They end
- * without an error if another datacenter responds while this one is silent.
+ * The events of the key, or with `isPrefix` of all keys that begin with it, at one datacenter,
+ * starting with a gap. They end without an error if another datacenter responds while this one is
+ * silent.
  *
- * @throws NothingHappened if the watch fails or makes no progress. The client then prefers other endpoints
+ * @throws NothingHappened if the watch fails or makes no progress. The client then prefers other
+ *   endpoints
  */
-export async function* eventsAt(transport: Transport, readKey: Reader, url: string, watched: Watched): AsyncGenerator<Seen> {
+export async function* eventsAt(
+  transport: Transport,
+  readKey: Reader,
+  url: string,
+  watched: Watched,
+): AsyncGenerator<Seen> {
   const { key, signal, isLegacy, isPrefix = false } = watched;
   const { runtime, endpoints } = transport;
   const pinned = { ...transport, maxAttempts: 1, endpoints: pinnedTo(endpoints, url) };
@@ -102,12 +126,15 @@ export async function* eventsAt(transport: Transport, readKey: Reader, url: stri
     foundElsewhere = found;
     leave();
   };
-  const standby = isLegacy ? null : startStandby(transport, { url, key, isPrefix, readKey, leave: leaveWith });
+  const standby = isLegacy
+    ? null
+    : startStandby(transport, { url, key, isPrefix, readKey, leave: leaveWith });
   // The consumer may never ask for another event.
   onAbort(leaving.signal, () => standby?.stop());
   try {
     for (;;) {
-      // The timeout runs only while we wait for the stream, so that a slow consumer is not taken for a partition.
+      // The timeout runs only while we wait for the stream, so that a slow consumer is not taken
+      // for a partition.
       const cancel = isLegacy ? undefined : runtime.after(progressTimeoutMs, leave);
       const { done, value } = await events.next().finally(cancel);
       if (done === true) break;

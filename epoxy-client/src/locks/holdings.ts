@@ -1,8 +1,9 @@
 /**
- * The locks and leaderships that one client holds. Checks that their keys are still theirs, and releases them when the client closes.
+ * The locks and leaderships that one client holds. Checks that their keys are still theirs, and
+ * releases them when the client closes.
  *
- * The check polls instead of watching. A watch for each lock would use up a browser's six connections per host and the server's limit on
- * watchers, and would keep a Node process alive.
+ * The check polls instead of watching. A watch for each lock would use up a browser's six
+ * connections per host and the server's limit on watchers, and would keep a Node process alive.
  */
 import type { WireBytes } from "../core/bytes.ts";
 import type { ReadMode } from "../core/types.ts";
@@ -11,18 +12,27 @@ import type { KeptLease, Lease, LeaseHandle } from "../kv/leases.ts";
 import type { Transport } from "../transport/transport.ts";
 import type { KeyState, Reader } from "./follow-key.ts";
 
-/** A `LockHandle` without the methods added in 0.2.0. Programs build objects of this type, so it must not gain required members. */
+/**
+ * A `LockHandle` without the methods added in 0.2.0. Programs build objects of this type, so it
+ * must not gain required members.
+ */
 export type Holding = Pick<Lease, "signal" | "isSure" | "end"> & {
-  /** The fencing token. It grows with each holder, so a resource can refuse the writes of an earlier one. */
+  /**
+   * The fencing token. It grows with each holder, so a resource can refuse the writes of an earlier
+   * one.
+   */
   readonly token: number;
 };
 /**
- * A lock or a leadership that this client holds. `signal` is also aborted, and `isValid()` turns false, about a second after another write
- * has deleted the key or detached it from its lease.
+ * A lock or a leadership that this client holds. `signal` is also aborted, and `isValid()` turns
+ * false, about a second after another write has deleted the key or detached it from its lease.
  */
 export type LockHandle = Holding &
   Pick<LeaseHandle, "isValid"> & {
-    /** The lease of this holder. Keys that are written with it are deleted when the lock is released or expires. */
+    /**
+     * The lease of this holder. Keys that are written with it are deleted when the lock is released
+     * or expires.
+     */
     readonly lease: LeaseHandle;
     /** Which slot of a semaphore this is, from 0 to below its limit. It is 0 for a lock. */
     readonly slot: number;
@@ -32,14 +42,20 @@ export type LockHandle = Holding &
      */
     release(options?: CallOptions): Promise<void>;
   };
-/** `version`: of the write that acquired the key. `kind`: `close` releases leadership at once, and a lock when its work has returned. */
+/**
+ * `version`: of the write that acquired the key. `kind`: `close` releases leadership at once, and a
+ * lock when its work has returned.
+ */
 export type Held = KeptLease & {
   readonly key: WireBytes;
   readonly version: number;
   readonly kind: "lock" | "leadership";
   readonly slot?: Slot | undefined;
 };
-/** In a semaphore, the slot's key has the lease, and the name's key has `marker`. `clear` deletes the marker if no holder is left. */
+/**
+ * In a semaphore, the slot's key has the lease, and the name's key has `marker`. `clear` deletes
+ * the marker if no holder is left.
+ */
 type Slot = {
   readonly index: number;
   readonly key: WireBytes;
@@ -57,18 +73,27 @@ export type Holdings = {
   close(): Promise<void>;
 };
 
-/** How long `close` waits for work under a lock. It is bounded, because the work may ignore its signal or await `close` itself. */
+/**
+ * How long `close` waits for work under a lock. It is bounded, because the work may ignore its
+ * signal or await `close` itself.
+ */
 export const closeGraceMs = 5_000;
 const checkEveryMs = 1_000;
 /** A client with more locks checks them in rotation. */
 const keysPerCheck = 100;
-/** Local reads cost no round trip between datacenters, but miss a change while their datacenter is partitioned. */
+/**
+ * Local reads cost no round trip between datacenters, but miss a change while their datacenter is
+ * partitioned.
+ */
 const linearizableEvery = 3;
 const checkTimeoutMs = 3_000;
 
 type Entry = Held & { readonly holding: LockHandle; checks: number; isChecking: boolean };
 
-export function createHoldings({ runtime, closed, multiplexers }: Transport, readKey: Reader): Holdings {
+export function createHoldings(
+  { runtime, closed, multiplexers }: Transport,
+  readKey: Reader,
+): Holdings {
   const entries = new Set<Entry>();
   const inFlight = new Set<Promise<unknown>>();
   let isPolling = false;
@@ -83,7 +108,12 @@ export function createHoldings({ runtime, closed, multiplexers }: Transport, rea
 
   async function check(entry: Entry): Promise<void> {
     const read: ReadMode = ++entry.checks % linearizableEvery === 0 ? "linearizable" : "local";
-    const options = { read, timeoutMs: checkTimeoutMs, maxAttempts: multiplexers.size, signal: entry.lease.signal };
+    const options = {
+      read,
+      timeoutMs: checkTimeoutMs,
+      maxAttempts: multiplexers.size,
+      signal: entry.lease.signal,
+    };
     const readSince = async ({ key, version }: Pick<Held, "key" | "version">) => {
       // A failed read proves nothing. If the outage lasts, the lease expires.
       const found = await readKey(key, options).catch(() => null);
@@ -91,7 +121,10 @@ export function createHoldings({ runtime, closed, multiplexers }: Transport, rea
       return found === null || (read === "local" && found.version <= version) ? null : found;
     };
     entry.isChecking = true;
-    const [leased, marker] = await Promise.all([readSince(entry.slot ?? entry), entry.slot === undefined ? null : readSince(entry)]);
+    const [leased, marker] = await Promise.all([
+      readSince(entry.slot ?? entry),
+      entry.slot === undefined ? null : readSince(entry),
+    ]);
     entry.isChecking = false;
     if (leased !== null && leased.lease !== entry.lease.id) loseTo(entry, leased);
     else if (marker !== null && marker.value !== entry.slot?.marker) loseTo(entry, marker);
@@ -114,14 +147,19 @@ export function createHoldings({ runtime, closed, multiplexers }: Transport, rea
 
   return {
     track,
-    countOf: (name) => [...entries].filter(({ key, lease }) => JSON.stringify(key) === JSON.stringify(name) && lease.isValid()).length,
+    countOf: (name) =>
+      [...entries].filter(
+        ({ key, lease }) => JSON.stringify(key) === JSON.stringify(name) && lease.isValid(),
+      ).length,
     add(held) {
       const { signal, isValid, tokenBase } = held.lease;
       let release: Promise<void> | undefined;
       const releaseAs = (call: string) => async (options?: CallOptions) => {
         entries.delete(entry);
-        // After `close` nothing can be sent, so the result is that of the release that `close` made.
-        if (release === undefined || !closed.aborted) release = track(releaseHeld(held, call, options));
+        // After `close` nothing can be sent, so the result is that of the release that `close`
+        // made.
+        if (release === undefined || !closed.aborted)
+          release = track(releaseHeld(held, call, options));
         return release;
       };
       const holding = {
@@ -140,7 +178,8 @@ export function createHoldings({ runtime, closed, multiplexers }: Transport, rea
       return holding;
     },
     async close() {
-      for (const { kind, holding } of entries) if (kind === "leadership") holding.release().catch(() => undefined);
+      for (const { kind, holding } of entries)
+        if (kind === "leadership") holding.release().catch(() => undefined);
       if (inFlight.size === 0) return;
       const drained = new AbortController();
       void (async () => {
@@ -154,10 +193,18 @@ export function createHoldings({ runtime, closed, multiplexers }: Transport, rea
 
 function loseTo({ lose }: Held, found: KeyState): void {
   if (found.value === null) lose("deleted", "the key was deleted, or its lease was revoked");
-  else lose("replaced", `the key was overwritten ${found.lease === undefined ? "without its lease" : "with another lease"}`);
+  else
+    lose(
+      "replaced",
+      `the key was overwritten ${found.lease === undefined ? "without its lease" : "with another lease"}`,
+    );
 }
 
-async function releaseHeld({ revokeAs, slot }: Held, call: string, options: CallOptions | undefined): Promise<void> {
+async function releaseHeld(
+  { revokeAs, slot }: Held,
+  call: string,
+  options: CallOptions | undefined,
+): Promise<void> {
   await revokeAs(call, options);
   // If this fails, the next client that finds the marker in its way clears it.
   await slot?.clear(options).catch(() => undefined);

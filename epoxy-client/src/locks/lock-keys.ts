@@ -1,10 +1,18 @@
 /** The keys and values of semaphores and of queues of waiters (spec/LEASES.md step 18). */
 import { type Bytes, fromWire, toBytes, type WireBytes, wireOf } from "../core/bytes.ts";
 
-/** A key that belongs to the lock or semaphore `name`: a holder's slot, a waiter's entry in the queue, or the queue's tail. */
+/**
+ * A key that belongs to the lock or semaphore `name`: a holder's slot, a waiter's entry in the
+ * queue, or the queue's tail.
+ */
 export type LockKey = { readonly name: WireBytes; readonly kind: "slot" | "queue" | "tail" };
 /** The value of a slot has `limit`. That of a queue entry gains `ticket`, and then `served`. */
-export type LockRecord = { readonly owner: WireBytes; readonly limit?: number; readonly ticket?: number; readonly served?: boolean };
+export type LockRecord = {
+  readonly owner: WireBytes;
+  readonly limit?: number;
+  readonly ticket?: number;
+  readonly served?: boolean;
+};
 
 /** One transaction checks all slots, and may have 512 checks. */
 export const limitMax = 500;
@@ -17,12 +25,19 @@ export const nameBytesMax = keyBytesMax - suffixBytesMax;
 export const cellsMax = 10 ** digits.queue;
 const suffixPattern = /\/\.lock\/(?:(slot)\/\d{3}|(queue)\/\d{8}|tail)$/;
 
-/** Tells which lock or semaphore a key belongs to. Returns null for any other key, including the lock's own. @throws TypeError */
+/**
+ * Tells which lock or semaphore a key belongs to. Returns null for any other key, including the
+ * lock's own.
+ * @throws TypeError
+ */
 export function parseLockKey(key: Bytes | WireBytes): LockKey | null {
   const bytes = toBytes(key, "a key");
   const match = suffixPattern.exec(String.fromCharCode(...bytes.subarray(-suffixBytesMax)));
   if (match === null || match[0].length === bytes.length) return null;
-  return { name: wireOf(bytes.subarray(0, -match[0].length), "a key"), kind: (match[1] ?? match[2] ?? "tail") as LockKey["kind"] };
+  return {
+    name: wireOf(bytes.subarray(0, -match[0].length), "a key"),
+    kind: (match[1] ?? match[2] ?? "tail") as LockKey["kind"],
+  };
 }
 
 export function prefixOf(name: WireBytes, kind: "slot" | "queue"): WireBytes {
@@ -47,7 +62,10 @@ export function markerOf(limit: number): string {
 
 /** The limit that a marker names, or null for any other value. */
 export function limitIn(value: WireBytes | null): number | null {
-  const limit = typeof value === "string" ? Number(/^epoxy-semaphore:([1-9]\d*)$/.exec(value)?.[1]) : Number.NaN;
+  const limit =
+    typeof value === "string"
+      ? Number(/^epoxy-semaphore:([1-9]\d*)$/.exec(value)?.[1])
+      : Number.NaN;
   return limit <= limitMax ? limit : null;
 }
 
@@ -62,5 +80,7 @@ export function recordOf(value: WireBytes | null): LockRecord | null {
 }
 
 function withSuffix(name: WireBytes, suffix: string): WireBytes {
-  return typeof name === "string" ? name + suffix : wireOf(Uint8Array.of(...fromWire(name), ...fromWire(suffix)), "a key");
+  return typeof name === "string"
+    ? name + suffix
+    : wireOf(Uint8Array.of(...fromWire(name), ...fromWire(suffix)), "a key");
 }

@@ -8,18 +8,28 @@ import { cellsMax, type LockRecord, numberedKey, recordOf, tailOf } from "./lock
 import { listWaiting, type QueueEntry } from "./lock-status.ts";
 import { heldError, untilKey, type Wait, type Watcher } from "./lock-waits.ts";
 
-/** One attempt to acquire, with one lease. `read` and `write` retry during outages, and throw `PlaceLost` once the lease is lost. */
+/**
+ * One attempt to acquire, with one lease. `read` and `write` retry during outages, and throw
+ * `PlaceLost` once the lease is lost.
+ */
 export type Session = Watcher & {
   readonly name: WireBytes;
   readonly owner: WireBytes;
   readonly lease: LeaseHandle;
   read<T>(send: (call: CallOptions) => Promise<T>): Promise<T>;
-  write(txn: Omit<TxnJson, "kind">): Promise<Exclude<ResultJson, { readonly error: "leaseNotFound" }>>;
+  write(
+    txn: Omit<TxnJson, "kind">,
+  ): Promise<Exclude<ResultJson, { readonly error: "leaseNotFound" }>>;
   /** What is left of the call's wait. */
   wait(): Wait;
 };
 /** The waiter's own entry. */
-export type Place = { readonly key: WireBytes; readonly version: number; readonly ticket: number; readonly predecessor: Link | null };
+export type Place = {
+  readonly key: WireBytes;
+  readonly version: number;
+  readonly ticket: number;
+  readonly predecessor: Link | null;
+};
 type Link = Pick<QueueEntry, "key" | "lease">;
 
 /** The lease or the queue entry is gone, so the call starts again (step 24). */
@@ -44,9 +54,17 @@ export async function enqueue(session: Session): Promise<Place> {
     if (!result.ok) continue;
     const ticket = lease.tokenBase + versionAt(result, 1);
     const checks = [{ key, expectVersion: versionAt(result, 2) }];
-    const numbered = await session.write({ checks, commands: [setRecord(key, { owner, ticket }, lease)] });
+    const numbered = await session.write({
+      checks,
+      commands: [setRecord(key, { owner, ticket }, lease)],
+    });
     if (!numbered.ok) throw new PlaceLost();
-    return { key, version: versionAt(numbered, 0), ticket, predecessor: linkOf(name, result.results?.[0]) };
+    return {
+      key,
+      version: versionAt(numbered, 0),
+      ticket,
+      predecessor: linkOf(name, result.results?.[0]),
+    };
   }
 }
 
@@ -58,7 +76,11 @@ export async function untilHead(session: Session, place: Place): Promise<void> {
   }
 }
 
-export function setRecord(key: WireBytes, record: LockRecord, lease: LeaseHandle): TxnJson["commands"][number] {
+export function setRecord(
+  key: WireBytes,
+  record: LockRecord,
+  lease: LeaseHandle,
+): TxnJson["commands"][number] {
   return { kind: "set", key, value: JSON.stringify(record), lease: lease.id };
 }
 
@@ -68,25 +90,40 @@ export function versionAt(result: ResultJson & { readonly ok: true }, command: n
 }
 
 function linkOf(name: WireBytes, tail: ResultJson | undefined): Link | null {
-  const [, cell, lease] = (tail?.ok === true && typeof tail.value === "string" && /^(\d{1,8}) (\w+)$/.exec(tail.value)) || [];
+  const [, cell, lease] =
+    (tail?.ok === true && typeof tail.value === "string" && /^(\d{1,8}) (\w+)$/.exec(tail.value)) ||
+    [];
   return lease === undefined ? null : { key: numberedKey(name, "queue", Number(cell)), lease };
 }
 
 async function findPredecessor(session: Session, { ticket }: Place): Promise<Link | null> {
   const list = () => session.read((call) => listWaiting(session, session.name, call));
   let entries = await list();
-  // Entries that appear after the first list are behind ours. Waiting for their tickets too could take for ever.
+  // Entries that appear after the first list are behind ours. Waiting for their tickets too could
+  // take for ever.
   const candidates = new Set(entries.map(({ lease }) => lease));
   for (;;) {
-    const pending = entries.find((entry) => entry.ticket === undefined && candidates.has(entry.lease));
-    if (pending === undefined) return entries.filter((entry) => entry.ticket !== undefined && entry.ticket < ticket).pop() ?? null;
+    const pending = entries.find(
+      (entry) => entry.ticket === undefined && candidates.has(entry.lease),
+    );
+    if (pending === undefined)
+      return (
+        entries.filter((entry) => entry.ticket !== undefined && entry.ticket < ticket).pop() ?? null
+      );
     await untilEntry(session, pending, (record) => record.ticket !== undefined);
     entries = await list();
   }
 }
 
-/** Returns the entry once it meets the condition, or null once it is gone. @throws NothingHappened `held` */
-async function untilEntry(session: Session, { key, lease }: Link, isMet: (record: LockRecord) => boolean): Promise<LockRecord | null> {
+/**
+ * Returns the entry once it meets the condition, or null once it is gone.
+ * @throws NothingHappened `held`
+ */
+async function untilEntry(
+  session: Session,
+  { key, lease }: Link,
+  isMet: (record: LockRecord) => boolean,
+): Promise<LockRecord | null> {
   const recordIn = (state: KeyState) => (state.lease === lease ? recordOf(state.value) : null);
   const isOver = (state: KeyState) => {
     const record = recordIn(state);

@@ -4,20 +4,44 @@ import type { KeyResponse } from "../core/types.ts";
 import type { CallOptions } from "../kv/commands.ts";
 import type { ListAllOptions } from "../kv/lists.ts";
 import type { Reader } from "./follow-key.ts";
-import { type LockRecord, limitIn, nameBytesMax, parseLockKey, prefixOf, recordOf, slotOf } from "./lock-keys.ts";
+import {
+  type LockRecord,
+  limitIn,
+  nameBytesMax,
+  parseLockKey,
+  prefixOf,
+  recordOf,
+  slotOf,
+} from "./lock-keys.ts";
 
 export type LockStatus = {
-  /** The limit of the semaphore. It is 1 for a lock, and for a name that is not in use. Above 1 without holders, only the marker is left. */
+  /**
+   * The limit of the semaphore. It is 1 for a lock, and for a name that is not in use. Above 1
+   * without holders, only the marker is left.
+   */
   readonly limit: number;
   /** `lease` is null for a key that has none, and so never expires. */
-  readonly holders: readonly { readonly owner: WireBytes; readonly lease: string | null; readonly slot: number }[];
-  /** In the order in which they will be served. Only waiters with the option `ordered` are known. */
+  readonly holders: readonly {
+    readonly owner: WireBytes;
+    readonly lease: string | null;
+    readonly slot: number;
+  }[];
+  /**
+   * In the order in which they will be served. Only waiters with the option `ordered` are known.
+   */
   readonly waiters: readonly { readonly owner: WireBytes; readonly lease: string }[];
 };
-export type LockReader = { readonly readKey: Reader; listAll(options: ListAllOptions): AsyncIterable<KeyResponse> };
+export type LockReader = {
+  readonly readKey: Reader;
+  listAll(options: ListAllOptions): AsyncIterable<KeyResponse>;
+};
 export type QueueEntry = LockRecord & { readonly key: WireBytes; readonly lease: string };
 
-export async function readStatus(reader: LockReader, name: WireBytes, call: CallOptions): Promise<LockStatus> {
+export async function readStatus(
+  reader: LockReader,
+  name: WireBytes,
+  call: CallOptions,
+): Promise<LockStatus> {
   const canHaveKeys = fromWire(name).length <= nameBytesMax;
   const [{ value, lease = null }, slots, queue] = await Promise.all([
     reader.readKey(name, call),
@@ -27,30 +51,57 @@ export async function readStatus(reader: LockReader, name: WireBytes, call: Call
   const limit = limitIn(value);
   const holders = [
     ...(value === null || limit !== null ? [] : [{ owner: value, lease, slot: 0 }]),
-    ...slots.map(({ key, value, lease = null }) => ({ owner: recordOf(value)?.owner ?? value, lease, slot: slotOf(key) })),
+    ...slots.map(({ key, value, lease = null }) => ({
+      owner: recordOf(value)?.owner ?? value,
+      lease,
+      slot: slotOf(key),
+    })),
   ];
   // The three reads are not one snapshot, so a waiter that was just served may be in two of them.
   const held = new Set(holders.map((holder) => holder.lease));
-  const waiters = queue.filter((entry) => !held.has(entry.lease)).map(({ owner, lease }) => ({ owner, lease }));
+  const waiters = queue
+    .filter((entry) => !held.has(entry.lease))
+    .map(({ owner, lease }) => ({ owner, lease }));
   return { limit: limit ?? recordOf(slots[0]?.value ?? null)?.limit ?? 1, holders, waiters };
 }
 
-export function listSlots(reader: LockReader, name: WireBytes, call: CallOptions): Promise<KeyResponse[]> {
+export function listSlots(
+  reader: LockReader,
+  name: WireBytes,
+  call: CallOptions,
+): Promise<KeyResponse[]> {
   return listKeys(reader, name, "slot", call);
 }
 
 /** The unserved entries by ticket. Those without a ticket come last. */
-export async function listWaiting(reader: LockReader, name: WireBytes, call: CallOptions): Promise<QueueEntry[]> {
+export async function listWaiting(
+  reader: LockReader,
+  name: WireBytes,
+  call: CallOptions,
+): Promise<QueueEntry[]> {
   const entries = (await listKeys(reader, name, "queue", call)).flatMap(({ key, value, lease }) => {
     const record = recordOf(value);
-    return record === null || record.served === true || lease === undefined ? [] : [{ ...record, key, lease }];
+    return record === null || record.served === true || lease === undefined
+      ? []
+      : [{ ...record, key, lease }];
   });
-  return entries.sort((a, b) => (a.ticket ?? Number.MAX_SAFE_INTEGER) - (b.ticket ?? Number.MAX_SAFE_INTEGER));
+  return entries.sort(
+    (a, b) => (a.ticket ?? Number.MAX_SAFE_INTEGER) - (b.ticket ?? Number.MAX_SAFE_INTEGER),
+  );
 }
 
-async function listKeys(reader: LockReader, name: WireBytes, kind: "slot" | "queue", call: CallOptions): Promise<KeyResponse[]> {
+async function listKeys(
+  reader: LockReader,
+  name: WireBytes,
+  kind: "slot" | "queue",
+  call: CallOptions,
+): Promise<KeyResponse[]> {
   const found: KeyResponse[] = [];
-  for await (const entry of reader.listAll({ ...call, prefix: prefixOf(name, kind), read: "linearizable" }))
+  for await (const entry of reader.listAll({
+    ...call,
+    prefix: prefixOf(name, kind),
+    read: "linearizable",
+  }))
     if (areSame(parseLockKey(entry.key)?.name ?? null, name)) found.push(entry);
   return found;
 }

@@ -1,17 +1,27 @@
 /**
- * Lets the unordered waiters of one client take turns, so that a release wakes one of them and not all. This only saves requests: the
- * conditional write alone decides who holds a lock (spec/LEASES.md step 19).
+ * Lets the unordered waiters of one client take turns, so that a release wakes one of them and not
+ * all. This only saves requests: the conditional write alone decides who holds a lock
+ * (spec/LEASES.md step 19).
  */
 import type { WireBytes } from "../core/bytes.ts";
 import type { RequestError } from "../core/errors.ts";
 import type { Transport } from "../transport/transport.ts";
 import type { Wait } from "./lock-waits.ts";
 
-/** One call's place among the calls of its client with the same name and limit. Its first attempt needs no turn. */
+/**
+ * One call's place among the calls of its client with the same name and limit. Its first attempt
+ * needs no turn.
+ */
 export type Turn = {
-  /** Call it after a failed attempt. It returns when this call has the turn or the wait is over, and says whether it had to wait. */
+  /**
+   * Call it after a failed attempt. It returns when this call has the turn or the wait is over, and
+   * says whether it had to wait.
+   */
   take(wait: Wait): Promise<boolean>;
-  /** Lets as many calls contend as there are free slots, so that a large semaphore is not filled one slot at a time. */
+  /**
+   * Lets as many calls contend as there are free slots, so that a large semaphore is not filled one
+   * slot at a time.
+   */
   admit(freeSlots: number): void;
   /** How long to wait before writing a key that has become free. */
   jitterMs(): number;
@@ -22,7 +32,12 @@ export type Turn = {
 export type TurnOf = (name: WireBytes, limit: number) => Turn;
 
 /** `contenders` has between 1 and `contendersMax` calls whenever `queue` has any. */
-type Group = { calls: number; contendersMax: number; readonly contenders: Set<symbol>; readonly queue: Queued[] };
+type Group = {
+  calls: number;
+  contendersMax: number;
+  readonly contenders: Set<symbol>;
+  readonly queue: Queued[];
+};
 type Queued = { readonly call: symbol; wake(): void; report(error: RequestError): void };
 
 /** Jitter against a thundering herd: all clients learn at the same moment that the lock is free. */
@@ -32,7 +47,12 @@ export function createTurns(transport: Transport): TurnOf {
   const groups = new Map<string, Group>();
   return (name, limit) => {
     const id = JSON.stringify([name, limit]);
-    const group = groups.get(id) ?? { calls: 0, contendersMax: 1, contenders: new Set(), queue: [] };
+    const group = groups.get(id) ?? {
+      calls: 0,
+      contendersMax: 1,
+      contenders: new Set(),
+      queue: [],
+    };
     groups.set(id, group);
     group.calls++;
     const { contenders, queue } = group;
@@ -49,7 +69,8 @@ export function createTurns(transport: Transport): TurnOf {
       admit(freeSlots) {
         if (contenders.has(call)) wakeUpTo(group, freeSlots);
       },
-      // One call contends for all, so its jitter is about the shortest that they would have drawn separately.
+      // One call contends for all, so its jitter is about the shortest that they would have drawn
+      // separately.
       jitterMs: () => (transport.runtime.random() * spreadMs) / (1 + queue.length),
       report(error) {
         if (contenders.has(call)) for (const queued of [...queue]) queued.report(error);

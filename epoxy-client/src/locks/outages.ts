@@ -1,4 +1,7 @@
-/** The retry policy of calls that wait for as long as it takes: which errors are outages, and the backoff between attempts. */
+/**
+ * The retry policy of calls that wait for as long as it takes: which errors are outages, and the
+ * backoff between attempts.
+ */
 
 import { reasonOf } from "../../../input/legacy-messages.ts";
 import { RequestError } from "../core/errors.ts";
@@ -6,7 +9,10 @@ import type { Runtime } from "../core/runtime.ts";
 import { isNotEpoxy } from "../transport/outcome.ts";
 
 export type RetryOption = {
-  /** Called with each error that the call waits out, for logging. If it throws, the call ends with that error. */
+  /**
+   * Called with each error that the call waits out, for logging. If it throws, the call ends with
+   * that error.
+   */
   readonly onRetry?: ((error: RequestError) => void) | undefined;
 };
 
@@ -16,7 +22,10 @@ const finalCodes: ReadonlySet<string> = new Set(["aborted", "closed", "badReques
 /** Node's codes for a failed TLS handshake. */
 const tlsFailure = /CERT|UNABLE_TO_|WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|EPROTO/;
 
-/** The error of the last attempt. An OutcomeUnknown from an earlier attempt with the same idempotency key has it as its cause. */
+/**
+ * The error of the last attempt. An OutcomeUnknown from an earlier attempt with the same
+ * idempotency key has it as its cause.
+ */
 export function latestOf(error: RequestError): RequestError {
   return error.cause instanceof RequestError ? error.cause : error;
 }
@@ -24,18 +33,21 @@ export function latestOf(error: RequestError): RequestError {
 /**
  * Whether a retry can succeed without a change to the client's configuration.
  *
- * @param hasResponded whether the cluster has responded during this call. Until then, a TLS failure or a response that is not Epoxy's
- * most likely means a wrong address or CA. Later it means that a proxy has no backend, or that a certificate is being replaced.
+ * @param hasResponded whether the cluster has responded during this call. Until then, a TLS failure
+ *   or a response that is not Epoxy's most likely means a wrong address or CA. Later it means that
+ *   a proxy has no backend, or that a certificate is being replaced.
  */
 export function isOutage(error: unknown, hasResponded: boolean): error is RequestError {
   if (!(error instanceof RequestError)) return false;
   const latest = latestOf(error);
   const { code, status, cause } = latest;
   if (finalCodes.has(code)) return false;
-  if (isNotEpoxy(code) || tlsFailure.test(String((cause as { code?: unknown } | undefined)?.code))) return hasResponded;
+  if (isNotEpoxy(code) || tlsFailure.test(String((cause as { code?: unknown } | undefined)?.code)))
+    return hasResponded;
   // A cluster whose format has no leases needs an operator.
   if (code === "notReady" && reasonOf(latest) === "formatTooOld") return false;
-  // So does a Redis ACL without leases. A new call reports it, but a call that has had a lease keeps waiting for the repair.
+  // So does a Redis ACL without leases. A new call reports it, but a call that has had a lease
+  // keeps waiting for the repair.
   if (code === "notReady" && reasonOf(latest) === "redisPermissions") return hasResponded;
   return status === null || status >= 500 || retryableStatuses.has(status);
 }

@@ -1,11 +1,22 @@
-/** Reservations: exactly one client gets a key. It is read first, because that is cheap, and written only if it is absent. */
+/**
+ * Reservations: exactly one client gets a key. It is read first, because that is cheap, and written
+ * only if it is absent.
+ */
 
 import { areSame, type Bytes, type WireBytes, wireOf } from "../core/bytes.ts";
 import { RequestError } from "../core/errors.ts";
 import { checkOptions } from "../core/options.ts";
 import type { Runtime } from "../core/runtime.ts";
 import type { Expect, ProposalResponse } from "../core/types.ts";
-import { type CallOptions, callNames, callOptionsOf, type LeaseOption, notApplied, type WriteOptions, writeNames } from "../kv/commands.ts";
+import {
+  type CallOptions,
+  callNames,
+  callOptionsOf,
+  type LeaseOption,
+  notApplied,
+  type WriteOptions,
+  writeNames,
+} from "../kv/commands.ts";
 import type { Found, ReadKeyOptions } from "../kv/keys.ts";
 import type { MaxAgeOption } from "../kv/max-age.ts";
 import { limitIn } from "./lock-keys.ts";
@@ -14,49 +25,79 @@ import { clearMarker, type Txn } from "./lock-waits.ts";
 type Operations = {
   readonly txn: Txn;
   readKey(key: Bytes | WireBytes, options: ReadKeyOptions): Promise<Pick<Found, "value" | "lease">>;
-  checkAndSet(key: Bytes | WireBytes, expect: Expect, newValue: WireBytes, options: WriteOptions & LeaseOption): Promise<ProposalResponse>;
+  checkAndSet(
+    key: Bytes | WireBytes,
+    expect: Expect,
+    newValue: WireBytes,
+    options: WriteOptions & LeaseOption,
+  ): Promise<ProposalResponse>;
 };
-/** With a lease, the key is released when the lease expires. An owner that restarts with the same value moves its keys to its new lease. */
+/**
+ * With a lease, the key is released when the lease expires. An owner that restarts with the same
+ * value moves its keys to its new lease.
+ */
 export type ReserveOptions = WriteOptions & LeaseOption;
-/** `owner`: the value of the key when this was decided. `isMine`: it equals the offered value, which this or an earlier call wrote. */
+/**
+ * `owner`: the value of the key when this was decided. `isMine`: it equals the offered value, which
+ * this or an earlier call wrote.
+ */
 export type Reservation = { readonly owner: WireBytes; readonly isMine: boolean };
 
 export function createReservations(
   { readKey, checkAndSet, txn }: Operations,
-  { timeoutDefaultMs, endpoints }: { readonly timeoutDefaultMs: number; readonly endpoints: number },
+  {
+    timeoutDefaultMs,
+    endpoints,
+  }: { readonly timeoutDefaultMs: number; readonly endpoints: number },
   runtime: Runtime,
 ) {
   /**
-   * The owner's value, or null if the key is free. The result may be stale, and so miss a new owner or a release. `maxAgeMs` bounds by how
-   * much.
+   * The owner's value, or null if the key is free. The result may be stale, and so miss a new owner
+   * or a release. `maxAgeMs` bounds by how much.
    */
-  async function getReservation(key: Bytes | WireBytes, options: CallOptions & MaxAgeOption = {}): Promise<WireBytes | null> {
+  async function getReservation(
+    key: Bytes | WireBytes,
+    options: CallOptions & MaxAgeOption = {},
+  ): Promise<WireBytes | null> {
     checkOptions("getReservation", options ?? {}, { ...callNames, maxAgeMs: true });
-    return (await readKey(key, { ...options, read: options?.maxAgeMs == null ? "optimistic" : undefined })).value;
+    return (
+      await readKey(key, { ...options, read: options?.maxAgeMs == null ? "optimistic" : undefined })
+    ).value;
   }
   return {
     getReservation,
     /**
-     * Of all clients that offer a value, exactly one gets the key. Every client gets the owner's value. Each client must offer a different
-     * value.
+     * Of all clients that offer a value, exactly one gets the key. Every client gets the owner's
+     * value. Each client must offer a different value.
      *
-     * A partitioned datacenter may still name an owner that has released the key. To avoid that, pass an idempotency key. A retry with the
-     * same idempotency key returns the first result again, even if the key has another owner by now.
+     * A partitioned datacenter may still name an owner that has released the key. To avoid that,
+     * pass an idempotency key. A retry with the same idempotency key returns the first result
+     * again, even if the key has another owner by now.
      * @throws NothingHappened, OutcomeUnknown
      */
-    async reserve(key: Bytes | WireBytes, value: Bytes | WireBytes, options: ReserveOptions = {}): Promise<Reservation> {
+    async reserve(
+      key: Bytes | WireBytes,
+      value: Bytes | WireBytes,
+      options: ReserveOptions = {},
+    ): Promise<Reservation> {
       checkOptions("reserve", options, { ...writeNames, lease: true });
       const offered = wireOf(value, "the value to reserve with");
       const { timeoutMs = timeoutDefaultMs, signal } = callOptionsOf(options);
       const deadlineMs = runtime.nowMs() + timeoutMs;
       const holder = async () => {
-        // Each endpoint is tried only once, because these reads must not take the time that the write needs.
-        const brief = () => ({ timeoutMs: deadlineMs - runtime.nowMs(), signal, maxAttempts: endpoints });
-        // An optimistic read of a free key queries every datacenter, and waits for one that is down. The write needs only the nearest ones.
-        // So a local read comes first.
+        // Each endpoint is tried only once, because these reads must not take the time that the
+        // write needs.
+        const brief = () => ({
+          timeoutMs: deadlineMs - runtime.nowMs(),
+          signal,
+          maxAttempts: endpoints,
+        });
+        // An optimistic read of a free key queries every datacenter, and waits for one that is
+        // down. The write needs only the nearest ones. So a local read comes first.
         const here = await readKey(key, { ...brief(), read: "local" });
-        // A removed datacenter returns stale owners forever in local reads, but refuses an optimistic read. A leased key may have expired
-        // elsewhere, so only the write can determine its owner.
+        // A removed datacenter returns stale owners forever in local reads, but refuses an
+        // optimistic read. A leased key may have expired elsewhere, so only the write can determine
+        // its owner.
         if (here.value === null || here.lease !== undefined) return null;
         const known = await readKey(key, { ...brief(), read: "optimistic" });
         return known.lease === undefined ? known.value : null;
@@ -65,20 +106,28 @@ export function createReservations(
         if (error instanceof RequestError) return null;
         throw error;
       };
-      // An earlier call with the same idempotency key may still be in flight, and may get the key. Only the write can return its result.
-      const held = options.idempotencyKey === undefined ? await holder().catch(unlessRefused) : null;
+      // An earlier call with the same idempotency key may still be in flight, and may get the key.
+      // Only the write can return its result.
+      const held =
+        options.idempotencyKey === undefined ? await holder().catch(unlessRefused) : null;
       const found = held === null ? null : reservation(held, offered);
-      // If these reads say that the key is ours, it may still have been released elsewhere and taken by another client. The write decides
-      // that by consensus.
+      // If these reads say that the key is ours, it may still have been released elsewhere and
+      // taken by another client. The write decides that by consensus.
       if (found !== null && !found.isMine && limitIn(found.owner) === null) return found;
       const { idempotencyKey, lease } = options;
       const expectOneOf = lease == null ? [null] : [null, offered];
       const left = () => ({ signal, timeoutMs: deadlineMs - runtime.nowMs() });
-      const write = async () => decided(await checkAndSet(key, { expectOneOf }, offered, { ...left(), idempotencyKey, lease }), offered);
+      const write = async () =>
+        decided(
+          await checkAndSet(key, { expectOneOf }, offered, { ...left(), idempotencyKey, lease }),
+          offered,
+        );
       const first = await write();
       // The last holder of a semaphore may have died and left its marker (spec/LEASES.md step 20).
       const limit = first.isMine ? null : limitIn(first.owner);
-      const isCleared = limit !== null && (await clearMarker(txn, wireOf(key, "a key"), limit, left()).catch(unlessRefused));
+      const isCleared =
+        limit !== null &&
+        (await clearMarker(txn, wireOf(key, "a key"), limit, left()).catch(unlessRefused));
       // With an idempotency key, another write would only get the same result.
       return isCleared === true && idempotencyKey === undefined ? write() : first;
     },
@@ -88,9 +137,12 @@ export function createReservations(
 /** @throws NothingHappened `leaseNotFound` */
 function decided({ results: [result] }: ProposalResponse, offered: WireBytes): Reservation {
   if (result?.ok === true) return { owner: offered, isMine: true };
-  if (result?.error === "expectedValueDoesNotMatch" && result.current !== null) return reservation(result.current, offered);
+  if (result?.error === "expectedValueDoesNotMatch" && result.current !== null)
+    return reservation(result.current, offered);
   if (result?.error === "leaseNotFound") throw notApplied(result, "");
-  throw new TypeError(`reserve got a result that it does not know: ${JSON.stringify(result)}. Is the server newer than this client?`);
+  throw new TypeError(
+    `reserve got a result that it does not know: ${JSON.stringify(result)}. Is the server newer than this client?`,
+  );
 }
 
 function reservation(owner: WireBytes, offered: WireBytes): Reservation {

@@ -1,4 +1,7 @@
-/** Finds out whether a waiter's server has gone silent, by watching the same keys at a second one (spec/CLIENT.md step 10). */
+/**
+ * Finds out whether a waiter's server has gone silent, by watching the same keys at a second one
+ * (spec/CLIENT.md step 10).
+ */
 import type { WireBytes } from "../core/bytes.ts";
 import type { Found, ReadKeyOptions } from "../kv/keys.ts";
 import { pinnedTo } from "../transport/endpoints.ts";
@@ -16,7 +19,10 @@ type Waiter = {
   readonly key: WireBytes;
   readonly isPrefix: boolean;
   readKey(key: WireBytes, options: ReadKeyOptions): Promise<Found>;
-  /** Called at most once, with a linearizable read from another endpoint. The client no longer prefers `url`. */
+  /**
+   * Called at most once, with a linearizable read from another endpoint. The client no longer
+   * prefers `url`.
+   */
   leave(found: Found): void;
 };
 
@@ -26,7 +32,10 @@ const standbysMax = 32;
 const versionsMax = 1_000;
 const retryMs = { first: 500, cap: 10_000 };
 
-export function startStandby(transport: Transport, { url, key, isPrefix, readKey, leave }: Waiter): Standby {
+export function startStandby(
+  transport: Transport,
+  { url, key, isPrefix, readKey, leave }: Waiter,
+): Standby {
   const { runtime, endpoints, hedging, cluster, closed } = transport;
   const stopping = new AbortController();
   const { signal } = stopping;
@@ -38,8 +47,16 @@ export function startStandby(transport: Transport, { url, key, isPrefix, readKey
 
   async function watchAt(other: string): Promise<void> {
     // A refused standby says nothing about the requests that the endpoint can serve.
-    const there = { ...transport, maxAttempts: 1, endpoints: { ...pinnedTo(endpoints, other), report() {} } };
-    for await (const { data } of watch(there, { ...(isPrefix ? { prefix: key } : { key }), gapFirst: true, signal })) {
+    const there = {
+      ...transport,
+      maxAttempts: 1,
+      endpoints: { ...pinnedTo(endpoints, other), report() {} },
+    };
+    for await (const { data } of watch(there, {
+      ...(isPrefix ? { prefix: key } : { key }),
+      gapFirst: true,
+      signal,
+    })) {
       if (data !== null && data.version <= (versions.get(JSON.stringify(data.key)) ?? 0)) continue;
       const found = await readKey(data?.key ?? key, { signal });
       onDelivered(found);
@@ -57,11 +74,16 @@ export function startStandby(transport: Transport, { url, key, isPrefix, readKey
       // The standby must not be the request that pins the client to a cluster.
       if (other !== undefined && cluster.isKnown() && hedging.standbys.size < standbysMax) {
         hedging.standbys.add(signal);
-        // The waiter does not depend on it: its own watch reports errors, and times out without progress.
+        // The waiter does not depend on it: its own watch reports errors, and times out without
+        // progress.
         await watchAt(other).catch(() => failures++);
         hedging.standbys.delete(signal);
       }
-      await runtime.sleep(Math.min(retryMs.cap, retryMs.first * 2 ** round), [signal, closed], "mayEnd");
+      await runtime.sleep(
+        Math.min(retryMs.cap, retryMs.first * 2 ** round),
+        [signal, closed],
+        "mayEnd",
+      );
     }
   }
 

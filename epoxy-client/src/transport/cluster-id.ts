@@ -1,12 +1,21 @@
 /**
- * Pins a client to the cluster that served its first call. Another cluster may have other data, even at the same address. Probes do not
- * count, since they also reach endpoints that no call would use.
+ * Pins a client to the cluster that served its first call. Another cluster may have other data,
+ * even at the same address. Probes do not count, since they also reach endpoints that no call would
+ * use.
  */
-import { type Failure, NothingHappened, OutcomeUnknown, type RequestError } from "../core/errors.ts";
+import {
+  type Failure,
+  NothingHappened,
+  OutcomeUnknown,
+  type RequestError,
+} from "../core/errors.ts";
 import type { Call, EndpointResponse } from "./outcome.ts";
 
 export type OwnCluster = {
-  /** The header that makes a server of another cluster refuse the request. Empty before the first response. */
+  /**
+   * The header that makes a server of another cluster refuse the request. Empty before the first
+   * response.
+   */
   headers(): Readonly<Record<string, string>>;
   isKnown(): boolean;
   /** Records the response to a call. The first one that was served pins the cluster. */

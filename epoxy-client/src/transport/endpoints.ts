@@ -1,10 +1,13 @@
 /**
- * Endpoint selection: the first endpoint while it is healthy, and otherwise the nearest healthy one.
+ * Endpoint selection: the first endpoint while it is healthy, and otherwise the nearest healthy
+ * one.
  *
- * All endpoints start as healthy. A reported failure demotes one, and it is then probed with backoff until it is ready or the client
- * closes. Health only changes the order: no endpoint is ever left out, so a call can succeed even if all are thought to be down.
+ * All endpoints start as healthy. A reported failure demotes one, and it is then probed with
+ * backoff until it is ready or the client closes. Health only changes the order: no endpoint is
+ * ever left out, so a call can succeed even if all are thought to be down.
  *
- * A client can also move away from an endpoint that is slow but passes its probes (spec/CLIENT.md steps 7 and 8).
+ * A client can also move away from an endpoint that is slow but passes its probes (spec/CLIENT.md
+ * steps 7 and 8).
  */
 import type { OwnCluster } from "./cluster-id.ts";
 import { exchange, type Ports } from "./http.ts";
@@ -13,9 +16,15 @@ import { exchange, type Ports } from "./http.ts";
 export type Health = "ready" | "localOnly" | "unreachable";
 
 export type Endpoints = {
-  /** All endpoints, in the order in which to try them. With `localOnly`, endpoints with that health count as healthy, for local reads. */
+  /**
+   * All endpoints, in the order in which to try them. With `localOnly`, endpoints with that health
+   * count as healthy, for local reads.
+   */
   order(enough?: Health): readonly string[];
-  /** Records an endpoint's health after a response or a failure. An unhealthy one is tried last, until a probe finds it ready. */
+  /**
+   * Records an endpoint's health after a response or a failure. An unhealthy one is tried last,
+   * until a probe finds it ready.
+   */
   report(url: string, health: Health): void;
   /** Checks the endpoint's health now. */
   probe(url: string): Promise<Health>;
@@ -24,7 +33,10 @@ export type Endpoints = {
   /** Probes the endpoint in the background, and demotes it if that fails. */
   check(url: string): void;
   isReady(url: string): boolean;
-  /** Records that the client has seen a state that this endpoint's datacenter may not have executed yet. */
+  /**
+   * Records that the client has seen a state that this endpoint's datacenter may not have executed
+   * yet.
+   */
   reportLag(url: string): void;
   /** Whether a local read could go back in time, although its endpoint has not failed. */
   mayLocalReadsLag(): boolean;
@@ -32,7 +44,11 @@ export type Endpoints = {
   moveTo(url: string): void;
   /** How often local reads have followed a move or a return. */
   moves(): number;
-  /** Call it before each write. @returns the endpoint that this write should try first, to find out whether the client can return */
+  /**
+   * Call it before each write.
+   * @returns the endpoint that this write should try first, to find out whether the client can
+   *   return
+   */
   beginWrite(): string | null;
   close(): void;
 };
@@ -41,10 +57,16 @@ const probeMs = { timeout: 3_000, first: 500, cap: 10_000 };
 /** How often the round-trip times are measured. */
 const measuredMs = 60_000;
 
-/** `trial`: the time between two attempts to return from a move. `idle`: a client returns after this long without a write. */
+/**
+ * `trial`: the time between two attempts to return from a move. `idle`: a client returns after this
+ * long without a write.
+ */
 const moveMs = { trial: 5_000, idle: 30_000 };
 const checkApartMs = 1_000;
-/** The longest default timeout of a first attempt. Without hedging, an endpoint that lags by more causes a failover. */
+/**
+ * The longest default timeout of a first attempt. Without hedging, an endpoint that lags by more
+ * causes a failover.
+ */
 const lagMs = 5_000;
 
 /** For reads and watches that must all reach one datacenter. */
@@ -53,13 +75,18 @@ export function pinnedTo(endpoints: Endpoints, url: string): Endpoints {
 }
 
 /** @param urls the preferred one first */
-export function createEndpoints(urls: readonly string[], ports: Ports, cluster: OwnCluster, movesLocalReads: boolean): Endpoints {
+export function createEndpoints(
+  urls: readonly string[],
+  ports: Ports,
+  cluster: OwnCluster,
+  movesLocalReads: boolean,
+): Endpoints {
   const { runtime } = ports;
   const roundTripMs = new Map<string, number>();
   const healths = new Map<string, Health>(urls.map((url) => [url, "ready"]));
   /**
-   * The backoff before the next probe of a failed endpoint. Only a successful call resets it, and not a probe, because a gateway may
-   * respond to probes before the servers behind it are up.
+   * The backoff before the next probe of a failed endpoint. Only a successful call resets it, and
+   * not a probe, because a gateway may respond to probes before the servers behind it are up.
    */
   const waitsMs = new Map<string, number>();
   /** The results of `order`, until a health or a round-trip time changes. */
@@ -75,12 +102,22 @@ export function createEndpoints(urls: readonly string[], ports: Ports, cluster: 
   async function probe(url: string): Promise<Health> {
     const startMs = runtime.nowMs();
     try {
-      const sent = { method: "GET", url: `${url.replace(/(?<!\/)\/+$/, "")}/readyz`, headers: cluster.headers() } as const;
-      const { status, headers } = await exchange(ports, { ...sent, timeoutMs: probeMs.timeout, graceMs: 0, signal: closing.signal });
+      const sent = {
+        method: "GET",
+        url: `${url.replace(/(?<!\/)\/+$/, "")}/readyz`,
+        headers: cluster.headers(),
+      } as const;
+      const { status, headers } = await exchange(ports, {
+        ...sent,
+        timeoutMs: probeMs.timeout,
+        graceMs: 0,
+        signal: closing.signal,
+      });
       roundTripMs.set(url, runtime.nowMs() - startMs);
       orders.clear();
       if (cluster.isOther(headers)) return "unreachable";
-      // A gateway that hides /readyz responds with 401 or 404. It is up, and nothing more can be known.
+      // A gateway that hides /readyz responds with 401 or 404. It is up, and nothing more can be
+      // known.
       return status < 500 ? "ready" : "localOnly";
     } catch {
       return "unreachable";
@@ -91,7 +128,8 @@ export function createEndpoints(urls: readonly string[], ports: Ports, cluster: 
     if (urls.length < 3 || runtime.nowMs() - measuredAtMs < measuredMs) return;
     measuredAtMs = runtime.nowMs();
     // The second probe uses the open connection, so it measures only the round trip.
-    for (const url of urls) void probe(url).then((health) => (health === "unreachable" ? health : probe(url)));
+    for (const url of urls)
+      void probe(url).then((health) => (health === "unreachable" ? health : probe(url)));
   }
   async function waitUntilReady(url: string): Promise<void> {
     while (healths.get(url) !== "ready") {
@@ -113,7 +151,10 @@ export function createEndpoints(urls: readonly string[], ports: Ports, cluster: 
     if (wasReady) void waitUntilReady(url);
   }
   function moveTo(url: string | null): void {
-    const next = url === null || url === urls[0] ? null : { url, triedAtMs: runtime.nowMs(), wroteAtMs: runtime.nowMs() };
+    const next =
+      url === null || url === urls[0]
+        ? null
+        : { url, triedAtMs: runtime.nowMs(), wroteAtMs: runtime.nowMs() };
     if (next?.url !== moved?.url) {
       if (movesLocalReads) moves++;
       else for (const each of urls) reportLag(each);
@@ -128,7 +169,8 @@ export function createEndpoints(urls: readonly string[], ports: Ports, cluster: 
     measure();
     if (moved !== null && runtime.nowMs() - moved.wroteAtMs > moveMs.idle) moveTo(null);
     const first = enough === "ready" || movesLocalReads ? moved?.url : undefined;
-    if (!orders.has(enough)) orders.set(enough, first === undefined ? rank(enough) : rankFrom(first, enough));
+    if (!orders.has(enough))
+      orders.set(enough, first === undefined ? rank(enough) : rankFrom(first, enough));
     return orders.get(enough) as readonly string[];
   }
   return {
@@ -137,7 +179,10 @@ export function createEndpoints(urls: readonly string[], ports: Ports, cluster: 
     mayLocalReadsLag() {
       const url = order("localOnly")[0] as string;
       const hasMovedAway = moved !== null && moved.url !== url;
-      return healths.get(url) === "ready" && (hasMovedAway || runtime.nowMs() < (lagsUntilMs.get(url) ?? Number.NEGATIVE_INFINITY));
+      return (
+        healths.get(url) === "ready" &&
+        (hasMovedAway || runtime.nowMs() < (lagsUntilMs.get(url) ?? Number.NEGATIVE_INFINITY))
+      );
     },
     beginWrite() {
       if (moved === null) return null;
@@ -147,7 +192,11 @@ export function createEndpoints(urls: readonly string[], ports: Ports, cluster: 
       return rank("ready")[0] ?? null;
     },
     check(url) {
-      if (healths.get(url) !== "ready" || runtime.nowMs() - (checkedAtMs.get(url) ?? Number.NEGATIVE_INFINITY) < checkApartMs) return;
+      if (
+        healths.get(url) !== "ready" ||
+        runtime.nowMs() - (checkedAtMs.get(url) ?? Number.NEGATIVE_INFINITY) < checkApartMs
+      )
+        return;
       checkedAtMs.set(url, runtime.nowMs());
       void probe(url).then((health) => health === "ready" || report(url, health));
     },
@@ -167,13 +216,23 @@ export function createEndpoints(urls: readonly string[], ports: Ports, cluster: 
   function rank(enough: Health): readonly string[] {
     const isUp = (url: string) => healths.get(url) === "ready" || healths.get(url) === enough;
     const others = urls.slice(1).filter(isUp);
-    return [...urls.slice(0, 1).filter(isUp), ...others.sort((a, b) => distance(a) - distance(b)), ...urls.filter((url) => !isUp(url))];
+    return [
+      ...urls.slice(0, 1).filter(isUp),
+      ...others.sort((a, b) => distance(a) - distance(b)),
+      ...urls.filter((url) => !isUp(url)),
+    ];
   }
 
   /** The first endpoint of the list has been slow, so the other ready ones precede it. */
   function rankFrom(first: string, enough: Health): readonly string[] {
     const ranked = rank(enough);
-    return [...new Set([first, ...ranked.filter((url) => url !== urls[0] && healths.get(url) === "ready"), ...ranked])];
+    return [
+      ...new Set([
+        first,
+        ...ranked.filter((url) => url !== urls[0] && healths.get(url) === "ready"),
+        ...ranked,
+      ]),
+    ];
   }
 
   /** Endpoints that were never measured come last, in the order of the list. */

@@ -1,20 +1,40 @@
-/** Sends requests from a browser with `fetch`. It does not reveal whether a failed request was sent, so each counts as sent. */
+/**
+ * Sends requests from a browser with `fetch`. It does not reveal whether a failed request was sent,
+ * so each counts as sent.
+ */
 
 import { after, onAbort } from "../core/waiting.ts";
-import { type Agent, concatenate, httpUrl, type Received, type Request, type StreamRequest } from "./http.ts";
+import {
+  type Agent,
+  concatenate,
+  httpUrl,
+  type Received,
+  type Request,
+  type StreamRequest,
+} from "./http.ts";
 
-/** Redirects are not followed, as in Node. Browsers hide their status, body and location, so this status stands in. */
+/**
+ * Redirects are not followed, as in Node. Browsers hide their status, body and location, so this
+ * status stands in.
+ */
 const hiddenRedirect = 302;
-/** Without HTTP/2 a browser opens at most six connections to one origin. Each stream holds one, so the next would block every call. */
+/**
+ * Without HTTP/2 a browser opens at most six connections to one origin. Each stream holds one, so
+ * the next would block every call.
+ */
 const streamsSafeMax = 5;
 /** By origin, for all clients of this page. */
 const streamCounts = new Map<string, number>();
 const warnedOrigins = new Set<string>();
 
-/** Counts a stream until its signal is aborted, and warns once for each origin that is near the limit. */
+/**
+ * Counts a stream until its signal is aborted, and warns once for each origin that is near the
+ * limit.
+ */
 function countStream(url: string, signal: AbortSignal): void {
   const { origin } = httpUrl(url);
-  const add = (step: number) => void streamCounts.set(origin, (streamCounts.get(origin) ?? 0) + step);
+  const add = (step: number) =>
+    void streamCounts.set(origin, (streamCounts.get(origin) ?? 0) + step);
   add(1);
   onAbort(signal, () => add(-1));
   if ((streamCounts.get(origin) ?? 0) < streamsSafeMax || warnedOrigins.has(origin)) return;
@@ -57,7 +77,9 @@ export function createAgent(): Agent {
       // The listener stays registered, because the stream is read until the signal is aborted.
       onAbort(signal, () => leaving.abort(signal.reason));
       if (!signal.aborted) countStream(url, signal);
-      const cancelTimer = after(headersMs, () => leaving.abort(new Error(`no response in ${headersMs} ms`)));
+      const cancelTimer = after(headersMs, () =>
+        leaving.abort(new Error(`no response in ${headersMs} ms`)),
+      );
       try {
         const response = await fetch(prepare({ method: "GET", url, headers }, leaving.signal));
         const pieces = piecesOf(response);
@@ -66,7 +88,11 @@ export function createAgent(): Agent {
           for await (const chunk of pieces) chunks.push(chunk);
           return concatenate(chunks);
         };
-        return { status: statusOf(response), headers: headersOf(response), body: Object.assign(pieces, { bytes }) };
+        return {
+          status: statusOf(response),
+          headers: headersOf(response),
+          body: Object.assign(pieces, { bytes }),
+        };
       } finally {
         cancelTimer();
       }

@@ -17,7 +17,12 @@ export type Raced<T> = {
 /** With less time left, a hedge would only time out. */
 const leftMsMin = 100;
 
-export function hedgedAttempt<T>(transport: HedgeContext, kind: HedgeKind, first: AttemptTarget, send: Send<T>): Promise<Raced<T>> {
+export function hedgedAttempt<T>(
+  transport: HedgeContext,
+  kind: HedgeKind,
+  first: AttemptTarget,
+  send: Send<T>,
+): Promise<Raced<T>> {
   const { runtime, hedging, endpoints, closed } = transport;
   const startMs = runtime.nowMs();
   return new Promise((resolve, reject) => {
@@ -37,7 +42,8 @@ export function hedgedAttempt<T>(transport: HedgeContext, kind: HedgeKind, first
         else {
           if (kind === "write") endpoints.moveTo(target.url);
           if (kind === "read" || kind === "list") endpoints.reportLag(first.url);
-          // The aborted attempt can no longer time out, which is how a dead endpoint is found otherwise.
+          // The aborted attempt can no longer time out, which is how a dead endpoint is found
+          // otherwise.
           endpoints.check(first.url);
           hedging.onHedgeWon(first.url, startMs);
         }
@@ -76,9 +82,13 @@ export function hedgedAttempt<T>(transport: HedgeContext, kind: HedgeKind, first
     };
 
     // The renewal of a short lease has a short timeout, most of which its hedge needs.
-    const delayMsMax = kind === "renewal" ? Math.max(hedgeDelayMs.least, first.timeoutMs / 3) : first.timeoutMs;
-    // If this process was busy, the response may have arrived already. Sockets are read before the end of the turn.
-    const cancelTimer = runtime.after(Math.min(delayMsMax, hedging.delayMs(first.url, kind)), () => runtime.atEndOfTurn(hedge));
+    const delayMsMax =
+      kind === "renewal" ? Math.max(hedgeDelayMs.least, first.timeoutMs / 3) : first.timeoutMs;
+    // If this process was busy, the response may have arrived already. Sockets are read before the
+    // end of the turn.
+    const cancelTimer = runtime.after(Math.min(delayMsMax, hedging.delayMs(first.url, kind)), () =>
+      runtime.atEndOfTurn(hedge),
+    );
     start(first);
   });
 }

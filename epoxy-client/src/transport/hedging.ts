@@ -19,7 +19,10 @@ export type Hedging = {
   readonly mode: HedgeMode;
   /** How long an attempt at this endpoint runs alone. */
   delayMs(url: string, kind: HedgeKind): number;
-  /** Takes one hedge from the budget. Without one, `retry` is called if the endpoint is found silent before `forget`. */
+  /**
+   * Takes one hedge from the budget. Without one, `retry` is called if the endpoint is found silent
+   * before `forget`.
+   */
   admit(url: string, retry: () => void): boolean;
   forget(url: string, retry: () => void): void;
   /** These three take the endpoint and the start of the first attempt. */
@@ -45,18 +48,25 @@ export const hedgeDelayMs = { least: 300, unmeasured: 500 };
 const gain = 1 / 16;
 const budget = { burst: 10, perCall: 0.05, perMs: 1 / 10_000 };
 const sheddingMs = 5_000;
-/** A larger request may be late only because of its transfer, which a copy would slow down further. */
+/**
+ * A larger request may be late only because of its transfer, which a copy would slow down further.
+ */
 const bodyBytesMax = 16 * 1024;
 
 /** @throws TypeError */
 export function hedgeModeOf(given: unknown): HedgeMode {
   const mode = given ?? "reads";
   if (mode === "reads" || mode === "all" || mode === "off") return mode;
-  throw new TypeError(`hedge must be "reads", "all" or "off", not ${typeof mode === "string" ? JSON.stringify(mode) : kindOf(mode)}`);
+  throw new TypeError(
+    `hedge must be "reads", "all" or "off", not ${typeof mode === "string" ? JSON.stringify(mode) : kindOf(mode)}`,
+  );
 }
 
 /** null: the call is not hedged. */
-export function hedgeKindOf<T>({ hedging: { mode }, cluster }: HedgeContext, what: Call<T>): HedgeKind | null {
+export function hedgeKindOf<T>(
+  { hedging: { mode }, cluster }: HedgeContext,
+  what: Call<T>,
+): HedgeKind | null {
   const { hedge } = what;
   if (mode === "off" || hedge === undefined || what.maxAttempts !== undefined) return null;
   if (mode !== "all" && (hedge === "write" || hedge === "bounded")) return null;
@@ -67,13 +77,28 @@ export function hedgeKindOf<T>({ hedging: { mode }, cluster }: HedgeContext, wha
 
 /** The endpoints that may get the hedge of a request to `url`, the best one first. */
 export function hedgeTargets({ endpoints, hedging }: HedgeContext, url: string): string[] {
-  return endpoints.order().filter((other) => other !== url && endpoints.isReady(other) && !hedging.isShedding(other));
+  return endpoints
+    .order()
+    .filter((other) => other !== url && endpoints.isReady(other) && !hedging.isShedding(other));
 }
 
-export function createHedging(mode: HedgeMode, urls: readonly string[], nowMs: () => number): Hedging {
+export function createHedging(
+  mode: HedgeMode,
+  urls: readonly string[],
+  nowMs: () => number,
+): Hedging {
   const never = Number.NEGATIVE_INFINITY;
   const states = new Map<string, EndpointState>(
-    urls.map((url) => [url, { latencies: new Map(), overBudget: new Set(), wonAtMs: never, shedAtMs: never, isSilent: false }]),
+    urls.map((url) => [
+      url,
+      {
+        latencies: new Map(),
+        overBudget: new Set(),
+        wonAtMs: never,
+        shedAtMs: never,
+        isSilent: false,
+      },
+    ]),
   );
   const stateOf = (url: string) => states.get(url) as EndpointState;
   let tokens = budget.burst;
@@ -120,16 +145,27 @@ export function createHedging(mode: HedgeMode, urls: readonly string[], nowMs: (
   };
 }
 
-/** Like TCP's retransmission timeout (RFC 6298), with twice the mean, because a conflict doubles the latency. */
+/**
+ * Like TCP's retransmission timeout (RFC 6298), with twice the mean, because a conflict doubles the
+ * latency.
+ */
 function delayOf(latency: Latency | undefined): number {
   if (latency === undefined) return hedgeDelayMs.unmeasured;
   return Math.max(hedgeDelayMs.least, Math.round(2 * latency.meanMs + 4 * latency.deviationMs));
 }
 
 /** Samples are capped, so that one stall does not delay the hedges of the next one. */
-function addSample(latencies: EndpointState["latencies"], kind: HedgeKind, elapsedMs: number): void {
+function addSample(
+  latencies: EndpointState["latencies"],
+  kind: HedgeKind,
+  elapsedMs: number,
+): void {
   const latency = latencies.get(kind);
-  if (latency === undefined) return void latencies.set(kind, { meanMs: Math.min(elapsedMs, hedgeDelayMs.unmeasured / 2), deviationMs: 0 });
+  if (latency === undefined)
+    return void latencies.set(kind, {
+      meanMs: Math.min(elapsedMs, hedgeDelayMs.unmeasured / 2),
+      deviationMs: 0,
+    });
   const errorMs = Math.min(elapsedMs, delayOf(latency)) - latency.meanMs;
   latency.deviationMs += gain * (Math.abs(errorMs) - latency.deviationMs);
   latency.meanMs += gain * errorMs;

@@ -1,4 +1,7 @@
-/** One HTTP request and its response. An agent sends it, with undici in Node and with `fetch` in browsers. */
+/**
+ * One HTTP request and its response. An agent sends it, with undici in Node and with `fetch` in
+ * browsers.
+ */
 
 import type { Runtime } from "../core/runtime.ts";
 import { createPending, type Limits, type NoResponseReason } from "./pending.ts";
@@ -33,7 +36,10 @@ export type Stream = {
   readonly headers: Received["headers"];
   readonly body: AsyncIterable<Uint8Array> & { bytes(): Promise<Uint8Array> };
 };
-export type StreamRequest = Pick<Request, "url" | "headers"> & { readonly headersMs: number; readonly signal: AbortSignal };
+export type StreamRequest = Pick<Request, "url" | "headers"> & {
+  readonly headersMs: number;
+  readonly signal: AbortSignal;
+};
 
 export type Agent = {
   /** @returns a function that aborts the request and closes its connection */
@@ -61,7 +67,8 @@ export function exchange({ agent, runtime }: Ports, request: Sent): Promise<Rece
       start = { status, headers };
     },
     onData: (chunk) => void chunks.push(chunk),
-    onEnd: () => pending.resolve({ status: start.status, headers: start.headers, bytes: concatenate(chunks) }),
+    onEnd: () =>
+      pending.resolve({ status: start.status, headers: start.headers, bytes: concatenate(chunks) }),
     onError: pending.fail,
   });
   return pending.response;
@@ -69,7 +76,8 @@ export function exchange({ agent, runtime }: Ports, request: Sent): Promise<Rece
 
 export function httpUrl(text: string): URL {
   const url = new URL(text);
-  if (!/^https?:$/.test(url.protocol)) throw new TypeError("an address must begin with http:// or https://");
+  if (!/^https?:$/.test(url.protocol))
+    throw new TypeError("an address must begin with http:// or https://");
   return url;
 }
 

@@ -1,7 +1,7 @@
 /**
- * Decides which requests share an HTTP request, whose overhead exceeds the cost of their content on both sides. No request is delayed to
- * fill a batch: those of one event loop turn leave together at its end, and callers that got their responses together tend to send their
- * next requests together.
+ * Decides which requests share an HTTP request, whose overhead exceeds the cost of their content on
+ * both sides. No request is delayed to fill a batch: those of one event loop turn leave together at
+ * its end, and callers that got their responses together tend to send their next requests together.
  */
 
 import { exchange, type Ports, type Received } from "./http.ts";
@@ -12,17 +12,26 @@ import { createPending, NoResponse } from "./pending.ts";
 export type Multiplexer = {
   /** @throws NoResponse */
   send(outgoing: EndpointRequest): Promise<Received>;
-  /** Accepts no more requests, and waits for the multiplexed ones, some of which may still have to be resent on their own. */
+  /**
+   * Accepts no more requests, and waits for the multiplexed ones, some of which may still have to
+   * be resent on their own.
+   */
   close(): Promise<void>;
 };
 type Group = { readonly members: Multiplexed[]; chars: number; abort: (cause: Error) => void };
 
-/** Sent in every response by a server that supports multiplexing: the maximum number of requests in one. */
+/**
+ * Sent in every response by a server that supports multiplexing: the maximum number of requests in
+ * one.
+ */
 const multiplexHeader = "epoxy-joins";
 /** A request with a larger body or response is sent on its own, to avoid head-of-line blocking. */
 const bytesMax = 16 * 1024;
 const charsMax = 64 * 1024;
-/** Multiplexing is suspended this long after a group has failed as a whole, since a proxy may be blocking it. */
+/**
+ * Multiplexing is suspended this long after a group has failed as a whole, since a proxy may be
+ * blocking it.
+ */
 const aloneMs = 5_000;
 const largeMax = 1_000;
 
@@ -44,7 +53,16 @@ export function createMultiplexer(ports: Ports, endpoint: string): Multiplexer {
   async function sendAlone(outgoing: EndpointRequest): Promise<Received> {
     const { method, path, common, body, timeoutMs, graceMs, signal, cancellation } = outgoing;
     const headers = Object.assign({}, common, outgoing.headers);
-    const request = { method, url: `${base}${path}`, headers, body, timeoutMs, graceMs, signal, cancellation };
+    const request = {
+      method,
+      url: `${base}${path}`,
+      headers,
+      body,
+      timeoutMs,
+      graceMs,
+      signal,
+      cancellation,
+    };
     inFlight++;
     try {
       const response = await exchange(ports, request);
@@ -101,7 +119,10 @@ export function createMultiplexer(ports: Ports, endpoint: string): Multiplexer {
     try {
       const response = await addToGroup(outgoing);
       if (response !== null) return response;
-      return await sendAlone({ ...outgoing, timeoutMs: Math.max(1, Math.round(outgoing.timeoutMs - (runtime.nowMs() - startMs))) });
+      return await sendAlone({
+        ...outgoing,
+        timeoutMs: Math.max(1, Math.round(outgoing.timeoutMs - (runtime.nowMs() - startMs))),
+      });
     } finally {
       if (--multiplexedCalls === 0) onDrained();
     }
@@ -109,10 +130,12 @@ export function createMultiplexer(ports: Ports, endpoint: string): Multiplexer {
 
   return {
     send(outgoing) {
-      if (isClosed) return Promise.reject(new NoResponse("closed", false, new Error("the client is closed")));
+      if (isClosed)
+        return Promise.reject(new NoResponse("closed", false, new Error("the client is closed")));
       const startMs = runtime.nowMs();
       if (mayMultiplex(outgoing, startMs)) return sendInGroup(outgoing, startMs);
-      // Requests leave in the order of the calls: a write must not overtake the one before it to the same key.
+      // Requests leave in the order of the calls: a write must not overtake the one before it to
+      // the same key.
       if (next.members.length > 0) flush(1);
       return sendAlone(outgoing);
     },

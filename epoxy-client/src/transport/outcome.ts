@@ -1,4 +1,7 @@
-/** Turns a response, or its absence, into a result or an error. The error says whether the request may have been applied. */
+/**
+ * Turns a response, or its absence, into a result or an error. The error says whether the request
+ * may have been applied.
+ */
 import type { ErrorCode } from "../../../protocol/errors.ts";
 import { textOf } from "../core/bytes.ts";
 import { type Failure, NothingHappened, OutcomeUnknown, RequestError } from "../core/errors.ts";
@@ -17,15 +20,17 @@ export type Call<T> = {
   readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly body?: string | Uint8Array | undefined;
   /**
-   * `read`: the request changes nothing, so every failure is a NothingHappened. `keyed`: it has an idempotency key, so it may be sent
-   * again even if its outcome is unknown. `idempotent`: it is safe to retry without a key, but it changes state, so a missing response
-   * is an OutcomeUnknown. `once`: it must not be retried after an unknown outcome.
+   * `read`: the request changes nothing, so every failure is a NothingHappened. `keyed`: it has an
+   * idempotency key, so it may be sent again even if its outcome is unknown. `idempotent`: it is
+   * safe to retry without a key, but it changes state, so a missing response is an OutcomeUnknown.
+   * `once`: it must not be retried after an unknown outcome.
    */
   readonly effect: "read" | "keyed" | "idempotent" | "once";
   /**
-   * What a read needs. `local`: only the endpoint's own store, so an endpoint that takes no proposals can serve it. `shared`: other
-   * datacenters too, and an overloaded server refuses it like a write. `bounded`: usually only the endpoint's own store, but
-   * that must be fresh, which takes a quorum.
+   * What a read needs. `local`: only the endpoint's own store, so an endpoint that takes no
+   * proposals can serve it. `shared`: other datacenters too, and an overloaded server refuses it
+   * like a write. `bounded`: usually only the endpoint's own store, but that must be fresh, which
+   * takes a quorum.
    */
   readonly needs?: "local" | "shared" | "bounded";
   /** Set if two datacenters may serve the request concurrently (spec/CLIENT.md step 1). */
@@ -41,9 +46,15 @@ export type Call<T> = {
   readonly finalReasons?: readonly unknown[];
   /** A 404 about the requested key or instance is a result, not an error. */
   readonly mayBeAbsent?: boolean;
-  /** The idempotency key that the caller gave, and may repeat the call with. Without one, a keyed call gets a key of its own. */
+  /**
+   * The idempotency key that the caller gave, and may repeat the call with. Without one, a keyed
+   * call gets a key of its own.
+   */
   readonly key?: string | undefined;
-  /** Extracts the result from the response, or an error if a condition was not met. undefined: the response is not Epoxy's. */
+  /**
+   * Extracts the result from the response, or an error if a condition was not met. undefined: the
+   * response is not Epoxy's.
+   */
   readonly take: (response: EndpointResponse) => T | RequestError | undefined;
   /** May share an HTTP request with others: see multiplexer.ts. */
   readonly canMultiplex?: boolean;
@@ -51,7 +62,10 @@ export type Call<T> = {
   readonly older?: (() => Call<T>) | undefined;
   /** An equivalent request for servers that refuse an option of this one. */
   readonly without?: { readonly option: string; readonly call: () => Call<T> } | undefined;
-  /** Recognizes the refusal of a server that is too old for this read, which then goes to the other endpoints. */
+  /**
+   * Recognizes the refusal of a server that is too old for this read, which then goes to the other
+   * endpoints.
+   */
   readonly isTooOld?: ((error: RequestError) => boolean) | undefined;
   /** The option of this call that older servers refuse. Then the error says so. */
   readonly newer?: string | undefined;
@@ -69,11 +83,16 @@ const nothingProposed: ReadonlySet<string> = new Set([
   "coordinatorUnreachable",
   "storageFull",
 ] satisfies ErrorCode[]);
-/** Some proxies respond with these when they time out a request that they have forwarded. Epoxy's own 408 has a code. */
+/**
+ * Some proxies respond with these when they time out a request that they have forwarded. Epoxy's
+ * own 408 has a code.
+ */
 const proxyTimeouts: ReadonlySet<string> = new Set(["http408", "http499"]);
 
 export function outcomeOf<T>(response: EndpointResponse, what: Call<T>): Outcome<T> {
-  const isResult = response.status < 300 || (response.status === 404 && what.mayBeAbsent === true && isAbsence(response));
+  const isResult =
+    response.status < 300 ||
+    (response.status === 404 && what.mayBeAbsent === true && isAbsence(response));
   if (!isResult) return refusal(response, what);
   const result = what.take(response);
   if (result === undefined) return failed(notEpoxyFailure(response), what);
@@ -81,12 +100,17 @@ export function outcomeOf<T>(response: EndpointResponse, what: Call<T>): Outcome
 }
 
 /**
- * Makes a `take` that accepts JSON with at least one of these fields. One is enough, because mock servers in users' tests may lack some.
+ * Makes a `take` that accepts JSON with at least one of these fields. One is enough, because mock
+ * servers in users' tests may lack some.
  */
-export function jsonWith<T extends object>(...fields: readonly (keyof T & string)[]): (response: Body) => T | undefined {
+export function jsonWith<T extends object>(
+  ...fields: readonly (keyof T & string)[]
+): (response: Body) => T | undefined {
   return (response) => {
     const json = jsonOf(response);
-    return typeof json === "object" && json !== null && fields.some((field) => field in json) ? (json as T) : undefined;
+    return typeof json === "object" && json !== null && fields.some((field) => field in json)
+      ? (json as T)
+      : undefined;
   };
 }
 
@@ -102,36 +126,57 @@ export function jsonOf({ bytes, json }: Body): unknown {
   }
 }
 
-/** The error for a response that is not Epoxy's, such as a login page, a load balancer's page, or another program at this address. */
+/**
+ * The error for a response that is not Epoxy's, such as a login page, a load balancer's page, or
+ * another program at this address.
+ */
 export function notEpoxyFailure({
   endpoint,
   status,
   headers,
   bytes,
 }: Pick<EndpointResponse, "endpoint" | "status" | "headers" | "bytes">): Failure {
-  const content = bytes.length === 0 ? "empty" : (headers["content-type"] ?? "without a content type");
+  const content =
+    bytes.length === 0 ? "empty" : (headers["content-type"] ?? "without a content type");
   const message = `${endpoint} does not respond as Epoxy does (status ${status}, ${content}): check whether a proxy, a login page or another server is there`;
   return { code: notEpoxyCode, message, status, endpoint, details: {} };
 }
 
 function failed<T>(failure: Failure, what: Call<T>, cause?: unknown): RequestError {
   const options = cause === undefined ? undefined : { cause };
-  return what.effect === "read" ? new NothingHappened(failure, options) : new OutcomeUnknown(failure, options);
+  return what.effect === "read"
+    ? new NothingHappened(failure, options)
+    : new OutcomeUnknown(failure, options);
 }
 
-/** Whether a 404 is about a key or an instance, and so a result. Any other 404 is an error, from a proxy or a wrong port. */
+/**
+ * Whether a 404 is about a key or an instance, and so a result. Any other 404 is an error, from a
+ * proxy or a wrong port.
+ */
 function isAbsence(response: Body): boolean {
   const { code, details } = parseFailure(response);
   return code === "notFound" && ("version" in details || "instance" in details);
 }
 
-export function refusal(response: EndpointResponse, what: Pick<Call<unknown>, "effect" | "newer">): RequestError {
+export function refusal(
+  response: EndpointResponse,
+  what: Pick<Call<unknown>, "effect" | "newer">,
+): RequestError {
   const { status, headers, endpoint } = response;
   const { code, message, details, answer: json } = parseFailure(response);
-  const elsewhere = status < 400 && headers["location"] !== undefined ? ` and redirects to ${headers["location"]}: use that address` : "";
-  // Every server that sends Epoxy-Joins knows all these options, so it rejects the request for another reason.
-  const isTooNew = what.newer !== undefined && headers["epoxy-joins"] === undefined && (status === 400 || status === 404 || status === 405);
-  const older = isTooNew ? `. If the server is older than this client, it does not know ${what.newer}: upgrade it` : "";
+  const elsewhere =
+    status < 400 && headers["location"] !== undefined
+      ? ` and redirects to ${headers["location"]}: use that address`
+      : "";
+  // Every server that sends Epoxy-Joins knows all these options, so it rejects the request for
+  // another reason.
+  const isTooNew =
+    what.newer !== undefined &&
+    headers["epoxy-joins"] === undefined &&
+    (status === 400 || status === 404 || status === 405);
+  const older = isTooNew
+    ? `. If the server is older than this client, it does not know ${what.newer}: upgrade it`
+    : "";
   const waitMs = retryAfterMs(headers);
   const failure: Failure = {
     code: code ?? `http${status}`,
@@ -149,28 +194,61 @@ export function refusal(response: EndpointResponse, what: Pick<Call<unknown>, "e
   return isNothing ? new NothingHappened(failure) : new OutcomeUnknown(failure);
 }
 
-type ParsedFailure = { code: string | null; message: string | null; details: Record<string, unknown>; answer: unknown };
+type ParsedFailure = {
+  code: string | null;
+  message: string | null;
+  details: Record<string, unknown>;
+  answer: unknown;
+};
 
 export function parseFailure(response: Body): ParsedFailure {
   const body = jsonOf(response);
-  if (typeof body !== "object" || body === null) return { code: null, message: null, details: {}, answer: body ?? null };
+  if (typeof body !== "object" || body === null)
+    return { code: null, message: null, details: {}, answer: body ?? null };
   const { error, ...beside } = body as { error?: { code?: unknown; message?: string } | null };
   const { code, message, ...details } = error ?? {};
-  return { code: typeof code === "string" ? code : null, message: message ?? null, details: { ...beside, ...details }, answer: body };
+  return {
+    code: typeof code === "string" ? code : null,
+    message: message ?? null,
+    details: { ...beside, ...details },
+    answer: body,
+  };
 }
 
 /** The error for a request that got no response. */
-export function noResponseError<T>(error: NoResponse, endpoint: string, what: Call<T>): RequestError {
-  const failure = (code: string, message: string): Failure => ({ code, message, status: null, endpoint, details: {} });
-  const unsent = (code: string, message: string) => new NothingHappened(failure(code, message), { cause: error.cause });
-  const risk = what.effect === "read" ? "" : " after the request was sent: it may have been applied";
-  const sent = (code: string, message: string, hint = "") => failed(failure(code, `${message}${risk}${hint}`), what, error.cause);
+export function noResponseError<T>(
+  error: NoResponse,
+  endpoint: string,
+  what: Call<T>,
+): RequestError {
+  const failure = (code: string, message: string): Failure => ({
+    code,
+    message,
+    status: null,
+    endpoint,
+    details: {},
+  });
+  const unsent = (code: string, message: string) =>
+    new NothingHappened(failure(code, message), { cause: error.cause });
+  const risk =
+    what.effect === "read" ? "" : " after the request was sent: it may have been applied";
+  const sent = (code: string, message: string, hint = "") =>
+    failed(failure(code, `${message}${risk}${hint}`), what, error.cause);
   const { why, message } = error;
   if (why === "closed" && error.isSent) return sent("closed", "this client was closed");
-  if (why === "closed") return unsent("closed", "this client is closed, so nothing was sent: create a new client");
-  if (why === "unusable" && !error.isSent) return unsent("badRequest", `cannot send this request to ${endpoint}: ${message}`);
-  if (why === "aborted") return error.isSent ? sent("aborted", message) : unsent("aborted", `${message}: nothing was sent`);
-  if (!error.isSent) return unsent("unreachable", `cannot reach ${endpoint} (${message}): check the address, and the server there`);
+  if (why === "closed")
+    return unsent("closed", "this client is closed, so nothing was sent: create a new client");
+  if (why === "unusable" && !error.isSent)
+    return unsent("badRequest", `cannot send this request to ${endpoint}: ${message}`);
+  if (why === "aborted")
+    return error.isSent
+      ? sent("aborted", message)
+      : unsent("aborted", `${message}: nothing was sent`);
+  if (!error.isSent)
+    return unsent(
+      "unreachable",
+      `cannot reach ${endpoint} (${message}): check the address, and the server there`,
+    );
   if (why === "late") return sent("timeout", `${message} from ${endpoint}`);
   // A TLS port closes a plain HTTP connection without a response.
   const hint = /^http:/i.test(endpoint) ? httpsHint : "";
@@ -178,21 +256,26 @@ export function noResponseError<T>(error: NoResponse, endpoint: string, what: Ca
 }
 
 /**
- * Whether the response is not Epoxy's. Epoxy sends a code with every 404, so one without comes from a load balancer that has no backend, or
- * from a wrong address.
+ * Whether the response is not Epoxy's. Epoxy sends a code with every 404, so one without comes from
+ * a load balancer that has no backend, or from a wrong address.
  */
 export function isNotEpoxy(code: string): boolean {
   return code === "http404" || code === notEpoxyCode;
 }
 
-/** A failed condition or a missing lease is decided by consensus. It is the call's result, even after an attempt of unknown outcome. */
+/**
+ * A failed condition or a missing lease is decided by consensus. It is the call's result, even
+ * after an attempt of unknown outcome.
+ */
 export function isVerdict({ status, code }: RequestError): boolean {
   return status === 412 || code === "leaseNotFound";
 }
 
 /** Whether this error comes from a proxy, which may have forwarded the request first. */
 export function isOfProxy(status: number, code: string): boolean {
-  return status >= 500 && !nothingProposed.has(code) && code !== "internal" && code !== "outcomeUnknown";
+  return (
+    status >= 500 && !nothingProposed.has(code) && code !== "internal" && code !== "outcomeUnknown"
+  );
 }
 
 /** Whether the server does not know this path, or a gateway does not let it through. */
@@ -201,9 +284,14 @@ export function isPathUnknown<T>(outcome: Outcome<T>): boolean {
   return outcome.status === 404 || ["http401", "http403", "http405"].includes(outcome.code);
 }
 
-/** The error that explains best why every endpoint failed. For example, `noQuorum` says more than that one datacenter cannot be reached. */
+/**
+ * The error that explains best why every endpoint failed. For example, `noQuorum` says more than
+ * that one datacenter cannot be reached.
+ */
 export function mostInformative(errors: readonly RequestError[]): RequestError | null {
-  const ranked = errors.map((error) => ({ error, rank: rankOf(error) })).sort((a, b) => b.rank - a.rank);
+  const ranked = errors
+    .map((error) => ({ error, rank: rankOf(error) }))
+    .sort((a, b) => b.rank - a.rank);
   return ranked[0]?.error ?? null;
 }
 

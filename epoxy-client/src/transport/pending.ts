@@ -3,8 +3,9 @@ import type { Runtime } from "../core/runtime.ts";
 import { onAbort } from "../core/waiting.ts";
 
 /**
- * Why there is no response. `late`: timeout. `aborted`: by the signal. `closed`: the client was closed. `unusable`: the address or a header
- * is invalid, so no request was sent. `lost`: the connection failed.
+ * Why there is no response. `late`: timeout. `aborted`: by the signal. `closed`: the client was
+ * closed. `unusable`: the address or a header is invalid, so no request was sent. `lost`: the
+ * connection failed.
  */
 export type NoResponseReason = "late" | "aborted" | "closed" | "unusable" | "lost";
 
@@ -21,7 +22,10 @@ export class NoResponse extends Error {
   }
 }
 
-/** Aborts one attempt. Every call that may be hedged needs one, and an AbortController with a listener is slow to create. */
+/**
+ * Aborts one attempt. Every call that may be hedged needs one, and an AbortController with a
+ * listener is slow to create.
+ */
 export type Cancellation = { isCancelled: boolean; onCancel: (() => void) | null };
 
 export function createCancellation(): Cancellation {
@@ -51,7 +55,11 @@ export type Pending<T> = {
 };
 
 /** @param abort called on timeout, on cancellation, or when the signal is aborted */
-export function createPending<T>(runtime: Runtime, limits: Limits, abort: (cause: Error) => void): Pending<T> {
+export function createPending<T>(
+  runtime: Runtime,
+  limits: Limits,
+  abort: (cause: Error) => void,
+): Pending<T> {
   const { timeoutMs, graceMs, signal, cancellation } = limits;
   let isSent = false;
   let isOver = false;
@@ -77,7 +85,8 @@ export function createPending<T>(runtime: Runtime, limits: Limits, abort: (cause
     abort(cause);
   };
   const late = () => stop("late", new Error(`no response in ${Math.round(timeoutMs)} ms`));
-  const aborted = () => stop("aborted", new Error("the signal of this call was aborted", { cause: signal?.reason }));
+  const aborted = () =>
+    stop("aborted", new Error("the signal of this call was aborted", { cause: signal?.reason }));
   let cancelTimer = runtime.after(timeoutMs, () => {
     if (isSent && graceMs > 0) cancelTimer = runtime.after(graceMs, late);
     else late();

@@ -3,11 +3,17 @@ import type { Runtime } from "../core/runtime.ts";
 
 export type AttemptTarget = { readonly url: string; readonly timeoutMs: number };
 export type RetryOrder = {
-  /** The next endpoint to try, after a backoff if one is due. null: the call has timed out, or a signal was aborted. */
+  /**
+   * The next endpoint to try, after a backoff if one is due. null: the call has timed out, or a
+   * signal was aborted.
+   */
   next(): Promise<AttemptTarget | null>;
   /** Leaves an endpoint out for this time, unless all others are left out too. */
   postpone(url: string, ms: number): void;
-  /** Tries an endpoint last in this round. A hedge has failed there, but it may have recovered since. */
+  /**
+   * Tries an endpoint last in this round. A hedge has failed there, but it may have recovered
+   * since.
+   */
   tryLast(url: string): void;
 };
 export type RetryOrderInput = {
@@ -23,10 +29,16 @@ export type RetryOrderInput = {
 const backoffMs = { first: 50, cap: 1_000 };
 /** Each endpoint gets an equal share of the time left, but at least this much. */
 const shareMsMin = 3_000;
-/** No retry round starts this close to the deadline. Its attempts would rarely get a response, and only make the outcome unknown. */
+/**
+ * No retry round starts this close to the deadline. Its attempts would rarely get a response, and
+ * only make the outcome unknown.
+ */
 const lastPart = { share: 0.1, msMax: 1_000 };
 
-export function createRetryOrder(runtime: Runtime, { order, timeoutMs, isOnce, signal, closed }: RetryOrderInput): RetryOrder {
+export function createRetryOrder(
+  runtime: Runtime,
+  { order, timeoutMs, isOnce, signal, closed }: RetryOrderInput,
+): RetryOrder {
   const deadlineMs = runtime.nowMs() + timeoutMs;
   const lastRoundMs = deadlineMs - Math.min(lastPart.msMax, lastPart.share * timeoutMs);
   const sparedUntilMs = new Map<string, number>();
@@ -38,9 +50,11 @@ export function createRetryOrder(runtime: Runtime, { order, timeoutMs, isOnce, s
     const leftMs = lastRoundMs - runtime.nowMs();
     if (leftMs <= 0) return [];
     const isDue = (url: string) => (sparedUntilMs.get(url) ?? 0) <= runtime.nowMs();
-    const retryAfterMs = Math.min(...urls.map((url) => sparedUntilMs.get(url) ?? 0)) - runtime.nowMs();
+    const retryAfterMs =
+      Math.min(...urls.map((url) => sparedUntilMs.get(url) ?? 0)) - runtime.nowMs();
     // Full jitter, so that clients that failed together do not retry together.
-    const spreadMs = Math.min(backoffMs.cap, backoffMs.first * 2 ** (rounds - 2)) * runtime.random();
+    const spreadMs =
+      Math.min(backoffMs.cap, backoffMs.first * 2 ** (rounds - 2)) * runtime.random();
     await runtime.sleep(Math.min(leftMs, Math.max(0, retryAfterMs) + spreadMs), [signal, closed]);
     const due = order().filter(isDue);
     return due.length > 0 ? due : [...order()];

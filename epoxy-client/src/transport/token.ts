@@ -2,7 +2,10 @@
 import { kindOf } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 
-/** @returns null without a token. @throws NothingHappened `unauthenticated` if the user's function fails */
+/**
+ * @returns null without a token.
+ * @throws NothingHappened `unauthenticated` if the user's function fails
+ */
 export type Token = (endpoint: string) => string | null;
 
 export function createToken(given: string | (() => string) | null | undefined): Token {
@@ -13,16 +16,22 @@ export function createToken(given: string | (() => string) | null | undefined): 
   return (endpoint) => {
     try {
       const token: unknown = given();
-      if (token == null || typeof token === "string" || token instanceof Uint8Array) return textOf(token);
+      if (token == null || typeof token === "string" || token instanceof Uint8Array)
+        return textOf(token);
       throw new TypeError(`it must return a string synchronously, not ${kindOf(token)}`);
     } catch (cause) {
       const message = `the function in the option token failed, so nothing was sent: ${cause instanceof Error ? cause.message : cause}`;
-      throw new NothingHappened({ code: "unauthenticated", message, status: null, endpoint, details: {} }, { cause });
+      throw new NothingHappened(
+        { code: "unauthenticated", message, status: null, endpoint, details: {} },
+        { cause },
+      );
     }
   };
 }
 
-/** A token that was read from a file ends with a line end, and is a Buffer if no encoding was given. */
+/**
+ * A token that was read from a file ends with a line end, and is a Buffer if no encoding was given.
+ */
 function textOf(token: unknown): string | null {
   return token == null ? null : String(token).trim();
 }

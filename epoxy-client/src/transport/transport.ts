@@ -1,4 +1,7 @@
-/** Carries out one call over a list of endpoints: decides which failures are retried, and which result or error the call ends with. */
+/**
+ * Carries out one call over a list of endpoints: decides which failures are retried, and which
+ * result or error the call ends with.
+ */
 
 import { isUnknownField } from "../../../input/legacy-messages.ts";
 import { NothingHappened, OutcomeUnknown, type RequestError } from "../core/errors.ts";
@@ -40,26 +43,46 @@ export type Transport = Ports & {
   readonly multiplexers: ReadonlyMap<string, Multiplexer>;
   readonly cluster: OwnCluster;
   readonly requestKeys: RequestKeys;
-  /** Unknown outcomes of earlier calls, by the caller's idempotency key. The refusal of a later call says nothing about an earlier one. */
+  /**
+   * Unknown outcomes of earlier calls, by the caller's idempotency key. The refusal of a later call
+   * says nothing about an earlier one.
+   */
   readonly unsettled: Map<string | undefined, OutcomeUnknown>;
-  /** Paths and options that an endpoint does not know, and until when to believe that. Its server may be upgraded. */
+  /**
+   * Paths and options that an endpoint does not know, and until when to believe that. Its server
+   * may be upgraded.
+   */
   readonly unknownPaths: Map<string, number>;
-  /** By the name of a change stream: the endpoint that served its latest snapshot, where a watch can continue. */
+  /**
+   * By the name of a change stream: the endpoint that served its latest snapshot, where a watch can
+   * continue.
+   */
   readonly snapshotEndpoints: Map<string, string>;
   /** Aborted when the client is closed. */
   readonly closed: AbortSignal;
 };
 
-/** The client waits this much longer than the server's timeout, so that the server can still report what it knows. */
+/**
+ * The client waits this much longer than the server's timeout, so that the server can still report
+ * what it knows.
+ */
 const graceMs = 1_000;
-/** A healthy datacenter commits within about this time. A shorter timeout says nothing about its health. */
+/**
+ * A healthy datacenter commits within about this time. A shorter timeout says nothing about its
+ * health.
+ */
 const commitMsMax = 400;
 const unsettledMax = 10_000;
 const unknownPathMs = 60_000;
 const refusedThere = new Set([408, 421, 429, 503, 507]);
 
-/** `key`: the idempotency key, the same for all attempts and paths of a call. null: it needs none. */
-type Attempt = AttemptTarget & { readonly key: string | null; readonly cancellation: Cancellation | undefined };
+/**
+ * `key`: the idempotency key, the same for all attempts and paths of a call. null: it needs none.
+ */
+type Attempt = AttemptTarget & {
+  readonly key: string | null;
+  readonly cancellation: Cancellation | undefined;
+};
 
 /** @throws NothingHappened, OutcomeUnknown */
 export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
@@ -70,14 +93,26 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
   const trial = what.effect === "keyed" || what.hedge === "write" ? endpoints.beginWrite() : null;
   const usualOrder = () => endpoints.order(what.needs === "local" ? "localOnly" : "ready");
   const order = trial === null ? usualOrder : () => [...new Set([trial, ...usualOrder()])];
-  const retryOrder = createRetryOrder(transport.runtime, { order, timeoutMs, isOnce: what.effect === "once", signal, closed });
+  const retryOrder = createRetryOrder(transport.runtime, {
+    order,
+    timeoutMs,
+    isOnce: what.effect === "once",
+    signal,
+    closed,
+  });
   let key = what.key ?? (what.effect === "keyed" ? requestKeys.make() : null);
   let isKeyOld = false;
   const reasons = new Map<string, RequestError>();
   let unknown: OutcomeUnknown | null = null;
   let last: RequestError | null = null;
   const sendTo = ({ url, timeoutMs }: AttemptTarget, cancellation?: Cancellation) =>
-    attemptUnlessBusy(transport, what, { url, timeoutMs, key, cancellation }, reasons.has(url), url === trial);
+    attemptUnlessBusy(
+      transport,
+      what,
+      { url, timeoutMs, key, cancellation },
+      reasons.has(url),
+      url === trial,
+    );
   const onFailure = (url: string, error: RequestError): void => {
     reasons.set(url, error);
     retryOrder.postpone(url, Number(error.details["retryAfterMs"] ?? 0));
@@ -87,13 +122,16 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
     if (target === null) break;
     const kind = reasons.size === 0 ? hedgeKindOf(transport, what) : null;
     const { outcome, hedgeError }: Raced<T> =
-      kind === null ? { outcome: await sendTo(target) } : await hedgedAttempt(transport, kind, target, sendTo);
+      kind === null
+        ? { outcome: await sendTo(target) }
+        : await hedgedAttempt(transport, kind, target, sendTo);
     if (hedgeError instanceof OutcomeUnknown) unknown ??= hedgeError;
     if (hedgeError !== undefined && isRetryable(hedgeError, what)) {
       onFailure(hedgeError.endpoint, hedgeError);
       retryOrder.tryLast(hedgeError.endpoint);
     }
-    // A request that was not sent does not count as an attempt. It can be sent once the endpoint has responded to others.
+    // A request that was not sent does not count as an attempt. It can be sent once the endpoint
+    // has responded to others.
     if (outcome === null) {
       if (!reasons.has(target.url)) reasons.set(target.url, tooBusy(target.url));
       continue;
@@ -105,28 +143,46 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
     if (isDecided) throw outcome;
     if (outcome instanceof OutcomeUnknown) unknown ??= outcome;
     onFailure(target.url, outcome);
-    // The process was paused until the key's hour had closed. No other request used the key, so it is safe to replace it.
-    if (outcome.code === "idempotencyKeyExpired" && what.key === undefined && unknown === null && !isKeyOld) {
+    // The process was paused until the key's hour had closed. No other request used the key, so it
+    // is safe to replace it.
+    if (
+      outcome.code === "idempotencyKeyExpired" &&
+      what.key === undefined &&
+      unknown === null &&
+      !isKeyOld
+    ) {
       isKeyOld = true;
       key = requestKeys.make();
       continue;
     }
     if (what.isTooOld?.(outcome) === true && order().some((url) => !reasons.has(url))) continue;
-    const areAllOther = [...transport.throttles.keys()].every((url) => reasons.get(url)?.code === otherClusterCode);
+    const areAllOther = [...transport.throttles.keys()].every(
+      (url) => reasons.get(url)?.code === otherClusterCode,
+    );
     if (!areAllOther && isRetryable(outcome, what)) continue;
     last = outcome;
     break;
   }
-  if (signal?.aborted === true) last ??= unsent("aborted", "the signal of this call was aborted: nothing was sent", signal.reason);
+  if (signal?.aborted === true)
+    last ??= unsent(
+      "aborted",
+      "the signal of this call was aborted: nothing was sent",
+      signal.reason,
+    );
   last ??=
     mostInformative([...reasons.values()]) ??
-    unsent("timeout", "the time of this call was over before a request was sent: give a larger timeoutMs");
+    unsent(
+      "timeout",
+      "the time of this call was over before a request was sent: give a larger timeoutMs",
+    );
   if (unknown !== null && what.key !== undefined) remember(unsettled, what.key, unknown);
   const earlier = last.code === "badRequest" ? undefined : unsettled.get(what.key);
   throw unknown ?? (earlier === undefined ? last : stillUnknown(earlier, last));
 }
 
-/** The refusal says nothing about the earlier attempt, but it explains why the retry did not help. */
+/**
+ * The refusal says nothing about the earlier attempt, but it explains why the retry did not help.
+ */
 export function stillUnknown(earlier: OutcomeUnknown, refusal: RequestError): OutcomeUnknown {
   return new OutcomeUnknown(
     { ...earlier, message: `${earlier.message}. A later attempt was refused: ${refusal.message}` },
@@ -134,24 +190,39 @@ export function stillUnknown(earlier: OutcomeUnknown, refusal: RequestError): Ou
   );
 }
 
-export function remember(unsettled: Transport["unsettled"], key: string, outcome: OutcomeUnknown): void {
+export function remember(
+  unsettled: Transport["unsettled"],
+  key: string,
+  outcome: OutcomeUnknown,
+): void {
   unsettled.set(key, outcome);
   if (unsettled.size > unsettledMax) unsettled.delete(unsettled.keys().next().value);
 }
 
 /** The health of the endpoint after an error: whether the next request should go elsewhere. */
-function healthAfter<T>({ status, code, endpoint }: RequestError, { needs, effect }: Call<T>, target: AttemptTarget): Health {
+function healthAfter<T>(
+  { status, code, endpoint }: RequestError,
+  { needs, effect }: Call<T>,
+  target: AttemptTarget,
+): Health {
   if (code === "aborted" || code === "unauthenticated") return "ready";
-  // The request itself is not valid, and not the address. It could not be sent to another endpoint either.
+  // The request itself is not valid, and not the address. It could not be sent to another endpoint
+  // either.
   if (code === "badRequest" && /^https?:/i.test(endpoint) && URL.canParse(endpoint)) return "ready";
-  if (status === null || isNotEpoxy(code) || isOfProxy(status, code) || code === otherClusterCode) return "unreachable";
-  // A partitioned server accepts proposals for seconds before it notices. A short call would spend each of its retries there.
-  if (code === "outcomeUnknown" && effect !== "once" && target.timeoutMs >= commitMsMax) return "localOnly";
+  if (status === null || isNotEpoxy(code) || isOfProxy(status, code) || code === otherClusterCode)
+    return "unreachable";
+  // A partitioned server accepts proposals for seconds before it notices. A short call would spend
+  // each of its retries there.
+  if (code === "outcomeUnknown" && effect !== "once" && target.timeoutMs >= commitMsMax)
+    return "localOnly";
   if (code !== "noQuorum" && code !== "notReady" && code !== "storageFull") return "ready";
   return needs === "local" ? "unreachable" : "localOnly";
 }
 
-/** Sends one attempt, and records what it shows about the endpoint. null: not sent, because the endpoint is shedding load. */
+/**
+ * Sends one attempt, and records what it shows about the endpoint. null: not sent, because the
+ * endpoint is shedding load.
+ */
 async function attemptUnlessBusy<T>(
   transport: Transport,
   what: Call<T>,
@@ -159,23 +230,35 @@ async function attemptUnlessBusy<T>(
   isRetry: boolean,
   isTrial: boolean,
 ): Promise<Outcome<T> | null> {
-  // A server that sheds writes still serves bounded reads from its store, so only their retries are throttled.
-  const mayBeRefused = what.effect === "keyed" || what.needs === "shared" || (what.needs === "bounded" && isRetry);
-  const sent = mayBeRefused && what.isUrgent !== true ? transport.throttles.get(target.url)?.begin() : undefined;
+  // A server that sheds writes still serves bounded reads from its store, so only their retries are
+  // throttled.
+  const mayBeRefused =
+    what.effect === "keyed" || what.needs === "shared" || (what.needs === "bounded" && isRetry);
+  const sent =
+    mayBeRefused && what.isUrgent !== true
+      ? transport.throttles.get(target.url)?.begin()
+      : undefined;
   if (sent === null) return null;
   const outcome = await attempt(transport, what, target);
   // A refusal with a reason is about this request, and says nothing about the load of the server.
-  const isShed = !("result" in outcome) && outcome.status === 429 && outcome.details["reason"] === undefined;
+  const isShed =
+    !("result" in outcome) && outcome.status === 429 && outcome.details["reason"] === undefined;
   sent?.end(isShed);
   if (isShed) transport.hedging.onShed(target.url);
   if (target.cancellation?.isCancelled === true) return outcome;
-  transport.endpoints.report(target.url, "result" in outcome ? "ready" : healthAfter(outcome, what, target));
-  if (isTrial && ("result" in outcome || isVerdict(outcome))) transport.endpoints.moveTo(target.url);
+  transport.endpoints.report(
+    target.url,
+    "result" in outcome ? "ready" : healthAfter(outcome, what, target),
+  );
+  if (isTrial && ("result" in outcome || isVerdict(outcome)))
+    transport.endpoints.moveTo(target.url);
   return outcome;
 }
 
 function attempt<T>(transport: Transport, what: Call<T>, target: Attempt): Promise<Outcome<T>> {
-  return what.without === undefined ? sendByKnownPath(transport, what, target) : sendKnownOptions(transport, what, what.without, target);
+  return what.without === undefined
+    ? sendByKnownPath(transport, what, target)
+    : sendKnownOptions(transport, what, what.without, target);
 }
 
 /** Sends the request without its option if the endpoint does not know it. */
@@ -188,7 +271,8 @@ async function sendKnownOptions<T>(
   const { unknownPaths, runtime } = transport;
   const place = `${target.url} ${without.option}`;
   const startMs = runtime.nowMs();
-  if (startMs < (unknownPaths.get(place) ?? 0)) return sendByKnownPath(transport, without.call(), target);
+  if (startMs < (unknownPaths.get(place) ?? 0))
+    return sendByKnownPath(transport, without.call(), target);
   const outcome = await sendByKnownPath(transport, what, target);
   if ("result" in outcome || !isUnknownField(outcome, without.option)) return outcome;
   const timeoutMs = Math.max(1, Math.round(target.timeoutMs - (runtime.nowMs() - startMs)));
@@ -197,16 +281,28 @@ async function sendKnownOptions<T>(
   return second;
 }
 
-function sendByKnownPath<T>(transport: Transport, what: Call<T>, target: Attempt): Promise<Outcome<T>> {
-  return what.older === undefined ? send(transport, what, target) : sendWithFallback(transport, what, what.older, target);
+function sendByKnownPath<T>(
+  transport: Transport,
+  what: Call<T>,
+  target: Attempt,
+): Promise<Outcome<T>> {
+  return what.older === undefined
+    ? send(transport, what, target)
+    : sendWithFallback(transport, what, what.older, target);
 }
 
 /** Sends the older form of the request if the endpoint does not know the path. */
-async function sendWithFallback<T>(transport: Transport, what: Call<T>, older: () => Call<T>, target: Attempt): Promise<Outcome<T>> {
+async function sendWithFallback<T>(
+  transport: Transport,
+  what: Call<T>,
+  older: () => Call<T>,
+  target: Attempt,
+): Promise<Outcome<T>> {
   const { unknownPaths, runtime } = transport;
   const place = `${target.url} ${what.path.split("?", 1)[0]}`;
   const startMs = runtime.nowMs();
-  if (unknownPaths.size > 0 && startMs < (unknownPaths.get(place) ?? 0)) return send(transport, older(), target);
+  if (unknownPaths.size > 0 && startMs < (unknownPaths.get(place) ?? 0))
+    return send(transport, older(), target);
   const outcome = await send(transport, what, target);
   if (!isPathUnknown(outcome)) return outcome;
   const timeoutMs = Math.max(1, Math.round(target.timeoutMs - (runtime.nowMs() - startMs)));
@@ -215,15 +311,22 @@ async function sendWithFallback<T>(transport: Transport, what: Call<T>, older: (
   return second;
 }
 
-/** Sends the request once more if its token was rotated while it was in flight. A server refuses a token before it does anything. */
+/**
+ * Sends the request once more if its token was rotated while it was in flight. A server refuses a
+ * token before it does anything.
+ */
 async function send<T>(transport: Transport, what: Call<T>, target: Attempt): Promise<Outcome<T>> {
   const startMs = transport.runtime.nowMs();
   try {
     const token = transport.token(target.url);
     const outcome = await sendWithToken(transport, what, target, token);
-    const current = "result" in outcome || outcome.status !== 401 ? token : transport.token(target.url);
+    const current =
+      "result" in outcome || outcome.status !== 401 ? token : transport.token(target.url);
     if (current === token) return outcome;
-    const timeoutMs = Math.max(1, Math.round(target.timeoutMs - (transport.runtime.nowMs() - startMs)));
+    const timeoutMs = Math.max(
+      1,
+      Math.round(target.timeoutMs - (transport.runtime.nowMs() - startMs)),
+    );
     return await sendWithToken(transport, what, { ...target, timeoutMs }, current);
   } catch (error) {
     if (error instanceof NoResponse) return noResponseError(error, target.url, what);
@@ -240,20 +343,43 @@ async function sendWithToken<T>(
   token: string | null,
 ): Promise<Outcome<T>> {
   const { cluster, multiplexers, requestKeys, sentTokens } = transport;
-  const common = token === null ? cluster.headers() : { authorization: `Bearer ${token}`, ...cluster.headers() };
-  const headers: Record<string, string> = { "epoxy-timeout-ms": String(Math.min(60_000, timeoutMs)) };
+  const common =
+    token === null ? cluster.headers() : { authorization: `Bearer ${token}`, ...cluster.headers() };
+  const headers: Record<string, string> = {
+    "epoxy-timeout-ms": String(Math.min(60_000, timeoutMs)),
+  };
   if (key !== null) headers["idempotency-key"] = key;
   Object.assign(headers, what.headers);
   const { method, path, body, signal } = what;
-  // Multiplexed requests share one token. The first request with another one is sent alone, which also flushes the pending group.
+  // Multiplexed requests share one token. The first request with another one is sent alone, which
+  // also flushes the pending group.
   const canMultiplex = what.canMultiplex === true && sentTokens.get(url) === token;
   sentTokens.set(url, token);
-  const request = { method, path, common, headers, body, timeoutMs, graceMs, signal, cancellation, canMultiplex };
+  const request = {
+    method,
+    path,
+    common,
+    headers,
+    body,
+    timeoutMs,
+    graceMs,
+    signal,
+    cancellation,
+    canMultiplex,
+  };
   const received = await (multiplexers.get(url) as Multiplexer).send(request);
-  const response = { endpoint: url, status: received.status, headers: received.headers, bytes: received.bytes, json: received.json };
+  const response = {
+    endpoint: url,
+    status: received.status,
+    headers: received.headers,
+    bytes: received.bytes,
+    json: received.json,
+  };
   cluster.served(response);
   requestKeys.syncTime(response.headers);
-  return cluster.isOther(response.headers) ? otherCluster(response, what) : outcomeOf(response, what);
+  return cluster.isOther(response.headers)
+    ? otherCluster(response, what)
+    : outcomeOf(response, what);
 }
 
 export const defaultTimeoutMs = 10_000;
@@ -263,7 +389,10 @@ export function badTimeout(timeoutMs: number): NothingHappened {
 }
 
 function unsent(code: string, message: string, cause?: unknown): NothingHappened {
-  return new NothingHappened({ code, message, status: null, endpoint: "", details: {} }, cause === undefined ? undefined : { cause });
+  return new NothingHappened(
+    { code, message, status: null, endpoint: "", details: {} },
+    cause === undefined ? undefined : { cause },
+  );
 }
 
 function tooBusy(endpoint: string): RequestError {
@@ -272,12 +401,20 @@ function tooBusy(endpoint: string): RequestError {
 }
 
 function isRetryable<T>(error: RequestError, what: Call<T>): boolean {
-  // Every datacenter forwards to the same coordinator, and this one has already retried for seconds.
+  // Every datacenter forwards to the same coordinator, and this one has already retried for
+  // seconds.
   if (error.code === "coordinatorUnreachable") return false;
-  if (error.code === "badRequest" || error.code === "closed" || error.code === "aborted") return false;
-  // The limit on long leases holds in every datacenter, and can last for days. Short leases may expire during the call.
+  if (error.code === "badRequest" || error.code === "closed" || error.code === "aborted")
+    return false;
+  // The limit on long leases holds in every datacenter, and can last for days. Short leases may
+  // expire during the call.
   if ((what.finalReasons ?? ["longLeaseLimit"]).includes(error.details["reason"])) return false;
-  if (error instanceof OutcomeUnknown) return what.effect === "keyed" || what.effect === "idempotent";
+  if (error instanceof OutcomeUnknown)
+    return what.effect === "keyed" || what.effect === "idempotent";
   if (isNotEpoxy(error.code)) return true;
-  return error.status === null || refusedThere.has(error.status) || (what.effect === "read" && error.status >= 500);
+  return (
+    error.status === null ||
+    refusedThere.has(error.status) ||
+    (what.effect === "read" && error.status >= 500)
+  );
 }

@@ -1,4 +1,7 @@
-/** Sends requests from Node. Only this file uses undici, whose dispatcher needs a fifth of the CPU time of the global `fetch`. */
+/**
+ * Sends requests from Node. Only this file uses undici, whose dispatcher needs a fifth of the CPU
+ * time of the global `fetch`.
+ */
 import { createSecureContext, type SecureContext } from "node:tls";
 import { buildConnector, type Dispatcher, Agent as Undici } from "undici";
 import { lookupOrLastKnown } from "../../../dns/lookup.ts";
@@ -13,37 +16,63 @@ const whyByCode: Readonly<Record<string, NoResponseReason>> = {
   ERR_INVALID_URL: "unusable",
 };
 /**
- * A host name may have unreachable addresses. By default, Node gives each address except the last a quarter of a second, which is shorter
- * than a round trip between distant regions.
+ * A host name may have unreachable addresses. By default, Node gives each address except the last a
+ * quarter of a second, which is shorter than a round trip between distant regions.
  */
-const connect = { timeout: 3_000, lookup: lookupOrLastKnown, autoSelectFamily: true, autoSelectFamilyAttemptTimeout: 1_000 };
+const connect = {
+  timeout: 3_000,
+  lookup: lookupOrLastKnown,
+  autoSelectFamily: true,
+  autoSelectFamilyAttemptTimeout: 1_000,
+};
 
 type TlsOptions<Pem = string> = { readonly [Name in "ca" | "cert" | "key"]?: Pem | undefined } & {
   readonly passphrase?: string | undefined;
 };
 type GivenTls = TlsOptions<string | (() => string)>;
 
-/** @throws TypeError if the client certificate cannot be used. Each connection would otherwise fail, and be retried as a network error */
-function tlsOf({ ca, cert, key, passphrase }: TlsOptions): { readonly ca?: string; readonly secureContext?: SecureContext } {
+/**
+ * @throws TypeError if the client certificate cannot be used. Each connection would otherwise fail,
+ *   and be retried as a network error
+ */
+function tlsOf({ ca, cert, key, passphrase }: TlsOptions): {
+  readonly ca?: string;
+  readonly secureContext?: SecureContext;
+} {
   if (!cert && !key) return ca === undefined ? {} : { ca };
-  if (!cert || !key) throw new TypeError("createClient needs both cert and key for a client certificate");
+  if (!cert || !key)
+    throw new TypeError("createClient needs both cert and key for a client certificate");
   try {
     return { secureContext: createSecureContext({ ca, cert, key, passphrase }) };
   } catch (cause) {
-    const remedy = "give the text of the PEM files, not their paths, and the passphrase if the key is encrypted";
-    throw new TypeError(`createClient cannot use cert and key (${(cause as Error).message}): ${remedy}`, { cause });
+    const remedy =
+      "give the text of the PEM files, not their paths, and the passphrase if the key is encrypted";
+    throw new TypeError(
+      `createClient cannot use cert and key (${(cause as Error).message}): ${remedy}`,
+      { cause },
+    );
   }
 }
 
-/** Each connection uses what the functions among the options return at that moment. @throws TypeError as `tlsOf` */
+/**
+ * Each connection uses what the functions among the options return at that moment.
+ * @throws TypeError as `tlsOf`
+ */
 function connectorOf({ ca, cert, key, passphrase }: GivenTls): buildConnector.connector {
   let latest: { readonly text: string; readonly connector: buildConnector.connector } | undefined;
   const current = () => {
     const pems = [ca, cert, key].map((given) => (typeof given === "function" ? given() : given));
     const text = pems.join("\0");
-    // A new connector also drops the cached TLS sessions, which would resume with the previous certificate.
+    // A new connector also drops the cached TLS sessions, which would resume with the previous
+    // certificate.
     if (latest?.text !== text)
-      latest = { text, connector: buildConnector({ ...connect, ...tlsOf({ ca: pems[0], cert: pems[1], key: pems[2], passphrase }) }) };
+      latest = {
+        text,
+        connector: buildConnector({
+          ...connect,
+          ...tlsOf({ ca: pems[0], cert: pems[1], key: pems[2], passphrase }),
+        }),
+      };
     return latest.connector;
   };
   current();
@@ -57,8 +86,14 @@ function connectorOf({ ca, cert, key, passphrase }: GivenTls): buildConnector.co
 }
 
 export function createAgent(tls: GivenTls = {}): Agent {
-  // Without the maximum, the server's Keep-Alive header overrides the timeout, and a load balancer may drop the idle connection first.
-  const undici = new Undici({ connect: connectorOf(tls), pipelining: 1, keepAliveTimeout: 4_000, keepAliveMaxTimeout: 4_000 });
+  // Without the maximum, the server's Keep-Alive header overrides the timeout, and a load balancer
+  // may drop the idle connection first.
+  const undici = new Undici({
+    connect: connectorOf(tls),
+    pipelining: 1,
+    keepAliveTimeout: 4_000,
+    keepAliveMaxTimeout: 4_000,
+  });
   /** The requests in flight that were not aborted. */
   let awaited = 0;
   let onDrained = (): void => undefined;
@@ -113,7 +148,11 @@ export function createAgent(tls: GivenTls = {}): Agent {
         const unsubscribe = onAbort(signal, () => reject(signal.reason));
         opening.then(resolve, reject).finally(unsubscribe);
       });
-      return { status: response.statusCode, headers: inText(response.headers), body: response.body };
+      return {
+        status: response.statusCode,
+        headers: inText(response.headers),
+        body: response.body,
+      };
     },
     close() {
       // undici's own `close` would also wait for aborted requests that are still connecting.
@@ -131,7 +170,9 @@ function placeOf(text: string): { readonly origin: string; readonly path: string
   return { origin, path: `${pathname}${search}` };
 }
 
-function inText(headers: Readonly<Record<string, string | string[] | undefined>>): Received["headers"] {
+function inText(
+  headers: Readonly<Record<string, string | string[] | undefined>>,
+): Received["headers"] {
   const texts: Record<string, string> = {};
   for (const name in headers) texts[name] = String(headers[name]);
   return texts;

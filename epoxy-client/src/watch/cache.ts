@@ -1,6 +1,7 @@
 /**
- * A live cache of all keys with a prefix. It watches one datacenter and lists the keys there. If that datacenter fails or is partitioned,
- * the cache resyncs from another one, and serves its old contents until then.
+ * A live cache of all keys with a prefix. It watches one datacenter and lists the keys there. If
+ * that datacenter fails or is partitioned, the cache resyncs from another one, and serves its old
+ * contents until then.
  */
 import { areSame, type Bytes, toBytes, toWire, type WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
@@ -14,11 +15,15 @@ import { badTimeout, call, type Transport } from "../transport/transport.ts";
 import { driftShare, watchBatches } from "./watch.ts";
 
 export type CacheOptions = CallOptions & {
-  /** Called after each change of a cached key, when the cache has the whole transaction. null: the key is absent. */
+  /**
+   * Called after each change of a cached key, when the cache has the whole transaction. null: the
+   * key is absent.
+   */
   readonly change?: ChangeListener | undefined;
   /**
-   * Called when a server rejects the running cache, for example because its token was revoked. The cache keeps its keys and retries, and
-   * `ageMs()` grows. It is called once until the cache is up to date again. Default: a warning on the console.
+   * Called when a server rejects the running cache, for example because its token was revoked. The
+   * cache keeps its keys and retries, and `ageMs()` grows. It is called once until the cache is up
+   * to date again. Default: a warning on the console.
    */
   readonly error?: ((error: Error) => void) | undefined;
 };
@@ -28,8 +33,8 @@ export type Cache = {
   /** All cached keys, in no particular order. */
   entries(): IterableIterator<KeyResponse>;
   /**
-   * The staleness bound: the cache has every write that was acknowledged, anywhere, more than this many milliseconds ago. It grows while no
-   * datacenter confirms progress.
+   * The staleness bound: the cache has every write that was acknowledged, anywhere, more than this
+   * many milliseconds ago. It grows while no datacenter confirms progress.
    */
   ageMs(): number;
   end(): void;
@@ -40,8 +45,8 @@ type Keys = Map<string, KeyResponse>;
 
 const cacheNames: Names<CacheOptions> = { ...callNames, change: true, error: true };
 /**
- * A datacenter sends a progress event each second. After `progress` ms without one, the cache fails over. `open` is the timeout for opening
- * the stream. Both apply only if there is another endpoint.
+ * A datacenter sends a progress event each second. After `progress` ms without one, the cache fails
+ * over. `open` is the timeout for opening the stream. Both apply only if there is another endpoint.
  */
 const timeoutsMs = { open: 2_000, progress: 5_000 };
 const backoffMs = { first: 200, cap: 5_000 };
@@ -50,11 +55,16 @@ const pageEntries = 1_000;
 export function createCaches(transport: Transport) {
   const { runtime } = transport;
   /**
-   * Loads all keys with this prefix, and follows their changes until the client is closed, `end` is called or the signal is aborted.
-   * Resolves when the cache has every write that was acknowledged before the call.
-   * @throws NothingHappened if a request is refused, or if the cache is not complete after `timeoutMs`
+   * Loads all keys with this prefix, and follows their changes until the client is closed, `end` is
+   * called or the signal is aborted. Resolves when the cache has every write that was acknowledged
+   * before the call.
+   * @throws NothingHappened if a request is refused, or if the cache is not complete after
+   *   `timeoutMs`
    */
-  return async function cache(prefix: Bytes | WireBytes, options: CacheOptions = {}): Promise<Cache> {
+  return async function cache(
+    prefix: Bytes | WireBytes,
+    options: CacheOptions = {},
+  ): Promise<Cache> {
     checkOptions("cache", options, cacheNames);
     toBytes(prefix, "prefix");
     const { timeoutMs = transport.timeoutMs, signal } = callOptionsOf(options);
@@ -74,7 +84,8 @@ export function createCaches(transport: Transport) {
         cancel();
         if (error === undefined) resolve();
         else if (state === "loading") return reject(error);
-        else if (state === "current") callUser(() => (options.error ?? warnOfRejection(prefix))(error as Error));
+        else if (state === "current")
+          callUser(() => (options.error ?? warnOfRejection(prefix))(error as Error));
         state = error === undefined ? "current" : "rejected";
       };
       void keepUp(transport, { prefix, contents, over: over.signal, finish }).finally(() => {
@@ -111,7 +122,10 @@ function callUser(callback: () => void): void {
 
 function warnOfRejection(prefix: Bytes | WireBytes): (error: Error) => void {
   const name = JSON.stringify(toWire(prefix));
-  return ({ message }) => console.warn(`epoxy: the cache of ${name} is stale until a server accepts its requests again: ${message}`);
+  return ({ message }) =>
+    console.warn(
+      `epoxy: the cache of ${name} is stale until a server accepts its requests again: ${message}`,
+    );
 }
 
 function createContents(change: ChangeListener | undefined) {
@@ -130,10 +144,14 @@ function createContents(change: ChangeListener | undefined) {
       for (const [name, entry] of before) if (!next.has(name)) notify(null, entry);
       for (const [name, entry] of next) {
         const known = before.get(name) ?? null;
-        if (known?.version !== entry.version || !areSame(known.value, entry.value)) notify(entry, known);
+        if (known?.version !== entry.version || !areSame(known.value, entry.value))
+          notify(entry, known);
       }
     },
-    /** Listeners may read the cache, so they run after the whole batch. Ignores a change that is older than the listed version. */
+    /**
+     * Listeners may read the cache, so they run after the whole batch. Ignores a change that is
+     * older than the listed version.
+     */
     apply(to: Keys, batch: BatchEvent): void {
       const applied: Parameters<ChangeListener>[] = [];
       for (const { data } of batch.data) {
@@ -155,7 +173,10 @@ type Keeping = {
   readonly prefix: Bytes | WireBytes;
   readonly contents: ReturnType<typeof createContents>;
   readonly over: AbortSignal;
-  /** Called whenever the cache is up to date, and with the error whenever a server rejects a request. */
+  /**
+   * Called whenever the cache is up to date, and with the error whenever a server rejects a
+   * request.
+   */
   readonly finish: (error?: unknown) => void;
 };
 /** The endpoint that the cache follows, and the id of the last event from it. */
@@ -194,7 +215,10 @@ type Visit = Keeping & {
 };
 
 /** Follows one datacenter until it stops confirming progress. */
-async function followEndpoint(transport: Transport, { prefix, contents, finish, url, place, moved, visit }: Visit): Promise<void> {
+async function followEndpoint(
+  transport: Transport,
+  { prefix, contents, finish, url, place, moved, visit }: Visit,
+): Promise<void> {
   const { runtime } = transport;
   const there = { ...transport, endpoints: pinnedTo(transport.endpoints, url) };
   const { list } = createLists((what) => call(there, what));
@@ -205,13 +229,24 @@ async function followEndpoint(transport: Transport, { prefix, contents, finish, 
     if (hasOthers) cancel = runtime.after(timeoutsMs.progress, () => visit.abort());
   };
   const isBack = place?.url === url;
-  const begin = { ...(isBack ? { after: place.id } : { gapFirst: true }), ...(hasOthers ? { timeoutMs: timeoutsMs.open } : {}) };
-  /** null: the keys must be listed. A new list replaces the cache once it has all changes from before the end of the listing. */
+  const begin = {
+    ...(isBack ? { after: place.id } : { gapFirst: true }),
+    ...(hasOthers ? { timeoutMs: timeoutsMs.open } : {}),
+  };
+  /**
+   * null: the keys must be listed. A new list replaces the cache once it has all changes from
+   * before the end of the listing.
+   */
   let keys = isBack ? contents.keys() : null;
   let sinceListed = () => 0;
   expectMore();
   try {
-    for await (const event of watchBatches(there, { ...begin, prefix, progress: true, signal: visit.signal })) {
+    for await (const event of watchBatches(there, {
+      ...begin,
+      prefix,
+      progress: true,
+      signal: visit.signal,
+    })) {
       if (event.event === "batch") {
         if (keys !== null) contents.apply(keys, event);
       } else if (event.event === "gap") keys = null;
@@ -249,5 +284,11 @@ function late(timeoutMs: number): NothingHappened {
 }
 
 function ended(): NothingHappened {
-  return new NothingHappened({ code: "aborted", message: "this cache was ended", status: null, endpoint: "", details: {} });
+  return new NothingHappened({
+    code: "aborted",
+    message: "this cache was ended",
+    status: null,
+    endpoint: "",
+    details: {},
+  });
 }

@@ -3,12 +3,18 @@ import type { Runtime } from "../core/runtime.ts";
 
 /** After this long without data, the server is probed on another connection. */
 const probeAfterMs = 5_000;
-/** After this long without data, the connection is dead: every server sends a heartbeat at least every 15 s. */
+/**
+ * After this long without data, the connection is dead: every server sends a heartbeat at least
+ * every 15 s.
+ */
 const idleTimeoutMs = 20_000;
 
 export class IdleTimeout extends Error {
   override readonly name = "IdleTimeout";
-  /** The last time at which the server may have been up. If it still is, only this connection is dead. */
+  /**
+   * The last time at which the server may have been up. If it still is, only this connection is
+   * dead.
+   */
   readonly lastSeenMs: number;
   constructor(lastSeenMs: number) {
     super("the event stream was idle for too long");
@@ -17,7 +23,8 @@ export class IdleTimeout extends Error {
 }
 
 /**
- * @param about `isThere` probes the server on another connection. `heartbeatMs` is the server's advertised heartbeat interval, or NaN
+ * @param about `isThere` probes the server on another connection. `heartbeatMs` is the server's
+ *   advertised heartbeat interval, or NaN
  * @throws IdleTimeout
  */
 export async function* withIdleTimeout(
@@ -33,7 +40,9 @@ export async function* withIdleTimeout(
         .next()
         .then(resolve, reject)
         .finally(() => arrived.abort());
-      void waitForTimeout(runtime, arrived.signal, about).then((error) => error !== null && reject(error));
+      void waitForTimeout(runtime, arrived.signal, about).then(
+        (error) => error !== null && reject(error),
+      );
     });
     if (piece.done === true) return;
     yield piece.value;
@@ -44,7 +53,10 @@ export async function* withIdleTimeout(
 async function waitForTimeout(
   runtime: Runtime,
   arrived: AbortSignal,
-  { isThere, heartbeatMs }: { readonly isThere: () => Promise<boolean>; readonly heartbeatMs: number },
+  {
+    isThere,
+    heartbeatMs,
+  }: { readonly isThere: () => Promise<boolean>; readonly heartbeatMs: number },
 ): Promise<IdleTimeout | null> {
   await runtime.sleep(probeAfterMs, [arrived]);
   if (arrived.aborted) return null;

@@ -1,4 +1,7 @@
-/** Merges the pages of a snapshot list into the state of a prefix at one position of a datacenter's change stream. */
+/**
+ * Merges the pages of a snapshot list into the state of a prefix at one position of a datacenter's
+ * change stream.
+ */
 
 import { isUnknownField } from "../../../input/legacy-messages.ts";
 import { quantity } from "../../../input/quantity.ts";
@@ -15,7 +18,10 @@ import { streamOf } from "./watch.ts";
 
 export type SnapshotOptions = CallOptions &
   Pick<ListOptions, "prefix" | "read"> & {
-    /** Limits the result, counted as the lengths of its keys and values plus 128 for each key. Default: 512 MiB. At most 2 GiB. */
+    /**
+     * Limits the result, counted as the lengths of its keys and values plus 128 for each key.
+     * Default: 512 MiB. At most 2 GiB.
+     */
     readonly maxBytes?: number | undefined;
   };
 export type Snapshot = {
@@ -30,7 +36,12 @@ type Page = {
   readonly endpoint: string;
 } & ({ readonly cursor: string } | { readonly cursor: null; readonly position: string });
 
-const snapshotNames: Names<SnapshotOptions> = { ...callNames, prefix: true, read: true, maxBytes: true };
+const snapshotNames: Names<SnapshotOptions> = {
+  ...callNames,
+  prefix: true,
+  read: true,
+  maxBytes: true,
+};
 const attemptsMax = 3;
 const stalls: ReadonlySet<string> = new Set(["timeout", "unreachable", "connectionLost"]);
 const pageEntries = 1_000;
@@ -40,15 +51,17 @@ const resultBytes = { usual: 512 * 1024 ** 2, most: 2 * 1024 ** 3 };
 
 export function createSnapshot(transport: Transport) {
   /**
-   * All keys with a prefix as one datacenter had them at one instant, so with all or none of each transaction. `timeoutMs` applies to each
-   * page. After a failover it starts again.
+   * All keys with a prefix as one datacenter had them at one instant, so with all or none of each
+   * transaction. `timeoutMs` applies to each page. After a failover it starts again.
    * @throws NothingHappened, with the code `tooLarge` above `maxBytes`
    */
   return async function snapshot(given: SnapshotOptions = {}): Promise<Snapshot> {
     checkOptions("snapshot", given, snapshotNames, 'snapshot({ prefix: "doc/" })');
     const maxBytes = given.maxBytes ?? resultBytes.usual;
     if (!Number.isInteger(maxBytes) || maxBytes < 1 || maxBytes > resultBytes.most)
-      throw new TypeError(`maxBytes must be a whole number from 1 to ${resultBytes.most}, not ${maxBytes}`);
+      throw new TypeError(
+        `maxBytes must be a whole number from 1 to ${resultBytes.most}, not ${maxBytes}`,
+      );
     for (let attempt = 1; ; attempt++) {
       let first: Page | null = null;
       try {
@@ -57,15 +70,21 @@ export function createSnapshot(transport: Transport) {
       } catch (error) {
         if (!(error instanceof NothingHappened)) throw error;
         if (isTooOld(error)) throw tooOld(error);
-        // The first page has already tried every endpoint. A later one may have spent its whole timeout at one.
-        const isStalled = first !== null && (error.status === null ? stalls.has(error.code) : error.status >= 500);
+        // The first page has already tried every endpoint. A later one may have spent its whole
+        // timeout at one.
+        const isStalled =
+          first !== null && (error.status === null ? stalls.has(error.code) : error.status >= 500);
         if (attempt === attemptsMax || !(error.status === 412 || isStalled)) throw error;
       }
     }
   };
 }
 
-async function mergePages(transport: Transport, first: Page, given: SnapshotOptions & { readonly maxBytes: number }): Promise<Snapshot> {
+async function mergePages(
+  transport: Transport,
+  first: Page,
+  given: SnapshotOptions & { readonly maxBytes: number },
+): Promise<Snapshot> {
   const merged = new Map<string, KeyResponse>();
   let bytes = 0;
   for (let page = first; ; ) {
@@ -79,41 +98,59 @@ async function mergePages(transport: Transport, first: Page, given: SnapshotOpti
     }
     if (page.cursor === null) {
       transport.snapshotEndpoints.set(streamOf(page.position), page.endpoint);
-      return { entries: [...merged.keys()].sort().map((name) => merged.get(name) as KeyResponse), position: page.position };
+      return {
+        entries: [...merged.keys()].sort().map((name) => merged.get(name) as KeyResponse),
+        position: page.position,
+      };
     }
     page = await call(stickyTo(transport, page.endpoint), pageCall(given, { cursor: page.cursor }));
   }
 }
 
-/** No page is hedged: a cursor is valid in only one datacenter, and a watch should continue at the client's usual one. */
-function pageCall(given: SnapshotOptions, { read, cursor }: Pick<ListOptions, "read"> & { readonly cursor?: string }): Call<Page> {
+/**
+ * No page is hedged: a cursor is valid in only one datacenter, and a watch should continue at the
+ * client's usual one.
+ */
+function pageCall(
+  given: SnapshotOptions,
+  { read, cursor }: Pick<ListOptions, "read"> & { readonly cursor?: string },
+): Call<Page> {
   return {
     method: "GET",
     path: `/v1/kv?${queryOf({ snapshot: "true", prefix: given.prefix, limit: String(pageEntries), read, cursor })}`,
     ...callOptionsOf(given),
     effect: "read",
     needs: read === "linearizable" ? "shared" : "local",
-    linearizable: read === "linearizable" ? undefined : () => pageCall(given, { read: "linearizable" }),
+    linearizable:
+      read === "linearizable" ? undefined : () => pageCall(given, { read: "linearizable" }),
     isTooOld,
     take(response) {
       const page = jsonWith<Page>("entries")(response);
       // A proxy that drops the parameter must not turn the snapshot into a plain list.
-      const isSnapshot = page !== undefined && typeof (page.cursor === null ? page.position : page.cursor) === "string";
+      const isSnapshot =
+        page !== undefined &&
+        typeof (page.cursor === null ? page.position : page.cursor) === "string";
       return isSnapshot ? { ...page, endpoint: response.endpoint } : undefined;
     },
   };
 }
 
-/** Waits for an endpoint that only sheds load, because a failover to another datacenter loses all pages. */
+/**
+ * Waits for an endpoint that only sheds load, because a failover to another datacenter loses all
+ * pages.
+ */
 function stickyTo(transport: Transport, url: string): Transport {
   const { endpoints } = transport;
-  const order = (): string[] => (endpoints.isReady(url) ? [url] : [...new Set([url, ...endpoints.order("localOnly")])]);
+  const order = (): string[] =>
+    endpoints.isReady(url) ? [url] : [...new Set([url, ...endpoints.order("localOnly")])];
   return { ...transport, endpoints: { ...endpoints, order } };
 }
 
 /** One character for each byte, since JavaScript compares strings in UTF-16. */
 function sortKeyOf(key: WireBytes): string {
-  return typeof key === "string" && !/[^ -~]/.test(key) ? key : String.fromCharCode(...fromWire(key));
+  return typeof key === "string" && !/[^ -~]/.test(key)
+    ? key
+    : String.fromCharCode(...fromWire(key));
 }
 
 function sizeOf({ key, value }: KeyResponse): number {
@@ -122,7 +159,13 @@ function sizeOf({ key, value }: KeyResponse): number {
 
 function tooLarge({ prefix = "", maxBytes }: SnapshotOptions, keys: number): NothingHappened {
   const message = `the snapshot of ${JSON.stringify(toWire(prefix))} exceeds the client's memory limit of ${maxBytes} bytes after ${quantity(keys, "key")}: read a narrower prefix, take a backup, or raise maxBytes of client.snapshot`;
-  return new NothingHappened({ code: "tooLarge", message, status: null, endpoint: "", details: { maxBytes } });
+  return new NothingHappened({
+    code: "tooLarge",
+    message,
+    status: null,
+    endpoint: "",
+    details: { maxBytes },
+  });
 }
 
 function isTooOld(error: RequestError): boolean {

@@ -1,4 +1,7 @@
-/** One watch over many connections: after a connection breaks, the next one continues after the last event. */
+/**
+ * One watch over many connections: after a connection breaks, the next one continues after the last
+ * event.
+ */
 
 import { type Bytes, queryOf, toBytes, type WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
@@ -18,27 +21,37 @@ export type WatchOptions = {
   /** Only this key, and not those that begin with it. */
   readonly key?: Bytes | WireBytes | undefined;
   /**
-   * Each event has the key's previous state. It is missing if one instance replaced more than 64 MiB. A datacenter of release 0.4.0, or
-   * one with `omitPreviousValues`, records it only from the first such watch until a day after the last. A key that was absent has
-   * `previous.value` null.
+   * Each event has the key's previous state. It is missing if one instance replaced more than
+   * 64 MiB. A datacenter of release 0.4.0, or one with `omitPreviousValues`, records it only from
+   * the first such watch until a day after the last. A key that was absent has `previous.value`
+   * null.
    */
   readonly previous?: boolean | undefined;
   /** About once a second, an event `progress` says how old the stream is. */
   readonly progress?: boolean | undefined;
   readonly after?: string | undefined;
-  /** Starts with an event `gap` as soon as the stream is open. A list after that event and this watch miss no change together. */
+  /**
+   * Starts with an event `gap` as soon as the stream is open. A list after that event and this
+   * watch miss no change together.
+   */
   readonly gapFirst?: boolean | undefined;
   /**
-   * Called with each position that `after` can resume from without missing an event that the loop has not finished with: when the stream
-   * opens, when the loop asks for the next event, and every few seconds while nothing changes. If it throws, the watch ends with that error.
+   * Called with each position that `after` can resume from without missing an event that the loop
+   * has not finished with: when the stream opens, when the loop asks for the next event, and every
+   * few seconds while nothing changes. If it throws, the watch ends with that error.
    */
   readonly onPosition?: ((position: string) => void) | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** How long to wait until the stream is open. Default: until an endpoint has failed after the client's `timeoutMs`. */
+  /**
+   * How long to wait until the stream is open. Default: until an endpoint has failed after the
+   * client's `timeoutMs`.
+   */
   readonly timeoutMs?: number | undefined;
 };
-export type EventOf<Options extends WatchOptions> = WatchEvent | (Options extends { readonly progress: true } ? ProgressEvent : never);
-export type BatchOf<Options extends WatchOptions> = BatchEvent | Exclude<EventOf<Options>, { event: "put" | "delete" }>;
+export type EventOf<Options extends WatchOptions> =
+  WatchEvent | (Options extends { readonly progress: true } ? ProgressEvent : never);
+export type BatchOf<Options extends WatchOptions> =
+  BatchEvent | Exclude<EventOf<Options>, { event: "put" | "delete" }>;
 export const watchNames: Names<WatchOptions> = {
   prefix: true,
   key: true,
@@ -57,24 +70,36 @@ const unknownPosition = "0:0-0";
 const backoffMs = { first: 50, cap: 1_000 };
 const headersMs = { least: 1_000, most: 5_000 };
 /**
- * How long the watch keeps reconnecting. `same`: before it fails over to another datacenter, where its position is meaningless. `all`:
- * before it fails because no endpoint responds.
+ * How long the watch keeps reconnecting. `same`: before it fails over to another datacenter, where
+ * its position is meaningless. `all`: before it fails because no endpoint responds.
  */
 const reconnectMs = { same: 5_000, all: 60_000 };
 /** The stream is reopened when a progress event is delayed by more than this. */
 const delayMsMax = 10_000;
 /** The clock drift that is allowed for, as for leases. */
 export const driftShare = 0.02;
-/** A stream with progress events is reopened after this time, because the allowance for clock drift grows while it is open. */
+/**
+ * A stream with progress events is reopened after this time, because the allowance for clock drift
+ * grows while it is open.
+ */
 const reopenMs = 30_000;
 
-/** @throws NothingHappened if the request is refused, if no endpoint responds at first, or if none has responded for a minute */
-export function watch<Options extends WatchOptions>(transport: Transport, options: Options): AsyncGenerator<EventOf<Options>> {
+/**
+ * @throws NothingHappened if the request is refused, if no endpoint responds at first, or if none
+ *   has responded for a minute
+ */
+export function watch<Options extends WatchOptions>(
+  transport: Transport,
+  options: Options,
+): AsyncGenerator<EventOf<Options>> {
   return watchAll(transport, options, false) as AsyncGenerator<EventOf<Options>>;
 }
 
 /** @throws as `watch` */
-export function watchBatches<Options extends WatchOptions>(transport: Transport, options: Options): AsyncGenerator<BatchOf<Options>> {
+export function watchBatches<Options extends WatchOptions>(
+  transport: Transport,
+  options: Options,
+): AsyncGenerator<BatchOf<Options>> {
   return watchAll(transport, options, true) as AsyncGenerator<BatchOf<Options>>;
 }
 
@@ -84,10 +109,12 @@ async function* watchAll(
   isBatched: boolean,
 ): AsyncGenerator<StreamEvent | ProgressEvent | BatchEvent> {
   const { prefix, key } = options;
-  if (prefix !== undefined && key !== undefined) throw new TypeError("watch takes a prefix or a key, not both");
+  if (prefix !== undefined && key !== undefined)
+    throw new TypeError("watch takes a prefix or a key, not both");
   if (prefix !== undefined) toBytes(prefix, "prefix");
   if (key !== undefined) toBytes(key, "key");
-  // Not AbortSignal.any: it holds its sources only weakly, so a timeout signal without another reference would never fire.
+  // Not AbortSignal.any: it holds its sources only weakly, so a timeout signal without another
+  // reference would never fire.
   const over = new AbortController();
   const signals = [transport.closed, ...(options.signal === undefined ? [] : [options.signal])];
   if (signals.some(({ aborted }) => aborted)) return;
@@ -103,7 +130,11 @@ async function* watchAll(
   }
 }
 
-async function* follow(transport: Transport, options: WatchOptions, signal: AbortSignal): AsyncGenerator<StreamEvent | ProgressEvent> {
+async function* follow(
+  transport: Transport,
+  options: WatchOptions,
+  signal: AbortSignal,
+): AsyncGenerator<StreamEvent | ProgressEvent> {
   const { endpoints, maxAttempts, runtime } = transport;
   const timeoutMs = options.timeoutMs ?? transport.timeoutMs;
   const isInvalid = Number.isNaN(Number(timeoutMs));
@@ -114,7 +145,8 @@ async function* follow(transport: Transport, options: WatchOptions, signal: Abor
   let lastSeen = null as { readonly url: string; readonly atMs: number } | null;
   let moves = endpoints.moves();
   let hasGap = false;
-  // The list after a gap may have gone to another datacenter, which lacked changes from before the gap (spec/CLIENT.md step 9).
+  // The list after a gap may have gone to another datacenter, which lacked changes from before the
+  // gap (spec/CLIENT.md step 9).
   const mustMove = () => hasGap && endpoints.moves() !== moves;
   for (let failures = 1; !signal.aborted; failures++) {
     if (mustMove()) {
@@ -124,15 +156,27 @@ async function* follow(transport: Transport, options: WatchOptions, signal: Abor
     }
     const outageMs: number = runtime.nowMs() - (lastSeen?.atMs ?? 0);
     const stayMs = lastSeen === null ? 0 : reconnectMs.same - outageMs;
-    const url: string = lastSeen !== null && stayMs > 0 ? lastSeen.url : endpointFor(transport, lastSeen === null ? after : undefined);
-    const leftMs = lastSeen === null && options.timeoutMs != null ? Math.max(1, beganMs + timeoutMs - runtime.nowMs()) : headersMs.most;
-    const waitMs = stayMs > 0 ? Math.max(headersMs.least, stayMs) : Math.min(headersMs.most, leftMs);
+    const url: string =
+      lastSeen !== null && stayMs > 0
+        ? lastSeen.url
+        : endpointFor(transport, lastSeen === null ? after : undefined);
+    const leftMs =
+      lastSeen === null && options.timeoutMs != null
+        ? Math.max(1, beganMs + timeoutMs - runtime.nowMs())
+        : headersMs.most;
+    const waitMs =
+      stayMs > 0 ? Math.max(headersMs.least, stayMs) : Math.min(headersMs.most, leftMs);
     const requestedMs = runtime.nowMs();
     let wasOpen = false;
     // The server was up until now, even if its last event came long ago.
     let lastSeenMs = () => runtime.nowMs();
     try {
-      for await (const event of open(transport, url, { options, after: position, waitMs, signal })) {
+      for await (const event of open(transport, url, {
+        options,
+        after: position,
+        waitMs,
+        signal,
+      })) {
         // Many events may arrive in one piece.
         if (signal.aborted) return;
         wasOpen = true;
@@ -152,9 +196,14 @@ async function* follow(transport: Transport, options: WatchOptions, signal: Abor
       if (isRefused && !mayBeElsewhere) throw failure;
       if (!wasOpen) {
         if (lastSeen?.url !== url || outageMs >= reconnectMs.same)
-          endpoints.report(url, failure.status === null || mayBeElsewhere ? "unreachable" : "localOnly");
-        // A watch that opens never needs the client's timeout, so an invalid one is reported only after the default has passed.
-        if (isInvalid && lastSeen === null && runtime.nowMs() - beganMs >= defaultTimeoutMs) throw badTimeout(timeoutMs);
+          endpoints.report(
+            url,
+            failure.status === null || mayBeElsewhere ? "unreachable" : "localOnly",
+          );
+        // A watch that opens never needs the client's timeout, so an invalid one is reported only
+        // after the default has passed.
+        if (isInvalid && lastSeen === null && runtime.nowMs() - beganMs >= defaultTimeoutMs)
+          throw badTimeout(timeoutMs);
         const isExhausted = failures >= maxAttempts || runtime.nowMs() - beganMs >= timeoutMs;
         if (lastSeen === null ? isExhausted : outageMs > reconnectMs.all) throw failure;
       }
@@ -169,7 +218,10 @@ export function streamOf(position: string): string {
   return String(position).split(":", 1)[0] as string;
 }
 
-/** A watch continues where its snapshot was read. Any other datacenter would respond with a gap, and so cause the next snapshot. */
+/**
+ * A watch continues where its snapshot was read. Any other datacenter would respond with a gap, and
+ * so cause the next snapshot.
+ */
 function endpointFor({ endpoints, snapshotEndpoints }: Transport, after = ""): string {
   const urls = endpoints.order();
   const source = snapshotEndpoints.get(streamOf(after));
@@ -194,7 +246,10 @@ async function* open(
 ): AsyncGenerator<StreamEvent | ProgressEvent> {
   const { prefix, key } = options;
   const flagOf = (name: "previous" | "progress") => (options[name] === true ? "true" : undefined);
-  const headers: Record<string, string> = { accept: "text/event-stream", ...transport.cluster.headers() };
+  const headers: Record<string, string> = {
+    accept: "text/event-stream",
+    ...transport.cluster.headers(),
+  };
   const token = transport.token(url);
   if (token !== null) headers["authorization"] = `Bearer ${token}`;
   const leaving = new AbortController();
@@ -202,9 +257,15 @@ async function* open(
   const sinceRequestMs = transport.runtime.stopwatch();
   try {
     const at = `${url.replace(/(?<!\/)\/+$/, "")}/v1/watch?${queryOf({ prefix, key, previous: flagOf("previous"), progress: flagOf("progress"), after })}`;
-    const { body, ...head } = await transport.agent.openStream({ url: at, headers, headersMs: waitMs, signal: leaving.signal });
+    const { body, ...head } = await transport.agent.openStream({
+      url: at,
+      headers,
+      headersMs: waitMs,
+      signal: leaving.signal,
+    });
     transport.cluster.served(head);
-    if (transport.cluster.isOther(head.headers)) throw otherCluster({ ...head, endpoint: url }, { effect: "read" });
+    if (transport.cluster.isOther(head.headers))
+      throw otherCluster({ ...head, endpoint: url }, { effect: "read" });
     const isStream = head.headers["content-type"]?.startsWith("text/event-stream") === true;
     if (head.status !== 200 || !isStream) {
       const response = { ...head, endpoint: url, bytes: await body.bytes() };
@@ -221,7 +282,10 @@ async function* open(
       return health !== "unreachable";
     };
     const events = parseEvents(
-      withIdleTimeout(transport.runtime, body, { isThere, heartbeatMs: Number(head.headers["epoxy-heartbeat-ms"]) }),
+      withIdleTimeout(transport.runtime, body, {
+        isThere,
+        heartbeatMs: Number(head.headers["epoxy-heartbeat-ms"]),
+      }),
     );
     for await (const event of events as AsyncGenerator<StreamEvent | SentProgress>) {
       if (event.event !== "progress") {
@@ -242,15 +306,20 @@ async function* open(
 }
 
 /**
- * An upper bound on the time that an event spent in the network and in buffers. The server opened the stream after the request was sent,
- * and sent the event `openMs` later. The client cannot tell a slow connect from a slow network, so both count.
+ * An upper bound on the time that an event spent in the network and in buffers. The server opened
+ * the stream after the request was sent, and sent the event `openMs` later. The client cannot tell
+ * a slow connect from a slow network, so both count.
  */
 function delayOf(sinceRequestMs: number, openMs: number): number {
   return Math.max(0, sinceRequestMs * (1 + driftShare) - openMs);
 }
 
 function newerOf({ key, previous, progress }: WatchOptions): string | undefined {
-  const given = { key: key !== undefined, previous: previous === true, progress: progress === true };
+  const given = {
+    key: key !== undefined,
+    previous: previous === true,
+    progress: progress === true,
+  };
   return Object.entries(given).find(([, isGiven]) => isGiven)?.[0];
 }
 
@@ -270,6 +339,7 @@ function asFailure(error: unknown, endpoint: string): NothingHappened {
 }
 
 async function backOff(runtime: Runtime, failures: number, signal: AbortSignal): Promise<void> {
-  const spreadMs = Math.min(backoffMs.cap, backoffMs.first * 2 ** failures) * (0.5 + runtime.random() / 2);
+  const spreadMs =
+    Math.min(backoffMs.cap, backoffMs.first * 2 ** failures) * (0.5 + runtime.random() / 2);
   await runtime.sleep(spreadMs, [signal]);
 }

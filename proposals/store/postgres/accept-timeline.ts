@@ -1,4 +1,7 @@
-/** Records a new timeline on an operator's word, so that the replica's processes connect again (decision 28, point 6). */
+/**
+ * Records a new timeline on an operator's word, so that the replica's processes connect again
+ * (decision 28, point 6).
+ */
 import { checkDataNodes, promotedGroups, readHead, readTimelines } from "./checks.ts";
 import type { Connection } from "./connection.ts";
 import { REFUSALS, Refusal } from "./errors.ts";
@@ -10,11 +13,19 @@ export type TimelineChange = { readonly group: number; readonly from: number; re
 /**
  * It leaves the counter as it is, so the processes and the voters can still detect lost commits.
  *
- * @returns the timelines that had changed. @throws Refusal if the database is known to have lost commits, or the error of a query
+ * @returns the timelines that had changed.
+ * @throws Refusal if the database is known to have lost commits, or the error of a query
  */
-export async function acceptTimelines({ query, write }: Connection, schema: string): Promise<TimelineChange[]> {
+export async function acceptTimelines(
+  { query, write }: Connection,
+  schema: string,
+): Promise<TimelineChange[]> {
   const { dialect, hasTables } = await probe(query, schema);
-  if (!hasTables) throw new Refusal({ what: `has no replica in the schema ${schema}`, fix: "give the URL that the servers have" });
+  if (!hasTables)
+    throw new Refusal({
+      what: `has no replica in the schema ${schema}`,
+      fix: "give the URL that the servers have",
+    });
   await checkVersion(query, dialect);
   const head = await readHead(query, dialect);
   await checkDataNodes(query, dialect);
@@ -22,7 +33,12 @@ export async function acceptTimelines({ query, write }: Connection, schema: stri
   const groups = promotedGroups(head, timelines);
   if (groups.length === 0) return [];
   const update = `UPDATE ${dialect.s}.head SET timelines = $1 WHERE id = 1 AND ${dialect.serverId} = $2 RETURNING id`;
-  if ((await write(update, [JSON.stringify(timelines), head.serverId])).length === 0) throw new Refusal(REFUSALS.severalServers);
+  if ((await write(update, [JSON.stringify(timelines), head.serverId])).length === 0)
+    throw new Refusal(REFUSALS.severalServers);
   const numberOf = (hex = "") => Number.parseInt(hex, 16);
-  return groups.map((group) => ({ group: Number(group), from: numberOf(head.timelines[group]), to: numberOf(timelines[group]) }));
+  return groups.map((group) => ({
+    group: Number(group),
+    from: numberOf(head.timelines[group]),
+    to: numberOf(timelines[group]),
+  }));
 }

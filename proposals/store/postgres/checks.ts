@@ -1,4 +1,7 @@
-/** The checks that only read: whether the database is durable, whether a standby was promoted, and what slows commits down. */
+/**
+ * The checks that only read: whether the database is durable, whether a standby was promoted, and
+ * what slows commits down.
+ */
 import type { StoreWarning } from "../database.ts";
 import type { Query } from "./connection.ts";
 import type { Dialect } from "./dialect.ts";
@@ -12,7 +15,10 @@ export type Head = {
   readonly storeId: string;
   readonly counter: number;
   readonly failover: Failover | null;
-  /** The timeline of each node by its Citus group, as the last session found them. The coordinator or only server is group 0. */
+  /**
+   * The timeline of each node by its Citus group, as the last session found them. The coordinator
+   * or only server is group 0.
+   */
   readonly timelines: Timelines;
 };
 export type Timelines = Readonly<Record<string, string>>;
@@ -24,12 +30,21 @@ export async function readHead(query: Query, { s, serverId: id }: Dialect): Prom
   );
   if (storeId === undefined) throw new Refusal(REFUSALS.replaced);
   if (isRolledBack === true) throw new Refusal(REFUSALS.rolledBack);
-  return { serverId, storeId, counter: Number(counter), failover, timelines: JSON.parse(`${timelines}`) } as Head;
+  return {
+    serverId,
+    storeId,
+    counter: Number(counter),
+    failover,
+    timelines: JSON.parse(`${timelines}`),
+  } as Head;
 }
 
 /** It changes with each promotion of a standby, and with each recovery to a point in time. */
 const TIMELINE = "SELECT substring(pg_walfile_name(pg_current_wal_lsn()) FROM 1 FOR 8)";
-/** An SQLSTATE other than those of transient errors: a lost connection, a rollback, a lack of resources, a cancellation or shutdown. */
+/**
+ * An SQLSTATE other than those of transient errors: a lost connection, a rollback, a lack of
+ * resources, a cancellation or shutdown.
+ */
 const PERMANENT_ERROR = /^(?!08|40|53|57)(\d[\dA-Z]|XX)[\dA-Z]{3}$/;
 
 export async function readTimelines(query: Query, dialect: Dialect): Promise<Timelines> {
@@ -39,18 +54,26 @@ export async function readTimelines(query: Query, dialect: Dialect): Promise<Tim
 
 /** The groups whose timeline differs from the stored one. */
 export function promotedGroups(head: Head, timelines: Timelines): string[] {
-  return Object.keys(timelines).filter((group) => (head.timelines[group] ?? timelines[group]) !== timelines[group]);
+  return Object.keys(timelines).filter(
+    (group) => (head.timelines[group] ?? timelines[group]) !== timelines[group],
+  );
 }
 
 /**
- * Returns the present timelines. A promotion is accepted only if the failover setting was stored before it, because only then did every
- * commit wait for the standby.
+ * Returns the present timelines. A promotion is accepted only if the failover setting was stored
+ * before it, because only then did every commit wait for the standby.
  *
  * @throws Refusal
  */
-export async function checkTimelines(query: Query, dialect: Dialect, head: Head, failover: Failover | null): Promise<Timelines> {
+export async function checkTimelines(
+  query: Query,
+  dialect: Dialect,
+  head: Head,
+  failover: Failover | null,
+): Promise<Timelines> {
   const hasNone = Object.keys(head.timelines).length === 0;
-  // A service that replicates in its storage, such as Aurora, may refuse the query. Repeating it would only fill the server's log.
+  // A service that replicates in its storage, such as Aurora, may refuse the query. Repeating it
+  // would only fill the server's log.
   if (failover === "storage" && head.failover === "storage" && hasNone) return {};
   const timelines = await readTimelines(query, dialect).catch((error: unknown) => {
     if (!PERMANENT_ERROR.test(codeOf(error))) throw error;
@@ -61,17 +84,29 @@ export async function checkTimelines(query: Query, dialect: Dialect, head: Head,
       fix: "let the user execute pg_current_wal_lsn() and pg_walfile_name(), or, if the storage below PostgreSQL replicates each write, set failover to storage before the first start",
     });
   });
-  if (promotedGroups(head, timelines).length > 0 && (failover === null || head.failover === null)) throw new Refusal(REFUSALS.promoted);
+  if (promotedGroups(head, timelines).length > 0 && (failover === null || head.failover === null))
+    throw new Refusal(REFUSALS.promoted);
   return timelines;
 }
 
-/** Reads from every shard. @throws Error if a Citus data node is out of step with the coordinator */
+/**
+ * Reads from every shard.
+ * @throws Error if a Citus data node is out of step with the coordinator
+ */
 export async function checkDataNodes(query: Query, { engine, s }: Dialect): Promise<void> {
-  if (engine === "citus") await query(`SELECT 1 FROM ${s}.tombstones_1($1, $2, 1)`, [Buffer.of(0), Buffer.of(1)]);
+  if (engine === "citus")
+    await query(`SELECT 1 FROM ${s}.tombstones_1($1, $2, 1)`, [Buffer.of(0), Buffer.of(1)]);
 }
 
-/** Why the database could lose acknowledged writes, each reason with its fix. Empty if it is durable. */
-export async function checkDurability(query: Query, dialect: Dialect, needsStandby: boolean): Promise<string[]> {
+/**
+ * Why the database could lose acknowledged writes, each reason with its fix. Empty if it is
+ * durable.
+ */
+export async function checkDurability(
+  query: Query,
+  dialect: Dialect,
+  needsStandby: boolean,
+): Promise<string[]> {
   if (!dialect.isNative) return [];
   const hazards = unsafeSettings(`${needsStandby}`);
   hazards.push({
@@ -107,10 +142,16 @@ export async function checkDurability(query: Query, dialect: Dialect, needsStand
 /** The oldest snapshot: its age in transactions, and who holds it with the way to release it. */
 export type OldestSnapshot = { readonly age: number; readonly holder: string };
 
-/** A snapshot of this age makes a commit several times as expensive, since vacuum must keep all newer row versions. */
+/**
+ * A snapshot of this age makes a commit several times as expensive, since vacuum must keep all
+ * newer row versions.
+ */
 const SNAPSHOT_AGE_MAX = 10_000;
 
-/** An ordinary role may read all of these columns. Autovacuum has no user, and its snapshots hold nothing back. */
+/**
+ * An ordinary role may read all of these columns. Autovacuum has no user, and its snapshots hold
+ * nothing back.
+ */
 const OLDEST_SNAPSHOT = `SELECT age, holder FROM (
     SELECT greatest(age(backend_xmin), age(backend_xid)) AS age, CASE WHEN datname IS NULL
       THEN format('the standby at process %s: turn hot_standby_feedback off', pid)
@@ -122,15 +163,26 @@ const OLDEST_SNAPSHOT = `SELECT age, holder FROM (
       FROM pg_prepared_xacts WHERE database = current_database()
   ) AS holders WHERE age IS NOT NULL ORDER BY age DESC LIMIT 1`;
 
-export async function findOldestSnapshot(query: Query, { isNative }: Dialect): Promise<OldestSnapshot> {
+export async function findOldestSnapshot(
+  query: Query,
+  { isNative }: Dialect,
+): Promise<OldestSnapshot> {
   const [[age = 0, holder = ""] = []] = isNative ? await query(OLDEST_SNAPSHOT) : [];
   return { age: Number(age), holder: `${holder}` };
 }
 
-export type WarningInput = { readonly snapshot: OldestSnapshot; readonly failover: Failover | null; readonly head: Head | null };
+export type WarningInput = {
+  readonly snapshot: OldestSnapshot;
+  readonly failover: Failover | null;
+  readonly head: Head | null;
+};
 
 /** The texts do not contain the snapshot's age, so that a server logs each of them once. */
-export async function checkWarnings(query: Query, dialect: Dialect, { snapshot, failover, head }: WarningInput): Promise<StoreWarning[]> {
+export async function checkWarnings(
+  query: Query,
+  dialect: Dialect,
+  { snapshot, failover, head }: WarningInput,
+): Promise<StoreWarning[]> {
   const texts: string[] = [];
   if (snapshot.age > SNAPSHOT_AGE_MAX)
     texts.push(
@@ -151,11 +203,15 @@ export async function checkWarnings(query: Query, dialect: Dialect, { snapshot, 
   return texts.map((text) => ({ text, blocksLeases: false }));
 }
 
-/** By major version, the first minor release whose commits wait for the standby from the moment that the server starts. */
+/**
+ * By major version, the first minor release whose commits wait for the standby from the moment that
+ * the server starts.
+ */
 const MINOR_MIN: Readonly<Record<number, number>> = { 15: 13, 16: 9, 17: 5 };
 
 /**
- * A new session verifies the wait on any release. But a session can outlast a restart: behind a pooler, or that of a Citus data node.
+ * A new session verifies the wait on any release. But a session can outlast a restart: behind a
+ * pooler, or that of a Citus data node.
  *
  * @param version `server_version_num`
  */
@@ -170,5 +226,9 @@ export function oldReleaseWarnings(version: number): string[] {
 }
 
 export async function mayRecoverTransactions(query: Query): Promise<boolean> {
-  return (await query("SELECT has_function_privilege('recover_prepared_transactions()', 'EXECUTE')"))[0]?.[0] === true;
+  return (
+    (
+      await query("SELECT has_function_privilege('recover_prepared_transactions()', 'EXECUTE')")
+    )[0]?.[0] === true
+  );
 }

@@ -1,12 +1,18 @@
 /**
- * Commits batches one at a time, each at most once. A batch that gets no response is never sent again. The next session fences it and
- * reads its outcome instead, so nothing is written to a server that the voters have not yet verified (decision 28).
+ * Commits batches one at a time, each at most once. A batch that gets no response is never sent
+ * again. The next session fences it and reads its outcome instead, so nothing is written to a
+ * server that the voters have not yet verified (decision 28).
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { assert } from "../../../protocol/assert.ts";
 import { EpoxyError, isStorageFull } from "../../../protocol/errors.ts";
 import { StoreInDoubt } from "../../ports.ts";
-import { type Batch, type BatchOutcome, type BatchTransaction, writesAnything } from "../backend.ts";
+import {
+  type Batch,
+  type BatchOutcome,
+  type BatchTransaction,
+  writesAnything,
+} from "../backend.ts";
 import { TAG_BYTES } from "../record-codec.ts";
 import { changesBoundBytes, TRIM_STEP_BYTES } from "../retention.ts";
 import { commitArguments, type Retention } from "./commit-arguments.ts";
@@ -20,7 +26,10 @@ import type { Call, Session } from "./session.ts";
 import { split } from "./split.ts";
 import type { Verdict } from "./write-functions.ts";
 
-/** Serialization failure, deadlock and lock timeout. The database has rolled back, and the same call may succeed. */
+/**
+ * Serialization failure, deadlock and lock timeout. The database has rolled back, and the same call
+ * may succeed.
+ */
 const RETRYABLE = new Set(["40001", "40P01", "55P03"]);
 const DISK_FULL = "53100";
 const BACKOFF_MS_MAX = 50;
@@ -36,7 +45,11 @@ export type BatchWriter = {
   whyFull(): string | null;
 };
 
-export type WriterOptions = Retention & { readonly capacityBytes: number | null; readonly resendMs: number; readonly callBytesMax: number };
+export type WriterOptions = Retention & {
+  readonly capacityBytes: number | null;
+  readonly resendMs: number;
+  readonly callBytesMax: number;
+};
 
 /** The failed checks of the transactions that were left out, by their positions in the batch. */
 type Failures = ReadonlyMap<number, readonly number[]>;
@@ -46,12 +59,16 @@ export function createBatchWriter(link: Link, options: WriterOptions): BatchWrit
   let previous: Promise<unknown> = Promise.resolve();
   let isFull = false;
   const changesBound = changesBoundBytes(options.changesBytesMax, options.capacityBytes);
-  /** Falls to the bound in steps, since the stream may have been written under a larger capacity. */
+  /**
+   * Falls to the bound in steps, since the stream may have been written under a larger capacity.
+   */
   let weightMax = options.changesBytesMax;
   const commit = async (batch: Batch): Promise<BatchOutcome> => {
     const onlyChecks = !writesAnything(batch) && !batch.transactions.some(({ claims }) => claims);
     try {
-      const { counter, failures } = await (onlyChecks ? check(link, batch) : write(link, batch, options, weightMax));
+      const { counter, failures } = await (onlyChecks
+        ? check(link, batch)
+        : write(link, batch, options, weightMax));
       if (batch.transactions.some(({ appends }, at) => appends.length > 0 && !failures.has(at)))
         weightMax = Math.max(changesBound, weightMax - TRIM_STEP_BYTES);
       isFull &&= !batch.transactions.some(({ puts }, at) => puts.length > 0 && !failures.has(at));
@@ -77,11 +94,22 @@ async function check(link: Link, { transactions }: Batch): Promise<Result> {
   const names = new Set(transactions.flatMap(({ checks }) => checks.map(({ name }) => name)));
   const { found, counter } = await link.use(({ read }) => readRecords(read, names, 0));
   const tags = new Map([...found].map(([name, tag]) => [name, textOf(tag)]));
-  return { counter, failures: fold(new Map(transactions.entries()), { tags, claimed: null }).failed };
+  return {
+    counter,
+    failures: fold(new Map(transactions.entries()), { tags, claimed: null }).failed,
+  };
 }
 
-/** Calls `commit_1` until no check fails. Each round without success removes at least one transaction, and writes nothing. */
-async function write(link: Link, batch: Batch, options: WriterOptions, weightMax: number): Promise<Result> {
+/**
+ * Calls `commit_1` until no check fails. Each round without success removes at least one
+ * transaction, and writes nothing.
+ */
+async function write(
+  link: Link,
+  batch: Batch,
+  options: WriterOptions,
+  weightMax: number,
+): Promise<Result> {
   const session = await durableSession(link);
   const { history } = link;
   const pending = new Map<number, BatchTransaction>(batch.transactions.entries());
@@ -95,16 +123,22 @@ async function write(link: Link, batch: Batch, options: WriterOptions, weightMax
     const ofLast = [batch.number, JSON.stringify([...failures]), claim, unclaim];
     const calls = split(folded, options.callBytesMax).map(
       (part, i, { length }): Call =>
-        () => [history.counter, ...(i === length - 1 ? ofLast : OF_EARLIER_PART), ...commitArguments(part, options, weightMax)],
+        () => [
+          history.counter,
+          ...(i === length - 1 ? ofLast : OF_EARLIER_PART),
+          ...commitArguments(part, options, weightMax),
+        ],
     );
     const row = await call(link, session, calls, options);
-    if ("cause" in row) return acknowledge(link, batch, await resolveDoubt(link, batch, row.cause, options));
+    if ("cause" in row)
+      return acknowledge(link, batch, await resolveDoubt(link, batch, row.cause, options));
     const verdict = row[0] as Verdict;
     const counter = Number(row[1]);
     if (verdict === "applied") return acknowledge(link, batch, { counter, failures });
     if (verdict === "unsafe") {
       const problems = await link.checkDurability();
-      // The connection for commits may have kept a setting of the role or database that newer connections no longer get.
+      // The connection for commits may have kept a setting of the role or database that newer
+      // connections no longer get.
       if (problems.length === 0) session.end(new Refusal(REFUSALS.settingsChanged));
       throw unsafe(problems);
     }
@@ -120,8 +154,10 @@ async function write(link: Link, batch: Batch, options: WriterOptions, weightMax
       removed.set(at, stale);
       pending.delete(at);
     }
-    // This counter may be of a commit that is not yet on the standby, so the one that is known is returned.
-    if (pending.size === 0 && claim === null) return { counter: history.counter, failures: removed };
+    // This counter may be of a commit that is not yet on the standby, so the one that is known is
+    // returned.
+    if (pending.size === 0 && claim === null)
+      return { counter: history.counter, failures: removed };
   }
 }
 
@@ -135,11 +171,22 @@ async function durableSession(link: Link): Promise<Session> {
 }
 
 function unsafe(problems: readonly string[]): EpoxyError {
-  return new EpoxyError("notReady", problems.join(" ") || "PostgreSQL had an unsafe setting for a moment: try again");
+  return new EpoxyError(
+    "notReady",
+    problems.join(" ") || "PostgreSQL had an unsafe setting for a moment: try again",
+  );
 }
 
-/** @returns the response, or the cause of a failure after which the call may have been applied. That ends the session */
-async function call(link: Link, session: Session, calls: readonly Call[], { resendMs }: WriterOptions): Promise<Row | { cause: unknown }> {
+/**
+ * @returns the response, or the cause of a failure after which the call may have been applied. That
+ *   ends the session
+ */
+async function call(
+  link: Link,
+  session: Session,
+  calls: readonly Call[],
+  { resendMs }: WriterOptions,
+): Promise<Row | { cause: unknown }> {
   const deadlineMs = performance.now() + resendMs;
   for (let attempt = 0; ; attempt++) {
     try {
@@ -160,13 +207,24 @@ async function call(link: Link, session: Session, calls: readonly Call[], { rese
   }
 }
 
-/** Waits for the next session, whose start has fenced the batch and has itself waited for the standby. */
-async function resolveDoubt(link: Link, batch: Batch, cause: unknown, { resendMs }: WriterOptions): Promise<Result> {
+/**
+ * Waits for the next session, whose start has fenced the batch and has itself waited for the
+ * standby.
+ */
+async function resolveDoubt(
+  link: Link,
+  batch: Batch,
+  cause: unknown,
+  { resendMs }: WriterOptions,
+): Promise<Result> {
   const deadlineMs = performance.now() + resendMs;
-  while (link.session() === null && !link.isClosed() && performance.now() < deadlineMs) await sleep(POLL_MS);
+  while (link.session() === null && !link.isClosed() && performance.now() < deadlineMs)
+    await sleep(POLL_MS);
   const session = link.session();
   if (session === null || session.last === null || session.problems.length > 0)
-    throw new StoreInDoubt("the connection to PostgreSQL was lost before it confirmed a commit", { cause });
+    throw new StoreInDoubt("the connection to PostgreSQL was lost before it confirmed a commit", {
+      cause,
+    });
   if (session.last.batch !== batch.number) throw link.notReady(cause);
   return { counter: session.counter, failures: new Map(JSON.parse(session.last.outcome ?? "")) };
 }
@@ -181,8 +239,12 @@ function acknowledge({ history }: Link, { number }: Batch, result: Result): Resu
 function observedIn([, , claimed, ...found]: Row): Observed {
   const tags = new Map<string, string>();
   for (const table of [LOG, DATA])
-    for (const both of (found[table] as Buffer[]).map(textOf)) tags.set(nameOf(table, both.slice(0, -TAG_BYTES)), both.slice(-TAG_BYTES));
-  return { tags, claimed: claimed === null ? null : nameOf((claimed as Buffer)[0], textOf(claimed).slice(1)) };
+    for (const both of (found[table] as Buffer[]).map(textOf))
+      tags.set(nameOf(table, both.slice(0, -TAG_BYTES)), both.slice(-TAG_BYTES));
+  return {
+    tags,
+    claimed: claimed === null ? null : nameOf((claimed as Buffer)[0], textOf(claimed).slice(1)),
+  };
 }
 
 function claimOf(name: string | undefined): Buffer | null {

@@ -1,4 +1,7 @@
-/** One connection to PostgreSQL. It executes queries in the order of the calls, and is never reopened. */
+/**
+ * One connection to PostgreSQL. It executes queries in the order of the calls, and is never
+ * reopened.
+ */
 import { Socket } from "node:net";
 import pg from "pg";
 import { lookup } from "../../../dns/lookup.ts";
@@ -7,7 +10,10 @@ import { negotiateTls, type Ssl } from "./tls.ts";
 import type { PostgresAddress } from "./url.ts";
 
 const CLOSE_MS = 1_000;
-/** In the context of a message: it was raised while one of the write functions ran, and so before the commit. */
+/**
+ * In the context of a message: it was raised while one of the write functions ran, and so before
+ * the commit.
+ */
 const IN_WRITE_FUNCTION = /\b(attach|confirm|commit)_\d+\(/;
 
 export type Row = readonly unknown[];
@@ -16,9 +22,10 @@ export type Query = (text: string, values?: readonly unknown[]) => Promise<Row[]
 export type Connection = {
   readonly query: Query;
   /**
-   * Like `query`, but fails on a warning during the commit. PostgreSQL reports success with a warning if a commit stopped waiting for its
-   * synchronous standby, and so does Citus if a data node did not complete it. An error that has rolled back has the `severity` ERROR,
-   * whatever the server's language.
+   * Like `query`, but fails on a warning during the commit. PostgreSQL reports success with a
+   * warning if a commit stopped waiting for its synchronous standby, and so does Citus if a data
+   * node did not complete it. An error that has rolled back has the `severity` ERROR, whatever the
+   * server's language.
    */
   readonly write: Query;
   /** Fails all queries in flight. */
@@ -38,17 +45,35 @@ export function connect(address: PostgresAddress, options: ConnectOptions): Prom
   return negotiateTls(address, (ssl) => open(address.server, ssl, options));
 }
 
-/** The driver has no `lookup` option. It calls `connect` with a port and a host, or with the path of a Unix socket. */
+/**
+ * The driver has no `lookup` option. It calls `connect` with a port and a host, or with the path of
+ * a Unix socket.
+ */
 class ResolvingSocket extends Socket {
   override connect(portOrPath: unknown, host?: unknown): this {
-    return super.connect(typeof host === "string" ? { port: Number(portOrPath), host, lookup } : { path: String(portOrPath) });
+    return super.connect(
+      typeof host === "string"
+        ? { port: Number(portOrPath), host, lookup }
+        : { path: String(portOrPath) },
+    );
   }
 }
 
-async function open(server: PostgresAddress["server"], ssl: Ssl, options: ConnectOptions): Promise<Connection> {
-  // The socket is ours, so that it can be destroyed. An unresponsive server would not complete a graceful close.
+async function open(
+  server: PostgresAddress["server"],
+  ssl: Ssl,
+  options: ConnectOptions,
+): Promise<Connection> {
+  // The socket is ours, so that it can be destroyed. An unresponsive server would not complete a
+  // graceful close.
   const socket = new ResolvingSocket();
-  const client = new pg.Client({ ...server, ssl, stream: () => socket, keepAlive: true, pipeline: true });
+  const client = new pg.Client({
+    ...server,
+    ssl,
+    stream: () => socket,
+    keepAlive: true,
+    pipeline: true,
+  });
   let failure: unknown = null;
   let isOpen = false;
   let warnings = 0;
@@ -87,14 +112,19 @@ async function open(server: PostgresAddress["server"], ssl: Ssl, options: Connec
   const query: Query = async (text, values = []) => {
     let bytes = 0;
     for (const value of values) if (value instanceof Uint8Array) bytes += value.length;
-    // The statement is unnamed, so that a pooler in transaction mode can be in between. The functions that it calls keep their plans.
-    return (await watched(client.query({ text, values: values as unknown[], rowMode: "array" }), bytes)).rows;
+    // The statement is unnamed, so that a pooler in transaction mode can be in between. The
+    // functions that it calls keep their plans.
+    return (
+      await watched(client.query({ text, values: values as unknown[], rowMode: "array" }), bytes)
+    ).rows;
   };
   return {
     query,
     async write(text, values) {
       const before = warnings;
-      const rows = await query(text, values).catch((error: unknown) => rethrowUntranslated(error, query));
+      const rows = await query(text, values).catch((error: unknown) =>
+        rethrowUntranslated(error, query),
+      );
       if (warnings > before) throw Object.assign(new Error(lastWarning), { code: "01000" });
       return rows;
     },
@@ -113,11 +143,15 @@ async function open(server: PostgresAddress["server"], ssl: Ssl, options: Connec
 }
 
 /**
- * The driver has only the severity in the language of `lc_messages`. But FATAL and PANIC end the connection, so an error after which it still
- * responds was an ERROR. An empty query is valid even in a failed transaction.
+ * The driver has only the severity in the language of `lc_messages`. But FATAL and PANIC end the
+ * connection, so an error after which it still responds was an ERROR. An empty query is valid even
+ * in a failed transaction.
  */
 async function rethrowUntranslated(error: unknown, query: Query): Promise<never> {
-  if (error instanceof pg.DatabaseError && !["ERROR", "FATAL", "PANIC"].includes(error.severity ?? ""))
+  if (
+    error instanceof pg.DatabaseError &&
+    !["ERROR", "FATAL", "PANIC"].includes(error.severity ?? "")
+  )
     error.severity = await query("").then(
       () => "ERROR",
       () => error.severity,
@@ -125,13 +159,19 @@ async function rethrowUntranslated(error: unknown, query: Query): Promise<never>
   throw error;
 }
 
-type Watchdog = { begin(bytes: number): void; end(bytes: number): void; isIdle(): boolean; stop(): void };
+type Watchdog = {
+  begin(bytes: number): void;
+  end(bytes: number): void;
+  isIdle(): boolean;
+  stop(): void;
+};
 
 const CHECKS_PER_TIMEOUT = 10;
 
 /**
- * An idle timeout, since a deadline for each query would fail those that queue behind a large one. It counts its checks instead of reading
- * the clock, so a pause of this process does not count against the server.
+ * An idle timeout, since a deadline for each query would fail those that queue behind a large one.
+ * It counts its checks instead of reading the clock, so a pause of this process does not count
+ * against the server.
  */
 function createWatchdog(
   socket: Socket,

@@ -1,6 +1,7 @@
 /**
- * Folds the transactions of a batch into one net write, so that the database need not run them one by one. The write is valid if the
- * records have the tags in `assumed`. The database compares those, and writes all or nothing.
+ * Folds the transactions of a batch into one net write, so that the database need not run them one
+ * by one. The write is valid if the records have the tags in `assumed`. The database compares
+ * those, and writes all or nothing.
  */
 import { type BatchTransaction, DIGEST_MODULUS, transactionWrites } from "../backend.ts";
 import { hasTag } from "../record-codec.ts";
@@ -23,8 +24,14 @@ export type Folded = {
   writes: boolean;
 };
 
-/** What the database reported: the tags of those assumed records that exist, and the record that another process has claimed. */
-export type Observed = { readonly tags: ReadonlyMap<string, string>; readonly claimed: string | null };
+/**
+ * What the database reported: the tags of those assumed records that exist, and the record that
+ * another process has claimed.
+ */
+export type Observed = {
+  readonly tags: ReadonlyMap<string, string>;
+  readonly claimed: string | null;
+};
 
 export function emptyFolded(): Folded {
   return {
@@ -40,13 +47,20 @@ export function emptyFolded(): Folded {
   };
 }
 
-/** @param observed if null, each record is assumed to be as the first transaction that checks it expects */
-export function fold(transactions: ReadonlyMap<number, BatchTransaction>, observed: Observed | null): Folded {
+/**
+ * @param observed if null, each record is assumed to be as the first transaction that checks it
+ *   expects
+ */
+export function fold(
+  transactions: ReadonlyMap<number, BatchTransaction>,
+  observed: Observed | null,
+): Folded {
   const folded = emptyFolded();
   const holds = (name: string, tag: string | null): boolean => {
     const written = folded.records.get(name);
     if (written !== undefined) return hasTag(written?.bytes, tag);
-    if (!folded.assumed.has(name)) folded.assumed.set(name, observed === null ? tag : (observed.tags.get(name) ?? null));
+    if (!folded.assumed.has(name))
+      folded.assumed.set(name, observed === null ? tag : (observed.tags.get(name) ?? null));
     return folded.assumed.get(name) === tag;
   };
   const claimed = observed?.claimed ?? null;
@@ -54,7 +68,11 @@ export function fold(transactions: ReadonlyMap<number, BatchTransaction>, observ
     const { checks, puts, drops } = transaction;
     const stale: number[] = [];
     for (const [i, { name, tag }] of checks.entries()) if (!holds(name, tag)) stale.push(i);
-    if (stale.length === 0 && claimed !== null && (drops.includes(claimed) || puts.some(({ name }) => name === claimed)))
+    if (
+      stale.length === 0 &&
+      claimed !== null &&
+      (drops.includes(claimed) || puts.some(({ name }) => name === claimed))
+    )
       stale.push(checks.length);
     if (stale.length > 0) folded.failed.set(at, stale);
     else if (transactionWrites(transaction)) add(folded, transaction);
@@ -63,14 +81,18 @@ export function fold(transactions: ReadonlyMap<number, BatchTransaction>, observ
 }
 
 /** The order is that of `apply` in memory.ts. */
-function add(folded: Folded, { puts, drops, open, state, appends, digestDelta, tombstonesDelta }: BatchTransaction): void {
+function add(
+  folded: Folded,
+  { puts, drops, open, state, appends, digestDelta, tombstonesDelta }: BatchTransaction,
+): void {
   folded.writes = true;
   for (const put of puts) folded.records.set(put.name, put);
   for (const name of drops) folded.records.set(name, null);
   for (const member of open.adds) folded.open.set(member, true);
   for (const member of open.drops) folded.open.set(member, false);
   for (const { from, to } of open.upTo) {
-    for (const member of folded.open.keys()) if (member >= from && member <= to) folded.open.delete(member);
+    for (const member of folded.open.keys())
+      if (member >= from && member <= to) folded.open.delete(member);
     if (to > (folded.openRanges.get(from) ?? "")) folded.openRanges.set(from, to);
   }
   for (const member of state.adds) folded.state.set(member, true);

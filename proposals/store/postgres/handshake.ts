@@ -1,5 +1,12 @@
 /** Verifies a database before a process uses it, and starts a session there (decision 28). */
-import { checkDataNodes, checkDurability, checkTimelines, type Head, mayRecoverTransactions, readHead } from "./checks.ts";
+import {
+  checkDataNodes,
+  checkDurability,
+  checkTimelines,
+  type Head,
+  mayRecoverTransactions,
+  readHead,
+} from "./checks.ts";
 import type { Connection } from "./connection.ts";
 import type { Dialect } from "./dialect.ts";
 import { REFUSALS, Refusal } from "./errors.ts";
@@ -7,7 +14,10 @@ import { checkVersion, createSchema, probe } from "./schema.ts";
 import type { StandbyWait } from "./standby-wait.ts";
 import type { PostgresAddress } from "./url.ts";
 
-/** What a process knows of its database, across sessions. A database that contradicts it has lost commits. */
+/**
+ * What a process knows of its database, across sessions. A database that contradicts it has lost
+ * commits.
+ */
 export type History = {
   readonly processId: string;
   /** See DatabaseStoreOptions. */
@@ -28,12 +38,17 @@ export type Handshake = {
   readonly dialect: Dialect;
   readonly number: number;
   readonly serverId: string;
-  /** The counter at the start of the session. If `problems` is empty, all batches up to it are durable. */
+  /**
+   * The counter at the start of the session. If `problems` is empty, all batches up to it are
+   * durable.
+   */
   readonly counter: number;
   readonly problems: readonly string[];
   /** Also set by live-index.ts when it has built the index. */
   hasLiveIndex: boolean;
-  /** The last batch that the process's earlier sessions committed. Null if that is no longer known. */
+  /**
+   * The last batch that the process's earlier sessions committed. Null if that is no longer known.
+   */
   readonly last: { readonly batch: number; readonly outcome: string | null } | null;
 };
 
@@ -56,30 +71,40 @@ export async function shakeHands(
   const { dialect } = found;
   // Only a starting process creates the schema. If it is missing later, the replica is lost.
   if (!found.hasTables && !isFirst) throw new Refusal(REFUSALS.replaced);
-  if (!found.hasTables) await openAnother().then((another) => createSchema(another.query, found).finally(another.close));
+  if (!found.hasTables)
+    await openAnother().then((another) =>
+      createSchema(another.query, found).finally(another.close),
+    );
   await checkVersion(query, dialect);
-  // The checks that only read come first, because a write on a promoted standby may wait for a standby that it does not have.
+  // The checks that only read come first, because a write on a promoted standby may wait for a
+  // standby that it does not have.
   const head = await readHead(query, dialect);
-  if ((await readHead(reader.query, dialect)).serverId !== head.serverId) throw new Refusal(REFUSALS.severalServers);
+  if ((await readHead(reader.query, dialect)).serverId !== head.serverId)
+    throw new Refusal(REFUSALS.severalServers);
   if (!isFirst && head.storeId !== history.storeId) throw new Refusal(REFUSALS.replaced);
   if (head.counter < history.counter) await refuseRolledBack(writer, dialect, head);
   const timelines = await checkTimelines(query, dialect, head, address.failover);
-  // A commit that the coordinator decided but did not complete holds the gate until Citus recovers it, by default after a minute.
-  if (dialect.engine === "citus" && (await mayRecoverTransactions(query))) await query("SELECT recover_prepared_transactions()");
+  // A commit that the coordinator decided but did not complete holds the gate until Citus recovers
+  // it, by default after a minute.
+  if (dialect.engine === "citus" && (await mayRecoverTransactions(query)))
+    await query("SELECT recover_prepared_transactions()");
   await checkDataNodes(query, dialect);
   const stored = isFirst && history.setsFailover ? address.failover : head.failover;
   const needsStandby = address.failover === "synchronous" || stored === "synchronous";
   const problems = await checkDurability(query, dialect, needsStandby);
-  if (needsStandby && problems.length === 0) problems.push(...(await standbyWait.check(dialect, head.serverId)));
+  if (needsStandby && problems.length === 0)
+    problems.push(...(await standbyWait.check(dialect, head.serverId)));
 
   const number = ++history.session;
   const [[verdict, counter, pruned, session, batch, outcome] = []] = await standbyWait.commit(
     `SELECT * FROM ${dialect.s}.attach_1($1, $2, $3, $4, $5, $6)`,
     [history.processId, number, head.serverId, isFirst, stored, JSON.stringify(timelines)],
   );
-  if (Number(session) >= number || Number(batch) > history.sent) throw new Refusal(REFUSALS.processRolledBack);
+  if (Number(session) >= number || Number(batch) > history.sent)
+    throw new Refusal(REFUSALS.processRolledBack);
   if (verdict !== "applied") throw new Refusal(REFUSALS.severalServers);
-  // The counter alone misses a small loss, because the writes of other processes soon raise it again.
+  // The counter alone misses a small loss, because the writes of other processes soon raise it
+  // again.
   const { acknowledged } = history;
   if (batch === null ? Number(pruned) < acknowledged.counter : Number(batch) < acknowledged.batch)
     await refuseRolledBack(writer, dialect, head);
@@ -97,8 +122,15 @@ export async function shakeHands(
   };
 }
 
-/** Marks the database, so that the processes that cannot know of the loss refuse it too, also after a restart. */
-async function refuseRolledBack(writer: Connection, { s, serverId }: Dialect, head: Head): Promise<never> {
+/**
+ * Marks the database, so that the processes that cannot know of the loss refuse it too, also after
+ * a restart.
+ */
+async function refuseRolledBack(
+  writer: Connection,
+  { s, serverId }: Dialect,
+  head: Head,
+): Promise<never> {
   const mark = `UPDATE ${s}.head SET rolled_back = true WHERE id = 1 AND ${serverId} = $1`;
   // If this fails, the next attempt to connect repeats it.
   await writer.query(mark, [head.serverId]).catch(() => undefined);

@@ -1,15 +1,24 @@
-/** Maps the backend's names to table rows, and encodes them for the driver. Names are binary strings: one character is one byte. */
+/**
+ * Maps the backend's names to table rows, and encodes them for the driver. Names are binary
+ * strings: one character is one byte.
+ */
 import { parseStateName, recordName, stateName } from "../keys.ts";
 
 /**
- * Replicated records are in `data` under their names in the state index, so its primary key is that index. All other records are in `log`,
- * which is small and has high churn, so vacuuming it never reads the keys.
+ * Replicated records are in `data` under their names in the state index, so its primary key is that
+ * index. All other records are in `log`, which is small and has high churn, so vacuuming it never
+ * reads the keys.
  */
 export const LOG = 0;
 export const DATA = 1;
 export type Table = typeof LOG | typeof DATA;
 
-const STATE_PREFIX_OF = new Map((["value", "row", "bucket", "lease"] as const).map((kind) => [recordName(kind, ""), stateName(kind, "")]));
+const STATE_PREFIX_OF = new Map(
+  (["value", "row", "bucket", "lease"] as const).map((kind) => [
+    recordName(kind, ""),
+    stateName(kind, ""),
+  ]),
+);
 const PREFIX_LENGTH = recordName("value", "").length;
 
 export function rowOf(name: string): readonly [table: Table, key: string] {
@@ -34,9 +43,13 @@ export function textOf(column: unknown): string {
 
 const BYTEA_OID = 17;
 
-/** A `bytea[]` in PostgreSQL's binary format. The driver sends a Buffer unchanged, whereas it would send an array as hexadecimal text. */
+/**
+ * A `bytea[]` in PostgreSQL's binary format. The driver sends a Buffer unchanged, whereas it would
+ * send an array as hexadecimal text.
+ */
 export function byteaArray(elements: readonly (string | Uint8Array)[]): Buffer {
-  // The number of dimensions, whether there are nulls, and the element type. A dimension has its length and its lower bound.
+  // The number of dimensions, whether there are nulls, and the element type. A dimension has its
+  // length and its lower bound.
   const header = elements.length === 0 ? [0, 0, BYTEA_OID] : [1, 0, BYTEA_OID, elements.length, 1];
   let size = 4 * header.length;
   for (const { length } of elements) size += 4 + length;

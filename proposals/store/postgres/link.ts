@@ -1,7 +1,8 @@
 /**
- * Keeps a session open: when one ends, the link reconnects with backoff. There is at most one session at a time, and calls fail with
- * `notReady` while there is none. `history` outlives the sessions, so that each new one can check that the database still has what it
- * acknowledged. The link stops for good when it is closed, or finds that this process was restored from a snapshot.
+ * Keeps a session open: when one ends, the link reconnects with backoff. There is at most one
+ * session at a time, and calls fail with `notReady` while there is none. `history` outlives the
+ * sessions, so that each new one can check that the database still has what it acknowledged. The
+ * link stops for good when it is closed, or finds that this process was restored from a snapshot.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { EpoxyError } from "../../../protocol/errors.ts";
@@ -54,7 +55,12 @@ export async function openLink(
   let lastError = describeError(null);
   let isClosed = false;
   const notReady = (cause?: unknown) =>
-    new EpoxyError("notReady", `PostgreSQL ${cause === undefined ? lastError : describeError(cause)}`, {}, { cause });
+    new EpoxyError(
+      "notReady",
+      `PostgreSQL ${cause === undefined ? lastError : describeError(cause)}`,
+      {},
+      { cause },
+    );
 
   function onEnd(ended: Session, cause: unknown): void {
     if (session !== ended) return;
@@ -69,18 +75,23 @@ export async function openLink(
   async function keepConnecting(forMs: number): Promise<boolean> {
     let deadlineMs = performance.now() + forMs;
     for (let attempt = 0; !isClosed; attempt++) {
-      const next = await openSession(address, history, { timeoutMs, bytesPerMs: limits.storeBytesPerMsMin, onEnd }).catch(
-        (error: unknown) => {
-          const text = describeError(error);
-          const isStarting = codeOf(error) === STARTING_UP;
-          if (text !== lastError && (history.storeId !== null || isStarting)) log.warn({}, `PostgreSQL ${text}`);
-          lastError = text;
-          if (isStarting) deadlineMs = performance.now() + forMs;
-          // Its next batches would reuse numbers, and after some more attempts its session numbers would look valid.
-          if (error instanceof Refusal && error.explanation === REFUSALS.processRolledBack) isClosed = true;
-          return null;
-        },
-      );
+      const next = await openSession(address, history, {
+        timeoutMs,
+        bytesPerMs: limits.storeBytesPerMsMin,
+        onEnd,
+      }).catch((error: unknown) => {
+        const text = describeError(error);
+        const isStarting = codeOf(error) === STARTING_UP;
+        if (text !== lastError && (history.storeId !== null || isStarting))
+          log.warn({}, `PostgreSQL ${text}`);
+        lastError = text;
+        if (isStarting) deadlineMs = performance.now() + forMs;
+        // Its next batches would reuse numbers, and after some more attempts its session numbers
+        // would look valid.
+        if (error instanceof Refusal && error.explanation === REFUSALS.processRolledBack)
+          isClosed = true;
+        return null;
+      });
       if (isClosed) next?.end(null);
       else if (next !== null) {
         session = next;
@@ -107,7 +118,8 @@ export async function openLink(
     history,
     session: () => session,
     use,
-    checkDurability: () => use((current) => recheck(current, address, { storeId: history.storeId, timeoutMs })),
+    checkDurability: () =>
+      use((current) => recheck(current, address, { storeId: history.storeId, timeoutMs })),
     whyUnusable: () => lastError,
     notReady,
     isClosed: () => isClosed,
@@ -122,8 +134,15 @@ export async function openLink(
 
 type Recheck = { readonly storeId: string | null; readonly timeoutMs: number };
 
-/** Settings can change while the server runs, and a Citus data node can fail over without ending the session. */
-async function recheck(session: Session, address: PostgresAddress, { storeId, timeoutMs }: Recheck): Promise<string[]> {
+/**
+ * Settings can change while the server runs, and a Citus data node can fail over without ending the
+ * session.
+ */
+async function recheck(
+  session: Session,
+  address: PostgresAddress,
+  { storeId, timeoutMs }: Recheck,
+): Promise<string[]> {
   const { failover } = address;
   const { dialect } = session;
   // The check must run even if no connection for scans can be opened.
@@ -135,16 +154,25 @@ async function recheck(session: Session, address: PostgresAddress, { storeId, ti
     const head = await readHead(query, dialect);
     if (head.storeId !== storeId) throw new Refusal(REFUSALS.replaced);
     const timelines = await checkTimelines(query, dialect, head, failover);
-    if (head.serverId !== session.serverId || JSON.stringify(timelines) !== JSON.stringify(head.timelines))
-      throw new Refusal({ what: "has restarted, failed over or changed its nodes", fix: "wait while this process checks it" });
+    if (
+      head.serverId !== session.serverId ||
+      JSON.stringify(timelines) !== JSON.stringify(head.timelines)
+    )
+      throw new Refusal({
+        what: "has restarted, failed over or changed its nodes",
+        fix: "wait while this process checks it",
+      });
     const needsStandby = failover === "synchronous" || head.failover === "synchronous";
     const check = (run: Query) => checkDurability(run, dialect, needsStandby);
     const problems = await check(query);
     // A correction by ALTER ROLE or ALTER DATABASE reaches only new connections.
     if (problems.length > 0) {
-      const onNewConnection = connect(address, { timeoutMs }).then((fresh) => check(fresh.query).finally(fresh.close));
+      const onNewConnection = connect(address, { timeoutMs }).then((fresh) =>
+        check(fresh.query).finally(fresh.close),
+      );
       // If this fails, the problems that were found stand.
-      if ((await onNewConnection.catch(() => problems)).length === 0) throw new Refusal(REFUSALS.settingsChanged);
+      if ((await onNewConnection.catch(() => problems)).length === 0)
+        throw new Refusal(REFUSALS.settingsChanged);
     } else if (needsStandby) problems.push(...(await session.checkStandbyWait(query)));
     session.problems = problems;
     return problems;

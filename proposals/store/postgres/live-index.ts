@@ -1,4 +1,7 @@
-/** Adds the index of live keys to a schema that an older build has created (decision 33). Writes continue meanwhile. */
+/**
+ * Adds the index of live keys to a schema that an older build has created (decision 33). Writes
+ * continue meanwhile.
+ */
 import type { Logger } from "../../ports.ts";
 import { type Connection, connect, type Query } from "./connection.ts";
 import type { Dialect } from "./dialect.ts";
@@ -15,12 +18,19 @@ const BUILD_TIMEOUT_MS = 24 * 3_600_000;
 const RETRY_MS = { first: 5_000, max: 3_600_000 };
 
 export type LiveIndexBuilder = {
-  /** Starts the build in the background if it is due. @returns whether the index is still incomplete */
+  /**
+   * Starts the build in the background if it is due.
+   * @returns whether the index is still incomplete
+   */
   step(): boolean;
   close(): void;
 };
 
-export function createLiveIndexBuilder(link: Link, address: PostgresAddress, log: Logger): LiveIndexBuilder {
+export function createLiveIndexBuilder(
+  link: Link,
+  address: PostgresAddress,
+  log: Logger,
+): LiveIndexBuilder {
   let connection: Connection | null = null;
   let dueMs = 0;
   let retryMs = RETRY_MS.first;
@@ -29,10 +39,12 @@ export function createLiveIndexBuilder(link: Link, address: PostgresAddress, log
     dueMs = Number.POSITIVE_INFINITY;
     try {
       connection = await connect(address, { timeoutMs: BUILD_TIMEOUT_MS });
-      if (!link.isClosed()) session.hasLiveIndex = await build(connection.query, address.schema, log);
+      if (!link.isClosed())
+        session.hasLiveIndex = await build(connection.query, address.schema, log);
     } catch (error) {
       retryMs = Math.min(2 * retryMs, RETRY_MS.max);
-      const fix = "check the free disk space, that the role owns the schema, and its statement_timeout and lock_timeout";
+      const fix =
+        "check the free disk space, that the role owns the schema, and its statement_timeout and lock_timeout";
       if (!link.isClosed())
         log.warn(
           { err: error },
@@ -41,7 +53,8 @@ export function createLiveIndexBuilder(link: Link, address: PostgresAddress, log
     } finally {
       connection?.close();
       connection = null;
-      // Two builds that start at the same moment deadlock, and PostgreSQL cancels one. The jitter separates their retries.
+      // Two builds that start at the same moment deadlock, and PostgreSQL cancels one. The jitter
+      // separates their retries.
       dueMs = performance.now() + retryMs * (0.5 + Math.random());
     }
   }
@@ -63,7 +76,8 @@ async function build(query: Query, schema: string, log: Logger): Promise<boolean
   if (!hasLiveFunction) await createFunction(query, dialect);
   const drop = `DROP INDEX CONCURRENTLY IF EXISTS ${dialect.s}.${LIVE_INDEX}`;
   const create = `CREATE INDEX CONCURRENTLY ${liveIndexDefinition(dialect)}`;
-  // An index is invalid both during its build and after a failed one. An advisory lock would not work through a connection pooler.
+  // An index is invalid both during its build and after a failed one. An advisory lock would not
+  // work through a connection pooler.
   const others = await query(
     "SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND state = 'active' AND query IN ($1, $2)",
     [drop, create],
@@ -79,6 +93,8 @@ async function build(query: Query, schema: string, log: Logger): Promise<boolean
 
 async function createFunction(query: Query, dialect: Dialect): Promise<void> {
   // The function uses tables that only the coordinator has.
-  const settings = dialect.engine === "citus" ? ["SET LOCAL citus.enable_ddl_propagation = off"] : [];
-  for (const statement of ["BEGIN", ...settings, liveNamesFunction(dialect), "COMMIT"]) await query(statement);
+  const settings =
+    dialect.engine === "citus" ? ["SET LOCAL citus.enable_ddl_propagation = off"] : [];
+  for (const statement of ["BEGIN", ...settings, liveNamesFunction(dialect), "COMMIT"])
+    await query(statement);
 }

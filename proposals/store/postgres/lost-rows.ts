@@ -1,18 +1,28 @@
-/** The proofs that PostgreSQL has lost rows (INTEGRITY 1). Each is one statement, and so reads one snapshot. */
+/**
+ * The proofs that PostgreSQL has lost rows (INTEGRITY 1). Each is one statement, and so reads one
+ * snapshot.
+ */
 import type { Backend } from "../backend.ts";
 import type { Dialect } from "./dialect.ts";
 import { byteaArray, LOG, textOf } from "./layout.ts";
 import type { Link } from "./link.ts";
 
-/** A count of more rows could exceed the timeout of the connection for scans, and would delay backups and snapshots on it. */
+/**
+ * A count of more rows could exceed the timeout of the connection for scans, and would delay
+ * backups and snapshots on it.
+ */
 const COUNTED_ROWS_MAX = 10_000_000;
 
-export function lostRows(link: Link): Required<Pick<Backend, "findLost" | "countLost" | "correctCounts">> {
+export function lostRows(
+  link: Link,
+): Required<Pick<Backend, "findLost" | "countLost" | "correctCounts">> {
   return {
     async findLost(set, records) {
       // The primary key of `data` is the state index, so that cannot name an absent record.
       if (set === "state") return [];
-      const values = [records.map(({ member }) => member), records.map(({ name }) => name)].map(byteaArray);
+      const values = [records.map(({ member }) => member), records.map(({ name }) => name)].map(
+        byteaArray,
+      );
       const { rows } = await link.use((session) => session.read(lostInstances, values));
       return rows.map(([, name]) => textOf(name));
     },
@@ -23,7 +33,9 @@ export function lostRows(link: Link): Required<Pick<Backend, "findLost" | "count
       }),
     correctCounts: (moreRecords) =>
       link.use(async ({ query, dialect: { s } }) => {
-        const [tombstones = []] = await query(`SELECT count(*), coalesce(sum(length(name) - 1), 0) FROM ${s}.data WHERE tombstone`);
+        const [tombstones = []] = await query(
+          `SELECT count(*), coalesce(sum(length(name) - 1), 0) FROM ${s}.data WHERE tombstone`,
+        );
         const update = `UPDATE ${s}.head SET records = records + $1, tombstones = $2, tombstone_key_bytes = $3 WHERE id = 1`;
         await query(update, [moreRecords, ...tombstones]);
       }),

@@ -1,4 +1,7 @@
-/** Runs a statement on the server and on the data nodes of Citus. It returns at most one value, which is taken as text. */
+/**
+ * Runs a statement on the server and on the data nodes of Citus. It returns at most one value,
+ * which is taken as text.
+ */
 import type { Query } from "./connection.ts";
 import type { Dialect } from "./dialect.ts";
 import { Refusal } from "./errors.ts";
@@ -6,7 +9,11 @@ import { Refusal } from "./errors.ts";
 /** `group` is the node's Citus group. The coordinator or only server is group 0. */
 export type NodeResult = { readonly group: string; readonly name: string; readonly result: string };
 
-export async function onServer(query: Query, text: string, values: readonly unknown[] = []): Promise<NodeResult[]> {
+export async function onServer(
+  query: Query,
+  text: string,
+  values: readonly unknown[] = [],
+): Promise<NodeResult[]> {
   return [{ group: "0", name: "PostgreSQL", result: `${(await query(text, values))[0]?.[0]}` }];
 }
 
@@ -16,11 +23,21 @@ export async function onDataNodes(query: Query, text: string): Promise<NodeResul
     JOIN pg_dist_node USING (nodename, nodeport) ORDER BY groupid`;
   return (await query(nodes, [text])).map(([group, host, port, isDone, result]) => {
     if (isDone !== true)
-      throw new Refusal({ what: `cannot use its Citus data node ${host}:${port} (${result})`, fix: "start that node as a primary" });
+      throw new Refusal({
+        what: `cannot use its Citus data node ${host}:${port} (${result})`,
+        fix: "start that node as a primary",
+      });
     return { group: `${group}`, name: `The Citus data node ${host}:${port}`, result: `${result}` };
   });
 }
 
-export async function onEveryNode(query: Query, { engine }: Dialect, text: string): Promise<NodeResult[]> {
-  return [...(await onServer(query, text)), ...(engine === "citus" ? await onDataNodes(query, text) : [])];
+export async function onEveryNode(
+  query: Query,
+  { engine }: Dialect,
+  text: string,
+): Promise<NodeResult[]> {
+  return [
+    ...(await onServer(query, text)),
+    ...(engine === "citus" ? await onDataNodes(query, text) : []),
+  ];
 }

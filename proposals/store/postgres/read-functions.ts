@@ -1,6 +1,7 @@
 /**
- * The SQL functions that read. Each returns rows of a kind, a name and bytes. The last row is always the head, by which the session checks
- * that the same server and schema respond, and that they have lost nothing.
+ * The SQL functions that read. Each returns rows of a kind, a name and bytes. The last row is
+ * always the head, by which the session checks that the same server and schema respond, and that
+ * they have lost nothing.
  */
 import { TAG_BYTES } from "../record-codec.ts";
 import { type Dialect, lockGate, nodeIsInStep } from "./dialect.ts";
@@ -12,8 +13,16 @@ export const LIVE_NAMES = "live_names_1";
 const SLICE_BYTES = 4 * 1024 * 1024;
 const IN_RANGE = "name >= lowest AND name < below";
 
-/** A stable function reads one snapshot. For `data` on Citus the gate does that job, and only a volatile function may take a lock. */
-function defineFunction(dialect: Dialect, signature: string, body: string, head = "counter"): string {
+/**
+ * A stable function reads one snapshot. For `data` on Citus the gate does that job, and only a
+ * volatile function may take a lock.
+ */
+function defineFunction(
+  dialect: Dialect,
+  signature: string,
+  body: string,
+  head = "counter",
+): string {
   const { s } = dialect;
   return `
     CREATE FUNCTION ${s}.${signature} RETURNS TABLE (o_kind int4, o_name bytea, o_bytes bytea)
@@ -37,7 +46,10 @@ function selectNames(dialect: Dialect, condition: string, order = "name"): strin
     WHERE ${condition} ${nodeIsInStep(dialect)} ORDER BY ${order} LIMIT most;`;
 }
 
-/** Like `names_1`, for a range of keys, whose bounds it also takes without their prefix. Without a valid index it returns tombstones too. */
+/**
+ * Like `names_1`, for a range of keys, whose bounds it also takes without their prefix. Without a
+ * valid index it returns tombstones too.
+ */
 export function liveNamesFunction(dialect: Dialect): string {
   return defineFunction(
     dialect,
@@ -53,11 +65,13 @@ export function liveNamesFunction(dialect: Dialect): string {
 export function readFunctions(dialect: Dialect): string[] {
   const { s } = dialect;
   const inStep = nodeIsInStep(dialect);
-  const define = (signature: string, body: string, head?: string) => defineFunction(dialect, signature, body, head);
+  const define = (signature: string, body: string, head?: string) =>
+    defineFunction(dialect, signature, body, head);
   const records = (table: string, kind: number, more: string) => `
     RETURN QUERY SELECT ${kind}::int4, name, CASE WHEN length(body) + ${TAG_BYTES} < shorter THEN tag || body ELSE tag END
       FROM ${s}.${table} WHERE name = ANY (${table}_names) ${more};`;
-  const names = (more: string) => `${enterGate(dialect)} ${selectNames(dialect, `${IN_RANGE} ${more}`)}`;
+  const names = (more: string) =>
+    `${enterGate(dialect)} ${selectNames(dialect, `${IN_RANGE} ${more}`)}`;
   return [
     // A record of `shorter` bytes or more is returned as its tag alone.
     define(
@@ -82,10 +96,12 @@ export function readFunctions(dialect: Dialect): string[] {
 }
 
 /**
- * The changes between the places $1 and $2 that are consecutive in direction $3 from place $4, until they have $5 bytes. `length` does not
- * detoast a body. This is a statement, because a new function would not reach an existing schema.
+ * The changes between the places $1 and $2 that are consecutive in direction $3 from place $4,
+ * until they have $5 bytes. `length` does not detoast a body. This is a statement, because a new
+ * function would not reach an existing schema.
  *
- * A large change comes in consecutive rows with the same name, since the driver decodes a row in one turn of the event loop.
+ * A large change comes in consecutive rows with the same name, since the driver decodes a row in
+ * one turn of the event loop.
  */
 export function changesWithin({ s }: Dialect): string {
   return `SELECT o_kind, o_name, substring(o_bytes FROM slice_start FOR ${SLICE_BYTES}) FROM (

@@ -14,10 +14,15 @@ const ANY_SIZE = 2 ** 31;
 /** No name in the state index starts with this byte. */
 const ABOVE_ALL_NAMES = "\xff";
 const ABOVE_ALL_KEYS = "\xff".repeat(fixedLimits.keyBytesMax + 1);
-/** The disk space of a tombstone's row and its two index entries, each of which also has the key. */
+/**
+ * The disk space of a tombstone's row and its two index entries, each of which also has the key.
+ */
 const TOMBSTONE_BYTES = 100;
 
-/** One snapshot of the records, and the counter. A record of `shorter` bytes or more is returned as its tag alone. */
+/**
+ * One snapshot of the records, and the counter. A record of `shorter` bytes or more is returned as
+ * its tag alone.
+ */
 export async function readRecords(
   read: Read,
   names: Iterable<string>,
@@ -28,8 +33,17 @@ export async function readRecords(
     const [table, key] = rowOf(name);
     keys[table].push(key);
   }
-  const { rows, head } = await read("records_1", [byteaArray(keys[LOG]), byteaArray(keys[DATA]), shorter]);
-  return { found: new Map(rows.map(([table, key, bytes]) => [nameOf(table, textOf(key)), bytes as Buffer])), counter: Number(head[0]) };
+  const { rows, head } = await read("records_1", [
+    byteaArray(keys[LOG]),
+    byteaArray(keys[DATA]),
+    shorter,
+  ]);
+  return {
+    found: new Map(
+      rows.map(([table, key, bytes]) => [nameOf(table, textOf(key)), bytes as Buffer]),
+    ),
+    counter: Number(head[0]),
+  };
 }
 
 export function backendReads(read: Read, hasLiveIndex: () => boolean): BackendReads {
@@ -40,14 +54,18 @@ export function backendReads(read: Read, hasLiveIndex: () => boolean): BackendRe
     }),
     async readShort(names) {
       const { found } = await readRecords(read, names, SHORT_BYTES);
-      return names.map((name) => found.get(name) ?? null).map((bytes) => (bytes?.length === TAG_BYTES ? null : bytes));
+      return names
+        .map((name) => found.get(name) ?? null)
+        .map((bytes) => (bytes?.length === TAG_BYTES ? null : bytes));
     },
     stateMembers({ from, exclusive, before, live }, limit) {
       const lowest = exclusive ? `${from}\0` : from;
       const below = before ?? ABOVE_ALL_NAMES;
       const values = [bytea(lowest), bytea(below), limit];
       if (!live || !hasLiveIndex()) return readNames(read, "names_1", values);
-      const keys = [lowest, below].map((name) => bytea(name.startsWith(VALUE_PREFIX) ? name.slice(1) : ABOVE_ALL_KEYS));
+      const keys = [lowest, below].map((name) =>
+        bytea(name.startsWith(VALUE_PREFIX) ? name.slice(1) : ABOVE_ALL_KEYS),
+      );
       return readNames(read, LIVE_NAMES, [...values, ...keys]);
     },
     async entries({ from, step, limit, bytesMax }) {
@@ -68,10 +86,14 @@ function joinSlices(rows: ReadResult["rows"]): Buffer[] {
     const place = textOf(name);
     byPlace.set(place, [...(byPlace.get(place) ?? []), bytes as Buffer]);
   }
-  return [...byPlace.values()].map((slices) => (slices.length === 1 ? (slices[0] as Buffer) : Buffer.concat(slices)));
+  return [...byPlace.values()].map((slices) =>
+    slices.length === 1 ? (slices[0] as Buffer) : Buffer.concat(slices),
+  );
 }
 
-export function headReads(read: Read): Required<Pick<Backend, "openMembers" | "summary" | "digest" | "stateCount">> {
+export function headReads(
+  read: Read,
+): Required<Pick<Backend, "openMembers" | "summary" | "digest" | "stateCount">> {
   return {
     openMembers: (after, limit) => readNames(read, "open_instances_1", [bytea(after ?? ""), limit]),
     summary: () => readSummary(read),
@@ -88,8 +110,13 @@ export function tombstoneIndex(read: Read): TombstoneIndex {
       return { count: tombstones, bytes: TOMBSTONE_BYTES * tombstones + 3 * keyBytes };
     },
     async keys({ after, limit }) {
-      const range = [after === null ? prefix : `${prefix}${after}\0`, afterPrefix(prefix) ?? ABOVE_ALL_NAMES].map(bytea);
-      return (await readNames(read, "tombstones_1", [...range, limit])).map((name) => name.slice(prefix.length) as Key);
+      const range = [
+        after === null ? prefix : `${prefix}${after}\0`,
+        afterPrefix(prefix) ?? ABOVE_ALL_NAMES,
+      ].map(bytea);
+      return (await readNames(read, "tombstones_1", [...range, limit])).map(
+        (name) => name.slice(prefix.length) as Key,
+      );
     },
   };
 }
@@ -98,7 +125,9 @@ async function readNames(read: Read, name: string, values: readonly unknown[]): 
   return (await read(name, values)).rows.map(([, found]) => textOf(found));
 }
 
-type Summary = { readonly digest: bigint } & Readonly<Record<"last" | "records" | "tombstones" | "keyBytes", number>>;
+type Summary = { readonly digest: bigint } & Readonly<
+  Record<"last" | "records" | "tombstones" | "keyBytes", number>
+>;
 
 async function readSummary(read: Read): Promise<Summary> {
   const [, last, digest = 0, records, tombstones, keyBytes] = (await read("summary_1", [])).head;

@@ -20,8 +20,20 @@ export type Probe = {
 
 /** Reads the catalog only. @throws Refusal for a standby or an old PostgreSQL */
 export async function probe(query: Query, schema: string): Promise<Probe> {
-  const hasTable = (name: string) => `EXISTS (SELECT 1 FROM pg_tables WHERE schemaname = $1 AND tablename = '${name}')`;
-  const [[version, isStandby, hasCitus, hasSchema, hasTables, hasGate, hasLiveFunction, isIndexValid] = []] = await query(
+  const hasTable = (name: string) =>
+    `EXISTS (SELECT 1 FROM pg_tables WHERE schemaname = $1 AND tablename = '${name}')`;
+  const [
+    [
+      version,
+      isStandby,
+      hasCitus,
+      hasSchema,
+      hasTables,
+      hasGate,
+      hasLiveFunction,
+      isIndexValid,
+    ] = [],
+  ] = await query(
     `SELECT version(), pg_is_in_recovery(), EXISTS (SELECT 1 FROM pg_extension WHERE extname = 'citus'),
        EXISTS (SELECT 1 FROM pg_namespace WHERE nspname = $1), ${hasTable("head")}, ${hasTable("gate")},
        EXISTS (SELECT 1 FROM pg_proc JOIN pg_namespace n ON n.oid = pronamespace WHERE nspname = $1 AND proname = '${LIVE_NAMES}'),
@@ -35,7 +47,10 @@ export async function probe(query: Query, schema: string): Promise<Probe> {
   const dialect = dialectOf(engine, schema);
   const major = Number(/^PostgreSQL (\d+)/.exec(`${version}`)?.[1] ?? POSTGRES_MAJOR_MIN);
   if (dialect.isNative && major < POSTGRES_MAJOR_MIN)
-    throw new Refusal({ what: `is version ${major}`, fix: `use version ${POSTGRES_MAJOR_MIN} or newer` });
+    throw new Refusal({
+      what: `is version ${major}`,
+      fix: `use version ${POSTGRES_MAJOR_MIN} or newer`,
+    });
   return {
     dialect,
     hasSchema: hasSchema === true,
@@ -51,10 +66,14 @@ function engineOf(version: string, isCitus: boolean): Engine {
   return isCitus ? "citus" : "postgres";
 }
 
-/** Creates the tables and functions in one transaction. If two processes race, one fails and finds the schema when it connects again. */
+/**
+ * Creates the tables and functions in one transaction. If two processes race, one fails and finds
+ * the schema when it connects again.
+ */
 export async function createSchema(query: Query, { dialect, hasSchema }: Probe): Promise<void> {
-  // IF NOT EXISTS would require the right to create schemas, which the owner of a schema need not have. Inside the transaction, Citus would
-  // propagate the owner role with the owner's privileges, which do not suffice.
+  // IF NOT EXISTS would require the right to create schemas, which the owner of a schema need not
+  // have. Inside the transaction, Citus would propagate the owner role with the owner's privileges,
+  // which do not suffice.
   if (!hasSchema) await query(`CREATE SCHEMA ${dialect.s}`);
   const statements = [
     ...tableStatements(dialect),

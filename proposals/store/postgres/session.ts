@@ -1,8 +1,14 @@
 /**
- * A process's connections to one run of one server: one for commits, a pipelined one that keeps reads in order, and one for long scans.
- * The first two fail together, and a session never resumes.
+ * A process's connections to one run of one server: one for commits, a pipelined one that keeps
+ * reads in order, and one for long scans. The first two fail together, and a session never resumes.
  */
-import { type Connection, type ConnectOptions, connect, type Query, type Row } from "./connection.ts";
+import {
+  type Connection,
+  type ConnectOptions,
+  connect,
+  type Query,
+  type Row,
+} from "./connection.ts";
 import type { Dialect } from "./dialect.ts";
 import { type Handshake, type History, shakeHands } from "./handshake.ts";
 import { textOf } from "./layout.ts";
@@ -15,19 +21,33 @@ const SLOW_TIMEOUT_FACTOR = 12;
 
 /** `head` has the counter, then the further columns of `head` that the function returns. */
 export type ReadResult = { readonly rows: readonly Row[]; readonly head: readonly string[] };
-/** Calls one of the read functions, by its name or in a statement whose rows end with those of the function. */
-export type Read = (name: string | ((dialect: Dialect) => string), values: readonly unknown[]) => Promise<ReadResult>;
-/** The values of one call of a write function. They are encoded only when they are sent, since they may be large. */
+/**
+ * Calls one of the read functions, by its name or in a statement whose rows end with those of the
+ * function.
+ */
+export type Read = (
+  name: string | ((dialect: Dialect) => string),
+  values: readonly unknown[],
+) => Promise<ReadResult>;
+/**
+ * The values of one call of a write function. They are encoded only when they are sent, since they
+ * may be large.
+ */
 export type Call = () => readonly unknown[];
 
 export type Session = Omit<Handshake, "problems"> & {
   /** The result of the last durability check. */
   problems: readonly string[];
-  /** The last part of a durability check with `failover: synchronous`: a problem for each node on which commits do not wait for a standby. */
+  /**
+   * The last part of a durability check with `failover: synchronous`: a problem for each node on
+   * which commits do not wait for a standby.
+   */
   checkStandbyWait(query: Query): Promise<string[]>;
   /**
-   * Calls one of the write functions with the session's identity, after all earlier writes have returned. The calls share one transaction,
-   * which is rolled back at the first verdict other than `applied`. @returns the last response
+   * Calls one of the write functions with the session's identity, after all earlier writes have
+   * returned. The calls share one transaction, which is rolled back at the first verdict other than
+   * `applied`.
+   * @returns the last response
    */
   write(name: string, calls: readonly Call[]): Promise<Row>;
   /** A failure ends the session. A retry of a single read would break their order. */
@@ -35,15 +55,24 @@ export type Session = Omit<Handshake, "problems"> & {
   readonly scan: Read;
   /** A query on the connection for scans. */
   readonly query: Query;
-  /** A query on the connection for reads. It delays them, so it is only for a check that cannot use the connection for scans. */
+  /**
+   * A query on the connection for reads. It delays them, so it is only for a check that cannot use
+   * the connection for scans.
+   */
   readonly queryOnReader: Query;
   end(cause: unknown): void;
 };
 
-export type SessionOptions = Omit<ConnectOptions, "onFailure"> & { readonly onEnd: (session: Session, cause: unknown) => void };
+export type SessionOptions = Omit<ConnectOptions, "onFailure"> & {
+  readonly onEnd: (session: Session, cause: unknown) => void;
+};
 
 /** @throws Refusal, or the error of a connection or query */
-export async function openSession(address: PostgresAddress, history: History, options: SessionOptions): Promise<Session> {
+export async function openSession(
+  address: PostgresAddress,
+  history: History,
+  options: SessionOptions,
+): Promise<Session> {
   const opened = new Set<Connection>();
   let session: Session | null = null;
   let isOver = false;
@@ -62,10 +91,23 @@ export async function openSession(address: PostgresAddress, history: History, op
   try {
     const [writer, reader] = await Promise.all([open(end), open(end)]);
     const standbyWait = createStandbyWait(writer, reader.query);
-    const openSlow = (onFailure: (cause: unknown) => void) => open(onFailure, SLOW_TIMEOUT_FACTOR * options.timeoutMs);
-    const handshake = await shakeHands({ writer, reader, standbyWait, openAnother: () => openSlow(end) }, address, history);
+    const openSlow = (onFailure: (cause: unknown) => void) =>
+      open(onFailure, SLOW_TIMEOUT_FACTOR * options.timeoutMs);
+    const handshake = await shakeHands(
+      { writer, reader, standbyWait, openAnother: () => openSlow(end) },
+      address,
+      history,
+    );
     if (isOver) throw new Error("the connection was closed");
-    session = createSession({ handshake, history, writer, reader, standbyWait, scanner: onDemand(openSlow, opened), end });
+    session = createSession({
+      handshake,
+      history,
+      writer,
+      reader,
+      standbyWait,
+      scanner: onDemand(openSlow, opened),
+      end,
+    });
     return session;
   } catch (error) {
     end(error);
@@ -74,7 +116,10 @@ export async function openSession(address: PostgresAddress, history: History, op
 }
 
 /** Opens a connection at its first query, and again after it has failed. */
-function onDemand(open: (onFailure: () => void) => Promise<Connection>, opened: Set<Connection>): Query {
+function onDemand(
+  open: (onFailure: () => void) => Promise<Connection>,
+  opened: Set<Connection>,
+): Query {
   let current: Promise<Connection> | null = null;
   const forget = () => {
     // A connection that did not open has given its error to the query.
@@ -107,7 +152,8 @@ async function inTransaction(
   run: (send: Query, call: Call) => Promise<Row>,
 ): Promise<Row> {
   await writer.query("BEGIN");
-  // Otherwise a process that is paused or partitioned between two calls would keep `head` locked, and block the replica's other processes.
+  // Otherwise a process that is paused or partitioned between two calls would keep `head` locked,
+  // and block the replica's other processes.
   await writer.query("SET LOCAL idle_in_transaction_session_timeout = '60s'");
   let row: Row = [];
   try {
@@ -147,7 +193,10 @@ function createSession(parts: Parts): Session {
     writes = done.catch(() => undefined);
     return done;
   };
-  /** A read that waits too long for the gate ends the session. That would roll back a long transaction at every attempt. */
+  /**
+   * A read that waits too long for the gate ends the session. That would roll back a long
+   * transaction at every attempt.
+   */
   const withoutReads = (work: () => Promise<Row>): Promise<Row> => {
     if (dialect.engine !== "citus") return work();
     const done = readsResume.then(() => reader.query("SELECT 1")).then(work);
@@ -170,23 +219,34 @@ function createSession(parts: Parts): Session {
     end(cause);
     throw cause;
   };
-  /** A commit is visible before it is on the standby if its wait was cancelled, or the primary restarted. A failover could still lose it. */
+  /**
+   * A commit is visible before it is on the standby if its wait was cancelled, or the primary
+   * restarted. A failover could still lose it.
+   */
   const confirm = async (counter: number) => {
     if (confirmed < counter && (await write("confirm_1", [() => []]))[0] !== "applied")
       throw new Error("the server or its settings have changed");
   };
   const readBy = (query: Query): Read => {
-    /** Every read waits for the latest confirmation, so that none overtakes an earlier read that is still waiting for its own. */
+    /**
+     * Every read waits for the latest confirmation, so that none overtakes an earlier read that is
+     * still waiting for its own.
+     */
     let confirming: Promise<void> | null = null;
     return async (name, values) => {
       const seen = history.counter;
-      const rows = await query(typeof name === "string" ? textOfCall(name, values) : name(dialect), values);
+      const rows = await query(
+        typeof name === "string" ? textOfCall(name, values) : name(dialect),
+        values,
+      );
       const [kind, server, fields] = rows.pop() ?? [];
-      const [storeId, failover, isRolledBack, ...head] = kind === HEAD_ROW && textOf(server) === serverId ? textOf(fields).split(" ") : [];
+      const [storeId, failover, isRolledBack, ...head] =
+        kind === HEAD_ROW && textOf(server) === serverId ? textOf(fields).split(" ") : [];
       const counter = Number(head[0] ?? -1);
       if (storeId !== history.storeId || counter < seen || isRolledBack !== "false")
         fail(new Error("another server responds, or it has lost commits"));
-      // With an unsafe setting nothing can be confirmed. The replica does not vote then, and reads go on so that it can be backed up.
+      // With an unsafe setting nothing can be confirmed. The replica does not vote then, and reads
+      // go on so that it can be backed up.
       if (failover === "synchronous" && counter > confirmed && session.problems.length === 0)
         confirming = inTurn(() => confirm(counter)).catch(fail);
       if (confirming !== null) await confirming;
@@ -197,7 +257,9 @@ function createSession(parts: Parts): Session {
   const session: Session = {
     ...handshake,
     checkStandbyWait: async (query) =>
-      (await standbyWait.isVerified(query, dialect)) ? [] : inTurn(() => standbyWait.check(dialect, serverId)),
+      (await standbyWait.isVerified(query, dialect))
+        ? []
+        : inTurn(() => standbyWait.check(dialect, serverId)),
     write: (name, calls) => inTurn(() => write(name, calls)),
     read: readBy((text, values) => readsResume.then(() => reader.query(text, values)).catch(fail)),
     scan: readBy(scanner),

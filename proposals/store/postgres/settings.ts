@@ -1,6 +1,10 @@
 /** The settings under which PostgreSQL could lose an acknowledged commit, as SQL conditions. */
 
-export type UnsafeSetting = { readonly condition: string; readonly what: string; readonly fix: string };
+export type UnsafeSetting = {
+  readonly condition: string;
+  readonly what: string;
+  readonly fix: string;
+};
 
 const setting = (name: string): string => `current_setting('${name}')`;
 export const HAS_STANDBY = `${setting("synchronous_standby_names")} <> ''`;
@@ -9,7 +13,11 @@ const POWER_LOSS = "so a power loss would lose acknowledged writes";
 /** @param needsStandby an SQL condition: whether the failover setting is `synchronous` */
 export function unsafeSettings(needsStandby: string): UnsafeSetting[] {
   return [
-    { condition: `${setting("fsync")} = 'off'`, what: `has fsync off, ${POWER_LOSS}`, fix: "set fsync = on" },
+    {
+      condition: `${setting("fsync")} = 'off'`,
+      what: `has fsync off, ${POWER_LOSS}`,
+      fix: "set fsync = on",
+    },
     {
       condition: `${setting("full_page_writes")} = 'off'`,
       what: "has full_page_writes off, so a power loss could corrupt its data",

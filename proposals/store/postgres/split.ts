@@ -1,11 +1,12 @@
 /**
- * Splits a folded batch into parts for several calls in one transaction. A component is executed in one transaction whatever its size, but
- * PostgreSQL limits a message to 1 GB.
+ * Splits a folded batch into parts for several calls in one transaction. A component is executed in
+ * one transaction whatever its size, but PostgreSQL limits a message to 1 GB.
  */
 import { emptyFolded, type Folded } from "./fold.ts";
 
 /**
- * The first part has the checks, since they must precede all writes. The last one has everything else that is not a record or a change.
+ * The first part has the checks, since they must precede all writes. The last one has everything
+ * else that is not a record or a change.
  *
  * @param bytesMax the most bytes of records and changes in a part, unless it has only one
  */

@@ -18,12 +18,21 @@ import type { Read } from "./session.ts";
 import { type PostgresAddress, parsePostgresUrl } from "./url.ts";
 import { countKeys, createSpaceReader, readUsage, tableBytes } from "./usage.ts";
 
-/** The row `head` stays locked until a commit is durable, so a second batch in flight would only wait. Batches grow instead. */
+/**
+ * The row `head` stays locked until a commit is durable, so a second batch in flight would only
+ * wait. Batches grow instead.
+ */
 const GROUP_COMMIT = { batchesInFlightMax: 1, batchTransactionsMax: 512 } as const;
-/** Far below PostgreSQL's limit of 1 GB, because Citus sends values to its data nodes as text of up to five times their size. */
+/**
+ * Far below PostgreSQL's limit of 1 GB, because Citus sends values to its data nodes as text of up
+ * to five times their size.
+ */
 const CALL_BYTES_MAX = 64 * 1024 * 1024;
 
-/** @throws EpoxyError notReady when PostgreSQL cannot be used within `connectMs`, badRequest when its URL is not valid */
+/**
+ * @throws EpoxyError notReady when PostgreSQL cannot be used within `connectMs`, badRequest when
+ *   its URL is not valid
+ */
 export async function openPostgresStore(options: DatabaseStoreOptions): Promise<DatabaseStore> {
   const { limits = defaultLimits, formats = defaultFormats } = options;
   const { currentUrl = () => options.url } = options;
@@ -34,7 +43,10 @@ export async function openPostgresStore(options: DatabaseStoreOptions): Promise<
       return parsePostgresUrl(currentUrl()).server;
     },
   };
-  const link = await openLink(address, `${options.processId}:${randomBytes(8).toString("hex")}`, { ...options, limits });
+  const link = await openLink(address, `${options.processId}:${randomBytes(8).toString("hex")}`, {
+    ...options,
+    limits,
+  });
   const backend = postgresBackend(link, options);
   const store = createStore(backend, {
     ...options,
@@ -42,7 +54,8 @@ export async function openPostgresStore(options: DatabaseStoreOptions): Promise<
     counter: link.history.counter,
     limits,
     codec: createChecksumCodec({ limits, formats }),
-    // Runs after this turn of the event loop, so that everything from one read of the network goes in one batch.
+    // Runs after this turn of the event loop, so that everything from one read of the network goes
+    // in one batch.
     defer: (run) => void setImmediate(run),
     later: options.later ?? ((ms, run) => void setTimeout(run, ms)),
   });
@@ -60,7 +73,11 @@ export async function openPostgresStore(options: DatabaseStoreOptions): Promise<
       link.use(async ({ query, dialect }) => {
         const snapshot = await findOldestSnapshot(query, dialect);
         snapshotAge = snapshot.age;
-        return checkWarnings(query, dialect, { snapshot, failover: address.failover, head: await readHead(query, dialect) });
+        return checkWarnings(query, dialect, {
+          snapshot,
+          failover: address.failover,
+          head: await readHead(query, dialect),
+        });
       }),
     oldestSnapshotAge: () => snapshotAge,
     usage: () => link.use(({ query, dialect }) => readUsage(query, dialect)),
@@ -70,7 +87,11 @@ export async function openPostgresStore(options: DatabaseStoreOptions): Promise<
 }
 
 export function postgresBackend(link: Link, options: DatabaseStoreOptions): Backend & BatchWriter {
-  const { changesMax = fixedLimits.changesKept, changesBytesMax = fixedLimits.changesBytesKept, resendMs = 5_000 } = options;
+  const {
+    changesMax = fixedLimits.changesKept,
+    changesBytesMax = fixedLimits.changesBytesKept,
+    resendMs = 5_000,
+  } = options;
   const { callBytesMax = CALL_BYTES_MAX, capacityBytes = null } = options;
   const read: Read = (name, values) => link.use((session) => session.read(name, values));
   const scan: Read = (name, values) => link.use((session) => session.scan(name, values));
@@ -79,14 +100,23 @@ export function postgresBackend(link: Link, options: DatabaseStoreOptions): Back
     database: "PostgreSQL",
     processId: link.history.processId,
     session: () => link.session()?.number ?? null,
-    ...createBatchWriter(link, { changesMax, changesBytesMax, capacityBytes, resendMs, callBytesMax }),
+    ...createBatchWriter(link, {
+      changesMax,
+      changesBytesMax,
+      capacityBytes,
+      resendMs,
+      callBytesMax,
+    }),
     ...backendReads(read, hasLiveIndex),
     ...headReads(read),
     ...lostRows(link),
     scans: backendReads(scan, hasLiveIndex),
     tombstones: tombstoneIndex(scan),
     moveNames: async () => false,
-    space: createSpaceReader(() => link.use(({ query, dialect }) => tableBytes(query, dialect)), capacityBytes),
+    space: createSpaceReader(
+      () => link.use(({ query, dialect }) => tableBytes(query, dialect)),
+      capacityBytes,
+    ),
     close: async () => link.close(),
   };
 }

@@ -3,11 +3,16 @@ import { VALUE_PREFIX } from "../keys.ts";
 import type { Dialect } from "./dialect.ts";
 import { NODE_OUT_OF_STEP } from "./errors.ts";
 
-/** Function names end in the version too, so that two builds can share a schema during an upgrade. */
+/**
+ * Function names end in the version too, so that two builds can share a schema during an upgrade.
+ */
 export const SCHEMA_VERSION = 1;
 
 export const LIVE_INDEX = "data_live";
-/** The index is on an expression, so that the planner cannot take the primary key instead, which looks cheaper after many deletes. */
+/**
+ * The index is on an expression, so that the planner cannot take the primary key instead, which
+ * looks cheaper after many deletes.
+ */
 export const KEY_OF_NAME = "substring(name FROM 2)";
 export const IS_LIVE_KEY = `NOT tombstone AND get_byte(name, 0) = ${VALUE_PREFIX.charCodeAt(0)}`;
 
@@ -24,7 +29,9 @@ export function tableStatements(dialect: Dialect): string[] {
   const storage = (parameters: string) => (isNative ? `WITH (${parameters})` : "");
   // Free space in each page allows heap-only updates. Truncation would take an exclusive lock.
   const highChurn = (fillfactor: number) =>
-    storage(`fillfactor = ${fillfactor}, autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_cost_delay = 0, vacuum_truncate = off`);
+    storage(
+      `fillfactor = ${fillfactor}, autovacuum_vacuum_scale_factor = 0.02, autovacuum_vacuum_cost_delay = 0, vacuum_truncate = off`,
+    );
   return [
     // One row. Its lock orders all commits of the replica.
     `CREATE TABLE ${s}.head (id int8, version int8 NOT NULL, store_id text NOT NULL,
@@ -33,7 +40,8 @@ export function tableStatements(dialect: Dialect): string[] {
        newest int8 NOT NULL DEFAULT 0, oldest int8 NOT NULL DEFAULT 1, weight int8 NOT NULL DEFAULT 0, trimmed int8 NOT NULL DEFAULT 0,
        claimer text, claimed bytea, claimed_until timestamptz, pruned int8 NOT NULL DEFAULT 0,
        timelines text NOT NULL DEFAULT '{}', failover text, rolled_back bool NOT NULL DEFAULT false, ${key("id")}) ${highChurn(50)}`,
-    // Each process's session number, and its last batch with the outcome. `batch` is null if the row had been deleted.
+    // Each process's session number, and its last batch with the outcome. `batch` is null if the
+    // row had been deleted.
     `CREATE TABLE ${s}.processes (id text, session int8 NOT NULL, batch int8, outcome text, counter int8 NOT NULL,
        written_at timestamptz NOT NULL, ${key("id")}) ${highChurn(50)}`,
     `CREATE TABLE ${s}.log (name bytea, tag bytea NOT NULL, body bytea NOT NULL, ${key("name")}) ${highChurn(70)}`,
@@ -45,7 +53,11 @@ export function tableStatements(dialect: Dialect): string[] {
     // `start` is the sum of the weights of all earlier changes.
     `CREATE TABLE ${s}.changes (place int8, start int8 NOT NULL, body bytea NOT NULL, ${key("place")}) ${highChurn(100)}`,
     // Compression would run while `head` is locked.
-    ...(isNative ? ["log", "data", "changes"].map((table) => `ALTER TABLE ${s}.${table} ALTER body SET STORAGE EXTERNAL`) : []),
+    ...(isNative
+      ? ["log", "data", "changes"].map(
+          (table) => `ALTER TABLE ${s}.${table} ALTER body SET STORAGE EXTERNAL`,
+        )
+      : []),
     ...(engine === "citus" ? citusStatements(s) : []),
   ];
 }

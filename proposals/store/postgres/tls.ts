@@ -16,11 +16,20 @@ const LOOPBACK = /^(127(\.\d{1,3}){3}|::1)$/;
 /** The SQLSTATE with which pg_hba.conf refuses a connection. */
 const NOT_AUTHORIZED = "28000";
 
-/** False: no TLS. The driver must always get this option, because it would otherwise interpret PGSSLMODE in its own way. */
+/**
+ * False: no TLS. The driver must always get this option, because it would otherwise interpret
+ * PGSSLMODE in its own way.
+ */
 export type Ssl = ConnectionOptions | false;
 
-/** Calls `open` with the option that the mode asks for, and again with the other one where libpq would fall back. */
-export async function negotiateTls<T>({ server, tls }: PostgresAddress, open: (ssl: Ssl) => Promise<T>): Promise<T> {
+/**
+ * Calls `open` with the option that the mode asks for, and again with the other one where libpq
+ * would fall back.
+ */
+export async function negotiateTls<T>(
+  { server, tls }: PostgresAddress,
+  open: (ssl: Ssl) => Promise<T>,
+): Promise<T> {
   if (tls === null || tls.mode === "disable") return open(false);
   const host = server.host ?? process.env["PGHOST"] ?? "";
   const options = await tlsOptions(tls, server.host === undefined && LOOPBACK.test(host));
@@ -29,7 +38,8 @@ export async function negotiateTls<T>({ server, tls }: PostgresAddress, open: (s
     return await open(first);
   } catch (error) {
     const isOptional = tls.mode === "allow" || tls.mode === "prefer";
-    // PostgreSQL offers no TLS on a Unix socket. It is still requested there, because the socket may be a tunnel to another machine.
+    // PostgreSQL offers no TLS on a Unix socket. It is still requested there, because the socket
+    // may be a tunnel to another machine.
     if (lacksTls(error) && (isOptional || host.startsWith("/"))) return open(second);
     if (!isOptional || codeOf(error) !== NOT_AUTHORIZED) throw error;
     return open(second).catch((again: unknown) => Promise.reject(lacksTls(again) ? error : again));
@@ -43,27 +53,47 @@ function lacksTls(error: unknown): boolean {
 /**
  * The files are read for each connection, so a renewed certificate needs no restart.
  *
- * @param acceptsLocalhost for a loopback address in PGHOST, where existing setups have a certificate for `localhost`
+ * @param acceptsLocalhost for a loopback address in PGHOST, where existing setups have a
+ *   certificate for `localhost`
  */
-async function tlsOptions({ mode, caFile, certFile, keyFile }: PostgresTls, acceptsLocalhost: boolean): Promise<ConnectionOptions> {
+async function tlsOptions(
+  { mode, caFile, certFile, keyFile }: PostgresTls,
+  acceptsLocalhost: boolean,
+): Promise<ConnectionOptions> {
   const read = (file: string | null) => (file === null ? undefined : readFile(file));
-  const [ca, cert, key] = await Promise.all([caFile === SYSTEM_CAS ? systemCas() : read(caFile), read(certFile), read(keyFile)]);
+  const [ca, cert, key] = await Promise.all([
+    caFile === SYSTEM_CAS ? systemCas() : read(caFile),
+    read(certFile),
+    read(keyFile),
+  ]);
   return {
     ca,
     cert,
     key,
     rejectUnauthorized: mode === "verify-ca" || mode === "verify-full",
     checkServerIdentity(host, certificate) {
-      if (mode !== "verify-full" || (acceptsLocalhost && checkServerIdentity("localhost", certificate) === undefined)) return undefined;
+      if (
+        mode !== "verify-full" ||
+        (acceptsLocalhost && checkServerIdentity("localhost", certificate) === undefined)
+      )
+        return undefined;
       return checkServerIdentity(host, certificate);
     },
   };
 }
 
-/** The CAs of the system, as OpenSSL finds them, and those of Node.js, which the option `ca` would otherwise replace. */
+/**
+ * The CAs of the system, as OpenSSL finds them, and those of Node.js, which the option `ca` would
+ * otherwise replace.
+ */
 async function systemCas(): Promise<string[]> {
   const { SSL_CERT_FILE, NODE_EXTRA_CA_CERTS } = process.env;
-  const files = [SSL_CERT_FILE || SYSTEM_BUNDLES.find(existsSync), NODE_EXTRA_CA_CERTS].flatMap((file) => file || []);
+  const files = [SSL_CERT_FILE || SYSTEM_BUNDLES.find(existsSync), NODE_EXTRA_CA_CERTS].flatMap(
+    (file) => file || [],
+  );
   // OpenSSL and Node.js also skip a file that they cannot read.
-  return [...rootCertificates, ...(await Promise.all(files.map((file) => readFile(file, "utf8").catch(() => [])))).flat()];
+  return [
+    ...rootCertificates,
+    ...(await Promise.all(files.map((file) => readFile(file, "utf8").catch(() => [])))).flat(),
+  ];
 }

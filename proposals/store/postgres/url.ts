@@ -1,4 +1,7 @@
-/** Parses the URL of a PostgreSQL store. This file does not load the driver, so the settings of every process can use it. */
+/**
+ * Parses the URL of a PostgreSQL store. This file does not load the driver, so the settings of
+ * every process can use it.
+ */
 import { existsSync } from "node:fs";
 import { EpoxyError } from "../../../protocol/errors.ts";
 
@@ -8,12 +11,25 @@ const SSL_MODES = ["disable", "require", "verify-ca", "verify-full"] as const;
 /** PGSSLMODE can, since it is shared with other programs. */
 const ENVIRONMENT_MODES = [...SSL_MODES, "allow", "prefer"] as const;
 const PATHS = ["sslrootcert", "sslcert", "sslkey", "host"];
-const PARAMETERS = ["schema", "failover", "sslmode", "sslrootcert", "sslcert", "sslkey", "host", "application_name", "options"];
+const PARAMETERS = [
+  "schema",
+  "failover",
+  "sslmode",
+  "sslrootcert",
+  "sslcert",
+  "sslkey",
+  "host",
+  "application_name",
+  "options",
+];
 
 /** In place of a CA file: the CAs of the operating system. */
 export const SYSTEM_CAS = "system";
 
-/** Why a promoted standby has every commit: it was a synchronous standby, or the storage itself is replicated. */
+/**
+ * Why a promoted standby has every commit: it was a synchronous standby, or the storage itself is
+ * replicated.
+ */
 export type Failover = (typeof FAILOVERS)[number];
 
 export type PostgresTls = {
@@ -26,7 +42,9 @@ export type PostgresTls = {
 
 export type PostgresAddress = {
   /** The driver takes what the URL leaves out from the standard variables, such as PGPASSWORD. */
-  readonly server: Partial<Record<"host" | "user" | "password" | "database" | "application_name" | "options", string>> & { port?: number };
+  readonly server: Partial<
+    Record<"host" | "user" | "password" | "database" | "application_name" | "options", string>
+  > & { port?: number };
   /** From the URL, with the PGSSL… variables as defaults. Null: no TLS. */
   readonly tls: PostgresTls | null;
   readonly schema: string;
@@ -42,16 +60,20 @@ export function parsePostgresUrl(text: string): PostgresAddress {
   const [, authority, rest = ""] = /^postgres(?:ql)?:\/\/([^/?#]*)(.*)$/is.exec(text) ?? [];
   if (rest.includes("@") && (!authority?.includes("@") || !/^[^@#?]*\?[^#]*$/.test(rest)))
     throw refused('has a "/", "?" or "#" in its user or password: write them as %2F, %3F and %23');
-  if (authority?.split("@").at(-1)?.includes(",")) throw refused("names several hosts: give one address that always leads to the primary");
+  if (authority?.split("@").at(-1)?.includes(","))
+    throw refused("names several hosts: give one address that always leads to the primary");
   // libpq allows a user without a host, for Unix sockets. The URL class does not.
   const hasHost = !authority?.endsWith("@");
   const full = hasHost ? text : `postgres://${authority}localhost${rest}`;
-  if (authority === undefined || !URL.canParse(full)) throw refused("must be a URL like postgres://epoxy:PASSWORD@127.0.0.1:5432/epoxy");
+  if (authority === undefined || !URL.canParse(full))
+    throw refused("must be a URL like postgres://epoxy:PASSWORD@127.0.0.1:5432/epoxy");
   const url = new URL(full);
   const query = parametersOf(url);
   const schema = query.get("schema") ?? "epoxy";
   if (!/^(?!pg_)[a-z_][a-z0-9_]{0,62}$/.test(schema))
-    throw refused("has a schema that is not valid: use at most 63 lower-case letters, digits and underscores, and no pg_ at the start");
+    throw refused(
+      "has a schema that is not valid: use at most 63 lower-case letters, digits and underscores, and no pg_ at the start",
+    );
   const given = {
     host: query.get("host") ?? (hasHost ? decoded(url.hostname).replace(/^\[|\]$/g, "") : ""),
     user: decoded(url.username),
@@ -65,16 +87,23 @@ export function parsePostgresUrl(text: string): PostgresAddress {
   return { server, tls: tlsOf(query), schema, failover: oneOf(query, "failover", FAILOVERS) };
 }
 
-/** A warning if TLS is used without authenticating the server; otherwise null. @throws as `parsePostgresUrl` */
+/**
+ * A warning if TLS is used without authenticating the server; otherwise null.
+ * @throws as `parsePostgresUrl`
+ */
 export function tlsWarning(text: string): string | null {
   const { server, tls } = parsePostgresUrl(text);
   const isSocket = (server.host ?? process.env["PGHOST"] ?? "").startsWith("/");
   if (tls === null || tls.mode === "disable" || tls.mode === "verify-full" || isSocket) return null;
   const isInUrl = /[?&]sslmode=/.test(text);
-  // A URL chooses this for a CA of its own. PGSSLMODE may be meant for other programs, and up to 0.2.0 it always checked the host name.
+  // A URL chooses this for a CA of its own. PGSSLMODE may be meant for other programs, and up to
+  // 0.2.0 it always checked the host name.
   if (tls.mode === "verify-ca" && isInUrl) return null;
   const source = isInUrl ? `sslmode=${tls.mode}` : `PGSSLMODE=${process.env["PGSSLMODE"]}`;
-  const unchecked = tls.mode === "verify-ca" ? "the host name in PostgreSQL's certificate" : "PostgreSQL's certificate";
+  const unchecked =
+    tls.mode === "verify-ca"
+      ? "the host name in PostgreSQL's certificate"
+      : "PostgreSQL's certificate";
   return `with ${source}, ${unchecked} is not verified, so another server can pose as the store: put sslmode=verify-full into the store's URL, with sslrootcert=FILE for a private CA`;
 }
 
@@ -82,13 +111,19 @@ function parametersOf({ search }: URL): ReadonlyMap<string, string> {
   const found = new Map<string, string>();
   const withSpaces = new URLSearchParams(search);
   for (const [name, value] of new URLSearchParams(search.replaceAll("+", "%2B"))) {
-    if (name === "password" || name === "user") throw refused(`has the parameter ${name}: write it as postgres://USER:PASSWORD@HOST`);
+    if (name === "password" || name === "user")
+      throw refused(`has the parameter ${name}: write it as postgres://USER:PASSWORD@HOST`);
     const shown = /^\w{1,40}$/.test(name) ? ` ${name}` : "";
-    if (!PARAMETERS.includes(name)) throw refused(`has the unknown parameter${shown}: remove it, or use one of ${PARAMETERS.join(", ")}`);
+    if (!PARAMETERS.includes(name))
+      throw refused(
+        `has the unknown parameter${shown}: remove it, or use one of ${PARAMETERS.join(", ")}`,
+      );
     if (found.has(name)) throw refused(`has the parameter ${name} twice: remove one`);
-    // A + is itself in libpq, but URL libraries write one for a space. In a path, the file that exists decides.
+    // A + is itself in libpq, but URL libraries write one for a space. In a path, the file that
+    // exists decides.
     const spaced = withSpaces.get(name) ?? value;
-    const isSpace = spaced !== value && (!PATHS.includes(name) || (!existsSync(value) && existsSync(spaced)));
+    const isSpace =
+      spaced !== value && (!PATHS.includes(name) || (!existsSync(value) && existsSync(spaced)));
     found.set(name, isSpace ? spaced : value);
   }
   return found;
@@ -96,24 +131,39 @@ function parametersOf({ search }: URL): ReadonlyMap<string, string> {
 
 function tlsOf(query: ReadonlyMap<string, string>): PostgresTls | null {
   const [root, cert, key] = ["sslrootcert", "sslcert", "sslkey"].map((name) => query.get(name));
-  const inUrl = oneOf(query, "sslmode", SSL_MODES) ?? ((root ?? cert ?? key) === undefined ? null : "verify-full");
+  const inUrl =
+    oneOf(query, "sslmode", SSL_MODES) ??
+    ((root ?? cert ?? key) === undefined ? null : "verify-full");
   const inEnvironment = process.env["PGSSLMODE"] ?? "";
   // `no-verify` is the driver's own mode.
-  const mode = inUrl ?? (inEnvironment === "no-verify" ? "require" : ENVIRONMENT_MODES.find((each) => each === inEnvironment));
+  const mode =
+    inUrl ??
+    (inEnvironment === "no-verify"
+      ? "require"
+      : ENVIRONMENT_MODES.find((each) => each === inEnvironment));
   if (mode === undefined) return null;
   const client = clientCertificate(cert, key);
-  const caFile = root ?? (process.env["PGSSLROOTCERT"] === SYSTEM_CAS ? SYSTEM_CAS : fileIn("PGSSLROOTCERT"));
+  const caFile =
+    root ?? (process.env["PGSSLROOTCERT"] === SYSTEM_CAS ? SYSTEM_CAS : fileIn("PGSSLROOTCERT"));
   const hasOwnCa = caFile !== null && caFile !== SYSTEM_CAS;
   if (!hasOwnCa && (inUrl === "verify-ca" || (inUrl === "require" && root !== undefined)))
-    throw refused("would accept any certificate of a public CA: give your own CA's file in sslrootcert, or use sslmode=verify-full");
+    throw refused(
+      "would accept any certificate of a public CA: give your own CA's file in sslrootcert, or use sslmode=verify-full",
+    );
   // As in libpq, `require` verifies the certificate if there is a CA file.
-  const verifiesCa = mode === "verify-ca" || (caFile !== null && (inUrl ?? inEnvironment) === "require");
-  // Anyone can get a certificate from a public CA, so only the host name makes that check meaningful.
-  if (mode === "verify-full" || (verifiesCa && !hasOwnCa)) return { mode: "verify-full", caFile, ...client };
+  const verifiesCa =
+    mode === "verify-ca" || (caFile !== null && (inUrl ?? inEnvironment) === "require");
+  // Anyone can get a certificate from a public CA, so only the host name makes that check
+  // meaningful.
+  if (mode === "verify-full" || (verifiesCa && !hasOwnCa))
+    return { mode: "verify-full", caFile, ...client };
   return verifiesCa ? { mode: "verify-ca", caFile, ...client } : { mode, caFile: null, ...client };
 }
 
-function clientCertificate(cert: string | undefined, key: string | undefined): Pick<PostgresTls, "certFile" | "keyFile"> {
+function clientCertificate(
+  cert: string | undefined,
+  key: string | undefined,
+): Pick<PostgresTls, "certFile" | "keyFile"> {
   const certFile = cert ?? fileIn("PGSSLCERT");
   const keyFile = key ?? fileIn("PGSSLKEY");
   if (certFile !== null && keyFile !== null) return { certFile, keyFile };
@@ -127,10 +177,15 @@ function fileIn(variable: string): string | null {
   return existsSync(file) ? file : null;
 }
 
-function oneOf<T extends string>(query: ReadonlyMap<string, string>, name: string, values: readonly T[]): T | null {
+function oneOf<T extends string>(
+  query: ReadonlyMap<string, string>,
+  name: string,
+  values: readonly T[],
+): T | null {
   const value = query.get(name);
   if (value === undefined) return null;
-  if (!values.includes(value as T)) throw refused(`has an unsupported value of ${name}: use one of ${values.join(", ")}`);
+  if (!values.includes(value as T))
+    throw refused(`has an unsupported value of ${name}: use one of ${values.join(", ")}`);
   return value as T;
 }
 

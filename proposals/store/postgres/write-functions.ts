@@ -1,6 +1,7 @@
 /**
- * The SQL functions that write. Each returns a verdict and the counter first. They use no loops, PERFORM, FOUND, advisory locks or LISTEN,
- * which CockroachDB lacks, and only the Citus dialect uses EXECUTE.
+ * The SQL functions that write. Each returns a verdict and the counter first. They use no loops,
+ * PERFORM, FOUND, advisory locks or LISTEN, which CockroachDB lacks, and only the Citus dialect
+ * uses EXECUTE.
  */
 import { CLAIM_MS, DIGEST_MODULUS } from "../backend.ts";
 import { TAG_BYTES } from "../record-codec.ts";
@@ -9,20 +10,47 @@ import { DATA, LOG } from "./layout.ts";
 import { unsafeSettings } from "./settings.ts";
 
 /**
- * `applied`: written. With the others nothing is written. `stale`: a tag differs or a record is claimed. `unsafe`: a setting could lose the
- * commit. `expired`: the session is over, because another server responds, data is missing or a newer session has fenced it.
+ * `applied`: written. With the others nothing is written. `stale`: a tag differs or a record is
+ * claimed. `unsafe`: a setting could lose the commit. `expired`: the session is over, because
+ * another server responds, data is missing or a newer session has fenced it.
  */
 export type Verdict = "applied" | "stale" | "unsafe" | "expired";
 
 export const COMMIT_PARAMETERS: readonly string[] = [
-  ...["me text", "my_session int8", "server text", "seen int8", "my_batch int8", "my_outcome text", "claim bytea", "unclaim bool"],
-  ...["log", "data"].flatMap((table) => ["checks", "tags", "puts", "bytes", "drops"].map((list) => `${table}_${list} bytea[]`)),
-  ...["data_tombstones bool[]", "open_from bytea[]", "open_to bytea[]", "open_drops bytea[]", "open_adds bytea[]"],
+  ...[
+    "me text",
+    "my_session int8",
+    "server text",
+    "seen int8",
+    "my_batch int8",
+    "my_outcome text",
+    "claim bytea",
+    "unclaim bool",
+  ],
+  ...["log", "data"].flatMap((table) =>
+    ["checks", "tags", "puts", "bytes", "drops"].map((list) => `${table}_${list} bytea[]`),
+  ),
+  ...[
+    "data_tombstones bool[]",
+    "open_from bytea[]",
+    "open_to bytea[]",
+    "open_drops bytea[]",
+    "open_adds bytea[]",
+  ],
   ...["appends bytea[]", "starts int8[]", "more_weight int8", "weight_max int8"],
-  ...["more_counter int8", "more_records int8", "more_digest numeric", "more_tombstones int8", "more_key_bytes int8"],
+  ...[
+    "more_counter int8",
+    "more_records int8",
+    "more_digest numeric",
+    "more_tombstones int8",
+    "more_key_bytes int8",
+  ],
 ];
 
-/** A process that has not written for this long loses its row. If it is still alive, it starts a new session. */
+/**
+ * A process that has not written for this long loses its row. If it is still alive, it starts a new
+ * session.
+ */
 const PROCESS_RETENTION = "1 day";
 
 export function writeFunctions(dialect: Dialect): string[] {
@@ -30,8 +58,9 @@ export function writeFunctions(dialect: Dialect): string[] {
 }
 
 /**
- * Starts a session. That fences the process's older sessions, so the batch that it returns is their last. A process's first session also
- * records its failover setting, and deletes the rows of processes that are long gone.
+ * Starts a session. That fences the process's older sessions, so the batch that it returns is their
+ * last. A process's first session also records its failover setting, and deletes the rows of
+ * processes that are long gone.
  */
 function attachFunction({ s, serverId, functionSettings }: Dialect): string {
   return `
@@ -56,7 +85,10 @@ function attachFunction({ s, serverId, functionSettings }: Dialect): string {
     END $$`;
 }
 
-/** Writes a row and nothing else. When that commit is on the synchronous standby, so is every batch up to the counter that it returns. */
+/**
+ * Writes a row and nothing else. When that commit is on the synchronous standby, so is every batch
+ * up to the counter that it returns.
+ */
 function confirmFunction(dialect: Dialect): string {
   const { s, serverId, functionSettings } = dialect;
   return `
@@ -108,11 +140,16 @@ function commitFunction(dialect: Dialect): string {
 }
 
 function isUnsafe({ isNative }: Dialect): string {
-  const conditions = unsafeSettings("coalesce(h_failover = 'synchronous', false)").map(({ condition }) => `(${condition})`);
+  const conditions = unsafeSettings("coalesce(h_failover = 'synchronous', false)").map(
+    ({ condition }) => `(${condition})`,
+  );
   return isNative ? conditions.join(" OR ") : "false";
 }
 
-/** Compares all tags at once, as sorted arrays of name and tag. A claimed name has the number of its table in front. */
+/**
+ * Compares all tags at once, as sorted arrays of name and tag. A claimed name has the number of its
+ * table in front.
+ */
 function checkRecords(dialect: Dialect): string {
   const { engine, s } = dialect;
   const findTags = (table: string, more: string) => `
@@ -144,14 +181,18 @@ function writeRecords({ engine, s }: Dialect): string {
   const replace = "ON CONFLICT (name) DO UPDATE SET tag = excluded.tag, body = excluded.body";
   const insert = `INSERT INTO ${s}.data (name, tag, body, tombstone)`;
   const rows = "unnest(data_puts, data_bytes, data_tombstones) AS u (n, b, t)";
-  // For INSERT … SELECT, Citus opens a connection for each shard, and only one on each node would hold the gate. It routes VALUES instead.
+  // For INSERT … SELECT, Citus opens a connection for each shard, and only one on each node would
+  // hold the gate. It routes VALUES instead.
   const putData =
     engine === "citus"
       ? `EXECUTE '${insert} VALUES ' || (SELECT string_agg(format('(%L,%L,%L,%L)', ${columns}, t), ',') FROM ${rows})
            || ' ${replace}, tombstone = excluded.tombstone';`
       : `${insert} SELECT ${columns}, t FROM ${rows} ${replace}, tombstone = excluded.tombstone;`;
   // On a node with another count, -1 violates the gate's constraint.
-  const countAtNodes = engine === "citus" ? `UPDATE ${s}.gate SET writes = CASE WHEN writes = h_writes THEN writes + 1 ELSE -1 END;` : "";
+  const countAtNodes =
+    engine === "citus"
+      ? `UPDATE ${s}.gate SET writes = CASE WHEN writes = h_writes THEN writes + 1 ELSE -1 END;`
+      : "";
   return `
     IF cardinality(log_puts) > 0 THEN
       INSERT INTO ${s}.log (name, tag, body) SELECT ${columns} FROM unnest(log_puts, log_bytes) AS u (n, b) ${replace};
@@ -171,7 +212,10 @@ function writeOpenInstances(s: string): string {
     IF cardinality(open_adds) > 0 THEN INSERT INTO ${s}.open_instances SELECT unnest(open_adds) ON CONFLICT DO NOTHING; END IF;`;
 }
 
-/** Trims a thousandth more than needed, so that most commits trim nothing. The newest change always stays. */
+/**
+ * Trims a thousandth more than needed, so that most commits trim nothing. The newest change always
+ * stays.
+ */
 function appendChanges(s: string): string {
   return `
     IF cardinality(appends) > 0 THEN

@@ -1,4 +1,7 @@
-/** Finds the risks of a Redis that is durable now: failing rewrites of its append-only file (AOF), and replication. */
+/**
+ * Finds the risks of a Redis that is durable now: failing rewrites of its append-only file (AOF),
+ * and replication.
+ */
 import type { Advisory } from "../../ports.ts";
 import { type Call, unlessRefused } from "./durability.ts";
 import { infoNumber, rewriteFailures } from "./info.ts";

@@ -1,6 +1,7 @@
 /**
- * Compares the batches that Redis acknowledged to this process with those that it remembers. The counter alone misses a small rollback,
- * because the writes of other processes soon raise it again (decision 19).
+ * Compares the batches that Redis acknowledged to this process with those that it remembers. The
+ * counter alone misses a small rollback, because the writes of other processes soon raise it again
+ * (decision 19).
  */
 import { BATCHES_REMEMBERED } from "../backend.ts";
 import { type Call, unlessRefused } from "./durability.ts";
@@ -8,7 +9,10 @@ import { type Call, unlessRefused } from "./durability.ts";
 export type Comparison = {
   /** Redis lacks a batch that it has acknowledged. */
   readonly isRolledBack: boolean;
-  /** Whether a batch without a reply may be sent again. On a restarted Redis it may only if that is a lookup of its outcome. */
+  /**
+   * Whether a batch without a reply may be sent again. On a restarted Redis it may only if that is
+   * a lookup of its outcome.
+   */
   mayResend(number: number): boolean;
 };
 
@@ -32,9 +36,12 @@ export function createBatchHistory(): BatchHistory {
     },
     async compare(call, readOutcome) {
       const isFirst = acceptedRun === null;
-      comparedRun = /^run_id:(\w+)/m.exec(`${await unlessRefused(call("INFO", "server"))}`)?.[1] ?? "";
+      comparedRun =
+        /^run_id:(\w+)/m.exec(`${await unlessRefused(call("INFO", "server"))}`)?.[1] ?? "";
       const isSameRun = comparedRun !== "" && comparedRun === acceptedRun;
-      const outcomes = isFirst ? [] : await Promise.all(acknowledged.map((_, place) => unlessRefused(readOutcome(place))));
+      const outcomes = isFirst
+        ? []
+        : await Promise.all(acknowledged.map((_, place) => unlessRefused(readOutcome(place))));
       const stored = outcomes.map((outcome) => Number.parseInt(`${outcome ?? 0}`, 10));
       // An empty hash proves nothing, since it expires when a process is idle for a day.
       const newest = Math.max(0, ...stored);

@@ -1,5 +1,6 @@
--- Finds the positions `first` and `last` of the change stream. The released ACL has neither XINFO nor XLEN, and XREVRANGE loads an entry,
--- so a writer stores the last position unless its entry is small. Older builds never do. The stored position is therefore a lower bound.
+-- Finds the positions `first` and `last` of the change stream. The released ACL has neither XINFO
+-- nor XLEN, and XREVRANGE loads an entry, so a writer stores the last position unless its entry is
+-- small. Older builds never do. The stored position is therefore a lower bound.
 local stored = call('MGET', lastChangeKey, keptKey)
 local lastId = stored[1] or '0-0'
 local newest = call('XREVRANGE', changesKey, '+', '(' .. lastId, 'COUNT', '1')[1]

@@ -1,4 +1,5 @@
--- Deletes names, and moves them between the ranges of live keys and of tombstones. The names are a range of a list; `to` is exclusive.
+-- Deletes names, and moves them between the ranges of live keys and of tombstones. The names are a
+-- range of a list; `to` is exclusive.
 
 -- Merges a small leaf into the next one, if it fits. An empty leaf is always removed.
 local function join(bound)
@@ -26,7 +27,8 @@ local function dropFromLeaves(list, from, to)
   end
   if dropped > 0 then addToCount(-dropped) end
 end
--- Moves the names before `middle` into the range of tombstones, and the others out of it. A name may be in its range already.
+-- Moves the names before `middle` into the range of tombstones, and the others out of it. A name
+-- may be in its range already.
 local function moveTombstones(list, from, middle, to)
   if not totals then return end
   local dropped, count, keyBytes = 0, string.match(totals, '(%S+) (%S+)')

@@ -1,6 +1,6 @@
 /**
- * A pre-encoded Redis command. ioredis builds a list, a string and a copy of each argument, which for the batch script cost more CPU than
- * everything else needed to send it.
+ * A pre-encoded Redis command. ioredis builds a list, a string and a copy of each argument, which
+ * for the batch script cost more CPU than everything else needed to send it.
  */
 import { Command } from "ioredis";
 

@@ -1,21 +1,29 @@
--- Commits one batch of optimistic transactions (../README.md). A resent batch gets its stored reply. Otherwise each group of independent
--- transactions (groups.ts) takes four steps, with the same effect as if they ran in turn. The counter and the reply are stored last.
+-- Commits one batch of optimistic transactions (../README.md). A resent batch gets its stored
+-- reply. Otherwise each group of independent transactions (groups.ts) takes four steps, with the
+-- same effect as if they ran in turn. The counter and the reply are stored last.
 --
--- scripts.ts prepends `call`, `findLost`, `openNames`, the constants in upper case, and all key names that do not come from KEYS.
+-- scripts.ts prepends `call`, `findLost`, `openNames`, the constants in upper case, and all key
+-- names that do not come from KEYS.
 --
--- KEYS: the outcomes of this process, and the counter. Redis refuses the whole call unless its user may write keys with both prefixes.
--- ARGV: one flat list, built by pack.ts and encoded by values.ts. The batch comes first, and its groups follow. Each part begins
--- with a header, which has the position after each of its lists:
+-- KEYS: the outcomes of this process, and the counter. Redis refuses the whole call unless its user
+-- may write keys with both prefixes.
+-- ARGV: one flat list, built by pack.ts and encoded by values.ts. The batch comes first, and its
+-- groups follow. Each part begins with a header, which has the position after each of its lists:
 --   the batch       7 values; the records that its commands found absent, for `findLost`.
---   a group         7 values; the names of its small, large and absent records; tags; puts. Its transactions follow.
---   a transaction   7 values; adds to the open set and to the state index; removals; appends; the digest delta in 4 parts, unless it is 0.
---   its removals    6 values; drops of records, open members and open ranges; adds and drops of tombstones; drops from the state index.
---                   Most transactions have none, and then no header for them either.
--- Returns "COUNTER|FAILED;FAILED;..": for each transaction the positions of its failed checks with commas between them, or nothing if it
--- was applied. The position after its last check means that it yielded to a claim. "|LOST,LOST,.." follows if `findLost` has found any.
+--   a group         7 values; the names of its small, large and absent records; tags; puts. Its
+--                   transactions follow.
+--   a transaction   7 values; adds to the open set and to the state index; removals; appends; the
+--                   digest delta in 4 parts, unless it is 0.
+--   its removals    6 values; drops of records, open members and open ranges; adds and drops of
+--                   tombstones; drops from the state index. Most transactions have none, and then
+--                   no header for them either.
+-- Returns "COUNTER|FAILED;FAILED;..": for each transaction the positions of its failed checks with
+-- commas between them, or nothing if it was applied. The position after its last check means that
+-- it yielded to a claim. "|LOST,LOST,.." follows if `findLost` has found any.
 --
--- Redis runs this whole file for each batch. A table or a closure costs about 1,000 instructions, a conversion between a number and a
--- string up to 3,500, and a command 4,000 or more. So the lists are ranges of one table, and the functions capture no locals.
+-- Redis runs this whole file for each batch. A table or a closure costs about 1,000 instructions, a
+-- conversion between a number and a string up to 3,500, and a command 4,000 or more. So the lists
+-- are ranges of one table, and the functions capture no locals.
 local outcomes, counterKey = KEYS[1], KEYS[2]
 local batch = { cmsgpack.unpack(ARGV[1]) }
 for i = 2, #ARGV, 2 do
@@ -38,8 +46,9 @@ if canWrite then
   end
 end
 
--- Calls the command with a range of the list, several times if needed: the size of Lua's stack limits the arguments of one call. Returns
--- the sum of the replies. Here and below, `to` is exclusive.
+-- Calls the command with a range of the list, several times if needed: the size of Lua's stack
+-- limits the arguments of one call. Returns the sum of the replies. Here and below, `to` is
+-- exclusive.
 local function callMany(command, key, list, from, to)
   local sum = 0
   for first = from, to - 1, 4000 do
@@ -48,8 +57,9 @@ local function callMany(command, key, list, from, to)
   end
   return sum
 end
--- Writes records; the range has names and bytes in alternation. If MSET fails, SET does the same: a Redis user that was set up for an
--- older build may only SET. After any other error, SET fails as well and ends the script.
+-- Writes records; the range has names and bytes in alternation. If MSET fails, SET does the same: a
+-- Redis user that was set up for an older build may only SET. After any other error, SET fails as
+-- well and ends the script.
 local function putMany(list, from, to)
   for first = from, to - 1, 4000 do
     local last = first + 4000 < to and first + 3999 or to - 1
@@ -58,8 +68,9 @@ local function putMany(list, from, to)
     end
   end
 end
--- The set of the positions of a group's failed checks, counted from 0; nil if none fails. An empty tag means absent. Its first small
--- records may have been read already, and follow `lastUsed` in `found`.
+-- The set of the positions of a group's failed checks, counted from 0; nil if none fails. An empty
+-- tag means absent. Its first small records may have been read already, and follow `lastUsed` in
+-- `found`.
 local function staleChecks(list, names, large, absent, tags, found, lastUsed)
   local call, sub, toTag, stale = redis.call, string.sub, tags - names, nil
   for i = names, absent - 1 do
@@ -76,8 +87,8 @@ local function staleChecks(list, names, large, absent, tags, found, lastUsed)
       stale[i - names] = true
     end
   end
-  -- Usually none of these exists, and one EXISTS shows that without reading any record. It is refused for a Redis user that was set up
-  -- for an older build.
+  -- Usually none of these exists, and one EXISTS shows that without reading any record. It is
+  -- refused for a Redis user that was set up for an older build.
   for first = absent, tags - 1, 4000 do
     local last = first + 4000 < tags and first + 3999 or tags - 1
     if redis.pcall('EXISTS', unpack(list, first, last)) ~= 0 then
@@ -97,12 +108,14 @@ local at = batch[7]
 local lost = at > 8 and findLost(batch, 8, at)
 if lost then call('SET', lossKey, FIRST_MARK, 'NX') end
 
--- One MGET reads the claim, the totals that the batch changes, and the first small records of its first group.
+-- One MGET reads the claim, the totals that the batch changes, and the first small records of its
+-- first group.
 local lastSmall = batch[at + 2] <= 4000 and batch[at + 2] - 1 or 4000
 local found, lastUsed, digest, keptCount, keptBytes
 if changesState then
   found, lastUsed = call('MGET', earlyClaimKey, claimKey, lateClaimKey, digestKey, keptKey, unpack(batch, at + 7, lastSmall)), 5
-  -- The number and the bytes of the changes that are kept. Either can be negative if `keptKey` was deleted while the stream had changes.
+  -- The number and the bytes of the changes that are kept. Either can be negative if `keptKey` was
+  -- deleted while the stream had changes.
   digest, keptCount, keptBytes = found[4], string.match(found[5] or '0 0', '(%S+) (%S+)')
   keptCount, keptBytes = keptCount + 0, keptBytes + 0
   keptBytesMax = keptBytesMax or CHANGES_BYTES_MAX
@@ -110,8 +123,9 @@ if changesState then
 else
   found, lastUsed = call('MGET', earlyClaimKey, claimKey, lateClaimKey, unpack(batch, at + 7, lastSmall)), 3
 end
--- The record that a process has claimed after it lost several races: "PROCESS\nRECORD". Once there are leaves, `earlyClaimKey` has a set,
--- which counts as absent here. From format 9, `claimKey` has FENCE.
+-- The record that a process has claimed after it lost several races: "PROCESS\nRECORD". Once there
+-- are leaves, `earlyClaimKey` has a set, which counts as absent here. From format 9, `claimKey` has
+-- FENCE.
 local earlyClaim = found[1]
 local claim = earlyClaim or found[2]
 if claim == FENCE then claim, claimKey = found[3], lateClaimKey end
@@ -123,7 +137,8 @@ end
 
 -- What the batch adds to the digest, in four parts of 32 bits, the highest first.
 local sumA, sumB, sumC, sumD = 0, 0, 0, 0
--- What has yet to be stored: the new digest, the totals of the kept changes, and the id of the newest change.
+-- What has yet to be stored: the new digest, the totals of the kept changes, and the id of the
+-- newest change.
 local newDigest, isKeptStale, lastId
 local failures, applied
 while batch[at] do
@@ -135,12 +150,14 @@ while batch[at] do
   local stale = staleChecks(batch, names, large, absent, tags, found, lastUsed)
   lastUsed = #found
 
-  -- 2. Decide each transaction. The puts of those that pass are compacted, and end at `putsEnd`. `nextCount` and `nextBytes` are the
-  -- totals of the kept changes after this group, unless step 4 deletes some.
+  -- 2. Decide each transaction. The puts of those that pass are compacted, and end at `putsEnd`.
+  --    `nextCount` and `nextBytes` are the totals of the kept changes after this group, unless
+  --    step 4 deletes some.
   local ownPuts, putsEnd, nextCount, nextBytes, rejected = puts, puts, keptCount, keptBytes, nil
   at = firstTransaction
   for _ = 1, transactions do
-    -- `checks` has a byte for each of its checks, with the position in the group. It is false if the transaction is alone.
+    -- `checks` has a byte for each of its checks, with the position in the group. It is false if
+    -- the transaction is alone.
     local checks, putValues, _, removals, appends, delta, following = unpack(batch, at, at + 6)
     local checkCount, failed = checks and #checks or tags - names, nil
     if stale then
@@ -201,8 +218,9 @@ while batch[at] do
     newDigest = struct.pack('>I4I4I4I4', a % 2 ^ 32, b % 2 ^ 32, c % 2 ^ 32, d % 2 ^ 32)
   end
 
-  -- 3. Write the records. A full Redis refuses only a script's first write, and only if that is no delete. So the puts come first, and
-  -- the totals join them only if there are any. They take the places before the puts, whose values are no longer needed.
+  -- 3. Write the records. A full Redis refuses only a script's first write, and only if that is no
+  --    delete. So the puts come first, and the totals join them only if there are any. They take
+  --    the places before the puts, whose values are no longer needed.
   if puts < putsEnd then
     if newDigest then
       puts = puts - 2
@@ -228,7 +246,8 @@ while batch[at] do
         callMany('DEL', nil, batch, drops, openDrops)
         callMany('ZREM', openKey, batch, openDrops, openRanges)
         for i = openRanges, tombstoneAdds - 1, 2 do call('ZREMRANGEBYLEX', openKey, batch[i], batch[i + 1]) end
-        -- Between the adds and the drops of the state index, since both have the names that live keys would have.
+        -- Between the adds and the drops of the state index, since both have the names that live
+        -- keys would have.
         if tombstoneAdds < stateDrops then openNames().moveTombstones(batch, tombstoneAdds, tombstoneDrops, stateDrops) end
         if callMany('ZREM', stateKey, batch, stateDrops, appends) < appends - stateDrops then
           openNames().dropFromLeaves(batch, stateDrops, appends)
@@ -237,8 +256,9 @@ while batch[at] do
       for i = appends, delta - 1 do
         local change = batch[i]
         keptCount, keptBytes = keptCount + 1, keptBytes + #change
-        -- The oldest changes are deleted while there are too many or too many bytes. The XADD does that, because a Redis user that was set
-        -- up for an older build may use no other command for it.
+        -- The oldest changes are deleted while there are too many or too many bytes. The XADD does
+        -- that, because a Redis user that was set up for an older build may use no other command
+        -- for it.
         local lastDeleted
         while keptCount > CHANGES_MAX or keptBytes > keptBytesMax do
           isKeptStale = true
@@ -250,7 +270,8 @@ while batch[at] do
           for j = 1, #oldest do keptCount, keptBytes = keptCount - 1, keptBytes - #oldest[j][2][2] end
           lastDeleted = oldest[#oldest][1]
         end
-        -- The positions are 0-1, 0-2 and so on without gaps, so that a reader notices what was deleted.
+        -- The positions are 0-1, 0-2 and so on without gaps, so that a reader notices what was
+        -- deleted.
         if change == '' then
           -- No reader passes the mark of a snapshot, so it deletes all changes before it.
           lastId = call('XADD', changesKey, 'MAXLEN', '=', '1', '0-*', 'c', change)

@@ -1,6 +1,7 @@
 /**
- * Estimates what fills Redis from systematic samples, because counters would slow every write, and the ACL allows neither MEMORY USAGE nor
- * ZLEXCOUNT. The strides grow with the range, so a small range is read exactly, and a large one takes few commands.
+ * Estimates what fills Redis from systematic samples, because counters would slow every write, and
+ * the ACL allows neither MEMORY USAGE nor ZLEXCOUNT. The strides grow with the range, so a small
+ * range is read exactly, and a large one takes few commands.
  */
 import { instanceId, instanceName } from "../../../protocol/ids.ts";
 import type { InstanceId, Slot } from "../../../protocol/types.ts";
@@ -11,7 +12,10 @@ import { infoNumber } from "./info.ts";
 import { recordSizes, type Script, type Scripts } from "./scripts.ts";
 import type { Sender } from "./sender.ts";
 
-/** The memory of a Redis string besides its name and its bytes, and the mean rounding of the allocator. */
+/**
+ * The memory of a Redis string besides its name and its bytes, and the mean rounding of the
+ * allocator.
+ */
 const KEY_BYTES = 56;
 const ALLOCATION_FACTOR = 1.1;
 /** The memory of a member of a large sorted set, besides its name. */
@@ -21,7 +25,10 @@ const INDEX_RECORD_BYTES = 120;
 const STREAM_ENTRY_BYTES = 12;
 /** Redis walks over the members that it skips, and serves no client meanwhile. */
 const NAME_STRIDE_MAX = 1_024;
-/** The stride in a column of the log, as a share of the distance from its executed prefix. It bounds the error at the oldest record. */
+/**
+ * The stride in a column of the log, as a share of the distance from its executed prefix. It bounds
+ * the error at the oldest record.
+ */
 const SLOT_STRIDE_SHARE = 1 / 16;
 const SIZES_AT_ONCE = 64;
 
@@ -46,17 +53,24 @@ export async function sampleContents(deps: Deps): Promise<SampledContents> {
     sender.call(["GET", prefix + SETS.changesKept]).then((reply) => `${reply ?? "0 0"}`),
   ]);
   const instances = await sampleInstances(deps);
-  const attachments = [...(await sampleNames(deps, "large", ATTACHMENT_PREFIX)), ...(await sampleNames(deps, "leaves", ATTACHMENT_PREFIX))];
+  const attachments = [
+    ...(await sampleNames(deps, "large", ATTACHMENT_PREFIX)),
+    ...(await sampleNames(deps, "leaves", ATTACHMENT_PREFIX)),
+  ];
   const replicated = names - attachments.reduce((sum, { weight }) => sum + weight, 0);
   // The conflict index cannot be listed, but it has nearly all remaining keys.
   const keys = Number(new RegExp(`^db${db}:keys=(\\d+)`, "m").exec(info)?.[1] ?? 0);
-  const indexRecords = instances.count === 0 ? 0 : Math.max(0, keys - replicated - leaves - instances.count);
+  const indexRecords =
+    instances.count === 0 ? 0 : Math.max(0, keys - replicated - leaves - instances.count);
   const [changes = 0, changesBytes = 0] = kept.split(" ").map(Number);
   return {
     log: instances.bytes + indexRecords * INDEX_RECORD_BYTES,
     changeStream: Math.max(0, ALLOCATION_FACTOR * (changesBytes + changes * STREAM_ENTRY_BYTES)),
     idempotency: await sampleIdempotency(deps),
-    overhead: ["used_memory_startup", "mem_clients_normal", "used_memory_scripts"].reduce((sum, field) => sum + infoNumber(info, field), 0),
+    overhead: ["used_memory_startup", "mem_clients_normal", "used_memory_scripts"].reduce(
+      (sum, field) => sum + infoNumber(info, field),
+      0,
+    ),
   };
 }
 
@@ -64,9 +78,13 @@ async function sampleIdempotency(deps: Deps): Promise<number> {
   let bytes = 0;
   for (const set of ["large", "leaves"] as const) {
     const samples = await sampleNames(deps, set, stateName("row", ""));
-    const records = samples.map(({ name, weight }) => ({ name: recordName("row", name.slice(1)), weight }));
+    const records = samples.map(({ name, weight }) => ({
+      name: recordName("row", name.slice(1)),
+      weight,
+    }));
     bytes += (await totalOf(deps, records)).bytes;
-    for (const { name, weight } of samples) bytes += weight * (ALLOCATION_FACTOR * name.length + (set === "large" ? MEMBER_BYTES : 0));
+    for (const { name, weight } of samples)
+      bytes += weight * (ALLOCATION_FACTOR * name.length + (set === "large" ? MEMBER_BYTES : 0));
   }
   return bytes;
 }
@@ -74,7 +92,8 @@ async function sampleIdempotency(deps: Deps): Promise<number> {
 async function sampleInstances(deps: Deps): Promise<Total> {
   const { store, sender, prefix } = deps;
   const samples: Sample[] = [];
-  const add = (id: InstanceId, weight: number) => samples.push({ name: recordName("instance", instanceName(id)), weight });
+  const add = (id: InstanceId, weight: number) =>
+    samples.push({ name: recordName("instance", instanceName(id)), weight });
   const [progress] = await store.read("progress", [""]);
   // Pruning can be far behind the global floor, so the sample goes down to the first slot.
   for (const [owner, executed] of progress?.executed ?? [])
@@ -95,7 +114,15 @@ async function sampleNames(deps: Deps, set: "large" | "leaves", prefix: string):
   const samples: Sample[] = [];
   let min: Buffer = Buffer.from(`[${prefix}`);
   for (let stride = 1; min.length > 0; stride = Math.min(2 * stride, NAME_STRIDE_MAX)) {
-    const reply = await run(deps, deps.scripts.sampleNames, set, prefix, afterPrefix(prefix) as string, min, stride);
+    const reply = await run(
+      deps,
+      deps.scripts.sampleNames,
+      set,
+      prefix,
+      afterPrefix(prefix) as string,
+      min,
+      stride,
+    );
     const [next, ...found] = reply as [Buffer, ...[Buffer, number][]];
     for (const [name, weight] of found) samples.push({ name: name.toString("latin1"), weight });
     min = next;
@@ -120,6 +147,10 @@ async function totalOf(deps: Deps, samples: readonly Sample[]): Promise<Total> {
   return total;
 }
 
-function run({ sender }: Deps, { source, keys }: Script, ...args: readonly (string | number | Buffer)[]): Promise<unknown> {
+function run(
+  { sender }: Deps,
+  { source, keys }: Script,
+  ...args: readonly (string | number | Buffer)[]
+): Promise<unknown> {
   return sender.call(["EVAL", source, keys.length, ...keys, ...args]);
 }

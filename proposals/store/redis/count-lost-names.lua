@@ -1,5 +1,6 @@
--- Returns at least how many names the state index has lost (INTEGRITY 1). Nothing counts the large set, but it has the name of the members
--- key until that is moved to a leaf. ARGV: the name of that record
+-- Returns at least how many names the state index has lost (INTEGRITY 1). Nothing counts the large
+-- set, but it has the name of the members key until that is moved to a leaf. ARGV: the name of that
+-- record
 local lost = tonumber(call('GET', countKey) or 0)
 for _, bound in ipairs(call('ZRANGEBYLEX', boundsKey, '-', '+')) do lost = lost - call('ZCARD', leafOf(bound)) end
 if lost > 0 then return lost end

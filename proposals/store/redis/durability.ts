@@ -5,18 +5,29 @@ import { busyReplyOf, describeError } from "./errors.ts";
 
 export type Call = (...command: string[]) => Promise<unknown>;
 /** Runs commands as the default user, over one connection. */
-export type AsDefaultUser = (commands: readonly (readonly string[])[]) => Promise<readonly unknown[]>;
+export type AsDefaultUser = (
+  commands: readonly (readonly string[])[],
+) => Promise<readonly unknown[]>;
 
 /** Each setting, the only value that keeps acknowledged writes, and what another value would do. */
 const SETTINGS: readonly (readonly [name: string, wanted: string, why: string])[] = [
   ["appendonly", "yes", "it does not write its changes to disk"],
   ["appendfsync", "always", "a power loss would lose acknowledged writes"],
-  ["no-appendfsync-on-rewrite", "no", "a power loss while the file is rewritten would lose acknowledged writes"],
+  [
+    "no-appendfsync-on-rewrite",
+    "no",
+    "a power loss while the file is rewritten would lose acknowledged writes",
+  ],
   ["maxmemory-policy", "noeviction", "it would delete records when its memory is full"],
 ];
-/** Without the lease prefix a replica still votes, and refuses lease requests: see permissions.ts. */
+/**
+ * Without the lease prefix a replica still votes, and refuses lease requests: see permissions.ts.
+ */
 const NAMES = KEY_PREFIXES.filter((prefix) => prefix !== LEASE_PREFIX);
-/** Each command that a transaction of the store writes to the log of Redis, with names of every kind. */
+/**
+ * Each command that a transaction of the store writes to the log of Redis, with names of every
+ * kind.
+ */
 export const LOGGED: readonly (readonly string[])[] = [
   ["MSET", ...NAMES.flatMap((name) => [name, ""])],
   ["SET", "m:", ""],
@@ -38,8 +49,10 @@ export const DEFAULT_USER_LINE = "user default off ~* &* +@all";
 /**
  * Creates a stateful check for one Redis, to be run repeatedly.
  *
- * @param asDefaultUser a fallback for a Redis that does not let this process query the default user's permissions
- * @returns the check. It returns each problem as "what is wrong: what to do". @throws EpoxyError notReady
+ * @param asDefaultUser a fallback for a Redis that does not let this process query the default
+ *   user's permissions
+ * @returns the check. It returns each problem as "what is wrong: what to do".
+ * @throws EpoxyError notReady
  */
 export function createDurabilityCheck(
   asDefaultUser: AsDefaultUser,
@@ -52,21 +65,34 @@ export function createDurabilityCheck(
     for (const [name] of SETTINGS) settings.set(name, await settingOf(call, name));
     // Read after the settings, so that it shows any rewrite that a change of them has started.
     const found = await unlessRefused(call("INFO", "all"));
-    if (found === null) return ["Redis does not say whether it keeps what it acknowledges: allow INFO."];
+    if (found === null)
+      return ["Redis does not say whether it keeps what it acknowledges: allow INFO."];
     const info = `${found}`;
     const count = Number(/^evicted_keys:(\d+)/m.exec(info)?.[1] ?? 0);
-    onEvictions?.({ count, isEnabled: (settings.get("maxmemory-policy") ?? "noeviction") !== "noeviction" });
+    onEvictions?.({
+      count,
+      isEnabled: (settings.get("maxmemory-policy") ?? "noeviction") !== "noeviction",
+    });
     const isWriting = /^aof_rewrite_(in_progress|scheduled):1/m.test(info);
     const runNow = /^run_id:(\w+)/m.exec(info)?.[1] ?? "";
-    // If the rewrite began before this process checked, only an older file proves that it is not the first. Redis reports the older file's
-    // size even if the AOF was off since then. So the size counts only if no command can have turned the AOF off.
-    const isNew = run !== runNow && (!/^aof_base_size:[1-9]/m.test(info) || MAY_STOP_LOG.test(info));
+    // If the rewrite began before this process checked, only an older file proves that it is not
+    // the first. Redis reports the older file's size even if the AOF was off since then. So the
+    // size counts only if no command can have turned the AOF off.
+    const isNew =
+      run !== runNow && (!/^aof_base_size:[1-9]/m.test(info) || MAY_STOP_LOG.test(info));
     beginsFile = settings.get("appendonly") === "no" || (isWriting && (beginsFile || isNew));
     run = runNow;
     const problems = problemsOf(settings, info);
     if (beginsFile && settings.get("appendonly") === "yes")
-      problems.push("Redis is writing what may be its first append-only file, and keeps nothing until that is complete: wait until it is.");
-    return [...problems, ...diskProblems(info), ...(await snapshotProblems(call, info)), ...(await replayProblems(call, asDefaultUser))];
+      problems.push(
+        "Redis is writing what may be its first append-only file, and keeps nothing until that is complete: wait until it is.",
+      );
+    return [
+      ...problems,
+      ...diskProblems(info),
+      ...(await snapshotProblems(call, info)),
+      ...(await replayProblems(call, asDefaultUser)),
+    ];
   };
   return (call) =>
     check(call).catch((error: unknown) => {
@@ -80,13 +106,16 @@ export function createDurabilityCheck(
 function problemsOf(settings: ReadonlyMap<string, string | null>, info: string): string[] {
   const problems: string[] = [];
   const version = /^redis_version:(\S+)/m.exec(info)?.[1] ?? "unknown";
-  if (!(Number.parseInt(version, 10) >= 7)) problems.push(`Redis ${version} is too old: install Redis 7 or newer, or Valkey.`);
+  if (!(Number.parseInt(version, 10) >= 7))
+    problems.push(`Redis ${version} is too old: install Redis 7 or newer, or Valkey.`);
   if (/^role:slave/m.test(info))
     problems.push(
       "This Redis is a replica of another one (replicaof): use the primary, and never fail over to a Redis replica, which may lack acknowledged writes.",
     );
   if (/^cluster_enabled:1/m.test(info))
-    problems.push("This Redis is a cluster, and transactions need all records in one Redis: start it with 'cluster-enabled no'.");
+    problems.push(
+      "This Redis is a cluster, and transactions need all records in one Redis: start it with 'cluster-enabled no'.",
+    );
   const unknown = SETTINGS.filter(([name]) => settings.get(name) === null).map(([name]) => name);
   if (unknown.length > 0)
     problems.push(
@@ -103,8 +132,8 @@ function problemsOf(settings: ReadonlyMap<string, string | null>, info: string):
 }
 
 /**
- * With `appendfsync always`, Redis exits on a write error. So the setting was changed after the failure, and some writes are only in
- * memory.
+ * With `appendfsync always`, Redis exits on a write error. So the setting was changed after the
+ * failure, and some writes are only in memory.
  */
 function diskProblems(info: string): string[] {
   if (!/^aof_last_write_status:err/m.test(info)) return [];
@@ -115,13 +144,20 @@ function diskProblems(info: string): string[] {
 
 async function snapshotProblems(call: Call, info: string): Promise<string[]> {
   if (!/^rdb_last_bgsave_status:err/m.test(info)) return [];
-  if ((await settingOf(call, "stop-writes-on-bgsave-error")) !== "yes" || (await settingOf(call, "save")) === "") return [];
+  if (
+    (await settingOf(call, "stop-writes-on-bgsave-error")) !== "yes" ||
+    (await settingOf(call, "save")) === ""
+  )
+    return [];
   return [
     `Redis refuses every write since a snapshot of it failed: check whether its disk is full, run 'CONFIG SET save ""' and put 'save ""' in its configuration file.`,
   ];
 }
 
-/** At startup, Redis replays the transactions in its AOF as the default user. Commands that this user may not run are skipped and lost. */
+/**
+ * At startup, Redis replays the transactions in its AOF as the default user. Commands that this
+ * user may not run are skipped and lost.
+ */
 async function replayProblems(call: Call, asDefaultUser: AsDefaultUser): Promise<string[]> {
   const results = await defaultUserMay(LOGGED, call, asDefaultUser);
   if (results === null)
@@ -142,24 +178,36 @@ export async function defaultUserMay(
   asDefaultUser: AsDefaultUser,
 ): Promise<boolean[] | null> {
   const results =
-    (await unlessRefused(Promise.all(commands.map((command) => call("ACL", "DRYRUN", "default", ...command))))) ??
-    (await unlessRefused(asDefaultUser(commands.map((command) => ["EVAL", CHECK, "0", ...command]))));
+    (await unlessRefused(
+      Promise.all(commands.map((command) => call("ACL", "DRYRUN", "default", ...command))),
+    )) ??
+    (await unlessRefused(
+      asDefaultUser(commands.map((command) => ["EVAL", CHECK, "0", ...command])),
+    ));
   return results?.map((reply) => `${reply}` === "OK") ?? null;
 }
 
 /** Null if Redis refuses the query. @throws EpoxyError notReady */
 async function settingOf(call: Call, name: string): Promise<string | null> {
-  const [, value] = ((await unlessRefused(call("CONFIG", "GET", name))) ?? []) as (Buffer | string | undefined)[];
+  const [, value] = ((await unlessRefused(call("CONFIG", "GET", name))) ?? []) as (
+    | Buffer
+    | string
+    | undefined
+  )[];
   return value === undefined ? null : value.toString();
 }
 
-/** null: Redis refuses the command. @throws any other error, and BUSY, which says nothing about the command */
+/**
+ * null: Redis refuses the command.
+ * @throws any other error, and BUSY, which says nothing about the command
+ */
 export async function unlessRefused<T>(reply: Promise<T>): Promise<T | null> {
   try {
     return await reply;
   } catch (error) {
     if (busyReplyOf(error) !== null) throw error;
-    for (const each of [error, (error as Error).cause]) if ((each as Error | undefined)?.name === "ReplyError") return null;
+    for (const each of [error, (error as Error).cause])
+      if ((each as Error | undefined)?.name === "ReplyError") return null;
     throw error;
   }
 }

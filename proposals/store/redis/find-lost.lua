@@ -1,7 +1,8 @@
 -- The body of `findLost(list, from, to)`.
--- Returns the positions of the records that the state index names although they are absent (INTEGRITY 1), or nil if there are none. The
--- range of the list has names in the index and names of records in alternation. `to` is exclusive, and positions count pairs from 0.
--- It runs for every new key, so it does without the closures of names.lua.
+-- Returns the positions of the records that the state index names although they are absent
+-- (INTEGRITY 1), or nil if there are none. The range of the list has names in the index and names
+-- of records in alternation. `to` is exclusive, and positions count pairs from 0. It runs for every
+-- new key, so it does without the closures of names.lua.
 local totals, lost = call('GET', tombstonesKey), nil
 local boundsKey = totals and lateBoundsKey or leavesKey
 local hasLeaves = true
@@ -15,7 +16,8 @@ for i = from, to - 1, 2 do
       hasLeaves = bound
       isNamed = bound and call('ZRANGEBYLEX', leavesKey .. ':' .. bound, exactly, exactly)[1]
     end
-    -- GETRANGE spares loading a record that exists. MGET also finds none if the key has another type.
+    -- GETRANGE spares loading a record that exists. MGET also finds none if the key has another
+    -- type.
     if isNamed then
       local head = redis.pcall('GETRANGE', list[i + 1], '0', '0')
       if #head == 0 and not call('MGET', list[i + 1])[1] then

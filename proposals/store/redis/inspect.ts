@@ -1,4 +1,6 @@
-/** Inspects a Redis without opening a store on it, for `epoxy doctor`, `epoxy dev` and benchmarks. */
+/**
+ * Inspects a Redis without opening a store on it, for `epoxy doctor`, `epoxy dev` and benchmarks.
+ */
 import type { Inspector } from "../database.ts";
 import { checkAdvisories } from "./advisories.ts";
 import { createDurabilityCheck } from "./durability.ts";
@@ -14,8 +16,10 @@ export type RedisInspector = Inspector & {
 };
 
 export function inspectRedis(url: string, timeoutMs?: number): RedisInspector {
-  const call: RedisInspector["call"] = async (...command) => (await queryRedis(url, [command], timeoutMs))[0];
-  const asDefaultUser = (commands: readonly (readonly string[])[]) => queryAsDefaultUser(url, commands, timeoutMs);
+  const call: RedisInspector["call"] = async (...command) =>
+    (await queryRedis(url, [command], timeoutMs))[0];
+  const asDefaultUser = (commands: readonly (readonly string[])[]) =>
+    queryAsDefaultUser(url, commands, timeoutMs);
   return {
     call,
     async diagnose() {
@@ -25,7 +29,11 @@ export function inspectRedis(url: string, timeoutMs?: number): RedisInspector {
         const full = await createMaxmemoryCheck()(call);
         if (full !== null) problems.push(full);
         const missing = await checkPermissions(parseRedisUrl(url).username, call, asDefaultUser);
-        return { isUsable: true, problems: [...problems, ...missing.map(({ text }) => text)], advisories: await checkAdvisories(call) };
+        return {
+          isUsable: true,
+          problems: [...problems, ...missing.map(({ text }) => text)],
+          advisories: await checkAdvisories(call),
+        };
       } catch (error) {
         const { what, fix } = explain(await detectSentinel(error, () => call("INFO", "server")));
         return { isUsable: false, what, fix };
@@ -33,6 +41,7 @@ export function inspectRedis(url: string, timeoutMs?: number): RedisInspector {
     },
     // A failure is the result here.
     isReady: async () => (await call("PING").catch(() => null)) === "PONG",
-    usedBytes: async () => Number(/^used_memory:(\d+)/m.exec(`${await call("INFO", "memory")}`)?.[1] ?? 0),
+    usedBytes: async () =>
+      Number(/^used_memory:(\d+)/m.exec(`${await call("INFO", "memory")}`)?.[1] ?? 0),
   };
 }

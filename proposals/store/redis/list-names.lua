@@ -1,5 +1,7 @@
--- Returns the names in one or two ranges. Each range has several lists: its names in leaves in ascending order, then those in the large set.
--- ARGV: the beginning and the end of a range, as ZRANGEBYLEX takes them; the most names in its leaves and in the large set; a second range
+-- Returns the names in one or two ranges. Each range has several lists: its names in leaves in
+-- ascending order, then those in the large set.
+-- ARGV: the beginning and the end of a range, as ZRANGEBYLEX takes them; the most names in its
+-- leaves and in the large set; a second range
 local lists, limit = {}, ARGV[3]
 local function addRange(min, max)
   local left = tonumber(limit)
@@ -13,7 +15,8 @@ local function addRange(min, max)
       max = '(' .. names[#names]
       break
     end
-    -- This bound and the next one, if they are in the range. If this one is not, no later leaf has names of the range.
+    -- This bound and the next one, if they are in the range. If this one is not, no later leaf has
+    -- names of the range.
     local bounds = call('ZRANGEBYLEX', boundsKey, '[' .. bound, max, 'LIMIT', '0', '2')
     bound = bounds[1] and (bounds[2] or boundAbove(bound))
   end

@@ -8,12 +8,17 @@ const RESERVE_BYTES_MIN = 8 * 1024 * 1024;
 
 export async function readQuota(call: Call): Promise<Quota> {
   const { used, max } = parseMemory(`${await call("INFO", "memory")}`);
-  return { usedBytes: used, limitBytes: max > 0 ? max : Infinity, reserveBytesMin: RESERVE_BYTES_MIN };
+  return {
+    usedBytes: used,
+    limitBytes: max > 0 ? max : Infinity,
+    reserveBytesMin: RESERVE_BYTES_MIN,
+  };
 }
 
 /**
- * Creates a repeatable check of whether Redis refuses writes because it is at its maxmemory. It is still durable and serves reads then, so
- * this does not suspend voting (`createDurabilityCheck` finds what does).
+ * Creates a repeatable check of whether Redis refuses writes because it is at its maxmemory. It is
+ * still durable and serves reads then, so this does not suspend voting (`createDurabilityCheck`
+ * finds what does).
  *
  * @returns the check. It returns "what is wrong: what to do", or null. @throws EpoxyError notReady
  */

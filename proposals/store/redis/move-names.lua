@@ -1,6 +1,7 @@
--- Moves consecutive names of the large set to leaves, if it has enough of them. Returns the name with which the next step should begin, or
--- nil if there are too few.
--- ARGV: how many names to move, or a few more; how many must be waiting, as a share of those in leaves; the name to begin with
+-- Moves consecutive names of the large set to leaves, if it has enough of them. Returns the name
+-- with which the next step should begin, or nil if there are too few.
+-- ARGV: how many names to move, or a few more; how many must be waiting, as a share of those in
+-- leaves; the name to begin with
 local LEAF_MAX, FILLED = 128, 96
 local left, moved = tonumber(ARGV[1]), 0
 local large = redis.pcall('ZCARD', stateKey)
@@ -8,7 +9,8 @@ local large = redis.pcall('ZCARD', stateKey)
 if type(large) == 'table' or large < left or large < ARGV[2] * (call('GET', countKey) or 0) then return nil end
 if not memberAt(boundsKey, '0') then
   call('ZADD', boundsKey, '0', '\255')
-  -- An older build reads this record before it writes anything. Now that fails: it would look for names in the large set only.
+  -- An older build reads this record before it writes anything. Now that fails: it would look for
+  -- names in the large set only.
   call('DEL', earlyClaimKey)
   call('ZADD', earlyClaimKey, '0', 'format 4')
 end
@@ -24,7 +26,8 @@ while first and left > 0 do
   local bound = boundAbove(first)
   local leaf = leafOf(bound)
   local size = call('ZCARD', leaf)
-  -- Names inserted in ascending order leave nearly full leaves behind, with some space for later inserts.
+  -- Names inserted in ascending order leave nearly full leaves behind, with some space for later
+  -- inserts.
   local isBehind = size >= FILLED and not memberAt(leaf, '0', '(' .. first)
   if isBehind or size == LEAF_MAX then
     local middle = isBehind and first or memberAt(leaf, HALF)

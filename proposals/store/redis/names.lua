@@ -1,9 +1,11 @@
--- The set of the names of replicated records. Each script that reads or changes the leaves begins with this file.
--- New names come into one large sorted set. From format 4 on, move-names.lua moves them to leaves, which are sorted sets of at most 128
--- names: Redis keeps so small a set in 25 bytes a name, and a large one in 125. A leaf is found by its bound: it has the names below its
--- bound that are not below the bound before. No name reaches the last bound. Each name is in one place.
--- The large set is `stateKey`, the bounds are `boundsKey`, and the number of names in leaves is `countKey`.
--- From format 9, the name of a tombstone begins with DELETED instead of LIVE, and the bounds have another key (index-tombstones.lua).
+-- The set of the names of replicated records. Each script that reads or changes the leaves begins
+-- with this file. New names come into one large sorted set. From format 4 on, move-names.lua moves
+-- them to leaves, which are sorted sets of at most 128 names: Redis keeps so small a set in 25
+-- bytes a name, and a large one in 125. A leaf is found by its bound: it has the names below its
+-- bound that are not below the bound before. No name reaches the last bound. Each name is in one
+-- place. The large set is `stateKey`, the bounds are `boundsKey`, and the number of names in leaves
+-- is `countKey`. From format 9, the name of a tombstone begins with DELETED instead of LIVE, and
+-- the bounds have another key (index-tombstones.lua).
 local HALF, FEW = '64', '32'
 -- "COUNT KEY_BYTES" of the names that begin with DELETED; false before format 9.
 local totals = call('GET', tombstonesKey)

@@ -1,14 +1,32 @@
 /**
- * The arguments and the reply of compare-and-write.lua, which describes their layout. A batch is one flat list of values (values.ts). Each
- * list within it is already in the form in which a Redis command takes it.
+ * The arguments and the reply of compare-and-write.lua, which describes their layout. A batch is
+ * one flat list of values (values.ts). Each list within it is already in the form in which a Redis
+ * command takes it.
  */
 import { assert } from "../../../protocol/assert.ts";
-import { BATCHES_REMEMBERED, type Batch, type BatchOutcome, type BatchTransaction, type Listed, writesAnything } from "../backend.ts";
+import {
+  BATCHES_REMEMBERED,
+  type Batch,
+  type BatchOutcome,
+  type BatchTransaction,
+  type Listed,
+  writesAnything,
+} from "../backend.ts";
 import type { Argument } from "./command.ts";
 import { type Check, type Group, groupsOf } from "./groups.ts";
-import { argumentsOf, createWriter, type Writer, writeBoolean, writeBytes, writeNumber, writeString } from "./values.ts";
+import {
+  argumentsOf,
+  createWriter,
+  type Writer,
+  writeBoolean,
+  writeBytes,
+  writeNumber,
+  writeString,
+} from "./values.ts";
 
-/** The checks of each transaction, as they were packed. The script reports positions in these lists. */
+/**
+ * The checks of each transaction, as they were packed. The script reports positions in these lists.
+ */
 export type CheckOrder = readonly (readonly Check[])[];
 export type PackOptions = {
   /** Prepended to every record name. */
@@ -21,7 +39,10 @@ export type PackOptions = {
 const digest = new DataView(new ArrayBuffer(16));
 
 /** The arguments must be copied before the next call. */
-export function packBatch(batch: Batch, { prefix, wasSent, argumentBytesMax }: PackOptions): { args: Argument[]; order: CheckOrder } {
+export function packBatch(
+  batch: Batch,
+  { prefix, wasSent, argumentBytesMax }: PackOptions,
+): { args: Argument[]; order: CheckOrder } {
   const { number, transactions } = batch;
   const writer = createWriter(argumentBytesMax);
   writeString(writer, `${number}`);
@@ -42,7 +63,12 @@ export function packBatch(batch: Batch, { prefix, wasSent, argumentBytesMax }: P
     const checks = packGroup(writer, group, prefix);
     const isAlone = group.transactions.length === 1;
     for (const transaction of group.transactions) {
-      packTransaction(writer, transaction, isAlone ? null : positionsOf(transaction.checks, checks), prefix);
+      packTransaction(
+        writer,
+        transaction,
+        isAlone ? null : positionsOf(transaction.checks, checks),
+        prefix,
+      );
       order.push(isAlone ? checks : transaction.checks);
     }
   }
@@ -59,8 +85,15 @@ function changesState({ appends, digestDelta }: BatchTransaction): boolean {
   return appends.length > 0 || digestDelta !== 0n;
 }
 
-/** Writes the checks and the puts of all its transactions. @returns the checks in their packed order */
-function packGroup(writer: Writer, { transactions, small, large, absent }: Group, prefix: string): Check[] {
+/**
+ * Writes the checks and the puts of all its transactions.
+ * @returns the checks in their packed order
+ */
+function packGroup(
+  writer: Writer,
+  { transactions, small, large, absent }: Group,
+  prefix: string,
+): Check[] {
   const checks = small.concat(large, absent);
   const tags = small.length + large.length;
   let putCount = 0;
@@ -79,13 +112,23 @@ function packGroup(writer: Writer, { transactions, small, large, absent }: Group
   return checks;
 }
 
-/** A binary string, which costs Redis less to decode than a list. The script reads it only after a check has failed. */
+/**
+ * A binary string, which costs Redis less to decode than a list. The script reads it only after a
+ * check has failed.
+ */
 function positionsOf(own: readonly Check[], all: readonly Check[]): string {
-  return String.fromCharCode(...own.map((check) => all.findIndex(({ name }) => name === check.name)));
+  return String.fromCharCode(
+    ...own.map((check) => all.findIndex(({ name }) => name === check.name)),
+  );
 }
 
 /** @param positions of its checks among those of its group; null if it is alone */
-function packTransaction(writer: Writer, transaction: BatchTransaction, positions: string | null, prefix: string): void {
+function packTransaction(
+  writer: Writer,
+  transaction: BatchTransaction,
+  positions: string | null,
+  prefix: string,
+): void {
   const { puts, open, state, appends, digestDelta } = transaction;
   const removals = removalLengths(transaction);
   const removalValues = removals.reduce((sum, length) => sum + length, 0);
@@ -94,7 +137,13 @@ function packTransaction(writer: Writer, transaction: BatchTransaction, position
   else writeString(writer, positions);
   writeNumber(writer, 2 * puts.length);
   const removalsLength = removalValues === 0 ? 0 : removals.length + removalValues;
-  packEnds(writer, [2 * open.adds.length, 2 * state.adds.length, removalsLength, appends.length, deltaParts]);
+  packEnds(writer, [
+    2 * open.adds.length,
+    2 * state.adds.length,
+    removalsLength,
+    appends.length,
+    deltaParts,
+  ]);
   packAdds(writer, open.adds);
   packAdds(writer, state.adds);
   if (removalValues > 0) packRemovals(writer, transaction, prefix);
@@ -125,7 +174,8 @@ function packRemovals(writer: Writer, transaction: BatchTransaction, prefix: str
     writeString(writer, from, "[");
     writeString(writer, to, "[");
   }
-  if (tombstones !== undefined) for (const member of tombstones.adds.concat(tombstones.drops)) writeString(writer, member);
+  if (tombstones !== undefined)
+    for (const member of tombstones.adds.concat(tombstones.drops)) writeString(writer, member);
   for (const member of state.drops) writeString(writer, member);
 }
 
@@ -146,23 +196,45 @@ function packAdds(writer: Writer, members: readonly string[]): void {
   }
 }
 
-/** Parses the script's reply, `COUNTER|FAILED;FAILED;..[|LOST,..]`, and maps its positions back to those in each transaction. */
-export function parseOutcome(reply: string, { transactions }: Batch, order: CheckOrder): BatchOutcome {
+/**
+ * Parses the script's reply, `COUNTER|FAILED;FAILED;..[|LOST,..]`, and maps its positions back to
+ * those in each transaction.
+ */
+export function parseOutcome(
+  reply: string,
+  { transactions }: Batch,
+  order: CheckOrder,
+): BatchOutcome {
   const separator = reply.indexOf("|");
   const counter = Number(reply.slice(0, separator));
-  assert(separator > 0 && Number.isSafeInteger(counter), `not a reply of the script: ${reply.slice(0, 100)}`);
+  assert(
+    separator > 0 && Number.isSafeInteger(counter),
+    `not a reply of the script: ${reply.slice(0, 100)}`,
+  );
   // Only the semicolons follow if every transaction was applied.
-  if (reply.length === separator + transactions.length) return { counter, failed: transactions.map(() => []) };
+  if (reply.length === separator + transactions.length)
+    return { counter, failed: transactions.map(() => []) };
   const [failures = "", lost] = reply.slice(separator + 1).split("|");
   const lists = failures.split(";");
-  assert(lists.length === transactions.length, `not the reply to ${transactions.length} transactions: ${reply.slice(0, 100)}`);
+  assert(
+    lists.length === transactions.length,
+    `not the reply to ${transactions.length} transactions: ${reply.slice(0, 100)}`,
+  );
   const failed = transactions.map(({ checks }, i) => {
     if (lists[i] === "") return [];
-    const stale = new Set((lists[i] as string).split(",").map((position) => order[i]?.[Number(position)]));
+    const stale = new Set(
+      (lists[i] as string).split(",").map((position) => order[i]?.[Number(position)]),
+    );
     // The position after the last check stands for a claim.
-    return stale.has(undefined) ? [checks.length] : checks.flatMap((check, position) => (stale.has(check) ? [position] : []));
+    return stale.has(undefined)
+      ? [checks.length]
+      : checks.flatMap((check, position) => (stale.has(check) ? [position] : []));
   });
   if (lost === undefined) return { counter, failed };
   const missed = missedBy(transactions);
-  return { counter, failed, lost: lost.split(",").flatMap((position) => missed[Number(position)]?.name ?? []) };
+  return {
+    counter,
+    failed,
+    lost: lost.split(",").flatMap((position) => missed[Number(position)]?.name ?? []),
+  };
 }

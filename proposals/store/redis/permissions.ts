@@ -1,4 +1,7 @@
-/** The Redis ACL that the store needs, and the check of an installed Redis against it. deploy/redis/users.acl must equal `aclFile()`. */
+/**
+ * The Redis ACL that the store needs, and the check of an installed Redis against it.
+ * deploy/redis/users.acl must equal `aclFile()`.
+ */
 
 import type { StoreWarning } from "../database.ts";
 import { KEY_PREFIXES, LEASE_PREFIX } from "../keys.ts";
@@ -6,8 +9,8 @@ import { type AsDefaultUser, type Call, DEFAULT_USER_LINE, defaultUserMay } from
 import { isNoPermission } from "./errors.ts";
 
 /**
- * Each command of the `epoxy` user, with arguments for a dry run. null: it is not checked here, because only some URLs need it, Redis always
- * allows it, or the durability check reports it.
+ * Each command of the `epoxy` user, with arguments for a dry run. null: it is not checked here,
+ * because only some URLs need it, Redis always allows it, or the durability check reports it.
  */
 const COMMANDS: Readonly<Record<string, readonly string[] | null>> = {
   get: ["s:"],
@@ -43,7 +46,10 @@ const COMMANDS: Readonly<Record<string, readonly string[] | null>> = {
   quit: null,
 };
 
-/** Redis tries the key patterns in order for every key of every command, so those of a write come first. */
+/**
+ * Redis tries the key patterns in order for every key of every command, so those of a write come
+ * first.
+ */
 const FREQUENT_PREFIXES = ["x:", "v:", "s:", "m:", "i:", "p:"];
 
 const keyRule = (prefix: string): string => `~${prefix}*`;
@@ -53,7 +59,9 @@ type Probe = { readonly rule: string; readonly command: readonly string[] };
 const PROBES: readonly Probe[] = [
   // SET with GET needs both read and write access to its key.
   ...KEY_PREFIXES.map((prefix) => ({ rule: keyRule(prefix), command: ["set", prefix, "", "GET"] })),
-  ...Object.entries(COMMANDS).flatMap(([name, args]) => (args === null ? [] : [{ rule: `+${name}`, command: [name, ...args] }])),
+  ...Object.entries(COMMANDS).flatMap(([name, args]) =>
+    args === null ? [] : [{ rule: `+${name}`, command: [name, ...args] }],
+  ),
 ];
 /** Returns 1 or 0 for each command. Unlike ACL DRYRUN, it needs no permission beyond EVAL. */
 const DRY_RUN = `local allowed = {}
@@ -71,12 +79,17 @@ export function aclFile(): string {
 const PERSIST = "then 'ACL SAVE' ('CONFIG REWRITE' if Redis has no ACL file)";
 
 /**
- * Finds the permissions that are missing. None of them suspends voting: a Redis that was set up for an earlier release keeps serving.
+ * Finds the permissions that are missing. None of them suspends voting: a Redis that was set up for
+ * an earlier release keeps serving.
  *
  * @param username the user that `call` is logged in as; "" for the default user
  * @throws as `call`, if Redis cannot be reached
  */
-export async function checkPermissions(username: string, call: Call, asDefaultUser: AsDefaultUser): Promise<StoreWarning[]> {
+export async function checkPermissions(
+  username: string,
+  call: Call,
+  asDefaultUser: AsDefaultUser,
+): Promise<StoreWarning[]> {
   const user = username || "default";
   const problems: StoreWarning[] = [];
   const missing = await missingRules(call);
@@ -87,8 +100,12 @@ export async function checkPermissions(username: string, call: Call, asDefaultUs
     const text = `The Redis user ${user} lacks ${rules}${effect}: as a Redis administrator, run 'ACL SETUSER ${user} ${rules}', ${PERSIST}.`;
     problems.push({ text, blocksLeases });
   }
-  // Redis replays its append-only file as the default user, and skips the commands that this user may not run.
-  const [replaysLeases] = user === "default" ? [] : ((await defaultUserMay([["SET", LEASE_PREFIX, ""]], call, asDefaultUser)) ?? []);
+  // Redis replays its append-only file as the default user, and skips the commands that this user
+  // may not run.
+  const [replaysLeases] =
+    user === "default"
+      ? []
+      : ((await defaultUserMay([["SET", LEASE_PREFIX, ""]], call, asDefaultUser)) ?? []);
   if (replaysLeases === false) {
     const text = `The default Redis user may not write ${LEASE_PREFIX}* keys, so a restart of Redis would lose leases and the writes made with them, and lease requests are refused: as a Redis administrator, run 'ACL SETUSER default ~* &* +@all', ${PERSIST}.`;
     problems.push({ text, blocksLeases: true });
@@ -99,7 +116,12 @@ export async function checkPermissions(username: string, call: Call, asDefaultUs
 async function missingRules(call: Call): Promise<string[]> {
   let allowed: readonly number[];
   try {
-    allowed = (await call("EVAL", DRY_RUN, "0", JSON.stringify(PROBES.map(({ command }) => command)))) as number[];
+    allowed = (await call(
+      "EVAL",
+      DRY_RUN,
+      "0",
+      JSON.stringify(PROBES.map(({ command }) => command)),
+    )) as number[];
   } catch (error) {
     if (isNoPermission(error)) return ["+eval"];
     throw error;

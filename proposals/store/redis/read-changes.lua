@@ -1,5 +1,6 @@
--- Returns the bounds from change-bounds.lua, which scripts.ts prepends, and the bytes of consecutive entries. Redis tells the size of an
--- entry only by loading it, so they are loaded one at a time.
+-- Returns the bounds from change-bounds.lua, which scripts.ts prepends, and the bytes of
+-- consecutive entries. Redis tells the size of an entry only by loading it, so they are loaded one
+-- at a time.
 -- ARGV: the fields of `EntryRange` in ../backend.ts
 local from, step, limit, bytesLeft = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
 local entries = {}

@@ -1,5 +1,5 @@
--- Returns the size of each record in KEYS, or 0 if it is absent. The ACL does not allow STRLEN, and GET would copy megabytes, so the size
--- of a large record is found by bisection, to within 3%.
+-- Returns the size of each record in KEYS, or 0 if it is absent. The ACL does not allow STRLEN, and
+-- GET would copy megabytes, so the size of a large record is found by bisection, to within 3%.
 local EXACT, LARGEST = 1024, 2 ^ 27
 local sizes = {}
 for i, key in ipairs(KEYS) do

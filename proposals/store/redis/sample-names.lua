@@ -1,6 +1,8 @@
--- Takes a systematic sample of the names in a range, from the large set or from the leaves. Returns the beginning of the rest of the range
--- ('' at its end), followed by pairs of a name and the number of names that it represents.
--- ARGV: 'leaves' or 'large'; the first name and the exclusive end of the range; where to continue, as ZRANGEBYLEX takes it; the stride
+-- Takes a systematic sample of the names in a range, from the large set or from the leaves. Returns
+-- the beginning of the rest of the range ('' at its end), followed by pairs of a name and the
+-- number of names that it represents.
+-- ARGV: 'leaves' or 'large'; the first name and the exclusive end of the range; where to continue,
+-- as ZRANGEBYLEX takes it; the stride
 local SAMPLES = 16
 local isLeaves, from, before, min, stride = ARGV[1] == 'leaves', ARGV[2], ARGV[3], ARGV[4], tonumber(ARGV[5])
 local reply = { '' }

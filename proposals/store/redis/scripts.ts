@@ -29,12 +29,16 @@ export type Scripts = Readonly<
 
 /** How long Redis remembers the outcomes of a process that has stopped writing. */
 const REMEMBERED_S = 24 * 60 * 60;
-/** A reader loads the newest change to find its position, unless the writer has stored that. It does for a change of this size or more. */
+/**
+ * A reader loads the newest change to find its position, unless the writer has stored that. It does
+ * for a change of this size or more.
+ */
 const POSITION_STORED_BYTES = 4_096;
 /** What index-tombstones.lua stores in the keys that older builds need. */
 const FENCE = "format 9";
 
-const read = (file: string): string => readFileSync(new URL(`./${file}.lua`, import.meta.url), "utf8");
+const read = (file: string): string =>
+  readFileSync(new URL(`./${file}.lua`, import.meta.url), "utf8");
 const sources = {
   compareAndWrite: read("compare-and-write"),
   names: read("names"),
@@ -53,8 +57,9 @@ export const recordSizes = read("record-sizes");
 export const readShort = read("read-short");
 
 /**
- * Key names and settings are constants at the top of each script. As arguments, Redis would parse them and check them against the ACL at
- * every call. The process id is not among them, because Redis caches every script until it restarts.
+ * Key names and settings are constants at the top of each script. As arguments, Redis would parse
+ * them and check them against the ACL at every call. The process id is not among them, because
+ * Redis caches every script until it restarts.
  */
 export function scriptsFor({
   prefix = "",
@@ -79,11 +84,21 @@ export function scriptsFor({
   });
   const names = nameKeys + sources.names;
   const findLost = `local function findLost(list, from, to)\n${nameKeys}${sources.findLost}end\n`;
-  // Few batches delete or move names. In a function of their own, the functions for that are created only for those.
+  // Few batches delete or move names. In a function of their own, the functions for that are
+  // created only for those.
   const openNames = `local function openNames()\n${names}${sources.changeNames}
     return { dropFromLeaves = dropFromLeaves, moveTombstones = moveTombstones } end\n`;
-  const migration = constants({ claimKey, cursorKey: prefix + SETS.indexedUpTo, recordPrefix: prefix + recordName("value", ""), FENCE });
-  const streamKeys = { changesKey: prefix + SETS.changes, keptKey: prefix + SETS.changesKept, lastChangeKey: prefix + SETS.lastChange };
+  const migration = constants({
+    claimKey,
+    cursorKey: prefix + SETS.indexedUpTo,
+    recordPrefix: prefix + recordName("value", ""),
+    FENCE,
+  });
+  const streamKeys = {
+    changesKey: prefix + SETS.changes,
+    keptKey: prefix + SETS.changesKept,
+    lastChangeKey: prefix + SETS.lastChange,
+  };
   const settings = constants({
     stateKey,
     earlyClaimKey,
@@ -105,10 +120,15 @@ export function scriptsFor({
   return {
     compareAndWrite: {
       source: findLost + openNames + settings + sources.compareAndWrite,
-      keys: [outcomesName(processId), SETS.counter].map((name) => Buffer.from(prefix + name, "latin1")),
+      keys: [outcomesName(processId), SETS.counter].map((name) =>
+        Buffer.from(prefix + name, "latin1"),
+      ),
     },
     findLost: { source: `${findLost}return findLost(ARGV, 1, #ARGV + 1) or {}`, keys: [] },
-    findLostInstances: { source: constants({ openKey: prefix + SETS.open }) + sources.findLostInstances, keys: [] },
+    findLostInstances: {
+      source: constants({ openKey: prefix + SETS.open }) + sources.findLostInstances,
+      keys: [],
+    },
     countLostNames: { source: names + sources.countLostNames, keys: [] },
     listNames: { source: names + sources.listNames, keys: [] },
     countNames: { source: names + sources.countNames, keys: [] },
@@ -116,8 +136,14 @@ export function scriptsFor({
     sampleNames: { source: names + sources.sampleNames, keys: [] },
     // Moving names frees memory, so it also runs above maxmemory.
     moveNames: { source: `#!lua flags=allow-oom\n${names}${sources.moveNames}`, keys: [] },
-    indexTombstones: { source: names + migration + sources.changeNames + sources.indexTombstones, keys: [] },
-    readChanges: { source: constants({ ...streamKeys, LARGE_CHANGE_BYTES }) + sources.readChanges, keys: [] },
+    indexTombstones: {
+      source: names + migration + sources.changeNames + sources.indexTombstones,
+      keys: [],
+    },
+    readChanges: {
+      source: constants({ ...streamKeys, LARGE_CHANGE_BYTES }) + sources.readChanges,
+      keys: [],
+    },
   };
 }
 

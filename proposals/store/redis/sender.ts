@@ -1,7 +1,8 @@
 /**
- * One connection to Redis, with at-most-once delivery of batches. A batch whose reply was lost is resent under the same number after a
- * reconnect, in the same order. If it was already applied, the script returns its original reply. A restarted Redis gets no batch that it
- * lacks, since it may have been rolled back, and a write would hide that from the voters.
+ * One connection to Redis, with at-most-once delivery of batches. A batch whose reply was lost is
+ * resent under the same number after a reconnect, in the same order. If it was already applied, the
+ * script returns its original reply. A restarted Redis gets no batch that it lacks, since it may
+ * have been rolled back, and a write would hide that from the voters.
  */
 import { createHash } from "node:crypto";
 import type { Redis } from "ioredis";
@@ -26,7 +27,8 @@ const LOST =
 const OUTDATED =
   "has later writes of this process than the process itself knows, because the process was put back from a snapshot: restart this process";
 /** Replies that mean that Redis did not begin to execute the command. */
-const REFUSALS = /^(LOADING|MISCONF|READONLY|NOAUTH|NOPERM|BUSY|MASTERDOWN|WRONGPASS|NOREPLICAS|ERR max number of clients)/;
+const REFUSALS =
+  /^(LOADING|MISCONF|READONLY|NOAUTH|NOPERM|BUSY|MASTERDOWN|WRONGPASS|NOREPLICAS|ERR max number of clients)/;
 
 type Outstanding = {
   readonly number: number;
@@ -78,9 +80,16 @@ export function createSender({
   const { commandTimeout } = redis.options;
   const outstanding = new Map<number, Outstanding>();
   /** The script's call up to the arguments that each batch has of its own. */
-  const callOf = (command: string, script: string) => startOf([command, script, keys.length, ...keys]);
-  const call = { byHash: callOf("EVALSHA", createHash("sha1").update(source).digest("hex")), bySource: callOf("EVAL", source) };
-  /** With this flag, Redis lets a script write above maxmemory. That is rare, so the script is not preloaded. */
+  const callOf = (command: string, script: string) =>
+    startOf([command, script, keys.length, ...keys]);
+  const call = {
+    byHash: callOf("EVALSHA", createHash("sha1").update(source).digest("hex")),
+    bySource: callOf("EVAL", source),
+  };
+  /**
+   * With this flag, Redis lets a script write above maxmemory. That is rare, so the script is not
+   * preloaded.
+   */
   const callInReserve = callOf("EVAL", `#!lua flags=allow-oom\n${source}`);
   const keyOf = (name: string) => Buffer.from(prefix + name, "latin1");
   const counterKey = keyOf(SETS.counter);
@@ -89,7 +98,10 @@ export function createSender({
   let connection = 0;
   let isConnected = false;
   let isClosed = false;
-  /** This process was restored from a snapshot. Its next batches would reuse numbers, and get the outcomes of other batches. */
+  /**
+   * This process was restored from a snapshot. Its next batches would reuse numbers, and get the
+   * outcomes of other batches.
+   */
   let isOutdated = false;
   let counter = 0;
   let abandonTimer: NodeJS.Timeout | null = null;
@@ -107,7 +119,10 @@ export function createSender({
       argumentBytesMax: limits.redisArgumentBytesMax,
     });
     const usual = one.bySource ? call.bySource : call.byHash;
-    const bytes = commandOf(one.batch.usesReserve === true && one.canWrite ? callInReserve : usual, args);
+    const bytes = commandOf(
+      one.batch.usesReserve === true && one.canWrite ? callInReserve : usual,
+      args,
+    );
     one.bytes = bytes.length;
     one.order = order;
     adjustTimeout();
@@ -119,8 +134,8 @@ export function createSender({
   }
 
   /**
-   * Extends the command timeout while large batches are in flight, since all commands queue behind them. With a fixed timeout, a batch that
-   * takes longer to upload would fail at every retry.
+   * Extends the command timeout while large batches are in flight, since all commands queue behind
+   * them. With a fixed timeout, a batch that takes longer to upload would fail at every retry.
    */
   function adjustTimeout(): void {
     if (commandTimeout === undefined) return;
@@ -134,7 +149,8 @@ export function createSender({
     adjustTimeout();
     const outcome = parseOutcome(reply, one.batch, one.order);
     if (one.transmissions === 1 && outcome.counter < counter) {
-      // The counter falls only if this Redis was emptied. The new connection finds that out: see `connected`.
+      // The counter falls only if this Redis was emptied. The new connection finds that out: see
+      // `connected`.
       one.reject(new StoreInDoubt("Redis was emptied in the meantime"));
       redis.stream.destroy();
       return;
@@ -161,7 +177,10 @@ export function createSender({
     redis.stream.destroy();
   }
 
-  /** Redis replied that it did not execute this transmission. That says nothing about an earlier one. */
+  /**
+   * Redis replied that it did not execute this transmission. That says nothing about an earlier
+   * one.
+   */
   function refused(one: Outstanding, error: Error): void {
     if (error.message.startsWith("FORGOTTEN")) {
       isOutdated = true;
@@ -185,7 +204,8 @@ export function createSender({
   /** Redis may have applied what is outstanding. */
   function abandonAll(): void {
     abandonTimer = null;
-    for (const one of [...outstanding.values()]) abandon(one, new StoreInDoubt("the connection to Redis was lost before it replied"));
+    for (const one of [...outstanding.values()])
+      abandon(one, new StoreInDoubt("the connection to Redis was lost before it replied"));
   }
 
   function whyUnusable(): string {
@@ -193,7 +213,9 @@ export function createSender({
   }
 
   function unusable(cause: unknown): EpoxyError {
-    return isReplyError(cause) ? notReady(cause) : new EpoxyError("notReady", `Redis ${whyUnusable()}`, {}, { cause });
+    return isReplyError(cause)
+      ? notReady(cause)
+      : new EpoxyError("notReady", `Redis ${whyUnusable()}`, {}, { cause });
   }
 
   function reportError(text: string): void {
@@ -201,7 +223,10 @@ export function createSender({
     lastError = text;
   }
 
-  /** Reads the transaction counter, and waits while a freshly started Redis is still loading its data. */
+  /**
+   * Reads the transaction counter, and waits while a freshly started Redis is still loading its
+   * data.
+   */
   async function readCounter(isStale: () => boolean): Promise<number> {
     try {
       for (;;) {
@@ -209,7 +234,8 @@ export function createSender({
           return Number((await redis.callBuffer("GET", counterKey)) ?? 0);
         } catch (error) {
           if (!isLoading(error)) throw error;
-          if (!isLoadingData) log.warn({}, "Redis is still reading its data from disk: this process waits for it");
+          if (!isLoadingData)
+            log.warn({}, "Redis is still reading its data from disk: this process waits for it");
           isLoadingData = true;
           lastError = describeError(error);
         }
@@ -221,15 +247,21 @@ export function createSender({
     }
   }
 
-  /** Checks a new connection before it is used: whether Redis still has all acknowledged data, and whether it keeps what it acknowledges. */
+  /**
+   * Checks a new connection before it is used: whether Redis still has all acknowledged data, and
+   * whether it keeps what it acknowledges.
+   */
   async function connected(isStale: () => boolean): Promise<void> {
-    // If the database of the URL was refused, ioredis would go on in database 0. This command fails instead.
+    // If the database of the URL was refused, ioredis would go on in database 0. This command fails
+    // instead.
     if (redis.options.db) await redis.call("SELECT", redis.options.db);
     const now = await readCounter(isStale);
     await redis.call("SCRIPT", "LOAD", source);
     const run: Call = (name, ...args) => redis.callBuffer(name, ...args);
     const problems = await checkDurability(run);
-    const { isRolledBack, mayResend } = await history.compare(run, (place) => redis.callBuffer("HGET", outcomesKey, place));
+    const { isRolledBack, mayResend } = await history.compare(run, (place) =>
+      redis.callBuffer("HGET", outcomesKey, place),
+    );
     if (isStale()) return;
     if (now < counter || isRolledBack) {
       lastError = LOST;
@@ -248,9 +280,16 @@ export function createSender({
     if (problems.length > 0) abandonAll();
     for (const one of [...outstanding.values()]) {
       if (one.canWrite && !mayResend(one.number))
-        abandon(one, new EpoxyError("notReady", "Redis restarted before it applied the transaction"));
+        abandon(
+          one,
+          new EpoxyError("notReady", "Redis restarted before it applied the transaction"),
+        );
       else if (one.transmissions < TRANSMISSIONS_MAX) transmit(one);
-      else abandon(one, new StoreInDoubt("the connection to Redis was lost too often before it replied"));
+      else
+        abandon(
+          one,
+          new StoreInDoubt("the connection to Redis was lost too often before it replied"),
+        );
     }
   }
 
@@ -292,7 +331,17 @@ export function createSender({
     commit(batch) {
       const canWrite = writesAnything(batch);
       return new Promise((resolve, reject) => {
-        const one = { number: batch.number, canWrite, batch, bytes: 0, order: [], transmissions: 0, bySource: false, resolve, reject };
+        const one = {
+          number: batch.number,
+          canWrite,
+          batch,
+          bytes: 0,
+          order: [],
+          transmissions: 0,
+          bySource: false,
+          resolve,
+          reject,
+        };
         outstanding.set(one.number, one);
         if (isConnected) transmit(one);
         else abandon(one, unusable(null));
@@ -320,7 +369,9 @@ export function createSender({
   };
 }
 
-/** With its memory full, Redis stops the script at its first write. So the batch was not applied. */
+/**
+ * With its memory full, Redis stops the script at its first write. So the batch was not applied.
+ */
 function refusalOf(error: Error): Error {
   if (/^OOM\b|\bOOM command not allowed/.test(error.message)) return storageFull({ cause: error });
   return REFUSALS.test(error.message) ? notReady(error) : inDoubt(error);

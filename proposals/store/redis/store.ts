@@ -1,4 +1,7 @@
-/** A replica's durable state in Redis 7 or newer (or Valkey). Redis executes all commands in order, as there is one connection. */
+/**
+ * A replica's durable state in Redis 7 or newer (or Valkey). Redis executes all commands in order,
+ * as there is one connection.
+ */
 
 import { randomBytes } from "node:crypto";
 import type { Redis } from "ioredis";
@@ -29,7 +32,10 @@ import { parseRedisUrl } from "./url.ts";
 
 export type { RedisStoreOptions };
 
-/** @throws EpoxyError notReady when Redis is not reached within `connectMs`, badRequest when its URL is not valid */
+/**
+ * @throws EpoxyError notReady when Redis is not reached within `connectMs`, badRequest when its URL
+ *   is not valid
+ */
 export async function openRedisStore(options: RedisStoreOptions): Promise<DatabaseStore> {
   const {
     limits = defaultLimits,
@@ -41,7 +47,8 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
   const processId = `${options.processId}:${randomBytes(8).toString("hex")}`;
   const redis = createRedis({
     ...parseRedisUrl(options.url),
-    // By default ioredis repeats a write whose reply was lost, though it may have happened. Here the sender repeats it, by batch number.
+    // By default ioredis repeats a write whose reply was lost, though it may have happened. Here
+    // the sender repeats it, by batch number.
     autoResendUnfulfilledCommands: false,
     maxRetriesPerRequest: 0,
     enableOfflineQueue: false,
@@ -49,7 +56,8 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
     commandTimeout: options.commandTimeoutMs ?? 5_000,
     connectTimeout: 5_000,
     retryStrategy: (times) => Math.min(20 * 2 ** Math.min(times, 5), 500),
-    // The sender waits while Redis reads its data. It checks each new connection, so ioredis must not move one to another Redis.
+    // The sender waits while Redis reads its data. It checks each new connection, so ioredis must
+    // not move one to another Redis.
     enableReadyCheck: false,
     maintNotifications: "disabled",
     // The shipped user may not run CLIENT SETINFO, and each refusal would be an entry in ACL LOG.
@@ -62,8 +70,14 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
   });
   const asDefaultUser: AsDefaultUser = (commands) =>
     queryAsDefaultUser(currentUrl(), commands).catch((cause: Error) => {
-      const fix = "check its maxclients and any proxy, or allow ACL DRYRUN, which needs no second connection";
-      throw new EpoxyError("notReady", `Redis does not serve a second connection (${cause.message}): ${fix}`, {}, { cause });
+      const fix =
+        "check its maxclients and any proxy, or allow ACL DRYRUN, which needs no second connection";
+      throw new EpoxyError(
+        "notReady",
+        `Redis does not serve a second connection (${cause.message}): ${fix}`,
+        {},
+        { cause },
+      );
     });
   let evictions: Evictions = { count: 0, isEnabled: false };
   const checkDurability = createDurabilityCheck(asDefaultUser, (found) => {
@@ -71,7 +85,14 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
   });
   const checkMaxmemory = createMaxmemoryCheck();
   const scripts = scriptsFor({ ...options, processId });
-  const sender = createSender({ redis, script: scripts.compareAndWrite, processId, options, limits, checkDurability });
+  const sender = createSender({
+    redis,
+    script: scripts.compareAndWrite,
+    processId,
+    options,
+    limits,
+    checkDurability,
+  });
   try {
     await sender.open(options.connectMs ?? 10_000);
   } catch (error) {
@@ -79,15 +100,28 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
     throw error;
   }
   const codec = createChecksumCodec({ limits, formats });
-  const store = createStore(redisBackend({ codec, sender, scripts, redis, prefix, processId, capacityBytes, changesBytesMax }), {
-    ...options,
-    counter: sender.counter(),
-    limits,
-    codec,
-    // Runs after this turn of the event loop, so that everything from one read of the network goes in one batch.
-    defer: (run) => void setImmediate(run),
-    later: options.later ?? ((ms, run) => void setTimeout(run, ms)),
-  });
+  const store = createStore(
+    redisBackend({
+      codec,
+      sender,
+      scripts,
+      redis,
+      prefix,
+      processId,
+      capacityBytes,
+      changesBytesMax,
+    }),
+    {
+      ...options,
+      counter: sender.counter(),
+      limits,
+      codec,
+      // Runs after this turn of the event loop, so that everything from one read of the network
+      // goes in one batch.
+      defer: (run) => void setImmediate(run),
+      later: options.later ?? ((ms, run) => void setTimeout(run, ms)),
+    },
+  );
   return {
     ...store,
     reachable: () => sender.session() !== null,
@@ -97,8 +131,14 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
     checkCapacity: () => checkMaxmemory((...command) => sender.call(command)),
     checkAdvisories: () => checkAdvisories((...command) => sender.call(command)),
     usage: () => readUsage((...command) => sender.call(command), prefix),
-    sampleContents: () => sampleContents({ sender, scripts, store, prefix, db: redis.options.db ?? 0 }),
-    checkWarnings: () => checkPermissions(redis.options.username ?? "", (...command) => sender.call(command), asDefaultUser),
+    sampleContents: () =>
+      sampleContents({ sender, scripts, store, prefix, db: redis.options.db ?? 0 }),
+    checkWarnings: () =>
+      checkPermissions(
+        redis.options.username ?? "",
+        (...command) => sender.call(command),
+        asDefaultUser,
+      ),
   };
 }
 
@@ -113,27 +153,54 @@ type BackendParts = {
   readonly changesBytesMax: number;
 };
 
-function redisBackend({ codec, sender, scripts, redis, prefix, processId, capacityBytes, changesBytesMax }: BackendParts): Backend {
+function redisBackend({
+  codec,
+  sender,
+  scripts,
+  redis,
+  prefix,
+  processId,
+  capacityBytes,
+  changesBytesMax,
+}: BackendParts): Backend {
   const key = (name: string) => Buffer.from(prefix + name, "latin1");
   const open = key(SETS.open);
   const digest = key(SETS.digest);
   const run = ({ source, keys }: Script, ...args: readonly (string | number | Buffer)[]) =>
     sender.call(["EVAL", source, keys.length, ...keys, ...args]);
   const readChanges = async ({ from, step, limit, bytesMax }: EntryRange) => {
-    const [first, last, entries] = (await run(scripts.readChanges, from, step, limit, bytesMax)) as [number, number, Buffer[]];
+    const [first, last, entries] = (await run(
+      scripts.readChanges,
+      from,
+      step,
+      limit,
+      bytesMax,
+    )) as [number, number, Buffer[]];
     return { first, last, entries };
   };
   const reads: Pick<Backend, "read" | "readShort"> = {
-    read: readTogether(async (names) => (await sender.call(["MGET", ...names.map(key)])) as (Buffer | null)[], isNoPermission),
+    read: readTogether(
+      async (names) => (await sender.call(["MGET", ...names.map(key)])) as (Buffer | null)[],
+      isNoPermission,
+    ),
     async readShort(names) {
-      const found = (await run({ source: readShort, keys: names.map(key) }, SHORT_BYTES)) as Buffer[];
+      const found = (await run(
+        { source: readShort, keys: names.map(key) },
+        SHORT_BYTES,
+      )) as Buffer[];
       return found.map((bytes) => (bytes.length === 0 ? null : bytes));
     },
   };
-  /** The steps of the move sweep through the large set, so that each finds the names that have collected for its leaves. */
+  /**
+   * The steps of the move sweep through the large set, so that each finds the names that have
+   * collected for its leaves.
+   */
   let nextToMove: Buffer = Buffer.alloc(0);
   const configuredBound = changesBoundBytes(changesBytesMax, capacityBytes);
-  /** maxmemory can change at any time, so the bound follows the measurements that the log's bound and the reserve take. */
+  /**
+   * maxmemory can change at any time, so the bound follows the measurements that the log's bound
+   * and the reserve take.
+   */
   let changesBound = configuredBound;
   return {
     database: "Redis",
@@ -155,8 +222,14 @@ function redisBackend({ codec, sender, scripts, redis, prefix, processId, capaci
       return (found as Buffer[]).map((member) => member.toString("latin1"));
     },
     async findLost(set, records) {
-      const args = records.flatMap(({ member, name }) => [Buffer.from(member, "latin1"), key(name)]);
-      const positions = (await run(set === "open" ? scripts.findLostInstances : scripts.findLost, ...args)) as number[];
+      const args = records.flatMap(({ member, name }) => [
+        Buffer.from(member, "latin1"),
+        key(name),
+      ]);
+      const positions = (await run(
+        set === "open" ? scripts.findLostInstances : scripts.findLost,
+        ...args,
+      )) as number[];
       return positions.flatMap((position) => records[position]?.name ?? []);
     },
     countLost: () => run(scripts.countLostNames, key(recordName("value", ""))) as Promise<number>,

@@ -1,13 +1,18 @@
 /**
- * Encodes one flat list of values as the arguments of a script. The first argument has the values in MessagePack, which Redis decodes in C:
- * hundreds of small arguments would cost both sides more. Pairs of arguments follow it:
+ * Encodes one flat list of values as the arguments of a script. The first argument has the values
+ * in MessagePack, which Redis decodes in C: hundreds of small arguments would cost both sides more.
+ * Pairs of arguments follow it:
  * - An empty argument and more values, because Lua's stack limits how many it can decode at once.
- * - A position in the list, counted from 1, and bytes to append to the string there. Lua hashes every byte of every string, so it would
- *   hash a long string twice inside the first argument. Redis also limits the size of an argument.
+ * - A position in the list, counted from 1, and bytes to append to the string there. Lua hashes
+ *   every byte of every string, so it would hash a long string twice inside the first argument.
+ *   Redis also limits the size of an argument.
  */
 import type { Argument } from "./command.ts";
 
-/** The first bytes of MessagePack's values. A short string has its length in this byte, and a small number is this byte. */
+/**
+ * The first bytes of MessagePack's values. A short string has its length in this byte, and a small
+ * number is this byte.
+ */
 const SHORT_STRING = 0xa0;
 const SHORT_STRING_MAX = 31;
 const STRING = 0xda;
@@ -36,7 +41,14 @@ export type Writer = {
 };
 
 export function createWriter(argumentBytesMax: number): Writer {
-  return { count: 0, at: 0, parts: [], partEnd: PART_VALUES_MAX, longStrings: [], argumentBytesMax };
+  return {
+    count: 0,
+    at: 0,
+    parts: [],
+    partEnd: PART_VALUES_MAX,
+    longStrings: [],
+    argumentBytesMax,
+  };
 }
 
 /** The arguments. They are valid only until the next writer is used. */
@@ -73,7 +85,10 @@ export function writeNumber(writer: Writer, value: number): void {
   writer.at = at + 1;
 }
 
-/** Writes a binary string, one character at a time. Nearly all names are short, and a call of a Buffer method costs as much as fifty. */
+/**
+ * Writes a binary string, one character at a time. Nearly all names are short, and a call of a
+ * Buffer method costs as much as fifty.
+ */
 export function writeString(writer: Writer, value: string, prefix = ""): void {
   const length = prefix.length + value.length;
   if (length >= LONG_BYTES) {
@@ -93,7 +108,9 @@ export function writeBytes(writer: Writer, value: Uint8Array): void {
   beginString(writer, 0);
   const { count, longStrings, argumentBytesMax } = writer;
   if (value.length <= argumentBytesMax) longStrings.push(count, value);
-  else for (let at = 0; at < value.length; at += argumentBytesMax) longStrings.push(count, value.subarray(at, at + argumentBytesMax));
+  else
+    for (let at = 0; at < value.length; at += argumentBytesMax)
+      longStrings.push(count, value.subarray(at, at + argumentBytesMax));
 }
 
 /** Writes the length of a string, and returns the offset of the space for its bytes. */

@@ -1,4 +1,7 @@
-/** `GET /console/candidate`: whether the datacenter at an address could join now. It changes nothing. */
+/**
+ * `GET /console/candidate`: whether the datacenter at an address could join now. It changes
+ * nothing.
+ */
 import type { FastifyRequest } from "fastify";
 import { EpoxyError } from "../../../protocol/errors.ts";
 import { CONTROL_CHARACTER, parseMember } from "../../../protocol/parse-member.ts";
@@ -25,12 +28,20 @@ export async function candidateCheck(
   others: Pick<Others, "candidateAt">,
   { originalUrl, headers }: FastifyRequest,
 ): Promise<CandidateCheck> {
-  // A server without tokens accepts a GET from any site's page. Such a page cannot set a header unless `allowedOrigins` lists it.
+  // A server without tokens accepts a GET from any site's page. Such a page cannot set a header
+  // unless `allowedOrigins` lists it.
   if (headers["epoxy-timeout-ms"] === undefined)
-    throw new EpoxyError("forbidden", "this route contacts another server, so a link cannot call it: send the header Epoxy-Timeout-Ms");
+    throw new EpoxyError(
+      "forbidden",
+      "this route contacts another server, so a link cannot call it: send the header Epoxy-Timeout-Ms",
+    );
   const surveyed = await survey(others, listedOf(originalUrl));
-  if (surveyed.candidate === null) return { apiUrl: null, checks: [checkOf(REACHABLE, `${surveyed.name} ${surveyed.failure}`)] };
-  return checkCandidate(surveyed, surveyed.candidate, { cluster: deps.datacenter.cluster, format: deps.replica.report().format });
+  if (surveyed.candidate === null)
+    return { apiUrl: null, checks: [checkOf(REACHABLE, `${surveyed.name} ${surveyed.failure}`)] };
+  return checkCandidate(surveyed, surveyed.candidate, {
+    cluster: deps.datacenter.cluster,
+    format: deps.replica.report().format,
+  });
 }
 
 /** Accepts what `POST /v1/cluster/replicas` accepts. @throws EpoxyError badRequest */
@@ -39,7 +50,8 @@ function listedOf(url: string): Listed {
   const peerUrl = Buffer.from(bytes, "latin1").toString("utf8");
   const parsed = parseMember({ name, peerUrl, apiUrl: peerUrl });
   if (parsed.kind === "refused") throw new EpoxyError("badRequest", `the ${parsed.message}`);
-  if (!isHttpUrl(peerUrl) || CONTROL_CHARACTER.test(peerUrl)) throw expected("query.peerUrl", "a URL like https://host:7111");
+  if (!isHttpUrl(peerUrl) || CONTROL_CHARACTER.test(peerUrl))
+    throw expected("query.peerUrl", "a URL like https://host:7111");
   return parsed.member;
 }
 
@@ -57,7 +69,10 @@ export function checkCandidate(
       checkOf(REACHABLE, null),
       checkOf("Its name and its cluster's name match", mismatchOf(listed, candidate, cluster)),
       checkOf("Its store is empty", storeProblemOf(name, candidate)),
-      checkOf("It has a worker and is ready to join", obstaclesOf(name, candidate).join("; ") || null),
+      checkOf(
+        "It has a worker and is ready to join",
+        obstaclesOf(name, candidate).join("; ") || null,
+      ),
       checkOf("Its build supports the cluster's format", candidate.format < format ? tooOld : null),
     ],
   };

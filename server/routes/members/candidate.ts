@@ -1,4 +1,7 @@
-/** What a datacenter says about its store before it is added to a cluster. `epoxy init` and `epoxy members rejoin` decide by it. */
+/**
+ * What a datacenter says about its store before it is added to a cluster. `epoxy init` and
+ * `epoxy members rejoin` decide by it.
+ */
 import { MEMBERS_KEY } from "../../../proposals/core/context.ts";
 import { PeerRefused } from "../../../proposals/ports.ts";
 import { includesWorker } from "../../console/has-worker.ts";
@@ -7,15 +10,23 @@ import type { AppDeps } from "../../http/app-deps.ts";
 
 export type Listed = { readonly name: string; readonly peerUrl: string };
 /** `failure` says why there is no candidate. */
-export type Surveyed = Listed & ({ readonly candidate: Candidate } | { readonly candidate: null; readonly failure: string });
+export type Surveyed = Listed &
+  ({ readonly candidate: Candidate } | { readonly candidate: null; readonly failure: string });
 
-export async function ownCandidate({ replica, store, datacenter, formats, readyProblems }: AppDeps): Promise<Candidate> {
+export async function ownCandidate({
+  replica,
+  store,
+  datacenter,
+  formats,
+  readyProblems,
+}: AppDeps): Promise<Candidate> {
   const [[stored], [membersKey], [heartbeats]] = await Promise.all([
     store.read("replica", [""]),
     store.read("value", [MEMBERS_KEY]),
     store.read("processes", [""]),
   ]);
-  // After the store, so that a datacenter that has just received its identity also reports that identity's cluster and members.
+  // After the store, so that a datacenter that has just received its identity also reports that
+  // identity's cluster and members.
   const report = await replica.reportNow();
   // Only a restore writes the members key into a store without a replica.
   const unused = membersKey == null ? "empty" : "restored";
@@ -28,25 +39,42 @@ export async function ownCandidate({ replica, store, datacenter, formats, readyP
     format: formats.newest,
     hasWorker: includesWorker(heartbeats?.processes ?? []),
     forming: report.forming,
-    members: (report.members?.members ?? []).map(({ id, name }) => ({ name, votes: report.voters.includes(id) })),
+    members: (report.members?.members ?? []).map(({ id, name }) => ({
+      name,
+      votes: report.voters.includes(id),
+    })),
     addressed: report.addressed ?? null,
-    problems: [...(stored == null ? [] : report.problems), ...readyProblems().map(({ message }) => message)],
+    problems: [
+      ...(stored == null ? [] : report.problems),
+      ...readyProblems().map(({ message }) => message),
+    ],
   };
 }
 
-export async function survey(others: Pick<Others, "candidateAt">, listed: Listed): Promise<Surveyed> {
+export async function survey(
+  others: Pick<Others, "candidateAt">,
+  listed: Listed,
+): Promise<Surveyed> {
   try {
     return { ...listed, candidate: await others.candidateAt(listed.peerUrl) };
   } catch (error) {
     const message = whyNot(error);
     const failure =
-      error instanceof PeerRefused ? `refuses the request (${message})` : `does not respond at ${listed.peerUrl} (${message})`;
+      error instanceof PeerRefused
+        ? `refuses the request (${message})`
+        : `does not respond at ${listed.peerUrl} (${message})`;
     return { ...listed, candidate: null, failure };
   }
 }
 
-/** Why the datacenter at this address cannot be the listed one, whatever its state. Null if it can. */
-export function mismatchOf({ name, peerUrl }: Listed, candidate: Candidate, cluster: string): string | null {
+/**
+ * Why the datacenter at this address cannot be the listed one, whatever its state. Null if it can.
+ */
+export function mismatchOf(
+  { name, peerUrl }: Listed,
+  candidate: Candidate,
+  cluster: string,
+): string | null {
   if (candidate.name !== name)
     return `the datacenter at ${peerUrl} has the name ${candidate.name} in its settings, not ${name}: correct the address or the name`;
   if (candidate.cluster !== cluster)
@@ -57,5 +85,8 @@ export function mismatchOf({ name, peerUrl }: Listed, candidate: Candidate, clus
 /** Why a datacenter with an empty or restored store could not complete its join now. */
 export function obstaclesOf(name: string, { hasWorker, problems }: Candidate): readonly string[] {
   const noWorker = `${name} has no worker: run it with \`epoxy start\`, or start \`epoxy worker\` beside its server`;
-  return [...(hasWorker ? [] : [noWorker]), ...problems.map((problem) => `${name} is not ready: ${problem}`)];
+  return [
+    ...(hasWorker ? [] : [noWorker]),
+    ...problems.map((problem) => `${name} is not ready: ${problem}`),
+  ];
 }

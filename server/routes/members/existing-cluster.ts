@@ -1,4 +1,7 @@
-/** The response to `POST /v1/cluster/init` once a listed datacenter is in a cluster, or a cluster takes it for a member. */
+/**
+ * The response to `POST /v1/cluster/init` once a listed datacenter is in a cluster, or a cluster
+ * takes it for a member.
+ */
 import { EpoxyError } from "../../../protocol/errors.ts";
 import type { Candidate } from "../../console/others.ts";
 import type { Surveyed } from "./candidate.ts";
@@ -18,9 +21,14 @@ export type InitResponse = {
   readonly waitingFor: readonly string[];
 };
 
-/** Null if no datacenter that responded is a member. @throws EpoxyError badRequest if they are members of different clusters */
+/**
+ * Null if no datacenter that responded is a member.
+ * @throws EpoxyError badRequest if they are members of different clusters
+ */
 export function existingCluster(all: readonly Surveyed[]): InitResponse | null {
-  const members = all.flatMap(({ candidate }) => (candidate?.state === "member" ? [candidate] : []));
+  const members = all.flatMap(({ candidate }) =>
+    candidate?.state === "member" ? [candidate] : [],
+  );
   const [{ clusterId } = { clusterId: null }] = members;
   if (clusterId === null) return null;
   if (members.some((each) => each.clusterId !== clusterId)) {
@@ -32,7 +40,8 @@ export function existingCluster(all: readonly Surveyed[]): InitResponse | null {
   }
   const known = members.flatMap((each) => each.members);
   const forming = members.every((each) => each.forming);
-  // A write needs a second voter that knows that the cluster is formed, so there was none if all datacenters deny it.
+  // A write needs a second voter that knows that the cluster is formed, so there was none if all
+  // datacenters deny it.
   const hasNeverServed = forming && all.every(({ candidate }) => candidate !== null);
   const outside = all.map((each) => whyOutside(each, known, hasNeverServed));
   return {
@@ -45,18 +54,30 @@ export function existingCluster(all: readonly Surveyed[]): InitResponse | null {
 }
 
 /**
- * The cluster that sends heartbeats to listed datacenters whose stores are empty (RECONFIGURE step 0a). Null if none has sent any for
- * `quietMs`, and all earlier senders may be listed datacenters, as when the stores of a whole cluster are emptied one after the other.
+ * The cluster that sends heartbeats to listed datacenters whose stores are empty
+ * (RECONFIGURE step 0a). Null if none has sent any for `quietMs`, and all earlier senders may be
+ * listed datacenters, as when the stores of a whole cluster are emptied one after the other.
  */
 export function addressingCluster(all: readonly Surveyed[], quietMs: number): InitResponse | null {
-  const addressed = all.flatMap(({ name, candidate }) => (candidate?.addressed == null ? [] : [{ name, ...candidate.addressed }]));
+  const addressed = all.flatMap(({ name, candidate }) =>
+    candidate?.addressed == null ? [] : [{ name, ...candidate.addressed }],
+  );
   for (const clusterId of new Set(addressed.map((each) => each.clusterId))) {
     const members = addressed.filter((each) => each.clusterId === clusterId);
-    const senders = [...new Set(members.flatMap((each) => each.senders))].filter((id) => !members.some((each) => each.id === id));
+    const senders = [...new Set(members.flatMap((each) => each.senders))].filter(
+      (id) => !members.some((each) => each.id === id),
+    );
     // Each listed datacenter that received no request may have been one of these senders.
-    if (senders.length <= all.length - members.length && members.every(({ agoMs }) => agoMs >= quietMs)) continue;
+    if (
+      senders.length <= all.length - members.length &&
+      members.every(({ agoMs }) => agoMs >= quietMs)
+    )
+      continue;
     const outside = [
-      ...members.map(({ name }) => `${name} is a member, but has lost its data: run \`epoxy members rejoin ${name}\` at one that serves`),
+      ...members.map(
+        ({ name }) =>
+          `${name} is a member, but has lost its data: run \`epoxy members rejoin ${name}\` at one that serves`,
+      ),
       "The cluster has members that are not listed, and they have sent heartbeats. If that cluster is gone for good, stop its remaining datacenters, and restart the listed ones",
     ];
     return { clusterId, created: false, forming: false, outside, waitingFor: [] };
@@ -64,13 +85,23 @@ export function addressingCluster(all: readonly Surveyed[], quietMs: number): In
   return null;
 }
 
-function whyOutside({ name, candidate }: Surveyed, known: Candidate["members"], hasNeverServed: boolean): string | null {
+function whyOutside(
+  { name, candidate }: Surveyed,
+  known: Candidate["members"],
+  hasNeverServed: boolean,
+): string | null {
   if (candidate?.state === "member") return null;
   const entries = known.filter((member) => member.name === name);
-  const empty = candidate?.state === "removed" || candidate?.state === "restored" ? "empty its store, and " : "";
-  if (entries.length === 0 || candidate?.state === "removed") return `${name} is not a member: ${empty}add it with \`epoxy members add\``;
-  // The coordinator brings a member without a vote up to date by itself, unless that member has other data.
-  if (candidate === null || (candidate.state === "empty" && entries.some(({ votes }) => !votes))) return null;
+  const empty =
+    candidate?.state === "removed" || candidate?.state === "restored"
+      ? "empty its store, and "
+      : "";
+  if (entries.length === 0 || candidate?.state === "removed")
+    return `${name} is not a member: ${empty}add it with \`epoxy members add\``;
+  // The coordinator brings a member without a vote up to date by itself, unless that member has
+  // other data.
+  if (candidate === null || (candidate.state === "empty" && entries.some(({ votes }) => !votes)))
+    return null;
   if (hasNeverServed)
     return `${name} has lost its data before the cluster served any client: empty the stores of all datacenters, repeat the restore if there was one, and run \`epoxy init\` again`;
   return `${name} is a member, but has lost its data: ${empty}run \`epoxy members rejoin ${name}\``;

@@ -9,15 +9,22 @@ export type InitRequest = { readonly datacenters: readonly Listed[]; readonly si
 
 /** @throws EpoxyError badRequest */
 export function parseInitRequest(body: unknown): InitRequest {
-  const { datacenters: given, single } = Object(body) as { readonly datacenters?: unknown; readonly single?: unknown };
-  if (!Array.isArray(given) || given.length === 0) throw refusal("the list of datacenters is empty");
+  const { datacenters: given, single } = Object(body) as {
+    readonly datacenters?: unknown;
+    readonly single?: unknown;
+  };
+  if (!Array.isArray(given) || given.length === 0)
+    throw refusal("the list of datacenters is empty");
   if (given.length > fixedLimits.votersMax)
-    throw refusal(`at most ${fixedLimits.votersMax} datacenters can vote: list those, and add the others as learners afterwards`);
+    throw refusal(
+      `at most ${fixedLimits.votersMax} datacenters can vote: list those, and add the others as learners afterwards`,
+    );
   if (given.length === 1 && single !== true)
     throw refusal(
       "only one datacenter is listed. List all of them. For a cluster of one, which loses its data with that disk, give --single (in the API: single)",
     );
-  if (given.length > 1 && single === true) throw refusal(`--single is for one datacenter, but ${given.length} are listed`);
+  if (given.length > 1 && single === true)
+    throw refusal(`--single is for one datacenter, but ${given.length} are listed`);
   const datacenters = given.map(parseListed);
   for (const field of ["name", "peerUrl"] as const) {
     const values = datacenters.map((each) => each[field]);
@@ -30,7 +37,8 @@ export function parseInitRequest(body: unknown): InitRequest {
 function parseListed(entry: unknown, index: number): Listed {
   const { name, peerUrl } = Object(entry) as Readonly<Record<string, unknown>>;
   const parsed = parseMember({ name, peerUrl, apiUrl: peerUrl });
-  if (parsed.kind === "refused") throw refusal(`datacenter ${index + 1} of the list: ${parsed.message}`);
+  if (parsed.kind === "refused")
+    throw refusal(`datacenter ${index + 1} of the list: ${parsed.message}`);
   const { member } = parsed;
   if (!isHttpUrl(member.peerUrl) || CONTROL_CHARACTER.test(member.peerUrl))
     throw refusal(`the peerUrl of ${member.name} must be a URL like https://host:7111`);

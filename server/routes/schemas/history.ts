@@ -7,11 +7,19 @@ import { Cursor, InstanceName, JsonValue, open, orNull, Version } from "./primit
 const HistoryEntry = open("HistoryEntry", {
   version: Version,
   value: JsonValue,
-  valueBytes: orNull(Type.Integer(), { description: "The size of the whole value; null for a deletion." }),
-  lease: Type.Optional(orNull(Type.String(), { description: "null: the version had no lease. Absent: that was not recorded." })),
+  valueBytes: orNull(Type.Integer(), {
+    description: "The size of the whole value; null for a deletion.",
+  }),
+  lease: Type.Optional(
+    orNull(Type.String(), {
+      description: "null: the version had no lease. Absent: that was not recorded.",
+    }),
+  ),
   instance: orNull(InstanceName),
   origin: orNull(Type.String(), { description: "The datacenter that proposed the write." }),
-  atMs: orNull(Type.Integer(), { description: "When the write was proposed, in milliseconds since 1970." }),
+  atMs: orNull(Type.Integer(), {
+    description: "When the write was proposed, in milliseconds since 1970.",
+  }),
   isHourOnly: Type.Boolean({
     description: `Whether \`atMs\` is only the start of the hour, as for some writes from before format ${FIRST_FORMAT.changeDetails}.`,
   }),
@@ -24,7 +32,15 @@ export const HistoryResponse = open(
     versions: Type.Array(HistoryEntry),
     earlier: Type.Optional(HistoryEntry),
     cursor: Cursor,
-    reachMs: Type.Optional(Type.Integer({ description: "The time to which the change stream reaches back, in milliseconds since 1970." })),
+    reachMs: Type.Optional(
+      Type.Integer({
+        description:
+          "The time to which the change stream reaches back, in milliseconds since 1970.",
+      }),
+    ),
   },
-  { description: "`earlier` is the next older version, if its value is known. It has no time, and a later page may list it with one." },
+  {
+    description:
+      "`earlier` is the next older version, if its value is known. It has no time, and a later page may list it with one.",
+  },
 );

@@ -9,28 +9,57 @@ const description = "How long the lease lasts without a renewal.";
 const Ttl = Type.Integer({ description });
 export const LeaseParameter = Type.Object({ id: LeaseId });
 export const GrantBody = closed("GrantRequest", {
-  ttlMs: Type.Integer({ minimum: defaultLimits.leaseTtlMsMin, maximum: fixedLimits.leaseTtlMsMax, description }),
-  forKey: Type.Optional(Type.Boolean({ description: "The lease only gives one key a TTL, and may be released once it has no key." })),
+  ttlMs: Type.Integer({
+    minimum: defaultLimits.leaseTtlMsMin,
+    maximum: fixedLimits.leaseTtlMsMax,
+    description,
+  }),
+  forKey: Type.Optional(
+    Type.Boolean({
+      description: "The lease only gives one key a TTL, and may be released once it has no key.",
+    }),
+  ),
   replaces: Type.Optional(LeaseId),
 });
 export const GrantResponse = open("GrantResponse", {
   id: LeaseId,
   ttlMs: Ttl,
-  tokenBase: Type.Integer({ description: "A key with this lease has the fencing token tokenBase + version." }),
-  canRelease: Type.Optional(Type.Boolean({ description: "With forKey: whether the format of the cluster allows a release." })),
+  tokenBase: Type.Integer({
+    description: "A key with this lease has the fencing token tokenBase + version.",
+  }),
+  canRelease: Type.Optional(
+    Type.Boolean({
+      description: "With forKey: whether the format of the cluster allows a release.",
+    }),
+  ),
 });
 export const RenewResponse = open("RenewResponse", { ttlMs: Ttl });
 export const RevokeResponse = open("RevokeResponse", {
   ended: Type.Boolean({ description: "false: the lease had already expired or been revoked." }),
 });
 export const ReleaseQuery = Type.Object({
-  keepShort: Type.Optional(Type.Boolean({ description: "Leave a lease of up to an hour to expire, unless half of their limit is used." })),
+  keepShort: Type.Optional(
+    Type.Boolean({
+      description: "Leave a lease of up to an hour to expire, unless half of their limit is used.",
+    }),
+  ),
 });
 export const ReleaseResponse = open("ReleaseResponse", {
   ended: Type.Boolean({
     description: `false: the lease is in use, was not granted with forKey or had already ended, or the cluster is below format ${FIRST_FORMAT.releaseLease}.`,
   }),
 });
-const lease = { id: LeaseId, ttlMs: Ttl, leftMs: Type.Integer({ description: "About how long it lasts if nobody renews it." }) };
-export const LeaseResponse = open("LeaseResponse", { ...lease, keys: Type.Array(JsonBytes), cursor: Cursor });
-export const LeasesResponse = open("LeasesResponse", { leases: Type.Array(open("Lease", lease)), cursor: Cursor });
+const lease = {
+  id: LeaseId,
+  ttlMs: Ttl,
+  leftMs: Type.Integer({ description: "About how long it lasts if nobody renews it." }),
+};
+export const LeaseResponse = open("LeaseResponse", {
+  ...lease,
+  keys: Type.Array(JsonBytes),
+  cursor: Cursor,
+});
+export const LeasesResponse = open("LeasesResponse", {
+  leases: Type.Array(open("Lease", lease)),
+  cursor: Cursor,
+});

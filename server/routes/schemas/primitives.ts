@@ -1,14 +1,24 @@
-/** The schemas that several subjects share. A schema with a `title` becomes a named type in generated clients. */
+/**
+ * The schemas that several subjects share. A schema with a `title` becomes a named type in
+ * generated clients.
+ */
 import { type TProperties, type TSchema, type TSchemaOptions, Type } from "typebox";
 import { ERRORS } from "../../../protocol/errors.ts";
 
 /** An object of a request. The server refuses fields that it does not know. */
-export const closed = <Fields extends TProperties>(title: string, fields: Fields, options: TSchemaOptions = {}) =>
-  Type.Object(fields, { title, additionalProperties: false, ...options });
+export const closed = <Fields extends TProperties>(
+  title: string,
+  fields: Fields,
+  options: TSchemaOptions = {},
+) => Type.Object(fields, { title, additionalProperties: false, ...options });
 /** An object of a response. Later releases may add fields. */
-export const open = <Fields extends TProperties>(title: string, fields: Fields, options: TSchemaOptions = {}) =>
-  Type.Object(fields, { title, ...options });
-export const orNull = <Schema extends TSchema>(schema: Schema, options: TSchemaOptions = {}) => Type.Union([schema, Type.Null()], options);
+export const open = <Fields extends TProperties>(
+  title: string,
+  fields: Fields,
+  options: TSchemaOptions = {},
+) => Type.Object(fields, { title, ...options });
+export const orNull = <Schema extends TSchema>(schema: Schema, options: TSchemaOptions = {}) =>
+  Type.Union([schema, Type.Null()], options);
 export const oneOfTexts = (texts: readonly string[], options: TSchemaOptions = {}) =>
   Type.Union(
     texts.map((text) => Type.Literal(text)),
@@ -22,15 +32,21 @@ export const JsonBytes = Type.Union([Type.String(), Base64Bytes], {
 });
 export const JsonValue = Type.Union([Type.String(), Base64Bytes, Type.Null()], {
   title: "JsonValue",
-  description: "A string stands for its UTF-8 bytes. Other bytes are written in base64. null: the key is absent.",
+  description:
+    "A string stands for its UTF-8 bytes. Other bytes are written in base64. null: the key is absent.",
 });
-export const Version = Type.Integer({ minimum: 0, description: "Counts the executed changes of the key, and never repeats for it." });
+export const Version = Type.Integer({
+  minimum: 0,
+  description: "Counts the executed changes of the key, and never repeats for it.",
+});
 export const InstanceName = Type.String({ description: "R.SLOT", pattern: "^[0-9]+\\.[0-9]+$" });
 export const LeaseId = Type.String({
   pattern: "^[0-9a-f]{32}$",
   description: "The id of a lease. Its keys are deleted when it expires or is revoked.",
 });
-export const Cursor = orNull(Type.String(), { description: "Of the next page; null at the end of the list." });
+export const Cursor = orNull(Type.String(), {
+  description: "Of the next page; null at the end of the list.",
+});
 
 export const ErrorDetails = open(
   "ErrorDetails",
@@ -44,7 +60,9 @@ export const ErrorDetails = open(
           "Narrows the code: formatTooOld, redisPermissions, clientCertificate, leaseLimit, longLeaseLimit or busyKeys. Later releases may add reasons.",
       }),
     ),
-    unknownField: Type.Optional(Type.String({ description: "The query parameter or field that this server does not know." })),
+    unknownField: Type.Optional(
+      Type.String({ description: "The query parameter or field that this server does not know." }),
+    ),
     instance: Type.Optional(InstanceName),
     version: Type.Optional(Version),
   },
@@ -52,8 +70,19 @@ export const ErrorDetails = open(
 );
 export const ErrorResponse = open("ErrorResponse", { error: ErrorDetails });
 
-/** A response for `documented.response` that is more than a JSON body. `content` has a schema for each media type. */
-export function described(description: string, content: Readonly<Record<string, object>>, headers: TProperties = {}): object {
+/**
+ * A response for `documented.response` that is more than a JSON body. `content` has a schema for
+ * each media type.
+ */
+export function described(
+  description: string,
+  content: Readonly<Record<string, object>>,
+  headers: TProperties = {},
+): object {
   const media = Object.entries(content).map(([type, schema]) => [type, { schema }]);
-  return { description, headers, ...(media.length === 0 ? { type: "null" } : { content: Object.fromEntries(media) }) };
+  return {
+    description,
+    headers,
+    ...(media.length === 0 ? { type: "null" } : { content: Object.fromEntries(media) }),
+  };
 }

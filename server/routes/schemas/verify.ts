@@ -12,7 +12,9 @@ const RecordDifference = open("RecordDifference", {
 const VerifiedDatacenter = open("VerifiedDatacenter", {
   id: Type.Integer(),
   name: Type.String(),
-  hasLostRecords: Type.Boolean({ description: "Whether it has proof of a loss, and so serves no clients." }),
+  hasLostRecords: Type.Boolean({
+    description: "Whether it has proof of a loss, and so serves no clients.",
+  }),
   unverified: orNull(Type.String(), { description: "Why this page was not compared there." }),
 });
 
@@ -20,8 +22,12 @@ export const VerifyResponse = open("VerifiedPage", {
   differences: Type.Array(RecordDifference),
   datacenters: Type.Array(VerifiedDatacenter),
   records: Type.Integer({ description: "The number of records in this page." }),
-  changing: Type.Integer({ description: "How many of them were written too often to be compared." }),
-  total: orNull(Type.Integer(), { description: "About how many records all pages have. Only the first page tells." }),
+  changing: Type.Integer({
+    description: "How many of them were written too often to be compared.",
+  }),
+  total: orNull(Type.Integer(), {
+    description: "About how many records all pages have. Only the first page tells.",
+  }),
   cursor: Cursor,
 });
 export type VerifyResponse = Static<typeof VerifyResponse>;

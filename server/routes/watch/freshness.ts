@@ -1,12 +1,21 @@
-/** Bounds the staleness of watches that request progress events, by the position of the change stream after each read barrier. */
+/**
+ * Bounds the staleness of watches that request progress events, by the position of the change
+ * stream after each read barrier.
+ */
 
 import type { AppDeps } from "../../http/app-deps.ts";
 import { logAndReturn } from "../../telemetry/dropped-errors.ts";
 
-/** Barriers are more frequent while reads with a bounded age need that. Watches get about one progress event a second. */
+/**
+ * Barriers are more frequent while reads with a bounded age need that. Watches get about one
+ * progress event a second.
+ */
 const APART_MS_MIN = 900;
 
-/** The changes up to `position` include every write that was acknowledged before `requestedMs`, by this process's clock. */
+/**
+ * The changes up to `position` include every write that was acknowledged before `requestedMs`, by
+ * this process's clock.
+ */
 export type Mark = { readonly position: number; readonly requestedMs: number };
 export type Freshness = {
   /** The last mark, while there are followers. null: none yet. */
@@ -15,7 +24,11 @@ export type Freshness = {
   follow(): () => void;
 };
 
-export function createFreshness({ replica, store, log }: Pick<AppDeps, "replica" | "store" | "log">): Freshness {
+export function createFreshness({
+  replica,
+  store,
+  log,
+}: Pick<AppDeps, "replica" | "store" | "log">): Freshness {
   let followers = 0;
   let unsubscribe = (): void => {};
   let latest: Mark | null = null;

@@ -1,9 +1,11 @@
 /**
- * Turns executed changes into events, which all watchers of this process share. It polls the store's change stream only while a watcher
- * waits, with at most one read in flight for each position.
+ * Turns executed changes into events, which all watchers of this process share. It polls the
+ * store's change stream only while a watcher waits, with at most one read in flight for each
+ * position.
  *
- * Each change is cached under the position of its predecessor, so a watcher cannot skip one: at a gap, it reads the store. The cache evicts
- * in insertion order, and is cleared after a failed read or a pause, since a store that is rolled back reuses its positions.
+ * Each change is cached under the position of its predecessor, so a watcher cannot skip one: at a
+ * gap, it reads the store. The cache evicts in insertion order, and is cleared after a failed read
+ * or a pause, since a store that is rolled back reuses its positions.
  */
 import { setImmediate as othersTurn } from "node:timers/promises";
 import { changeBytes, sumOf } from "../../../proposals/core/page-size.ts";
@@ -18,18 +20,30 @@ import { assertActive } from "../active.ts";
 
 /** The interval at which the store is polled for changes. Writes do not wait for it. */
 const POLL_MS = 50;
-/** After this many polls without a change the watchers get an empty result, so that they can send a heartbeat. */
+/**
+ * After this many polls without a change the watchers get an empty result, so that they can send a
+ * heartbeat.
+ */
 const POLLS = 5;
 /** The most changes in a page. It also ends at `limits.watchPageBytes`. */
 const PAGE_CHANGES = 16;
-/** Limits concurrent page reads. After a restart all watchers reconnect together, and they share one store connection. */
+/**
+ * Limits concurrent page reads. After a restart all watchers reconnect together, and they share one
+ * store connection.
+ */
 const PAGES_AT_ONCE = 4;
-/** The cache is cleared after this long without a read, since a store that is rolled back reuses its positions. */
+/**
+ * The cache is cleared after this long without a read, since a store that is rolled back reuses its
+ * positions.
+ */
 const TRUSTED_MS = 1_000;
 /** About what a change and each of its events take in memory, without keys and values. */
 const ENTRY_BYTES = 250;
 
-/** `text` serializes the event once, for all watchers. It can include the key's previous state, if that is known. */
+/**
+ * `text` serializes the event once, for all watchers. It can include the key's previous state, if
+ * that is known.
+ */
 type WatchEvent = { readonly key: Key; readonly text: (withPrevious: boolean) => Buffer };
 type WatchedChange = {
   readonly previous: string;
@@ -39,11 +53,16 @@ type WatchedChange = {
 };
 
 export type RecentChanges = {
-  /** The next changes, or an empty list when none came for a while. null when the store no longer keeps that position. */
+  /**
+   * The next changes, or an empty list when none came for a while. null when the store no longer
+   * keeps that position.
+   */
   after(position: string): Promise<readonly WatchedChange[] | null>;
 };
 
-export function createRecentChanges(deps: Pick<AppDeps, "store" | "clock" | "replica" | "limits">): RecentChanges {
+export function createRecentChanges(
+  deps: Pick<AppDeps, "store" | "clock" | "replica" | "limits">,
+): RecentChanges {
   const { store, clock, limits } = deps;
   const kept = createChangeCache(limits);
   const readings = new Map<string, Promise<readonly WatchedChange[] | null>>();
@@ -58,12 +77,18 @@ export function createRecentChanges(deps: Pick<AppDeps, "store" | "clock" | "rep
       if (found === null) return null;
       const { changes } = found;
       readMs = clock.monotonicMs();
-      const isFull = changes.length === PAGE_CHANGES || sumOf(changes.map(({ change }) => changeBytes(change))) >= limits.watchPageBytes;
+      const isFull =
+        changes.length === PAGE_CHANGES ||
+        sumOf(changes.map(({ change }) => changeBytes(change))) >= limits.watchPageBytes;
       if (!isFull) newest = changes.at(-1)?.position ?? position;
       if (changes.length === 0) return [];
       const stream = streamName(deps);
       const watched = changes.map((one, i) =>
-        toWatched(one.change, { stream, previous: changes[i - 1]?.position ?? position, position: one.position }),
+        toWatched(one.change, {
+          stream,
+          previous: changes[i - 1]?.position ?? position,
+          position: one.position,
+        }),
       );
       kept.add(watched);
     }
@@ -72,7 +97,8 @@ export function createRecentChanges(deps: Pick<AppDeps, "store" | "clock" | "rep
   const poll = async (position: string) => {
     for (let polls = 0; polls < POLLS; polls++) {
       if (polls > 0 || position === newest) await clock.sleep(POLL_MS);
-      // A replica that was removed or is resyncing executes nothing. Its watchers must move to another datacenter.
+      // A replica that was removed or is resyncing executes nothing. Its watchers must move to
+      // another datacenter.
       assertActive(deps);
       const found = await withPermit(() => page(position));
       if (found === null || found.length > 0) return found;
@@ -104,7 +130,10 @@ export function createRecentChanges(deps: Pick<AppDeps, "store" | "clock" | "rep
   };
 }
 
-/** Caches the most recently read changes, for watchers that lag slightly and for many that reconnect at once. */
+/**
+ * Caches the most recently read changes, for watchers that lag slightly and for many that reconnect
+ * at once.
+ */
 function createChangeCache(limits: Limits) {
   const byPrevious = new Map<string, WatchedChange>();
   let keptBytes = 0;
@@ -113,14 +142,19 @@ function createChangeCache(limits: Limits) {
     after(position: string): readonly WatchedChange[] {
       const found: WatchedChange[] = [];
       let bytes = 0;
-      for (let next = byPrevious.get(position); next !== undefined && bytes < limits.watchPageBytes; next = byPrevious.get(next.position)) {
+      for (
+        let next = byPrevious.get(position);
+        next !== undefined && bytes < limits.watchPageBytes;
+        next = byPrevious.get(next.position)
+      ) {
         found.push(next);
         bytes += next.bytes;
       }
       return found;
     },
     add(changes: readonly WatchedChange[]): void {
-      // Old changes are dropped before the new ones are added, so that the new ones are kept whatever their size.
+      // Old changes are dropped before the new ones are added, so that the new ones are kept
+      // whatever their size.
       for (const { previous, bytes } of byPrevious.values()) {
         if (keptBytes <= limits.watchKeptBytes) break;
         byPrevious.delete(previous);
@@ -140,12 +174,17 @@ function createChangeCache(limits: Limits) {
 }
 
 /**
- * One event for each value that the change wrote. The id of the last event is the change's position. The id of an earlier one also counts
- * the events up to it, so that a watcher that resumes in the middle of a change gets every event exactly once.
+ * One event for each value that the change wrote. The id of the last event is the change's
+ * position. The id of an earlier one also counts the events up to it, so that a watcher that
+ * resumes in the middle of a change gets every event exactly once.
  */
-function toWatched(change: Change, at: { readonly stream: string; readonly previous: string; readonly position: string }): WatchedChange {
+function toWatched(
+  change: Change,
+  at: { readonly stream: string; readonly previous: string; readonly position: string },
+): WatchedChange {
   const { stream, previous, position } = at;
-  // The closures below must not capture `change`: they would retain its deleted values, which `bytes` does not count.
+  // The closures below must not capture `change`: they would retain its deleted values, which
+  // `bytes` does not count.
   const { instance, previous: replaced } = change;
   const states = change.writes.flatMap((write) => (write.kind === "value" ? [write] : []));
   const values = states.flatMap(({ id, record }, i) =>
@@ -155,19 +194,33 @@ function toWatched(change: Change, at: { readonly stream: string; readonly previ
     const make = (more: object) => {
       const id = `${stream}:${i === values.length - 1 ? position : `${previous}/${i + 1}`}`;
       const data = { ...entryToJson({ key, ...state }), instance: instanceName(instance), ...more };
-      return unpooled(Buffer.from(`event: ${state.value === null ? "delete" : "put"}\nid: ${id}\ndata: ${JSON.stringify(data)}\n\n`));
+      return unpooled(
+        Buffer.from(
+          `event: ${state.value === null ? "delete" : "put"}\nid: ${id}\ndata: ${JSON.stringify(data)}\n\n`,
+        ),
+      );
     };
     const texts = new Map<boolean, Buffer>();
     const text = (withPrevious: boolean) => {
       const hasMore = withPrevious && before !== undefined;
-      const known = texts.get(hasMore) ?? make(hasMore ? { previous: { ...before, value: valueToJson(before.value) } } : {});
+      const known =
+        texts.get(hasMore) ??
+        make(hasMore ? { previous: { ...before, value: valueToJson(before.value) } } : {});
       texts.set(hasMore, known);
       return known;
     };
     return { key, text };
   });
-  const sizes = values.map(({ key, state, before }) => key.length + (state.value?.length ?? 0) + (before?.value?.length ?? 0));
-  return { previous, position, events, bytes: sizes.reduce((sum, size) => sum + ENTRY_BYTES + size, ENTRY_BYTES) };
+  const sizes = values.map(
+    ({ key, state, before }) =>
+      key.length + (state.value?.length ?? 0) + (before?.value?.length ?? 0),
+  );
+  return {
+    previous,
+    position,
+    events,
+    bytes: sizes.reduce((sum, size) => sum + ENTRY_BYTES + size, ENTRY_BYTES),
+  };
 }
 
 /** A FIFO semaphore: runs at most `most` functions concurrently. */

@@ -20,7 +20,10 @@ function newFolder(t: TestContext): string {
 
 test("by default all parts run five times after the full warm-up, and parts always run in one order", () => {
   const { parts, pairs, warmUp } = settingsOf({});
-  assert.deepEqual([parts, pairs, warmUp], [["machine", "three", "loss", "five"], 5, { writes: 100_000, single: 20_000 }]);
+  assert.deepEqual(
+    [parts, pairs, warmUp],
+    [["machine", "three", "loss", "five"], 5, { writes: 100_000, single: 20_000 }],
+  );
   assert.deepEqual(settingsOf({ parts: "five,machine" }).parts, ["machine", "five"]);
 });
 
@@ -35,9 +38,15 @@ test("the loss of a region has a short warm-up only when it runs alone", () => {
 });
 
 test("the stored results still print", () => {
-  const headings = { "three-regions": ["Three regions", "Epoxy's servers"], "five-regions": ["Five regions"], faults: ["A fault"] };
+  const headings = {
+    "three-regions": ["Three regions", "Epoxy's servers"],
+    "five-regions": ["Five regions"],
+    faults: ["A fault"],
+  };
   for (const [name, own] of Object.entries(headings)) {
-    const report = reportOf(readResults(join(packageRoot, "bench", "results", `etcd-${name}.json`)));
+    const report = reportOf(
+      readResults(join(packageRoot, "bench", "results", `etcd-${name}.json`)),
+    );
     for (const heading of own) assert.match(report, new RegExp(`### ${heading}`));
     assert.doesNotMatch(report, /NaN|undefined/);
   }
@@ -45,7 +54,10 @@ test("the stored results still print", () => {
 
 test("a wrong option is refused by name", () => {
   for (const [options, message] of [
-    [{ parts: "machine,four" }, /--parts has no part "four": choose from machine, three, loss, five/],
+    [
+      { parts: "machine,four" },
+      /--parts has no part "four": choose from machine, three, loss, five/,
+    ],
     [{ only: "reads", parts: "loss" }, /leave loss out of --parts/],
     [{ parts: "" }, /--parts has no part ""/],
     [{ only: "writes" }, /--only takes reads or tail/],
@@ -65,7 +77,10 @@ test("the charts are redrawn from the JSON file, and other files are refused", (
   const results = resultsOf([regionRunOf(null, "region-write-1", 0, [60, 60, 80])]);
   assert.throws(() => readResults(file), /cannot read results from .*ENOENT/);
   writeResults(file, results);
-  assert.equal(readFileSync(writeCharts(file, readResults(file))[0] ?? "", "utf8"), chartOf(results));
+  assert.equal(
+    readFileSync(writeCharts(file, readResults(file))[0] ?? "", "utf8"),
+    chartOf(results),
+  );
   writeResults(file, resultsOf([], { losses: [lossOf("epoxy", 0, 100, 2_000)] }));
   assert.deepEqual(writeCharts(file, readResults(file)), [file.replace(".json", "-loss.svg")]);
   writeFileSync(file, "{}");
@@ -75,7 +90,8 @@ test("the charts are redrawn from the JSON file, and other files are refused", (
 test("another version than etcd 3.6 is refused in ETCD, and skipped on PATH", (t) => {
   const folder = newFolder(t);
   const path = join(folder, "etcd");
-  const install = (version: string) => writeFileSync(path, `#!/bin/sh\necho "etcd Version: ${version}"\n`, { mode: 0o755 });
+  const install = (version: string) =>
+    writeFileSync(path, `#!/bin/sh\necho "etcd Version: ${version}"\n`, { mode: 0o755 });
   const warned = t.mock.method(console, "error", () => undefined);
   assert.throws(() => findEtcd({ ETCD: path }), /is not a working etcd/);
   install("3.4.23");
@@ -83,5 +99,6 @@ test("another version than etcd 3.6 is refused in ETCD, and skipped on PATH", (t
   assert.notEqual(findEtcd({ PATH: folder })?.path, path);
   assert.match(warned.mock.calls[0]?.arguments[0], /is etcd 3\.4\.23, and is skipped/);
   install("3.6.1");
-  for (const env of [{ ETCD: path }, { PATH: folder }]) assert.deepEqual(findEtcd(env), { path, version: "3.6.1" });
+  for (const env of [{ ETCD: path }, { PATH: folder }])
+    assert.deepEqual(findEtcd(env), { path, version: "3.6.1" });
 });

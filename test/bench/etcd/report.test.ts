@@ -26,7 +26,9 @@ describe("the network", () => {
   test("etcd takes a turn in each round and leads in each region, whatever the number of rounds", () => {
     for (const all of Object.values(regionsOf)) {
       for (let rounds = 1; rounds <= 7; rounds++) {
-        const leaders = Array.from({ length: rounds }, (_, round) => leadersOfRound(all, round, rounds));
+        const leaders = Array.from({ length: rounds }, (_, round) =>
+          leadersOfRound(all, round, rounds),
+        );
         assert.ok(leaders.every((each) => each.length > 0));
         assert.deepEqual(new Set(leaders.flat()), new Set(all));
         assert.equal(leaders.flat().length, Math.max(rounds, all.length));
@@ -45,7 +47,11 @@ describe("the report", () => {
       runOf("epoxy", "write-64", "warm-up", { requests: 2 }),
     ];
     assertHasRows(
-      resultsOf([...early, ...writes("etcd", [1_000, 4_000, 2_000]), ...writes("epoxy", [1_000, 3_800, 1_000, 9_000])]),
+      resultsOf([
+        ...early,
+        ...writes("etcd", [1_000, 4_000, 2_000]),
+        ...writes("epoxy", [1_000, 3_800, 1_000, 9_000]),
+      ]),
       "| writes, 64 clients: requests a second | etcd | 0.95 (0.50 to 1.00) |\n",
       "| writes, 64 clients: requests a second | 1,000 (500 to 2,000) | 1,200 (500 to 4,500) | 0.95 (0.50 to 1.00) |",
       "| writes, 64 clients: requests a second | 400 | 100 | 0.25 |",
@@ -65,11 +71,22 @@ describe("the report", () => {
   });
 
   test("compares the bytes of each build with etcd's, and names the baseline's commit", () => {
-    const runs = [runOf("baseline", "batch-bytes", 0, { peerBytes: 170e6 }), runOf("epoxy", "batch-bytes", 0, { peerBytes: 85e6 })];
+    const runs = [
+      runOf("baseline", "batch-bytes", 0, { peerBytes: 170e6 }),
+      runOf("epoxy", "batch-bytes", 0, { peerBytes: 85e6 }),
+    ];
     const etcd = runOf("etcd", "batch-bytes", 0, { peerBytes: 170e6 });
     const baseline = "1234567";
-    assertHasRows(resultsOf([...runs, etcd], { baseline }), "| Epoxy at 1234567 | Epoxy |\n", "each key | etcd | 1.00 | 0.50 |\n");
-    assertHasRows(resultsOf(runs, { baseline }), "each key | etcd | not measured | not measured |\n", "| not measured | 340 | 170 |");
+    assertHasRows(
+      resultsOf([...runs, etcd], { baseline }),
+      "| Epoxy at 1234567 | Epoxy |\n",
+      "each key | etcd | 1.00 | 0.50 |\n",
+    );
+    assertHasRows(
+      resultsOf(runs, { baseline }),
+      "each key | etcd | not measured | not measured |\n",
+      "| not measured | 340 | 170 |",
+    );
   });
 
   test("compares optimistic and bounded reads with etcd's serializable reads, and with the baseline", () => {
@@ -78,9 +95,16 @@ describe("the report", () => {
       runOf("epoxy", `read-${mode}-64`, 0, { requests: 6_000 }),
     ]);
     assertHasRows(
-      resultsOf([...runs, runOf("etcd", "read-local-64", 0, { requests: 4_000 }), runOf("epoxy", "read-local-1", 0)], {
-        baseline: "1234567",
-      }),
+      resultsOf(
+        [
+          ...runs,
+          runOf("etcd", "read-local-64", 0, { requests: 4_000 }),
+          runOf("epoxy", "read-local-1", 0),
+        ],
+        {
+          baseline: "1234567",
+        },
+      ),
       "| Epoxy at 1234567 / etcd | Epoxy / etcd | Epoxy / Epoxy at 1234567 |\n",
       "| optimistic reads of 10,000 keys, 64 clients: requests a second | 2,000 | 1,000 | 3,000 | 0.50 | 1.50 | 3.00 |",
       "| bounded reads of 10,000 keys, 64 clients: requests a second | etcd's serializable reads | 0.50 | 1.50 |",
@@ -90,7 +114,9 @@ describe("the report", () => {
 
   test("has the idle CPU time and a server's memory", () => {
     assertHasRows(
-      resultsOf([], { usage: [{ candidate: "epoxy", idleCpuPercent: 2.5, serverMiB: [90, 100, 120] }] }),
+      resultsOf([], {
+        usage: [{ candidate: "epoxy", idleCpuPercent: 2.5, serverMiB: [90, 100, 120] }],
+      }),
       "| Epoxy | 2.5 | 100 (90 to 120) |",
     );
   });
@@ -98,7 +124,9 @@ describe("the report", () => {
   test("has the figures of a fault at each survivor, and keeps etcd's leader and follower apart", () => {
     const atFollower = { ...lossOf("etcd", 0, 60, 100), isAtFollower: true };
     assertHasRows(
-      resultsOf([], { losses: [lossOf("etcd", 0, 2_000, 2_000), atFollower, lossOf("epoxy", 0, 282, 3_000)] }),
+      resultsOf([], {
+        losses: [lossOf("etcd", 0, 2_000, 2_000), atFollower, lossOf("epoxy", 0, 282, 3_000)],
+      }),
       "| fault | writes to | Epoxy | etcd, at the leader | etcd, at a follower |",
       "| kill | the shared key | 3,000 | 2,000 | 100 |",
       "| kill | the shared key | 3,010 | 2,010 | 110 |",
@@ -114,9 +142,23 @@ describe("the report", () => {
   });
 
   test("sums the activity of Epoxy's servers over the rounds", () => {
-    const activity = { elapsedMs: 1_000, ranMs: 300, waitedMs: 200, fastCommits: 50, slowCommits: 4, hedges: 1, recoveries: 0 };
-    const runs = [0, 1].map((round) => ({ ...regionRunOf(null, "region-write-16", round, [70, 70, 80]), activity }));
-    assertHasRows(resultsOf(runs), "| writes, 16 clients a region | Epoxy | 30 | 20 | 100 | 8 | 2 | 0 |");
+    const activity = {
+      elapsedMs: 1_000,
+      ranMs: 300,
+      waitedMs: 200,
+      fastCommits: 50,
+      slowCommits: 4,
+      hedges: 1,
+      recoveries: 0,
+    };
+    const runs = [0, 1].map((round) => ({
+      ...regionRunOf(null, "region-write-16", round, [70, 70, 80]),
+      activity,
+    }));
+    assertHasRows(
+      resultsOf(runs),
+      "| writes, 16 clients a region | Epoxy | 30 | 20 | 100 | 8 | 2 | 0 |",
+    );
   });
 
   test("has each region, and the mean multiple of the limit, for each place of etcd's leader", () => {
@@ -141,7 +183,12 @@ describe("the report", () => {
     });
     const bounded = { ...readOf(null, "bounded", 0.6), localShare: 0.97 };
     assertHasRows(
-      resultsOf([readOf(null, "local", 0.5), bounded, readOf("VA", "local", 0.4), readOf("VA", "linearizable", 60)]),
+      resultsOf([
+        readOf(null, "local", 0.5),
+        bounded,
+        readOf("VA", "local", 0.4),
+        readOf("VA", "linearizable", 60),
+      ]),
       "| three regions, reads with maxAgeMs=1000: served locally | all such reads | 0.97 |\n",
       "| three regions, reads with maxAgeMs=1000: p50 | a local read | 1.20 |\n",
       "| maxAgeMs=1000 | Epoxy | 0.6/1.2 | 0.6/1.2 | 0.6/1.2 | 1.20 | 97.0 |",
@@ -150,28 +197,48 @@ describe("the report", () => {
   });
 
   test("pools the share of local reads over all rounds, instead of taking their median", () => {
-    const runs = [1, 1, 0.7].map((localShare, round) => ({ ...regionRunOf(null, "region-read-bounded", round, [1, 1, 1]), localShare }));
+    const runs = [1, 1, 0.7].map((localShare, round) => ({
+      ...regionRunOf(null, "region-read-bounded", round, [1, 1, 1]),
+      localShare,
+    }));
     assertHasRows(resultsOf(runs), "served locally | all such reads | 0.90 |\n");
   });
 
   test("shows failed requests, also those of a warm-up, and incidents", () => {
-    const results = resultsOf([runOf("epoxy", "batch", "warm-up", { failed: 7, firstError: "429 a|b\nc" })], { incidents: ["dc-1 died"] });
-    assertHasRows(results, "| machine, batch, warm-up | Epoxy | 429 a\\|b c | 7 |", "**Incident.** dc-1 died");
+    const results = resultsOf(
+      [runOf("epoxy", "batch", "warm-up", { failed: 7, firstError: "429 a|b\nc" })],
+      { incidents: ["dc-1 died"] },
+    );
+    assertHasRows(
+      results,
+      "| machine, batch, warm-up | Epoxy | 429 a\\|b c | 7 |",
+      "**Incident.** dc-1 died",
+    );
     assert.doesNotMatch(reportOf(results), /No request failed/);
   });
 });
 
 describe("the chart", () => {
   test("has bars in proportion to the latencies, and a limit for each region", () => {
-    const runs = [regionRunOf(null, "region-write-1", 0, [60, 60, 80]), regionRunOf("CA", "region-write-1", 0, [60, 120, 200])];
+    const runs = [
+      regionRunOf(null, "region-write-1", 0, [60, 60, 80]),
+      regionRunOf("CA", "region-write-1", 0, [60, 120, 200]),
+    ];
     const panel = chartOf(resultsOf(runs))?.split("3 regions")[1] ?? "";
-    const bars = [...panel.matchAll(/<rect class="(\w+)".* height="([\d.]+)"/g)].map(([, kind, height]) => `${kind} ${height}`);
+    const bars = [...panel.matchAll(/<rect class="(\w+)".* height="([\d.]+)"/g)].map(
+      ([, kind, height]) => `${kind} ${height}`,
+    );
     assert.deepEqual(bars, ["epoxy 45", "etcd 45", "epoxy 45", "etcd 90", "epoxy 60", "etcd 150"]);
     assert.equal(panel.match(/class="limit"/g)?.length, 3);
   });
 
   test("of a loss has the median round of the slower survivor, and describes the slowest writes", () => {
-    const chart = lossChartOf(resultsOf([], { losses: [400, 1_000, 1_600].map((ms, round) => lossOf("epoxy", round, ms, 10_000)) })) ?? "";
+    const chart =
+      lossChartOf(
+        resultsOf([], {
+          losses: [400, 1_000, 1_600].map((ms, round) => lossOf("epoxy", round, ms, 10_000)),
+        }),
+      ) ?? "";
     const curves = [...chart.matchAll(/<polyline class="(\w+)" points="[\d.]+,([\d.]+)"/g)].map(
       ([, keys, y]) => [keys, Number(y)] as const,
     );
@@ -179,12 +246,17 @@ describe("the chart", () => {
       curves.map(([keys]) => keys),
       ["fresh", "contended"],
     );
-    const [, oneSecond, tenSeconds] = [...chart.matchAll(/class="grid" d="M[\d.]+ ([\d.]+)/g)].map(([, y]) => Number(y));
+    const [, oneSecond, tenSeconds] = [...chart.matchAll(/class="grid" d="M[\d.]+ ([\d.]+)/g)].map(
+      ([, y]) => Number(y),
+    );
     assert.deepEqual(
       curves.map(([, y]) => y),
       [oneSecond, tenSeconds],
     );
-    assert.match(chart, /<desc>The region is killed \(Epoxy\). Slowest: 1.01 s fresh, 10.01 s shared/);
+    assert.match(
+      chart,
+      /<desc>The region is killed \(Epoxy\). Slowest: 1.01 s fresh, 10.01 s shared/,
+    );
     assert.doesNotMatch(chart, /NaN|undefined/);
     assert.equal(lossChartOf(resultsOf([])), null);
   });

@@ -19,20 +19,59 @@ export function resultsOf(runs: Run[], changes: Partial<Results> = {}): Results 
   };
 }
 
-export function runOf(candidate: Run["candidate"], workload: string, round: Run["round"], changes: Partial<Run> = {}): Run {
-  const measured = { requests: 1_000, p50Ms: 1, p99Ms: 2, seconds: 2, failed: 0, firstError: "", endpoints: [] };
+export function runOf(
+  candidate: Run["candidate"],
+  workload: string,
+  round: Run["round"],
+  changes: Partial<Run> = {},
+): Run {
+  const measured = {
+    requests: 1_000,
+    p50Ms: 1,
+    p99Ms: 2,
+    seconds: 2,
+    failed: 0,
+    firstError: "",
+    endpoints: [],
+  };
   const cpuMs = { store: 1_000, temporal: 10, generator: 100, relay: 0 };
-  return { part: "machine", candidate, workload, round, leader: null, cpuMs, ...measured, ...changes };
+  return {
+    part: "machine",
+    candidate,
+    workload,
+    round,
+    leader: null,
+    cpuMs,
+    ...measured,
+    ...changes,
+  };
 }
 
 /** A run in three regions, whose p99 is twice its p50. */
-export function regionRunOf(leader: Run["leader"], workload: string, round: number, p50sMs: readonly number[]): Run {
+export function regionRunOf(
+  leader: Run["leader"],
+  workload: string,
+  round: number,
+  p50sMs: readonly number[],
+): Run {
   const endpoints = p50sMs.map((p50Ms) => ({ requests: 10, p50Ms, p99Ms: 2 * p50Ms }));
-  return runOf(leader === null ? "epoxy" : "etcd", workload, round, { part: "three", leader, endpoints });
+  return runOf(leader === null ? "epoxy" : "etcd", workload, round, {
+    part: "three",
+    leader,
+    endpoints,
+  });
 }
 
-/** A kill of Virginia. Ireland has these pauses, and California half of them. Each pause is in the second of three buckets. */
-export function lossOf(candidate: Run["candidate"], round: number, freshMs: number, contendedMs: number): LossRun {
+/**
+ * A kill of Virginia. Ireland has these pauses, and California half of them. Each pause is in the
+ * second of three buckets.
+ */
+export function lossOf(
+  candidate: Run["candidate"],
+  round: number,
+  freshMs: number,
+  contendedMs: number,
+): LossRun {
   const outageOf = (pauseMs: number) => ({
     pauseMs,
     slowestMs: pauseMs + 10,

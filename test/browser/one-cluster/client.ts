@@ -1,4 +1,7 @@
-/** `epoxy-client` in a browser. The page is the server's own, since a server refuses other origins by default. */
+/**
+ * `epoxy-client` in a browser. The page is the server's own, since a server refuses other origins
+ * by default.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -39,7 +42,11 @@ test("a page puts, gets and watches with the client", { skip: noBrowser }, async
   const folder = mkdtempSync(join(tmpdir(), "epoxy-page-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   installPacked(folder);
-  const made = await bundle(folder, program, { format: "iife", globalName: "program", platform: "browser" });
+  const made = await bundle(folder, program, {
+    format: "iife",
+    globalName: "program",
+    platform: "browser",
+  });
   const { page, complaints } = await openPage(browser, `${cluster.api(1).url}/`);
   const bytes = { base64: "AP8=" };
   assert.deepEqual(await page.evaluate(`${readFileSync(made, "utf8")}\nprogram.main()`), {

@@ -7,7 +7,8 @@ import { startCluster, type TestCluster } from "../../support/cluster.ts";
 export let cluster: TestCluster;
 export let browser: Browser;
 before(async () => {
-  if (noBrowser === false) [cluster, browser] = await Promise.all([startCluster({ noRestart: true }), startBrowser()]);
+  if (noBrowser === false)
+    [cluster, browser] = await Promise.all([startCluster({ noRestart: true }), startBrowser()]);
 });
 after(async () => {
   await browser?.close();

@@ -1,4 +1,7 @@
-/** A whole reconfiguration by an operator who uses only Temporal's UI. docs/temporal-ui.md shows these screenshots. */
+/**
+ * A whole reconfiguration by an operator who uses only Temporal's UI. docs/temporal-ui.md shows
+ * these screenshots.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -31,8 +34,9 @@ describe("Temporal's UI", { skip: noBrowser }, () => {
     await ui.screenshot(name);
   }
   /**
-   * The first visible element whose text has this prefix. The page holds each dialog several times, most of them hidden. It also redraws
-   * its timeline constantly, so an element must be stable and uncovered before it is clicked.
+   * The first visible element whose text has this prefix. The page holds each dialog several times,
+   * most of them hidden. It also redraws its timeline constantly, so an element must be stable and
+   * uncovered before it is clicked.
    */
   async function seen(selector: string, text = ""): Promise<Handle> {
     const isSeen = `(each) => each.getClientRects().length > 0 && getComputedStyle(each).visibility !== "hidden"`;
@@ -52,7 +56,11 @@ describe("Temporal's UI", { skip: noBrowser }, () => {
   }
   const click = async (selector: string, text?: string) => (await seen(selector, text)).click();
   /** More Actions, Send an Update: chooses its name, writes the JSON, and sends it. */
-  async function sendUpdate(name: string, argument: object, picture: string | null = null): Promise<void> {
+  async function sendUpdate(
+    name: string,
+    argument: object,
+    picture: string | null = null,
+  ): Promise<void> {
     await click("button", "More Actions");
     await click("[role=menuitem]", "Send an Update");
     await click("input#update-select");
@@ -67,13 +75,20 @@ describe("Temporal's UI", { skip: noBrowser }, () => {
     await click("[data-testid=confirm-modal-button]", "Submit");
   }
   const tab = (name: string) => click(`[data-testid=${name}-tab]`);
-  /** The rendered details are in an iframe. They are queried when the tab is opened, so another tab is opened first. */
+  /**
+   * The rendered details are in an iframe. They are queried when the tab is opened, so another tab
+   * is opened first.
+   */
   async function details(contain: RegExp): Promise<void> {
     await eventually(`the details say ${contain}`, hangTimeoutMs, async () => {
       await tab("memo");
       await tab("user-metadata");
       for (let looks = 0; looks < 10; looks++) {
-        const texts = await Promise.all(ui.page.frames().map((frame) => frame.evaluate("document.body?.innerText ?? ''").catch(() => "")));
+        const texts = await Promise.all(
+          ui.page
+            .frames()
+            .map((frame) => frame.evaluate("document.body?.innerText ?? ''").catch(() => "")),
+        );
         if (texts.some((text) => contain.test(String(text)))) return true;
         await sleep(50);
       }
@@ -81,11 +96,20 @@ describe("Temporal's UI", { skip: noBrowser }, () => {
     });
   }
   const replicas = async (): Promise<readonly Replica[]> =>
-    (bodyOf(await cluster.api(1).request("GET", "/v1/cluster"), 200) as { replicas: readonly Replica[] }).replicas;
+    (
+      bodyOf(await cluster.api(1).request("GET", "/v1/cluster"), 200) as {
+        replicas: readonly Replica[];
+      }
+    ).replicas;
 
   test("shows the cluster's workflows, the coordinator among them", async () => {
-    ui = await openPage(browser, `${cluster.view.temporal.ui}/namespaces/default/workflows`, { height: 900 });
-    await ui.until("the coordinator", `document.body.innerText.includes("epoxy/default/coordinator")`);
+    ui = await openPage(browser, `${cluster.view.temporal.ui}/namespaces/default/workflows`, {
+      height: 900,
+    });
+    await ui.until(
+      "the coordinator",
+      `document.body.innerText.includes("epoxy/default/coordinator")`,
+    );
     await screenshot("temporal-workflows");
     await click("a", "epoxy/default/coordinator");
     await seen("button", "More Actions");
@@ -94,7 +118,11 @@ describe("Temporal's UI", { skip: noBrowser }, () => {
 
   test("adds a datacenter, and shows each step and how long it paused writes", async () => {
     await tab("history");
-    await sendUpdate("addReplica", { name: osaka.name, peerUrl: osaka.peerUrl, apiUrl: osaka.apiUrl }, "temporal-add");
+    await sendUpdate(
+      "addReplica",
+      { name: osaka.name, peerUrl: osaka.peerUrl, apiUrl: osaka.apiUrl },
+      "temporal-add",
+    );
     // The history would be redrawn constantly.
     await tab("user-metadata");
     await eventually("osaka votes", hangTimeoutMs, async () =>
@@ -102,20 +130,31 @@ describe("Temporal's UI", { skip: noBrowser }, () => {
     );
     await details(/voters 1, 2, 3, 4 \(freezing \d+ ms/);
     await screenshot("temporal-added");
-    // Newer versions of the UI have a tab for the timeline, and older ones show it above the history.
+    // Newer versions of the UI have a tab for the timeline, and older ones show it above the
+    // history.
     if ((await ui.page.$("[data-testid=timeline-tab]")) === null) {
       await tab("history");
       await seen("button", "Minimized");
     } else {
       await tab("timeline");
-      await ui.until("the timeline's steps", `[...document.querySelectorAll("svg text")].some((each) => /osaka/.test(each.textContent))`);
+      await ui.until(
+        "the timeline's steps",
+        `[...document.querySelectorAll("svg text")].some((each) => /osaka/.test(each.textContent))`,
+      );
     }
     await screenshot("temporal-steps");
   });
 
   test("rejects an invalid update at once, with the reason", async () => {
-    await sendUpdate("addReplica", { name: osaka.name, peerUrl: "http://127.0.0.1:9", apiUrl: osaka.apiUrl });
-    await ui.until("the refusal", `document.body.innerText.includes("two replicas would have the name osaka")`);
+    await sendUpdate("addReplica", {
+      name: osaka.name,
+      peerUrl: "http://127.0.0.1:9",
+      apiUrl: osaka.apiUrl,
+    });
+    await ui.until(
+      "the refusal",
+      `document.body.innerText.includes("two replicas would have the name osaka")`,
+    );
     await screenshot("temporal-refused");
     await click("button", "Cancel");
   });
@@ -123,7 +162,11 @@ describe("Temporal's UI", { skip: noBrowser }, () => {
   test("says why an unreachable datacenter does not join, and cancels the change on request", async () => {
     await ui.page.reload();
     await seen("button", "More Actions");
-    await sendUpdate("addReplica", { name: "lima", peerUrl: "http://127.0.0.1:9", apiUrl: "http://127.0.0.1:9" });
+    await sendUpdate("addReplica", {
+      name: "lima",
+      peerUrl: "http://127.0.0.1:9",
+      apiUrl: "http://127.0.0.1:9",
+    });
     await details(/lima[\s\S]*It does not respond/);
     await screenshot("temporal-unreachable");
     let generation = 0;
@@ -143,7 +186,11 @@ describe("Temporal's UI", { skip: noBrowser }, () => {
   test("removes a datacenter", async () => {
     const id = (await replicas()).find(({ name }) => name === "osaka")?.id;
     await sendUpdate("removeReplica", { id });
-    await eventually("osaka is gone", hangTimeoutMs, async () => !(await replicas()).some(({ name }) => name === "osaka"));
+    await eventually(
+      "osaka is gone",
+      hangTimeoutMs,
+      async () => !(await replicas()).some(({ name }) => name === "osaka"),
+    );
     await details(/replica 4 is gone/);
     await screenshot("temporal-removed");
   });

@@ -11,7 +11,10 @@ import { createRng } from "../../../sim/random.ts";
 
 type StubResponse = { readonly status: number; readonly body: string };
 
-async function serve(t: { after(fn: () => unknown): void }, respond: (url: string) => StubResponse): Promise<string> {
+async function serve(
+  t: { after(fn: () => unknown): void },
+  respond: (url: string) => StubResponse,
+): Promise<string> {
   const server = createServer((request, response) => {
     request.resume().on("end", () => {
       const { status, body } = respond(request.url ?? "");
@@ -41,7 +44,13 @@ test("closed loops: every response is counted once, by datacenter, with its path
   const api = await serve(t, () => ({ status: 200, body: '{"path":"fast"}' }));
   const [run] = plan("throughput", options);
   assert.ok(run !== undefined);
-  const { all, each } = await runLoad({ ...times, apis: [api, api], clients: 3, ratePerSecond: null, makeRequest: run.makeRequest });
+  const { all, each } = await runLoad({
+    ...times,
+    apis: [api, api],
+    clients: 3,
+    ratePerSecond: null,
+    makeRequest: run.makeRequest,
+  });
   assert.equal(each.length, 2);
   assert.equal(all.count, (each[0]?.count ?? 0) + (each[1]?.count ?? 0));
   assert.ok(all.count > 0 && all.errors === 0 && all.fastShare === 1);
@@ -79,7 +88,13 @@ test("clients are spread evenly, and the observer sees only the measured request
 
 test("an open loop sends at its rate, and invalid responses count as errors, not as latencies", async (t) => {
   const api = await serve(t, () => ({ status: 503, body: '{"error":{"code":"noQuorum"}}' }));
-  const { all, errorTexts } = await runLoad({ ...times, apis: [api], clients: 8, ratePerSecond: 100, makeRequest: () => ({ path: "/x" }) });
+  const { all, errorTexts } = await runLoad({
+    ...times,
+    apis: [api],
+    clients: 8,
+    ratePerSecond: 100,
+    makeRequest: () => ({ path: "/x" }),
+  });
   assert.equal(all.count, 0);
   assert.ok(all.errors > 0 && all.errors < 100);
   assert.match(errorTexts[0] ?? "", /noQuorum/);
@@ -88,7 +103,9 @@ test("an open loop sends at its rate, and invalid responses count as errors, not
 test("requests that a busy server sheds are counted separately from responses and errors", async (t) => {
   let requests = 0;
   const api = await serve(t, () =>
-    requests++ % 2 === 0 ? { status: 200, body: "{}" } : { status: 429, body: '{"error":{"code":"overloaded"}}' },
+    requests++ % 2 === 0
+      ? { status: 200, body: "{}" }
+      : { status: 429, body: '{"error":{"code":"overloaded"}}' },
   );
   const { all, errorTexts } = await runLoad({
     ...times,
@@ -97,7 +114,10 @@ test("requests that a busy server sheds are counted separately from responses an
     ratePerSecond: null,
     makeRequest: () => ({ path: "/x" }),
   });
-  assert.ok(all.count > 0 && Math.abs(all.refused - all.count) <= 1, `${all.refused} refused, ${all.count} answered`);
+  assert.ok(
+    all.count > 0 && Math.abs(all.refused - all.count) <= 1,
+    `${all.refused} refused, ${all.count} answered`,
+  );
   assert.deepEqual([all.errors, errorTexts], [0, []]);
 });
 
@@ -105,13 +125,17 @@ test("every kind of benchmark has runs that send API requests", () => {
   for (const kind of kinds) {
     const runs = plan(kind, options);
     assert.ok(runs.length > 0, kind);
-    for (const { makeRequest } of runs) assert.match(makeRequest(1, 0).path, /^\/v1\/(proposals$|kv\/)/);
+    for (const { makeRequest } of runs)
+      assert.match(makeRequest(1, 0).path, /^\/v1\/(proposals$|kv\/)/);
   }
 });
 
 test("each command of each request sets a different key", () => {
   const [run] = plan("throughput", { ...options, commands: 16 });
-  const keysOf = (number: number) => JSON.parse(run?.makeRequest(number, 0).body ?? "").commands.map(({ key }: { key: string }) => key);
+  const keysOf = (number: number) =>
+    JSON.parse(run?.makeRequest(number, 0).body ?? "").commands.map(
+      ({ key }: { key: string }) => key,
+    );
   assert.equal(new Set([...keysOf(1), ...keysOf(2)]).size, 32);
   assert.match(run?.name ?? "", /16 commands a request/);
 });
@@ -129,7 +153,18 @@ test("Zipf's law: the first key is drawn about twice as often as the second", ()
 });
 
 test("the chart has a bar for each datacenter of each run, and escapes names", () => {
-  const one = { count: 1, refused: 0, errors: 0, perSecond: 5, p50Ms: 1, p90Ms: 2, p99Ms: 3, p999Ms: 4, maxMs: 4, fastShare: 1 };
+  const one = {
+    count: 1,
+    refused: 0,
+    errors: 0,
+    perSecond: 5,
+    p50Ms: 1,
+    p90Ms: 2,
+    p99Ms: 3,
+    p999Ms: 4,
+    maxMs: 4,
+    fastShare: 1,
+  };
   const run = { name: "<16>", result: { each: [one, one], all: one, errorTexts: [] } };
   const svg = drawChart("t", ["CA", "VA"], [run, run]);
   assert.equal([...svg.matchAll(/<rect [^>]+><title>/g)].length, 4);

@@ -29,7 +29,10 @@ async function send(port: number, text: string): Promise<string | null> {
   const socket = connect(port, "127.0.0.1");
   socket.on("error", () => undefined);
   socket.write(text);
-  const [chunk] = await Promise.race([once(socket, "data"), once(socket, "close").then(() => [null])]);
+  const [chunk] = await Promise.race([
+    once(socket, "data"),
+    once(socket, "close").then(() => [null]),
+  ]);
   socket.destroy();
   return chunk === null ? null : String(chunk);
 }

@@ -1,14 +1,27 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  statSync,
+} from "node:fs";
 import type { Socket } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { describe, type TestContext, test } from "node:test";
 import { sendOperation } from "../../../cli/dev/control-client.ts";
 import { serveControl } from "../../../cli/dev/control-server.ts";
-import { connectTo, controlFolders, folderPrefix, socketIn } from "../../../cli/dev/control-socket.ts";
+import {
+  connectTo,
+  controlFolders,
+  folderPrefix,
+  socketIn,
+} from "../../../cli/dev/control-socket.ts";
 import { OperationError, type Outcome } from "../../../cli/dev/operation-types.ts";
 import type { Operations } from "../../../cli/dev/operations.ts";
 
@@ -24,9 +37,16 @@ function rootOf(t: TestContext): string {
   return root;
 }
 
-async function serve(t: TestContext, run: Operations["run"] = async () => outcome, roots = [rootOf(t)]) {
+async function serve(
+  t: TestContext,
+  run: Operations["run"] = async () => outcome,
+  roots = [rootOf(t)],
+) {
   const watched = new Set<number | string>();
-  const watchdog = { add: (path: number | string) => void watched.add(path), remove: (path: number | string) => void watched.delete(path) };
+  const watchdog = {
+    add: (path: number | string) => void watched.add(path),
+    remove: (path: number | string) => void watched.delete(path),
+  };
   const server = await serveControl({ port, operations: { run }, watchdog, roots });
   t.after(() => server.close());
   return { server, roots, watched, folder: controlFolders(port, roots)[0] as string };
@@ -40,16 +60,29 @@ describe("the control socket", () => {
       return outcome;
     });
     const steps: string[] = [];
-    assert.deepEqual(await sendOperation(port, stop, (number, step) => steps.push(`${number} ${step}`), roots), outcome);
+    assert.deepEqual(
+      await sendOperation(port, stop, (number, step) => steps.push(`${number} ${step}`), roots),
+      outcome,
+    );
     assert.deepEqual(steps, ["3 starts", "3 ready"]);
     assert.equal(await sendOperation(810, stop, ignore, roots), null);
   });
 
   test("carries errors", async (t) => {
-    const errors = [new OperationError("noQuorum", "no quorum", ["dc-2"]), new Error("not ready in time")];
+    const errors = [
+      new OperationError("noQuorum", "no quorum", ["dc-2"]),
+      new Error("not ready in time"),
+    ];
     const { roots } = await serve(t, () => Promise.reject(errors.shift()));
-    await assert.rejects(sendOperation(port, stop, ignore, roots), { code: "noQuorum", message: "no quorum", startFirst: ["dc-2"] });
-    await assert.rejects(sendOperation(port, stop, ignore, roots), { code: "failed", message: "not ready in time" });
+    await assert.rejects(sendOperation(port, stop, ignore, roots), {
+      code: "noQuorum",
+      message: "no quorum",
+      startFirst: ["dc-2"],
+    });
+    await assert.rejects(sendOperation(port, stop, ignore, roots), {
+      code: "failed",
+      message: "not ready in time",
+    });
   });
 
   test("is in a private folder, and clients ignore a folder that is not private", async (t) => {
@@ -61,7 +94,12 @@ describe("the control socket", () => {
 
   test("rejects malformed requests", async (t) => {
     const { folder } = await serve(t, () => assert.fail("no operation may run"));
-    for (const request of ["POST / HTTP/1.1\r\n", "null\n", '{"kind":"stop"}\n', "x".repeat(5_000)]) {
+    for (const request of [
+      "POST / HTTP/1.1\r\n",
+      "null\n",
+      '{"kind":"stop"}\n',
+      "x".repeat(5_000),
+    ]) {
       const socket = (await connectTo(folder)) as Socket;
       socket.write(request);
       assert.equal(JSON.parse(await text(socket)).error.code, "badRequest");
@@ -83,7 +121,8 @@ describe("the control socket", () => {
   test("that is stale after kill -9 counts as no cluster, and the next cluster deletes it", async (t) => {
     const roots = [rootOf(t)];
     const stale = mkdtempSync(join(roots[0] as string, folderPrefix(port)));
-    const script = 'require("node:net").createServer().listen(process.argv[1], () => process.kill(process.pid, "SIGKILL"))';
+    const script =
+      'require("node:net").createServer().listen(process.argv[1], () => process.kill(process.pid, "SIGKILL"))';
     spawnSync(process.execPath, ["-e", script, socketIn(stale)]);
     assert.ok(statSync(socketIn(stale)).isSocket());
     assert.equal(await sendOperation(port, stop, ignore, roots), null);

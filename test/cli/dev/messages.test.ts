@@ -14,7 +14,11 @@ import { temporaryFolder } from "../../support/dev-process.ts";
 const installed = { env: {}, script: "/usr/bin/epoxy", cwd: "/" };
 
 test("messages name the command that the user typed", () => {
-  const npm = (event: string, name = "epoxy") => ({ npm_command: "run", npm_lifecycle_event: event, npm_package_name: name });
+  const npm = (event: string, name = "epoxy") => ({
+    npm_command: "run",
+    npm_lifecycle_event: event,
+    npm_package_name: name,
+  });
   const checkout = { script: launcher, cwd: packageRoot };
   const cases = [
     ["dev", { ...checkout, env: npm("start") }, "npm start -- --port N"],
@@ -25,7 +29,8 @@ test("messages name the command that the user typed", () => {
     ["dev", installed, "epoxy dev --port N"],
     ["dev", { ...installed, env: npm("start", "shop") }, "npx epoxy dev --port N"],
   ] as const;
-  for (const [command, launch, expected] of cases) assert.equal(invocationOf(command, launch).withOptions("--port N"), expected);
+  for (const [command, launch, expected] of cases)
+    assert.equal(invocationOf(command, launch).withOptions("--port N"), expected);
 });
 
 test("the suggested commands fit the port and TLS, and use only voters", () => {
@@ -37,8 +42,16 @@ test("the suggested commands fit the port and TLS, and use only voters", () => {
     store: "redis://",
     redis: "redis://",
   }));
-  const view = { datacenters, temporal: { ui: "" }, console: "https://127.0.0.1:8110/", ca: "/my data/ca.pem" } as unknown as ClusterView;
-  const text = banner({ view, port: 8_100, folder: "/my data", isTemporary: false, regions: null }, invocationOf("dev", installed));
+  const view = {
+    datacenters,
+    temporal: { ui: "" },
+    console: "https://127.0.0.1:8110/",
+    ca: "/my data/ca.pem",
+  } as unknown as ClusterView;
+  const text = banner(
+    { view, port: 8_100, folder: "/my data", isTemporary: false, regions: null },
+    invocationOf("dev", installed),
+  );
   assert.deepEqual(text.split("\n").slice(0, 6), [
     "Console: https://127.0.0.1:8110/",
     "",
@@ -54,29 +67,45 @@ test("the suggested commands fit the port and TLS, and use only voters", () => {
 describe("the cause of a failed start", () => {
   test("is the end of Temporal's last error", () => {
     const chain = "could not build arguments: ".repeat(80);
-    const cause = lastCause(`level=ERROR msg="first"\nlevel=ERROR msg="failed starting server: ${chain}requires cgo or $USER set"`);
-    assert.match(cause, /^\n {2}\| level=ERROR msg="failed starting server: .* … .*requires cgo or \$USER set"$/);
+    const cause = lastCause(
+      `level=ERROR msg="first"\nlevel=ERROR msg="failed starting server: ${chain}requires cgo or $USER set"`,
+    );
+    assert.match(
+      cause,
+      /^\n {2}\| level=ERROR msg="failed starting server: .* … .*requires cgo or \$USER set"$/,
+    );
     assert.ok(cause.length < 450);
   });
 
   test("has no stack trace, and is the last line if no error is recognized", () => {
-    assert.equal(lastCause('{"level":30,"msg":"up"}\nTypeError: no\n    at f (a.js:1:1)\n\nNode.js v20.20.0'), "\n  | TypeError: no");
+    assert.equal(
+      lastCause('{"level":30,"msg":"up"}\nTypeError: no\n    at f (a.js:1:1)\n\nNode.js v20.20.0'),
+      "\n  | TypeError: no",
+    );
     assert.equal(lastCause("loading\nout of luck"), "\n  | out of luck");
     assert.equal(lastCause(""), "");
   });
 
   test("is the last problem of each log if no process died", (t) => {
     const logs = temporaryFolder(t);
-    const warning = (msg: string) => JSON.stringify({ level: 40, msg, error: { message: "refused" } });
-    writeFileSync(join(logs, "dc-1-worker.log"), `${warning("older")}\n${warning("no Temporal")}\n{"level":30,"msg":"waiting"}\n`);
-    writeFileSync(join(logs, "dc-1-redis.log"), "7:M 26 Dec 2026 03:00:00.000 * Ready to accept connections\n");
+    const warning = (msg: string) =>
+      JSON.stringify({ level: 40, msg, error: { message: "refused" } });
+    writeFileSync(
+      join(logs, "dc-1-worker.log"),
+      `${warning("older")}\n${warning("no Temporal")}\n{"level":30,"msg":"waiting"}\n`,
+    );
+    writeFileSync(
+      join(logs, "dc-1-redis.log"),
+      "7:M 26 Dec 2026 03:00:00.000 * Ready to accept connections\n",
+    );
     assert.equal(lastProblems(logs), "\n  | dc-1-worker: warn: no Temporal (refused)");
   });
 });
 
 test("Temporal gets a USER and a HOME if the environment has none", () => {
   const layout = layoutOf({ datacenters: 1, learners: 0, servers: 1, port: 7_100 }, "/data");
-  const envOf = (env: NodeJS.ProcessEnv) => temporalSpec({ temporal: "", epoxy: "" }, layout, env).env;
+  const envOf = (env: NodeJS.ProcessEnv) =>
+    temporalSpec({ temporal: "", epoxy: "" }, layout, env).env;
   assert.deepEqual(envOf({}), { USER: "epoxy", HOME: "/data" });
   assert.deepEqual(envOf({ USER: "ada", HOME: "/ada" }), { USER: "ada", HOME: "/ada" });
 });

@@ -1,4 +1,7 @@
-/** The decisions of `epoxy dev add`, `stop` and `start`. test/cluster/dev-control.test.ts runs them on real processes. */
+/**
+ * The decisions of `epoxy dev add`, `stop` and `start`. test/cluster/dev-control.test.ts runs them
+ * on real processes.
+ */
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
 import type { Datacenter } from "../../../cli/dev/datacenter.ts";
@@ -25,13 +28,27 @@ async function fakeCluster(t: TestContext, size: number, regions: Region[] | nul
     const number = all.length + 1;
     const stub = await startStub(() => {
       const status = members.find(({ id }) => id === number)?.status ?? "joining";
-      return { status: 200, body: { coordinator: 1, replica: { id: number, status }, replicas: members } };
+      return {
+        status: 200,
+        body: { coordinator: 1, replica: { id: number, status }, replicas: members },
+      };
     });
     t.after(() => stub.close());
-    const base = placeOf(number, true, { datacenters: size, learners: 0, servers: 1, port: 7_100 }, "folder");
+    const base = placeOf(
+      number,
+      true,
+      { datacenters: size, learners: 0, servers: 1, port: 7_100 },
+      "folder",
+    );
     const datacenter = {
-      place: { ...base, servers: [{ ...base.servers[0], apiPort: Number(new URL(stub.url).port) }] },
-      pids: () => (stopped.has(number) ? { server: [], worker: [], store: null } : { server: [1], worker: [2], store: 3 }),
+      place: {
+        ...base,
+        servers: [{ ...base.servers[0], apiPort: Number(new URL(stub.url).port) }],
+      },
+      pids: () =>
+        stopped.has(number)
+          ? { server: [], worker: [], store: null }
+          : { server: [1], worker: [2], store: 3 },
       isStopped: () => stopped.has(number),
       stop: async () => void stopped.add(number),
     } as Datacenter;
@@ -53,16 +70,28 @@ async function fakeCluster(t: TestContext, size: number, regions: Region[] | nul
       stopped.delete(number);
     },
   });
-  return { run: (operation: Operation) => operations.run(operation, () => undefined), all, members, calls, faults };
+  return {
+    run: (operation: Operation) => operations.run(operation, () => undefined),
+    all,
+    members,
+    calls,
+    faults,
+  };
 }
 
 describe("an operation on a local cluster", () => {
   test("is rejected for an unknown name, and if it is repeated", async (t) => {
     const { run } = await fakeCluster(t, 3);
-    await assert.rejects(run(stop("dc-7")), { code: "unknownDatacenter", message: /"dc-7"; there are dc-1, dc-2, dc-3$/ });
+    await assert.rejects(run(stop("dc-7")), {
+      code: "unknownDatacenter",
+      message: /"dc-7"; there are dc-1, dc-2, dc-3$/,
+    });
     await assert.rejects(run(start("dc-3")), { code: "alreadyRunning" });
     const { datacenter, voters } = await run(stop("3"));
-    assert.deepEqual([datacenter.status, voters], ["stopped", { total: 3, running: 2, quorum: 2, down: ["dc-3"] }]);
+    assert.deepEqual(
+      [datacenter.status, voters],
+      ["stopped", { total: 3, running: 2, quorum: 2, down: ["dc-3"] }],
+    );
     await assert.rejects(run(stop("dc-3")), { code: "alreadyStopped" });
   });
 
@@ -86,7 +115,12 @@ describe("an operation on a local cluster", () => {
   test("does not count a datacenter that was removed from the cluster", async (t) => {
     const { run, members } = await fakeCluster(t, 3);
     members.pop();
-    assert.deepEqual((await run(stop("dc-3"))).voters, { total: 2, running: 2, quorum: 2, down: [] });
+    assert.deepEqual((await run(stop("dc-3"))).voters, {
+      total: 2,
+      running: 2,
+      quorum: 2,
+      down: [],
+    });
   });
 
   test("add finishes an interrupted add before it starts another datacenter", async (t) => {
@@ -100,9 +134,19 @@ describe("an operation on a local cluster", () => {
   });
 
   test("add is rejected for a bad region, a name in use, and a tenth voter", async (t) => {
-    const [plain, wan, full] = await Promise.all([fakeCluster(t, 1), fakeCluster(t, 1, ["CA"]), fakeCluster(t, 9)]);
-    await assert.rejects(plain.run({ kind: "add", region: "JP" }), { code: "badRequest", message: /--wan/ });
-    await assert.rejects(wan.run({ kind: "add", region: "moon" }), { code: "badRequest", message: /no region MOON/ });
+    const [plain, wan, full] = await Promise.all([
+      fakeCluster(t, 1),
+      fakeCluster(t, 1, ["CA"]),
+      fakeCluster(t, 9),
+    ]);
+    await assert.rejects(plain.run({ kind: "add", region: "JP" }), {
+      code: "badRequest",
+      message: /--wan/,
+    });
+    await assert.rejects(wan.run({ kind: "add", region: "moon" }), {
+      code: "badRequest",
+      message: /no region MOON/,
+    });
     plain.members.push({ id: 2, name: "dc-2", status: "learning", peerUrl: "http://127.0.0.1:9" });
     await assert.rejects(plain.run(add), { code: "nameTaken" });
     await assert.rejects(full.run(add), { code: "tooManyVoters" });

@@ -6,7 +6,15 @@ import { describe, test } from "node:test";
 import { type DatacenterPlace, layoutOf, peerUrl, portsOf } from "../../../cli/dev/layout.ts";
 import { createProgress, createProgressLine } from "../../../cli/dev/progress.ts";
 import { openFolder, sizeOf, writeState } from "../../../cli/dev/state.ts";
-import { delaysOfAdded, nextRegion, oneWayMs, parseRegions, type Region, regions, roundTripMs } from "../../../cli/dev/wan.ts";
+import {
+  delaysOfAdded,
+  nextRegion,
+  oneWayMs,
+  parseRegions,
+  type Region,
+  regions,
+  roundTripMs,
+} from "../../../cli/dev/wan.ts";
 import { UsageError } from "../../../cli/exit.ts";
 
 describe("ports", () => {
@@ -19,11 +27,20 @@ describe("ports", () => {
       { apiPort: 7_125, peerPort: 7_126, relayPort: null },
       { apiPort: 7_127, peerPort: 7_128, relayPort: null },
     ]);
-    assert.deepEqual([second?.storePort, second?.balancerPort, second?.workerPort], [7_122, 7_121, 7_129]);
-    const [alone] = layoutOf({ datacenters: 1, learners: 0, servers: 1, port: 7_100 }, "folder").datacenters;
+    assert.deepEqual(
+      [second?.storePort, second?.balancerPort, second?.workerPort],
+      [7_122, 7_121, 7_129],
+    );
+    const [alone] = layoutOf(
+      { datacenters: 1, learners: 0, servers: 1, port: 7_100 },
+      "folder",
+    ).datacenters;
     assert.deepEqual(alone?.servers, [{ apiPort: 7_110, peerPort: 7_111, relayPort: null }]);
     for (const place of [alone, second])
-      assert.equal(peerUrl(place as DatacenterPlace), `http://127.0.0.1:${7_101 + 10 * (place?.number ?? 0)}`);
+      assert.equal(
+        peerUrl(place as DatacenterPlace),
+        `http://127.0.0.1:${7_101 + 10 * (place?.number ?? 0)}`,
+      );
     assert.deepEqual(
       layout.datacenters.map((place) => [place.number, place.name, place.voter]),
       [
@@ -48,7 +65,11 @@ describe("ports", () => {
   });
 
   test("include a relay port only for the server that peers connect to", () => {
-    const [, second] = layoutOf({ datacenters: 3, learners: 1, servers: 2, port: 7_100 }, "folder", true).datacenters;
+    const [, second] = layoutOf(
+      { datacenters: 3, learners: 1, servers: 2, port: 7_100 },
+      "folder",
+      true,
+    ).datacenters;
     assert.deepEqual(
       second?.servers.map(({ relayPort }) => relayPort),
       [7_123, null],
@@ -56,7 +77,12 @@ describe("ports", () => {
   });
 
   test("of added voters follow those of the learners", () => {
-    const { datacenters } = layoutOf({ datacenters: 1, learners: 1, servers: 1, port: 7_100 }, "folder", false, 1);
+    const { datacenters } = layoutOf(
+      { datacenters: 1, learners: 1, servers: 1, port: 7_100 },
+      "folder",
+      false,
+      1,
+    );
     assert.deepEqual(
       datacenters.map(({ name, voter, storePort }) => [name, voter, storePort]),
       [
@@ -76,17 +102,24 @@ describe("ports", () => {
 describe("regions", () => {
   const names = Object.keys(regions) as Region[];
   test("have symmetric, positive round-trip times", () => {
-    for (const a of names) for (const b of names) assert.equal(roundTripMs(a, b), roundTripMs(b, a));
+    for (const a of names)
+      for (const b of names) assert.equal(roundTripMs(a, b), roundTripMs(b, a));
     for (const a of names) for (const b of names) assert.equal(roundTripMs(a, b) > 0, a !== b);
   });
 
   test("delay a message by half the round trip at the sender", () => {
     const urls = ["http://a", "http://b", "http://c"];
-    assert.deepEqual(oneWayMs(parseRegions("ca,va,EU", 3), urls, 0), { "http://b": 29.95, "http://c": 70.6 });
+    assert.deepEqual(oneWayMs(parseRegions("ca,va,EU", 3), urls, 0), {
+      "http://b": 29.95,
+      "http://c": 70.6,
+    });
   });
 
   test("an added datacenter applies the full round trip, because the others do not know it", () => {
-    assert.deepEqual(delaysOfAdded(["VA", "EU", "CA"], ["http://a", "http://b", "http://c"]), { "http://a": 59.9, "http://b": 141.2 });
+    assert.deepEqual(delaysOfAdded(["VA", "EU", "CA"], ["http://a", "http://b", "http://c"]), {
+      "http://a": 59.9,
+      "http://b": 141.2,
+    });
   });
 
   test("of added datacenters are the stored ones, the next unused ones, or those in the list", () => {
@@ -110,7 +143,10 @@ describe("the folder of a cluster", () => {
     const { folder, state } = openFolder({ data, datacenters: 5, port: 8_000 });
     writeState(folder, { ...state, formed: true });
     const again = openFolder({ data, servers: 2 });
-    assert.deepEqual([again.state.datacenters, again.state.port, again.state.servers, again.state.formed], [5, 8_000, 2, true]);
+    assert.deepEqual(
+      [again.state.datacenters, again.state.port, again.state.servers, again.state.formed],
+      [5, 8_000, 2, true],
+    );
     assert.throws(() => openFolder({ data, datacenters: 3 }), UsageError);
     assert.throws(() => openFolder({ data, port: 7_100 }), UsageError);
   });
@@ -118,7 +154,15 @@ describe("the folder of a cluster", () => {
   test("opens with and without added datacenters", (t) => {
     const data = mkdtempSync(join(tmpdir(), "epoxy-test-"));
     t.after(() => rmSync(data, { recursive: true, force: true }));
-    const released = { format: 1, datacenters: 3, learners: 0, servers: 1, port: 7_100, formed: true, pid: process.pid };
+    const released = {
+      format: 1,
+      datacenters: 3,
+      learners: 0,
+      servers: 1,
+      port: 7_100,
+      formed: true,
+      pid: process.pid,
+    };
     for (const stored of [released, { ...released, added: [{ region: "JP" }, { region: null }] }]) {
       writeFileSync(join(data, "dev.json"), JSON.stringify(stored));
       assert.deepEqual(openFolder({ data, datacenters: 3 }).state, stored);
@@ -154,7 +198,11 @@ test("with --verbose and without a terminal each step is one plain line, printed
 test("the progress is one line: rewritten on a terminal, printed once otherwise", () => {
   const shown = (isTTY: boolean) => {
     let text = "";
-    const progress = createProgressLine({ write: (more) => (text += more), isTTY }, "Starting", () => 0);
+    const progress = createProgressLine(
+      { write: (more) => (text += more), isTTY },
+      "Starting",
+      () => 0,
+    );
     for (const [number, step] of [
       [1, "up"],
       [2, "learning"],
@@ -166,5 +214,11 @@ test("the progress is one line: rewritten on a terminal, printed once otherwise"
   };
   assert.equal(shown(false), "Starting...\n");
   const frames = shown(true).split("\r\x1b[2K0 s  ");
-  assert.deepEqual(frames, ["", "Starting", "Starting (dc-1: up)", "Starting (dc-2: learning)", "Started\n"]);
+  assert.deepEqual(frames, [
+    "",
+    "Starting",
+    "Starting (dc-1: up)",
+    "Starting (dc-2: learning)",
+    "Started\n",
+  ]);
 });

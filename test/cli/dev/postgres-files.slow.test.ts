@@ -64,16 +64,34 @@ before(async () => {
 });
 
 test("the local PostgreSQL runs with the shipped settings and an ordinary role, below a folder that stays private", async () => {
-  const names = ["data_checksums", "fsync", "autovacuum_naptime", "tcp_keepalives_idle", "listen_addresses"];
-  assert.deepEqual(await query(`SELECT ${names.map((name) => `current_setting('${name}')`)}`), ["on", "on", "10s", "10", "127.0.0.1"]);
-  const role = "SELECT rolsuper, datdba = r.oid FROM pg_roles r, pg_database WHERE rolname = current_user AND datname = current_database()";
+  const names = [
+    "data_checksums",
+    "fsync",
+    "autovacuum_naptime",
+    "tcp_keepalives_idle",
+    "listen_addresses",
+  ];
+  assert.deepEqual(await query(`SELECT ${names.map((name) => `current_setting('${name}')`)}`), [
+    "on",
+    "on",
+    "10s",
+    "10",
+    "127.0.0.1",
+  ]);
+  const role =
+    "SELECT rolsuper, datdba = r.oid FROM pg_roles r, pg_database WHERE rolname = current_user AND datname = current_database()";
   assert.deepEqual(await query(role), [false, true]);
-  await assert.rejects(query("SELECT 1", storeUrl(place).replace("epoxy@", "postgres@")), /no pg_hba.conf entry/);
+  await assert.rejects(
+    query("SELECT 1", storeUrl(place).replace("epoxy@", "postgres@")),
+    /no pg_hba.conf entry/,
+  );
   assert.equal(statSync(privateFolder).mode & 0o777, 0o700);
 });
 
 test("a kill ends all its processes, even paused ones, and it restarts although its old process id is in use", async () => {
-  const [backend] = (await (await connect()).query({ text: "SELECT pg_backend_pid()", rowMode: "array" })).rows[0];
+  const [backend] = (
+    await (await connect()).query({ text: "SELECT pg_backend_pid()", rowMode: "array" })
+  ).rows[0];
   server.signal("SIGSTOP");
   const processes = [server.pid(), ...below(server.pid())];
   assert.ok(processes.includes(backend));

@@ -1,4 +1,7 @@
-/** Which of several installed versions opens a folder. Scripts that print a version stand in for them. */
+/**
+ * Which of several installed versions opens a folder. Scripts that print a version stand in for
+ * them.
+ */
 import assert from "node:assert/strict";
 import { chmodSync, mkdirSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -13,7 +16,12 @@ import { temporaryFolder } from "../../support/dev-process.ts";
 function newMachine(t: TestContext) {
   const folder = realpathSync(temporaryFolder(t));
   chmodSync(folder, 0o755);
-  const variables = { PATH: `${folder}/first:${folder}/second`, XDG_CACHE_HOME: folder, TEMPORAL_CLI: "", EPOXY_POSTGRES_BIN: "" };
+  const variables = {
+    PATH: `${folder}/first:${folder}/second`,
+    XDG_CACHE_HOME: folder,
+    TEMPORAL_CLI: "",
+    EPOXY_POSTGRES_BIN: "",
+  };
   const before = { ...process.env };
   Object.assign(process.env, variables);
   t.after(() => {
@@ -38,12 +46,42 @@ function newMachine(t: TestContext) {
 }
 
 for (const [header, unfit, fit, needed] of [
-  ["VALKEY080\xfa\nvalkey-ver\x059.1.0", "Redis server v=7.0.15", "Valkey server v=9.0.7", "Valkey 9.0 or newer"],
-  ["VALKEY080\xfa\nvalkey-ver\x059.1.0", "Valkey server v=8.1.1", "Valkey server v=10.0.0", "Valkey 9.0 or newer"],
-  ["REDIS0010\xfa\tredis-ver\x067.0.15", "Redis server v=6.2.6", "Valkey server v=9.1.0", "Redis 7.0 or newer, or Valkey 7.2 or newer"],
-  ["REDIS0011\xfa\nvalkey-ver\x058.1.1", "Redis server v=7.0.15", "Server v=7.2.5", "Redis 7.2 or newer, or Valkey 7.2 or newer"],
-  ["REDIS0012\xfa\tredis-ver\x058.0.2", "Valkey server v=9.1.0", "Redis server v=7.4.0", "Redis 7.4 or newer"],
-  ["REDIS0099\xfa\tredis-ver\x0620.4.1", "Redis server v=20.2.0", "Redis server v=20.4.0", "Redis 20.4 or newer"],
+  [
+    "VALKEY080\xfa\nvalkey-ver\x059.1.0",
+    "Redis server v=7.0.15",
+    "Valkey server v=9.0.7",
+    "Valkey 9.0 or newer",
+  ],
+  [
+    "VALKEY080\xfa\nvalkey-ver\x059.1.0",
+    "Valkey server v=8.1.1",
+    "Valkey server v=10.0.0",
+    "Valkey 9.0 or newer",
+  ],
+  [
+    "REDIS0010\xfa\tredis-ver\x067.0.15",
+    "Redis server v=6.2.6",
+    "Valkey server v=9.1.0",
+    "Redis 7.0 or newer, or Valkey 7.2 or newer",
+  ],
+  [
+    "REDIS0011\xfa\nvalkey-ver\x058.1.1",
+    "Redis server v=7.0.15",
+    "Server v=7.2.5",
+    "Redis 7.2 or newer, or Valkey 7.2 or newer",
+  ],
+  [
+    "REDIS0012\xfa\tredis-ver\x058.0.2",
+    "Valkey server v=9.1.0",
+    "Redis server v=7.4.0",
+    "Redis 7.4 or newer",
+  ],
+  [
+    "REDIS0099\xfa\tredis-ver\x0620.4.1",
+    "Redis server v=20.2.0",
+    "Redis server v=20.4.0",
+    "Redis 20.4 or newer",
+  ],
 ]) {
   test(`data in ${header.slice(0, 9)} gets ${fit} and not ${unfit}, or the version that it needs is named`, (t) => {
     const { folder, install, writeBase } = newMachine(t);
@@ -90,7 +128,8 @@ for (const [file, text] of Object.entries({
   test(`a database keeps the Temporal that ${file} names, or a warning names it, until the database is deleted`, (t) => {
     const { folder, install, write } = newMachine(t);
     const warnings: string[] = [];
-    const choose = () => temporalProgramFor(folder, findTemporal(), (warning) => warnings.push(warning));
+    const choose = () =>
+      temporalProgramFor(folder, findTemporal(), (warning) => warnings.push(warning));
     write(file, text);
     const database = write("temporal.db", "");
     const preferred = install("first/temporal", `temporal version ${newer}`);

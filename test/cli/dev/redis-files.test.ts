@@ -20,7 +20,9 @@ test("epoxy dev runs Redis with the shipped files, apart from port, paths and pa
   const programs = { temporal: "temporal", epoxy: "epoxy" };
   const layout = layoutOf({ datacenters: 1, learners: 0, servers: 1, port: 7_100 }, folder);
   const place = layout.datacenters[0] as DatacenterPlace;
-  assert.deepEqual(redisSpec("redis-server", layout, place).args, [join(place.folder, "redis.conf")]);
+  assert.deepEqual(redisSpec("redis-server", layout, place).args, [
+    join(place.folder, "redis.conf"),
+  ]);
   const [conf, users] = ["redis.conf", "users.acl"].map((name) => ({
     shipped: linesOf(new URL(`../../../deploy/redis/${name}`, import.meta.url)),
     local: linesOf(join(place.folder, name)),
@@ -47,7 +49,8 @@ test("data that the default user wrote opens as the shipped user, and redis-cli 
   await before.kill();
 
   const after = await startRedis({
-    configuration: (folder) => writeRedisFiles({ folder, data: before.folder, port: 6379, allowsAnonymous: true }),
+    configuration: (folder) =>
+      writeRedisFiles({ folder, data: before.folder, port: 6379, allowsAnonymous: true }),
   });
   t.after(() => after.stop());
   const store = await openRedisStore({ url: asEpoxyUser(after.url), processId: "test", log });

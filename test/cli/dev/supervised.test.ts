@@ -50,7 +50,11 @@ describe("a supervised process", () => {
   test("is started again a second after it died, and announced", async (t) => {
     const watchdog = createWatchdog();
     const restarted: number[] = [];
-    const it = supervise(scriptSpec(t, forever), { watchdog, restart: true, onRestarted: (pid) => restarted.push(pid) });
+    const it = supervise(scriptSpec(t, forever), {
+      watchdog,
+      restart: true,
+      onRestarted: (pid) => restarted.push(pid),
+    });
     t.after(async () => {
       await it.stop();
       watchdog.end();
@@ -68,7 +72,12 @@ describe("a supervised process", () => {
     const watchdog = createWatchdog();
     let deaths = 0;
     let restarts = 0;
-    const it = supervise(scriptSpec(t, forever), { watchdog, restart: true, onDied: () => deaths++, onRestarted: () => restarts++ });
+    const it = supervise(scriptSpec(t, forever), {
+      watchdog,
+      restart: true,
+      onDied: () => deaths++,
+      onRestarted: () => restarts++,
+    });
     t.after(async () => {
       await it.stop();
       watchdog.end();
@@ -101,7 +110,10 @@ describe("a supervised process", () => {
     const watchdog = createWatchdog();
     t.after(() => watchdog.end());
     const deaths: Died[] = [];
-    supervise({ ...scriptSpec(t, ""), command: "no-such-program" }, { watchdog, restart: false, onDied: (died) => deaths.push(died) });
+    supervise(
+      { ...scriptSpec(t, ""), command: "no-such-program" },
+      { watchdog, restart: false, onDied: (died) => deaths.push(died) },
+    );
     await until("its exit is reported", () => deaths.length === 1);
     assert.match(deaths[0]?.how ?? "", /ENOENT/);
   });
@@ -109,7 +121,11 @@ describe("a supervised process", () => {
   test("is killed after the grace period if it ignores SIGTERM", async (t) => {
     const watchdog = createWatchdog();
     t.after(() => watchdog.end());
-    const spec = scriptSpec(t, `process.on("SIGTERM", () => undefined); console.log("deaf"); ${forever}`, 300);
+    const spec = scriptSpec(
+      t,
+      `process.on("SIGTERM", () => undefined); console.log("deaf"); ${forever}`,
+      300,
+    );
     const it = supervise(spec, { watchdog, restart: true });
     await until("it ignores SIGTERM", () => readFileSync(spec.logFile, "utf8").includes("deaf"));
     const pid = it.pid() as number;
@@ -138,5 +154,8 @@ test("the watchdog stops the processes and deletes the temporary folder after a 
   const pid = Number(chunk.toString());
   assert.ok(isAlive(pid) && existsSync(spec.logFile));
   child.kill("SIGKILL");
-  await until("the process and its folder are gone", () => !isAlive(pid) && !existsSync(dirname(spec.logFile)));
+  await until(
+    "the process and its folder are gone",
+    () => !isAlive(pid) && !existsSync(dirname(spec.logFile)),
+  );
 });

@@ -1,4 +1,7 @@
-/** Three datacenters, each with two servers, whose processes stay dead once they are killed, for every file of this folder. */
+/**
+ * Three datacenters, each with two servers, whose processes stay dead once they are killed, for
+ * every file of this folder.
+ */
 import { after, before } from "node:test";
 import type { Api } from "../../support/api.ts";
 import { startCluster, type TestCluster } from "../../support/cluster.ts";

@@ -1,4 +1,7 @@
-/** Two of three datacenters are lost for good: the third one promises nothing, and a new cluster begins from its backup. */
+/**
+ * Two of three datacenters are lost for good: the third one promises nothing, and a new cluster
+ * begins from its backup.
+ */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -18,13 +21,20 @@ import { fourth } from "./takeover.ts";
 
 const knownMs = 5_000;
 
-const epoxy = async (...args: string[]) => (await promisify(execFile)(process.execPath, [launcher, ...args])).stdout;
+const epoxy = async (...args: string[]) =>
+  (await promisify(execFile)(process.execPath, [launcher, ...args])).stdout;
 /** All keys, values and versions. */
 async function entriesAt(api: Api): Promise<unknown[]> {
   const found: unknown[] = [];
   for (let cursor: string | null = ""; cursor !== null; ) {
-    const response = await api.request("GET", `/v1/kv?limit=1000&cursor=${encodeURIComponent(cursor)}`);
-    const page: { readonly entries: readonly unknown[]; readonly cursor: string | null } = bodyOf(response, 200);
+    const response = await api.request(
+      "GET",
+      `/v1/kv?limit=1000&cursor=${encodeURIComponent(cursor)}`,
+    );
+    const page: { readonly entries: readonly unknown[]; readonly cursor: string | null } = bodyOf(
+      response,
+      200,
+    );
     found.push(...page.entries);
     cursor = page.cursor;
   }
@@ -38,14 +48,23 @@ describe("a majority is lost", () => {
 
   test("the survivor refuses writes and linearizable reads, and serves local reads", async () => {
     // The Redis of dc-2 is lost already.
-    for (let i = 0; i < 50; i++) bodyOf(await (i % 2 === 0 ? alone() : fourth.api).put(`kept/${i % 20}`, `value ${i}`), 200);
+    for (let i = 0; i < 50; i++)
+      bodyOf(await (i % 2 === 0 ? alone() : fourth.api).put(`kept/${i % 20}`, `value ${i}`), 200);
     for (let i = 30; i < 50; i++)
-      await eventually("dc-3 has it", hangTimeoutMs, async () => (await alone().value(`kept/${i % 20}`, "local")) === `value ${i}`);
+      await eventually(
+        "dc-3 has it",
+        hangTimeoutMs,
+        async () => (await alone().value(`kept/${i % 20}`, "local")) === `value ${i}`,
+      );
     bodyOf(await alone().put("last", "kept"), 200);
     cluster.signal("SIGKILL", 2);
     fourth.signal("SIGKILL");
     const killedMs = performance.now();
-    await eventually("new writes are refused", hangTimeoutMs, async () => (await put("killed", "perhaps", 200)).status === 503);
+    await eventually(
+      "new writes are refused",
+      hangTimeoutMs,
+      async () => (await put("killed", "perhaps", 200)).status === 503,
+    );
     await sleep(knownMs - (performance.now() - killedMs));
     assert.equal(errorCodeOf(await alone().put("killed", "never"), 503), "noQuorum");
     assert.equal(errorCodeOf(await alone().get("last"), 503), "noQuorum");
@@ -58,13 +77,19 @@ describe("a majority is lost", () => {
     t.after(() => rmSync(folder, { recursive: true }));
     const file = join(folder, "epoxy.backup");
     const kept = await entriesAt(alone());
-    const reported = JSON.parse(await epoxy("--api", alone().url, "--json", "backup", file)) as { keys: number; replica: number };
+    const reported = JSON.parse(await epoxy("--api", alone().url, "--json", "backup", file)) as {
+      keys: number;
+      replica: number;
+    };
     assert.deepEqual([reported.keys, reported.replica], [kept.length, 3]);
 
     const redis = await startShippedRedis();
     await epoxy("restore", file, "--redis", asEpoxyUser(redis.url));
     await assert.rejects(epoxy("restore", file, "--redis", asEpoxyUser(redis.url)), /is not empty/);
-    const restored = await startDatacenter(cluster, "again", { redis, serverArgs: ["--bootstrap", "--cluster", "restored"] });
+    const restored = await startDatacenter(cluster, "again", {
+      redis,
+      serverArgs: ["--bootstrap", "--cluster", "restored"],
+    });
     t.after(() => restored.end());
     const { api } = restored;
     await eventually("the new cluster serves", hangTimeoutMs, () => api.isReady());
@@ -72,7 +97,9 @@ describe("a majority is lost", () => {
     for (let i = 30; i < 50; i++) assert.equal(await api.value(`kept/${i % 20}`), `value ${i}`);
     bodyOf(await api.put("kept/0", "goes on"), 200);
     const [one, other] = await Promise.all(
-      [api, alone()].map(async (each) => bodyOf<{ clusterId: string; epoch: number }>(await each.request("GET", "/v1/cluster"), 200)),
+      [api, alone()].map(async (each) =>
+        bodyOf<{ clusterId: string; epoch: number }>(await each.request("GET", "/v1/cluster"), 200),
+      ),
     );
     assert.notEqual(one?.clusterId, other?.clusterId);
     assert.equal(one?.epoch, 1);

@@ -33,14 +33,22 @@ async function startServer(redisUrl: string, ...more: string[]): Promise<Started
     "--temporal",
     `127.0.0.1:${temporal}`,
   ];
-  const child = spawn(process.execPath, [launcher, ...args, "--redis", redisUrl, ...more], { stdio: ["ignore", "ignore", "pipe"] });
+  const child = spawn(process.execPath, [launcher, ...args, "--redis", redisUrl, ...more], {
+    stdio: ["ignore", "ignore", "pipe"],
+  });
   let said = "";
   child.stderr?.on("data", (chunk: Buffer) => {
     said += chunk.toString();
   });
   // Only when it is closed all of stderr was read.
   const ended = new Promise<number | null>((resolve) => child.once("close", resolve));
-  return { child, api: apiAt(`http://127.0.0.1:${api}`), said: () => said, lines: () => linesOf(said, /^epoxy:/), ended };
+  return {
+    child,
+    api: apiAt(`http://127.0.0.1:${api}`),
+    said: () => said,
+    lines: () => linesOf(said, /^epoxy:/),
+    ended,
+  };
 }
 
 function linesOf(text: string, wanted: RegExp): string[] {
@@ -56,7 +64,11 @@ describe("an unusable Redis", () => {
     t.after(() => redis.stop());
     const server = await startServer(redis.url, "--bootstrap");
     running.push(server.child);
-    await eventually("it responds", hangTimeoutMs, async () => (await server.api.request("GET", "/healthz")).status === 200);
+    await eventually(
+      "it responds",
+      hangTimeoutMs,
+      async () => (await server.api.request("GET", "/healthz")).status === 200,
+    );
     const reported = linesOf(server.said(), /does not vote/);
     assert.equal(reported.length, 1, server.said());
     assert.match(reported[0] ?? "", /appendonly is 'no'.*CONFIG SET appendonly yes/);
@@ -70,9 +82,17 @@ describe("an unusable Redis", () => {
       ["CONFIG", "SET", "appendonly", "yes"],
       ["CONFIG", "SET", "maxmemory", "1"],
     ]);
-    const isFull = async () => /is at its maxmemory/.test((await server.api.request("GET", "/readyz")).text);
-    await eventually("it is full", hangTimeoutMs, async () => (await isFull()) && (await server.api.get("a")).status === 404);
-    assert.equal(bodyOf<ErrorResponse>(await server.api.put("a", "b"), 507).error.code, "storageFull");
+    const isFull = async () =>
+      /is at its maxmemory/.test((await server.api.request("GET", "/readyz")).text);
+    await eventually(
+      "it is full",
+      hangTimeoutMs,
+      async () => (await isFull()) && (await server.api.get("a")).status === 404,
+    );
+    assert.equal(
+      bodyOf<ErrorResponse>(await server.api.put("a", "b"), 507).error.code,
+      "storageFull",
+    );
     assert.match((await server.api.request("GET", "/metrics")).text, /^epoxy_ready 0$/m);
     await queryRedis(redis.url, [["CONFIG", "SET", "maxmemory", "0"]]);
     await eventually("it is ready", hangTimeoutMs, () => server.api.isReady());
@@ -108,9 +128,14 @@ describe("in a cluster of three", () => {
     const server = await startServer(redisOf(2));
     t.after(() => server.child.kill("SIGKILL"));
     await eventually("it serves", hangTimeoutMs, () => server.api.isReady());
-    const { replica } = bodyOf<{ replica: { id: number } }>(await server.api.request("GET", "/v1/cluster"), 200);
+    const { replica } = bodyOf<{ replica: { id: number } }>(
+      await server.api.request("GET", "/v1/cluster"),
+      200,
+    );
     assert.equal(replica.id, 2);
-    await eventually("it says so", hangTimeoutMs, async () => server.said().includes('datacenter \\"dc-2\\"; the settings call it'));
+    await eventually("it says so", hangTimeoutMs, async () =>
+      server.said().includes('datacenter \\"dc-2\\"; the settings call it'),
+    );
   });
 
   test("during a Redis outage, dc-2 logs one line and stays up, and the others serve", async () => {
@@ -118,13 +143,20 @@ describe("in a cluster of three", () => {
     const lines = () => linesOf(cluster.log("dc-2-server-2", 1_000), /does not vote/);
     const before = lines().length;
     cluster.signal("SIGKILL", 2, "redis");
-    await eventually("dc-2 is not ready", hangTimeoutMs, async () => (await second(2).request("GET", "/readyz")).status === 503);
+    await eventually(
+      "dc-2 is not ready",
+      hangTimeoutMs,
+      async () => (await second(2).request("GET", "/readyz")).status === 503,
+    );
     assert.match((await second(2).request("GET", "/readyz")).text, /Redis cannot be reached/);
     // Logging is asynchronous, so the line may come after the responses.
     await eventually("its server says so", hangTimeoutMs, () => lines().length > before);
     const reported = lines().slice(before);
     assert.equal(reported.length, 1, reported.join("\n"));
-    assert.equal(bodyOf<ErrorResponse>(await second(2).put("no Redis", "x"), 503).error.code, "notReady");
+    assert.equal(
+      bodyOf<ErrorResponse>(await second(2).put("no Redis", "x"), 503).error.code,
+      "notReady",
+    );
     bodyOf(await second(3).put("beside", "yes"), 200);
     assert.equal(await fourth.api.value("no Redis"), null);
     assert.equal(cluster.pids(2, "server").length, 1);

@@ -1,4 +1,7 @@
-/** The coordinator's datacenter is lost for good. Another one takes over with one command, and no requested change is lost. */
+/**
+ * The coordinator's datacenter is lost for good. Another one takes over with one command, and no
+ * requested change is lost.
+ */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { after, test } from "node:test";
@@ -26,10 +29,15 @@ after(async () => {
 const view = async (api: Api) => bodyOf<ClusterBody>(await api.request("GET", "/v1/cluster"), 200);
 const votersAre = async (api: Api, voters: string) => {
   const { replicas } = await view(api);
-  return replicas.every(({ status }) => status === "active") && replicas.map(({ id }) => id).join() === voters;
+  return (
+    replicas.every(({ status }) => status === "active") &&
+    replicas.map(({ id }) => id).join() === voters
+  );
 };
 
-test("a takeover from a lost coordinator completes a pending join", { timeout: scaled(240_000) }, async (t) => {
+test("a takeover from a lost coordinator completes a pending join", {
+  timeout: scaled(240_000),
+}, async (t) => {
   fourth = await startDatacenter(cluster, "dc-4");
   const { api, peerUrl, apiUrl } = fourth;
   fourth.signal("SIGSTOP");
@@ -41,9 +49,19 @@ test("a takeover from a lost coordinator completes a pending join", { timeout: s
   const writing = startWriting([second(2), second(3)], "taken-over");
 
   cluster.signal("SIGKILL", 1);
-  const { stdout } = await promisify(execFile)(process.execPath, [launcher, "members", "takeover", "--api", second(2).url]);
+  const { stdout } = await promisify(execFile)(process.execPath, [
+    launcher,
+    "members",
+    "takeover",
+    "--api",
+    second(2).url,
+  ]);
   assert.match(stdout, /coordinator moves/);
-  await eventually("the other one knows", hangTimeoutMs, async () => (await view(second(3))).coordinator === 2);
+  await eventually(
+    "the other one knows",
+    hangTimeoutMs,
+    async () => (await view(second(3))).coordinator === 2,
+  );
 
   const startMs = performance.now();
   fourth.signal("SIGCONT");

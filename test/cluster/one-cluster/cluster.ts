@@ -1,4 +1,7 @@
-/** Three datacenters, for every file of this folder, and a learner for learner.ts. Each leaves the three as it found them, but for the last one. */
+/**
+ * Three datacenters, for every file of this folder, and a learner for learner.ts. Each leaves the
+ * three as it found them, but for the last one.
+ */
 import { after, before } from "node:test";
 import { startCluster, type TestCluster } from "../../support/cluster.ts";
 

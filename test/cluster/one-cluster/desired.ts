@@ -1,4 +1,7 @@
-/** The desired set in the config file of the coordinator's datacenter: taken on SIGHUP, as soon as Temporal is there. */
+/**
+ * The desired set in the config file of the coordinator's datacenter: taken on SIGHUP, as soon as
+ * Temporal is there.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -18,7 +21,9 @@ describe("the desired set in a config file", () => {
   before(async () => {
     writeFileSync(file, "{}");
     process.env["EPOXY_CLUSTER"] = "desired";
-    paris = await startDatacenter(cluster, "paris", { serverArgs: ["--bootstrap", "--config", file] });
+    paris = await startDatacenter(cluster, "paris", {
+      serverArgs: ["--bootstrap", "--config", file],
+    });
     tokyo = await startDatacenter(cluster, "tokyo", { serverArgs: ["--config", file] });
     delete process.env["EPOXY_CLUSTER"];
     await eventually("paris is ready", hangTimeoutMs, () => paris.api.isReady());
@@ -29,9 +34,17 @@ describe("the desired set in a config file", () => {
     rmSync(folder, { recursive: true, force: true });
   });
   const desire = (...datacenters: TestDatacenter[]) =>
-    writeFileSync(file, JSON.stringify({ replicas: datacenters.map(({ name, peerUrl, apiUrl }) => ({ name, peerUrl, apiUrl })) }));
+    writeFileSync(
+      file,
+      JSON.stringify({
+        replicas: datacenters.map(({ name, peerUrl, apiUrl }) => ({ name, peerUrl, apiUrl })),
+      }),
+    );
   const voters = async () =>
-    bodyOf<{ replicas: readonly { name: string; status: string }[] }>(await paris.api.request("GET", "/v1/cluster"), 200)
+    bodyOf<{ replicas: readonly { name: string; status: string }[] }>(
+      await paris.api.request("GET", "/v1/cluster"),
+      200,
+    )
       .replicas.filter(({ status }) => status === "active")
       .map(({ name }) => name)
       .join();
@@ -48,7 +61,9 @@ describe("the desired set in a config file", () => {
   test("an invalid file changes nothing, and its error is logged", async () => {
     writeFileSync(file, '{"replicas":[{"name":"paris"}]}');
     paris.signal("SIGHUP", "server");
-    await eventually("it is reported", hangTimeoutMs, () => /peerUrl.*were not taken/.test(paris.log()));
+    await eventually("it is reported", hangTimeoutMs, () =>
+      /peerUrl.*were not taken/.test(paris.log()),
+    );
     assert.equal(await voters(), "paris,tokyo");
   });
 
@@ -59,7 +74,9 @@ describe("the desired set in a config file", () => {
     process.kill(pid, "SIGSTOP");
     try {
       paris.signal("SIGHUP", "server");
-      await eventually("an attempt failed", hangTimeoutMs, () => /were not taken/.test(paris.log().slice(before)));
+      await eventually("an attempt failed", hangTimeoutMs, () =>
+        /were not taken/.test(paris.log().slice(before)),
+      );
       assert.equal(await voters(), "paris,tokyo");
     } finally {
       process.kill(pid, "SIGCONT");

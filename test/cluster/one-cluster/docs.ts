@@ -1,7 +1,7 @@
 /**
- * Runs the code blocks of README.md and docs/: shell line by line, and the TypeScript of a page as one program. The pages
- * use the ports of `epoxy dev`. `# => TEXT` after or below a line is its whole output, with `…` as a wildcard.
- * test/support/doc-blocks.ts describes the words on a fence.
+ * Runs the code blocks of README.md and docs/: shell line by line, and the TypeScript of a page as
+ * one program. The pages use the ports of `epoxy dev`. `# => TEXT` after or below a line is its
+ * whole output, with `…` as a wildcard. test/support/doc-blocks.ts describes the words on a fence.
  */
 import assert from "node:assert/strict";
 import { type ChildProcess, execFile, spawn } from "node:child_process";
@@ -14,17 +14,31 @@ import { promisify } from "node:util";
 import { apiAt, bodyOf } from "../../support/api.ts";
 import { installPacked } from "../../support/client-package.ts";
 import { launcher } from "../../support/cluster.ts";
-import { type Block, blocksOf, checkOutput, docPages, patternOf, repository } from "../../support/doc-blocks.ts";
+import {
+  type Block,
+  blocksOf,
+  checkOutput,
+  docPages,
+  patternOf,
+  repository,
+} from "../../support/doc-blocks.ts";
 import { startRedis, type TestRedis } from "../../support/redis.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster } from "./cluster.ts";
 
 const run = promisify(execFile);
-/** The tutorial stops and adds datacenters, so it is tested on a cluster of its own. test/generators runs the other two. */
+/**
+ * The tutorial stops and adds datacenters, so it is tested on a cluster of its own. test/generators
+ * runs the other two.
+ */
 const elsewhere = ["docs/tutorial.md", "docs/python.md", "docs/go.md"];
 const pages = ["README.md", ...docPages]
   .filter((page) => !elsewhere.includes(page))
-  .filter((page) => blocksOf(page).some(({ language, how }) => ["sh", "ts"].includes(language) && how !== "not run"));
+  .filter((page) =>
+    blocksOf(page).some(
+      ({ language, how }) => ["sh", "ts"].includes(language) && how !== "not run",
+    ),
+  );
 
 describe("the documents' code runs", () => {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-docs-"));
@@ -37,7 +51,8 @@ describe("the documents' code runs", () => {
     symlinkSync(launcher, join(folder, "bin", "epoxy"));
     installPacked(folder);
     writeFileSync(join(folder, "package.json"), JSON.stringify({ type: "module" }));
-    const example = blocksOf("docs/configuration.md").find(({ language }) => language === "json")?.text ?? "";
+    const example =
+      blocksOf("docs/configuration.md").find(({ language }) => language === "json")?.text ?? "";
     writeFileSync(join(folder, "epoxy.json"), mapped("docs/operating.md", example));
   });
   after(async () => {
@@ -46,21 +61,30 @@ describe("the documents' code runs", () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  /** Replaces the default addresses in a page with the test's: Epoxy's ports from 7100, two Redis ports, and Temporal's. */
+  /**
+   * Replaces the default addresses in a page with the test's: Epoxy's ports from 7100, two Redis
+   * ports, and Temporal's.
+   */
   const mapped = (page: string, text: string) =>
     text
       .replaceAll(
         /127\.0\.0\.1:71(\d\d)\b/g,
-        (_, port: string) => `127.0.0.1:${cluster.port + Number(port) + (isOperators(page) ? 90 : 0)}`,
+        (_, port: string) =>
+          `127.0.0.1:${cluster.port + Number(port) + (isOperators(page) ? 90 : 0)}`,
       )
-      .replaceAll(/127\.0\.0\.1:63(79|80)\b/g, (_, port: string) => `127.0.0.1:${redises[port === "79" ? 0 : 1]?.port}`)
+      .replaceAll(
+        /127\.0\.0\.1:63(79|80)\b/g,
+        (_, port: string) => `127.0.0.1:${redises[port === "79" ? 0 : 1]?.port}`,
+      )
       .replaceAll("127.0.0.1:7233", `127.0.0.1:${cluster.port + 1}`);
 
   /** Commands that start a datacenter begin a cluster of their own, beside the one that is up. */
   const isOperators = (page: string) => blocksOf(page).some(({ how }) => how === "stays up");
   function environmentOf(page: string): NodeJS.ProcessEnv {
     const path = `${join(folder, "bin")}${delimiter}${process.env["PATH"]}`;
-    const [api, peer, metrics] = [100, 101, 109].map((offset) => `127.0.0.1:${cluster.port + offset}`);
+    const [api, peer, metrics] = [100, 101, 109].map(
+      (offset) => `127.0.0.1:${cluster.port + offset}`,
+    );
     if (!isOperators(page)) return { ...process.env, PATH: path, EPOXY_API: cluster.api(1).url };
     return {
       ...process.env,
@@ -85,7 +109,11 @@ describe("the documents' code runs", () => {
   async function startLines({ page, text }: Block, env: NodeJS.ProcessEnv): Promise<void> {
     await endAll();
     for (const line of linesOf(text)) {
-      const child = spawn("bash", ["-c", `exec ${mapped(page, line)}`], { cwd: folder, env, stdio: "ignore" });
+      const child = spawn("bash", ["-c", `exec ${mapped(page, line)}`], {
+        cwd: folder,
+        env,
+        stdio: "ignore",
+      });
       const endWithUs = () => void child.kill("SIGKILL");
       process.once("exit", endWithUs);
       child.once("exit", () => process.off("exit", endWithUs));
@@ -100,12 +128,19 @@ describe("the documents' code runs", () => {
     );
   }
 
-  /** Until the worker has started the coordinator workflow, `epoxy doctor` reports it as missing. */
+  /**
+   * Until the worker has started the coordinator workflow, `epoxy doctor` reports it as missing.
+   */
   async function untilCoordinated({ page }: Block, env: NodeJS.ProcessEnv): Promise<void> {
     const api = apiAt(env["EPOXY_API"] ?? "");
     await eventually(`the coordinator that ${page} starts is seen`, hangTimeoutMs, async () => {
       const headers = { authorization: `Bearer ${env["EPOXY_TOKEN"]}` };
-      return bodyOf<{ reconfiguration: unknown }>(await api.request("GET", "/v1/cluster", { headers }), 200).reconfiguration !== null;
+      return (
+        bodyOf<{ reconfiguration: unknown }>(
+          await api.request("GET", "/v1/cluster", { headers }),
+          200,
+        ).reconfiguration !== null
+      );
     });
   }
 
@@ -114,10 +149,15 @@ describe("the documents' code runs", () => {
     const cwd = page === "README.md" ? repository : folder;
     for (const line of linesOf(text)) {
       const [command = "", expected] = line.split(/\s+# => /);
-      const { stdout } = await run("bash", ["-euo", "pipefail", "-c", mapped(page, command)], { cwd, env, timeout: hangTimeoutMs }).catch(
-        ({ message, stdout: printed }: Error & { stdout: string }) => assert.fail(`${page}:${at}: ${message}\n${printed}`),
+      const { stdout } = await run("bash", ["-euo", "pipefail", "-c", mapped(page, command)], {
+        cwd,
+        env,
+        timeout: hangTimeoutMs,
+      }).catch(({ message, stdout: printed }: Error & { stdout: string }) =>
+        assert.fail(`${page}:${at}: ${message}\n${printed}`),
       );
-      if (expected !== undefined) assert.match(stdout.trim(), patternOf(expected), `${page}:${at}: ${command}: ${stdout}`);
+      if (expected !== undefined)
+        assert.match(stdout.trim(), patternOf(expected), `${page}:${at}: ${command}: ${stdout}`);
     }
   }
 
@@ -136,10 +176,14 @@ describe("the documents' code runs", () => {
       "--typeRoots",
       join(repository, "node_modules", "@types"),
     ];
-    await run(process.execPath, [tsc, ...options, "main.ts"], { cwd: folder }).catch(({ stdout }: { stdout: string }) =>
-      assert.fail(`${page}: ${stdout}`),
+    await run(process.execPath, [tsc, ...options, "main.ts"], { cwd: folder }).catch(
+      ({ stdout }: { stdout: string }) => assert.fail(`${page}: ${stdout}`),
     );
-    const { stdout } = await run(process.execPath, ["main.js"], { cwd: folder, env, timeout: hangTimeoutMs });
+    const { stdout } = await run(process.execPath, ["main.js"], {
+      cwd: folder,
+      env,
+      timeout: hangTimeoutMs,
+    });
     checkOutput(page, text, stdout);
   }
 
@@ -150,11 +194,13 @@ describe("the documents' code runs", () => {
       for (const block of blocks.filter(({ language }) => language === "sh")) {
         if (block.how === "run") await runLines(block, env);
         else if (block.how === "stays up") await startLines(block, env);
-        if (block.how === "run" && block.text.startsWith("epoxy init ")) await untilCoordinated(block, env);
+        if (block.how === "run" && block.text.startsWith("epoxy init "))
+          await untilCoordinated(block, env);
       }
       await endAll();
       const program = blocks.filter(({ language, how }) => language === "ts" && how === "run");
-      if (program.length > 0) await runProgram(page, program.map(({ text }) => text).join("\n"), env);
+      if (program.length > 0)
+        await runProgram(page, program.map(({ text }) => text).join("\n"), env);
     });
   }
 });

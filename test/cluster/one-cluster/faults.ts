@@ -11,7 +11,11 @@ import { cluster } from "./cluster.ts";
 describe("one of three fails", () => {
   const missed = Array.from({ length: 300 }, (_, i) => `missed/${i}`);
   const writeMissed = async (value: string) => {
-    await Promise.all(missed.map(async (key, i) => bodyOf(await cluster.api((i % 2) + 1).put(key, `${value} ${i}`), 200)));
+    await Promise.all(
+      missed.map(async (key, i) =>
+        bodyOf(await cluster.api((i % 2) + 1).put(key, `${value} ${i}`), 200),
+      ),
+    );
   };
   const arrives = (value: string) =>
     eventually(
@@ -39,7 +43,11 @@ describe("one of three fails", () => {
     cluster.signal("SIGKILL", 3, "server");
     await writeMissed("second");
     cluster.resume(3, "redis");
-    await eventually("it responds again", hangTimeoutMs, async () => (await cluster.api(3).request("GET", "/healthz")).status === 200);
+    await eventually(
+      "it responds again",
+      hangTimeoutMs,
+      async () => (await cluster.api(3).request("GET", "/healthz")).status === 200,
+    );
     await arrives("second");
     await untilServing(cluster.api(3));
   });
@@ -55,14 +63,19 @@ describe("one of three fails", () => {
           .put(key, `value ${n}`, { headers: { "epoxy-timeout-ms": "3000" } })
           .catch(() => null);
         if (response?.status === 200) acknowledged.set(key, `value ${n}`);
-        if (response !== null && ![200, 503, 504, 429].includes(response.status)) throw new Error(`${response.status} ${response.text}`);
+        if (response !== null && ![200, 503, 504, 429].includes(response.status))
+          throw new Error(`${response.status} ${response.text}`);
         await sleep(50);
       }
     });
     await sleep(1_000);
     cluster.signal("SIGKILL", 2, "redis");
     await sleep(5_000);
-    await eventually("enough is acknowledged to lose some of it", hangTimeoutMs, () => acknowledged.size > 100);
+    await eventually(
+      "enough is acknowledged to lose some of it",
+      hangTimeoutMs,
+      () => acknowledged.size > 100,
+    );
     over = true;
     await Promise.all(writers);
     await untilServing(cluster.api(2));
@@ -73,7 +86,9 @@ describe("one of three fails", () => {
         await Promise.all(
           written
             .slice(at, at + 100)
-            .map(async ([key, value]) => assert.equal(await cluster.api(i).value(key), value, `${key} at dc-${i}`)),
+            .map(async ([key, value]) =>
+              assert.equal(await cluster.api(i).value(key), value, `${key} at dc-${i}`),
+            ),
         );
   });
 
@@ -84,14 +99,25 @@ describe("one of three fails", () => {
     rmSync(redisFolder, { recursive: true });
     mkdirSync(redisFolder);
     cluster.signal("SIGKILL", 3, "redis");
-    await eventually("its server says so", hangTimeoutMs, () => /holds less than it has acknowledged/.test(cluster.log("dc-3-server")));
+    await eventually("its server says so", hangTimeoutMs, () =>
+      /holds less than it has acknowledged/.test(cluster.log("dc-3-server")),
+    );
     assert.equal(await cluster.api(3).isReady(), false);
-    assert.equal((await cluster.api(3).get("before", "local")).status, 503, "a read of what is lost");
+    assert.equal(
+      (await cluster.api(3).get("before", "local")).status,
+      503,
+      "a read of what is lost",
+    );
     assert.equal((await cluster.api(3).put("amnesia", "x")).status, 503);
     bodyOf(await cluster.api(1).put("two are left", "yes"), 200);
     cluster.pause(2);
-    const response = await cluster.api(1).put("one is left", "no", { headers: { "epoxy-timeout-ms": "1000" } });
-    assert.ok([503, 504].includes(response.status), `one replica and one without its data responded ${response.status}`);
+    const response = await cluster
+      .api(1)
+      .put("one is left", "no", { headers: { "epoxy-timeout-ms": "1000" } });
+    assert.ok(
+      [503, 504].includes(response.status),
+      `one replica and one without its data responded ${response.status}`,
+    );
     cluster.resume(2);
   });
 });

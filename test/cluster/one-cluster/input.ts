@@ -1,4 +1,7 @@
-/** Bad input on the real ports gets the documented response, proposes nothing, and leaves the process up. */
+/**
+ * Bad input on the real ports gets the documented response, proposes nothing, and leaves the
+ * process up.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { instanceId } from "../../../protocol/ids.ts";
@@ -23,11 +26,31 @@ describe("bad input", () => {
   }[] = [
     { name: "malformed JSON", body: '{"commands":[', status: 400, code: "badRequest" },
     { name: "not an object", body: "[]", status: 400, code: "badRequest" },
-    { name: "an unknown kind", body: commands({ kind: "increment", key: "bad" }), status: 400, code: "badRequest" },
-    { name: "an unknown field", body: commands({ kind: "get", key: "bad", lock: true }), status: 400, code: "badRequest" },
+    {
+      name: "an unknown kind",
+      body: commands({ kind: "increment", key: "bad" }),
+      status: 400,
+      code: "badRequest",
+    },
+    {
+      name: "an unknown field",
+      body: commands({ kind: "get", key: "bad", lock: true }),
+      status: 400,
+      code: "badRequest",
+    },
     { name: "an empty key", body: commands(set("", "x")), status: 400, code: "badRequest" },
-    { name: "a key of 1,025 bytes", body: commands(set("k".repeat(1025), "x")), status: 400, code: "badRequest" },
-    { name: "a value over 1 MiB", body: commands(set("bad", "v".repeat(1024 * 1024 + 1))), status: 413, code: "tooLarge" },
+    {
+      name: "a key of 1,025 bytes",
+      body: commands(set("k".repeat(1025), "x")),
+      status: 400,
+      code: "badRequest",
+    },
+    {
+      name: "a value over 1 MiB",
+      body: commands(set("bad", "v".repeat(1024 * 1024 + 1))),
+      status: 413,
+      code: "tooLarge",
+    },
     {
       name: "a request over 4 MiB",
       body: commands(...Array.from({ length: 5 }, () => set("bad", "v".repeat(1000 * 1000)))),
@@ -41,9 +64,24 @@ describe("bad input", () => {
       code: "badRequest",
     },
     { name: "no commands", body: commands(), status: 400, code: "badRequest" },
-    { name: "bad base64", body: commands(set("bad", { base64: "***" })), status: 400, code: "badRequest" },
-    { name: "a value of the wrong type", body: commands(set("bad", 7)), status: 400, code: "badRequest" },
-    { name: "a delta that is no integer", body: commands({ kind: "add", key: "bad", delta: 1.5 }), status: 400, code: "badRequest" },
+    {
+      name: "bad base64",
+      body: commands(set("bad", { base64: "***" })),
+      status: 400,
+      code: "badRequest",
+    },
+    {
+      name: "a value of the wrong type",
+      body: commands(set("bad", 7)),
+      status: 400,
+      code: "badRequest",
+    },
+    {
+      name: "a delta that is no integer",
+      body: commands({ kind: "add", key: "bad", delta: 1.5 }),
+      status: 400,
+      code: "badRequest",
+    },
     {
       name: "an empty expectOneOf",
       body: commands({ kind: "checkAndSet", key: "bad", expectOneOf: [], newValue: "x" }),
@@ -52,7 +90,11 @@ describe("bad input", () => {
     },
     {
       name: "a nested txn",
-      body: commands({ kind: "txn", checks: [], commands: [{ kind: "txn", checks: [], commands: [] }] }),
+      body: commands({
+        kind: "txn",
+        checks: [],
+        commands: [{ kind: "txn", checks: [], commands: [] }],
+      }),
       status: 400,
       code: "badRequest",
     },
@@ -73,7 +115,11 @@ describe("bad input", () => {
   ];
   for (const { name, body, headers, status, code } of proposals) {
     test(`${name}: ${status} ${code}`, async () => {
-      refusedWith(await cluster.api(1).request("POST", "/v1/proposals", { body, headers: headers ?? json }), status, code);
+      refusedWith(
+        await cluster.api(1).request("POST", "/v1/proposals", { body, headers: headers ?? json }),
+        status,
+        code,
+      );
     });
   }
 
@@ -83,21 +129,41 @@ describe("bad input", () => {
     refusedWith(await api.request("GET", "/v1/proposals"), 405, "methodNotAllowed");
     refusedWith(await api.request("GET", "/v1/kv/bad?read=eventual"), 400, "badRequest");
     refusedWith(await api.request("GET", "/v1/instances/nonsense"), 400, "badRequest");
-    refusedWith(await api.request("PUT", `/v1/kv/${"k".repeat(1025)}`, { body: "x" }), 400, "badRequest");
-    refusedWith(await api.request("PUT", "/v1/kv/bad", { body: Buffer.alloc(1024 * 1024 + 1) }), 413, "tooLarge");
+    refusedWith(
+      await api.request("PUT", `/v1/kv/${"k".repeat(1025)}`, { body: "x" }),
+      400,
+      "badRequest",
+    );
+    refusedWith(
+      await api.request("PUT", "/v1/kv/bad", { body: Buffer.alloc(1024 * 1024 + 1) }),
+      413,
+      "tooLarge",
+    );
   });
 
   test("the peer port rejects garbage, an unknown version and a wrong content type", async () => {
     const peer = apiAt(cluster.view.datacenters[0]?.peer ?? "");
     const bare = { "content-type": "application/octet-stream" };
     const path = "/v1/epoxy/message";
-    for (const body of [Buffer.alloc(0), Buffer.from("garbage"), Buffer.alloc(64, 0xff), Buffer.alloc(100_000, 7)]) {
+    for (const body of [
+      Buffer.alloc(0),
+      Buffer.from("garbage"),
+      Buffer.alloc(64, 0xff),
+      Buffer.alloc(100_000, 7),
+    ]) {
       refusedWith(await peer.request("POST", path, { body, headers: bare }), 400, "badRequest");
     }
-    const unknown = await peer.request("POST", "/v9/epoxy/message", { body: Buffer.from("x"), headers: bare });
+    const unknown = await peer.request("POST", "/v9/epoxy/message", {
+      body: Buffer.from("x"),
+      headers: bare,
+    });
     refusedWith(unknown, 404, "unsupportedVersion");
     assert.deepEqual((JSON.parse(unknown.text) as { versions: number[] }).versions, [1]);
-    refusedWith(await peer.request("POST", path, { body: "{}", headers: json }), 415, "unsupportedMediaType");
+    refusedWith(
+      await peer.request("POST", path, { body: "{}", headers: json }),
+      415,
+      "unsupportedMediaType",
+    );
   });
 
   test("a member's conflicting commit and invalid JSON for the coordinator are rejected", async () => {
@@ -115,7 +181,10 @@ describe("bad input", () => {
     };
     // Right before the lie, because an instance that every member has executed is pruned soon.
     const response = bodyOf<{ instance: string }>(
-      await cluster.api(1).request("POST", "/v1/proposals", { body: commands({ kind: "get", key: "bad" }), headers: json }),
+      await cluster.api(1).request("POST", "/v1/proposals", {
+        body: commands({ kind: "get", key: "bad" }),
+        headers: json,
+      }),
       200,
     );
     const [column = 0, slot = 0] = response.instance.split(".").map(Number);
@@ -133,22 +202,38 @@ describe("bad input", () => {
       replies.map((reply) => (reply.kind === "refused" ? reply.code : reply.kind)),
       ["contradiction", "badRequest"],
     );
-    assert.match((await cluster.api(1).request("GET", "/metrics")).text, /^epoxy_contradictions_total 1$/m);
+    assert.match(
+      (await cluster.api(1).request("GET", "/metrics")).text,
+      /^epoxy_contradictions_total 1$/m,
+    );
   });
 
-  /** Sent as the member or the joining replica that the header names. The cluster of this test has no secrets. */
-  async function say(datacenter: number, header: RequestHeader, requests: readonly PeerRequest[]): Promise<ReplyEnvelope> {
-    const response = await fetch(`${cluster.view.datacenters[datacenter - 1]?.peer}/v1/epoxy/message`, {
-      method: "POST",
-      headers: { "content-type": "application/octet-stream" },
-      body: encodeRequest(1, { header, requests }),
-    });
+  /**
+   * Sent as the member or the joining replica that the header names. The cluster of this test has
+   * no secrets.
+   */
+  async function say(
+    datacenter: number,
+    header: RequestHeader,
+    requests: readonly PeerRequest[],
+  ): Promise<ReplyEnvelope> {
+    const response = await fetch(
+      `${cluster.view.datacenters[datacenter - 1]?.peer}/v1/epoxy/message`,
+      {
+        method: "POST",
+        headers: { "content-type": "application/octet-stream" },
+        body: encodeRequest(1, { header, requests }),
+      },
+    );
     return decodeReply(1, new Uint8Array(await response.arrayBuffer()));
   }
 
   test("no bad input was proposed, and no process was restarted", async () => {
     for (const i of [1, 2, 3]) assert.equal(await cluster.api(i).value("bad"), null);
-    const { entries } = bodyOf<{ entries: readonly unknown[] }>(await cluster.api(1).request("GET", "/v1/kv"), 200);
+    const { entries } = bodyOf<{ entries: readonly unknown[] }>(
+      await cluster.api(1).request("GET", "/v1/kv"),
+      200,
+    );
     assert.deepEqual(entries, []);
     assert.deepEqual(cluster.restarted, []);
     bodyOf(await cluster.api(1).put("good", "yes"), 200);

@@ -1,19 +1,42 @@
-/** Keys, values, versions and conditions over real datacenters, as docs/http-api.md has them: what is legal and seldom tried. */
+/**
+ * Keys, values, versions and conditions over real datacenters, as docs/http-api.md has them: what
+ * is legal and seldom tried.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { type ApiResponse, bodyOf, type ErrorResponse, NoResponse, type ProposalBody } from "../../support/api.ts";
+import {
+  type ApiResponse,
+  bodyOf,
+  type ErrorResponse,
+  NoResponse,
+  type ProposalBody,
+} from "../../support/api.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster } from "./cluster.ts";
 
 type Written = { readonly version: number; readonly instance: string };
-type Listed = { readonly entries: readonly { readonly key: unknown; readonly value: unknown; readonly version: number }[] } & {
+type Listed = {
+  readonly entries: readonly {
+    readonly key: unknown;
+    readonly value: unknown;
+    readonly version: number;
+  }[];
+} & {
   readonly cursor: string | null;
 };
 const bytes = (...list: number[]) => ({ base64: Buffer.from(list).toString("base64") });
 
 describe("keys and values", () => {
-  const kv = (datacenter: number, method: string, path: string, body?: string | Uint8Array, headers = {}): Promise<ApiResponse> =>
-    cluster.api(datacenter).request(method, `/v1/kv/${path}`, { headers, ...(body === undefined ? {} : { body }) });
+  const kv = (
+    datacenter: number,
+    method: string,
+    path: string,
+    body?: string | Uint8Array,
+    headers = {},
+  ): Promise<ApiResponse> =>
+    cluster
+      .api(datacenter)
+      .request(method, `/v1/kv/${path}`, { headers, ...(body === undefined ? {} : { body }) });
   const propose = async (datacenter: number, commands: readonly object[], headers = {}) =>
     bodyOf<ProposalBody>(await cluster.api(datacenter).propose(commands, { headers }), 200);
   const written = async (response: Promise<ApiResponse>) => bodyOf<Written>(await response, 200);
@@ -66,12 +89,21 @@ describe("keys and values", () => {
   test("empty, binary and 1 MiB values round-trip, and HEAD works", async () => {
     await written(kv(1, "PUT", "value/empty", ""));
     const empty = await kv(2, "GET", "value/empty");
-    assert.deepEqual([empty.status, empty.text, empty.headers["content-type"]], [200, "", "application/octet-stream"]);
+    assert.deepEqual(
+      [empty.status, empty.text, empty.headers["content-type"]],
+      [200, "", "application/octet-stream"],
+    );
     const large = Buffer.alloc(1024 * 1024, 0xe9);
     await written(kv(1, "PUT", "value/large", large));
     const head = await kv(3, "HEAD", "value/large");
-    assert.deepEqual([head.status, head.headers["content-length"], head.headers.etag], [200, `${large.length}`, '"1"']);
-    const { value } = bodyOf<{ value: unknown }>(await kv(3, "GET", "value/large", undefined, { accept: "application/json" }), 200);
+    assert.deepEqual(
+      [head.status, head.headers["content-length"], head.headers.etag],
+      [200, `${large.length}`, '"1"'],
+    );
+    const { value } = bodyOf<{ value: unknown }>(
+      await kv(3, "GET", "value/large", undefined, { accept: "application/json" }),
+      200,
+    );
     assert.deepEqual(value, { base64: large.toString("base64") });
   });
 
@@ -86,9 +118,18 @@ describe("keys and values", () => {
       await kv(1, "PUT", "version", "three", { "if-match": '"1"' }),
       412,
     );
-    assert.deepEqual([refused.error.code, refused.current, refused.version], ["preconditionFailed", "two", 3]);
-    assert.equal((await written(kv(2, "DELETE", "version", undefined, { "if-match": '"3"' }))).version, 4);
-    const absent = bodyOf<{ current: unknown; version: number }>(await kv(3, "PUT", "version", "x", { "if-match": '"3"' }), 412);
+    assert.deepEqual(
+      [refused.error.code, refused.current, refused.version],
+      ["preconditionFailed", "two", 3],
+    );
+    assert.equal(
+      (await written(kv(2, "DELETE", "version", undefined, { "if-match": '"3"' }))).version,
+      4,
+    );
+    const absent = bodyOf<{ current: unknown; version: number }>(
+      await kv(3, "PUT", "version", "x", { "if-match": '"3"' }),
+      412,
+    );
     assert.deepEqual([absent.current, absent.version], [null, 4]);
     assert.equal(bodyOf<ErrorResponse>(await kv(1, "GET", "version"), 404).error.code, "notFound");
     const { results } = await propose(2, [
@@ -133,9 +174,16 @@ describe("keys and values", () => {
       { kind: "add", key: "t/n", delta: 1 },
     ];
     assert.deepEqual(await results({ kind: "txn", checks, commands }), [
-      { ok: true, results: [{ ok: true, version: 1 }, { ok: true, value: "b", version: 1 }, { ok: true }] },
+      {
+        ok: true,
+        results: [{ ok: true, version: 1 }, { ok: true, value: "b", version: 1 }, { ok: true }],
+      },
     ]);
-    const inner = (command: object): object => ({ kind: "txn", checks: [], commands: [{ kind: "set", key: "t/b", value: "no" }, command] });
+    const inner = (command: object): object => ({
+      kind: "txn",
+      checks: [],
+      commands: [{ kind: "set", key: "t/b", value: "no" }, command],
+    });
     assert.deepEqual(
       await results(
         { kind: "txn", checks: [checks[1], checks[0]], commands },
@@ -157,13 +205,18 @@ describe("keys and values", () => {
     const add = { kind: "add", key: "once/n", delta: 1 };
     const first = await propose(1, [add, { kind: "get", key: "once/n" }], headers);
     for (const datacenter of [2, 3, 1]) {
-      const { instance, results } = await propose(datacenter, [add, { kind: "get", key: "once/n" }], headers);
+      const { instance, results } = await propose(
+        datacenter,
+        [add, { kind: "get", key: "once/n" }],
+        headers,
+      );
       assert.deepEqual({ instance, results }, { instance: first.instance, results: first.results });
     }
     assert.equal(await cluster.api(2).value("once/n"), "1");
     const reused = await cluster.api(3).propose([add], { headers });
     assert.equal(bodyOf<ErrorResponse>(reused, 409).error.code, "idempotencyKeyReused");
-    const put = (datacenter: number) => written(kv(datacenter, "PUT", "once/put", "v", { "idempotency-key": "put once" }));
+    const put = (datacenter: number) =>
+      written(kv(datacenter, "PUT", "once/put", "v", { "idempotency-key": "put once" }));
     const response = await put(2);
     assert.deepEqual([await put(3), await put(2)], [response, response]);
     // A refusal is the first one's result too, whatever became of the key since.
@@ -181,7 +234,11 @@ describe("keys and values", () => {
       keys.map((key) => ({ kind: "set", key, value: "" })),
     );
     await propose(1, [{ kind: "delete", key: keys[7] }]);
-    await eventually("datacenter 2 has them all", hangTimeoutMs, async () => (await list("limit=1000")).entries.length === keys.length - 1);
+    await eventually(
+      "datacenter 2 has them all",
+      hangTimeoutMs,
+      async () => (await list("limit=1000")).entries.length === keys.length - 1,
+    );
     const found: unknown[] = [];
     for (let cursor = ""; ; ) {
       const page = await list(`limit=133&cursor=${cursor}`);
@@ -204,7 +261,10 @@ describe("keys and values", () => {
     const cut: string[] = [];
     const clients = Array.from({ length: 8 }, async (_, client) => {
       for (let n = 0; !over; n++) {
-        const pending = n % 2 === 0 ? kv(2, "PUT", `term/${client}`, `${n}`) : kv(2, "GET", `term/${client}?read=local`);
+        const pending =
+          n % 2 === 0
+            ? kv(2, "PUT", `term/${client}`, `${n}`)
+            : kv(2, "GET", `term/${client}?read=local`);
         try {
           statuses.push((await pending).status);
         } catch (error) {

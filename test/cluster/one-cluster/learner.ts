@@ -1,4 +1,6 @@
-/** The responses of a learner. It is removed afterwards, to save its CPU time for the other tests. */
+/**
+ * The responses of a learner. It is removed afterwards, to save its CPU time for the other tests.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { bodyOf, type ErrorResponse } from "../../support/api.ts";
@@ -11,12 +13,17 @@ type ClusterBody = {
 };
 
 describe("a learner", () => {
-  const view = async (datacenter: number) => bodyOf<ClusterBody>(await cluster.api(datacenter).request("GET", "/v1/cluster"), 200);
+  const view = async (datacenter: number) =>
+    bodyOf<ClusterBody>(await cluster.api(datacenter).request("GET", "/v1/cluster"), 200);
 
   test("serves local reads, lists and /v1/cluster, and refuses other requests with notReady", async () => {
     const learner = cluster.api(4);
     bodyOf(await cluster.api(1).put("learned", "yes"), 200);
-    await eventually("it has been notified", hangTimeoutMs, async () => (await learner.value("learned", "local")) === "yes");
+    await eventually(
+      "it has been notified",
+      hangTimeoutMs,
+      async () => (await learner.value("learned", "local")) === "yes",
+    );
     bodyOf(await learner.request("GET", "/v1/kv?prefix=learned"), 200);
     assert.equal((await view(4)).replica.id, 4);
     for (const response of [
@@ -37,8 +44,16 @@ describe("a learner", () => {
 
   test("can be removed like a voter", async () => {
     bodyOf(await cluster.api(2).request("DELETE", "/v1/cluster/replicas/4"), 202);
-    await eventually("three are left", hangTimeoutMs, async () => (await view(1)).replicas.map(({ id }) => id).join() === "1,2,3");
-    await eventually("it knows", hangTimeoutMs, async () => (await view(4)).replica.status === "removed");
+    await eventually(
+      "three are left",
+      hangTimeoutMs,
+      async () => (await view(1)).replicas.map(({ id }) => id).join() === "1,2,3",
+    );
+    await eventually(
+      "it knows",
+      hangTimeoutMs,
+      async () => (await view(4)).replica.status === "removed",
+    );
     cluster.pause(4);
   });
 });

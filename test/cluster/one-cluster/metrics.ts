@@ -8,7 +8,8 @@ import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster } from "./cluster.ts";
 
 const scrape = async (api: Api) => (await api.request("GET", "/metrics")).text;
-const untilShown = (api: Api, line: RegExp) => eventually(`/metrics has ${line}`, hangTimeoutMs, async () => line.test(await scrape(api)));
+const untilShown = (api: Api, line: RegExp) =>
+  eventually(`/metrics has ${line}`, hangTimeoutMs, async () => line.test(await scrape(api)));
 
 describe("metrics", () => {
   test("a server names itself and its peers, and reports its store, its worker and the failures tolerated", async () => {
@@ -33,7 +34,9 @@ describe("metrics", () => {
   test("an open watch stream is counted", async () => {
     const server = cluster.api(1);
     await untilShown(server, /^epoxy_watchers 0$/m);
-    const request = get(`${server.url}/v1/watch`, (response) => response.resume().on("error", () => {}));
+    const request = get(`${server.url}/v1/watch`, (response) =>
+      response.resume().on("error", () => {}),
+    );
     try {
       await once(request, "response");
       await untilShown(server, /^epoxy_watchers 1$/m);

@@ -1,18 +1,28 @@
 /**
- * A proposer is killed or paused mid-write: each key that it wrote gets one outcome, and keeps it. test/proposals/recovery-time.test.ts
- * asserts how soon, in virtual time.
+ * A proposer is killed or paused mid-write: each key that it wrote gets one outcome, and keeps it.
+ * test/proposals/recovery-time.test.ts asserts how soon, in virtual time.
  */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Api, type ApiResponse, bodyOf, NoResponse, type ProposalBody, untilServing } from "../../support/api.ts";
+import {
+  type Api,
+  type ApiResponse,
+  bodyOf,
+  NoResponse,
+  type ProposalBody,
+  untilServing,
+} from "../../support/api.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster } from "./cluster.ts";
 
 const keysEach = 40;
 /** The duration of a recovery, with a second to spare. */
 const settledMs = 5_000;
-/** Its proposals begin one after the other, so that each moment meets them at every step: some of them have begun, or most. */
+/**
+ * Its proposals begin one after the other, so that each moment meets them at every step: some of
+ * them have begun, or most.
+ */
 const moments = [60, 250];
 
 type Claim = { readonly key: string; readonly who: string; readonly answer: ApiResponse | null };
@@ -48,12 +58,20 @@ describe("a proposer that crashes", () => {
         assert.deepEqual(local[0], outcomes);
         return true;
       });
-      t.diagnostic(`they were there ${Math.round(performance.now() - killedMs)} ms after it was killed`);
-      // A proposal on its way when its proposer died may still be found; what is there never changes.
-      for (const [n, value] of early.entries()) if (value !== null) assert.equal(outcomes[n], value, `the outcome of ${keys[n]} changed`);
+      t.diagnostic(
+        `they were there ${Math.round(performance.now() - killedMs)} ms after it was killed`,
+      );
+      // A proposal on its way when its proposer died may still be found; what is there never
+      // changes.
+      for (const [n, value] of early.entries())
+        if (value !== null) assert.equal(outcomes[n], value, `the outcome of ${keys[n]} changed`);
       agree(await Promise.all(claims), keys, outcomes);
       await untilServing(cluster.api(1));
-      assert.deepEqual(await readAll(cluster.api(1), keys, "linearizable"), outcomes, "an outcome changed when the proposer came back");
+      assert.deepEqual(
+        await readAll(cluster.api(1), keys, "linearizable"),
+        outcomes,
+        "an outcome changed when the proposer came back",
+      );
     });
   }
 
@@ -72,7 +90,11 @@ describe("a proposer that crashes", () => {
       agree([...others, ...(await Promise.all(claims))], keys, outcomes);
       await untilServing(cluster.api(1));
       for (const i of [1, 2, 3])
-        assert.deepEqual(await readAll(cluster.api(i), keys, "linearizable"), outcomes, `an outcome changed at dc-${i}`);
+        assert.deepEqual(
+          await readAll(cluster.api(i), keys, "linearizable"),
+          outcomes,
+          `an outcome changed at dc-${i}`,
+        );
     });
   }
 });
@@ -91,7 +113,11 @@ function claimAll(datacenter: number, keys: readonly string[]): Promise<Claim>[]
 /** null: the outcome is unknown. */
 async function claim(api: Api, key: string, who: string): Promise<Claim> {
   try {
-    return { key, who, answer: await api.propose([{ kind: "checkAndSet", key, expectOneOf: [null], newValue: who }]) };
+    return {
+      key,
+      who,
+      answer: await api.propose([{ kind: "checkAndSet", key, expectOneOf: [null], newValue: who }]),
+    };
   } catch (error) {
     if (!(error instanceof NoResponse)) throw error;
     return { key, who, answer: null };
@@ -99,7 +125,11 @@ async function claim(api: Api, key: string, who: string): Promise<Claim> {
 }
 
 /** A client with a result got the true outcome. A refused request has no part in it. */
-function agree(claims: readonly Claim[], keys: readonly string[], outcomes: readonly (string | null)[]): void {
+function agree(
+  claims: readonly Claim[],
+  keys: readonly string[],
+  outcomes: readonly (string | null)[],
+): void {
   for (const { key, who, answer: response } of claims) {
     const outcome = outcomes[keys.indexOf(key)];
     if (response === null || response.status === 504) continue;
@@ -108,10 +138,18 @@ function agree(claims: readonly Claim[], keys: readonly string[], outcomes: read
       continue;
     }
     const [result] = bodyOf<ProposalBody>(response, 200).results;
-    assert.equal(result?.ok === true ? who : result?.current, outcome, `${who} got another outcome for ${key}`);
+    assert.equal(
+      result?.ok === true ? who : result?.current,
+      outcome,
+      `${who} got another outcome for ${key}`,
+    );
   }
 }
 
-function readAll(api: Api, keys: readonly string[], mode: "local" | "linearizable"): Promise<(string | null)[]> {
+function readAll(
+  api: Api,
+  keys: readonly string[],
+  mode: "local" | "linearizable",
+): Promise<(string | null)[]> {
   return Promise.all(keys.map((key) => api.value(key, mode)));
 }

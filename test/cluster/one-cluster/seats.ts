@@ -10,7 +10,8 @@ describe("seats", () => {
   after(() => Promise.all(clients.map((client) => client.close())));
 
   test("are never oversold, and one that is given back is sold again", async () => {
-    for (const i of [1, 2, 3]) clients.push(createClient({ endpoints: [cluster.api(i).url], timeoutMs: 60_000 }));
+    for (const i of [1, 2, 3])
+      clients.push(createClient({ endpoints: [cluster.api(i).url], timeoutMs: 60_000 }));
     const offices = clients.map((client) => createSeats(client, "opera", 20));
     const orders = Array.from({ length: 60 }, (_, i) => `order-${i}`);
     const sellAll = () => Promise.all(orders.map((order, i) => offices[i % 3]?.sell(order)));

@@ -1,4 +1,7 @@
-/** A real cluster as services use it: reservations raced from three datacenters by the example, and a watch over restarts. */
+/**
+ * A real cluster as services use it: reservations raced from three datacenters by the example, and
+ * a watch over restarts.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import type { Server } from "node:http";
@@ -20,7 +23,9 @@ describe("services over a real cluster", () => {
     for (const close of closing.reverse()) await close();
   });
   const clientAt = (...datacenters: number[]): Client => {
-    const client = createClient({ endpoints: datacenters.map((number) => cluster.api(number).url) });
+    const client = createClient({
+      endpoints: datacenters.map((number) => cluster.api(number).url),
+    });
     closing.push(() => client.close());
     return client;
   };
@@ -28,7 +33,11 @@ describe("services over a real cluster", () => {
   type Actor = { key: string; datacenter: string; calls: number };
   const sender =
     (urlOf: (datacenter: number) => string) =>
-    async (datacenter: number, method: string, key: string): Promise<{ status: number; actor: Actor }> => {
+    async (
+      datacenter: number,
+      method: string,
+      key: string,
+    ): Promise<{ status: number; actor: Actor }> => {
       const response = await fetch(`${urlOf(datacenter)}/actors/${key}`, { method });
       return { status: response.status, actor: (await response.json()) as Actor };
     };
@@ -59,7 +68,11 @@ describe("services over a real cluster", () => {
       await Promise.all(
         keys.slice(at, at + 10).map(async (key) => {
           const responses = await Promise.all(numbers.map((number) => send(number, "PUT", key)));
-          assert.deepEqual(responses.map(({ status }) => status).sort(), [200, 200, 201], `${key}: ${JSON.stringify(responses)}`);
+          assert.deepEqual(
+            responses.map(({ status }) => status).sort(),
+            [200, 200, 201],
+            `${key}: ${JSON.stringify(responses)}`,
+          );
           const made = responses.find(({ status }) => status === 201)?.actor.datacenter ?? "";
           for (const { actor } of responses) assert.equal(actor.datacenter, made, key);
           wins[made] = (wins[made] ?? 0) + 1;
@@ -78,8 +91,17 @@ describe("services over a real cluster", () => {
 
   test("when a datacenter dies with its service, its actors are recreated elsewhere once its lease has expired", async (t) => {
     const services = numbers.map((number) => {
-      const words = ["--import", "tsx", "examples/reservations/main.ts", `${number}`, `${cluster.port}`];
-      const service = spawn(process.execPath, words, { cwd: repository, stdio: ["ignore", "inherit", "inherit"] });
+      const words = [
+        "--import",
+        "tsx",
+        "examples/reservations/main.ts",
+        `${number}`,
+        `${cluster.port}`,
+      ];
+      const service = spawn(process.execPath, words, {
+        cwd: repository,
+        stdio: ["ignore", "inherit", "inherit"],
+      });
       closing.push(() => service.kill("SIGKILL"));
       return service;
     });
@@ -93,16 +115,34 @@ describe("services over a real cluster", () => {
       );
     const keys = Array.from({ length: 10 }, (_, i) => `heir-${i}`);
     for (const key of keys) {
-      assert.deepEqual(await send(1, "PUT", key), { status: 201, actor: { key, datacenter: "dc-1", calls: 0 } });
-      assert.deepEqual(await send(2, "POST", key), { status: 200, actor: { key, datacenter: "dc-1", calls: 1 } });
+      assert.deepEqual(await send(1, "PUT", key), {
+        status: 201,
+        actor: { key, datacenter: "dc-1", calls: 0 },
+      });
+      assert.deepEqual(await send(2, "POST", key), {
+        status: 200,
+        actor: { key, datacenter: "dc-1", calls: 1 },
+      });
     }
     services[0]?.kill("SIGKILL");
     // Killed processes would be started again.
     cluster.pause(1);
     const killedMs = performance.now();
-    for (const key of keys) await eventually(`dc-2 has ${key}`, hangTimeoutMs, async () => (await send(2, "PUT", key)).status === 201, 250);
-    t.diagnostic(`all were recreated ${Math.round(performance.now() - killedMs)} ms after the kill`);
-    for (const key of keys) assert.deepEqual(await send(3, "POST", key), { status: 200, actor: { key, datacenter: "dc-2", calls: 1 } });
+    for (const key of keys)
+      await eventually(
+        `dc-2 has ${key}`,
+        hangTimeoutMs,
+        async () => (await send(2, "PUT", key)).status === 201,
+        250,
+      );
+    t.diagnostic(
+      `all were recreated ${Math.round(performance.now() - killedMs)} ms after the kill`,
+    );
+    for (const key of keys)
+      assert.deepEqual(await send(3, "POST", key), {
+        status: 200,
+        actor: { key, datacenter: "dc-2", calls: 1 },
+      });
     cluster.resume(1);
     await untilServing(cluster.api(1));
   });
@@ -114,11 +154,19 @@ describe("services over a real cluster", () => {
     const cache = await third.cache("listed/");
     for (let i = 0; i < 50; i++) {
       await first.put(`listed/${i}`, `${i}`);
-      const { entries } = await second.list({ prefix: "listed/", read: "linearizable", keysOnly: true });
+      const { entries } = await second.list({
+        prefix: "listed/",
+        read: "linearizable",
+        keysOnly: true,
+      });
       assert.ok(entries.some(({ key }) => key === `listed/${i}`));
     }
     const lastMs = performance.now();
-    await eventually("the cache is newer", hangTimeoutMs, () => cache.ageMs() < performance.now() - lastMs);
+    await eventually(
+      "the cache is newer",
+      hangTimeoutMs,
+      () => cache.ageMs() < performance.now() - lastMs,
+    );
     assert.deepEqual(
       [...cache.entries()].map(({ value }) => Number(value)).sort((a, b) => a - b),
       Array.from({ length: 50 }, (_, i) => i),
@@ -128,7 +176,11 @@ describe("services over a real cluster", () => {
     assert.equal(await second.deletePrefix("listed/"), 50);
     assert.deepEqual((await changes.next()).value?.data?.previous, { value: "7", version: 1 });
     await changes.return(undefined);
-    await eventually("the cache is empty", hangTimeoutMs, () => cache.entries().next().done === true);
+    await eventually(
+      "the cache is empty",
+      hangTimeoutMs,
+      () => cache.entries().next().done === true,
+    );
     cache.end();
   });
 
@@ -138,7 +190,11 @@ describe("services over a real cluster", () => {
     const third = clientAt(3);
     const { version } = await first.put("ops/k", "one");
     assert.deepEqual(await second.get("ops/k"), { key: "ops/k", value: "one", version });
-    await eventually("it is seen locally", hangTimeoutMs, async () => (await third.get("ops/k", { read: "local" }))?.version === version);
+    await eventually(
+      "it is seen locally",
+      hangTimeoutMs,
+      async () => (await third.get("ops/k", { read: "local" }))?.version === version,
+    );
     assert.equal((await third.get("ops/k", { read: "optimistic" }))?.value, "one");
     await assert.rejects(
       second.put("ops/k", "two", { ifAbsent: true }),
@@ -147,10 +203,18 @@ describe("services over a real cluster", () => {
     const [won] = (await second.checkAndSet("ops/k", { expectOneOf: ["one"] }, "two")).results;
     assert.deepEqual(won, { ok: true, version: version + 1 });
     const [lost] = (await third.checkAndSet("ops/k", { expectVersion: version }, "three")).results;
-    assert.deepEqual(lost, { ok: false, error: "expectedValueDoesNotMatch", current: "two", version: version + 1 });
+    assert.deepEqual(lost, {
+      ok: false,
+      error: "expectedValueDoesNotMatch",
+      current: "two",
+      version: version + 1,
+    });
     await Promise.all([first, second, third].map((client) => client.add("ops/n", 7n)));
     assert.equal((await first.get("ops/n"))?.value, "21");
-    const txn = await first.txn({ checks: [{ key: "ops/n", expectOneOf: ["21"] }], commands: [{ kind: "set", key: "ops/t", value: "v" }] });
+    const txn = await first.txn({
+      checks: [{ key: "ops/n", expectOneOf: ["21"] }],
+      commands: [{ kind: "set", key: "ops/t", value: "v" }],
+    });
     assert.equal(txn.results[0]?.ok, true);
     await second.put("ops/bytes", new Uint8Array([0xff, 0]));
     assert.deepEqual((await third.get("ops/bytes"))?.value, { base64: "/wA=" });
@@ -174,7 +238,8 @@ describe("services over a real cluster", () => {
     closing.push(() => stop.abort());
     const seen: WatchEvent[] = [];
     const watching = (async () => {
-      for await (const event of watcher.watch({ prefix: "watched/", signal: stop.signal })) seen.push(event);
+      for await (const event of watcher.watch({ prefix: "watched/", signal: stop.signal }))
+        seen.push(event);
     })();
     let written = 0;
     const write = async (count: number) => {
@@ -191,35 +256,56 @@ describe("services over a real cluster", () => {
       await write(10);
       // A service whose own datacenter is unreachable fails over to another one.
       if (part === "server") await clientAt(1, 2, 3).put("elsewhere", "v");
-      await eventually(`datacenter 1 serves again after its ${part} was killed`, hangTimeoutMs, () => cluster.api(1).isReady());
+      await eventually(
+        `datacenter 1 serves again after its ${part} was killed`,
+        hangTimeoutMs,
+        () => cluster.api(1).isReady(),
+      );
     }
     await writer.delete("watched/0");
-    // Keys do not conflict: a datacenter that fetches what it missed may execute them in another order than they were written in.
-    const puts = () => seen.filter(({ event }) => event === "put").map(({ data }) => String(data?.key));
+    // Keys do not conflict: a datacenter that fetches what it missed may execute them in another
+    // order than they were written in.
+    const puts = () =>
+      seen.filter(({ event }) => event === "put").map(({ data }) => String(data?.key));
     const lost = () =>
-      Array.from({ length: written - openSince }, (_, i) => `watched/${i + openSince}`).filter((key) => !puts().includes(key));
+      Array.from({ length: written - openSince }, (_, i) => `watched/${i + openSince}`).filter(
+        (key) => !puts().includes(key),
+      );
     const deletions = () => seen.filter(({ event }) => event === "delete");
-    await eventually("everything was seen", hangTimeoutMs, () => deletions().length > 0 && lost().length === 0);
+    await eventually(
+      "everything was seen",
+      hangTimeoutMs,
+      () => deletions().length > 0 && lost().length === 0,
+    );
     stop.abort();
     await watching;
     assert.equal(new Set(puts()).size, puts().length, "nothing twice");
     assert.equal(seen.length, puts().length + 1, "and nothing else");
     const [deletion] = deletions();
-    assert.deepEqual([deletion?.data?.key, deletion?.data?.value, deletion?.data?.version], ["watched/0", null, 2]);
+    assert.deepEqual(
+      [deletion?.data?.key, deletion?.data?.value, deletion?.data?.version],
+      ["watched/0", null, 2],
+    );
   });
 
   test("a position of one datacenter is a gap in another, and both streams carry the same changes", async () => {
     const first = clientAt(1);
     const second = clientAt(2);
     const open = async (client: Client, after?: string) => {
-      const watching = client.watch({ prefix: "moved/", ...(after === undefined ? {} : { after }) });
+      const watching = client.watch({
+        prefix: "moved/",
+        ...(after === undefined ? {} : { after }),
+      });
       return watching;
     };
     const here = await open(first);
     const event = here.next();
     await eventually("the watch sees a change", hangTimeoutMs, async () => {
       await second.put("moved/k", "v");
-      return Promise.race([event.then(() => true), new Promise<boolean>((resolve) => setTimeout(() => resolve(false), 50))]);
+      return Promise.race([
+        event.then(() => true),
+        new Promise<boolean>((resolve) => setTimeout(() => resolve(false), 50)),
+      ]);
     });
     const { id } = (await event).value as WatchEvent;
     await here.return(undefined);

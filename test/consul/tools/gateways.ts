@@ -11,11 +11,25 @@ import { guideTokens, tokenOf } from "./guide.ts";
 
 /** It can write all keys. */
 export const gatewayToken = tokenOf("gateway");
-export const tokens = [{ scope: "write" as const, token: new Secret(gatewayToken) }, ...guideTokens];
+export const tokens = [
+  { scope: "write" as const, token: new Secret(gatewayToken) },
+  ...guideTokens,
+];
 
-export async function startGateway(t: TestContext, endpoints: string[], options: Partial<GatewayOptions> = {}, runtime = steadyRuntime) {
+export async function startGateway(
+  t: TestContext,
+  endpoints: string[],
+  options: Partial<GatewayOptions> = {},
+  runtime = steadyRuntime,
+) {
   const client = { endpoints, token: gatewayToken };
-  const settings = { client, log: pino({ level: "error" }), datacenter: "dc1", node: "gateway", ...options };
+  const settings = {
+    client,
+    log: pino({ level: "error" }),
+    datacenter: "dc1",
+    node: "gateway",
+    ...options,
+  };
   const { app } = buildGateway(settings, { agent: createAgent(client), runtime });
   const stop = () => {
     // `close` would wait for the connections of programs that still run.
@@ -29,15 +43,24 @@ export async function startGateway(t: TestContext, endpoints: string[], options:
 }
 
 /** @returns the address of one gateway in each of three datacenters */
-export async function startGateways(t: TestContext, options: Partial<GatewayOptions> = {}): Promise<string[]> {
+export async function startGateways(
+  t: TestContext,
+  options: Partial<GatewayOptions> = {},
+): Promise<string[]> {
   const { places } = await servedCluster(t, { tokens });
-  return Promise.all(places.map(async ({ apiUrl }) => (await startGateway(t, [apiUrl], options)).address));
+  return Promise.all(
+    places.map(async ({ apiUrl }) => (await startGateway(t, [apiUrl], options)).address),
+  );
 }
 
 export async function getText(address: string, path: string): Promise<string> {
-  return (await fetch(`http://${address}${path}`, { headers: { "x-consul-token": gatewayToken } })).text();
+  return (
+    await fetch(`http://${address}${path}`, { headers: { "x-consul-token": gatewayToken } })
+  ).text();
 }
 
 export function untilQueryBlocks(address: string): Promise<void> {
-  return until("a query blocks", async () => /^epoxy_consul_blocked_queries [1-9]/m.test(await getText(address, "/metrics")));
+  return until("a query blocks", async () =>
+    /^epoxy_consul_blocked_queries [1-9]/m.test(await getText(address, "/metrics")),
+  );
 }

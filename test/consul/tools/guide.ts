@@ -11,12 +11,22 @@ export const tokenOf = (tool: string): string => `the-test-token-of-${tool}`;
 /** One for each row of the guide's table. */
 export const guideTokens: ApiToken[] = Array.from(
   textOf(page).matchAll(/^\| (\w+) \| `(read|write)` \| `(\S+)` \|/gm),
-  ([, tool, scope, prefix]) => ({ scope: scope as Scope, prefix, token: new Secret(tokenOf(tool)) }),
+  ([, tool, scope, prefix]) => ({
+    scope: scope as Scope,
+    prefix,
+    token: new Secret(tokenOf(tool)),
+  }),
 );
 
-/** The code block that contains `part`, with these addresses in place of the gateways of a local cluster. */
+/**
+ * The code block that contains `part`, with these addresses in place of the gateways of a local
+ * cluster.
+ */
 export function blockWith(part: string, addresses: readonly string[]): string {
   const found = blocksOf(page).filter(({ text }) => text.includes(part));
   assert.equal(found.length, 1, `${page} has one block with ${part}`);
-  return found[0].text.replaceAll(/127\.0\.0\.1:71(\d)5/g, (_, datacenter) => addresses[datacenter - 1]);
+  return found[0].text.replaceAll(
+    /127\.0\.0\.1:71(\d)5/g,
+    (_, datacenter) => addresses[datacenter - 1],
+  );
 }

@@ -41,8 +41,10 @@ check.assertRaises(consul.ACLPermissionDenied, here.kv.get, "other")`,
 test("py-consul", needs("py-consul"), async (t) => {
   const shell = createShell(t, { PYTHON: findPyConsul() });
   const addresses = await startGateways(t);
-  const python = (program: string) => shell.start(`"$PYTHON" - ${addresses.join(" ")} <<'END'${CONNECT}${program}\nEND`);
-  for (const [name, program] of Object.entries(programs)) await t.test(name, () => python(program).exits());
+  const python = (program: string) =>
+    shell.start(`"$PYTHON" - ${addresses.join(" ")} <<'END'${CONNECT}${program}\nEND`);
+  for (const [name, program] of Object.entries(programs))
+    await t.test(name, () => python(program).exits());
 
   await t.test("a blocking query moves to another datacenter, and sees a new key", async () => {
     const reader = python(`

@@ -15,26 +15,35 @@ async function startBackend(t: TestContext, body: string): Promise<string> {
   return `http://127.0.0.1:${server.address().port}`;
 }
 
-test("Traefik loads a route, and follows its change and its deletion in other datacenters", needs("traefik", "consul"), async (t) => {
-  const proxy = createShell(t);
-  const operator = createShell(t, { CONSUL_HTTP_TOKEN: gatewayToken });
-  const addresses = await startGateways(t);
-  const routeTo = async (body: string) =>
-    operator.run(blockWith("PathPrefix", addresses).replace(/http:\/\/\S+/, await startBackend(t, body)));
-  await routeTo("first");
+test(
+  "Traefik loads a route, and follows its change and its deletion in other datacenters",
+  needs("traefik", "consul"),
+  async (t) => {
+    const proxy = createShell(t);
+    const operator = createShell(t, { CONSUL_HTTP_TOKEN: gatewayToken });
+    const addresses = await startGateways(t);
+    const routeTo = async (body: string) =>
+      operator.run(
+        blockWith("PathPrefix", addresses).replace(/http:\/\/\S+/, await startBackend(t, body)),
+      );
+    await routeTo("first");
 
-  const address = `127.0.0.1:${await freePort()}`;
-  const { providers } = parse(blockWith("rootKey", addresses));
-  providers.consul.token = tokenOf("Traefik");
-  const global = { checkNewVersion: false, sendAnonymousUsage: false };
-  proxy.write("traefik.yml", stringify({ providers, global, entryPoints: { web: { address } } }));
-  const traefik = proxy.start("traefik --configfile=traefik.yml");
-  const get = () => fetch(`http://${address}/shop`).then((response) => response.text(), String);
-  const serves = (body: string) => traefik.waitFor(`Traefik responds with ${body}`, async () => (await get()).trim() === body);
+    const address = `127.0.0.1:${await freePort()}`;
+    const { providers } = parse(blockWith("rootKey", addresses));
+    providers.consul.token = tokenOf("Traefik");
+    const global = { checkNewVersion: false, sendAnonymousUsage: false };
+    proxy.write("traefik.yml", stringify({ providers, global, entryPoints: { web: { address } } }));
+    const traefik = proxy.start("traefik --configfile=traefik.yml");
+    const get = () => fetch(`http://${address}/shop`).then((response) => response.text(), String);
+    const serves = (body: string) =>
+      traefik.waitFor(`Traefik responds with ${body}`, async () => (await get()).trim() === body);
 
-  await serves("first");
-  await routeTo("second");
-  await serves("second");
-  await operator.run(`consul kv delete -http-addr=${addresses[1]} -recurse traefik/http/routers/`);
-  await serves("404 page not found");
-});
+    await serves("first");
+    await routeTo("second");
+    await serves("second");
+    await operator.run(
+      `consul kv delete -http-addr=${addresses[1]} -recurse traefik/http/routers/`,
+    );
+    await serves("404 page not found");
+  },
+);

@@ -2,7 +2,15 @@
 import assert from "node:assert/strict";
 import { execFile, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { copyFileSync, mkdirSync, readdirSync, renameSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -14,7 +22,13 @@ import { textOf } from "../../support/doc-blocks.ts";
 import { adminToken, servedCluster } from "../../support/served-cluster.ts";
 
 const script = `epoxy() { exec "$NODE" "$LAUNCHER" "$@"; }\n${textOf("deploy/helm/epoxy/files/backup.sh")}`;
-const envOf = (url: string) => ({ ...process.env, NODE: process.execPath, LAUNCHER: launcher, EPOXY_API: url, EPOXY_TOKEN: adminToken });
+const envOf = (url: string) => ({
+  ...process.env,
+  NODE: process.execPath,
+  LAUNCHER: launcher,
+  EPOXY_API: url,
+  EPOXY_TOKEN: adminToken,
+});
 const nameOf = (year: number) => `epoxy-${year}0101T000000Z.backup`;
 
 test("the scheduled backup", async (t) => {
@@ -27,12 +41,20 @@ test("the scheduled backup", async (t) => {
   const run = (url: string, keep: number) => {
     const env = envOf(url);
     return new Promise((resolve) =>
-      execFile("sh", ["-c", script, "backup", folder, `${keep}`], { env }, (error) => resolve(error?.code ?? 0)),
+      execFile("sh", ["-c", script, "backup", folder, `${keep}`], { env }, (error) =>
+        resolve(error?.code ?? 0),
+      ),
     );
   };
   const restoreAsInGuide = () => {
-    const [, command] = /exec epoxy-restored-0 -- sh -c '([^']*)'/.exec(textOf("docs/operating/kubernetes.md"));
-    return spawnSync("sh", ["-c", `epoxy() { echo "$@"; }\n${command.replace("/backup/default/paris", folder)}`], { encoding: "utf8" });
+    const [, command] = /exec epoxy-restored-0 -- sh -c '([^']*)'/.exec(
+      textOf("docs/operating/kubernetes.md"),
+    );
+    return spawnSync(
+      "sh",
+      ["-c", `epoxy() { echo "$@"; }\n${command.replace("/backup/default/paris", folder)}`],
+      { encoding: "utf8" },
+    );
   };
   const old = [2001, 2002, 2003].map(nameOf);
   for (const name of old) await runAt([healthy], "backup", at(name));
@@ -56,30 +78,41 @@ test("the scheduled backup", async (t) => {
     assert.deepEqual([child.exitCode, files()], [1, old]);
   });
 
-  await t.test("keeps only the newest stale backup, apart from the good ones, and fails", async () => {
-    mkdirSync(at("stale"));
-    copyFileSync(at(old[0]), at("stale", old[0]));
-    assert.deepEqual([await run(behind, 2), files(), files("stale").length], [1, old, 1]);
-    assert.notEqual(files("stale")[0], old[0]);
-    assert.equal(restoreAsInGuide().stdout, `restore ${old[2]}\n`);
-  });
+  await t.test(
+    "keeps only the newest stale backup, apart from the good ones, and fails",
+    async () => {
+      mkdirSync(at("stale"));
+      copyFileSync(at(old[0]), at("stale", old[0]));
+      assert.deepEqual([await run(behind, 2), files(), files("stale").length], [1, old, 1]);
+      assert.notEqual(files("stale")[0], old[0]);
+      assert.equal(restoreAsInGuide().stdout, `restore ${old[2]}\n`);
+    },
+  );
 
-  await t.test("keeps the newest backups, and neither counts, deletes nor restores manual ones", async () => {
-    const manual = ["epoxy-0.3.0.backup", "epoxy-before-upgrade.backup", "epoxy-20050101T000000Z-copy.backup", "epoxy-download.part"];
-    for (const name of manual) {
-      copyFileSync(at(old[0]), at(name));
-      utimesSync(at(name), 0, 0);
-    }
-    assert.equal(restoreAsInGuide().stdout, `restore ${old[2]}\n`);
-    assert.equal(await run(healthy, 2), 0);
-    assert.deepEqual(
-      manual.filter((name) => !files().includes(name)),
-      [],
-    );
-    for (const name of manual) rmSync(at(name));
-    assert.deepEqual([files().length, files()[0]], [2, old[2]]);
-    renameSync(at(files()[1]), at(nameOf(2004)));
-  });
+  await t.test(
+    "keeps the newest backups, and neither counts, deletes nor restores manual ones",
+    async () => {
+      const manual = [
+        "epoxy-0.3.0.backup",
+        "epoxy-before-upgrade.backup",
+        "epoxy-20050101T000000Z-copy.backup",
+        "epoxy-download.part",
+      ];
+      for (const name of manual) {
+        copyFileSync(at(old[0]), at(name));
+        utimesSync(at(name), 0, 0);
+      }
+      assert.equal(restoreAsInGuide().stdout, `restore ${old[2]}\n`);
+      assert.equal(await run(healthy, 2), 0);
+      assert.deepEqual(
+        manual.filter((name) => !files().includes(name)),
+        [],
+      );
+      for (const name of manual) rmSync(at(name));
+      assert.deepEqual([files().length, files()[0]], [2, old[2]]);
+      renameSync(at(files()[1]), at(nameOf(2004)));
+    },
+  );
 
   await t.test(
     "never deletes another cluster's backups, even in overlapping runs, and the guide does not restore the empty one",

@@ -1,4 +1,7 @@
-/** A chart cannot read files outside its folder, and npm packs no symbolic links. So the chart has copies, which must stay equal. */
+/**
+ * A chart cannot read files outside its folder, and npm packs no symbolic links. So the chart has
+ * copies, which must stay equal.
+ */
 import assert from "node:assert/strict";
 import { basename } from "node:path";
 import { test } from "node:test";
@@ -14,6 +17,9 @@ for (const original of [
   "deploy/prometheus/alerts.yml",
 ]) {
   test(`the chart has a copy of ${original}`, () => {
-    assert.ok(textOf(`${chart}/files/${basename(original)}`) === textOf(original), `it is outdated: cp ${original} ${chart}/files/`);
+    assert.ok(
+      textOf(`${chart}/files/${basename(original)}`) === textOf(original),
+      `it is outdated: cp ${original} ${chart}/files/`,
+    );
   });
 }

@@ -7,12 +7,14 @@ import { parseAllDocuments } from "yaml";
 import { findHelm } from "../../../scripts/tools.mjs";
 import { repository } from "../../support/doc-blocks.ts";
 
-// biome-ignore lint/suspicious/noExplicitAny: the tests read arbitrary fields, and schema.ts checks the types
+// biome-ignore lint/suspicious/noExplicitAny: the tests read arbitrary fields, and schema.ts checks
+// the types
 export type Manifest = Record<string, any>;
 
 export const chart = join(repository, "deploy/helm/epoxy");
 const program = findHelm();
-export const noHelm: string | false = program === null && "Helm is missing: npm run setup -- --test-tools installs it";
+export const noHelm: string | false =
+  program === null && "Helm is missing: npm run setup -- --test-tools installs it";
 
 export const datacenters = ["paris", "tokyo", "osaka"].map((name) => ({
   name,
@@ -23,14 +25,19 @@ export const required = { name: "tokyo", datacenters, existingSecret: "credentia
 
 /** @throws Error with Helm's message */
 export async function helm(args: readonly string[], values: object): Promise<string> {
-  const running = promisify(execFile)(program ?? "helm", [...args, "--values", "-"], { env: { ...process.env, KUBECONFIG: devNull } });
+  const running = promisify(execFile)(program ?? "helm", [...args, "--values", "-"], {
+    env: { ...process.env, KUBECONFIG: devNull },
+  });
   // Helm does not read its input if it fails early.
   running.child.stdin?.on("error", () => undefined).end(JSON.stringify(values));
   return (await running).stdout;
 }
 
 export async function render(values: object, release = "epoxy", path = chart): Promise<Manifest[]> {
-  const text = await helm(["template", release, path, "--namespace", "stores", "--kube-version", "1.29.0"], { ...required, ...values });
+  const text = await helm(
+    ["template", release, path, "--namespace", "stores", "--kube-version", "1.29.0"],
+    { ...required, ...values },
+  );
   // YAML 1.1, as Kubernetes reads it. A duplicate key is an error.
   return parseAllDocuments(text, { version: "1.1" }).flatMap((document) => {
     if (document.errors.length > 0) throw document.errors[0];

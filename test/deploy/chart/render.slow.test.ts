@@ -20,15 +20,31 @@ const valueSets = {
     requireClientCertificates: true,
     extraEnv: [{ name: "EPOXY_ALLOWED_ORIGINS", value: "https://app.example" }],
     valkey: { storage: { className: "fast" } },
-    clientService: { type: "LoadBalancer", annotations: { internal: "true" }, spec: { loadBalancerSourceRanges: ["10.0.0.0/8"] } },
-    peerService: { type: "NodePort", annotations: { internal: "true" }, spec: { externalTrafficPolicy: "Local" } },
-    networkPolicy: { clients: from("10.1.0.0/16"), peers: from("10.2.0.0/16"), monitoring: from("10.3.0.0/16") },
+    clientService: {
+      type: "LoadBalancer",
+      annotations: { internal: "true" },
+      spec: { loadBalancerSourceRanges: ["10.0.0.0/8"] },
+    },
+    peerService: {
+      type: "NodePort",
+      annotations: { internal: "true" },
+      spec: { externalTrafficPolicy: "Local" },
+    },
+    networkPolicy: {
+      clients: from("10.1.0.0/16"),
+      peers: from("10.2.0.0/16"),
+      monitoring: from("10.3.0.0/16"),
+    },
     serviceMonitor: { enabled: true, labels: { release: "prometheus" } },
     prometheusRule: { enabled: true, labels: { release: "prometheus" } },
     backup: { existingClaim: "backups", keep: 2 },
     podLabels: { team: "storage", "app.kubernetes.io/component": "other" },
     podAnnotations: { note: "a: b" },
-    affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey: "kubernetes.io/hostname" }] } },
+    affinity: {
+      podAntiAffinity: {
+        requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey: "kubernetes.io/hostname" }],
+      },
+    },
     priorityClassName: "high",
     nodeSelector: { disk: "ssd" },
     tolerations: [{ key: "storage", operator: "Exists" }],
@@ -41,11 +57,19 @@ const valueSets = {
     podDisruptionBudget: { enabled: false },
     podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: null },
   },
-  restore: { restoreMode: true, consulGateway: { enabled: true }, backup: { existingClaim: "backups" } },
+  restore: {
+    restoreMode: true,
+    consulGateway: { enabled: true },
+    backup: { existingClaim: "backups" },
+  },
   single: { datacenters: [datacenters[1]] },
   ipv6: {
     listenAddress: "::",
-    datacenters: datacenters.map(({ name }, i) => ({ name, peerUrl: `https://[fd00::${i}]:7111`, apiUrl: `https://[fd00::${i}]:7110` })),
+    datacenters: datacenters.map(({ name }, i) => ({
+      name,
+      peerUrl: `https://[fd00::${i}]:7111`,
+      apiUrl: `https://[fd00::${i}]:7110`,
+    })),
     serviceMonitor: { enabled: true },
   },
   consul: { consulGateway: { enabled: true } },
@@ -53,7 +77,11 @@ const valueSets = {
     consulGateway: {
       enabled: true,
       extraArgs: ["--max-sessions", "20000"],
-      service: { type: "LoadBalancer", annotations: { internal: "true" }, spec: { loadBalancerSourceRanges: ["10.0.0.0/8"] } },
+      service: {
+        type: "LoadBalancer",
+        annotations: { internal: "true" },
+        spec: { loadBalancerSourceRanges: ["10.0.0.0/8"] },
+      },
     },
     requireClientCertificates: true,
     networkPolicy: { clients: from("10.1.0.0/16"), monitoring: from("10.3.0.0/16") },
@@ -64,23 +92,37 @@ const valueSets = {
 
 const rendered = {} as Record<keyof typeof valueSets, Manifest[]>;
 const all = () => Object.values(rendered).flat();
-const ofKind = (manifests: readonly Manifest[], kind: string) => manifests.filter((manifest) => manifest.kind === kind);
-const first = (manifests: readonly Manifest[], kind: string) => ofKind(manifests, kind)[0] as Manifest;
+const ofKind = (manifests: readonly Manifest[], kind: string) =>
+  manifests.filter((manifest) => manifest.kind === kind);
+const first = (manifests: readonly Manifest[], kind: string) =>
+  ofKind(manifests, kind)[0] as Manifest;
 const podOf = (manifest: Manifest): Manifest | undefined =>
   manifest.kind === "Pod" ? manifest : (manifest.spec?.jobTemplate ?? manifest).spec?.template;
-const podsOf = (manifests: readonly Manifest[]) => manifests.flatMap((manifest) => podOf(manifest) ?? []);
-const containersOf = ({ spec }: Manifest): Manifest[] => [...(spec.initContainers ?? []), ...spec.containers];
-const datacenterOf = (manifests: readonly Manifest[]) => containersOf(first(manifests, "StatefulSet").spec.template);
-const epoxyOf = (manifests: readonly Manifest[]) => datacenterOf(manifests).find(({ name }) => name === "epoxy") as Manifest;
+const podsOf = (manifests: readonly Manifest[]) =>
+  manifests.flatMap((manifest) => podOf(manifest) ?? []);
+const containersOf = ({ spec }: Manifest): Manifest[] => [
+  ...(spec.initContainers ?? []),
+  ...spec.containers,
+];
+const datacenterOf = (manifests: readonly Manifest[]) =>
+  containersOf(first(manifests, "StatefulSet").spec.template);
+const epoxyOf = (manifests: readonly Manifest[]) =>
+  datacenterOf(manifests).find(({ name }) => name === "epoxy") as Manifest;
 const isOfGateway = ({ metadata }: Manifest) => metadata.name === "epoxy-consul";
-const envOf = ({ env }: Manifest) => Object.fromEntries(env.map(({ name, value }: Manifest) => [name, value]));
+const envOf = ({ env }: Manifest) =>
+  Object.fromEntries(env.map(({ name, value }: Manifest) => [name, value]));
 
 describe("the chart", { skip: noHelm }, () => {
   before(async () => {
-    for (const [name, values] of Object.entries(valueSets)) rendered[name as keyof typeof valueSets] = await render(values);
+    for (const [name, values] of Object.entries(valueSets))
+      rendered[name as keyof typeof valueSets] = await render(values);
   });
 
-  test("passes helm lint", () => helm(["lint", "--strict", "--kube-version", "1.29.0", chart], { ...required, ...valueSets.everything }));
+  test("passes helm lint", () =>
+    helm(["lint", "--strict", "--kube-version", "1.29.0", chart], {
+      ...required,
+      ...valueSets.everything,
+    }));
 
   test("renders manifests that match the schemas", () => {
     assert.deepEqual([...new Set(all().map(({ kind }) => kind))].sort(), kinds);
@@ -88,13 +130,15 @@ describe("the chart", { skip: noHelm }, () => {
   });
 
   test("the schemas catch a misspelt field and a wrong type", () => {
-    const changed = (kind: string, a: string, b: string) => JSON.parse(JSON.stringify(first(rendered.everything, kind)).replace(a, b));
+    const changed = (kind: string, a: string, b: string) =>
+      JSON.parse(JSON.stringify(first(rendered.everything, kind)).replace(a, b));
     const errors = schemaErrors([
       changed("StatefulSet", "readinessProbe", "readynessProbe"),
       changed("ServiceMonitor", "serverName", "servername"),
       changed("Job", '"backoffLimit":2147483647', '"backoffLimit":"many"'),
     ]).join("\n");
-    for (const expected of [/readynessProbe/, /servername/, /backoffLimit must be integer/]) assert.match(errors, expected);
+    for (const expected of [/readynessProbe/, /servername/, /backoffLimit must be integer/])
+      assert.match(errors, expected);
   });
 
   test("never starts a cluster from one datacenter, and has no hook but the test", () => {
@@ -103,14 +147,30 @@ describe("the chart", { skip: noHelm }, () => {
     const hooks = all().flatMap(({ metadata }) => metadata.annotations?.["helm.sh/hook"] ?? []);
     assert.deepEqual([...new Set(hooks)], ["test"]);
     const { command } = first(rendered.defaults, "Job").spec.template.spec.containers[0];
-    assert.deepEqual(command, ["epoxy", "init", "--wait", "--if-new", ...datacenters.map(({ name, peerUrl }) => `${name}=${peerUrl}`)]);
+    assert.deepEqual(command, [
+      "epoxy",
+      "init",
+      "--wait",
+      "--if-new",
+      ...datacenters.map(({ name, peerUrl }) => `${name}=${peerUrl}`),
+    ]);
   });
 
-  test("the init Job can be turned off", () => assert.deepEqual(ofKind(rendered.formed, "Job"), []));
+  test("the init Job can be turned off", () =>
+    assert.deepEqual(ofKind(rendered.formed, "Job"), []));
 
   test("the values of an older chart, as --reuse-values passes them, render the same", async () => {
-    assert.deepEqual(await render({ initJob: null, listenAddress: null, consulGateway: null }), rendered.defaults);
-    const consulGateway = { enabled: true, replicas: null, extraArgs: null, resources: null, service: null };
+    assert.deepEqual(
+      await render({ initJob: null, listenAddress: null, consulGateway: null }),
+      rendered.defaults,
+    );
+    const consulGateway = {
+      enabled: true,
+      replicas: null,
+      extraArgs: null,
+      resources: null,
+      service: null,
+    };
     assert.deepEqual(await render({ consulGateway }), rendered.consul);
   });
 
@@ -127,34 +187,62 @@ describe("the chart", { skip: noHelm }, () => {
     const pod = first(own, "Deployment").spec.template;
     const service = first(own, "Service");
     const policy = first(own, "NetworkPolicy").spec;
-    const selected = (selector: object, among: Manifest[]) => among.filter(({ metadata }) => matches(selector, metadata.labels));
+    const selected = (selector: object, among: Manifest[]) =>
+      among.filter(({ metadata }) => matches(selector, metadata.labels));
     for (const selector of [service.spec.selector, policy.podSelector.matchLabels])
       assert.deepEqual(selected(selector, podsOf(rendered.restrictedConsul)), [pod]);
-    assert.deepEqual(selected(first(own, "ServiceMonitor").spec.selector.matchLabels, rendered.restrictedConsul), [service]);
+    assert.deepEqual(
+      selected(first(own, "ServiceMonitor").spec.selector.matchLabels, rendered.restrictedConsul),
+      [service],
+    );
     assert.deepEqual(policy.ingress[0].from, [...from("10.1.0.0/16"), ...from("10.3.0.0/16")]);
-    const datacenter = ofKind(rendered.restrictedConsul, "NetworkPolicy").find((each) => !isOfGateway(each));
-    assert.ok(matches(datacenter?.spec.ingress[0].from[0].podSelector.matchLabels, pod.metadata.labels));
+    const datacenter = ofKind(rendered.restrictedConsul, "NetworkPolicy").find(
+      (each) => !isOfGateway(each),
+    );
+    assert.ok(
+      matches(datacenter?.spec.ingress[0].from[0].podSelector.matchLabels, pod.metadata.labels),
+    );
   });
 
   for (const name of ["consul", "restrictedConsul"] as const) {
     test(`the Consul gateway prefers its own datacenter, and serves with the values "${name}"`, (t) => {
       const [container] = first(rendered[name], "Deployment").spec.template.spec.containers;
-      assert.equal(envOf(container).EPOXY_API, [1, 0, 2].map((index) => datacenters[index]?.apiUrl).join(","));
-      return assertGatewayServes(t, { args: container.args, env: envOf(container), isMutual: name === "restrictedConsul" });
+      assert.equal(
+        envOf(container).EPOXY_API,
+        [1, 0, 2].map((index) => datacenters[index]?.apiUrl).join(","),
+      );
+      return assertGatewayServes(t, {
+        args: container.args,
+        env: envOf(container),
+        isMutual: name === "restrictedConsul",
+      });
     });
   }
 
   test("listens on IPv4 or on both families, and takes addresses in brackets", () => {
     const listenersOf = (manifests: readonly Manifest[]) =>
       ["API", "PEER", "METRICS"].map((port) => envOf(epoxyOf(manifests))[`EPOXY_${port}_LISTEN`]);
-    assert.deepEqual(listenersOf(rendered.defaults), ["0.0.0.0:7110", "0.0.0.0:7111", "0.0.0.0:7119"]);
+    assert.deepEqual(listenersOf(rendered.defaults), [
+      "0.0.0.0:7110",
+      "0.0.0.0:7111",
+      "0.0.0.0:7119",
+    ]);
     assert.deepEqual(listenersOf(rendered.ipv6), ["[::]:7110", "[::]:7111", "[::]:7119"]);
-    assert.equal(first(rendered.ipv6, "Job").spec.template.spec.containers[0].command.at(-1), "osaka=https://[fd00::2]:7111");
-    assert.equal(first(rendered.ipv6, "ServiceMonitor").spec.endpoints[0].tlsConfig.serverName, "fd00::1");
+    assert.equal(
+      first(rendered.ipv6, "Job").spec.template.spec.containers[0].command.at(-1),
+      "osaka=https://[fd00::2]:7111",
+    );
+    assert.equal(
+      first(rendered.ipv6, "ServiceMonitor").spec.endpoints[0].tlsConfig.serverName,
+      "fd00::1",
+    );
   });
 
   test("extraEnv replaces any variable of the chart, so that no name occurs twice", async () => {
-    const extraEnv = epoxyOf(rendered.everything).env.map(({ name }: Manifest) => ({ name, value: `another ${name}` }));
+    const extraEnv = epoxyOf(rendered.everything).env.map(({ name }: Manifest) => ({
+      name,
+      value: `another ${name}`,
+    }));
     assert.deepEqual(epoxyOf(await render({ ...valueSets.everything, extraEnv })).env, extraEnv);
   });
 
@@ -167,7 +255,9 @@ describe("the chart", { skip: noHelm }, () => {
   });
 
   test("a budget of one allows the eviction of a pod that is not Ready, and a budget of none does not", () => {
-    const policies = [rendered.formed, rendered.defaults].map((each) => first(each, "PodDisruptionBudget").spec.unhealthyPodEvictionPolicy);
+    const policies = [rendered.formed, rendered.defaults].map(
+      (each) => first(each, "PodDisruptionBudget").spec.unhealthyPodEvictionPolicy,
+    );
     assert.deepEqual(policies, ["AlwaysAllow", undefined]);
   });
 
@@ -176,22 +266,36 @@ describe("the chart", { skip: noHelm }, () => {
     t.after(() => rmSync(parent, { recursive: true }));
     cpSync(chart, join(parent, "charts/epoxy"), { recursive: true });
     const dependencies = [{ name: "epoxy", version: "*", condition: "epoxy.enabled" }];
-    writeFileSync(join(parent, "Chart.yaml"), JSON.stringify({ apiVersion: "v2", name: "parent", version: "1.0.0", dependencies }));
-    assert.deepEqual(await render({ epoxy: { ...required, enabled: true } }, "epoxy", parent), rendered.defaults);
+    writeFileSync(
+      join(parent, "Chart.yaml"),
+      JSON.stringify({ apiVersion: "v2", name: "parent", version: "1.0.0", dependencies }),
+    );
+    assert.deepEqual(
+      await render({ epoxy: { ...required, enabled: true } }, "epoxy", parent),
+      rendered.defaults,
+    );
     assert.deepEqual(await render({ epoxy: { enabled: false } }, "epoxy", parent), []);
   });
 
   test("auditLog turns on the audit log of the server and of the gateways", async () => {
-    const isAudited = (manifest: Manifest) => JSON.stringify(manifest).includes('{"name":"EPOXY_AUDIT_LOG","value":"stdout"}');
-    const audited = (await render({ auditLog: true, consulGateway: { enabled: true } })).filter(isAudited);
+    const isAudited = (manifest: Manifest) =>
+      JSON.stringify(manifest).includes('{"name":"EPOXY_AUDIT_LOG","value":"stdout"}');
+    const audited = (await render({ auditLog: true, consulGateway: { enabled: true } })).filter(
+      isAudited,
+    );
     assert.deepEqual(audited.map(({ kind }) => kind).sort(), ["Deployment", "StatefulSet"]);
     assert.equal(rendered.defaults.some(isAudited), false);
   });
 
   test("every scrape takes its token from tokenKey, or from read-token with the values of an older chart", async () => {
     for (const tokenKey of ["metrics-token", null]) {
-      const manifests = await render({ serviceMonitor: { enabled: true, tokenKey }, consulGateway: { enabled: true } });
-      const endpoints = manifests.filter(({ kind }) => kind === "ServiceMonitor").flatMap(({ spec }) => spec.endpoints);
+      const manifests = await render({
+        serviceMonitor: { enabled: true, tokenKey },
+        consulGateway: { enabled: true },
+      });
+      const endpoints = manifests
+        .filter(({ kind }) => kind === "ServiceMonitor")
+        .flatMap(({ spec }) => spec.endpoints);
       assert.deepEqual(
         endpoints.map(({ authorization }) => authorization.credentials.key),
         Array(3).fill(tokenKey ?? "read-token"),
@@ -202,7 +306,10 @@ describe("the chart", { skip: noHelm }, () => {
   test("an upgrade changes no immutable field", async () => {
     const upgraded = await render({ image: { tag: "next" } });
     const quieter = await render({ logLevel: "warn" });
-    assert.notEqual(first(upgraded, "Job").metadata.name, first(rendered.defaults, "Job").metadata.name);
+    assert.notEqual(
+      first(upgraded, "Job").metadata.name,
+      first(rendered.defaults, "Job").metadata.name,
+    );
     assert.deepEqual(first(quieter, "Job"), first(rendered.defaults, "Job"));
     const { template: _, ...immutable } = first(rendered.everything, "StatefulSet").spec;
     assert.doesNotMatch(JSON.stringify(immutable), /helm\.sh\/chart|kubernetes\.io\/version|team/);
@@ -217,19 +324,28 @@ describe("the chart", { skip: noHelm }, () => {
     ];
     assert.equal(podsOf(rendered.everything).length, 4);
     for (const selector of selectors) {
-      const selected = podsOf(rendered.everything).filter(({ metadata }) => matches(selector, metadata.labels));
+      const selected = podsOf(rendered.everything).filter(({ metadata }) =>
+        matches(selector, metadata.labels),
+      );
       assert.deepEqual(selected, [first(rendered.everything, "StatefulSet").spec.template]);
     }
   });
 
   test("peers and Prometheus reach a pod that is not ready, and clients do not", () => {
     const services = ofKind(rendered.everything, "Service");
-    const published = Object.fromEntries(services.map(({ metadata, spec }) => [metadata.name, spec.publishNotReadyAddresses === true]));
+    const published = Object.fromEntries(
+      services.map(({ metadata, spec }) => [metadata.name, spec.publishNotReadyAddresses === true]),
+    );
     assert.deepEqual(published, { epoxy: false, "epoxy-peer": true, "epoxy-headless": true });
     const { selector, endpoints } = first(rendered.everything, "ServiceMonitor").spec;
-    const scraped = services.filter(({ metadata }) => matches(selector.matchLabels, metadata.labels));
+    const scraped = services.filter(({ metadata }) =>
+      matches(selector.matchLabels, metadata.labels),
+    );
     assert.deepEqual(
-      scraped.map(({ metadata, spec }) => [metadata.name, spec.ports.map(({ name }: Manifest) => name)]),
+      scraped.map(({ metadata, spec }) => [
+        metadata.name,
+        spec.ports.map(({ name }: Manifest) => name),
+      ]),
       [["epoxy-headless", endpoints.map(({ port }: Manifest) => port)]],
     );
   });
@@ -237,9 +353,13 @@ describe("the chart", { skip: noHelm }, () => {
   test("a restrictive policy still admits the release's Jobs and Prometheus to the API", () => {
     const [api, peer, worker] = first(rendered.everything, "NetworkPolicy").spec.ingress;
     const [own, ...others] = api.from;
-    for (const { metadata } of podsOf(rendered.everything)) assert.ok(matches(own.podSelector.matchLabels, metadata.labels));
+    for (const { metadata } of podsOf(rendered.everything))
+      assert.ok(matches(own.podSelector.matchLabels, metadata.labels));
     const { clients, peers, monitoring } = valueSets.everything.networkPolicy;
-    assert.deepEqual([others, peer.from, worker.from], [[...clients, ...monitoring], peers, monitoring]);
+    assert.deepEqual(
+      [others, peer.from, worker.from],
+      [[...clients, ...monitoring], peers, monitoring],
+    );
   });
 
   test("every pod is restricted, and has each volume that it mounts", () => {
@@ -247,18 +367,32 @@ describe("the chart", { skip: noHelm }, () => {
       const pod = podOf(manifest);
       if (pod === undefined) continue;
       const { securityContext, automountServiceAccountToken, volumes } = pod.spec;
-      assert.deepEqual([securityContext.runAsNonRoot, securityContext.seccompProfile.type], [true, "RuntimeDefault"]);
+      assert.deepEqual(
+        [securityContext.runAsNonRoot, securityContext.seccompProfile.type],
+        [true, "RuntimeDefault"],
+      );
       assert.equal(automountServiceAccountToken, false);
-      const restricted = { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: ["ALL"] } };
-      for (const container of containersOf(pod)) assert.deepEqual(container.securityContext, restricted);
-      const claims = (manifest.spec.volumeClaimTemplates ?? []).map(({ metadata }: Manifest) => metadata);
-      assert.deepEqual(namesOf(containersOf(pod).flatMap(({ volumeMounts }) => volumeMounts)), namesOf([...volumes, ...claims]));
+      const restricted = {
+        allowPrivilegeEscalation: false,
+        readOnlyRootFilesystem: true,
+        capabilities: { drop: ["ALL"] },
+      };
+      for (const container of containersOf(pod))
+        assert.deepEqual(container.securityContext, restricted);
+      const claims = (manifest.spec.volumeClaimTemplates ?? []).map(
+        ({ metadata }: Manifest) => metadata,
+      );
+      assert.deepEqual(
+        namesOf(containersOf(pod).flatMap(({ volumeMounts }) => volumeMounts)),
+        namesOf([...volumes, ...claims]),
+      );
     }
   });
 
   test("secrets are files that the kubelet updates, and Epoxy reads every variable", () => {
     assert.doesNotMatch(JSON.stringify(podsOf(all())), /secretKeyRef|secretRef|subPath/);
-    for (const container of podsOf(all()).flatMap(containersOf)) assert.deepEqual(unknownVariables(envOf(container)), []);
+    for (const container of podsOf(all()).flatMap(containersOf))
+      assert.deepEqual(unknownVariables(envOf(container)), []);
   });
 
   test("with PostgreSQL and an external Temporal, the pod has one container and no claim", () => {
@@ -266,26 +400,42 @@ describe("the chart", { skip: noHelm }, () => {
     const { EPOXY_STORE, EPOXY_STORE_FILE, EPOXY_TEMPORAL } = envOf(epoxy as Manifest);
     assert.deepEqual([EPOXY_STORE, EPOXY_STORE_FILE], [undefined, "/etc/epoxy/secret/store-url"]);
     assert.equal(EPOXY_TEMPORAL, "temporal.example.com:7233");
-    assert.deepEqual([others, first(rendered.external, "StatefulSet").spec.volumeClaimTemplates], [[], undefined]);
+    assert.deepEqual(
+      [others, first(rendered.external, "StatefulSet").spec.volumeClaimTemplates],
+      [[], undefined],
+    );
   });
 
   test("in restore mode, nothing runs Epoxy", () => {
     const epoxy = epoxyOf(rendered.restore);
     assert.doesNotMatch(epoxy.command.join(" "), /epoxy/);
-    assert.deepEqual([epoxy.livenessProbe, ofKind(rendered.restore, "Job"), ofKind(rendered.restore, "CronJob")], [undefined, [], []]);
+    assert.deepEqual(
+      [epoxy.livenessProbe, ofKind(rendered.restore, "Job"), ofKind(rendered.restore, "CronJob")],
+      [undefined, [], []],
+    );
   });
 
   test("has the shipped configuration of Redis and the shipped alert rules", () => {
     const { data } = first(rendered.defaults, "ConfigMap");
-    for (const name of ["redis.conf", "users.acl", "trim-aof.sh"]) assert.equal(data[name].trim(), textOf(`deploy/redis/${name}`).trim());
-    assert.deepEqual(first(rendered.everything, "PrometheusRule").spec, parse(textOf("deploy/prometheus/alerts.yml")));
+    for (const name of ["redis.conf", "users.acl", "trim-aof.sh"])
+      assert.equal(data[name].trim(), textOf(`deploy/redis/${name}`).trim());
+    assert.deepEqual(
+      first(rendered.everything, "PrometheusRule").spec,
+      parse(textOf("deploy/prometheus/alerts.yml")),
+    );
   });
 
   test("the longest release name gives valid names", async () => {
-    for (const { kind, metadata } of await render({ ...valueSets.everything, ...valueSets.consul }, `1.${"x".repeat(51)}`)) {
+    for (const { kind, metadata } of await render(
+      { ...valueSets.everything, ...valueSets.consul },
+      `1.${"x".repeat(51)}`,
+    )) {
       assert.match(metadata.name, /^[a-z][a-z0-9-]*[a-z0-9]$/);
       // Kubernetes appends 11 characters to these names.
-      assert.ok(metadata.name.length <= (["CronJob", "StatefulSet"].includes(kind) ? 52 : 63), metadata.name);
+      assert.ok(
+        metadata.name.length <= (["CronJob", "StatefulSet"].includes(kind) ? 52 : 63),
+        metadata.name,
+      );
     }
   });
 
@@ -294,8 +444,12 @@ describe("the chart", { skip: noHelm }, () => {
     const [, , script, , , keep] = podOf(job)?.spec.containers[0].command ?? [];
     assert.deepEqual([script, keep], [textOf("deploy/helm/epoxy/files/backup.sh"), "2"]);
     assert.doesNotMatch(script, /\$\$/, "Kubernetes replaces $$ in a command");
-    const older = first(await render({ backup: { existingClaim: "backups", deadlineSeconds: null } }), "CronJob");
-    for (const { spec } of [job, older]) assert.equal(spec.jobTemplate.spec.activeDeadlineSeconds, 21_600);
+    const older = first(
+      await render({ backup: { existingClaim: "backups", deadlineSeconds: null } }),
+      "CronJob",
+    );
+    for (const { spec } of [job, older])
+      assert.equal(spec.jobTemplate.spec.activeDeadlineSeconds, 21_600);
   });
 
   const paris = datacenters[0];
@@ -303,19 +457,52 @@ describe("the chart", { skip: noHelm }, () => {
     ["no name", { name: "" }, /name/],
     ["no datacenters", { datacenters: [] }, /datacenters/],
     ["no Secret", { existingSecret: "" }, /existingSecret/],
-    ["a name that is not listed", { name: "tokio" }, /name is tokio, but datacenters has only osaka, paris, tokyo/],
-    ["an address that is listed twice", { datacenters: [...datacenters, { ...paris, name: "lyon" }] }, /peer\.paris\S+ twice/],
-    ["a URL without TLS", { name: "paris", datacenters: [{ ...paris, peerUrl: "http://paris:7111" }] }, /peerUrl/],
-    ["a listen address that the probes would not reach", { listenAddress: "127.0.0.1" }, /listenAddress/],
+    [
+      "a name that is not listed",
+      { name: "tokio" },
+      /name is tokio, but datacenters has only osaka, paris, tokyo/,
+    ],
+    [
+      "an address that is listed twice",
+      { datacenters: [...datacenters, { ...paris, name: "lyon" }] },
+      /peer\.paris\S+ twice/,
+    ],
+    [
+      "a URL without TLS",
+      { name: "paris", datacenters: [{ ...paris, peerUrl: "http://paris:7111" }] },
+      /peerUrl/,
+    ],
+    [
+      "a listen address that the probes would not reach",
+      { listenAddress: "127.0.0.1" },
+      /listenAddress/,
+    ],
     ["an unknown value", { bootstrap: true }, /bootstrap/],
     ["a misspelt value", { valkey: { storage: { sise: "1Gi" } } }, /sise/],
-    ["bootstrap as a variable", { extraEnv: [{ name: "EPOXY_BOOTSTRAP", value: "true" }] }, /would start a second cluster/],
-    ["Valkey without a memory limit", { valkey: { resources: { limits: { memory: null } } } }, /memory/],
-    ["a memory limit in millibytes", { valkey: { resources: { limits: { memory: "512m" } } } }, /memory/],
-    ["a peer Service that follows readiness", { peerService: { spec: { publishNotReadyAddresses: false } } }, /publishNotReadyAddresses/],
+    [
+      "bootstrap as a variable",
+      { extraEnv: [{ name: "EPOXY_BOOTSTRAP", value: "true" }] },
+      /would start a second cluster/,
+    ],
+    [
+      "Valkey without a memory limit",
+      { valkey: { resources: { limits: { memory: null } } } },
+      /memory/,
+    ],
+    [
+      "a memory limit in millibytes",
+      { valkey: { resources: { limits: { memory: "512m" } } } },
+      /memory/,
+    ],
+    [
+      "a peer Service that follows readiness",
+      { peerService: { spec: { publishNotReadyAddresses: false } } },
+      /publishNotReadyAddresses/,
+    ],
     ["keeping no backup", { backup: { keep: 0 } }, /keep/],
   ];
-  for (const [what, values, message] of refused) test(`refuses ${what}`, () => assert.rejects(render(values), { stderr: message }));
+  for (const [what, values, message] of refused)
+    test(`refuses ${what}`, () => assert.rejects(render(values), { stderr: message }));
 });
 
 function matches(selector: object, labels: Manifest): boolean {

@@ -8,8 +8,12 @@ import { repository, textOf } from "../../support/doc-blocks.ts";
 const allowed = [...textOf(".dockerignore").matchAll(/^!(.*)$/gm)].map(([, path = ""]) => path);
 
 test("the image's build context has every folder and script that the build reads", () => {
-  const folders = (JSON.parse(textOf("tsconfig.build.json")).include as string[]).map((pattern) => pattern.replace("/**/*.ts", ""));
-  const files = [...textOf("scripts/build.mjs").matchAll(/"((?:scripts|epoxy-client)\/[\w.-]+)"/g)].map(([, path = ""]) => path);
+  const folders = (JSON.parse(textOf("tsconfig.build.json")).include as string[]).map((pattern) =>
+    pattern.replace("/**/*.ts", ""),
+  );
+  const files = [
+    ...textOf("scripts/build.mjs").matchAll(/"((?:scripts|epoxy-client)\/[\w.-]+)"/g),
+  ].map(([, path = ""]) => path);
   assert.ok(files.includes("scripts/bundle-workflows.mjs"));
   assert.deepEqual(
     [...folders, ...files].filter((path) => !allowed.includes(path)),

@@ -1,4 +1,7 @@
-/** Validates the compose files with the real Compose, which needs no engine for that. `npm run test:deploy` runs them. */
+/**
+ * Validates the compose files with the real Compose, which needs no engine for that.
+ * `npm run test:deploy` runs them.
+ */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { cpSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -31,10 +34,19 @@ const required = {
   VALKEY_MAXMEMORY: "4gb",
 };
 
-describe("the compose files", { skip: program === null && "docker-compose is missing: npm run setup -- --test-tools installs it" }, () => {
+describe("the compose files", {
+  skip: program === null && "docker-compose is missing: npm run setup -- --test-tools installs it",
+}, () => {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-compose-"));
   after(() => rmSync(folder, { recursive: true, force: true }));
-  for (const path of ["compose.yaml", "compose/laptop.yaml", "compose/production.yaml", "compose/start-valkey.sh", "redis", "backup"]) {
+  for (const path of [
+    "compose.yaml",
+    "compose/laptop.yaml",
+    "compose/production.yaml",
+    "compose/start-valkey.sh",
+    "redis",
+    "backup",
+  ]) {
     cpSync(join(repository, "deploy", path), join(folder, "deploy", path), { recursive: true });
   }
 
@@ -46,14 +58,19 @@ describe("the compose files", { skip: program === null && "docker-compose is mis
     return spawnSync(program as string, ["--file", file, "config", "--format", "json"], options);
   }
 
-  function servicesOf(name: string, variables: Record<string, string> = {}): Record<string, Service> {
+  function servicesOf(
+    name: string,
+    variables: Record<string, string> = {},
+  ): Record<string, Service> {
     const { status, stdout, stderr } = config(name, variables);
     assert.equal(status, 0, stderr);
     return JSON.parse(stdout).services;
   }
 
   const portsOf = (services: Record<string, Service>) =>
-    Object.values(services).flatMap(({ ports = [] }) => ports.map(({ host_ip, published }) => `${host_ip}:${published}`));
+    Object.values(services).flatMap(({ ports = [] }) =>
+      ports.map(({ host_ip, published }) => `${host_ip}:${published}`),
+    );
 
   test("laptop.yaml needs no variable, and publishes its ports on loopback only", () => {
     const ports = [7110, 7120, 7130, 8233].map((port) => `127.0.0.1:${port}`);
@@ -69,11 +86,22 @@ describe("the compose files", { skip: program === null && "docker-compose is mis
   }
 
   test("production.yaml publishes only Epoxy's ports to other machines, and runs Temporal only in its profile", () => {
-    const external = servicesOf("compose/production.yaml", { ...required, LISTEN_ADDRESS: "10.1.0.1" });
+    const external = servicesOf("compose/production.yaml", {
+      ...required,
+      LISTEN_ADDRESS: "10.1.0.1",
+    });
     assert.deepEqual(Object.keys(external), ["chown", "epoxy", "valkey"]);
     assert.deepEqual(portsOf(external), ["10.1.0.1:7110", "10.1.0.1:7111", "10.1.0.1:7119"]);
-    const bundled = servicesOf("compose/production.yaml", { ...required, COMPOSE_PROFILES: "temporal" });
-    assert.deepEqual(portsOf(bundled), ["0.0.0.0:7110", "0.0.0.0:7111", "0.0.0.0:7119", "127.0.0.1:8233"]);
+    const bundled = servicesOf("compose/production.yaml", {
+      ...required,
+      COMPOSE_PROFILES: "temporal",
+    });
+    assert.deepEqual(portsOf(bundled), [
+      "0.0.0.0:7110",
+      "0.0.0.0:7111",
+      "0.0.0.0:7119",
+      "127.0.0.1:8233",
+    ]);
   });
 
   test("production.yaml runs without privileges, and mounts files that exist", () => {
@@ -83,14 +111,26 @@ describe("the compose files", { skip: program === null && "docker-compose is mis
       BACKUP_FOLDER: folder,
     });
     for (const [name, { user, read_only, cap_drop, volumes = [] }] of Object.entries(services)) {
-      assert.deepEqual([user, read_only, cap_drop], [name === "chown" ? "0:0" : "10001:10001", true, ["ALL"]], name);
-      for (const { type, source } of volumes) assert.ok(type !== "bind" || source.endsWith("/secrets") || existsSync(source), source);
+      assert.deepEqual(
+        [user, read_only, cap_drop],
+        [name === "chown" ? "0:0" : "10001:10001", true, ["ALL"]],
+        name,
+      );
+      for (const { type, source } of volumes)
+        assert.ok(type !== "bind" || source.endsWith("/secrets") || existsSync(source), source);
     }
   });
 
   test("production.yaml passes settings from .env to Epoxy, except bootstrap", () => {
-    const { epoxy } = servicesOf("compose/production.yaml", { ...required, EPOXY_CLUSTER: "restored", EPOXY_BOOTSTRAP: "true" });
-    assert.deepEqual([epoxy?.environment?.["EPOXY_CLUSTER"], epoxy?.environment?.["EPOXY_BOOTSTRAP"]], ["restored", "false"]);
+    const { epoxy } = servicesOf("compose/production.yaml", {
+      ...required,
+      EPOXY_CLUSTER: "restored",
+      EPOXY_BOOTSTRAP: "true",
+    });
+    assert.deepEqual(
+      [epoxy?.environment?.["EPOXY_CLUSTER"], epoxy?.environment?.["EPOXY_BOOTSTRAP"]],
+      ["restored", "false"],
+    );
   });
 
   for (const isMutual of [false, true]) {
@@ -100,20 +140,46 @@ describe("the compose files", { skip: program === null && "docker-compose is mis
         CONSUL_GATEWAY_FAILOVER: "https://10.2.0.1:7110,https://10.3.0.1:7110",
         CONSUL_GATEWAY_OPTIONS: "--max-sessions 20000",
       };
-      const services = servicesOf("compose/production.yaml", { ...required, COMPOSE_PROFILES: "consul", ...(isMutual ? more : {}) });
-      const { command: args = [], environment: env = {}, healthcheck } = services["consul-gateway"] as Service;
-      assert.equal(env["EPOXY_API"], `${required.EPOXY_API_URL},${isMutual ? more.CONSUL_GATEWAY_FAILOVER : ""}`);
-      return assertGatewayServes(t, { args, env, isMutual, healthCheck: healthcheck?.test.slice(2) ?? [] });
+      const services = servicesOf("compose/production.yaml", {
+        ...required,
+        COMPOSE_PROFILES: "consul",
+        ...(isMutual ? more : {}),
+      });
+      const {
+        command: args = [],
+        environment: env = {},
+        healthcheck,
+      } = services["consul-gateway"] as Service;
+      assert.equal(
+        env["EPOXY_API"],
+        `${required.EPOXY_API_URL},${isMutual ? more.CONSUL_GATEWAY_FAILOVER : ""}`,
+      );
+      return assertGatewayServes(t, {
+        args,
+        env,
+        isMutual,
+        healthCheck: healthcheck?.test.slice(2) ?? [],
+      });
     });
   }
 
   test("both files use the same images of Valkey and Temporal", () => {
     const laptop = servicesOf("compose/laptop.yaml");
-    const production = servicesOf("compose/production.yaml", { ...required, COMPOSE_PROFILES: "temporal" });
-    assert.deepEqual([laptop["valkey-1"]?.image, laptop["temporal"]?.image], [production["valkey"]?.image, production["temporal"]?.image]);
+    const production = servicesOf("compose/production.yaml", {
+      ...required,
+      COMPOSE_PROFILES: "temporal",
+    });
+    assert.deepEqual(
+      [laptop["valkey-1"]?.image, laptop["temporal"]?.image],
+      [production["valkey"]?.image, production["temporal"]?.image],
+    );
   });
 
   test("deploy/compose.yaml keeps its services", () => {
-    assert.deepEqual(Object.keys(servicesOf("compose.yaml", { REDIS_MAXMEMORY: "4gb" })), ["redis", "server", "worker"]);
+    assert.deepEqual(Object.keys(servicesOf("compose.yaml", { REDIS_MAXMEMORY: "4gb" })), [
+      "redis",
+      "server",
+      "worker",
+    ]);
   });
 });

@@ -8,7 +8,10 @@ const page = "docs/operating/compose.md";
 export const vms = ["paris", "tokyo", "osaka"] as const;
 
 export type Guide = {
-  /** Runs one block of the section with this heading. @returns its output, on the last machine that ran it */
+  /**
+   * Runs one block of the section with this heading.
+   * @returns its output, on the last machine that ran it
+   */
   run(heading: string, index?: number, env?: Record<string, string>): Promise<string>;
   /** The blocks that name a machine, and have not been run. */
   left(): string[];
@@ -24,7 +27,8 @@ export function followGuide(machines: Machines): Guide {
       left.delete(block);
       const on = (name: MachineName) => output(machines[name], block.text, { env });
       if (block.where === "every VM") return (await Promise.all(vms.map(on))).at(-1) ?? "";
-      if (block.where !== "each VM in turn") return on(block.where?.replace(/^a /, "") as MachineName);
+      if (block.where !== "each VM in turn")
+        return on(block.where?.replace(/^a /, "") as MachineName);
       let last = "";
       for (const name of vms) last = await on(name);
       return last;

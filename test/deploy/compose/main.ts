@@ -1,4 +1,7 @@
-/** `npm run test:compose`: builds the image, and carries out docs/operating/compose.md on Docker engines of its own. */
+/**
+ * `npm run test:compose`: builds the image, and carries out docs/operating/compose.md on Docker
+ * engines of its own.
+ */
 import { reportCounts } from "../../../scripts/counts.mjs";
 import { buildImages } from "../node/index.ts";
 import { followGuide } from "./guide.ts";

@@ -1,13 +1,27 @@
-/** The guide's machines: Debian containers, each with its own systemd and network namespace, joined by a bridge. */
+/**
+ * The guide's machines: Debian containers, each with its own systemd and network namespace, joined
+ * by a bridge.
+ */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { cpSync, existsSync, mkdirSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { cacheBin, onPath } from "../../../scripts/tools.mjs";
 import { eventually, scaled } from "../../support/wait.ts";
 import { createCgroup } from "./cgroup.ts";
 
-/** What docs/operating/install.md requires of a machine, beside Node, and curl for the test's own checks. */
+/**
+ * What docs/operating/install.md requires of a machine, beside Node, and curl for the test's own
+ * checks.
+ */
 const PACKAGES = "systemd,systemd-sysv,dbus,redis-server,curl";
 const LINE = "epoxy-guide";
 /** Only a guard against hangs: the guide has loops that wait without a limit. */
@@ -24,9 +38,16 @@ export type Machine = {
 };
 
 export const command = (program: string, ...args: string[]): string =>
-  execFileSync(program, args, { encoding: "utf8", stdio: ["ignore", "pipe", "inherit"], timeout: COMMAND_MS });
+  execFileSync(program, args, {
+    encoding: "utf8",
+    stdio: ["ignore", "pipe", "inherit"],
+    timeout: COMMAND_MS,
+  });
 
-/** The folder that is root's home directory on a machine. It can be filled before the machine exists. */
+/**
+ * The folder that is root's home directory on a machine. It can be filled before the machine
+ * exists.
+ */
 export const homeOf = (folder: string, name: string): string => join(folder, name, "home");
 
 /** The machines' network: every address on it is reachable from all others. */
@@ -41,13 +62,28 @@ export function layLine(folder: string): {
   command("ip", "-n", LINE, "link", "add", "line", "type", "bridge");
   command("ip", "-n", LINE, "link", "set", "line", "up");
   mkdirSync(folder, { recursive: true });
-  const give = (space: string, address: string) => command("ip", "-n", space, "address", "add", `${address}/8`, "dev", "eth0");
+  const give = (space: string, address: string) =>
+    command("ip", "-n", space, "address", "add", `${address}/8`, "dev", "eth0");
   return {
     join(name, address) {
       const space = `${LINE}-${name}`;
       command("ip", "netns", "add", space);
       spaces.push(space);
-      command("ip", "link", "add", "eth0", "netns", space, "type", "veth", "peer", "name", name, "netns", LINE);
+      command(
+        "ip",
+        "link",
+        "add",
+        "eth0",
+        "netns",
+        space,
+        "type",
+        "veth",
+        "peer",
+        "name",
+        name,
+        "netns",
+        LINE,
+      );
       command("ip", "-n", LINE, "link", "set", name, "master", "line", "up");
       give(space, address);
       for (const link of ["lo", "eth0"]) command("ip", "-n", space, "link", "set", link, "up");
@@ -95,19 +131,38 @@ export function createMachine(
     files,
     variables,
     npmCache,
-  }: { readonly files: readonly string[]; readonly variables: Record<string, string>; readonly npmCache: string },
+  }: {
+    readonly files: readonly string[];
+    readonly variables: Record<string, string>;
+    readonly npmCache: string;
+  },
 ): Machine {
-  const [upper, work, root] = ["changes", "work", "root"].map((part) => join(folder, name, part)) as [string, string, string];
+  const [upper, work, root] = ["changes", "work", "root"].map((part) =>
+    join(folder, name, part),
+  ) as [string, string, string];
   const home = homeOf(folder, name);
   for (const part of [upper, work, root, home]) mkdirSync(part, { recursive: true });
-  command("mount", "-t", "overlay", "overlay", "-o", `lowerdir=${debian()},upperdir=${upper},workdir=${work}`, root);
+  command(
+    "mount",
+    "-t",
+    "overlay",
+    "overlay",
+    "-o",
+    `lowerdir=${debian()},upperdir=${upper},workdir=${work}`,
+    root,
+  );
   installNode(root);
   for (const file of files) cpSync(file, join(home, basename(file)));
   const exported = Object.entries(variables).map(([key, value]) => `export ${key}='${value}'\n`);
   writeFileSync(join(home, ".exported"), exported.join(""));
   const cgroup = createCgroup(`${basename(folder)}-${name}`);
   let leader: ChildProcess | null = null;
-  const systemd = () => Number(readFileSync(`/proc/${leader?.pid}/task/${leader?.pid}/children`, "utf8").trim().split(" ")[0]);
+  const systemd = () =>
+    Number(
+      readFileSync(`/proc/${leader?.pid}/task/${leader?.pid}/children`, "utf8")
+        .trim()
+        .split(" ")[0],
+    );
   const inside = (script: string) =>
     command(
       "nsenter",
@@ -134,12 +189,24 @@ export function createMachine(
     isOn: () => leader !== null,
     run: (script) => inside(`cd /root; source .exported; ${script}\nexport -p > .exported`),
     async boot() {
-      const options = ["--quiet", "--register=no", "--keep-unit", "--boot", "--link-journal=no", "--console=pipe", `--machine=${name}`];
+      const options = [
+        "--quiet",
+        "--register=no",
+        "--keep-unit",
+        "--boot",
+        "--link-journal=no",
+        "--console=pipe",
+        `--machine=${name}`,
+      ];
       const place = [`--directory=${root}`, `--network-namespace-path=/run/netns/${LINE}-${name}`];
       const binds = [`--bind=${home}:/root`, `--bind=${npmCache}:/root/.npm`];
-      leader = spawn("sh", ["-c", `${cgroup.enter} && exec systemd-nspawn "$@"`, "sh", ...options, ...place, ...binds], {
-        stdio: "ignore",
-      });
+      leader = spawn(
+        "sh",
+        ["-c", `${cgroup.enter} && exec systemd-nspawn "$@"`, "sh", ...options, ...place, ...binds],
+        {
+          stdio: "ignore",
+        },
+      );
       await eventually(`${name} is up`, COMMAND_MS, () => {
         try {
           return /running|degraded/.test(inside("systemctl is-system-running || true"));

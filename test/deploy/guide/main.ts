@@ -1,14 +1,23 @@
 /**
- * `npm run test:guide`: runs the systemd guides in containers, as an operator would. A fence says where its block runs: `on paris and
- * tokyo`, `on every machine`, `on a workstation` or `on an older installation`. `while tokyo is off` cuts that machine's power for the
- * block, and `while tokyo is lost` for the rest of the guides. `at 10.6.0.1` first moves the machine to that address. Needs root on Debian,
- * with debootstrap and systemd-container.
+ * `npm run test:guide`: runs the systemd guides in containers, as an operator would. A fence says
+ * where its block runs: `on paris and tokyo`, `on every machine`, `on a workstation` or
+ * `on an older installation`. `while tokyo is off` cuts that machine's power for the block, and
+ * `while tokyo is lost` for the rest of the guides. `at 10.6.0.1` first moves the machine to that
+ * address. Needs root on Debian, with debootstrap and systemd-container.
  */
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { reportCounts } from "../../../scripts/counts.mjs";
@@ -21,7 +30,14 @@ import { assertServes, installWithSeparateUnits } from "./older-installation.ts"
 
 const PAGES = ["install", "members", "recovery"].map((page) => `docs/operating/${page}.md`);
 const ADDRESSES = new Map(
-  Object.entries({ paris: "10.1.0.1", tokyo: "10.2.0.1", osaka: "10.3.0.1", berlin: "10.4.0.1", sydney: "10.5.0.1", lima: "10.7.0.1" }),
+  Object.entries({
+    paris: "10.1.0.1",
+    tokyo: "10.2.0.1",
+    osaka: "10.3.0.1",
+    berlin: "10.4.0.1",
+    sydney: "10.5.0.1",
+    lima: "10.7.0.1",
+  }),
 );
 const EVERYWHERE = "every machine";
 const WORKSTATION = "a workstation";
@@ -35,17 +51,25 @@ const machines = new Map<string, Machine>();
 const lost = new Set<string>();
 const blocks = PAGES.flatMap(blocksOf).filter(({ where }) => where !== null);
 const npmCache = join(folder, "npm");
-/** The guides install one version and upgrade to another. Each is this checkout under that number. */
+/**
+ * The guides install one version and upgrade to another. Each is this checkout under that number.
+ */
 const installed = "0.0.1";
 const upgraded = readVersion(repository);
 const packages = [installed, upgraded].map(pack);
 
 line.join(TEMPORAL, "10.9.0.1");
-const startTemporal = blocks.find(({ where }) => where === TEMPORAL)?.text.replace(TEMPORAL, findTemporal() as string) as string;
-const temporal = spawn("ip", ["netns", "exec", `epoxy-guide-${TEMPORAL}`, "sh", "-c", `exec ${startTemporal}`], {
-  cwd: folder,
-  stdio: "ignore",
-});
+const startTemporal = blocks
+  .find(({ where }) => where === TEMPORAL)
+  ?.text.replace(TEMPORAL, findTemporal() as string) as string;
+const temporal = spawn(
+  "ip",
+  ["netns", "exec", `epoxy-guide-${TEMPORAL}`, "sh", "-c", `exec ${startTemporal}`],
+  {
+    cwd: folder,
+    stdio: "ignore",
+  },
+);
 try {
   for (const block of blocks) await carryOut(block);
   await checkRestored();
@@ -55,7 +79,9 @@ try {
   reportCounts({ blocks: blocks.length });
 } catch (error) {
   for (const machine of [...machines.values()].filter((each) => each.isOn()))
-    console.error(`The log of ${machine.name}:\n${machine.run("journalctl --unit 'epoxy*' --lines 30 --output cat || true")}`);
+    console.error(
+      `The log of ${machine.name}:\n${machine.run("journalctl --unit 'epoxy*' --lines 30 --output cat || true")}`,
+    );
   throw error;
 } finally {
   for (const machine of machines.values()) await machine.cutPower();
@@ -65,7 +91,10 @@ try {
   rmSync(folder, { recursive: true, force: true });
 }
 
-/** The package as `npm pack` makes it, under this version, and what `npm ci` needs for it: the machines reach no registry. */
+/**
+ * The package as `npm pack` makes it, under this version, and what `npm ci` needs for it: the
+ * machines reach no registry.
+ */
 function pack(version: string): string {
   const tree = join(folder, "package");
   if (!existsSync(tree)) {
@@ -78,7 +107,10 @@ function pack(version: string): string {
   }
   for (const file of ["package.json", "package-lock.json"]) {
     const text = readFileSync(join(tree, file), "utf8");
-    writeFileSync(join(tree, file), text.replaceAll(/("name": "epoxy",\s+"version": )"[^"]+"/g, `$1"${version}"`));
+    writeFileSync(
+      join(tree, file),
+      text.replaceAll(/("name": "epoxy",\s+"version": )"[^"]+"/g, `$1"${version}"`),
+    );
   }
   const file = join(folder, `epoxy-${version}.tgz`);
   command("tar", "--create", "--gzip", "--file", file, "--directory", folder, "package");
@@ -86,7 +118,8 @@ function pack(version: string): string {
 }
 
 async function carryOut(block: Block): Promise<void> {
-  const [, names = "", address, down, how] = /^(.*?)(?: at (\S+))?(?: while (\w+) is (off|lost))?$/.exec(block.where ?? "") ?? [];
+  const [, names = "", address, down, how] =
+    /^(.*?)(?: at (\S+))?(?: while (\w+) is (off|lost))?$/.exec(block.where ?? "") ?? [];
   if ([EVERYWHERE, TEMPORAL, OLDER].includes(names)) return;
   if (names === WORKSTATION) return play({ name: WORKSTATION, run: runOnWorkstation }, block);
   if (down !== undefined) await machineOf(down).cutPower();
@@ -97,10 +130,14 @@ async function carryOut(block: Block): Promise<void> {
     machine.run(UNTIL_HEALTHY);
   }
   if (address !== undefined) line.move(names, address);
-  for (const name of names.split(" and ")) play(machines.get(name) ?? (await installedMachine(name)), block);
+  for (const name of names.split(" and "))
+    play(machines.get(name) ?? (await installedMachine(name)), block);
 }
 
-/** The restored cluster has the data. A lost datacenter of the old one comes back, and each cluster rejects the other's clients. */
+/**
+ * The restored cluster has the data. A lost datacenter of the old one comes back, and each cluster
+ * rejects the other's clients.
+ */
 async function checkRestored(): Promise<void> {
   const paris = machineOf("paris");
   const sydney = machineOf("sydney");
@@ -122,12 +159,16 @@ async function checkOlderInstallation(): Promise<void> {
   // The guide's step that installs the package also moves this folder.
   mkdirSync(join(homeOf(folder, "lima"), "secrets"), { recursive: true });
   const lima = await newMachine("lima");
-  const blockWith = (part: string) => blocks.find(({ text }) => text.includes(part)) ?? assert.fail(`no block has ${part}`);
+  const blockWith = (part: string) =>
+    blocks.find(({ text }) => text.includes(part)) ?? assert.fail(`no block has ${part}`);
   play(lima, blockWith("useradd"));
   installWithSeparateUnits(lima);
   play(lima, blockWith("try-restart"));
   assertServes(lima, ["epoxy-server", "epoxy-worker"], upgraded);
-  play(lima, blocks.find(({ where }) => where === OLDER) ?? assert.fail(`no block is for ${OLDER}`));
+  play(
+    lima,
+    blocks.find(({ where }) => where === OLDER) ?? assert.fail(`no block is for ${OLDER}`),
+  );
   assertServes(lima, ["epoxy"], upgraded);
 }
 
@@ -135,7 +176,10 @@ function machineOf(name: string): Machine {
   return machines.get(name) ?? assert.fail(`no machine is called ${name}`);
 }
 
-/** Runs in the checkout, with a home directory of its own. `scp` copies to the folder that is a machine's /root. */
+/**
+ * Runs in the checkout, with a home directory of its own. `scp` copies to the folder that is a
+ * machine's /root.
+ */
 function runOnWorkstation(script: string): string {
   const home = join(folder, "workstation");
   mkdirSync(home, { recursive: true });
@@ -184,5 +228,7 @@ async function newMachine(name: string): Promise<Machine> {
 function play(machine: Pick<Machine, "name" | "run">, { page, line: at, text }: Block): void {
   const startedMs = performance.now();
   const printed = machine.run(text);
-  console.log(`${page}:${at} on ${machine.name} (${((performance.now() - startedMs) / 1_000).toFixed(1)} s)\n${printed.trimEnd()}`);
+  console.log(
+    `${page}:${at} on ${machine.name} (${((performance.now() - startedMs) / 1_000).toFixed(1)} s)\n${printed.trimEnd()}`,
+  );
 }

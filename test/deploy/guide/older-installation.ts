@@ -1,4 +1,7 @@
-/** An installation with the two separate units, its secrets in the config file, and a cluster that began with `bootstrap`. */
+/**
+ * An installation with the two separate units, its secrets in the config file, and a cluster that
+ * began with `bootstrap`.
+ */
 import assert from "node:assert/strict";
 import type { Health } from "../../../health/member.ts";
 import type { Machine } from "./machine.ts";
@@ -24,12 +27,22 @@ export function installWithSeparateUnits(machine: Machine): void {
     epoxy put greeting hello`);
 }
 
-/** Asserts that exactly these of Epoxy's units run and are enabled, that the server has this version, and that it has the data. */
+/**
+ * Asserts that exactly these of Epoxy's units run and are enabled, that the server has this
+ * version, and that it has the data.
+ */
 export function assertServes(machine: Machine, units: readonly string[], version: string): void {
   const having = (state: string) =>
-    ["epoxy", "epoxy-server", "epoxy-worker"].filter((unit) => machine.run(`systemctl is-${state} ${unit} || true`).trim() === state);
-  assert.deepEqual({ active: having("active"), enabled: having("enabled") }, { active: units, enabled: units });
-  const { replicas } = JSON.parse(machine.run("epoxy status --json")) as { readonly replicas: readonly Health[] };
+    ["epoxy", "epoxy-server", "epoxy-worker"].filter(
+      (unit) => machine.run(`systemctl is-${state} ${unit} || true`).trim() === state,
+    );
+  assert.deepEqual(
+    { active: having("active"), enabled: having("enabled") },
+    { active: units, enabled: units },
+  );
+  const { replicas } = JSON.parse(machine.run("epoxy status --json")) as {
+    readonly replicas: readonly Health[];
+  };
   assert.equal(replicas.find(({ name }) => name === machine.name)?.build, version);
   assert.equal(machine.run("epoxy get greeting"), "hello");
 }

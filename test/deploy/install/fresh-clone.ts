@@ -1,8 +1,20 @@
-/** The README's two commands on a fresh clone, with an empty cache, as a user without root, Redis, Temporal or Go. Needs the network. */
+/**
+ * The README's two commands on a fresh clone, with an empty cache, as a user without root, Redis,
+ * Temporal or Go. Needs the network.
+ */
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { chmodSync, cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { after, before, describe, test } from "node:test";
@@ -16,7 +28,10 @@ import { eventually, scaled } from "../../support/wait.ts";
 
 const nobody = 65534;
 const withheld = /^(go|sudo|temporal|chromium.*|nginx|(redis|valkey)-.*)$/;
-/** Only against hanging. The time to the first put is printed, because it depends on the machine and the network. */
+/**
+ * Only against hanging. The time to the first put is printed, because it depends on the machine and
+ * the network.
+ */
 const startMs = scaled(15 * 60_000);
 
 const skip = findCondaManager() === null && "needs micromamba, mamba, conda or pixi on PATH";
@@ -27,17 +42,35 @@ describe("a fresh clone with Node 24 and npm 12", { skip }, () => testFreshClone
 
 function testFreshClone(nodeVersion: string, npmVersion: string): void {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-fresh-"));
-  const [clone, home, cache, bin, tmp] = ["epoxy", "home", "cache", "bin", "tmp"].map((name) => join(folder, name));
+  const [clone, home, cache, bin, tmp] = ["epoxy", "home", "cache", "bin", "tmp"].map((name) =>
+    join(folder, name),
+  );
   const user = process.getuid() === 0 ? { uid: nobody, gid: nobody } : {};
   const inherited = Object.entries(process.env).filter(
     ([name]) => !/^(npm_|XDG_|TEMPORAL_|EPOXY_|NODE_TEST_|CI$|USER$|LOGNAME$)/.test(name),
   );
-  const env = { ...Object.fromEntries(inherited), HOME: home, XDG_CACHE_HOME: cache, PATH: bin, TMPDIR: tmp };
+  const env = {
+    ...Object.fromEntries(inherited),
+    HOME: home,
+    XDG_CACHE_HOME: cache,
+    PATH: bin,
+    TMPDIR: tmp,
+  };
 
   function start(program, ...args) {
-    const child = spawn(program, args, { cwd: clone, env, ...user, stdio: ["ignore", "pipe", "pipe"] });
-    const started = { child, output: "", ended: once(child, "close").then(([code]) => ({ code, output: started.output })) };
-    for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (started.output += chunk));
+    const child = spawn(program, args, {
+      cwd: clone,
+      env,
+      ...user,
+      stdio: ["ignore", "pipe", "pipe"],
+    });
+    const started = {
+      child,
+      output: "",
+      ended: once(child, "close").then(([code]) => ({ code, output: started.output })),
+    };
+    for (const stream of [child.stdout, child.stderr])
+      stream.on("data", (chunk) => (started.output += chunk));
     return started;
   }
 
@@ -48,18 +81,24 @@ function testFreshClone(nodeVersion: string, npmVersion: string): void {
     const linked = new Set();
     // Copies, because the user may not reach the cache.
     const toolchain = [installNode(nodeVersion), installNpm(npmVersion)].map((from, nth) => {
-      cpSync(dirname(from), join(folder, `toolchain-${nth}`), { recursive: true, verbatimSymlinks: true });
+      cpSync(dirname(from), join(folder, `toolchain-${nth}`), {
+        recursive: true,
+        verbatimSymlinks: true,
+      });
       return join(folder, `toolchain-${nth}`, ".bin");
     });
     for (const from of [...toolchain, ...process.env.PATH.split(delimiter)].filter(
       (each) => existsSync(each) && !each.includes("node_modules"),
     )) {
-      for (const name of readdirSync(from).filter((each) => !withheld.test(each) && !linked.has(each))) {
+      for (const name of readdirSync(from).filter(
+        (each) => !withheld.test(each) && !linked.has(each),
+      )) {
         linked.add(name);
         symlinkSync(join(from, name), join(bin, name));
       }
     }
-    if (user.uid !== undefined) execFileSync("chown", ["-R", `${nobody}:${nobody}`, clone, home, cache, tmp]);
+    if (user.uid !== undefined)
+      execFileSync("chown", ["-R", `${nobody}:${nobody}`, clone, home, cache, tmp]);
   });
   after(() => rmSync(folder, { recursive: true, force: true }));
 
@@ -80,15 +119,33 @@ function testFreshClone(nodeVersion: string, npmVersion: string): void {
     const npm = start("npm", "start", "--", "--port", `${port}`);
     t.after(() => npm.child.kill());
     const url = `http://127.0.0.1:${port + 10}`;
-    await eventually("the console's URL is printed", startMs, () => npm.output.includes(url) || npm.child.exitCode !== null, 250);
+    await eventually(
+      "the console's URL is printed",
+      startMs,
+      () => npm.output.includes(url) || npm.child.exitCode !== null,
+      250,
+    );
     assert.equal(npm.child.exitCode, null, npm.output);
     assert.equal((await apiAt(url).put("greeting", "hello")).status, 200);
-    t.diagnostic(`the first put was served after ${Math.round((performance.now() - sinceMs) / 1000)} s`);
+    t.diagnostic(
+      `the first put was served after ${Math.round((performance.now() - sinceMs) / 1000)} s`,
+    );
 
     assert.doesNotMatch(npm.output, /system-wide|with Go/);
-    assert.deepEqual(readdirSync(join(cache, "epoxy", "bin")).sort(), ["temporal", "valkey-cli", "valkey-server"]);
+    assert.deepEqual(readdirSync(join(cache, "epoxy", "bin")).sort(), [
+      "temporal",
+      "valkey-cli",
+      "valkey-server",
+    ]);
     assert.deepEqual(readdirSync(home), [".npm"]);
-    const read = await start("npx", "epoxy", "--api", `http://127.0.0.1:${port + 20}`, "get", "greeting").ended;
+    const read = await start(
+      "npx",
+      "epoxy",
+      "--api",
+      `http://127.0.0.1:${port + 20}`,
+      "get",
+      "greeting",
+    ).ended;
     assert.deepEqual([read.code, read.output.split("\n").at(-1)], [0, "hello"], read.output);
 
     npm.child.kill("SIGINT");

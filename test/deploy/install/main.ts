@@ -1,4 +1,7 @@
-/** `npm run test:install`: both packages as npm installs them from a tarball and from a git URL, in empty projects. Needs the registry. */
+/**
+ * `npm run test:install`: both packages as npm installs them from a tarball and from a git URL, in
+ * empty projects. Needs the registry.
+ */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -24,15 +27,26 @@ function installTarball(from: string, folder: string, ...others: readonly string
 }
 const gitUrl = `git+${pathToFileURL(root).href}`;
 
-describeClientPackage("the client installed from a tarball", (folder) => installTarball(packageFolder, folder));
+describeClientPackage("the client installed from a tarball", (folder) =>
+  installTarball(packageFolder, folder),
+);
 
 describeClientPackage("the client installed from a git URL", (folder) => {
   // Without the whole hash of a commit, npm 11 forgets the folder and installs `epoxy`.
   const commit = execFileSync("git", ["rev-parse", "HEAD"], { cwd: root, encoding: "utf8" }).trim();
-  npm(folder, "install", "--no-audit", "--no-fund", "--allow-git=root", `${gitUrl}#${commit}::path:epoxy-client`);
+  npm(
+    folder,
+    "install",
+    "--no-audit",
+    "--no-fund",
+    "--allow-git=root",
+    `${gitUrl}#${commit}::path:epoxy-client`,
+  );
 });
 
-describeInstalled("installed from a tarball", (folder) => installTarball(root, folder, "@types/node"));
+describeInstalled("installed from a tarball", (folder) =>
+  installTarball(root, folder, "@types/node"),
+);
 
 describeInstalled("installed from a git URL", (folder) => {
   npm(folder, "install", "--no-audit", "--no-fund", "--allow-git=root", gitUrl, "@types/node");

@@ -1,6 +1,7 @@
 /**
- * `npm run test:old-clients`: the client of each earlier release uses keys, TTLs, locks, watches and caches on a cluster of this build, in
- * its newest format. Today's client takes the other part of each scenario, at another datacenter. A release runs those that it has calls for.
+ * `npm run test:old-clients`: the client of each earlier release uses keys, TTLs, locks, watches
+ * and caches on a cluster of this build, in its newest format. Today's client takes the other part
+ * of each scenario, at another datacenter. A release runs those that it has calls for.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -24,7 +25,10 @@ const scenarios = {
       const { version } = await old.put(key, "one", { ifAbsent: true });
       assert.equal(await valueAt(current, key), "one");
       await current.put(key, "two");
-      await assert.rejects(old.put(key, "lost", { ifVersion: version }), (error) => error instanceof library.NothingHappened);
+      await assert.rejects(
+        old.put(key, "lost", { ifVersion: version }),
+        (error) => error instanceof library.NothingHappened,
+      );
       assert.equal(await valueAt(old, key), "two");
       await old.checkAndSet(key, { expectOneOf: ["two"] }, new Uint8Array([0xff, 0]));
       assert.deepEqual(await valueAt(current, key), { base64: "/wA=" });
@@ -34,7 +38,9 @@ const scenarios = {
       assert.equal(await valueAt(current, key), null);
       const listed = (await old.list({ prefix })).entries.map((entry) => entry.key);
       assert.deepEqual(listed, [counter]);
-      const reservations = await Promise.all([old, current].map((client, nth) => client.reserve(`${prefix}name`, `${nth}`)));
+      const reservations = await Promise.all(
+        [old, current].map((client, nth) => client.reserve(`${prefix}name`, `${nth}`)),
+      );
       assert.equal(reservations.filter(({ isMine }) => isMine).length, 1);
     },
   },
@@ -43,7 +49,9 @@ const scenarios = {
     async run({ old, current, prefix }) {
       const seen = [];
       for await (const { event, data } of old.watch({ prefix, gapFirst: true })) {
-        seen.push(event === "gap" ? event : `${event} ${data.key.slice(prefix.length)} ${data.value ?? ""}`);
+        seen.push(
+          event === "gap" ? event : `${event} ${data.key.slice(prefix.length)} ${data.value ?? ""}`,
+        );
         if (event === "delete") break;
         if (event !== "gap") continue;
         await current.put(`${prefix}a`, "1");
@@ -86,10 +94,17 @@ const scenarios = {
       const tokens = [];
       const increment = async (client, token) => {
         tokens.push(token);
-        await client.put(`${prefix}count`, `${Number(await valueAt(client, `${prefix}count`)) + 1}`);
+        await client.put(
+          `${prefix}count`,
+          `${Number(await valueAt(client, `${prefix}count`)) + 1}`,
+        );
       };
       const turns = [old, current, old, current, old, current];
-      await Promise.all(turns.map((client) => client.lock(`${prefix}lock`, {}, ({ token }) => increment(client, token))));
+      await Promise.all(
+        turns.map((client) =>
+          client.lock(`${prefix}lock`, {}, ({ token }) => increment(client, token)),
+        ),
+      );
       assert.equal(await valueAt(old, `${prefix}count`), `${turns.length}`);
       const ascending = [...new Set(tokens)].sort((a, b) => a - b);
       assert.deepEqual(tokens, ascending);
@@ -111,7 +126,10 @@ const scenarios = {
         { kind: "set", key: `${prefix}b`, value: "2" },
         { kind: "delete", key: `${prefix}a` },
       ]);
-      await until("the cache has both changes", () => cache.get(`${prefix}a`) === null && cache.get(`${prefix}b`)?.value === "2");
+      await until(
+        "the cache has both changes",
+        () => cache.get(`${prefix}a`) === null && cache.get(`${prefix}b`)?.value === "2",
+      );
       await until("the cache knows its age", () => cache.ageMs() < 5_000);
       cache.end();
     },
@@ -129,7 +147,9 @@ test("the clients of earlier releases", async (t) => {
     const old = library.createClient({ endpoints: [cluster.api(1).url] });
     for (const [name, { since, run }] of Object.entries(scenarios)) {
       if (releases.indexOf(since) > nth) continue;
-      await t.test(`${releases[nth]}: ${name}`, () => run({ old, current, library, prefix: `${releases[nth]}/${name}/` }));
+      await t.test(`${releases[nth]}: ${name}`, () =>
+        run({ old, current, library, prefix: `${releases[nth]}/${name}/` }),
+      );
       count++;
     }
     await old.close();

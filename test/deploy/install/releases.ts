@@ -11,7 +11,10 @@ export const releases = ["45021fa", "c018463", "35da3269", "74b961ca"];
 
 /** A checkout of the commit with its build. It is kept for the next time. */
 export function builtAt(name: string): string {
-  const id = execFileSync("git", ["rev-parse", "--short=12", `${name}^{commit}`], { cwd: root, encoding: "utf8" }).trim();
+  const id = execFileSync("git", ["rev-parse", "--short=12", `${name}^{commit}`], {
+    cwd: root,
+    encoding: "utf8",
+  }).trim();
   const checkout = join(root, ".epoxy", "released", id);
   if (existsSync(join(checkout, "dist"))) return checkout;
   rmSync(checkout, { recursive: true, force: true });
@@ -20,7 +23,10 @@ export function builtAt(name: string): string {
   execFileSync("tar", ["-x", "-C", checkout], { input: archive });
   // The versions of the packages are the same since the first release.
   symlinkSync(join(root, "node_modules"), join(checkout, "node_modules"));
-  execFileSync(process.execPath, [join(checkout, "scripts", "build.mjs")], { cwd: checkout, stdio: "inherit" });
+  execFileSync(process.execPath, [join(checkout, "scripts", "build.mjs")], {
+    cwd: checkout,
+    stdio: "inherit",
+  });
   return checkout;
 }
 

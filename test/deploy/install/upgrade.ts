@@ -1,8 +1,10 @@
 /**
- * `npm run test:upgrade [-- COMMIT [STORE [SERVERS]]]`: a rolling upgrade of a real earlier build, by default the first release on Redis.
- * With several servers in a datacenter, both builds serve from one store for a while. Every process is restarted
- * from this build, back from the earlier one, and from this one again. Then the cluster gets the newest format and a lock. Meanwhile
- * programs with the earlier client library and with this one read and write: no request may fail, and no acknowledged write may be lost.
+ * `npm run test:upgrade [-- COMMIT [STORE [SERVERS]]]`: a rolling upgrade of a real earlier build,
+ * by default the first release on Redis. With several servers in a datacenter, both builds serve
+ * from one store for a while. Every process is restarted from this build, back from the earlier
+ * one, and from this one again. Then the cluster gets the newest format and a lock. Meanwhile
+ * programs with the earlier client library and with this one read and write: no request may fail,
+ * and no acknowledged write may be lost.
  */
 
 import assert from "node:assert/strict";
@@ -51,31 +53,45 @@ try {
   }
   const { api } = cluster;
   await eventually("the cluster has the newest format", hangTimeoutMs, async () => {
-    const upgraded = await api(1).request("POST", "/v1/cluster/upgrade", { headers: { "epoxy-timeout-ms": "30000" } });
-    return upgraded.status === 200 && bodyOf<{ format: number }>(upgraded, 200).format === defaultFormats.newest;
+    const upgraded = await api(1).request("POST", "/v1/cluster/upgrade", {
+      headers: { "epoxy-timeout-ms": "30000" },
+    });
+    return (
+      upgraded.status === 200 &&
+      bodyOf<{ format: number }>(upgraded, 200).format === defaultFormats.newest
+    );
   });
   const client = createClient({ endpoints: [api(2).url] });
   await client.lock("a lock", {}, async ({ isSure }) => assert.ok(isSure()));
   await client.close();
   const written = await load.stop();
   for (const [key, value] of written)
-    for (const datacenter of [1, 2, 3]) assert.equal(await api(datacenter).value(key), value, `${key} at dc-${datacenter}`);
+    for (const datacenter of [1, 2, 3])
+      assert.equal(await api(datacenter).value(key), value, `${key} at dc-${datacenter}`);
   for (const datacenter of [1, 2, 3]) {
-    const { entries } = bodyOf(await api(datacenter).request("GET", "/v1/kv?prefix=upgrade/&read=linearizable"), 200);
+    const { entries } = bodyOf(
+      await api(datacenter).request("GET", "/v1/kv?prefix=upgrade/&read=linearizable"),
+      200,
+    );
     assert.deepEqual(
       entries.map(({ key }) => key),
       [...written.keys()].sort(),
       `the list at dc-${datacenter}`,
     );
   }
-  console.log(`format ${defaultFormats.newest} and a lock; ${load.answered()} requests succeeded, and none failed`);
+  console.log(
+    `format ${defaultFormats.newest} and a lock; ${load.answered()} requests succeeded, and none failed`,
+  );
   reportCounts({ requests: load.answered() });
 } finally {
   await cluster?.end();
   rmSync(folder, { recursive: true, force: true });
 }
 
-/** The first releases look only for `redis-server` on PATH, while the set-up may have put Valkey into its cache. */
+/**
+ * The first releases look only for `redis-server` on PATH, while the set-up may have put Valkey
+ * into its cache.
+ */
 function withRedisOnPath(): Record<string, string> {
   symlinkSync(findRedis(), join(folder, "redis-server"));
   return { PATH: `${folder}${delimiter}${process.env["PATH"]}`, TEMPORAL_CLI: findTemporal() };
@@ -90,8 +106,14 @@ function install(from: string): void {
   renameSync(next, place);
 }
 
-/** SIGTERM to its worker and server; `epoxy dev` starts them again, from what is installed by then. */
-async function restart({ pids, api }: TestCluster, datacenter: number, answered: () => number): Promise<void> {
+/**
+ * SIGTERM to its worker and server; `epoxy dev` starts them again, from what is installed by then.
+ */
+async function restart(
+  { pids, api }: TestCluster,
+  datacenter: number,
+  answered: () => number,
+): Promise<void> {
   const { length } = pids(datacenter, "worker", "server");
   const [first, ...others] = pids(datacenter, "server");
   for (const old of [[first, ...pids(datacenter, "worker")], ...others.map((pid) => [pid])]) {
@@ -102,7 +124,11 @@ async function restart({ pids, api }: TestCluster, datacenter: number, answered:
     });
     await eventually(`dc-${datacenter} is ready`, hangTimeoutMs, () => api(datacenter).isReady());
     const before = answered();
-    await eventually("the builds serve side by side", hangTimeoutMs, () => others.length === 0 || answered() > before + 300);
+    await eventually(
+      "the builds serve side by side",
+      hangTimeoutMs,
+      () => others.length === 0 || answered() > before + 300,
+    );
   }
 }
 

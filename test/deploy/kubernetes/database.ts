@@ -7,7 +7,8 @@ import type { Workstation } from "./workstation.ts";
 
 export function postgresFolder(): string {
   const folder = findPostgres();
-  if (folder === null) throw new Error("PostgreSQL is missing: npm run setup -- --store postgres installs it");
+  if (folder === null)
+    throw new Error("PostgreSQL is missing: npm run setup -- --store postgres installs it");
   return folder;
 }
 

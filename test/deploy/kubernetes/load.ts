@@ -9,7 +9,11 @@ import { containerTimeoutMs, quote } from "../node/shell.ts";
 import type { Workstation } from "./workstation.ts";
 
 /** @param clients the regions whose addresses each client knows */
-export async function underLoad(at: Workstation, clients: readonly (readonly string[])[], disrupt: () => Promise<unknown>): Promise<void> {
+export async function underLoad(
+  at: Workstation,
+  clients: readonly (readonly string[])[],
+  disrupt: () => Promise<unknown>,
+): Promise<void> {
   const writers = clients.map((regions) => startWriter(at, regions));
   const progress = () => Promise.all(writers.map((writer) => writer.progress()));
   await progress();
@@ -18,7 +22,11 @@ export async function underLoad(at: Workstation, clients: readonly (readonly str
   for (const { regions, key, outcomes, stop } of writers) {
     await stop();
     const failures = outcomes.filter((outcome) => outcome !== "ok");
-    assert.deepEqual(failures, [], `${failures.length} of ${outcomes.length} requests to ${regions.join(", ")} failed`);
+    assert.deepEqual(
+      failures,
+      [],
+      `${failures.length} of ${outcomes.length} requests to ${regions.join(", ")} failed`,
+    );
     assert.equal(await at.run(`epoxy get ${key}`), `${outcomes.length}`);
     console.log(`  ${outcomes.length} writes to ${regions.join(", ")}, and none failed`);
   }
@@ -39,7 +47,11 @@ function startWriter(at: Workstation, regions: readonly string[]) {
     outcomes,
     async progress(): Promise<void> {
       const goal = outcomes.length + 10;
-      await eventually(`ten more writes to ${regions}`, containerTimeoutMs, () => outcomes.length >= goal || child.exitCode !== null);
+      await eventually(
+        `ten more writes to ${regions}`,
+        containerTimeoutMs,
+        () => outcomes.length >= goal || child.exitCode !== null,
+      );
       assert.equal(child.exitCode, null, "the writer has exited");
     },
     async stop(): Promise<void> {

@@ -1,4 +1,7 @@
-/** Builds the images with Buildah, whose layers stay in Epoxy's cache, and exports each as an archive that containerd can import. */
+/**
+ * Builds the images with Buildah, whose layers stay in Epoxy's cache, and exports each as an
+ * archive that containerd can import.
+ */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
@@ -20,7 +23,9 @@ export const references = {
 type Name = keyof typeof references;
 
 /** The reference of each image, and the path of its archive in Docker's format. */
-export type Images = Readonly<Record<Name, string>> & { readonly archives: Readonly<Record<Name, string>> };
+export type Images = Readonly<Record<Name, string>> & {
+  readonly archives: Readonly<Record<Name, string>>;
+};
 
 export type Builder = {
   readonly sandbox: Sandbox;
@@ -41,13 +46,29 @@ export async function startBuilder(): Promise<Builder> {
     CONTAINERS_STORAGE_CONF: "/run/storage.conf",
     TMPDIR: `${folder}/tmp`,
   };
-  const sandbox = await startSandbox({ name: "images", ifRunning: "wait", network: "host", emptied: ["tmp"], cwd: folder, env });
+  const sandbox = await startSandbox({
+    name: "images",
+    ifRunning: "wait",
+    network: "host",
+    emptied: ["tmp"],
+    cwd: folder,
+    env,
+  });
   try {
     await prepareStorage(sandbox, folder, node.version);
     const image = `localhost/node:${node.version}`;
-    await output(sandbox, `if ! buildah inspect --type image "$image" > /dev/null; then ${node.script}\nfi`, { env: { image } });
+    await output(
+      sandbox,
+      `if ! buildah inspect --type image "$image" > /dev/null; then ${node.script}\nfi`,
+      { env: { image } },
+    );
     await configureNpm(sandbox);
-    return { sandbox, folder, base: image, volumes: ["/run/npm:/usr/local/etc:ro", `${folder}/npm:/var/cache/npm`] };
+    return {
+      sandbox,
+      folder,
+      base: image,
+      volumes: ["/run/npm:/usr/local/etc:ro", `${folder}/npm:/var/cache/npm`],
+    };
   } catch (error) {
     await sandbox.stop();
     throw error;
@@ -66,7 +87,10 @@ export async function buildImages(): Promise<Images> {
       pause: await buildStandIn(sandbox, folder, "pause", others.pause),
     };
     // An archive of an earlier build stays for a while, because a node may be about to import it.
-    await output(sandbox, `touch ${quote(...Object.values(archives))}; find archives -type f -mmin +30 -delete`);
+    await output(
+      sandbox,
+      `touch ${quote(...Object.values(archives))}; find archives -type f -mmin +30 -delete`,
+    );
     return { ...references, archives };
   } finally {
     await sandbox.stop();
@@ -74,8 +98,8 @@ export async function buildImages(): Promise<Images> {
 }
 
 /**
- * Buildah never evicts a layer. So each version of the large layers, the base and the packages, has a storage of its own, which is deleted
- * once no checkout has used it for a while.
+ * Buildah never evicts a layer. So each version of the large layers, the base and the packages, has
+ * a storage of its own, which is deleted once no checkout has used it for a while.
  */
 async function prepareStorage(shell: Shell, folder: string, baseVersion: string): Promise<void> {
   const packages = readFileSync(join(checkout, "package-lock.json"));
@@ -88,20 +112,44 @@ async function prepareStorage(shell: Shell, folder: string, baseVersion: string)
   await output(shell, script, { input });
 }
 
-async function buildStandIn(shell: Shell, folder: string, name: Name, { version, script }: StandIn): Promise<string> {
+async function buildStandIn(
+  shell: Shell,
+  folder: string,
+  name: Name,
+  { version, script }: StandIn,
+): Promise<string> {
   const archive = join(folder, "archives", `${name}-${version}.tar`);
   if (existsSync(archive)) return archive;
   const image = references[name];
-  await output(shell, `${script}\n${exportScript(image, archive)}\nbuildah rmi "$image"`, { env: { image } });
+  await output(shell, `${script}\n${exportScript(image, archive)}\nbuildah rmi "$image"`, {
+    env: { image },
+  });
   return archive;
 }
 
-async function buildEpoxy({ sandbox: shell, folder, base, volumes }: Builder): Promise<Record<"epoxy" | "epoxyNext", string>> {
+async function buildEpoxy({
+  sandbox: shell,
+  folder,
+  base,
+  volumes,
+}: Builder): Promise<Record<"epoxy" | "epoxyNext", string>> {
   const mounts = volumes.flatMap((volume) => ["--volume", volume]);
-  const options = ["--layers", "--pull-never", "--build-arg", `BASE=${base}`, ...mounts, "--tag", references.epoxy];
-  await output(shell, `buildah build ${quote(...options)} --iidfile /run/id ${quote(checkout)} > build.log || { cat build.log; exit 1; }`, {
-    timeoutMs: 3_600_000,
-  });
+  const options = [
+    "--layers",
+    "--pull-never",
+    "--build-arg",
+    `BASE=${base}`,
+    ...mounts,
+    "--tag",
+    references.epoxy,
+  ];
+  await output(
+    shell,
+    `buildah build ${quote(...options)} --iidfile /run/id ${quote(checkout)} > build.log || { cat build.log; exit 1; }`,
+    {
+      timeoutMs: 3_600_000,
+    },
+  );
   const id = (await output(shell, "cat /run/id")).slice(-12);
   const epoxy = join(folder, "archives", `epoxy-${id}.tar`);
   const epoxyNext = join(folder, "archives", `epoxy-next-${id}.tar`);
@@ -120,10 +168,17 @@ function exportScript(image: string, archive: string): string {
   return `buildah push --quiet ${image} docker-archive:"$TMPDIR/export.tar":${image}; mv "$TMPDIR/export.tar" ${quote(archive)}`;
 }
 
-/** npm in the build reaches the registry as this machine's npm does. The files are mounted, and so are in no layer. */
+/**
+ * npm in the build reaches the registry as this machine's npm does. The files are mounted, and so
+ * are in no layer.
+ */
 async function configureNpm(shell: Shell): Promise<void> {
-  const config: Record<string, unknown> = JSON.parse(execFileSync("npm", ["config", "list", "--json"], { encoding: "utf8" }));
-  const lines = ["registry", "proxy", "https-proxy"].flatMap((key) => (config[key] ? `${key}=${config[key]}` : []));
+  const config: Record<string, unknown> = JSON.parse(
+    execFileSync("npm", ["config", "list", "--json"], { encoding: "utf8" }),
+  );
+  const lines = ["registry", "proxy", "https-proxy"].flatMap((key) =>
+    config[key] ? `${key}=${config[key]}` : [],
+  );
   lines.push("cache=/var/cache/npm", "prefer-offline=true");
   await output(shell, "mkdir /run/npm");
   const ca = config["cafile"] || process.env["NODE_EXTRA_CA_CERTS"];

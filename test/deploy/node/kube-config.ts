@@ -19,13 +19,21 @@ export function configFiles(pauseImage: string, cniFolder: string): Record<strin
     kubeconfig: JSON.stringify(kubeconfig(token)),
     "kubelet.json": JSON.stringify(kubelet),
     "containerd.toml": containerd(pauseImage, cniFolder),
-    // With ptp, all traffic between pods is routed by the node, so a pod reaches itself through a Service without hairpin mode.
-    "cni/pods.conflist": JSON.stringify({ cniVersion: "1.0.0", name: "pods", plugins: [{ type: "ptp", ipam }] }),
+    // With ptp, all traffic between pods is routed by the node, so a pod reaches itself through a
+    // Service without hairpin mode.
+    "cni/pods.conflist": JSON.stringify({
+      cniVersion: "1.0.0",
+      name: "pods",
+      plugins: [{ type: "ptp", ipam }],
+    }),
     "resolv.conf": "",
   };
 }
 
-/** The command of each component. The controller manager needs the API server's certificate, so `clients` start after `servers`. */
+/**
+ * The command of each component. The controller manager needs the API server's certificate, so
+ * `clients` start after `servers`.
+ */
 export const components = {
   servers: {
     etcd: "etcd --data-dir /run/etcd --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379",
@@ -48,7 +56,10 @@ export const components = {
 };
 
 function kubeconfig(token: string): object {
-  const cluster = { server: `https://${nodeAddress}:6443`, "certificate-authority": `${configFolder}/pki/apiserver.crt` };
+  const cluster = {
+    server: `https://${nodeAddress}:6443`,
+    "certificate-authority": `${configFolder}/pki/apiserver.crt`,
+  };
   return {
     apiVersion: "v1",
     kind: "Config",
@@ -59,7 +70,10 @@ function kubeconfig(token: string): object {
   };
 }
 
-/** The sandbox cannot write to cgroups, so resource limits are not enforced. The host's disk usage must not evict pods or images. */
+/**
+ * The sandbox cannot write to cgroups, so resource limits are not enforced. The host's disk usage
+ * must not evict pods or images.
+ */
 const kubelet = {
   apiVersion: "kubelet.config.k8s.io/v1beta1",
   kind: "KubeletConfiguration",

@@ -3,16 +3,29 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Images } from "./images.ts";
-import { components, configFiles, configFolder, nodeAddress, nodeName, serviceCidr } from "./kube-config.ts";
+import {
+  components,
+  configFiles,
+  configFolder,
+  nodeAddress,
+  nodeName,
+  serviceCidr,
+} from "./kube-config.ts";
 import { findPrograms } from "./programs.ts";
 import { attachSandbox, type SandboxOptions, sandboxFolder, startSandbox } from "./sandbox.ts";
 import { containerTimeoutMs, output, quote, type Shell } from "./shell.ts";
 
 export type KubeNode = Shell & {
-  /** An empty folder that every user may write to, and the default working directory. It has the same path outside the node. */
+  /**
+   * An empty folder that every user may write to, and the default working directory. It has the
+   * same path outside the node.
+   */
   readonly folder: string;
   readonly serviceCidr: string;
-  /** Kills every process and deletes `folder`. The components' logs stay beside it until the next start. */
+  /**
+   * Kills every process and deletes `folder`. The components' logs stay beside it until the next
+   * start.
+   */
   stop(): Promise<void>;
 };
 
@@ -41,22 +54,34 @@ export async function startNode(images: Images): Promise<KubeNode> {
 export function attachNode(): KubeNode {
   const options = sandboxOptions();
   const shell = attachSandbox(options);
-  if (shell === null) throw new Error("no node is running: start one with `node --import tsx test/deploy/node/main.ts up`");
+  if (shell === null)
+    throw new Error(
+      "no node is running: start one with `node --import tsx test/deploy/node/main.ts up`",
+    );
   return { ...shell, folder: options.cwd, serviceCidr, stop: async () => undefined };
 }
 
 /** Imports the images, in place of earlier ones with the same references. */
 export async function loadImages(shell: Shell, { archives }: Images): Promise<void> {
-  for (const archive of Object.values(archives)) await output(shell, `ctr --namespace k8s.io images import ${quote(archive)}`);
+  for (const archive of Object.values(archives))
+    await output(shell, `ctr --namespace k8s.io images import ${quote(archive)}`);
 }
 
 function sandboxOptions(): SandboxOptions {
   const cwd = join(sandboxFolder("node"), "scratch");
-  return { name: "node", ifRunning: "fail", network: "own", emptied: stateFolders, cwd, env: { KUBECONFIG: `${configFolder}/kubeconfig` } };
+  return {
+    name: "node",
+    ifRunning: "fail",
+    network: "own",
+    emptied: stateFolders,
+    cwd,
+    env: { KUBECONFIG: `${configFolder}/kubeconfig` },
+  };
 }
 
 async function prepare(shell: Shell, images: Images): Promise<void> {
-  // kube-proxy rewrites a Service's address only after the kernel has found a route to it, hence the default route.
+  // kube-proxy rewrites a Service's address only after the kernel has found a route to it, hence
+  // the default route.
   const script = `chmod 1777 .
     for name in containerd kubelet; do mkdir /var/lib/$name; mount --bind ../$name /var/lib/$name; done
     mount --make-rshared /
@@ -68,7 +93,9 @@ async function prepare(shell: Shell, images: Images): Promise<void> {
     ip route add default dev uplink
     mkdir -p ${configFolder}/cni`;
   await output(shell, script);
-  for (const [name, input] of Object.entries(configFiles(images.pause, (await findPrograms()).cni))) {
+  for (const [name, input] of Object.entries(
+    configFiles(images.pause, (await findPrograms()).cni),
+  )) {
     await output(shell, `umask 077; cat > ${name}`, { input, cwd: configFolder });
   }
 }
@@ -79,7 +106,9 @@ async function startComponents(shell: Shell, images: Images): Promise<void> {
   const start = (commands: Record<string, string>) => {
     for (const [name, command] of Object.entries(commands)) {
       const script = `exec ${command.replaceAll(/\s+/g, " ")} > ${quote(logOf(name))} 2>&1`;
-      shell.spawn(script, { cwd: configFolder, stdio: "ignore" }).once("exit", () => exited.push(name));
+      shell
+        .spawn(script, { cwd: configFolder, stdio: "ignore" })
+        .once("exit", () => exited.push(name));
     }
   };
   const until = async (script: string) => {
@@ -88,9 +117,12 @@ async function startComponents(shell: Shell, images: Images): Promise<void> {
       const { code, stderr } = await shell.run(script);
       const [name] = exited;
       if (name !== undefined)
-        throw new Error(`${name} exited. ${logOf(name)} ends with:\n${readFileSync(logOf(name), "utf8").slice(-2000)}`);
+        throw new Error(
+          `${name} exited. ${logOf(name)} ends with:\n${readFileSync(logOf(name), "utf8").slice(-2000)}`,
+        );
       if (code === 0) return;
-      if (performance.now() > deadlineMs) throw new Error(`the node did not start (see ${logOf("*")}): ${script}\n${stderr}`);
+      if (performance.now() > deadlineMs)
+        throw new Error(`the node did not start (see ${logOf("*")}): ${script}\n${stderr}`);
       await sleep(1000);
     }
   };
@@ -100,6 +132,10 @@ async function startComponents(shell: Shell, images: Images): Promise<void> {
   await until("kubectl get --raw /readyz");
   start(components.clients);
   await until(`kubectl wait --for=condition=Ready node/${nodeName} --timeout=10s`);
-  await until(`kubectl get serviceaccount/default configmap/kube-root-ca.crt; iptables --table nat --list-rules | grep default/kubernetes`);
-  await until(`taints=$(kubectl get node/${nodeName} --output 'jsonpath={.spec.taints}'); [ -z "$taints" ]`);
+  await until(
+    `kubectl get serviceaccount/default configmap/kube-root-ca.crt; iptables --table nat --list-rules | grep default/kubernetes`,
+  );
+  await until(
+    `taints=$(kubectl get node/${nodeName} --output 'jsonpath={.spec.taints}'); [ -z "$taints" ]`,
+  );
 }

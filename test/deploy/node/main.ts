@@ -8,15 +8,20 @@ try {
   if (command === "up") {
     const images = await buildImages();
     const node = await startNode(images);
-    console.log(`The node is up, with ${images.epoxy}, ${images.epoxyNext}, ${images.valkey} and ${images.temporal}.`);
-    console.log(`Its folder is ${node.folder}. To stop it, press Ctrl-C or run: kill ${process.pid}`);
+    console.log(
+      `The node is up, with ${images.epoxy}, ${images.epoxyNext}, ${images.valkey} and ${images.temporal}.`,
+    );
+    console.log(
+      `Its folder is ${node.folder}. To stop it, press Ctrl-C or run: kill ${process.pid}`,
+    );
     await Promise.race([once(process, "SIGINT"), once(process, "SIGTERM")]);
     await node.stop();
   } else if (command === "load") {
     await loadImages(attachNode(), await buildImages());
   } else if (command === "run" && words.length > 0) {
     const child = attachNode().spawn(words.join(" "), { stdio: "inherit" });
-    for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => child.kill(signal));
+    for (const signal of ["SIGINT", "SIGTERM"] as const)
+      process.on(signal, () => child.kill(signal));
     const [code] = await once(child, "exit");
     process.exitCode = code ?? 1;
   } else {

@@ -1,9 +1,15 @@
-/** The mounts that keep a sandbox from writing to the host's folders, and let it read the checkout and its programs. */
+/**
+ * The mounts that keep a sandbox from writing to the host's folders, and let it read the checkout
+ * and its programs.
+ */
 import { statSync } from "node:fs";
 import { dirname, relative } from "node:path";
 import { quote } from "./shell.ts";
 
-/** A script that mounts an empty tmpfs on each folder, and mounts the kept folders below it again at their paths. */
+/**
+ * A script that mounts an empty tmpfs on each folder, and mounts the kept folders below it again at
+ * their paths.
+ */
 export function coverScript(folders: readonly string[], kept: readonly string[]): string {
   return folders
     .flatMap((folder) => [
@@ -12,7 +18,10 @@ export function coverScript(folders: readonly string[], kept: readonly string[])
       `mount -n -t tmpfs tmpfs ${quote(folder)}`,
       ...kept
         .filter((path) => path.startsWith(`${folder}/`))
-        .map((path) => `mkdir -p ${quote(path)}; mount -n --no-canonicalize --rbind ${quote(`./${relative(folder, path)}`, path)}`),
+        .map(
+          (path) =>
+            `mkdir -p ${quote(path)}; mount -n --no-canonicalize --rbind ${quote(`./${relative(folder, path)}`, path)}`,
+        ),
     ])
     .concat("cd /")
     .join("\n");

@@ -1,10 +1,21 @@
 /**
- * A set of Linux namespaces whose root is an unprivileged user of the host. Its PID 1 only waits for the end of its standard input. When
- * this process ends, also by SIGKILL, that input ends, and the kernel kills every process in the PID namespace.
+ * A set of Linux namespaces whose root is an unprivileged user of the host. Its PID 1 only waits
+ * for the end of its standard input. When this process ends, also by SIGKILL, that input ends, and
+ * the kernel kills every process in the PID namespace.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
@@ -24,7 +35,10 @@ export type SandboxOptions = {
   readonly ifRunning: "wait" | "fail";
   /** "own" has only a loopback interface. */
   readonly network: "own" | "host";
-  /** Subfolders of its folder that are emptied first. Their files may belong to users that only exist in the sandbox. */
+  /**
+   * Subfolders of its folder that are emptied first. Their files may belong to users that only
+   * exist in the sandbox.
+   */
   readonly emptied: readonly string[];
   /** The default working directory. */
   readonly cwd: string;
@@ -65,7 +79,10 @@ export async function startSandbox(options: SandboxOptions): Promise<Sandbox> {
         mapIds(child.pid as number);
         child.stdin.write("\n");
       } else if (line === "ready") {
-        const pid = Number.parseInt(readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8"), 10);
+        const pid = Number.parseInt(
+          readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8"),
+          10,
+        );
         rmSync(join(folder, "pid"), { force: true });
         writeFileSync(join(folder, "pid"), `${pid}`);
         child.stdout.resume();
@@ -77,8 +94,13 @@ export async function startSandbox(options: SandboxOptions): Promise<Sandbox> {
     throw error;
   }
   const [code] = await closed;
-  if (code === lockedExitCode) throw new Error(`another process runs the sandbox in ${folder}: stop it, or wait until it has finished`);
-  throw new Error(`the namespaces for ${folder} could not be set up. The system must allow unprivileged user namespaces.\n${stderr}`);
+  if (code === lockedExitCode)
+    throw new Error(
+      `another process runs the sandbox in ${folder}: stop it, or wait until it has finished`,
+    );
+  throw new Error(
+    `the namespaces for ${folder} could not be set up. The system must allow unprivileged user namespaces.\n${stderr}`,
+  );
 }
 
 /** A shell in a sandbox that another process started, or null if none runs. */
@@ -88,48 +110,105 @@ export function attachSandbox(options: SandboxOptions): Shell | null {
   const pid = Number(readFileSync(join(folder, "pid"), "utf8"));
   try {
     // The id may since have been given to another process.
-    return readFileSync(`/proc/${pid}/cmdline`, "utf8").endsWith(`\0${folder}\0`) ? shellOf(pid, options) : null;
+    return readFileSync(`/proc/${pid}/cmdline`, "utf8").endsWith(`\0${folder}\0`)
+      ? shellOf(pid, options)
+      : null;
   } catch {
     return null;
   }
 }
 
 function shellOf(pid: number, { network, cwd, env }: SandboxOptions): Shell {
-  const base = { PATH: `${programsFolder}:${systemPath}`, HOME: "/run/home", USER: "root", LANG: "C.UTF-8" };
-  return shellIn({ pid, namespaces: ["--user", ...namespacesOf(network)], cwd, env: { ...base, ...env } });
+  const base = {
+    PATH: `${programsFolder}:${systemPath}`,
+    HOME: "/run/home",
+    USER: "root",
+    LANG: "C.UTF-8",
+  };
+  return shellIn({
+    pid,
+    namespaces: ["--user", ...namespacesOf(network)],
+    cwd,
+    env: { ...base, ...env },
+  });
 }
 
 function namespacesOf(network: SandboxOptions["network"]): string[] {
-  return ["--mount", "--pid", "--uts", "--ipc", "--cgroup", ...(network === "own" ? ["--net"] : [])];
+  return [
+    "--mount",
+    "--pid",
+    "--uts",
+    "--ipc",
+    "--cgroup",
+    ...(network === "own" ? ["--net"] : []),
+  ];
 }
 
-/** A chain of programs that each replace themselves with the next, so that all have the child's process id. */
-async function commandOf({ ifRunning, network, emptied }: SandboxOptions, folder: string): Promise<string[]> {
+/**
+ * A chain of programs that each replace themselves with the next, so that all have the child's
+ * process id.
+ */
+async function commandOf(
+  { ifRunning, network, emptied }: SandboxOptions,
+  folder: string,
+): Promise<string[]> {
   const { paths } = await findPrograms();
   // A program's libraries are in its prefix, above its own folder.
-  const prefixes = Object.values(paths).map((path) => (dirname(path).endsWith("/bin") ? dirname(dirname(path)) : dirname(path)));
-  const resolver = network === "host" && existsSync("/etc/resolv.conf") ? [dirname(realpathSync("/etc/resolv.conf"))] : [];
+  const prefixes = Object.values(paths).map((path) =>
+    dirname(path).endsWith("/bin") ? dirname(dirname(path)) : dirname(path),
+  );
+  const resolver =
+    network === "host" && existsSync("/etc/resolv.conf")
+      ? [dirname(realpathSync("/etc/resolv.conf"))]
+      : [];
   const kept = [...new Set([checkout, dirname(folder), ...prefixes, ...resolver])].sort();
-  const covered = ["/run", "/tmp", "/var/tmp", "/var/lib", "/var/log"].filter((path) => statSync(path, { throwIfNoEntry: false }));
+  const covered = ["/run", "/tmp", "/var/tmp", "/var/lib", "/var/log"].filter((path) =>
+    statSync(path, { throwIfNoEntry: false }),
+  );
   const subfolders = emptied.map((name) => quote(join(folder, name)));
   const init = [
     ...subfolders.map((path) => `rm -rf --one-file-system ${path}; mkdir ${path}`),
     coverScript(covered, kept),
     `mkdir /run/home ${programsFolder}`,
-    ...Object.entries(paths).map(([name, path]) => `ln -s ${quote(path)} ${programsFolder}/${name}`),
+    ...Object.entries(paths).map(
+      ([name, path]) => `ln -s ${quote(path)} ${programsFolder}/${name}`,
+    ),
     network === "own" ? "ip link set lo up" : "",
     "echo ready; read -r _ || true",
   ].join("\n");
 
-  const then = (script: string) => ["bash", "--norc", "-ec", `umask 022\n${script}\nexec "$@"`, "bash"];
+  const then = (script: string) => [
+    "bash",
+    "--norc",
+    "-ec",
+    `umask 022\n${script}\nexec "$@"`,
+    "bash",
+  ];
   const dropRoot = [
     ...["unshare", "--mount", ...then(coverScript(privateAncestors(kept), kept))],
     ...["setpriv", `--reuid=${idForRoot}`, `--regid=${idForRoot}`, "--clear-groups"],
   ];
   return [
-    ...["flock", "--no-fork", `--conflict-exit-code=${lockedExitCode}`, ...(ifRunning === "fail" ? ["--nonblock"] : []), folder],
+    ...[
+      "flock",
+      "--no-fork",
+      `--conflict-exit-code=${lockedExitCode}`,
+      ...(ifRunning === "fail" ? ["--nonblock"] : []),
+      folder,
+    ],
     ...(isRoot() ? dropRoot : []),
     ...["unshare", "--user", ...then("echo unshared; read -r _")],
-    ...["unshare", ...namespacesOf(network), "--fork", "--kill-child", "--mount-proc", "bash", "--norc", "-ec", init, folder],
+    ...[
+      "unshare",
+      ...namespacesOf(network),
+      "--fork",
+      "--kill-child",
+      "--mount-proc",
+      "bash",
+      "--norc",
+      "-ec",
+      init,
+      folder,
+    ],
   ];
 }

@@ -4,13 +4,23 @@ import { onPath } from "../../../scripts/tools.mjs";
 import { scaled } from "../../support/wait.ts";
 import { systemPath } from "./programs.ts";
 
-export type SpawnOptions = { readonly env?: Readonly<Record<string, string>>; readonly cwd?: string; readonly stdio?: StdioOptions };
-export type RunOptions = Omit<SpawnOptions, "stdio"> & { readonly input?: string | Uint8Array; readonly timeoutMs?: number };
+export type SpawnOptions = {
+  readonly env?: Readonly<Record<string, string>>;
+  readonly cwd?: string;
+  readonly stdio?: StdioOptions;
+};
+export type RunOptions = Omit<SpawnOptions, "stdio"> & {
+  readonly input?: string | Uint8Array;
+  readonly timeoutMs?: number;
+};
 export type RunResult = { readonly code: number; readonly stdout: string; readonly stderr: string };
 
 /** Scripts run with `bash -e`, and inherit nothing from this process's environment. */
 export type Shell = {
-  /** Resolves with any exit code. @throws Error with the output so far, if the script runs longer than `timeoutMs` */
+  /**
+   * Resolves with any exit code.
+   * @throws Error with the output so far, if the script runs longer than `timeoutMs`
+   */
   run(script: string, options?: RunOptions): Promise<RunResult>;
   /** The standard streams are pipes by default. `kill` signals the script and its children. */
   spawn(script: string, options?: SpawnOptions): ChildProcess;
@@ -24,7 +34,10 @@ export type Target = {
 };
 
 const defaultTimeoutMs = scaled(900_000);
-/** The timeout of a wait for containers. A kubelet backs off between restarts, and takes up to two minutes to update a secret. */
+/**
+ * The timeout of a wait for containers. A kubelet backs off between restarts, and takes up to two
+ * minutes to update a secret.
+ */
 export const containerTimeoutMs = scaled(300_000);
 
 export function shellIn(target: Target): Shell {
@@ -46,10 +59,27 @@ export function quote(...words: readonly string[]): string {
   return words.map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(" ");
 }
 
-function spawnIn(target: Target, script: string, { env, cwd = target.cwd, stdio = "pipe" }: SpawnOptions): ChildProcess {
-  const args = [`--target=${target.pid}`, ...target.namespaces, "env", `--chdir=${cwd}`, "bash", "--norc", "-ec", script];
+function spawnIn(
+  target: Target,
+  script: string,
+  { env, cwd = target.cwd, stdio = "pipe" }: SpawnOptions,
+): ChildProcess {
+  const args = [
+    `--target=${target.pid}`,
+    ...target.namespaces,
+    "env",
+    `--chdir=${cwd}`,
+    "bash",
+    "--norc",
+    "-ec",
+    script,
+  ];
   // nsenter forks and forwards no signal, so the script gets a process group to be signalled by.
-  const child = spawn(onPath("nsenter", systemPath) ?? "nsenter", args, { env: { ...target.env, ...env }, stdio, detached: true });
+  const child = spawn(onPath("nsenter", systemPath) ?? "nsenter", args, {
+    env: { ...target.env, ...env },
+    stdio,
+    detached: true,
+  });
   child.kill = (signal = "SIGTERM") => {
     try {
       return child.pid !== undefined && process.kill(-child.pid, signal);
@@ -60,7 +90,11 @@ function spawnIn(target: Target, script: string, { env, cwd = target.cwd, stdio 
   return child;
 }
 
-function collect(child: ChildProcess, script: string, { input = "", timeoutMs = defaultTimeoutMs }: RunOptions): Promise<RunResult> {
+function collect(
+  child: ChildProcess,
+  script: string,
+  { input = "", timeoutMs = defaultTimeoutMs }: RunOptions,
+): Promise<RunResult> {
   return new Promise((resolve, reject) => {
     const streams = { stdout: "", stderr: "" };
     for (const name of ["stdout", "stderr"] as const) {
@@ -72,7 +106,11 @@ function collect(child: ChildProcess, script: string, { input = "", timeoutMs = 
     child.stdin?.on("error", () => undefined).end(input);
     const timer = setTimeout(() => {
       child.kill("SIGKILL");
-      reject(new Error(`not finished within ${timeoutMs} ms: ${script}\n${streams.stdout}${streams.stderr}`));
+      reject(
+        new Error(
+          `not finished within ${timeoutMs} ms: ${script}\n${streams.stdout}${streams.stderr}`,
+        ),
+      );
     }, timeoutMs);
     child.once("error", reject);
     child.once("close", (code) => {

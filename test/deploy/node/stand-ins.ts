@@ -1,6 +1,7 @@
 /**
- * Stand-ins for the images that users pull from a registry. Each is a root file system with a few programs of this machine and their
- * shared libraries, so it shows nothing about the real image's entry point, users or libraries.
+ * Stand-ins for the images that users pull from a registry. Each is a root file system with a few
+ * programs of this machine and their shared libraries, so it shows nothing about the real image's
+ * entry point, users or libraries.
  */
 import { createHash } from "node:crypto";
 import { existsSync, realpathSync, statSync } from "node:fs";
@@ -28,11 +29,22 @@ type Contents = {
 /** What both Debian's slim images and Alpine have, as far as scripts are likely to use it. */
 const tools =
   `sh awk base64 basename cat chmod chown cp cut date dd dirname du echo env false find grep head id ln ls mkdir mktemp mv od printf
-  rm sed sha256sum sleep sort stat sync tail tar tee test touch tr true uname wc xargs`.split(/\s+/);
+  rm sed sha256sum sleep sort stat sync tail tar tee test touch tr true uname wc xargs`.split(
+    /\s+/,
+  );
 /** Parts of glibc that native addons load, and that no program above need link to. */
-const glibcParts = ["libdl.so.2", "libm.so.6", "libpthread.so.0", "libresolv.so.2", "librt.so.1", "libutil.so.1"];
+const glibcParts = [
+  "libdl.so.2",
+  "libm.so.6",
+  "libpthread.so.0",
+  "libresolv.so.2",
+  "librt.so.1",
+  "libutil.so.1",
+];
 
-export function standIns({ paths }: Programs): Record<"node" | "pause" | "valkey" | "temporal", StandIn> {
+export function standIns({
+  paths,
+}: Programs): Record<"node" | "pause" | "valkey" | "temporal", StandIn> {
   return {
     node: standIn({
       programs: { node: paths.node },
@@ -40,7 +52,10 @@ export function standIns({ paths }: Programs): Record<"node" | "pause" | "valkey
         ln -s ../lib/node_modules/npm/bin/npm-cli.js usr/local/bin/npm`,
       config: ["--cmd", "node"],
     }),
-    pause: standIn({ programs: {}, config: ["--entrypoint", '["sleep", "infinity"]', "--user", "65535:65535"] }),
+    pause: standIn({
+      programs: {},
+      config: ["--entrypoint", '["sleep", "infinity"]', "--user", "65535:65535"],
+    }),
     valkey: standIn({
       programs: { "valkey-server": paths["valkey-server"], "valkey-cli": paths["valkey-cli"] },
       more: "echo valkey:x:999:999::/data:/bin/sh >> etc/passwd; echo valkey:x:999: >> etc/group; install -d -o 999 -g 999 data",
@@ -59,7 +74,8 @@ function standIn({ programs, more = "", config }: Contents): StandIn {
     ...Object.entries(programs).map(([name, path]) => ({ path, target: `usr/local/bin/${name}` })),
     ...tools.map((name) => ({ path: onPath(name, systemPath) ?? name, target: `usr/bin/${name}` })),
   ];
-  // All libraries go into one folder that the dynamic linker searches. Where two have one name, the main program's is kept.
+  // All libraries go into one folder that the dynamic linker searches. Where two have one name, the
+  // main program's is kept.
   const script = `
     container=$(buildah from scratch)
     cd "$(buildah mount "$container")"
@@ -77,7 +93,10 @@ function standIn({ programs, more = "", config }: Contents): StandIn {
     buildah config --env PATH=${systemPath} ${quote(...config)} "$container"
     buildah commit --quiet --rm "$container" "$image"`;
   const stamps = Object.values(programs).map((path) => statSync(path).mtimeMs);
-  return { version: createHash("sha256").update(`${script}${stamps}`).digest("hex").slice(0, 12), script };
+  return {
+    version: createHash("sha256").update(`${script}${stamps}`).digest("hex").slice(0, 12),
+    script,
+  };
 }
 
 function npmFolder(node: string): string {

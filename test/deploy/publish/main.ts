@@ -1,6 +1,7 @@
 /**
- * `npm run test:publish`: builds a release with npm's scripts turned off, publishes it to registries on loopback, and forms a cluster from
- * what a user downloads. Each test needs the state that the previous ones left. Needs Debian, with Skopeo and the packages of test:deploy.
+ * `npm run test:publish`: builds a release with npm's scripts turned off, publishes it to
+ * registries on loopback, and forms a cluster from what a user downloads. Each test needs the state
+ * that the previous ones left. Needs Debian, with Skopeo and the packages of test:deploy.
  */
 
 import assert from "node:assert/strict";
@@ -14,7 +15,8 @@ import { startWorkstation } from "./workstation.ts";
 const { version } = JSON.parse(textOf("package.json"));
 const repository = "https://git.example.com/Owner/epoxy";
 const architecture = process.arch.replace("x64", "amd64");
-const blockOf = (page: string, part: string) => blocksOf(page).find(({ text }) => text.includes(part))?.text ?? assert.fail(part);
+const blockOf = (page: string, part: string) =>
+  blocksOf(page).find(({ text }) => text.includes(part))?.text ?? assert.fail(part);
 
 describe("a release", () => {
   let at: Awaited<ReturnType<typeof startWorkstation>>;
@@ -23,7 +25,10 @@ describe("a release", () => {
   });
   after(() => at?.stop());
   const image = () => `${at.host}/owner/epoxy:${version}`;
-  const build = (flags: string) => at.run(`npm run --prefix checkout release -- --out release --registry ${at.host}/Owner ${flags}`);
+  const build = (flags: string) =>
+    at.run(
+      `npm run --prefix checkout release -- --out release --registry ${at.host}/Owner ${flags}`,
+    );
   const publish = (from = "release", owner = "Owner") =>
     at.run(
       `npm run -s --prefix checkout release:publish -- --from ${from} --registry ${at.host}/${owner} --npm-registry ${at.npmRegistry}`,
@@ -31,25 +36,42 @@ describe("a release", () => {
   const api = (datacenter: number) => `127.0.0.1:${at.port + 10 * datacenter}`;
 
   test("that fails at its last step leaves nothing", async () => {
-    await assert.rejects(build(`--base ${at.host}/node:missing`), /building the image.*manifest unknown/s);
+    await assert.rejects(
+      build(`--base ${at.host}/node:missing`),
+      /building the image.*manifest unknown/s,
+    );
     assert.equal(await at.run("find . -maxdepth 1 -name 'release*'"), "");
   });
 
   test("has every file, with its checksum", async () => {
     await build(`--base ${at.base} --repository ${repository}`);
-    const archives = [`${version}.tgz`, `chart-${version}.tgz`, `client-${version}.tgz`, `image-${version}-${architecture}.tar`];
+    const archives = [
+      `${version}.tgz`,
+      `chart-${version}.tgz`,
+      `client-${version}.tgz`,
+      `image-${version}-${architecture}.tar`,
+    ];
     const verified = await at.run("cd release; sha256sum -c SHA256SUMS");
-    assert.deepEqual(verified.split("\n"), ["NOTES.md: OK", ...archives.map((name) => `epoxy-${name}: OK`)]);
+    assert.deepEqual(verified.split("\n"), [
+      "NOTES.md: OK",
+      ...archives.map((name) => `epoxy-${name}: OK`),
+    ]);
     assert.equal(await at.run("cat checkout/package.json"), textOf("package.json").trim());
   });
 
   test("is not published to another registry than its chart names", async () => {
     await assert.rejects(publish("release", "other"), /Build and publish with the same --registry/);
-    await assert.rejects(at.run(`skopeo inspect --raw docker://${at.host}/other/epoxy:${version}`), /unknown/);
+    await assert.rejects(
+      at.run(`skopeo inspect --raw docker://${at.host}/other/epoxy:${version}`),
+      /unknown/,
+    );
   });
 
   test("is not taken for unpublished if the registry does not respond", () => {
-    assert.throws(() => manifestOf(`127.0.0.1:${at.port + 99}/owner/epoxy:${version}`), /did not say whether/);
+    assert.throws(
+      () => manifestOf(`127.0.0.1:${at.port + 99}/owner/epoxy:${version}`),
+      /did not say whether/,
+    );
   });
 
   test("is published in a second attempt, after the first has failed at the npm registry", async () => {
@@ -66,18 +88,26 @@ describe("a release", () => {
       for file in *.tgz; do gunzip < $file | gzip -1 > new; mv new $file; done
       buildah commit --quiet --rm "$(buildah from scratch)" docker-archive:${file}
       sha256sum epoxy-* > SHA256SUMS`);
-    await assert.rejects(publish("other"), /another build is published as \S+owner\/epoxy:\S+ and \S+charts\/epoxy:\S+ and epoxy-client@/);
+    await assert.rejects(
+      publish("other"),
+      /another build is published as \S+owner\/epoxy:\S+ and \S+charts\/epoxy:\S+ and epoxy-client@/,
+    );
   });
 
   test("has a chart whose default image is the published one", async () => {
     const chart = `oci://${at.host}/owner/charts/epoxy --version ${version}`;
     await at.run(`helm pull ${chart}; cmp epoxy-${version}.tgz release/epoxy-chart-${version}.tgz`);
-    const manifests = await at.run(`helm template epoxy ${chart} --values -`, JSON.stringify(required));
+    const manifests = await at.run(
+      `helm template epoxy ${chart} --values -`,
+      JSON.stringify(required),
+    );
     assert.deepEqual(new Set(manifests.match(/(?<=image: ").*epoxy.*(?=")/g)), new Set([image()]));
   });
 
   test("has an image with a health check and its source", async () => {
-    const { config } = JSON.parse(await at.run(`skopeo inspect --raw --config docker://${image()}`));
+    const { config } = JSON.parse(
+      await at.run(`skopeo inspect --raw --config docker://${image()}`),
+    );
     assert.deepEqual(config.Healthcheck.Test, ["CMD", "epoxy", "health", "--allow-joining"]);
     assert.equal(config.Labels["org.opencontainers.image.source"], repository);
   });
@@ -85,19 +115,38 @@ describe("a release", () => {
   test("installs as the guides say, without the checkout", async () => {
     await at.run(`cd checkout; npm publish ./node_modules/undici --loglevel=error --registry ${at.npmRegistry}; cd ..; rm -r checkout
       mkdir download opt from-file from-registry; cp release/SHA256SUMS release/epoxy-${version}.tgz download`);
-    const install = blockOf("docs/operating/install.md", "useradd").match(/^(mkdir|tar|npm ci) .*\/opt\/epoxy-.*$/gm) ?? [];
-    assert.equal((await at.run(`cd download\n${blockOf("docs/operating/install.md", "sha256sum")}`)).split("\n").at(-1), version);
-    await at.run(`cd download; VERSION=${version}\n${install.join("\n").replaceAll("/opt/", "$HOME/opt/")}`);
+    const install =
+      blockOf("docs/operating/install.md", "useradd").match(
+        /^(mkdir|tar|npm ci) .*\/opt\/epoxy-.*$/gm,
+      ) ?? [];
+    assert.equal(
+      (await at.run(`cd download\n${blockOf("docs/operating/install.md", "sha256sum")}`))
+        .split("\n")
+        .at(-1),
+      version,
+    );
+    await at.run(
+      `cd download; VERSION=${version}\n${install.join("\n").replaceAll("/opt/", "$HOME/opt/")}`,
+    );
     await at.run(
       `cd from-file; echo {} > package.json; cp ../release/epoxy-client-* .\n${blockOf("docs/typescript.md", "npm install ./")}`,
     );
-    await at.run(`cd from-registry; echo {} > package.json; npm install epoxy-client --cache ../empty --registry ${at.npmRegistry}`);
+    await at.run(
+      `cd from-registry; echo {} > package.json; npm install epoxy-client --cache ../empty --registry ${at.npmRegistry}`,
+    );
 
-    const sourceOf = async (folder: string) => JSON.parse(await at.run(`cat ${folder}/package.json`)).repository;
+    const sourceOf = async (folder: string) =>
+      JSON.parse(await at.run(`cat ${folder}/package.json`)).repository;
     const source = { type: "git", url: `git+${repository}.git` };
     assert.deepEqual(await sourceOf(`opt/epoxy-${version}`), source);
-    assert.deepEqual(await sourceOf("from-registry/node_modules/epoxy-client"), { ...source, directory: "epoxy-client" });
-    assert.equal(await at.run("cat from-registry/node_modules/epoxy-client/README.md"), textOf("epoxy-client/README.md").trim());
+    assert.deepEqual(await sourceOf("from-registry/node_modules/epoxy-client"), {
+      ...source,
+      directory: "epoxy-client",
+    });
+    assert.equal(
+      await at.run("cat from-registry/node_modules/epoxy-client/README.md"),
+      textOf("epoxy-client/README.md").trim(),
+    );
   });
 
   test("forms a cluster from its archive and its image, in which a write in one datacenter is read in another", async () => {
@@ -105,13 +154,21 @@ describe("a release", () => {
     const fromImage = `buildah run "$(buildah from --quiet --pull-always ${image()})" -- epoxy`;
     const temporal = `127.0.0.1:${at.port + 1}`;
     const startTemporal = `exec temporal server start-dev --headless --ip 127.0.0.1 --port ${at.port + 1}`;
-    await at.serve("temporal", startTemporal, `temporal operator namespace describe --namespace default --address ${temporal}`);
+    await at.serve(
+      "temporal",
+      startTemporal,
+      `temporal operator namespace describe --namespace default --address ${temporal}`,
+    );
     const members = [];
     for (const [i, epoxy] of [fromArchive, fromImage, fromArchive].entries()) {
       const name = `dc-${i + 1}`;
       const port = at.port + 10 * (i + 1);
       const valkey = `valkey-server --bind 127.0.0.1 --port ${port + 2} --appendonly yes --appendfsync always`;
-      await at.serve(`${name}-store`, `mkdir ${name}; exec ${valkey} --dir ${name}`, `valkey-cli -p ${port + 2} ping`);
+      await at.serve(
+        `${name}-store`,
+        `mkdir ${name}; exec ${valkey} --dir ${name}`,
+        `valkey-cli -p ${port + 2} ping`,
+      );
       const ports = `--api-listen ${api(i + 1)} --peer-listen 127.0.0.1:${port + 1} --metrics-listen 127.0.0.1:${port + 3}`;
       const start = `exec ${epoxy} start --name ${name} ${ports} --redis redis://127.0.0.1:${port + 2} --temporal ${temporal}`;
       await at.serve(name, start, `curl --fail http://${api(i + 1)}/healthz`);
@@ -120,8 +177,14 @@ describe("a release", () => {
     await at.run(`${fromArchive} --api http://${api(1)} init ${members.join(" ")} --wait`);
 
     // The client writes to its first endpoint, and the image's datacenter serves the read.
-    const example = blockOf("epoxy-client/README.md", "createClient").replace("127.0.0.1:7110", api(1)).replace("127.0.0.1:7120", api(3));
-    checkOutput("epoxy-client/README.md", example, await at.run("cd from-registry; node --input-type=module", example));
+    const example = blockOf("epoxy-client/README.md", "createClient")
+      .replace("127.0.0.1:7110", api(1))
+      .replace("127.0.0.1:7120", api(3));
+    checkOutput(
+      "epoxy-client/README.md",
+      example,
+      await at.run("cd from-registry; node --input-type=module", example),
+    );
     assert.equal(await at.run(`${fromImage} --api http://${api(2)} get greeting`), "hello");
     reportCounts({ artifacts: Number(await at.run("ls release/epoxy-* | wc -l")) });
   });

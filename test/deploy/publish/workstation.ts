@@ -1,4 +1,7 @@
-/** A maintainer's machine in the builder's sandbox: a copy of the checkout, and an OCI registry and an npm registry on loopback. */
+/**
+ * A maintainer's machine in the builder's sandbox: a copy of the checkout, and an OCI registry and
+ * an npm registry on loopback.
+ */
 import { execFileSync } from "node:child_process";
 import { dirname } from "node:path";
 import { installVerdaccio } from "../../../scripts/setup/toolchain.mjs";
@@ -12,9 +15,11 @@ import { checkout, sandboxFolder } from "../node/sandbox.ts";
 import { containerTimeoutMs, output, quote } from "../node/shell.ts";
 
 export async function startWorkstation() {
-  if (onPath("skopeo", systemPath) === null) throw new Error("install this system package (Debian's name): skopeo");
+  if (onPath("skopeo", systemPath) === null)
+    throw new Error("install this system package (Debian's name): skopeo");
   const programs = [unpackDebianPackage("docker-registry"), installVerdaccio(sandboxFolder("npm"))];
-  // SWC, which bundles the workflows, does not load in the sandbox, whose / belongs to another user. So the copy gets a current dist/.
+  // SWC, which bundles the workflows, does not load in the sandbox, whose / belongs to another
+  // user. So the copy gets a current dist/.
   execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: checkout });
   const { sandbox, folder, base, volumes } = await startBuilder();
   const port = await freeBase();
@@ -34,10 +39,19 @@ export async function startWorkstation() {
   const run = (script: string, input = "") => output(sandbox, script, { ...options, input });
   /** Starts a server that ends with the sandbox, and waits until `probe` succeeds. */
   async function serve(name: string, script: string, probe: string): Promise<void> {
-    const server = sandbox.spawn(`exec > ${name}.log 2>&1\n${script}`, { ...options, stdio: "ignore" });
+    const server = sandbox.spawn(`exec > ${name}.log 2>&1\n${script}`, {
+      ...options,
+      stdio: "ignore",
+    });
     const responds = async () => (await sandbox.run(probe, options)).code === 0;
-    await eventually(`${name} responds`, containerTimeoutMs, async () => server.exitCode !== null || responds(), 500);
-    if (server.exitCode !== null) throw new Error(`${name} exited:\n${await run(`tail ${name}.log`)}`);
+    await eventually(
+      `${name} responds`,
+      containerTimeoutMs,
+      async () => server.exitCode !== null || responds(),
+      500,
+    );
+    if (server.exitCode !== null)
+      throw new Error(`${name} exited:\n${await run(`tail ${name}.log`)}`);
   }
   async function stop(): Promise<void> {
     await sandbox.stop();
@@ -47,10 +61,14 @@ export async function startWorkstation() {
 
   try {
     await output(sandbox, `mkdir -p ${quote(home)}/checkout`);
-    const files = execFileSync("git", ["ls-files", "-z", "--cached", "--others", "--exclude-standard"], {
-      cwd: checkout,
-      encoding: "utf8",
-    });
+    const files = execFileSync(
+      "git",
+      ["ls-files", "-z", "--cached", "--others", "--exclude-standard"],
+      {
+        cwd: checkout,
+        encoding: "utf8",
+      },
+    );
     await run(
       `tar -c -C ${quote(checkout)} --format=posix --ignore-failed-read --owner=0 --group=0 dist --null -T - | tar -x -C checkout`,
       files,
@@ -61,13 +79,33 @@ export async function startWorkstation() {
       node ${quote(checkout)}/cli/epoxy.mjs secrets generate --out secrets registry=127.0.0.1`);
 
     const tls = { certificate: "secrets/registry/tls.crt", key: "secrets/registry/tls.key" };
-    const oci = { version: "0.1", storage: { filesystem: { rootdirectory: `${home}/oci` } }, http: { addr: host, tls } };
+    const oci = {
+      version: "0.1",
+      storage: { filesystem: { rootdirectory: `${home}/oci` } },
+      http: { addr: host, tls },
+    };
     await run("cat > oci.yaml", JSON.stringify(oci));
-    await serve("oci", "exec docker-registry serve oci.yaml", `curl --fail --cacert secrets/ca.crt https://${host}/v2/`);
+    await serve(
+      "oci",
+      "exec docker-registry serve oci.yaml",
+      `curl --fail --cacert secrets/ca.crt https://${host}/v2/`,
+    );
     // Without uplinks, it has only what the test publishes.
     const packages = { "**": { access: "$all", publish: "$authenticated" } };
-    await run("cat > npm.yaml", JSON.stringify({ storage: "npm", auth: { htpasswd: { file: "htpasswd" } }, uplinks: {}, packages }));
-    await serve("npm", `exec verdaccio --config npm.yaml --listen ${npmRegistry}`, `curl --fail ${npmRegistry}/-/ping`);
+    await run(
+      "cat > npm.yaml",
+      JSON.stringify({
+        storage: "npm",
+        auth: { htpasswd: { file: "htpasswd" } },
+        uplinks: {},
+        packages,
+      }),
+    );
+    await serve(
+      "npm",
+      `exec verdaccio --config npm.yaml --listen ${npmRegistry}`,
+      `curl --fail ${npmRegistry}/-/ping`,
+    );
     await run(`buildah push --quiet ${base} docker://${host}/node:stand-in`);
   } catch (error) {
     await stop();
@@ -77,7 +115,9 @@ export async function startWorkstation() {
   async function logInToNpm(): Promise<void> {
     const body = JSON.stringify({ name: "maintainer", password: "a password" });
     const request = { method: "PUT", headers: { "content-type": "application/json" }, body };
-    const { token } = await (await fetch(`${npmRegistry}/-/user/org.couchdb.user:maintainer`, request)).json();
+    const { token } = await (
+      await fetch(`${npmRegistry}/-/user/org.couchdb.user:maintainer`, request)
+    ).json();
     await run("cat >> .npmrc", `${npmRegistry.replace("http:", "")}/:_authToken=${token}\n`);
   }
   return { run, serve, stop, logInToNpm, port, host, npmRegistry, base: `${host}/node:stand-in` };

@@ -1,10 +1,12 @@
 /**
- * `npm run faults -- fuzz`: fuzzed peer messages and bad requests against a real cluster, with valid traffic beside them.
+ * `npm run faults -- fuzz`: fuzzed peer messages and bad requests against a real cluster, with
+ * valid traffic beside them.
  *   --count N      peer messages, half of them forged and half correctly signed; default 10000
  *   --requests N   to the public API; default 1000
  *   --seed N       default: the time          --rate N   of both, a second; default 500
  *   --report FILE  also appends the result to this file, as a line of JSON
- * SIGINT or SIGTERM ends the current phase, and the report counts what was sent. Exits with code 1 if a check failed.
+ * SIGINT or SIGTERM ends the current phase, and the report counts what was sent. Exits with code 1
+ * if a check failed.
  */
 
 import { appendFileSync } from "node:fs";
@@ -37,7 +39,9 @@ const requests = whole("requests");
 const secret = new Secret("the secret of the cluster that is fuzzed");
 const baselineMs = 15_000;
 const rssGrowthMiBMax = 50;
-/** Correctly signed messages are sent last and faster, because no valid traffic is being timed then. */
+/**
+ * Correctly signed messages are sent last and faster, because no valid traffic is being timed then.
+ */
 const signedFaster = 4;
 /** An unmeasured warm-up, because a code path allocates memory once on its first use. */
 const warmUp = 2_000;
@@ -61,8 +65,9 @@ for (const signal of ["SIGINT", "SIGTERM"] as const) {
 }
 
 /**
- * Preloaded into each process of the cluster. It restores the secret, which `epoxy dev` removes from the environment. It also collects
- * garbage on SIGUSR2, because only retained memory is checked.
+ * Preloaded into each process of the cluster. It restores the secret, which `epoxy dev` removes
+ * from the environment. It also collects garbage on SIGUSR2, because only retained memory is
+ * checked.
  */
 const preload = `import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
@@ -103,7 +108,9 @@ async function fuzz({ api, pids, view, log, restarted }: TestCluster) {
   const sign = async () => {
     const { status, body } = await sendPeer(peer, path, signed(header, secret, any(), random));
     checkStatus("rightly signed", status, [200, 400, 403, 413, 503]);
-    if (status === 200) for (const { kind, ...rest } of decodeReply(1, body).replies) tally(`reply ${kind}${codeIn(rest)}`);
+    if (status === 200)
+      for (const { kind, ...rest } of decodeReply(1, body).replies)
+        tally(`reply ${kind}${codeIn(rest)}`);
   };
   const send = () => request(api(1).url, random);
 
@@ -127,11 +134,17 @@ async function fuzz({ api, pids, view, log, restarted }: TestCluster) {
   await sleep(5_000);
   checkProcess(pid, "after rightly signed messages");
   const rssAfter = await heldMiB(pid);
-  if (rssAfter - rssBefore > rssGrowthMiBMax) wrong.add(`memory grew from ${rssBefore} to ${rssAfter} MiB`);
+  if (rssAfter - rssBefore > rssGrowthMiBMax)
+    wrong.add(`memory grew from ${rssBefore} to ${rssAfter} MiB`);
   // Latency is only reported: it depends on how much CPU the fuzzer leaves to the cluster.
-  const cpuMs = { before: before.cpuMs / before.ok, during: during.cpuMs / (during.ok + forgedSent + requestsSent) };
-  if (cpuMs.during > cpuMs.before) wrong.add("a fuzzed input took more of the server's CPU time than a good request");
-  if (between.failed + during.failed > 0) wrong.add(`${between.failed + during.failed} good requests failed`);
+  const cpuMs = {
+    before: before.cpuMs / before.ok,
+    during: during.cpuMs / (during.ok + forgedSent + requestsSent),
+  };
+  if (cpuMs.during > cpuMs.before)
+    wrong.add("a fuzzed input took more of the server's CPU time than a good request");
+  if (between.failed + during.failed > 0)
+    wrong.add(`${between.failed + during.failed} good requests failed`);
   if (accepted > 0) wrong.add(`${accepted} forged messages were accepted`);
   return {
     seed,
@@ -143,15 +156,21 @@ async function fuzz({ api, pids, view, log, restarted }: TestCluster) {
     forgedAccepted: accepted,
     rssMiB: { before: rssBefore, after: rssAfter, most: mostRssMiB },
     p99Ms: { before: before.p99Ms, during: during.p99Ms },
-    cpuMsPerRequest: { before: Number(cpuMs.before.toFixed(2)), during: Number(cpuMs.during.toFixed(2)) },
+    cpuMsPerRequest: {
+      before: Number(cpuMs.before.toFixed(2)),
+      during: Number(cpuMs.during.toFixed(2)),
+    },
     wrong: [...wrong],
   };
 
   function checkProcess(own: number, when: string): void {
     if (pids(1, "server")[0] === own && restarted.length === 0) return;
-    const names = restarted.map(({ datacenter, process }) => `${process} of ${datacenter}`).join(", ");
+    const names = restarted
+      .map(({ datacenter, process }) => `${process} of ${datacenter}`)
+      .join(", ");
     wrong.add(`a process ended ${when} (${names})`);
-    for (const { datacenter, process } of restarted) console.error(log(`${datacenter}-${process}`, 30));
+    for (const { datacenter, process } of restarted)
+      console.error(log(`${datacenter}-${process}`, 30));
   }
 }
 
@@ -175,8 +194,20 @@ async function request(url: string, random: Random): Promise<void> {
       timeoutMs: 10_000,
       ...(body === undefined ? {} : { body }),
     });
-    checkStatus(mayBeGood ? "request, bent" : "request, bad", status, [...(mayBeGood ? [200] : []), 400, 404, 405, 413, 414, 415, 429]);
-    if (status >= 400 && typeof (JSON.parse(text) as { error?: { code?: unknown } }).error?.code !== "string")
+    checkStatus(mayBeGood ? "request, bent" : "request, bad", status, [
+      ...(mayBeGood ? [200] : []),
+      400,
+      404,
+      405,
+      413,
+      414,
+      415,
+      429,
+    ]);
+    if (
+      status >= 400 &&
+      typeof (JSON.parse(text) as { error?: { code?: unknown } }).error?.code !== "string"
+    )
       wrong.add(`${status} without a code: ${text.slice(0, 200)}`);
   } catch (error) {
     if (!(error instanceof NoResponse)) throw error;
@@ -185,7 +216,12 @@ async function request(url: string, random: Random): Promise<void> {
 }
 
 /** Sends at this rate, with at most about 200 in flight. Resolves with the number of responses. */
-async function paced(total: number, pid: number, one: () => Promise<void>, perSecond = rate): Promise<number> {
+async function paced(
+  total: number,
+  pid: number,
+  one: () => Promise<void>,
+  perSecond = rate,
+): Promise<number> {
   const everyMs = 20;
   const startMs = performance.now();
   const under = new Set<Promise<void>>();
@@ -211,8 +247,13 @@ async function paced(total: number, pid: number, one: () => Promise<void>, perSe
 async function stateIsTheSame({ api, view }: TestCluster, traffic: Traffic): Promise<void> {
   await traffic.stop();
   const stateOf = async (datacenter: number) => {
-    const { entries } = bodyOf<{ entries: { key: string }[] }>(await api(datacenter).request("GET", "/v1/kv?limit=100"), 200);
-    return JSON.stringify(entries.filter(({ key }) => !key.startsWith("fuzz/") || key === "fuzz/never"));
+    const { entries } = bodyOf<{ entries: { key: string }[] }>(
+      await api(datacenter).request("GET", "/v1/kv?limit=100"),
+      200,
+    );
+    return JSON.stringify(
+      entries.filter(({ key }) => !key.startsWith("fuzz/") || key === "fuzz/never"),
+    );
   };
   await eventually("all states are the same", 15_000, async () => {
     const states = await Promise.all(view.datacenters.map((_, i) => stateOf(i + 1)));

@@ -1,4 +1,7 @@
-/** Requests to the public API that are not as documented: each must be refused with a documented code, and nothing proposed. */
+/**
+ * Requests to the public API that are not as documented: each must be refused with a documented
+ * code, and nothing proposed.
+ */
 import { mutate, type Random } from "../../support/mutations.ts";
 
 export type BadRequest = {
@@ -12,7 +15,17 @@ export type BadRequest = {
 
 const json = { "content-type": "application/json" };
 const key = "fuzz/never";
-const wrongValues = ["7", "[]", "{}", "true", '{"base64":"***"}', '{"base64":7}', "-1e999", '{"$ref":"#"}', '{"base64":"QQ==","more":1}'];
+const wrongValues = [
+  "7",
+  "[]",
+  "{}",
+  "true",
+  '{"base64":"***"}',
+  '{"base64":7}',
+  "-1e999",
+  '{"$ref":"#"}',
+  '{"base64":"QQ==","more":1}',
+];
 const wrongCommands = [
   '{"kind":"increment","key":"fuzz/never"}',
   '{"kind":"get","key":"fuzz/never","lock":true}',
@@ -34,8 +47,12 @@ const whole = [
 
 export function badRequest(random: Random): BadRequest {
   const pick = <T>(list: readonly T[]): T => list[random(list.length)] as T;
-  const noise = (most: number) => Buffer.from(Array.from({ length: 1 + random(most) }, () => random(256)));
-  const propose = (body: string | Uint8Array, headers: Record<string, string> = json): BadRequest => ({
+  const noise = (most: number) =>
+    Buffer.from(Array.from({ length: 1 + random(most) }, () => random(256)));
+  const propose = (
+    body: string | Uint8Array,
+    headers: Record<string, string> = json,
+  ): BadRequest => ({
     method: "POST",
     path: "/v1/proposals",
     headers,
@@ -54,11 +71,23 @@ export function badRequest(random: Random): BadRequest {
     case 4:
       return propose(pick(whole).subarray(0, 1 + random(40)));
     case 5:
-      return propose(pick(whole), { "content-type": pick(["text/plain", "application/xml", "multipart/form-data", "application/jsonx"]) });
+      return propose(pick(whole), {
+        "content-type": pick([
+          "text/plain",
+          "application/xml",
+          "multipart/form-data",
+          "application/jsonx",
+        ]),
+      });
     case 6:
-      return propose(pick(whole), { ...json, "epoxy-timeout-ms": pick(["soon", "-1", "1e9", "NaN", "0x10", "99999999999999999999"]) });
+      return propose(pick(whole), {
+        ...json,
+        "epoxy-timeout-ms": pick(["soon", "-1", "1e9", "NaN", "0x10", "99999999999999999999"]),
+      });
     case 7:
-      return propose(`{"commands":[{"kind":"set","key":"${"k".repeat(1_025 + random(3_000))}","value":"x"}]}`);
+      return propose(
+        `{"commands":[{"kind":"set","key":"${"k".repeat(1_025 + random(3_000))}","value":"x"}]}`,
+      );
     case 8:
       return {
         method: pick(["PATCH", "PUT", "DELETE", "GET", "OPTIONS"]),
@@ -67,7 +96,13 @@ export function badRequest(random: Random): BadRequest {
         mayBeGood: false,
       };
     case 9:
-      return { method: "PUT", path: `/v1/kv/fuzz%2F${"k".repeat(1_025)}`, headers: {}, body: "x", mayBeGood: false };
+      return {
+        method: "PUT",
+        path: `/v1/kv/fuzz%2F${"k".repeat(1_025)}`,
+        headers: {},
+        body: "x",
+        mayBeGood: false,
+      };
     case 10:
       return {
         method: "GET",

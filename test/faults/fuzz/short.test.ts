@@ -1,4 +1,7 @@
-/** Sends hundreds of forged and fuzzed messages to the peer port of a real replica. `npm run faults -- fuzz` does so against processes. */
+/**
+ * Sends hundreds of forged and fuzzed messages to the peer port of a real replica.
+ * `npm run faults -- fuzz` does so against processes.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -64,7 +67,12 @@ describe(`forged and fuzzed messages: SEED=${seed}`, () => {
 
   const any = () => whole[random(whole.length)] as Uint8Array;
   const send = ({ headers, body }: Message) =>
-    app.inject({ method: "POST", url: path, headers: { ...headers, "content-length": `${body.length}` }, payload: Buffer.from(body) });
+    app.inject({
+      method: "POST",
+      url: path,
+      headers: { ...headers, "content-length": `${body.length}` },
+      payload: Buffer.from(body),
+    });
 
   for (const how of forgeries) {
     test(`${each} messages, ${how}: refused`, async () => {
@@ -82,7 +90,10 @@ describe(`forged and fuzzed messages: SEED=${seed}`, () => {
       const response = await Promise.race([send(message), sleep(20_000, null, { ref: false })]);
       const hex = Buffer.from(message.body).toString("hex");
       assert.ok(response !== null, `SEED=${seed}: no response to ${hex}`);
-      assert.ok([200, 400, 403, 413, 503].includes(response.statusCode), `SEED=${seed}: ${response.statusCode} ${response.body} to ${hex}`);
+      assert.ok(
+        [200, 400, 403, 413, 503].includes(response.statusCode),
+        `SEED=${seed}: ${response.statusCode} ${response.body} to ${hex}`,
+      );
       if (response.statusCode === 200) decodeReply(1, response.rawPayload);
       else assert.match(response.body, /"code":"\w+"/);
       const broken = receiver().fatal.filter((error) => !(error instanceof Contradiction));

@@ -6,8 +6,16 @@ const clients = 4;
 const thinkMs = 20;
 
 export type Traffic = {
-  /** The latencies of successful requests since the last call, in ms. Failures are counted separately. */
-  take(): { readonly p50Ms: number; readonly p99Ms: number; readonly ok: number; readonly failed: number };
+  /**
+   * The latencies of successful requests since the last call, in ms. Failures are counted
+   * separately.
+   */
+  take(): {
+    readonly p50Ms: number;
+    readonly p99Ms: number;
+    readonly ok: number;
+    readonly failed: number;
+  };
   stop(): Promise<void>;
 };
 
@@ -34,7 +42,8 @@ export function startTraffic(apis: readonly Api[]): Traffic {
   return {
     take() {
       const sorted = times.sort((a, b) => a - b);
-      const at = (share: number) => Math.round((sorted[Math.floor(share * (sorted.length - 1))] ?? 0) * 10) / 10;
+      const at = (share: number) =>
+        Math.round((sorted[Math.floor(share * (sorted.length - 1))] ?? 0) * 10) / 10;
       const taken = { p50Ms: at(0.5), p99Ms: at(0.99), ok: sorted.length, failed };
       times = [];
       failed = 0;

@@ -1,11 +1,24 @@
-/** What each cell must keep to. R is the round trip from a request's region to its nearest quorum without the bad region. */
+/**
+ * What each cell must keep to. R is the round trip from a request's region to its nearest quorum
+ * without the bad region.
+ */
 import type { Cell, Result } from "./scene.ts";
 
-const TIGHT_FAULTS = ["none", "crash", "freeze", "partition", "cut-link", "store-100", "store-hangs", "restart"];
+const TIGHT_FAULTS = [
+  "none",
+  "crash",
+  "freeze",
+  "partition",
+  "cut-link",
+  "store-100",
+  "store-hangs",
+  "restart",
+];
 
 /**
- * The worst request at a healthy region. With five regions it takes 7 R even without a fault, and the hedge delay of a distant owner is
- * up to 9 R (PROPOSAL 72). A request can wait for more than one such delay if the owner still responds.
+ * The worst request at a healthy region. With five regions it takes 7 R even without a fault, and
+ * the hedge delay of a distant owner is up to 9 R (PROPOSAL 72). A request can wait for more than
+ * one such delay if the owner still responds.
  */
 function worstBoundR({ fault, regions }: Cell): number {
   if (regions.length === 3) return TIGHT_FAULTS.includes(fault) || fault === "store-500" ? 8 : 13;
@@ -14,20 +27,53 @@ function worstBoundR({ fault, regions }: Cell): number {
 
 /** The median write to the shared key, with three regions. */
 const MEDIAN_WRITE_R = 3.5;
-const MEDIAN_FAULTS = ["none", "crash", "freeze", "partition", "cut-link", "store-500", "store-hangs"];
+const MEDIAN_FAULTS = [
+  "none",
+  "crash",
+  "freeze",
+  "partition",
+  "cut-link",
+  "store-500",
+  "store-hangs",
+];
 
-/** In these rows all regions are slow alike. Their latency has no bound in R, but they must cause no storm of recoveries. */
+/**
+ * In these rows all regions are slow alike. Their latency has no bound in R, but they must cause no
+ * storm of recoveries.
+ */
 const ALL_SLOW = ["cpu-all", "stores-100", "large"];
 const ALL_SLOW_RECOVERED_SHARE = 0.1;
 
-/** The faults with which the bad region can still reach a quorum, so that its own writes must succeed. */
-const STILL_SERVING = ["none", "cut-link", "loss", "store-100", "store-500", "restart", ...ALL_SLOW];
+/**
+ * The faults with which the bad region can still reach a quorum, so that its own writes must
+ * succeed.
+ */
+const STILL_SERVING = [
+  "none",
+  "cut-link",
+  "loss",
+  "store-100",
+  "store-500",
+  "restart",
+  ...ALL_SLOW,
+];
 
-const CLIENT_BOUNDS_MS: Readonly<Record<string, number>> = { "put fresh": 800, put: 800, get: 800, lock: 1_200, "other lock": 1_200 };
-/** Without Virginia, R is twice as long, and a hedged write may wait several R for the recovery of its own first attempt. */
+const CLIENT_BOUNDS_MS: Readonly<Record<string, number>> = {
+  "put fresh": 800,
+  put: 800,
+  get: 800,
+  lock: 1_200,
+  "other lock": 1_200,
+};
+/**
+ * Without Virginia, R is twice as long, and a hedged write may wait several R for the recovery of
+ * its own first attempt.
+ */
 const CLIENT_FACTOR_WITHOUT_VA = 1.5;
 const CLIENT_BOUNDED_FAULTS = ["none", "crash", "freeze", "partition", "store-hangs"];
-/** The rows that also run through the client. No call may fail in them, and no lease may be lost. */
+/**
+ * The rows that also run through the client. No call may fail in them, and no lease may be lost.
+ */
 export const CLIENT_FAULTS = [...CLIENT_BOUNDED_FAULTS, "cut-link", "store-500", "restart"];
 
 const isOwn = (column: string): boolean => column.startsWith("own");
@@ -42,7 +88,10 @@ export function exceededBounds({ cell, columns, counts }: Result): string[] {
   const hasThree = cell.regions.length === 3;
   const exceeded: string[] = [];
   const check = (what: string, value: number, bound: number, unit = "") => {
-    if (value > bound) exceeded.push(`${what}: ${Number(value.toFixed(2))}${unit}, bound ${Number(bound.toFixed(2))}${unit}`);
+    if (value > bound)
+      exceeded.push(
+        `${what}: ${Number(value.toFixed(2))}${unit}, bound ${Number(bound.toFixed(2))}${unit}`,
+      );
   };
   const counted = (what: string) => counts.get(what) ?? 0;
 
@@ -50,14 +99,21 @@ export function exceededBounds({ cell, columns, counts }: Result): string[] {
     if (mustSucceed(cell, column)) check(`failed or unfinished ${column}`, failed, 0);
     const clientMs = CLIENT_BOUNDS_MS[column];
     if (clientMs !== undefined && hasThree && CLIENT_BOUNDED_FAULTS.includes(fault))
-      check(`worst ${column}`, worstMs, clientMs * (cell.bad === "VA" ? CLIENT_FACTOR_WITHOUT_VA : 1), " ms");
+      check(
+        `worst ${column}`,
+        worstMs,
+        clientMs * (cell.bad === "VA" ? CLIENT_FACTOR_WITHOUT_VA : 1),
+        " ms",
+      );
     if (clientMs !== undefined || isOwn(column) || ALL_SLOW.includes(fault)) continue;
     check(`worst ${column}`, worstR, worstBoundR(cell), " R");
-    if (column === "write" && hasThree && MEDIAN_FAULTS.includes(fault)) check("median write", medianR, MEDIAN_WRITE_R, " R");
+    if (column === "write" && hasThree && MEDIAN_FAULTS.includes(fault))
+      check("median write", medianR, MEDIAN_WRITE_R, " R");
   }
   for (const what of ["lost leases", "lock errors"]) check(what, counted(what), 0);
   // These are the only messages that hedging adds.
   if (fault === "none") for (const what of ["recovered", "fetches"]) check(what, counted(what), 0);
-  if (ALL_SLOW.includes(fault)) check("recovered", counted("recovered"), ALL_SLOW_RECOVERED_SHARE * counted("instances"));
+  if (ALL_SLOW.includes(fault))
+    check("recovered", counted("recovered"), ALL_SLOW_RECOVERED_SHARE * counted("instances"));
   return exceeded;
 }

@@ -1,4 +1,7 @@
-/** The columns that go through the client library and the routes. A fault of the links between servers does not affect those of clients. */
+/**
+ * The columns that go through the client library and the routes. A fault of the links between
+ * servers does not affect those of clients.
+ */
 import { assembleClient } from "../../../epoxy-client/src/assemble.ts";
 import type { Client } from "../../../epoxy-client/src/client.ts";
 import type { SimDatacenter } from "../../../sim/datacenter.ts";
@@ -20,16 +23,24 @@ export function startClients(scene: Scene): Servers {
   const servers = createServers(world, () => scene.cluster);
   const rng = world.rng.fork("clients");
   const runtime = createRuntime(world, rng);
-  const regions = new Map(scene.cluster.datacenters.map((region) => [new URL(region.apiUrl).host, region]));
+  const regions = new Map(
+    scene.cluster.datacenters.map((region) => [new URL(region.apiUrl).host, region]),
+  );
 
   /** A client in this region, with the nearest endpoints first. */
   function connect(home: SimDatacenter): Client {
-    const tripMs = (host: string) => LOCAL_ROUND_TRIP_MS + scene.roundTripMs(home, regions.get(host) as SimDatacenter);
+    const tripMs = (host: string) =>
+      LOCAL_ROUND_TRIP_MS + scene.roundTripMs(home, regions.get(host) as SimDatacenter);
     const agent = createAgent(runtime, {
       setup: (host) => ({ ms: tripMs(host), dropsIdle: false }),
-      connect: (host) => (regions.get(host) === bad && scene.isDraining ? null : servers.connect(host, undefined, tripMs(host) / 2)),
+      connect: (host) =>
+        regions.get(host) === bad && scene.isDraining
+          ? null
+          : servers.connect(host, undefined, tripMs(host) / 2),
     });
-    const endpoints = [...regions.keys()].sort((a, b) => tripMs(a) - tripMs(b)).map((host) => `http://${host}`);
+    const endpoints = [...regions.keys()]
+      .sort((a, b) => tripMs(a) - tripMs(b))
+      .map((host) => `http://${host}`);
     return assembleClient({ endpoints, hedge: "all" }, { runtime, agent });
   }
 
@@ -47,7 +58,10 @@ export function startClients(scene: Scene): Servers {
   return servers;
 }
 
-/** The clients take a lock in turn. A hand-over lasts from the end of one critical section to the start of the next. */
+/**
+ * The clients take a lock in turn. A hand-over lasts from the end of one critical section to the
+ * start of the next.
+ */
 function passLock(scene: Scene, column: string, clients: readonly Client[]): void {
   let endHandOver = () => {};
   const hold = async () => {

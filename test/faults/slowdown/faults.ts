@@ -1,4 +1,7 @@
-/** The rows of the matrix. The measurement starts when a row's function has finished, and its fault lasts until the cell ends. */
+/**
+ * The rows of the matrix. The measurement starts when a row's function has finished, and its fault
+ * lasts until the cell ends.
+ */
 import { running, type SimDatacenter } from "../../../sim/datacenter.ts";
 import { pause } from "../../../sim/world.ts";
 import type { Direction } from "./links.ts";
@@ -35,7 +38,8 @@ export const FAULTS: Readonly<Record<string, (scene: Scene) => void | Promise<vo
   "store-hangs": ({ bad }) => slowStores([bad], Number.POSITIVE_INFINITY),
   "cpu-one": (scene) => loadCpus(scene, [scene.bad], 2.5),
   pauses: (scene) => repeat(scene, 2_000, () => freeze(scene, 1_000)),
-  // As a measured request, the restart keeps a short cell running, and fails it if the region does not resume.
+  // As a measured request, the restart keeps a short cell running, and fails it if the region does
+  // not resume.
   restart: (scene) => scene.measure("own restart", scene.bad, restart(scene)),
   async return(scene) {
     drop(scene, (_, elapsedMs) => elapsedMs < OUTAGE_MS);
@@ -49,15 +53,26 @@ export const FAULTS: Readonly<Record<string, (scene: Scene) => void | Promise<vo
   "cpu-all": (scene) => loadCpus(scene, scene.cluster.datacenters, 1.3),
   "stores-100": ({ cluster }) => slowStores(cluster.datacenters, 100),
   large(scene) {
-    for (const region of scene.cluster.datacenters) scene.links.limitUplink(region, BYTES_PER_MS_OF_10_MBIT * scene.healthy.length);
-    repeat(scene, 1_000, () => scene.measure("own", scene.bad, Promise.resolve(write(scene, scene.bad, 0, SHARED_KEY, 500_000))));
+    for (const region of scene.cluster.datacenters)
+      scene.links.limitUplink(region, BYTES_PER_MS_OF_10_MBIT * scene.healthy.length);
+    repeat(scene, 1_000, () =>
+      scene.measure(
+        "own",
+        scene.bad,
+        Promise.resolve(write(scene, scene.bad, 0, SHARED_KEY, 500_000)),
+      ),
+    );
   },
 };
 
 /** Drops packets on the links of the bad region. */
-function drop({ world, links, bad }: Scene, isLost: (direction: Direction, elapsedMs: number) => boolean): void {
+function drop(
+  { world, links, bad }: Scene,
+  isLost: (direction: Direction, elapsedMs: number) => boolean,
+): void {
   const startMs = world.schedule.nowMs();
-  links.drops = (direction, atMs) => (direction.from === bad || direction.to === bad) && isLost(direction, atMs - startMs);
+  links.drops = (direction, atMs) =>
+    (direction.from === bad || direction.to === bad) && isLost(direction, atMs - startMs);
 }
 
 function freeze({ world, bad }: Scene, ms: number): void {
@@ -68,8 +83,15 @@ function slowStores(regions: readonly SimDatacenter[], ms: number): void {
   for (const region of regions) region.slowStore = { ms, untilMs: FOR_EVER_MS };
 }
 
-/** Messages queue at a factor of 1.3, and the CPU is overloaded at 2.5. With more peers there are more requests, so each costs less. */
-function loadCpus({ links, healthy }: Scene, regions: readonly SimDatacenter[], factor: number): void {
+/**
+ * Messages queue at a factor of 1.3, and the CPU is overloaded at 2.5. With more peers there are
+ * more requests, so each costs less.
+ */
+function loadCpus(
+  { links, healthy }: Scene,
+  regions: readonly SimDatacenter[],
+  factor: number,
+): void {
   for (const region of regions) links.cpuMs.set(region, (factor * 13) / healthy.length);
 }
 

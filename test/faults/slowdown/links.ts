@@ -1,8 +1,14 @@
 /**
- * The connections between regions. Unlike the simulator's network, they deliver in order and retransmit, so a lost packet causes
- * head-of-line blocking as in TCP. Congestion control is not modelled.
+ * The connections between regions. Unlike the simulator's network, they deliver in order and
+ * retransmit, so a lost packet causes head-of-line blocking as in TCP. Congestion control is not
+ * modelled.
  */
-import { type PeerRequestOptions, type PeerResponse, type Peers, PeerUnreachable } from "../../../proposals/ports.ts";
+import {
+  type PeerRequestOptions,
+  type PeerResponse,
+  type Peers,
+  PeerUnreachable,
+} from "../../../proposals/ports.ts";
 import type { PeerRequest } from "../../../protocol/messages.ts";
 import type { ReplicaId } from "../../../protocol/types.ts";
 import { encodeReply, encodeRequest, LATEST_VERSION } from "../../../protocol/wire/versioned.ts";
@@ -10,7 +16,11 @@ import { createLimitedLink, type LimitedLink } from "../../../sim/bandwidth.ts";
 import { type Process, pausedMs, running, type SimDatacenter } from "../../../sim/datacenter.ts";
 import type { World } from "../../../sim/world.ts";
 
-export type Direction = { readonly from: SimDatacenter; readonly to: SimDatacenter; readonly isReply: boolean };
+export type Direction = {
+  readonly from: SimDatacenter;
+  readonly to: SimDatacenter;
+  readonly isReply: boolean;
+};
 export type Links = {
   peers(process: () => Process): Peers;
   /** Whether a packet that is sent at this time is lost. */
@@ -27,8 +37,15 @@ type Dependencies = {
   readonly onRequest: (request: PeerRequest) => void;
 };
 type Stream = Direction & { lastArrivalMs: number };
-/** A load balancer assigns a connection to one server, which keeps it until it exits or sends GOAWAY. */
-type Connection = { readonly requests: Stream; readonly replies: Stream; server: Process | undefined };
+/**
+ * A load balancer assigns a connection to one server, which keeps it until it exits or sends
+ * GOAWAY.
+ */
+type Connection = {
+  readonly requests: Stream;
+  readonly replies: Stream;
+  server: Process | undefined;
+};
 
 /** Linux adds at least this to the round trip for its retransmission timeout. */
 const RTO_MS_MIN = 200;
@@ -44,7 +61,10 @@ export function createLinks({ world, regions, roundTripMs, onRequest }: Dependen
   const uplinks = new Map<SimDatacenter, LimitedLink>();
   const cpuFreeAtMs = new Map<SimDatacenter, number>();
 
-  /** The time until a packet gets through: one fast retransmit, then exponential backoff. Null if it never does. */
+  /**
+   * The time until a packet gets through: one fast retransmit, then exponential backoff. Null if it
+   * never does.
+   */
   function retransmitMs(stream: Stream, tripMs: number): number | null {
     for (let attempt = 0, ms = 0; ms <= RETRANSMIT_MS_MAX; attempt++) {
       if (!links.drops(stream, schedule.nowMs() + ms)) return ms;
@@ -61,7 +81,11 @@ export function createLinks({ world, regions, roundTripMs, onRequest }: Dependen
     const uplink = uplinks.get(stream.from);
     const bytes = uplink === undefined ? 0 : size();
     if (bytes > STREAM_BYTES_MAX) uplink?.carry(bytes, () => void schedule.after(delayMs, arrive));
-    else stream.lastArrivalMs = schedule.after(Math.max(delayMs, stream.lastArrivalMs - schedule.nowMs()), arrive).atMs;
+    else
+      stream.lastArrivalMs = schedule.after(
+        Math.max(delayMs, stream.lastArrivalMs - schedule.nowMs()),
+        arrive,
+      ).atMs;
   }
 
   /** A message waits in the socket while its process is paused or has no CPU. */
@@ -88,7 +112,8 @@ export function createLinks({ world, regions, roundTripMs, onRequest }: Dependen
     const reply = (response: PeerResponse | null, size = () => 0) =>
       transmit(connection.replies, size, () => receive(sender, 0, () => respond(response)));
     transmit(connection.requests, requestBytes, () => {
-      if (connection.server?.alive !== true) connection.server = rng.pick(running(connection.requests.to));
+      if (connection.server?.alive !== true)
+        connection.server = rng.pick(running(connection.requests.to));
       const { server } = connection;
       if (server === undefined) return reply(null);
       receive(server, links.cpuMs.get(server.datacenter) ?? 0, async () => {
@@ -108,12 +133,18 @@ export function createLinks({ world, regions, roundTripMs, onRequest }: Dependen
   function peers(process: () => Process): Peers {
     const connections = new Map<SimDatacenter, Connection>();
     let addresses: ReadonlyMap<ReplicaId, string> = new Map();
-    const requestUrl = (url: string | undefined, to: ReplicaId | 0, request: PeerRequest, { timeoutMs, signal }: PeerRequestOptions) =>
+    const requestUrl = (
+      url: string | undefined,
+      to: ReplicaId | 0,
+      request: PeerRequest,
+      { timeoutMs, signal }: PeerRequestOptions,
+    ) =>
       new Promise<PeerResponse>((resolve, reject) => {
         const sender = process();
         const region = regions().find((each) => each.url === url);
         if (!sender.alive) return;
-        if (region === undefined || signal?.aborted === true) return reject(new PeerUnreachable("not sent"));
+        if (region === undefined || signal?.aborted === true)
+          return reject(new PeerUnreachable("not sent"));
         const settle = (response: PeerResponse | null) => {
           cancelTimeout();
           signal?.removeEventListener("abort", giveUp);
@@ -141,7 +172,8 @@ export function createLinks({ world, regions, roundTripMs, onRequest }: Dependen
     peers,
     drops: () => false,
     cpuMs: new Map(),
-    limitUplink: (region, bytesPerMs) => void uplinks.set(region, createLimitedLink(schedule, bytesPerMs)),
+    limitUplink: (region, bytesPerMs) =>
+      void uplinks.set(region, createLimitedLink(schedule, bytesPerMs)),
   };
   return links;
 }

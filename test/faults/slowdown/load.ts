@@ -1,4 +1,7 @@
-/** The columns of the matrix: an open-loop load that calls the replicas directly. README.md describes each. */
+/**
+ * The columns of the matrix: an open-loop load that calls the replicas directly. README.md
+ * describes each.
+ */
 import type { ProposeResult, Replica } from "../../../proposals/api.ts";
 import type { Change, InstanceId, Key } from "../../../protocol/types.ts";
 import { running, type SimDatacenter } from "../../../sim/datacenter.ts";
@@ -7,7 +10,14 @@ import type { Scene } from "./scene.ts";
 export const SHARED_KEY = "shared/key" as Key;
 export const TIMEOUT_MS = 10_000;
 const REQUEST = { idempotencyKey: null, timeoutMs: TIMEOUT_MS };
-const LIST = { prefix: "shared/", after: null, limit: 10, delimiter: "", read: "linearizable", timeoutMs: TIMEOUT_MS } as const;
+const LIST = {
+  prefix: "shared/",
+  after: null,
+  limit: 10,
+  delimiter: "",
+  read: "linearizable",
+  timeoutMs: TIMEOUT_MS,
+} as const;
 
 /** The region's servers take requests in turn. */
 function replicaFor(scene: Scene, region: SimDatacenter, n: number): Replica | undefined {
@@ -15,8 +25,16 @@ function replicaFor(scene: Scene, region: SimDatacenter, n: number): Replica | u
   return servers[n % servers.length]?.replica;
 }
 
-/** A request that a server refuses during its backoff goes to the next one, as with the client library. */
-function send<T>(scene: Scene, region: SimDatacenter, n: number, request: (replica: Replica) => Promise<T>): Promise<T> | undefined {
+/**
+ * A request that a server refuses during its backoff goes to the next one, as with the client
+ * library.
+ */
+function send<T>(
+  scene: Scene,
+  region: SimDatacenter,
+  n: number,
+  request: (replica: Replica) => Promise<T>,
+): Promise<T> | undefined {
   const replica = replicaFor(scene, region, n);
   if (replica === undefined) return undefined;
   return request(replica).catch((error) => {
@@ -26,31 +44,48 @@ function send<T>(scene: Scene, region: SimDatacenter, n: number, request: (repli
   });
 }
 
-export function write(scene: Scene, region: SimDatacenter, n: number, key: string, bytes = 8): Promise<ProposeResult> | undefined {
+export function write(
+  scene: Scene,
+  region: SimDatacenter,
+  n: number,
+  key: string,
+  bytes = 8,
+): Promise<ProposeResult> | undefined {
   const commands = [{ kind: "set", key: key as Key, value: new Uint8Array(bytes) }] as const;
   return send(scene, region, n, (replica) => replica.propose({ ...REQUEST, commands }));
 }
 
 export function startSharedWrites(scene: Scene): void {
-  for (const region of scene.healthy) scene.arrive("write", region, 5, (n) => write(scene, region, n, SHARED_KEY));
+  for (const region of scene.healthy)
+    scene.arrive("write", region, 5, (n) => write(scene, region, n, SHARED_KEY));
 }
 
 export async function startLoad(scene: Scene): Promise<void> {
   const { bad, healthy, arrive, measure } = scene;
   const watchers = healthy.map((region) => ({ region, untilSeen: watchChanges(region) }));
   const startAt = async (region: SimDatacenter) => {
-    const start = (column: string, perSecond: number, request: (replica: Replica) => Promise<unknown>) =>
-      arrive(column, region, perSecond, (n) => send(scene, region, n, request));
+    const start = (
+      column: string,
+      perSecond: number,
+      request: (replica: Replica) => Promise<unknown>,
+    ) => arrive(column, region, perSecond, (n) => send(scene, region, n, request));
     const read = (replica: Replica) => replica.read(SHARED_KEY, "linearizable", TIMEOUT_MS);
     const { lease } = await running(region)[0].replica.grantLease({ ...REQUEST, ttlMs: 15_000 });
     start("read", 5, read);
     start("list", 2, (replica) => replica.list(LIST));
-    start("bounded", 5, async (replica) => (await replica.readIfFresh(SHARED_KEY, 1_000, TIMEOUT_MS)) ?? read(replica));
+    start(
+      "bounded",
+      5,
+      async (replica) =>
+        (await replica.readIfFresh(SHARED_KEY, 1_000, TIMEOUT_MS)) ?? read(replica),
+    );
     arrive("other", region, 2, (n) => write(scene, region, n, "other"));
     start("renew", 2, (replica) => replica.renewLease({ lease, timeoutMs: TIMEOUT_MS }));
     arrive("fresh", region, 3, (n) =>
       write(scene, region, n, `fresh/${region.number}/${n}`)?.then(({ instance }) => {
-        for (const watcher of watchers) if (watcher.region !== region) measure("watch", watcher.region, watcher.untilSeen(instance));
+        for (const watcher of watchers)
+          if (watcher.region !== region)
+            measure("watch", watcher.region, watcher.untilSeen(instance));
       }),
     );
   };
@@ -60,7 +95,10 @@ export async function startLoad(scene: Scene): Promise<void> {
   arrive("own fresh", bad, 5, (n) => write(scene, bad, n, `fresh/${bad.number}/${n}`));
 }
 
-/** @returns a function that waits until an instance is in the region's change stream, from which watches are served */
+/**
+ * @returns a function that waits until an instance is in the region's change stream, from which
+ *   watches are served
+ */
 function watchChanges({ disk, codec }: SimDatacenter): (id: InstanceId) => Promise<void> {
   const seen = new Set<InstanceId>();
   const waiters = new Map<InstanceId, (() => void)[]>();
@@ -73,5 +111,8 @@ function watchChanges({ disk, codec }: SimDatacenter): (id: InstanceId) => Promi
       for (const wake of waiters.get(instance) ?? []) wake();
     }
   };
-  return (id) => new Promise((resolve) => (seen.has(id) ? resolve() : waiters.set(id, [...(waiters.get(id) ?? []), resolve])));
+  return (id) =>
+    new Promise((resolve) =>
+      seen.has(id) ? resolve() : waiters.set(id, [...(waiters.get(id) ?? []), resolve]),
+    );
 }

@@ -1,7 +1,9 @@
 /**
- * `npm run faults -- slowdown`: how much one region's fault delays the others, in virtual time. Without options it runs the whole matrix.
- * It prints WORST/MEDIAN in quorum round trips, and !N for failed or unfinished requests. It exits with 1 if a cell exceeds a bound.
- *   --parts replicas,client   call the replicas directly, or use the client library (which runs with three regions)
+ * `npm run faults -- slowdown`: how much one region's fault delays the others, in virtual time.
+ * Without options it runs the whole matrix. It prints WORST/MEDIAN in quorum round trips, and !N
+ * for failed or unfinished requests. It exits with 1 if a cell exceeds a bound.
+ *   --parts replicas,client   call the replicas directly, or use the client library (which runs
+ *                             with three regions)
  *   --regions 3,5             CA, VA and EU, or also OR and JP
  *   --servers 1,2             the servers in each region
  *   --faults crash,loss       default: all (test/faults/slowdown/README.md)
@@ -21,7 +23,18 @@ import { runCell, worstOf } from "./run.ts";
 import type { Cell, Result } from "./scene.ts";
 
 const REGIONS = ["CA", "VA", "EU", "OR", "JP"];
-const REPLICA_COLUMNS = ["write", "read", "list", "bounded", "other", "fresh", "watch", "renew", "own", "own fresh"];
+const REPLICA_COLUMNS = [
+  "write",
+  "read",
+  "list",
+  "bounded",
+  "other",
+  "fresh",
+  "watch",
+  "renew",
+  "own",
+  "own fresh",
+];
 const CLIENT_COLUMNS = ["put fresh", "put", "get", "lock", "other lock", "write"];
 
 const values = readOptions(import.meta.url, {
@@ -43,13 +56,20 @@ function refuse(message: string): never {
   process.exit(2);
 }
 
-function chosen(option: "parts" | "regions" | "servers" | "faults" | "bad", all: readonly string[]): readonly string[] {
+function chosen(
+  option: "parts" | "regions" | "servers" | "faults" | "bad",
+  all: readonly string[],
+): readonly string[] {
   const given = values[option]?.split(",") ?? all;
-  return given.every((name) => all.includes(name)) ? given : refuse(`--${option} takes a list of ${all.join(", ")}.`);
+  return given.every((name) => all.includes(name))
+    ? given
+    : refuse(`--${option} takes a list of ${all.join(", ")}.`);
 }
 
 function positive(option: "seeds" | "from" | "seconds"): number {
-  return /^[1-9]\d*$/.test(values[option]) ? Number(values[option]) : refuse(`--${option} takes a positive integer.`);
+  return /^[1-9]\d*$/.test(values[option])
+    ? Number(values[option])
+    : refuse(`--${option} takes a positive integer.`);
 }
 
 function commandOf({ throughClient, regions, servers, fault, bad, seed, seconds }: Cell): string {
@@ -64,13 +84,21 @@ function printRow(entries: readonly string[]): void {
 }
 
 function formatColumn(results: readonly Result[], column: string, isInMs: boolean): string {
-  const { worstMs, medianMs, worstR, medianR, failed } = worstOf(results.flatMap(({ columns }) => columns.get(column) ?? []));
-  const latencies = isInMs ? `${worstMs.toFixed(0)}/${medianMs.toFixed(0)}` : `${worstR.toFixed(1)}/${medianR.toFixed(1)}`;
+  const { worstMs, medianMs, worstR, medianR, failed } = worstOf(
+    results.flatMap(({ columns }) => columns.get(column) ?? []),
+  );
+  const latencies = isInMs
+    ? `${worstMs.toFixed(0)}/${medianMs.toFixed(0)}`
+    : `${worstR.toFixed(1)}/${medianR.toFixed(1)}`;
   return failed > 0 ? `${latencies}!${failed}` : latencies;
 }
 
 const seeds = Array.from({ length: positive("seeds") }, (_, i) => positive("from") + i);
-const common = { seconds: positive("seconds"), limits: JSON.parse(values.limits ?? "{}"), isObserved: values.observe };
+const common = {
+  seconds: positive("seconds"),
+  limits: JSON.parse(values.limits ?? "{}"),
+  isObserved: values.observe,
+};
 const failures: string[] = [];
 let cells = 0;
 
@@ -88,22 +116,37 @@ async function runAndCheck(cell: Cell): Promise<Result[]> {
   }
 }
 
-async function runTable(throughClient: boolean, regions: readonly string[], servers: number): Promise<void> {
-  const faults = chosen("faults", Object.keys(FAULTS)).filter((fault) => !throughClient || CLIENT_FAULTS.includes(fault));
+async function runTable(
+  throughClient: boolean,
+  regions: readonly string[],
+  servers: number,
+): Promise<void> {
+  const faults = chosen("faults", Object.keys(FAULTS)).filter(
+    (fault) => !throughClient || CLIENT_FAULTS.includes(fault),
+  );
   const bads = chosen("bad", REGIONS).filter((bad) => regions.includes(bad));
   if (faults.length === 0 || bads.length === 0 || (throughClient && regions.length > 3)) return;
   const columns = throughClient ? CLIENT_COLUMNS : REPLICA_COLUMNS;
   const isInMs = throughClient || values.ms;
-  console.log(`\n${regions.join(", ")}; servers in each: ${servers}; bad: ${bads.join(", ")}; worst/median in ${isInMs ? "ms" : "R"}`);
+  console.log(
+    `\n${regions.join(", ")}; servers in each: ${servers}; bad: ${bads.join(", ")}; worst/median in ${isInMs ? "ms" : "R"}`,
+  );
   printRow(["fault", ...columns]);
   for (const fault of faults) {
     const results: Result[] = [];
     for (const bad of bads)
-      for (const seed of seeds) results.push(...(await runAndCheck({ ...common, throughClient, regions, servers, fault, bad, seed })));
+      for (const seed of seeds)
+        results.push(
+          ...(await runAndCheck({ ...common, throughClient, regions, servers, fault, bad, seed })),
+        );
     const total = new Map<string, number>();
     for (const { counts } of results) addCounts(total, counts);
     const counted = [...total].map(([what, times]) => `${what} ${times}`).sort();
-    printRow([fault, ...columns.map((column) => formatColumn(results, column, isInMs)), counted.join(", ")]);
+    printRow([
+      fault,
+      ...columns.map((column) => formatColumn(results, column, isInMs)),
+      counted.join(", "),
+    ]);
   }
 }
 

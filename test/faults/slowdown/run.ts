@@ -6,7 +6,14 @@ import type { Servers } from "../stack/sim/servers.ts";
 import { mustSucceed } from "./bounds.ts";
 import { FAULTS } from "./faults.ts";
 import { startLoad, TIMEOUT_MS } from "./load.ts";
-import { type Cell, type Figures, formScene, type Request, type Result, type Scene } from "./scene.ts";
+import {
+  type Cell,
+  type Figures,
+  formScene,
+  type Request,
+  type Result,
+  type Scene,
+} from "./scene.ts";
 
 /** The replicas measure their round trips before the load starts. */
 const IDLE_MS = 1_500;
@@ -28,7 +35,10 @@ export async function runCell(cell: Cell): Promise<Result> {
     await pause(world, IDLE_MS);
     if (clients === null) await startLoad(scene);
     else servers = clients.startClients(scene);
-    await pause(world, (clients === null ? WARM_UP_MS : CLIENT_WARM_UP_MS) + PHASE_MS * world.rng.next());
+    await pause(
+      world,
+      (clients === null ? WARM_UP_MS : CLIENT_WARM_UP_MS) + PHASE_MS * world.rng.next(),
+    );
     return measureFault(scene);
   }
   const result = run();
@@ -38,10 +48,14 @@ export async function runCell(cell: Cell): Promise<Result> {
   const hasEnded = () => isDone || world.violation !== null;
   while (!hasEnded()) {
     // The routes yield with setImmediate, which must take next to no virtual time.
-    await world.schedule.run(() => hasEnded() || servers?.isOutdated() === true, servers === null ? undefined : 1);
+    await world.schedule.run(
+      () => hasEnded() || servers?.isOutdated() === true,
+      servers === null ? undefined : 1,
+    );
     await servers?.update();
   }
-  if (world.violation !== null) throw new Error(`${world.violation.invariant}: ${world.violation.message}`);
+  if (world.violation !== null)
+    throw new Error(`${world.violation.invariant}: ${world.violation.message}`);
   return result;
 }
 
@@ -61,7 +75,9 @@ async function measureFault(scene: Scene): Promise<Result> {
   const columns = new Map<string, Figures>();
   for (const name of new Set(affected.map(({ column }) => column))) {
     const byRegion = scene.cluster.datacenters.map((region) => {
-      const own = affected.filter((request) => request.column === name && request.region === region);
+      const own = affected.filter(
+        (request) => request.column === name && request.region === region,
+      );
       return figuresOf(own, quorumRoundTripMs(scene, region), startMs + 500 * cell.seconds);
     });
     columns.set(name, worstOf(byRegion));
@@ -70,7 +86,9 @@ async function measureFault(scene: Scene): Promise<Result> {
 }
 
 function quorumRoundTripMs({ cell, healthy, roundTripMs }: Scene, region: SimDatacenter): number {
-  const tripsMs = healthy.filter((peer) => peer !== region).map((peer) => roundTripMs(region, peer));
+  const tripsMs = healthy
+    .filter((peer) => peer !== region)
+    .map((peer) => roundTripMs(region, peer));
   return [0, ...tripsMs].sort((a, b) => a - b)[thresholds(cell.regions.length).slow - 1] as number;
 }
 
@@ -80,12 +98,24 @@ function figuresOf(requests: readonly Request[], tripMs: number, halfTimeMs: num
   const steadyMs = succeeded.filter(({ startMs }) => startMs >= halfTimeMs).map(latencyMs);
   const worstMs = Math.max(0, ...succeeded.map(latencyMs));
   const medianMs = steadyMs.sort((a, b) => a - b)[steadyMs.length >> 1] ?? 0;
-  return { worstMs, medianMs, worstR: worstMs / tripMs, medianR: medianMs / tripMs, failed: requests.length - succeeded.length };
+  return {
+    worstMs,
+    medianMs,
+    worstR: worstMs / tripMs,
+    medianR: medianMs / tripMs,
+    failed: requests.length - succeeded.length,
+  };
 }
 
 /** The highest of each latency, and the sum of the failures. */
 export function worstOf(all: readonly Figures[]): Figures {
   const max = (name: keyof Figures) => Math.max(0, ...all.map((figures) => figures[name]));
   const failed = all.reduce((sum, figures) => sum + figures.failed, 0);
-  return { worstMs: max("worstMs"), worstR: max("worstR"), medianMs: max("medianMs"), medianR: max("medianR"), failed };
+  return {
+    worstMs: max("worstMs"),
+    worstR: max("worstR"),
+    medianMs: max("medianMs"),
+    medianR: max("medianR"),
+    failed,
+  };
 }

@@ -1,4 +1,7 @@
-/** A sample of the matrix, with each of three regions as the bad one. `npm run faults -- slowdown` runs all of it. */
+/**
+ * A sample of the matrix, with each of three regions as the bad one. `npm run faults -- slowdown`
+ * runs all of it.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { exceededBounds } from "./bounds.ts";
@@ -34,6 +37,11 @@ for (const cell of SAMPLE) {
 }
 
 test("a crash exceeds the bounds if recovery waits for the failure detector", async () => {
-  const result = await runCell({ ...USUAL, fault: "crash", seconds: 1, limits: { hedgeAfterMs: 60_000 } });
+  const result = await runCell({
+    ...USUAL,
+    fault: "crash",
+    seconds: 1,
+    limits: { hedgeAfterMs: 60_000 },
+  });
   assert.match(exceededBounds(result).join("\n"), /^worst write: [\d.]+ R, bound 8 R$/m);
 });

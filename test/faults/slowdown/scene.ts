@@ -32,9 +32,18 @@ export type Request = {
   isOk: boolean;
 };
 
-/** The median is that of the slowest region, over the second half of the fault. The latencies are those of successful requests. */
-export type Figures = Readonly<Record<"worstMs" | "worstR" | "medianMs" | "medianR" | "failed", number>>;
-export type Result = { readonly cell: Cell; readonly columns: ReadonlyMap<string, Figures>; readonly counts: ReadonlyMap<string, number> };
+/**
+ * The median is that of the slowest region, over the second half of the fault. The latencies are
+ * those of successful requests.
+ */
+export type Figures = Readonly<
+  Record<"worstMs" | "worstR" | "medianMs" | "medianR" | "failed", number>
+>;
+export type Result = {
+  readonly cell: Cell;
+  readonly columns: ReadonlyMap<string, Figures>;
+  readonly counts: ReadonlyMap<string, number>;
+};
 
 export type Scene = {
   readonly world: World;
@@ -53,8 +62,16 @@ export type Scene = {
   count(what: string): void;
   /** Records the time from now until the response. */
   measure(column: string, region: SimDatacenter, response: Promise<unknown>): void;
-  /** Measures requests with Poisson arrivals. `send` returns undefined if no server takes the request. */
-  arrive(column: string, region: SimDatacenter, perSecond: number, send: (n: number) => Promise<unknown> | undefined): void;
+  /**
+   * Measures requests with Poisson arrivals. `send` returns undefined if no server takes the
+   * request.
+   */
+  arrive(
+    column: string,
+    region: SimDatacenter,
+    perSecond: number,
+    send: (n: number) => Promise<unknown> | undefined,
+  ): void;
 };
 
 const UNOBSERVED = { datacenterOpened() {}, onRequest() {}, onReply() {} };
@@ -65,8 +82,14 @@ export async function formScene(world: World, cell: Cell): Promise<Scene> {
   const counts = new Map<string, number>();
   const count = (what: string) => void counts.set(what, (counts.get(what) ?? 0) + 1);
   const nameOf = ({ number }: SimDatacenter) => cell.regions[number - 1] as string;
-  const roundTripMs = (a: SimDatacenter, b: SimDatacenter) => lookUpRoundTripMs(builtIn, nameOf(a), nameOf(b));
-  const links = createLinks({ world, regions: () => cluster.datacenters, roundTripMs, onRequest: countTraffic(count) });
+  const roundTripMs = (a: SimDatacenter, b: SimDatacenter) =>
+    lookUpRoundTripMs(builtIn, nameOf(a), nameOf(b));
+  const links = createLinks({
+    world,
+    regions: () => cluster.datacenters,
+    roundTripMs,
+    onRequest: countTraffic(count),
+  });
   const cluster: Cluster = createCluster(world, {
     replicas: cell.regions.length,
     servers: cell.servers,
@@ -117,7 +140,10 @@ export async function formScene(world: World, cell: Cell): Promise<Scene> {
   return scene;
 }
 
-/** Only the recoveries of proposed instances count, since unused slots are recovered without any fault. */
+/**
+ * Only the recoveries of proposed instances count, since unused slots are recovered without any
+ * fault.
+ */
 function countTraffic(count: Scene["count"]): (request: PeerRequest) => void {
   const isRecovered = new Map<InstanceId, boolean>();
   return (request) => {

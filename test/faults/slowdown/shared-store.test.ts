@@ -7,7 +7,14 @@ import { createWorld, pause } from "../../../sim/world.ts";
 import { SHARED_KEY, startLoad, TIMEOUT_MS, write } from "./load.ts";
 import { type Cell, formScene, type Scene } from "./scene.ts";
 
-const CELL: Cell = { fault: "store-500", regions: ["CA", "VA", "EU"], bad: "VA", servers: 2, seed: 1, seconds: 4 };
+const CELL: Cell = {
+  fault: "store-500",
+  regions: ["CA", "VA", "EU"],
+  bad: "VA",
+  servers: 2,
+  seed: 1,
+  seconds: 4,
+};
 
 const backingOff = ({ bad }: Scene) => running(bad).filter(({ replica }) => replica.isBackingOff());
 
@@ -16,7 +23,11 @@ async function within({ world }: Scene, limitMs: number, isMet: () => boolean): 
   return isMet();
 }
 
-async function withStoreLatency(ms: number, servers: number, body: (scene: Scene) => Promise<void>): Promise<void> {
+async function withStoreLatency(
+  ms: number,
+  servers: number,
+  body: (scene: Scene) => Promise<void>,
+): Promise<void> {
   const world = createWorld("shared store", { limits: {} });
   async function run(): Promise<void> {
     const scene = await formScene(world, { ...CELL, servers });
@@ -35,7 +46,9 @@ async function withStoreLatency(ms: number, servers: number, body: (scene: Scene
   return result;
 }
 
-function duringBackoff(body: (scene: Scene, server: Process, other: Process) => Promise<void>): Promise<void> {
+function duringBackoff(
+  body: (scene: Scene, server: Process, other: Process) => Promise<void>,
+): Promise<void> {
   return withStoreLatency(500, 2, async (scene) => {
     assert.ok(await within(scene, 7_000, () => backingOff(scene).length > 0), "a server backs off");
     const [server] = backingOff(scene);
@@ -83,7 +96,11 @@ test("a server ends its backoff for a peer that needs its vote and reaches no ot
     scene.isOver = true;
     const commands = [{ kind: "set", key: "needed", value: new Uint8Array() }];
     await Promise.all([
-      running(survivor)[0].replica.propose({ commands, idempotencyKey: null, timeoutMs: TIMEOUT_MS }),
+      running(survivor)[0].replica.propose({
+        commands,
+        idempotencyKey: null,
+        timeoutMs: TIMEOUT_MS,
+      }),
       within(scene, 4_000, () => !server.replica.isBackingOff()).then(assert.ok),
     ]);
   }));
@@ -98,8 +115,13 @@ test("a server ends its backoff at once when the other one shuts down", () =>
     assert.ok(await within(scene, 1_000, () => !server.replica.isBackingOff()));
   }));
 
-/** The survivor needs the replies of `server` but writes nothing, while the writes of `other` keep the backoff going. */
-function withQuietSurvivor(body: (survivor: Process["replica"]) => Promise<unknown>): Promise<void> {
+/**
+ * The survivor needs the replies of `server` but writes nothing, while the writes of `other` keep
+ * the backoff going.
+ */
+function withQuietSurvivor(
+  body: (survivor: Process["replica"]) => Promise<unknown>,
+): Promise<void> {
   return duringBackoff(async (scene, server, other) => {
     scene.isOver = true;
     scene.bad.slowStore = { ms: 60, untilMs: Number.POSITIVE_INFINITY };
@@ -125,7 +147,9 @@ test("a backoff does not block the recoveries of a peer that reaches no other se
   }));
 
 test("no server backs off on a fast store", () =>
-  withStoreLatency(5, 2, async (scene) => assert.ok(!(await within(scene, 4_000, () => backingOff(scene).length > 0)))));
+  withStoreLatency(5, 2, async (scene) =>
+    assert.ok(!(await within(scene, 4_000, () => backingOff(scene).length > 0))),
+  ));
 
 test("a restarted server does not back off for its predecessor", () =>
   withStoreLatency(500, 1, async (scene) => {

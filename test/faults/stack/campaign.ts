@@ -1,4 +1,7 @@
-/** One run of the whole-stack campaign: rounds of the mixed workload under faults, with restores between them. */
+/**
+ * One run of the whole-stack campaign: rounds of the mixed workload under faults, with restores
+ * between them.
+ */
 import type { Client } from "../../../epoxy-client/src/client.ts";
 import type { Rng } from "../../../sim/random.ts";
 import { SMALL_PAGES_FOLDER } from "./clients.ts";
@@ -34,7 +37,10 @@ export type Plan = ConsulPlan & {
   readonly longPartition: boolean;
   /** How often the first round's backup is restored. */
   readonly restores: number;
-  /** Whether a last round has a long outage, with stores of limited capacity. It needs the three original voters. */
+  /**
+   * Whether a last round has a long outage, with stores of limited capacity. It needs the three
+   * original voters.
+   */
   readonly outage: boolean;
   /** Actors that only one implementation of the stack can run. */
   readonly extraActors?: Readonly<Record<string, Actor>>;
@@ -57,7 +63,10 @@ type Round = Pick<Plan, "extraActors"> & {
 };
 
 const RESTORED_ROUND_MS = 1_500;
-/** The round of an outage is much longer than the others, and its histories must stay small enough to check. */
+/**
+ * The round of an outage is much longer than the others, and its histories must stay small enough
+ * to check.
+ */
 const OUTAGE_SLOWDOWN = 5;
 /** Time for a resumed server to process the requests that queued up, before the final checks. */
 const DRAIN_MS = 500;
@@ -68,7 +77,10 @@ export async function runCampaign(stack: Stack, rng: Rng, plan: Plan): Promise<v
 }
 
 async function runRounds(stack: Stack, gateways: Gateways, rng: Rng, plan: Plan): Promise<void> {
-  const consulKeys = plan.restores > 0 ? await prepareRestores(stack, gateways, rng.fork("restores"), `${plan.prefix}consul/`) : null;
+  const consulKeys =
+    plan.restores > 0
+      ? await prepareRestores(stack, gateways, rng.fork("restores"), `${plan.prefix}consul/`)
+      : null;
   const holdings = createHoldings(stack);
   const lock = `${plan.prefix}lock`;
   let backup = null as Uint8Array | null;
@@ -82,7 +94,10 @@ async function runRounds(stack: Stack, gateways: Gateways, rng: Rng, plan: Plan)
     const during = async (stop: () => void) => {
       if (round > 0) return stack.runtime.sleep(RESTORED_ROUND_MS);
       const endChanges = stack.startChanges(plan.faultsMs);
-      const faults = injectFaults(stack, rng.fork("faults"), { ms: plan.faultsMs, longPartition: plan.longPartition });
+      const faults = injectFaults(stack, rng.fork("faults"), {
+        ms: plan.faultsMs,
+        longPartition: plan.longPartition,
+      });
       await injectGatewayFaults(stack, gateways, rng.fork("gateway faults"), faults);
       if (stack.failDatabases !== undefined) await stack.failDatabases();
       stop();
@@ -95,7 +110,16 @@ async function runRounds(stack: Stack, gateways: Gateways, rng: Rng, plan: Plan)
     const standbys = plan.longPartition && round === 0 ? 4 : 1;
     const prefix = `${plan.prefix}${round}/`;
     const extraActors = { ...plan.extraActors, ...consulActors(gateways, round === 0 ? plan : {}) };
-    await runRound(stack, rng.fork(`round ${round}`), { prefix, clients, holdings, lock, keepBackup, during, standbys, extraActors });
+    await runRound(stack, rng.fork(`round ${round}`), {
+      prefix,
+      clients,
+      holdings,
+      lock,
+      keepBackup,
+      during,
+      standbys,
+      extraActors,
+    });
     await Promise.all(clients.map((client) => client.close()));
   }
   if (!plan.outage) return;
@@ -124,7 +148,18 @@ export function connectAll(stack: Stack): Client[] {
 export async function runRound(
   stack: Stack,
   rng: Rng,
-  { prefix, clients, holdings, lock, keepBackup, during, standbys = 1, slowdown = 1, only, extraActors }: Round,
+  {
+    prefix,
+    clients,
+    holdings,
+    lock,
+    keepBackup,
+    during,
+    standbys = 1,
+    slowdown = 1,
+    only,
+    extraActors,
+  }: Round,
 ): Promise<void> {
   const states = createStates(stack, `${prefix}${SMALL_PAGES_FOLDER}/`);
   const actors: Record<string, Actor> = {
@@ -158,15 +193,31 @@ export async function runRound(
       await stack.runtime.sleep(slowdown * msMax * own.next(), [stop.signal]);
       return !stop.signal.aborted;
     };
-    return actor({ stack, rng: own, prefix: `${prefix}${name}/`, stopped: stop.signal, client: () => own.pick(clients), rest });
+    return actor({
+      stack,
+      rng: own,
+      prefix: `${prefix}${name}/`,
+      stopped: stop.signal,
+      client: () => own.pick(clients),
+      rest,
+    });
   });
-  const [checks] = await Promise.all([Promise.all(running), during(() => stop.abort()).finally(() => stop.abort())]);
+  const [checks] = await Promise.all([
+    Promise.all(running),
+    during(() => stop.abort()).finally(() => stop.abort()),
+  ]);
   await stack.runtime.sleep(DRAIN_MS);
   await Promise.all(checks.map((check) => check(rng.pick(clients))));
 }
 
-/** Restores while a client holds the lock. That holder must be notified, and every later one must get a higher token. */
-async function restore(stack: Stack, { backup, holdings, lock }: { backup: Uint8Array; holdings: Holdings; lock: string }): Promise<void> {
+/**
+ * Restores while a client holds the lock. That holder must be notified, and every later one must
+ * get a higher token.
+ */
+async function restore(
+  stack: Stack,
+  { backup, holdings, lock }: { backup: Uint8Array; holdings: Holdings; lock: string },
+): Promise<void> {
   const old = stack.connect(1);
   const startedMs = stack.runtime.nowMs();
   const held = await insist(stack, () => old.elect(lock, "before the restore", { ttlMs: 3_000 }));
@@ -176,8 +227,11 @@ async function restore(stack: Stack, { backup, holdings, lock }: { backup: Uint8
   stack.count("restore");
   const client = stack.connect(1);
   await checkRestored(stack, client, backup);
-  if (!(await eventually(stack, () => held.signal.aborted))) stack.violation("the holder of a lock was not notified of a restore");
-  const first = await insist(stack, () => client.elect(lock, "after the restore", { ttlMs: 3_000 }));
+  if (!(await eventually(stack, () => held.signal.aborted)))
+    stack.violation("the holder of a lock was not notified of a restore");
+  const first = await insist(stack, () =>
+    client.elect(lock, "after the restore", { ttlMs: 3_000 }),
+  );
   holdings.acquired(lock, first, { startedMs: stack.runtime.nowMs(), isBroken: false });
   await insist(stack, () => first.end());
   await Promise.all([old.close(), client.close()]);

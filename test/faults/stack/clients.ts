@@ -10,7 +10,11 @@ export const SMALL_PAGES_FOLDER = "states";
 const SMALL_PAGE_KEYS = 3;
 
 /** Any three consecutive clients have all three modes. */
-export function clientFactory(rng: Rng, count: Stack["count"], token?: string): (endpoints: readonly string[], ports: Ports) => Client {
+export function clientFactory(
+  rng: Rng,
+  count: Stack["count"],
+  token?: string,
+): (endpoints: readonly string[], ports: Ports) => Client {
   const modes = rng.shuffle(["off", "reads", "all"] as const);
   let made = 0;
   return (endpoints, ports) => {
@@ -39,9 +43,13 @@ function withSmallPages(agent: Agent, count: Stack["count"]): Agent {
     ...agent,
     dispatch(request, progress) {
       const { url } = request;
-      if (!url.includes("snapshot=true") || !url.includes(SMALL_PAGES_FOLDER)) return agent.dispatch(request, progress);
+      if (!url.includes("snapshot=true") || !url.includes(SMALL_PAGES_FOLDER))
+        return agent.dispatch(request, progress);
       if (url.includes("cursor=")) count("snapshot: later page");
-      return agent.dispatch({ ...request, url: url.replace(/limit=\d+/, `limit=${SMALL_PAGE_KEYS}`) }, progress);
+      return agent.dispatch(
+        { ...request, url: url.replace(/limit=\d+/, `limit=${SMALL_PAGE_KEYS}`) },
+        progress,
+      );
     },
   };
 }

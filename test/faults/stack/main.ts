@@ -1,11 +1,15 @@
 /**
- * `npm run faults -- stack`: the whole-stack fault campaign. Exits with code 1 if a run had a violation.
- *   --seeds N      how many runs; default 100    --from S   the first seed; default 1
- *   --processes    on real processes, and not in the simulator; it stops at the first violation
- *   --stores A,B,C with --processes: the store of each datacenter, redis, postgres or citus; default redis,redis,redis
- *   --servers N    the servers of each datacenter, 1 or 2; by default 1 on real processes, and drawn by each simulated run
- *   --memory       the simulator's search for collections that grow with finished work
- *   --trace        prints the simulator's trace of each run
+ * `npm run faults -- stack`: the whole-stack fault campaign. Exits with code 1 if a run had a
+ * violation.
+ *   --seeds N    how many runs; default 100
+ *   --from S     the first seed; default 1
+ *   --processes  on real processes, and not in the simulator; it stops at the first violation
+ *   --stores A,B,C with --processes: the store of each datacenter, redis, postgres or citus;
+ *   default redis,redis,redis
+ *   --servers N  the servers of each datacenter, 1 or 2; by default 1 on real processes, and drawn
+ *                by each simulated run
+ *   --memory     the simulator's search for collections that grow with finished work
+ *   --trace      prints the simulator's trace of each run
  */
 import { reportCounts } from "../../../scripts/counts.mjs";
 import { readOptions } from "../../../scripts/options.mjs";
@@ -31,7 +35,9 @@ const from = Number(values.from);
 const tally = createTally();
 const stores = storesOf(values.stores);
 const servers = serversOf(values.servers);
-const cluster = values.processes ? await startTortureCluster(3, { stores, servers, audited: true }) : null;
+const cluster = values.processes
+  ? await startTortureCluster(3, { stores, servers, audited: true })
+  : null;
 const startMs = performance.now();
 let runs = 0;
 let failed = 0;
@@ -44,7 +50,8 @@ for (const signal of ["SIGINT", "SIGTERM"] as const) {
 try {
   for (let seed = from; seed < from + count && !isStopped; seed++) {
     const undecidedBefore = undecided();
-    const violations = cluster === null ? await simulate(seed) : await runOnProcesses(cluster, seed, tally.count);
+    const violations =
+      cluster === null ? await simulate(seed) : await runOnProcesses(cluster, seed, tally.count);
     if (undecided() > undecidedBefore) tally.count("runs with an undecided history");
     for (const violation of violations) console.log(`seed ${seed}: ${violation}`);
     if (violations.length > 0) {
@@ -59,7 +66,11 @@ try {
   await cluster?.end();
 }
 console.log(`${tally.describe()}\nfrom seed ${from}: ${summary()}`);
-reportCounts({ runs, undecided: tally.of("runs with an undecided history"), skipped: count - runs });
+reportCounts({
+  runs,
+  undecided: tally.of("runs with an undecided history"),
+  skipped: count - runs,
+});
 process.exit(failed === 0 ? 0 : 1);
 
 /** Ends the process with exit code 2 if the option is not valid. */
@@ -68,7 +79,9 @@ function storesOf(option: string | undefined): StoreKind[] {
   const names = option.split(",");
   const kinds = names.flatMap((name) => storeKinds.filter((kind) => kind === name));
   if (values.processes && names.length === 3 && kinds.length === 3) return kinds;
-  console.error(`--stores needs --processes, and three of ${storeKinds.join(", ")}: --processes --stores redis,postgres,postgres`);
+  console.error(
+    `--stores needs --processes, and three of ${storeKinds.join(", ")}: --processes --stores redis,postgres,postgres`,
+  );
   process.exit(2);
 }
 
@@ -81,14 +94,20 @@ function serversOf(option: string | undefined): number | undefined {
 }
 
 async function simulate(seed: number): Promise<string[]> {
-  const { violation, trace, coverage } = await (values.memory ? runMemorySeed : runStackSeed)(seed, tally.count, {
-    keepsLines: values.trace,
-    servers,
-  });
+  const { violation, trace, coverage } = await (values.memory ? runMemorySeed : runStackSeed)(
+    seed,
+    tally.count,
+    {
+      keepsLines: values.trace,
+      servers,
+    },
+  );
   for (const [name, times] of recoveryCounts(coverage.counts())) tally.count(name, times);
   for (const name of reachedInRun(coverage.counts())) tally.count(`runs with ${name}`);
   if (values.trace) console.log(trace.about([], Number.POSITIVE_INFINITY).join("\n"));
-  return violation === null ? [] : [`${violation.invariant} at ${(violation.atMs / 1000).toFixed(3)} s: ${violation.message}`];
+  return violation === null
+    ? []
+    : [`${violation.invariant} at ${(violation.atMs / 1000).toFixed(3)} s: ${violation.message}`];
 }
 
 function undecided(): number {
@@ -96,7 +115,9 @@ function undecided(): number {
 }
 
 function sameOptions(): string {
-  const given = Object.entries(values).filter(([name, value]) => name !== "seeds" && name !== "from" && value);
+  const given = Object.entries(values).filter(
+    ([name, value]) => name !== "seeds" && name !== "from" && value,
+  );
   return given.map(([name, value]) => ` --${name}${value === true ? "" : ` ${value}`}`).join("");
 }
 

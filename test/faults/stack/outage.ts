@@ -1,4 +1,7 @@
-/** Stores of limited capacity: an outage that outlasts the bound of the log, a second fault during the resync, and stores that are full. */
+/**
+ * Stores of limited capacity: an outage that outlasts the bound of the log, a second fault during
+ * the resync, and stores that are full.
+ */
 import type { Client } from "../../../epoxy-client/src/client.ts";
 import type { Rng } from "../../../sim/random.ts";
 import type { Stack } from "./stack.ts";
@@ -28,10 +31,20 @@ export async function injectOutage(stack: Stack, rng: Rng, prefix: string): Prom
 }
 
 /** Writes until the survivors have pruned an instance that the absent member lacks. */
-async function outlastBound(stack: Stack, client: Client, survivors: readonly number[], key: string): Promise<void> {
+async function outlastBound(
+  stack: Stack,
+  client: Client,
+  survivors: readonly number[],
+  key: string,
+): Promise<void> {
   const { storage } = stack;
   // Its condition fails, so only the log grows.
-  const command = { kind: "checkAndSet", key, expectOneOf: ["never"], newValue: "x".repeat(storage.fillerBytes) } as const;
+  const command = {
+    kind: "checkAndSet",
+    key,
+    expectOneOf: ["never"],
+    newValue: "x".repeat(storage.fillerBytes),
+  } as const;
   const { instance } = await insist(stack, () => client.propose([command]));
   const { epoch } = await storage.stateOf(survivors[0]);
   for (let failures = 0; (await storage.stateOf(survivors[0])).epoch <= epoch; ) {
@@ -44,12 +57,19 @@ async function outlastBound(stack: Stack, client: Client, survivors: readonly nu
   }
   for (const survivor of survivors) {
     if (!(await eventually(stack, () => storage.hasPruned(survivor, instance), 200)))
-      throw new Error(`dc-${survivor} keeps ${instance} for an absent member, beyond the bound of its log`);
+      throw new Error(
+        `dc-${survivor} keeps ${instance} for an absent member, beyond the bound of its log`,
+      );
   }
 }
 
 /** A fault of a survivor leaves no quorum until it ends or the transfer completes. */
-async function disturbResync(stack: Stack, rng: Rng, absent: number, survivors: readonly number[]): Promise<void> {
+async function disturbResync(
+  stack: Stack,
+  rng: Rng,
+  absent: number,
+  survivors: readonly number[],
+): Promise<void> {
   const { storage } = stack;
   const { epoch } = await storage.stateOf(survivors[0]);
   const stateIfUp = () => storage.stateOf(absent).catch(() => null);
@@ -62,16 +82,20 @@ async function disturbResync(stack: Stack, rng: Rng, absent: number, survivors: 
     isResyncing = (await stateIfUp())?.epoch === 0;
     return isResyncing || hasReturned();
   };
-  if (!(await eventually(stack, hasBegun, 20))) throw new Error(`dc-${absent} does not begin to resync after its outage`);
+  if (!(await eventually(stack, hasBegun, 20)))
+    throw new Error(`dc-${absent} does not begin to resync after its outage`);
   const kind = rng.pick(["crash", "partition", "pause"] as const);
   const target = rng.chance(0.4) ? absent : rng.pick(survivors);
   await stack.runtime.sleep(rng.pick([0, 50, 500]) * rng.next());
   // A transfer can be complete before the fault comes.
   const when = isResyncing && (await stateIfUp())?.epoch === 0 ? "during" : "after";
   stack.count(`outage: second fault ${when} the resync`);
-  stack.count(`outage: second fault is a ${kind} of ${target === absent ? "the returning member" : "a survivor"}`);
+  stack.count(
+    `outage: second fault is a ${kind} of ${target === absent ? "the returning member" : "a survivor"}`,
+  );
   await stack[kind](target, rng.between(500, 4_000));
-  if (!(await eventually(stack, hasReturned, 200))) throw new Error(`dc-${absent} does not become ready after its resync`);
+  if (!(await eventually(stack, hasReturned, 200)))
+    throw new Error(`dc-${absent} does not become ready after its resync`);
   stack.count("outage: the member returned by itself");
 }
 
@@ -81,7 +105,8 @@ async function fillStores(stack: Stack, rng: Rng, client: Client, key: string): 
     if (await stack.storage.fill(datacenter)) stack.count("fault: full store");
   }
   const write = await attempt(client.put(key, "new", { timeoutMs: 2_000 }));
-  if (write.status === "fail" && write.error.code === "storageFull") stack.count("full store: write refused");
+  if (write.status === "fail" && write.error.code === "storageFull")
+    stack.count("full store: write refused");
   stack.count(`full store: delete ${(await attempt(client.delete(key))).status}`);
   await stack.runtime.sleep(rng.between(0, 2_000));
 }

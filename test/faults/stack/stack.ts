@@ -1,4 +1,7 @@
-/** The system under test, as the whole-stack campaign sees it. The simulator and real processes both implement it. */
+/**
+ * The system under test, as the whole-stack campaign sees it. The simulator and real processes both
+ * implement it.
+ */
 import type { Client } from "../../../epoxy-client/src/client.ts";
 import type { Runtime } from "../../../epoxy-client/src/core/runtime.ts";
 import type { Agent } from "../../../epoxy-client/src/transport/http.ts";
@@ -19,11 +22,16 @@ export type Gateways = {
 export type Storage = {
   /** The size of the values with which the log is filled. */
   readonly fillerBytes: number;
-  /** Paces those writes so that a minute of log fits, which a store needs even without an outage. */
+  /**
+   * Paces those writes so that a minute of log fits, which a store needs even without an outage.
+   */
   readonly fillerPauseMs?: number;
   /** Gives every store a capacity that leaves it this much free space. Null removes the limits. */
   limit(freeBytes: number | null): Promise<void>;
-  /** Makes the store full until the next `limit`. False for PostgreSQL, whose capacity refuses no write. */
+  /**
+   * Makes the store full until the next `limit`. False for PostgreSQL, whose capacity refuses no
+   * write.
+   */
   fill(datacenter: number): Promise<boolean>;
   /** Resolves with the function that ends the outage. */
   takeDown(datacenter: number, kind: "partition" | "crash"): Promise<() => void>;
@@ -35,22 +43,39 @@ export type Storage = {
 export type Stack = {
   readonly storage: Storage;
   readonly runtime: Runtime;
-  /** The size of the values that the workload writes in bulk, and how many it writes below one prefix. */
+  /**
+   * The size of the values that the workload writes in bulk, and how many it writes below one
+   * prefix.
+   */
   readonly bulk: { readonly valueBytes: number; readonly keys: number };
   /** Whether tombstones are purged. A key that is created again may then skip versions. */
   readonly purgesTombstones?: boolean;
-  /** Whether a member is lost or receives a snapshot. No tombstone is purged meanwhile (spec/TOMBSTONES.md). */
+  /**
+   * Whether a member is lost or receives a snapshot. No tombstone is purged meanwhile
+   * (spec/TOMBSTONES.md).
+   */
   isPurgeHeldUp?(): boolean;
   /** A real client with all endpoints, which prefers the datacenter with this number. */
   connect(first: number): Client;
-  /** A client of only one server of the datacenter. `isSameProcess` is false once that server has stopped or restarted. */
+  /**
+   * A client of only one server of the datacenter. `isSameProcess` is false once that server has
+   * stopped or restarted.
+   */
   connectToServer(datacenter: number): { readonly client: Client; isSameProcess(): boolean };
-  /** Null if the audit log is off. `take` returns what all processes have logged since its last call. The token is that of the clients. */
+  /**
+   * Null if the audit log is off. `take` returns what all processes have logged since its last
+   * call. The token is that of the clients.
+   */
   readonly audit: { readonly tokenName: string | null; take(): string } | null;
-  /** Starts a gateway for each of these datacenters, which prefers it and fails over to the others. */
+  /**
+   * Starts a gateway for each of these datacenters, which prefers it and fails over to the others.
+   */
   startGateways(datacenters: readonly number[]): Promise<Gateways>;
   /** Writes the keys as `epoxy import` does. Resolves with whether all were acknowledged. */
-  importKeys(client: Client, entries: readonly { readonly key: string; readonly value: string }[]): Promise<boolean>;
+  importKeys(
+    client: Client,
+    entries: readonly { readonly key: string; readonly value: string }[],
+  ): Promise<boolean>;
 
   /** Stops one server of the datacenter. It reads the requests that queued up when it resumes. */
   pause(datacenter: number, ms: number): Promise<void>;
@@ -58,19 +83,33 @@ export type Stack = {
   partition(datacenter: number, ms: number): Promise<void>;
   /** Drops the messages on these directed links between datacenters. */
   cutLinks(links: readonly Link[], ms: number): Promise<void>;
-  /** For this long, an operation of its store takes up to `operationMs`. With infinity, the store hangs. */
+  /**
+   * For this long, an operation of its store takes up to `operationMs`. With infinity, the store
+   * hangs.
+   */
   slowStore(datacenter: number, ms: number, operationMs: number): Promise<void>;
   /** Kills its servers, and restarts them after this time. */
   crash(datacenter: number, ms: number): Promise<void>;
   /** For this long, its client connections are closed when idle and take `connectMs` to open. */
   slowConnects(datacenter: number, ms: number, connectMs: number): Promise<void>;
-  /** Kills the databases, cuts their connections, and may empty one. Only real processes have databases that can fail in these ways. */
+  /**
+   * Kills the databases, cuts their connections, and may empty one. Only real processes have
+   * databases that can fail in these ways.
+   */
   failDatabases?(): Promise<void>;
-  /** Whether those faults are in progress. Each waits for the recovery from the one before, so their total time has no bound. */
+  /**
+   * Whether those faults are in progress. Each waits for the recovery from the one before, so their
+   * total time has no bound.
+   */
   areDatabasesFailing?(): boolean;
-  /** Starts membership changes, and any faults that only this implementation has. The returned function ends them, and waits for the cluster. */
+  /**
+   * Starts membership changes, and any faults that only this implementation has. The returned
+   * function ends them, and waits for the cluster.
+   */
   startChanges(withinMs: number): () => Promise<void>;
-  /** Replaces the cluster with a new one that starts from this backup, at the same client addresses. */
+  /**
+   * Replaces the cluster with a new one that starts from this backup, at the same client addresses.
+   */
   restore(backup: Uint8Array): Promise<void>;
 
   violation(what: string): void;

@@ -1,10 +1,18 @@
-/** The cluster of a campaign: real processes that are started and stopped individually, with a proxy on every link between datacenters. */
+/**
+ * The cluster of a campaign: real processes that are started and stopped individually, with a proxy
+ * on every link between datacenters.
+ */
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type LocalCluster, startCluster } from "../../../cli/dev/cluster.ts";
-import { apiUrl, type DatacenterPlace, placeOf as placeIn, type Size } from "../../../cli/dev/layout.ts";
+import {
+  apiUrl,
+  type DatacenterPlace,
+  placeOf as placeIn,
+  type Size,
+} from "../../../cli/dev/layout.ts";
 import type { Died, Supervised } from "../../../cli/dev/supervised.ts";
 import { type Api, apiAt } from "../../support/api.ts";
 import { freeBase } from "../../support/cluster.ts";
@@ -50,14 +58,24 @@ export type TortureCluster = {
   /** The failpoint file of that process. It crashes at the step whose name is written there. */
   failpointFile(datacenter: number, part: "server" | "worker"): string;
   /** What the wall clock of its processes shows, see failpoints/clock.mjs; null: the right time. */
-  setClock(datacenter: number, clock: { readonly offsetMs: number; readonly rate: number } | null): void;
-  /** Names of datacenters, one a line, whose processes start from a build that speaks a newer version of the wire as well. */
+  setClock(
+    datacenter: number,
+    clock: { readonly offsetMs: number; readonly rate: number } | null,
+  ): void;
+  /**
+   * Names of datacenters, one a line, whose processes start from a build that speaks a newer
+   * version of the wire as well.
+   */
   readonly buildsFile: string;
   /** The audit log that all its processes share, if it was started with `audited`. */
   readonly auditFile: string;
   /** Ends every fault: heals the links, and resumes or restarts all processes. */
   heal(): void;
-  /** Resolves with how long it took until all servers, or those of the named datacenters, said that they serve. @throws Error after `withinMs` */
+  /**
+   * Resolves with how long it took until all servers, or those of the named datacenters, said that
+   * they serve.
+   * @throws Error after `withinMs`
+   */
   untilReady(withinMs: number, which?: readonly number[]): Promise<number>;
   /** One more datacenter, with a relay before it; it waits as `joining`. */
   startAnother(): Promise<DatacenterPlace>;
@@ -66,13 +84,23 @@ export type TortureCluster = {
   end(): Promise<void>;
 };
 
-export type Server = { readonly datacenter: number; readonly index: number; readonly name: string; readonly api: Api };
+export type Server = {
+  readonly datacenter: number;
+  readonly index: number;
+  readonly name: string;
+  readonly api: Api;
+};
 
 /** A server that is alone in its datacenter has the name of the datacenter. */
 export function serversOf(cluster: TortureCluster, which = cluster.datacenters): Server[] {
   return which.flatMap((datacenter) =>
     cluster.apis(datacenter).map((api, index, all) => {
-      return { datacenter, index, name: all.length === 1 ? `dc-${datacenter}` : `dc-${datacenter} server ${index + 1}`, api };
+      return {
+        datacenter,
+        index,
+        name: all.length === 1 ? `dc-${datacenter}` : `dc-${datacenter} server ${index + 1}`,
+        api,
+      };
     }),
   );
 }
@@ -88,7 +116,10 @@ type Options = {
 };
 
 /** @throws CommandError when it does not come up */
-export async function startTortureCluster(datacenters: number, options: Options = {}): Promise<TortureCluster> {
+export async function startTortureCluster(
+  datacenters: number,
+  options: Options = {},
+): Promise<TortureCluster> {
   const { signed = false, servers = 1 } = options;
   const folder = mkdtempSync(join(dataRoot, "epoxy-torture-"));
   const failpoints = mkdtempSync(join(tmpdir(), "epoxy-failpoints-"));
@@ -109,8 +140,12 @@ export async function startTortureCluster(datacenters: number, options: Options 
     new URL("failpoints/store.mjs", import.meta.url),
     new URL("../../support/builds/newer.mjs", import.meta.url),
   ].map(({ href }) => href);
-  // A local cluster removes secrets from its processes' environment, so each restores this one before it reads its settings.
-  if (signed) preloads.push("data:text/javascript,process.env.EPOXY_PEER_SECRET=process.env.TORTURE_PEER_SECRET");
+  // A local cluster removes secrets from its processes' environment, so each restores this one
+  // before it reads its settings.
+  if (signed)
+    preloads.push(
+      "data:text/javascript,process.env.EPOXY_PEER_SECRET=process.env.TORTURE_PEER_SECRET",
+    );
   process.env["TORTURE_PEER_SECRET"] = peerSecret;
   process.env["NODE_OPTIONS"] = preloads.map((url) => `--import=${url}`).join(" ");
   const size = { datacenters, learners: 0, servers, port: await freeBase() };
@@ -132,10 +167,17 @@ export async function startTortureCluster(datacenters: number, options: Options 
   return handleOf(local, { links, stores, died, size, failpoints, buildsFile });
 }
 
-/** The ports are computed here, because the relays must listen before the first server connects to one. */
+/**
+ * The ports are computed here, because the relays must listen before the first server connects to
+ * one.
+ */
 function openRelay(links: Links, size: Size, datacenter: number): Promise<void> {
   const { servers } = placeIn(datacenter, true, size, "", true);
-  return links.open(datacenter, servers[0]?.relayPort as number, ...servers.map(({ peerPort }) => peerPort));
+  return links.open(
+    datacenter,
+    servers[0]?.relayPort as number,
+    ...servers.map(({ peerPort }) => peerPort),
+  );
 }
 
 type Around = {
@@ -147,13 +189,18 @@ type Around = {
   readonly buildsFile: string;
 };
 
-function handleOf(local: LocalCluster, { links, stores, died, size, failpoints, buildsFile }: Around): TortureCluster {
+function handleOf(
+  local: LocalCluster,
+  { links, stores, died, size, failpoints, buildsFile }: Around,
+): TortureCluster {
   const datacenters = local.layout.datacenters.map(({ number }) => number);
   const supervised = (datacenter: number, which: readonly Target[]): Supervised[] => {
     const { store: redis, servers, workers } = local.partsOf(datacenter);
     const wanted = which.length === 0 ? parts : which;
     const all = { redis: [redis], server: servers, worker: workers };
-    return wanted.flatMap((part) => (typeof part === "string" ? all[part] : servers.slice(part.server, part.server + 1)));
+    return wanted.flatMap((part) =>
+      typeof part === "string" ? all[part] : servers.slice(part.server, part.server + 1),
+    );
   };
   const signal = (name: NodeJS.Signals, datacenter: number, which: readonly Target[]) => {
     for (const each of supervised(datacenter, which)) send(each, name);
@@ -166,7 +213,8 @@ function handleOf(local: LocalCluster, { links, stores, died, size, failpoints, 
     return place;
   };
   const api = (datacenter: number) => apiAt(apiUrl(placeOf(datacenter)));
-  const apis = (datacenter: number) => placeOf(datacenter).servers.map((_, server) => apiAt(apiUrl(placeOf(datacenter), server)));
+  const apis = (datacenter: number) =>
+    placeOf(datacenter).servers.map((_, server) => apiAt(apiUrl(placeOf(datacenter), server)));
   const heal = () => {
     links.heal();
     if (local.temporal.pid() === null) local.temporal.start();
@@ -230,9 +278,16 @@ function handleOf(local: LocalCluster, { links, stores, died, size, failpoints, 
       await links.close();
       await stores.stop();
       // The next cluster's build must not inherit these.
-      for (const name of ["LD_PRELOAD", "NODE_OPTIONS", "EPOXY_AUDIT_LOG", "EPOXY_VERIFY_INTERVAL_MS"]) delete process.env[name];
+      for (const name of [
+        "LD_PRELOAD",
+        "NODE_OPTIONS",
+        "EPOXY_AUDIT_LOG",
+        "EPOXY_VERIFY_INTERVAL_MS",
+      ])
+        delete process.env[name];
       rmSync(failpoints, { recursive: true, force: true });
-      if (process.env["EPOXY_TEST_KEEP"] === undefined) rmSync(local.folder, { recursive: true, force: true });
+      if (process.env["EPOXY_TEST_KEEP"] === undefined)
+        rmSync(local.folder, { recursive: true, force: true });
       else console.log(`kept ${local.folder}`);
     },
   };

@@ -1,4 +1,7 @@
-/** The PostgreSQL and Citus databases of a campaign's cluster. Epoxy reaches each through a proxy, as the ordinary role that owns it. */
+/**
+ * The PostgreSQL and Citus databases of a campaign's cluster. Epoxy reaches each through a proxy,
+ * as the ordinary role that owns it.
+ */
 
 import { inspectPostgres } from "../../../proposals/store/postgres/inspect.ts";
 import { startCitus } from "../../support/citus.ts";
@@ -12,7 +15,10 @@ export type Database = {
   /** Bypasses the proxy. */
   readonly url: string;
   readonly proxy: PostgresProxy;
-  readonly nodes: readonly { readonly name: string; readonly server: Pick<TestPostgres, "kill" | "restart" | "data"> }[];
+  readonly nodes: readonly {
+    readonly name: string;
+    readonly server: Pick<TestPostgres, "kill" | "restart" | "data">;
+  }[];
   /** Drops the replica's schema. No server or worker may be running. */
   empty(): Promise<void>;
   stop(): Promise<void>;
@@ -20,7 +26,10 @@ export type Database = {
 
 const DROP_TIMEOUT_MS = scaled(90_000);
 
-export async function startDatabase(kind: "postgres" | "citus", position: number): Promise<Database> {
+export async function startDatabase(
+  kind: "postgres" | "citus",
+  position: number,
+): Promise<Database> {
   const { url, port, nodes, stop } = kind === "citus" ? await citus() : await postgres();
   const proxy = await startPostgresProxy(port);
   return {
@@ -28,7 +37,8 @@ export async function startDatabase(kind: "postgres" | "citus", position: number
     url,
     proxy,
     nodes,
-    empty: async () => void (await inspectPostgres(url, DROP_TIMEOUT_MS).query("DROP SCHEMA epoxy CASCADE")),
+    empty: async () =>
+      void (await inspectPostgres(url, DROP_TIMEOUT_MS).query("DROP SCHEMA epoxy CASCADE")),
     async stop() {
       await proxy.stop();
       await stop();
@@ -40,11 +50,19 @@ type Servers = Pick<Database, "url" | "nodes" | "stop"> & { readonly port: numbe
 
 async function postgres(): Promise<Servers> {
   const server = await startPostgres();
-  return { url: server.url, port: server.port, nodes: [{ name: "server", server }], stop: () => server.stop() };
+  return {
+    url: server.url,
+    port: server.port,
+    nodes: [{ name: "server", server }],
+    stop: () => server.stop(),
+  };
 }
 
 async function citus(): Promise<Servers> {
   const { coordinator, dataNodes, stop } = await startCitus();
-  const nodes = [{ name: "coordinator", server: coordinator }, ...dataNodes.map((server) => ({ name: "data node", server }))];
+  const nodes = [
+    { name: "coordinator", server: coordinator },
+    ...dataNodes.map((server) => ({ name: "data node", server })),
+  ];
   return { url: coordinator.url, port: coordinator.port, nodes, stop };
 }

@@ -1,4 +1,7 @@
-/** A campaign skips a failpoint that is not reached in time, so it would not notice one that was renamed or removed. */
+/**
+ * A campaign skips a failpoint that is not reached in time, so it would not notice one that was
+ * renamed or removed.
+ */
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { test } from "node:test";
@@ -9,7 +12,9 @@ import { driverSteps, memberSteps, steps } from "./failpoints/steps.ts";
 test("the campaigns use each failpoint of the source, and no other", () => {
   const inSource = ["proposals", "activities"]
     .flatMap((folder) =>
-      readdirSync(new URL(`../../../${folder}`, import.meta.url), { recursive: true }).map((file) => `${folder}/${file}`),
+      readdirSync(new URL(`../../../${folder}`, import.meta.url), { recursive: true }).map(
+        (file) => `${folder}/${file}`,
+      ),
     )
     .filter((file) => file.endsWith(".ts"))
     .flatMap((file) => [...textOf(file).matchAll(/failpoint\?\.\(["`](.*)["`]\)/g)])

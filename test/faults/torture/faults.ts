@@ -7,7 +7,10 @@ import type { Run } from "./case.ts";
 import type { Target, TortureCluster } from "./cluster.ts";
 import { truncateToSynced, undoUnsyncedWal } from "./disk/synced.ts";
 
-/** One fault after the other, each at the datacenter whose turn it is, with a pause that lets some of the load through. */
+/**
+ * One fault after the other, each at the datacenter whose turn it is, with a pause that lets some
+ * of the load through.
+ */
 export async function inTurn(run: Run, one: (datacenter: number) => Promise<void>): Promise<void> {
   const { datacenters } = run.cluster;
   for (let i = 0; i === 0 || performance.now() < run.endMs; i++) {
@@ -23,36 +26,63 @@ export function some(run: Run, count: number, among = run.cluster.datacenters): 
   return run.rng.shuffle(among).slice(0, count);
 }
 
-/** Kills processes, restarts them after `ms`, and waits until they serve, so that no others go down at the same time. */
-export async function down(run: Run, name: string, at: readonly number[], ms: number, ...which: Target[]): Promise<void> {
+/**
+ * Kills processes, restarts them after `ms`, and waits until they serve, so that no others go down
+ * at the same time.
+ */
+export async function down(
+  run: Run,
+  name: string,
+  at: readonly number[],
+  ms: number,
+  ...which: Target[]
+): Promise<void> {
   await run.fault(name, at, () => killedFor(run, at, ms, ...which));
   await readyAgain(run, at);
 }
 
-export async function killedFor(run: Run, at: readonly number[], ms: number, ...which: Target[]): Promise<void> {
+export async function killedFor(
+  run: Run,
+  at: readonly number[],
+  ms: number,
+  ...which: Target[]
+): Promise<void> {
   await Promise.all(at.map((datacenter) => run.cluster.kill(datacenter, ...which)));
   for (const datacenter of at)
-    for (const part of which) run.count("processes killed", part === "server" ? run.cluster.apis(datacenter).length : 1);
+    for (const part of which)
+      run.count("processes killed", part === "server" ? run.cluster.apis(datacenter).length : 1);
   await sleep(ms);
   for (const datacenter of at) run.cluster.start(datacenter, ...which);
 }
 
-/** Simulates a power loss that leaves only synced data. With the settings of deploy/, that includes every acknowledged write. */
+/**
+ * Simulates a power loss that leaves only synced data. With the settings of deploy/, that includes
+ * every acknowledged write.
+ */
 export async function powerLoss(run: Run, at = run.cluster.datacenters): Promise<void> {
   const { cluster } = run;
-  await run.fault(at.length === cluster.datacenters.length ? "power loss everywhere" : "power loss of a datacenter", at, async () => {
-    const servers = postgresServers(run, at);
-    await Promise.all([...at.map((datacenter) => cluster.kill(datacenter)), ...servers.map((server) => server.kill())]);
-    run.count("power losses");
-    for (const { data } of servers) run.count("writes to the WAL undone", undoUnsyncedWal(data));
-    await Promise.all(servers.map((server) => server.restart()));
-    for (const datacenter of at) {
-      const bytes = truncateToSynced(redisFolder(run, datacenter));
-      run.count("bytes truncated", bytes);
-      if (bytes > 0) run.count("logs truncated");
-    }
-    await restartAll(run, at);
-  });
+  await run.fault(
+    at.length === cluster.datacenters.length
+      ? "power loss everywhere"
+      : "power loss of a datacenter",
+    at,
+    async () => {
+      const servers = postgresServers(run, at);
+      await Promise.all([
+        ...at.map((datacenter) => cluster.kill(datacenter)),
+        ...servers.map((server) => server.kill()),
+      ]);
+      run.count("power losses");
+      for (const { data } of servers) run.count("writes to the WAL undone", undoUnsyncedWal(data));
+      await Promise.all(servers.map((server) => server.restart()));
+      for (const datacenter of at) {
+        const bytes = truncateToSynced(redisFolder(run, datacenter));
+        run.count("bytes truncated", bytes);
+        if (bytes > 0) run.count("logs truncated");
+      }
+      await restartAll(run, at);
+    },
+  );
   await readyAgain(run, at);
 }
 
@@ -69,7 +99,9 @@ export async function storeDown(run: Run, at: readonly number[], ms: number): Pr
 }
 
 function postgresServers({ cluster }: Run, at: readonly number[]) {
-  return at.flatMap((datacenter) => cluster.stores.databaseOf(datacenter)?.nodes ?? []).map(({ server }) => server);
+  return at
+    .flatMap((datacenter) => cluster.stores.databaseOf(datacenter)?.nodes ?? [])
+    .map(({ server }) => server);
 }
 
 /** A torn write at the end of a log was never acknowledged, and Redis drops it. */
@@ -83,19 +115,31 @@ export function redisFolder({ cluster }: Run, datacenter: number): string {
   return join(cluster.place(datacenter).folder, "redis");
 }
 
-/** Waits until the server responds at all, so that a later "not ready" does not just mean that it is still starting. */
+/**
+ * Waits until the server responds at all, so that a later "not ready" does not just mean that it is
+ * still starting.
+ */
 export async function untilResponding({ cluster }: Run, datacenter: number): Promise<void> {
   await eventually(`the server of dc-${datacenter} responds`, 30_000, async () => {
     return (await cluster.api(datacenter).request("GET", "/healthz")).status === 200;
   });
 }
 
-export async function readyAgain(run: Run, at: readonly number[] = run.cluster.datacenters): Promise<void> {
+export async function readyAgain(
+  run: Run,
+  at: readonly number[] = run.cluster.datacenters,
+): Promise<void> {
   run.most("largest wait until ready, ms", Math.round(await run.cluster.untilReady(40_000, at)));
 }
 
 /** SIGSTOP, and SIGCONT after `ms`. */
-export async function paused(run: Run, name: string, at: readonly number[], ms: number, ...which: Target[]): Promise<void> {
+export async function paused(
+  run: Run,
+  name: string,
+  at: readonly number[],
+  ms: number,
+  ...which: Target[]
+): Promise<void> {
   await run.fault(name, at, async () => {
     for (const datacenter of at) run.cluster.pause(datacenter, ...which);
     await sleep(ms);
@@ -113,14 +157,26 @@ export function split(run: Run, side: readonly number[], how: "silent" | "refuse
   }
 }
 
-export async function cutLinks(cluster: TortureCluster, links: readonly Link[], ms: number): Promise<void> {
+export async function cutLinks(
+  cluster: TortureCluster,
+  links: readonly Link[],
+  ms: number,
+): Promise<void> {
   for (const [from, to] of links) cluster.links.partition(from, to);
   await sleep(ms);
   cluster.links.heal();
 }
 
-/** Stops the datacenter's store for `operationMs` at a time, with a moment in between to serve what has queued up. */
-export async function slowStore(cluster: TortureCluster, datacenter: number, ms: number, operationMs: number): Promise<void> {
+/**
+ * Stops the datacenter's store for `operationMs` at a time, with a moment in between to serve what
+ * has queued up.
+ */
+export async function slowStore(
+  cluster: TortureCluster,
+  datacenter: number,
+  ms: number,
+  operationMs: number,
+): Promise<void> {
   const proxy = cluster.stores.databaseOf(datacenter)?.proxy;
   for (let leftMs = ms; leftMs > 0; leftMs -= operationMs) {
     if (proxy === undefined) cluster.pause(datacenter, "redis");

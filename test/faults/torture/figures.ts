@@ -2,7 +2,12 @@
 import type { Operation } from "../../../sim/checker/history.ts";
 import type { Span } from "./case.ts";
 
-export type Moments = { readonly startedMs: number; readonly faultsFromMs: number; readonly healFromMs: number; readonly endMs: number };
+export type Moments = {
+  readonly startedMs: number;
+  readonly faultsFromMs: number;
+  readonly healFromMs: number;
+  readonly endMs: number;
+};
 export type PhaseFigures = {
   readonly seconds: number;
   readonly ok: number;
@@ -18,22 +23,48 @@ export type Figures = {
   readonly after: PhaseFigures;
   /** For each datacenter, the longest time without a successful response. */
   readonly longestGapMs: Readonly<Record<string, number>>;
-  /** The same, counting only times when it must be available: it had no fault, and at most a minority did. */
+  /**
+   * The same, counting only times when it must be available: it had no fault, and at most a
+   * minority did.
+   */
   readonly longestOutageMs: Readonly<Record<string, number>>;
   /** The longest time from the end of a fault until it responded again. */
   readonly longestReturnMs: Readonly<Record<string, number>>;
-  /** For each datacenter, the time from the end of the faults to the first success of a request sent since. */
+  /**
+   * For each datacenter, the time from the end of the faults to the first success of a request sent
+   * since.
+   */
   readonly firstOkMs: Readonly<Record<string, number | null>>;
-  /** For the timeline: the responses of each kind per second, and the highest latency of a successful one. */
-  readonly seconds: readonly { readonly ok: number; readonly fail: number; readonly info: number; readonly slowestMs: number }[];
-  readonly moments: { readonly faultsFromMs: number; readonly healFromMs: number; readonly endMs: number };
+  /**
+   * For the timeline: the responses of each kind per second, and the highest latency of a
+   * successful one.
+   */
+  readonly seconds: readonly {
+    readonly ok: number;
+    readonly fail: number;
+    readonly info: number;
+    readonly slowestMs: number;
+  }[];
+  readonly moments: {
+    readonly faultsFromMs: number;
+    readonly healFromMs: number;
+    readonly endMs: number;
+  };
 };
 
-/** Operations are timed by `process.hrtime`, everything else by `performance.now`: two names for one clock with two origins. */
+/**
+ * Operations are timed by `process.hrtime`, everything else by `performance.now`: two names for one
+ * clock with two origins.
+ */
 const originMs = Number(process.hrtime.bigint()) / 1e6 - performance.now();
 export const inMs = (ns: bigint | number): number => Number(ns) / 1e6 - originMs;
 
-type Timed = { readonly at: string; readonly status: Operation["status"]; readonly startMs: number; readonly endMs: number };
+type Timed = {
+  readonly at: string;
+  readonly status: Operation["status"];
+  readonly startMs: number;
+  readonly endMs: number;
+};
 
 export function figuresOf(
   operations: readonly Operation[],
@@ -63,7 +94,9 @@ export function figuresOf(
     );
   const inOrder = [...spans].sort((a, b) => a.fromMs - b.fromMs);
   const splitGaps = (own: readonly Timed[], datacenter: number) => {
-    const excuses = inOrder.filter(({ at }) => at.length === 0 || at.includes(datacenter) || 2 * at.length >= datacenters.length);
+    const excuses = inOrder.filter(
+      ({ at }) => at.length === 0 || at.includes(datacenter) || 2 * at.length >= datacenters.length,
+    );
     return gapsOf(own, startedMs, endMs).map((gap) => subtract(gap, excuses));
   };
   return {
@@ -71,23 +104,38 @@ export function figuresOf(
     during: within(faultsFromMs, healFromMs),
     after: within(healFromMs, endMs),
     longestGapMs: each((own) => longest(gapsOf(own, startedMs, endMs))),
-    longestOutageMs: each((own, datacenter) => longest(splitGaps(own, datacenter).flatMap((pieces) => pieces.slice(0, 1)))),
-    longestReturnMs: each((own, datacenter) => longest(splitGaps(own, datacenter).flatMap((pieces) => pieces.slice(1)))),
+    longestOutageMs: each((own, datacenter) =>
+      longest(splitGaps(own, datacenter).flatMap((pieces) => pieces.slice(0, 1))),
+    ),
+    longestReturnMs: each((own, datacenter) =>
+      longest(splitGaps(own, datacenter).flatMap((pieces) => pieces.slice(1))),
+    ),
     firstOkMs: each((own) => {
-      const ends = own.filter(({ status, startMs }) => status === "ok" && startMs >= healFromMs).map((one) => one.endMs);
-      return ends.length === 0 ? null : Math.round(ends.reduce((a, b) => Math.min(a, b)) - healFromMs);
+      const ends = own
+        .filter(({ status, startMs }) => status === "ok" && startMs >= healFromMs)
+        .map((one) => one.endMs);
+      return ends.length === 0
+        ? null
+        : Math.round(ends.reduce((a, b) => Math.min(a, b)) - healFromMs);
     }),
     seconds: perSecond(all, startedMs, endMs),
-    moments: { faultsFromMs: faultsFromMs - startedMs, healFromMs: healFromMs - startedMs, endMs: endMs - startedMs },
+    moments: {
+      faultsFromMs: faultsFromMs - startedMs,
+      healFromMs: healFromMs - startedMs,
+      endMs: endMs - startedMs,
+    },
   };
 }
 
 function phaseOf(all: readonly Timed[], fromMs: number, toMs: number): PhaseFigures {
   const own = all.filter(({ endMs }) => endMs >= fromMs && endMs < toMs);
   const count = (wanted: string) => own.filter(({ status }) => status === wanted).length;
-  const times = own.filter(({ status }) => status === "ok").map(({ startMs, endMs }) => endMs - startMs);
+  const times = own
+    .filter(({ status }) => status === "ok")
+    .map(({ startMs, endMs }) => endMs - startMs);
   times.sort((a, b) => a - b);
-  const at = (share: number) => (times.length === 0 ? null : round(times[Math.floor(share * (times.length - 1))] ?? 0));
+  const at = (share: number) =>
+    times.length === 0 ? null : round(times[Math.floor(share * (times.length - 1))] ?? 0);
   const seconds = Math.max(0.001, (toMs - fromMs) / 1000);
   return {
     seconds: round(seconds),
@@ -113,7 +161,10 @@ function longest(gaps: readonly Gap[]): number {
   return gaps.reduce((most, { startMs, endMs }) => Math.max(most, Math.round(endMs - startMs)), 0);
 }
 
-/** Subtracts the excused spans from a gap. The first result is the unexcused outage, and the others are recoveries after each span. */
+/**
+ * Subtracts the excused spans from a gap. The first result is the unexcused outage, and the others
+ * are recoveries after each span.
+ */
 function subtract({ startMs, endMs }: Gap, excuses: readonly Span[]): Gap[] {
   const pieces: Gap[] = [];
   let from = startMs;
@@ -125,7 +176,12 @@ function subtract({ startMs, endMs }: Gap, excuses: readonly Span[]): Gap[] {
 }
 
 function perSecond(all: readonly Timed[], fromMs: number, toMs: number): Figures["seconds"] {
-  const seconds = Array.from({ length: Math.ceil((toMs - fromMs) / 1000) }, () => ({ ok: 0, fail: 0, info: 0, slowestMs: 0 }));
+  const seconds = Array.from({ length: Math.ceil((toMs - fromMs) / 1000) }, () => ({
+    ok: 0,
+    fail: 0,
+    info: 0,
+    slowestMs: 0,
+  }));
   for (const { status, startMs, endMs } of all) {
     const second = seconds[Math.floor((endMs - fromMs) / 1000)];
     if (second === undefined || status === "happened") continue;

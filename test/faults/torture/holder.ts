@@ -1,12 +1,16 @@
 /**
- * A process that keeps acquiring one lock: `holder.ts URL KEY TTL_MS`. It notifies its parent on acquiring it, and while its lease is
- * valid.
+ * A process that keeps acquiring one lock: `holder.ts URL KEY TTL_MS`. It notifies its parent on
+ * acquiring it, and while its lease is valid.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { createClient } from "../../../epoxy-client/src/client.ts";
 
 /** `atMs`: by the clock of the machine, which all holders share. */
-export type HolderReport = { readonly token: number; readonly atMs: number; readonly isNew: boolean };
+export type HolderReport = {
+  readonly token: number;
+  readonly atMs: number;
+  readonly isNew: boolean;
+};
 
 const [url = "", key = "", ttlMs] = process.argv.slice(2);
 const client = createClient({ endpoints: [url] });

@@ -1,4 +1,7 @@
-/** Checks the processes' logs: they must have no secret, no value (SECURITY.md), and no report of diverged replicas. */
+/**
+ * Checks the processes' logs: they must have no secret, no value (SECURITY.md), and no report of
+ * diverged replicas.
+ */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { peerSecret, type TortureCluster } from "./cluster.ts";

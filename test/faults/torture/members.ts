@@ -24,16 +24,25 @@ export type Member = {
 export type JoiningMember = Pick<Member, "name" | "peerUrl" | "apiUrl">;
 
 /** Starts one more; it waits to be added. */
-export async function another({ cluster }: Run): Promise<{ readonly number: number; readonly joining: JoiningMember }> {
+export async function another({
+  cluster,
+}: Run): Promise<{ readonly number: number; readonly joining: JoiningMember }> {
   const place = await cluster.startAnother();
-  return { number: place.number, joining: { name: place.name, peerUrl: peerUrl(place), apiUrl: apiUrl(place) } };
+  return {
+    number: place.number,
+    joining: { name: place.name, peerUrl: peerUrl(place), apiUrl: apiUrl(place) },
+  };
 }
 
 export type ClusterBody = {
   readonly epoch: number;
   readonly coordinator: number | null;
   readonly replicas: readonly Member[];
-  readonly reconfiguration: { readonly generation: number; readonly phase: string; readonly detail: string } | null;
+  readonly reconfiguration: {
+    readonly generation: number;
+    readonly phase: string;
+    readonly detail: string;
+  } | null;
 };
 
 /** The cluster as a datacenter reports it, or null if it does not respond. */
@@ -55,24 +64,53 @@ export async function added(run: Run, joining: JoiningMember): Promise<void> {
 
 /** Requests one more voter. */
 export async function requestMember(run: Run, joining: JoiningMember): Promise<void> {
-  bodyOf(await run.cluster.api(contact(run)).request("POST", "/v1/cluster/replicas", { body: JSON.stringify(joining), headers }), 202);
+  bodyOf(
+    await run.cluster
+      .api(contact(run))
+      .request("POST", "/v1/cluster/replicas", { body: JSON.stringify(joining), headers }),
+    202,
+  );
 }
 
 /** Requests that this member becomes a voter or a learner. */
-export async function requestVote(run: Run, { name: wished }: Pick<JoiningMember, "name">, voter: boolean): Promise<void> {
+export async function requestVote(
+  run: Run,
+  { name: wished }: Pick<JoiningMember, "name">,
+  voter: boolean,
+): Promise<void> {
   const members = await membersAt(run, contact(run));
-  const replicas = members.map(({ id, name, peerUrl, apiUrl }) => ({ id, name, peerUrl, apiUrl, voter: name !== wished || voter }));
-  bodyOf(await run.cluster.api(contact(run)).request("PUT", "/v1/cluster/replicas", { body: JSON.stringify({ replicas }), headers }), 202);
+  const replicas = members.map(({ id, name, peerUrl, apiUrl }) => ({
+    id,
+    name,
+    peerUrl,
+    apiUrl,
+    voter: name !== wished || voter,
+  }));
+  bodyOf(
+    await run.cluster
+      .api(contact(run))
+      .request("PUT", "/v1/cluster/replicas", { body: JSON.stringify({ replicas }), headers }),
+    202,
+  );
 }
 
 /** Until all datacenters say that it votes, or does not, and the coordinator is settled. */
-export async function untilVotes(run: Run, { name }: Pick<JoiningMember, "name">, voter: boolean): Promise<void> {
+export async function untilVotes(
+  run: Run,
+  { name }: Pick<JoiningMember, "name">,
+  voter: boolean,
+): Promise<void> {
   await eventually(`${name} ${voter ? "votes" : "votes no more"}`, changeMsMax, async () => {
-    const alive = run.cluster.datacenters.filter((each) => run.cluster.pid(each, "server") !== null);
+    const alive = run.cluster.datacenters.filter(
+      (each) => run.cluster.pid(each, "server") !== null,
+    );
     const views = await Promise.all(alive.map((each) => clusterAt(run, each)));
     return views.every((view) => {
       const member = view?.replicas.find((each) => each.name === name);
-      return member?.status === (voter ? "active" : "learning") && view?.reconfiguration?.phase === "settled";
+      return (
+        member?.status === (voter ? "active" : "learning") &&
+        view?.reconfiguration?.phase === "settled"
+      );
     });
   });
 }
@@ -87,12 +125,19 @@ export async function requestRemoval(run: Run, { name }: JoiningMember): Promise
 export async function untilGone(run: Run, { name }: JoiningMember): Promise<void> {
   await eventually(`${name} is gone`, changeMsMax, async () => {
     const views = await Promise.all([1, 2, 3].map((each) => clusterAt(run, each)));
-    return views.every((view) => view?.replicas.every((each) => each.name !== name) && view.reconfiguration?.phase === "settled");
+    return views.every(
+      (view) =>
+        view?.replicas.every((each) => each.name !== name) &&
+        view.reconfiguration?.phase === "settled",
+    );
   });
 }
 
 /** Changes the voters until the driver was the one who came to `step`, which `change` says. */
-export async function untilDriverTakes(step: string, change: () => Promise<boolean>): Promise<void> {
+export async function untilDriverTakes(
+  step: string,
+  change: () => Promise<boolean>,
+): Promise<void> {
   for (let changes = 0; changes < changesMax; changes++) if (await change()) return;
   throw new Error(`in ${changesMax} changes of voters the driver never came to: ${step}`);
 }

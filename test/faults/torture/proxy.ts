@@ -1,9 +1,17 @@
 /**
- * Network fault injection for each directed link between datacenters. A relay in front of each peer port reads whole messages, identifies
- * their sender, and delays, drops, duplicates, holds back or replays them. A reply uses the reverse link. These faults need individual
- * messages, so streams are allowed only while links have no faults but partitions.
+ * Network fault injection for each directed link between datacenters. A relay in front of each peer
+ * port reads whole messages, identifies their sender, and delays, drops, duplicates, holds back or
+ * replays them. A reply uses the reverse link. These faults need individual messages, so streams
+ * are allowed only while links have no faults but partitions.
  */
-import { Agent, createServer, type IncomingMessage, request, type Server, type ServerResponse } from "node:http";
+import {
+  Agent,
+  createServer,
+  type IncomingMessage,
+  request,
+  type Server,
+  type ServerResponse,
+} from "node:http";
 import type { Duplex } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { PeerRequest } from "../../../protocol/messages.ts";
@@ -26,27 +34,51 @@ export type FaultProfile = {
   /** A partition. silent: messages are dropped. refused: the connection closes at once. */
   readonly blocked: "no" | "silent" | "refused";
 };
-export const fair: FaultProfile = { delayMs: [0, 0], loss: 0, duplication: 0, late: 0, lateMs: 0, replay: 0, blocked: "no" };
+export const fair: FaultProfile = {
+  delayMs: [0, 0],
+  loss: 0,
+  duplication: 0,
+  late: 0,
+  lateMs: 0,
+  replay: 0,
+  blocked: "no",
+};
 
 export type Links = {
-  /** Listens on `port` for what is meant for the datacenter, and passes it on to the ports of its servers in turn. */
+  /**
+   * Listens on `port` for what is meant for the datacenter, and passes it on to the ports of its
+   * servers in turn.
+   */
   open(datacenter: number, port: number, ...targets: number[]): Promise<void>;
   /** Of what `from` sends to `to`, replies among it. */
   set(from: number, to: number, faultProfile: Partial<FaultProfile>, rng: Rng): void;
   partition(from: number, to: number, how?: "silent" | "refused"): void;
-  /** Limits the datacenter's inbound and outbound bandwidth, each to `bytesPerMs`. null removes the limit. */
+  /**
+   * Limits the datacenter's inbound and outbound bandwidth, each to `bytesPerMs`. null removes the
+   * limit.
+   */
   limitBandwidth(datacenter: number, bytesPerMs: number | null): void;
   /** Removes all faults. Messages in flight keep their delays. */
   heal(): void;
   /** Sends again what was kept, old as it is; resolves with how many. */
   replayAll(): Promise<number>;
-  /** Shows the listener each request that reaches a relay, whether or not it is delivered. null removes the listener. */
+  /**
+   * Shows the listener each request that reaches a relay, whether or not it is delivered. null
+   * removes the listener.
+   */
   observe(listener: ((request: PeerRequest) => void) | null): void;
-  readonly counts: Readonly<Record<"passed" | "lost" | "doubled" | "late" | "replayed" | "delayed", number>>;
+  readonly counts: Readonly<
+    Record<"passed" | "lost" | "doubled" | "late" | "replayed" | "delayed", number>
+  >;
   close(): Promise<void>;
 };
 
-type Message = { readonly to: number; readonly path: string; readonly headers: IncomingMessage["headers"]; readonly body: Buffer };
+type Message = {
+  readonly to: number;
+  readonly path: string;
+  readonly headers: IncomingMessage["headers"];
+  readonly body: Buffer;
+};
 type Reply = { readonly status: number; readonly type: string; readonly body: Buffer };
 const keptMax = 2_000;
 /** As long as any sender waits for anything, and longer. */
@@ -60,13 +92,17 @@ const realTime = {
 
 export function createLinks(): Links {
   const lines = new Map<number, { readonly into: LimitedLink; readonly outOf: LimitedLink }>();
-  const weathers = new Map<string, { readonly faultProfile: FaultProfile; readonly rng: Rng | null }>();
+  const weathers = new Map<
+    string,
+    { readonly faultProfile: FaultProfile; readonly rng: Rng | null }
+  >();
   const targets = new Map<number, () => number[]>();
   const servers: Server[] = [];
   const agent = new Agent({ keepAlive: true });
   const kept: Message[] = [];
   const counts = { passed: 0, lost: 0, doubled: 0, late: 0, replayed: 0, delayed: 0 };
-  const of = (from: number, to: number) => weathers.get(`${from}>${to}`) ?? { faultProfile: fair, rng: null };
+  const of = (from: number, to: number) =>
+    weathers.get(`${from}>${to}`) ?? { faultProfile: fair, rng: null };
   const set = (from: number, to: number, faultProfile: Partial<FaultProfile>, rng: Rng | null) =>
     void weathers.set(`${from}>${to}`, { faultProfile: { ...fair, ...faultProfile }, rng });
 
@@ -98,8 +134,16 @@ export function createLinks(): Links {
     return true;
   }
 
-  /** Applies the bandwidth limits. @returns false if the sender disconnected meanwhile, which cancels the transfer */
-  async function carry(from: number, to: number, bytes: number, response: ServerResponse | Duplex): Promise<boolean> {
+  /**
+   * Applies the bandwidth limits.
+   * @returns false if the sender disconnected meanwhile, which cancels the transfer
+   */
+  async function carry(
+    from: number,
+    to: number,
+    bytes: number,
+    response: ServerResponse | Duplex,
+  ): Promise<boolean> {
     for (const line of [lines.get(from)?.outOf, lines.get(to)?.into]) {
       if (line === undefined) continue;
       if (response.destroyed) return false;
@@ -132,30 +176,57 @@ export function createLinks(): Links {
     if (reply === null) return void response.destroy();
     if (of(to, from).faultProfile.blocked === "refused") return void response.destroy();
     // A sender that gets no reply times out by itself.
-    if (!(await travel(to, from)) || !(await carry(to, from, reply.body.length, response)) || response.destroyed) return;
-    response.writeHead(reply.status, { "content-type": reply.type, "content-length": reply.body.length }).end(reply.body);
+    if (
+      !(await travel(to, from)) ||
+      !(await carry(to, from, reply.body.length, response)) ||
+      response.destroyed
+    )
+      return;
+    response
+      .writeHead(reply.status, { "content-type": reply.type, "content-length": reply.body.length })
+      .end(reply.body);
   }
 
   const deliver: Carry = async (from, to, bytes, sender) => {
     const { faultProfile, rng } = of(from, to);
     if (rng !== null || faultProfile.blocked === "refused") return "cut";
-    return faultProfile.blocked === "silent" || !(await carry(from, to, bytes, sender)) ? "lost" : "pass";
+    return faultProfile.blocked === "silent" || !(await carry(from, to, bytes, sender))
+      ? "lost"
+      : "pass";
   };
 
   /** Returns null if no server is reachable, or the one that took the message went down. */
-  function pass(message: Message, [port, ...others] = targets.get(message.to)?.() ?? []): Promise<Reply | null> {
+  function pass(
+    message: Message,
+    [port, ...others] = targets.get(message.to)?.() ?? [],
+  ): Promise<Reply | null> {
     const { path, headers, body } = message;
     return new Promise((resolve) => {
       const { connection, host, ...rest } = headers;
-      const options = { agent, host: "127.0.0.1", port, path, method: "POST", headers: rest, timeout: responseTimeoutMs };
+      const options = {
+        agent,
+        host: "127.0.0.1",
+        port,
+        path,
+        method: "POST",
+        headers: rest,
+        timeout: responseTimeoutMs,
+      };
       const outgoing = request(options, (incoming) => {
         collect(incoming).then(
-          (bytes) => resolve({ status: incoming.statusCode ?? 502, type: incoming.headers["content-type"] ?? "", body: bytes }),
+          (bytes) =>
+            resolve({
+              status: incoming.statusCode ?? 502,
+              type: incoming.headers["content-type"] ?? "",
+              body: bytes,
+            }),
           () => resolve(null),
         );
       });
       outgoing.once("timeout", () => outgoing.destroy());
-      outgoing.once("error", (error) => resolve(isRefused(error) && others.length > 0 ? pass(message, others) : null));
+      outgoing.once("error", (error) =>
+        resolve(isRefused(error) && others.length > 0 ? pass(message, others) : null),
+      );
       outgoing.end(body);
     });
   }
@@ -170,22 +241,34 @@ export function createLinks(): Links {
     heal: () => weathers.clear(),
     limitBandwidth(datacenter, bytesPerMs) {
       if (bytesPerMs === null) lines.delete(datacenter);
-      else lines.set(datacenter, { into: createLimitedLink(realTime, bytesPerMs), outOf: createLimitedLink(realTime, bytesPerMs) });
+      else
+        lines.set(datacenter, {
+          into: createLimitedLink(realTime, bytesPerMs),
+          outOf: createLimitedLink(realTime, bytesPerMs),
+        });
     },
     async open(datacenter, port, ...ports) {
       targets.set(datacenter, takingTurns(ports));
       // Streams are few and carry most votes. With turns of their own they are spread evenly.
       const forStream = takingTurns(ports);
-      const server = createServer({ keepAliveTimeout: 120_000, requestTimeout: 0 }, (incoming, response) => {
-        response.on("error", () => undefined);
-        collect(incoming).then(
-          (body) => relay({ to: datacenter, path: incoming.url ?? "/", headers: incoming.headers, body }, response),
-          () => response.destroy(),
-        );
-      });
+      const server = createServer(
+        { keepAliveTimeout: 120_000, requestTimeout: 0 },
+        (incoming, response) => {
+          response.on("error", () => undefined);
+          collect(incoming).then(
+            (body) =>
+              relay(
+                { to: datacenter, path: incoming.url ?? "/", headers: incoming.headers, body },
+                response,
+              ),
+            () => response.destroy(),
+          );
+        },
+      );
       server.on("upgrade", (incoming, near) => {
         if ([...weathers.values()].some(({ rng }) => rng !== null)) near.destroy();
-        else relayStream(incoming, near, { to: datacenter, ports: forStream(), deliver, onMessage });
+        else
+          relayStream(incoming, near, { to: datacenter, ports: forStream(), deliver, onMessage });
       });
       servers.push(server);
       await new Promise<void>((resolve, reject) => {

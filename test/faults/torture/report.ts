@@ -11,11 +11,15 @@ export function writeReport(folder: string, commit: string, results: readonly Re
   mkdirSync(folder, { recursive: true });
   for (const [i, result] of results.entries()) {
     writeFileSync(join(folder, `${nameOf(i, result)}.svg`), timelineOf(result));
-    if (result.violations.length > 0) writeFileSync(join(folder, `${nameOf(i, result)}.jsonl`), writeHistory(result.operations));
+    if (result.violations.length > 0)
+      writeFileSync(join(folder, `${nameOf(i, result)}.jsonl`), writeHistory(result.operations));
   }
   writeFileSync(join(folder, "report.md"), markdownOf(commit, results));
   const plain = results.map(({ operations, ...figures }) => figures);
-  writeFileSync(join(folder, "report.json"), `${JSON.stringify({ commit, runs: plain }, null, 1)}\n`);
+  writeFileSync(
+    join(folder, "report.json"),
+    `${JSON.stringify({ commit, runs: plain }, null, 1)}\n`,
+  );
 }
 
 function nameOf(index: number, result: Result): string {
@@ -34,7 +38,8 @@ export function lineOf(result: Result): string {
 
 export function markdownOf(commit: string, results: readonly Result[]): string {
   const failed = results.filter(({ violations }) => violations.length > 0);
-  const sum = (figure: (result: Result) => number) => results.reduce((total, result) => total + figure(result), 0);
+  const sum = (figure: (result: Result) => number) =>
+    results.reduce((total, result) => total + figure(result), 0);
   const slowest = results.reduce((most, { healMs }) => Math.max(most, healMs ?? Infinity), 0);
   const succeeded = sum(({ before, during, after }) => before.ok + during.ok + after.ok);
   const lines = [
@@ -65,7 +70,8 @@ export function markdownOf(commit: string, results: readonly Result[]): string {
 function rowOf(result: Result, index: number): string {
   const { before, during, after } = result;
   const phases = [before, during, after];
-  const of = (figure: "okPerSecond" | "p50Ms" | "p99Ms") => phases.map((phase) => phase[figure] ?? "-").join(" / ");
+  const of = (figure: "okPerSecond" | "p50Ms" | "p99Ms") =>
+    phases.map((phase) => phase[figure] ?? "-").join(" / ");
   const gaps = Object.values(result.longestGapMs).sort((a, b) => a - b);
   const gap = `${((gaps.at(-1) ?? 0) / 1000).toFixed(1)} / ${((gaps[0] ?? 0) / 1000).toFixed(1)}`;
   const total = (kind: "ok" | "fail" | "info") => before[kind] + during[kind] + after[kind];
@@ -99,7 +105,10 @@ function totals(results: readonly Result[]): [string, string][] {
       counts.set(name, name.startsWith("largest") ? Math.max(before, value) : before + value);
     }
   }
-  return [...byCase].map(([name, counts]) => [name, [...counts].map(([what, value]) => `${what} ${round(value)}`).join(", ")]);
+  return [...byCase].map(([name, counts]) => [
+    name,
+    [...counts].map(([what, value]) => `${what} ${round(value)}`).join(", "),
+  ]);
 }
 
 function round(value: number): number {

@@ -16,11 +16,15 @@ export async function serving(run: Run, during: () => Promise<void>): Promise<vo
   await run.load.drain();
   const requests = run.recorder.operations.slice(before);
   // After a process pause, a server briefly considers its peers unreachable and rejects requests.
-  const failed = requests.filter(({ status, endNs }) => status !== "ok" && !(status === "fail" && wasPaused(inMs(endNs ?? 0n))));
+  const failed = requests.filter(
+    ({ status, endNs }) => status !== "ok" && !(status === "fail" && wasPaused(inMs(endNs ?? 0n))),
+  );
   run.count("requests meanwhile", requests.length);
   run.count("requests that failed", failed.length);
   for (const each of failed.slice(0, 5))
-    run.violation(`${each.op} of ${each.client} ended with ${each.status} after ${Math.round(tookMs(each))} ms`);
+    run.violation(
+      `${each.op} of ${each.client} ended with ${each.status} after ${Math.round(tookMs(each))} ms`,
+    );
 }
 
 function isWrite({ op }: Operation): boolean {
@@ -37,7 +41,9 @@ export function longestWriteMs(operations: readonly Operation[]): number {
 
 /** The longest time in which no write of any client succeeded. */
 export function longestPauseMs(operations: readonly Operation[], fromNs: bigint): number {
-  const ends = operations.filter(isWrite).map(({ endNs, startNs }) => (Number(endNs ?? startNs) - Number(fromNs)) / 1e6);
+  const ends = operations
+    .filter(isWrite)
+    .map(({ endNs, startNs }) => (Number(endNs ?? startNs) - Number(fromNs)) / 1e6);
   let last = 0;
   let most = 0;
   for (const end of ends.sort((a, b) => a - b)) {
@@ -50,7 +56,9 @@ export function longestPauseMs(operations: readonly Operation[], fromNs: bigint)
 /** The largest round trip between datacenters as their servers measure it now. */
 export async function roundTripMs({ cluster }: Run): Promise<number> {
   const alive = cluster.datacenters.filter((each) => cluster.pid(each, "server") !== null);
-  const each = await Promise.all(alive.map((at) => largestGaugeAt(cluster.api(at), "epoxy_peer_smoothed_round_trip_seconds")));
+  const each = await Promise.all(
+    alive.map((at) => largestGaugeAt(cluster.api(at), "epoxy_peer_smoothed_round_trip_seconds")),
+  );
   return 1000 * Math.max(0, ...each);
 }
 
@@ -58,7 +66,10 @@ export function pauseAllowedMs(roundTrip: number): number {
   return Math.round(pauseRoundTripsMax * roundTrip + pauseMsMax);
 }
 
-/** Records and checks the longest write outage since `startNs`. @param roundTrip measured beforehand, in milliseconds */
+/**
+ * Records and checks the longest write outage since `startNs`.
+ * @param roundTrip measured beforehand, in milliseconds
+ */
 export async function checkPause(
   run: Run,
   name: string,
@@ -68,12 +79,17 @@ export async function checkPause(
   await run.load.drain();
   const during = run.recorder.operations.filter(({ endNs }) => (endNs ?? 0n) >= startNs);
   const pauseMs = Math.round(longestPauseMs(during, startNs));
-  // A round trip includes the wait for a CPU, so it grows with the number of members that share the machine.
-  // test/sim/voters.test.ts checks the same bound in virtual time, where the round trip is fixed.
+  // A round trip includes the wait for a CPU, so it grows with the number of members that share the
+  // machine. test/sim/voters.test.ts checks the same bound in virtual time, where the round trip is
+  // fixed.
   const longerRoundTrip = Math.max(roundTrip, await roundTripMs(run));
   const allowedMs = pauseAllowedMs(longerRoundTrip);
   run.most(`${name}: longest write, ms`, Math.round(longestWriteMs(during)));
-  run.most(`${name}: largest round trip before or after, ms`, Math.round(longerRoundTrip * 10) / 10);
+  run.most(
+    `${name}: largest round trip before or after, ms`,
+    Math.round(longerRoundTrip * 10) / 10,
+  );
   run.most(`${name}: longest time without a write, ms`, pauseMs);
-  if (pauseMs > allowedMs) run.violation(`${name}: no write succeeded for ${pauseMs} ms, where ${allowedMs} are allowed`);
+  if (pauseMs > allowedMs)
+    run.violation(`${name}: no write succeeded for ${pauseMs} ms, where ${allowedMs} are allowed`);
 }

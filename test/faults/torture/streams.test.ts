@@ -29,7 +29,8 @@ test("streams pass through, close on a partition, and fall back to single messag
     );
     return arrives ? (posts > before ? "posted" : "streamed") : "lost";
   };
-  const until = (what: string) => eventually(`a message is ${what}`, 10_000, async () => (await send()) === what);
+  const until = (what: string) =>
+    eventually(`a message is ${what}`, 10_000, async () => (await send()) === what);
   await until("streamed");
   const observed: PeerRequest[] = [];
   links.observe((request) => observed.push(request));

@@ -6,7 +6,10 @@ import { fixedLimits } from "../../../protocol/limits.ts";
 import { decodeRequest, LATEST_VERSION } from "../../../protocol/wire/versioned.ts";
 import { openFrames, REQUEST } from "../../../server/peers/frames.ts";
 
-/** What happens to bytes between two datacenters. pass: they are delivered, after any bandwidth limit. */
+/**
+ * What happens to bytes between two datacenters. pass: they are delivered, after any bandwidth
+ * limit.
+ */
 export type Delivery = "pass" | "lost" | "cut";
 export type Carry = (from: number, to: number, bytes: number, sender: Duplex) => Promise<Delivery>;
 /** `ports`: of the servers of the datacenter, in the order in which they are tried. */
@@ -17,13 +20,22 @@ type Target = {
   readonly onMessage: (body: Buffer) => void;
 };
 
-/** Nothing was sent in that case, so another server can be tried without duplicating the message. */
+/**
+ * Nothing was sent in that case, so another server can be tried without duplicating the message.
+ */
 export function isRefused(error: NodeJS.ErrnoException): boolean {
   return error.code === "ECONNREFUSED";
 }
 
-/** TCP does not lose individual bytes, so after the first loss the connection stalls until the sender times out. */
-export function relayStream(incoming: IncomingMessage, near: Duplex, { to, ports: [port, ...others], deliver, onMessage }: Target): void {
+/**
+ * TCP does not lose individual bytes, so after the first loss the connection stalls until the
+ * sender times out.
+ */
+export function relayStream(
+  incoming: IncomingMessage,
+  near: Duplex,
+  { to, ports: [port, ...others], deliver, onMessage }: Target,
+): void {
   const { method = "POST", url = "/", headers } = incoming;
   const outgoing = request({ host: "127.0.0.1", port, method, path: url, headers });
   let from = 0;
@@ -33,7 +45,8 @@ export function relayStream(incoming: IncomingMessage, near: Duplex, { to, ports
   };
   for (const event of ["error", "close"]) near.on(event, end);
   outgoing.on("error", (error) => {
-    if (isRefused(error) && others.length > 0 && !near.destroyed) relayStream(incoming, near, { to, ports: others, deliver, onMessage });
+    if (isRefused(error) && others.length > 0 && !near.destroyed)
+      relayStream(incoming, near, { to, ports: others, deliver, onMessage });
     else end();
   });
   outgoing.once("response", end);
@@ -45,7 +58,8 @@ export function relayStream(incoming: IncomingMessage, near: Duplex, { to, ports
     const pass = (source: Duplex, target: Duplex, ends: () => readonly [number, number]) => {
       let before = Promise.resolve();
       let isStill = false;
-      // The sockets of an HTTP server stay half open, so the streams of a killed sender would never be closed.
+      // The sockets of an HTTP server stay half open, so the streams of a killed sender would never
+      // be closed.
       source.once("end", () => void before.then(end));
       source.on("data", (chunk: Buffer) => {
         if (source === near && from === 0) from = senderOf(chunk);
@@ -64,7 +78,10 @@ export function relayStream(incoming: IncomingMessage, near: Duplex, { to, ports
   outgoing.end();
 }
 
-/** Reads a copy of the stream. The relay lacks the key of a signed stream, so it finds no messages in one. */
+/**
+ * Reads a copy of the stream. The relay lacks the key of a signed stream, so it finds no messages
+ * in one.
+ */
 function copyMessages(near: Duplex, onMessage: Target["onMessage"]): void {
   const copy = new PassThrough();
   near.on("data", (chunk: Buffer) => void (copy.destroyed || copy.write(chunk)));
@@ -72,12 +89,16 @@ function copyMessages(near: Duplex, onMessage: Target["onMessage"]): void {
     socket: copy,
     key: null,
     contentBytesMax: fixedLimits.peerMessageBytesMax,
-    onFrame: ({ kind, content }) => void (kind === REQUEST && onMessage(content.subarray(content.indexOf("\n") + 1))),
+    onFrame: ({ kind, content }) =>
+      void (kind === REQUEST && onMessage(content.subarray(content.indexOf("\n") + 1))),
     onProtocolError() {},
   });
 }
 
-/** Returns 0 if no message begins here. The first chunk begins one, because the sender waits for the handshake's response. */
+/**
+ * Returns 0 if no message begins here. The first chunk begins one, because the sender waits for the
+ * handshake's response.
+ */
 function senderOf(chunk: Buffer): number {
   try {
     const content = chunk.subarray(12, 12 + chunk.readUInt32BE(0));

@@ -1,4 +1,7 @@
-/** An emulated power loss keeps what the settings of deploy/ have acknowledged, and loses what weaker settings had not synced. */
+/**
+ * An emulated power loss keeps what the settings of deploy/ have acknowledged, and loses what
+ * weaker settings had not synced.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,7 +12,13 @@ import { Redis } from "ioredis";
 import { startPostgres } from "../../support/postgres.ts";
 import { alterSystem, sql, sqlValue } from "../../support/postgres-admin.ts";
 import { startRedis } from "../../support/redis.ts";
-import { compileSynced, lacksCompiler, slowSync, truncateToSynced, undoUnsyncedWal } from "./disk/synced.ts";
+import {
+  compileSynced,
+  lacksCompiler,
+  slowSync,
+  truncateToSynced,
+  undoUnsyncedWal,
+} from "./disk/synced.ts";
 
 const lacking = lacksCompiler();
 
@@ -22,7 +31,9 @@ function preload(t): void {
   t.after(() => delete process.env["LD_PRELOAD"]);
 }
 
-test("a WAL without its unsynced writes keeps every commit, unless fsync is off", { skip }, async (t) => {
+test("a WAL without its unsynced writes keeps every commit, unless fsync is off", {
+  skip,
+}, async (t) => {
   preload(t);
   // With fsync off, no table page may reach its file before the kill.
   const server = await startPostgres({ settings: { autovacuum: "off", bgwriter_lru_maxpages: 0 } });
@@ -63,7 +74,8 @@ test("a log truncated to its last sync", { skip }, async (t) => {
   assert.equal((await second.keys("always/*")).length, 50);
 
   await second.config("SET", "appendfsync", "everysec");
-  // The sync that is due waits until the kill has come, so that what follows it is written and not synced.
+  // The sync that is due waits until the kill has come, so that what follows it is written and not
+  // synced.
   slowSync(redis.folder, 60_000);
   await second.set("everysec/1", "x");
   await sleep(1_500);

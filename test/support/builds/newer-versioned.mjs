@@ -1,5 +1,5 @@
-// protocol/wire/versioned for a build with a wire version 2: the byte 2, followed by the bytes of version 1 in scrambled form, so that
-// neither version can be decoded as the other.
+// protocol/wire/versioned for a build with a wire version 2: the byte 2, followed by the bytes of
+// version 1 in scrambled form, so that neither version can be decoded as the other.
 import { EpoxyError, MalformedError } from "../errors.EXTENSION";
 import { codecV1 } from "./v1-map.EXTENSION";
 
@@ -41,7 +41,9 @@ export const encodeReply = (version, envelope) => codecOf(version).encodeReply(e
 function codecOf(version) {
   const codec = codecs.get(version);
   if (codec === undefined)
-    throw new EpoxyError("unsupportedVersion", `version ${version} is not known here`, { versions: SUPPORTED_VERSIONS });
+    throw new EpoxyError("unsupportedVersion", `version ${version} is not known here`, {
+      versions: SUPPORTED_VERSIONS,
+    });
   return codec;
 }
 
@@ -51,6 +53,7 @@ function countMessage(what, version) {
 }
 if (process.env.EPOXY_TEST_BUILDS !== undefined) {
   const { writeFileSync } = await import("node:fs");
-  const save = () => writeFileSync(`${process.env.EPOXY_TEST_BUILDS}.${process.pid}`, JSON.stringify(counts));
+  const save = () =>
+    writeFileSync(`${process.env.EPOXY_TEST_BUILDS}.${process.pid}`, JSON.stringify(counts));
   setInterval(save, 200).unref();
 }

@@ -1,5 +1,7 @@
-// A newer build for tests, loaded by `node --import` before a server: its wire version 2 has other bytes than version 1, which it
-// speaks as well, and it knows one more format of the cluster. Only datacenters named in the file $EPOXY_TEST_BUILDS are of this build; it is read at each start of a process.
+// A newer build for tests, loaded by `node --import` before a server: its wire version 2 has other
+// bytes than version 1, which it speaks as well, and it knows one more format of the cluster. Only
+// datacenters named in the file $EPOXY_TEST_BUILDS are of this build; it is read at each start of a
+// process.
 import { readFileSync } from "node:fs";
 import { register } from "node:module";
 

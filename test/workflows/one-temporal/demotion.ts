@@ -11,13 +11,16 @@ const epochs = ({ cluster }: Run) => cluster.chain.map(({ voters }) => voters.jo
 function untilWaiting({ now }: Run, count: number): Promise<unknown> {
   return until(
     `${count} voters wait`,
-    async () => (await now()).replicas.filter(({ stage }) => /^keeps its vote/.test(stage)).length === count,
+    async () =>
+      (await now()).replicas.filter(({ stage }) => /^keeps its vote/.test(stage)).length === count,
   );
 }
 
 async function requestSwap(run: Run): Promise<number> {
   for (const id of [4, 5]) run.cluster.down.add(newMember(id).peerUrl);
-  const { generation } = await run.update("setReplicas", { replicas: [newMember(1), learner(2), learner(3), newMember(4), newMember(5)] });
+  const { generation } = await run.update("setReplicas", {
+    replicas: [newMember(1), learner(2), learner(3), newMember(4), newMember(5)],
+  });
   await untilWaiting(run, 2);
   return generation;
 }
@@ -35,7 +38,11 @@ describe("1a: promote before demoting", () => {
     withCoordinator([1, 2, 3], "swap", {}, async (run) => {
       // A former voter's health check must find its own store.
       for (const { id, peerUrl, incarnation } of run.cluster.members.members)
-        run.cluster.stores.set(peerUrl, { clusterId: run.cluster.clusterId, replica: id, incarnation });
+        run.cluster.stores.set(peerUrl, {
+          clusterId: run.cluster.clusterId,
+          replica: id,
+          incarnation,
+        });
       const generation = await requestSwap(run);
       run.cluster.down.delete(newMember(4).peerUrl);
       await until("one has stepped down", () => run.cluster.chain.length >= 3);
@@ -47,7 +54,9 @@ describe("1a: promote before demoting", () => {
   test("a cancel leaves all the old voters", () =>
     withCoordinator([1, 2, 3], "swap-cancelled", {}, async (run) => {
       const { members } = run.cluster.members;
-      const { generation } = await run.update("cancelReconfiguration", { generation: await requestSwap(run) });
+      const { generation } = await run.update("cancelReconfiguration", {
+        generation: await requestSwap(run),
+      });
       await run.settled(generation);
       assert.deepEqual([epochs(run), run.cluster.members.members], [["1,2,3"], members]);
     }));
@@ -80,7 +89,10 @@ describe("1a: promote before demoting", () => {
       run.cluster.voterChangesAway = Number.POSITIVE_INFINITY;
       run.cluster.down.add(newMember(4).peerUrl);
       await run.update("removeReplica", { id: 3 });
-      await until("it tries to step down", async () => (await run.now()).replicas[0]?.error != null);
+      await until(
+        "it tries to step down",
+        async () => (await run.now()).replicas[0]?.error != null,
+      );
       const { generation } = await run.update("addReplica", newMember(4));
       await untilWaiting(run, 1);
       run.cluster.voterChangesAway = 0;

@@ -18,7 +18,10 @@ function textsIn(value: unknown, depth = 2): string[] {
     return Object.entries(value).flatMap((entry) => entry.flatMap((one) => textsIn(one, depth)));
   if (typeof value !== "string") return [];
   const inside = depth === 0 ? [] : (value.match(/[\w+/-]{8,}/g) ?? []);
-  return [value, ...inside.flatMap((part) => textsIn(Buffer.from(part, "base64").toString("latin1"), depth - 1))];
+  return [
+    value,
+    ...inside.flatMap((part) => textsIn(Buffer.from(part, "base64").toString("latin1"), depth - 1)),
+  ];
 }
 
 test("a snapshot transfer leaves no name of a key in heartbeats or in the history", async (t) => {
@@ -27,7 +30,9 @@ test("a snapshot transfer leaves no name of a key in heartbeats or in the histor
   await cluster.begin();
   for (let i = 0; i < 30; i++) {
     const commands = [set(`patients/jane.doe.${i}`, "her-value")];
-    await cluster.replica(1).propose({ commands, idempotencyKey: `bill-of-jane.doe-${i}`, timeoutMs: 5_000 });
+    await cluster
+      .replica(1)
+      .propose({ commands, idempotencyKey: `bill-of-jane.doe-${i}`, timeoutMs: 5_000 });
   }
   await cluster.join(2);
   Object.assign(cluster.limits, { snapshotPageEntries: 4, snapshotPagesTogether: 3 });
@@ -46,20 +51,35 @@ test("a snapshot transfer leaves no name of a key in heartbeats or in the histor
     connection: temporal.nativeConnection,
     taskQueue,
     workflowBundle: await workflowBundle(),
-    // Each page is a result of its own: otherwise only a transfer of more than a minute leaves a cursor in the history.
-    activities: { ...activities, learn: (input: Parameters<typeof activities.learn>[0]) => activities.learn({ ...input, chunkMs: 0 }) },
+    // Each page is a result of its own: otherwise only a transfer of more than a minute leaves a
+    // cursor in the history.
+    activities: {
+      ...activities,
+      learn: (input: Parameters<typeof activities.learn>[0]) =>
+        activities.learn({ ...input, chunkMs: 0 }),
+    },
     shutdownGraceTime: 0,
     debugMode: true,
     dataConverter: { payloadCodecs: [codec] },
   });
   await worker.runUntil(async () => {
     const workflowId = messages.replicaWorkflowId("names", 2);
-    const handle = await temporal.client.workflow.start("replica", { taskQueue, workflowId, args: [{ cluster: "names", id: 2 }] });
+    const handle = await temporal.client.workflow.start("replica", {
+      taskQueue,
+      workflowId,
+      args: [{ cluster: "names", id: 2 }],
+    });
     await handle.signal(messages.beginLearning, { learnId: "a", sources: [1 as ReplicaId] });
-    await until("it has its snapshot", async () => (await handle.query(messages.progress)).stage === "joined");
+    await until(
+      "it has its snapshot",
+      async () => (await handle.query(messages.progress)).stage === "joined",
+    );
     const { events } = await handle.fetchHistory();
     const texts = textsIn([events, given]);
-    assert.ok(texts.filter((text) => text.startsWith('{"copy":')).length > 20, "the cursors are among them, decoded");
+    assert.ok(
+      texts.filter((text) => text.startsWith('{"copy":')).length > 20,
+      "the cursors are among them, decoded",
+    );
     assert.deepEqual(
       texts.filter((text) => /jane|her-value/.test(text)),
       [],

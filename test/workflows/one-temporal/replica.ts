@@ -21,21 +21,35 @@ import { createFakeCluster, fakeReplica, newMember } from "../support/cluster.ts
 import { temporal } from "../support/coordinator.ts";
 import { recordHistory } from "../support/temporal.ts";
 
-/** A worker that has just started is waited for by the server, but on a busy machine not for long enough. Nothing was sent by then. */
+/**
+ * A worker that has just started is waited for by the server, but on a busy machine not for long
+ * enough. Nothing was sent by then.
+ */
 async function onceRequested<T>(change: () => Promise<T>): Promise<T> {
   const deadline = Date.now() + hangTimeoutMs;
   for (;;) {
     try {
       return await change();
     } catch (error) {
-      if (!(error instanceof EpoxyError && error.code === "coordinatorUnreachable") || Date.now() > deadline) throw error;
+      if (
+        !(error instanceof EpoxyError && error.code === "coordinatorUnreachable") ||
+        Date.now() > deadline
+      )
+        throw error;
     }
   }
 }
 
 /** A learner whose sources hold `pages` pages each. Those in `down` do not respond. */
 function learner(pages: number) {
-  const seen = { down: new Set<number>(), silentMs: 0, calls: [] as string[], failed: 0, reports: [] as string[], pageMs: 0 };
+  const seen = {
+    down: new Set<number>(),
+    silentMs: 0,
+    calls: [] as string[],
+    failed: 0,
+    reports: [] as string[],
+    pageMs: 0,
+  };
   const offered: Partial<Replica> = {
     report: () => ({ self: 4 }) as ReturnType<Replica["report"]>,
     async learnPage({ source, cursor }) {
@@ -61,16 +75,28 @@ describe("replica workflow, through this datacenter's server and worker", () => 
   async function withDatacenter(
     name: string,
     replica: Replica,
-    body: (dc: { start(): Promise<void>; stop(): Promise<void>; temporal: ReturnType<typeof createTemporal> }) => Promise<void>,
+    body: (dc: {
+      start(): Promise<void>;
+      stop(): Promise<void>;
+      temporal: ReturnType<typeof createTemporal>;
+    }) => Promise<void>,
   ) {
-    const settings = { cluster: name, address: temporal.address, namespace: temporal.namespace ?? "default" };
+    const settings = {
+      cluster: name,
+      address: temporal.address,
+      namespace: temporal.namespace ?? "default",
+    };
     const self = () => replica.report().self;
-    const ownTerm = async () => ((await replica.changeMembers(() => null, hangTimeoutMs)).coordinator === self() ? 0 : null);
+    const ownTerm = async () =>
+      (await replica.changeMembers(() => null, hangTimeoutMs)).coordinator === self() ? 0 : null;
     const server = createTemporal({ settings, self, clusterId: () => "c1", ownTerm, log });
     let running: { readonly ends: AbortController; readonly done: Promise<void> } | null = null;
     const start = async () => {
       const ends = new AbortController();
-      running = { ends, done: startWorker({ settings, replica, log, signal: ends.signal, shutdownGraceMs: 100 }) };
+      running = {
+        ends,
+        done: startWorker({ settings, replica, log, signal: ends.signal, shutdownGraceMs: 100 }),
+      };
     };
     const stop = async () => {
       running?.ends.abort();
@@ -79,7 +105,11 @@ describe("replica workflow, through this datacenter's server and worker", () => 
     try {
       await start();
       await body({ start, stop, temporal: server });
-      await recordHistory(temporal, `replica-${name}`, messages.replicaWorkflowId(name, self() ?? 0));
+      await recordHistory(
+        temporal,
+        `replica-${name}`,
+        messages.replicaWorkflowId(name, self() ?? 0),
+      );
     } finally {
       await stop();
       await server.close();
@@ -98,8 +128,13 @@ describe("replica workflow, through this datacenter's server and worker", () => 
       await server.workflows.beginLearning({ learnId: "b", sources: [2] as never });
       await until("learned again", () => seen.reports.length === 3);
       assert.deepEqual(seen.calls.slice(3), ["2:", "2:1", "2:2"]);
-      const progress = await temporal.client.workflow.getHandle(messages.replicaWorkflowId("learn", 4)).query(messages.progress);
-      assert.deepEqual([progress.stage, progress.copied, progress.lag, progress.source], ["joined", 300, 3, 2]);
+      const progress = await temporal.client.workflow
+        .getHandle(messages.replicaWorkflowId("learn", 4))
+        .query(messages.progress);
+      assert.deepEqual(
+        [progress.stage, progress.copied, progress.lag, progress.source],
+        ["joined", 300, 3, 2],
+      );
     });
   });
 
@@ -137,12 +172,16 @@ describe("replica workflow, through this datacenter's server and worker", () => 
         taskQueue: messages.taskQueueName("stuck", 4),
         args: [{ cluster: "stuck", id: 4, timing: { historyEventsMax } }],
       });
-      const request = (source: number) => server.workflows.beginLearning({ learnId: "a", sources: [source] as never });
+      const request = (source: number) =>
+        server.workflows.beginLearning({ learnId: "a", sources: [source] as never });
       await request(1);
       await until("the transfer fails", () => seen.failed > 0);
       await Promise.all(Array.from({ length: historyEventsMax }, () => request(1)));
       const first = temporal.client.workflow.getHandle(workflowId, firstExecutionRunId);
-      await until("it has continued as new", async () => (await first.describe()).status.name === "CONTINUED_AS_NEW");
+      await until(
+        "it has continued as new",
+        async () => (await first.describe()).status.name === "CONTINUED_AS_NEW",
+      );
       await recordHistory(temporal, "replica-continued", workflowId, firstExecutionRunId);
       await request(2);
       await until("reported", () => seen.reports.length > 0);
@@ -154,7 +193,9 @@ describe("replica workflow, through this datacenter's server and worker", () => 
     const { seen, replica } = learner(3);
     await withDatacenter("wrong-shapes", replica, async ({ temporal: server }) => {
       await server.workflows.beginLearning({ learnId: "a", sources: [1] as never });
-      const handle = temporal.client.workflow.getHandle(messages.replicaWorkflowId("wrong-shapes", 4));
+      const handle = temporal.client.workflow.getHandle(
+        messages.replicaWorkflowId("wrong-shapes", 4),
+      );
       for (const name of ["beginLearning", "abortLearning", "configChanged"])
         for (const args of [[], [null]]) await handle.signal(name, ...args);
       await handle.signal("beginLearning", { learnId: "b" });
@@ -173,7 +214,10 @@ describe("replica workflow, through this datacenter's server and worker", () => 
       const before = seen.calls.length;
       await start();
       await until("reported", () => seen.reports.length === 1);
-      assert.ok(seen.calls.length - before < 60, `${seen.calls.length - before} pages were fetched by the second worker`);
+      assert.ok(
+        seen.calls.length - before < 60,
+        `${seen.calls.length - before} pages were fetched by the second worker`,
+      );
     });
   });
 
@@ -203,19 +247,38 @@ describe("replica workflow, through this datacenter's server and worker", () => 
     const cluster = createFakeCluster([1]);
     await withDatacenter("idle", fakeReplica(cluster, 1), async ({ temporal: server }) => {
       cluster.onLearn = (id, learnId) =>
-        void server.workflows.replicaStatusChanged({ id: id as never, status: "learning", epoch: 1, learnId });
+        void server.workflows.replicaStatusChanged({
+          id: id as never,
+          status: "learning",
+          epoch: 1,
+          learnId,
+        });
       assert.equal(await server.reconfiguration(), null);
       await server.ensureWorkflows({ self: 1 as never, members: { coordinator: 1 as never } });
-      const { generation } = await onceRequested(() => server.workflows.coordinatorUpdate("addReplica", newMember(2)));
+      const { generation } = await onceRequested(() =>
+        server.workflows.coordinatorUpdate("addReplica", newMember(2)),
+      );
       assert.equal(generation, 1);
       const code = (error: unknown) => (error instanceof EpoxyError ? error.code : error);
-      assert.equal(await server.workflows.coordinatorUpdate("removeReplica", { id: 9 }).catch(code), "notFound");
       assert.equal(
-        await server.workflows.coordinatorUpdate("setReplicas", { replicas: [], expectedGeneration: 7 }).catch(code),
+        await server.workflows.coordinatorUpdate("removeReplica", { id: 9 }).catch(code),
+        "notFound",
+      );
+      assert.equal(
+        await server.workflows
+          .coordinatorUpdate("setReplicas", { replicas: [], expectedGeneration: 7 })
+          .catch(code),
         "generationMismatch",
       );
-      assert.equal(await server.workflows.coordinatorUpdate("noSuchUpdate", {}).catch(code), "badRequest");
-      await until("settled", async () => (await server.reconfiguration())?.phase === "settled" && cluster.voters().length === 2);
+      assert.equal(
+        await server.workflows.coordinatorUpdate("noSuchUpdate", {}).catch(code),
+        "badRequest",
+      );
+      await until(
+        "settled",
+        async () =>
+          (await server.reconfiguration())?.phase === "settled" && cluster.voters().length === 2,
+      );
     });
   });
 
@@ -224,14 +287,28 @@ describe("replica workflow, through this datacenter's server and worker", () => 
     cluster.down.add(newMember(4).peerUrl);
     await withDatacenter("ended", fakeReplica(cluster, 1), async ({ temporal: server }) => {
       cluster.onLearn = (id, learnId) =>
-        void server.workflows.replicaStatusChanged({ id: id as never, status: "learning", epoch: 1, learnId });
+        void server.workflows.replicaStatusChanged({
+          id: id as never,
+          status: "learning",
+          epoch: 1,
+          learnId,
+        });
       await server.ensureWorkflows({ self: 1 as never, members: { coordinator: 1 as never } });
-      await onceRequested(() => server.workflows.coordinatorUpdate("replaceReplica", { id: 3, by: newMember(4) }));
+      await onceRequested(() =>
+        server.workflows.coordinatorUpdate("replaceReplica", { id: 3, by: newMember(4) }),
+      );
       const run = () => temporal.client.workflow.getHandle(messages.coordinatorWorkflowId("ended"));
-      await until("3 waits for 4", async () => (await run().query(messages.reconfiguration)).detail.includes("waits until dc-4"));
-      await until("the health check of 4 fails", async () => (await server.reconfiguration())?.steps?.some(({ error }) => error !== null));
+      await until("3 waits for 4", async () =>
+        (await run().query(messages.reconfiguration)).detail.includes("waits until dc-4"),
+      );
+      await until("the health check of 4 fails", async () =>
+        (await server.reconfiguration())?.steps?.some(({ error }) => error !== null),
+      );
       const { steps, replicas, detail } = await run().query(messages.reconfiguration);
-      assert.deepEqual(Object.fromEntries(steps.map(({ name, code }) => [name, code])), { "dc-3": "waiting", "dc-4": "healthCheck" });
+      assert.deepEqual(Object.fromEntries(steps.map(({ name, code }) => [name, code])), {
+        "dc-3": "waiting",
+        "dc-4": "healthCheck",
+      });
       assert.equal(detailLine(steps), detail);
       assert.equal(replicas.find(({ name }) => name === "dc-4")?.errorCode, "PeerUnreachable");
       const end = () => run().terminate("by hand");
@@ -243,7 +320,9 @@ describe("replica workflow, through this datacenter's server and worker", () => 
         "another one may coordinate",
       );
       // Without a quorum the next one cannot even read the cluster, and is ended, too.
-      await assert.rejects(server.workflows.coordinatorUpdate("cancelReconfiguration", {}), { code: "outcomeUnknown" });
+      await assert.rejects(server.workflows.coordinatorUpdate("cancelReconfiguration", {}), {
+        code: "outcomeUnknown",
+      });
       await end();
       cluster.down.clear();
       cluster.down.add(newMember(4).peerUrl);
@@ -259,7 +338,8 @@ describe("replica workflow, through this datacenter's server and worker", () => 
     const name = "shared";
     const cluster = createFakeCluster([1, 2]);
     const workflowId = messages.coordinatorWorkflowId(name);
-    const taskQueue = async () => (await temporal.client.workflow.getHandle(workflowId).describe()).taskQueue;
+    const taskQueue = async () =>
+      (await temporal.client.workflow.getHandle(workflowId).describe()).taskQueue;
     // Datacenter 1 is lost with its worker: its run never ends by itself.
     await temporal.client.workflow.start("coordinator", {
       workflowId,
@@ -269,18 +349,27 @@ describe("replica workflow, through this datacenter's server and worker", () => 
     await withDatacenter(name, fakeReplica(cluster, 2), async ({ temporal: server }) => {
       const believed = { self: 2 as never, members: { coordinator: 2 as never } };
       await server.ensureWorkflows(believed);
-      assert.equal(await taskQueue(), messages.taskQueueName(name, 1), "what one datacenter believes ends nobody's run");
+      assert.equal(
+        await taskQueue(),
+        messages.taskQueueName(name, 1),
+        "what one datacenter believes ends nobody's run",
+      );
       cluster.members = { ...cluster.members, coordinator: 2 as never };
       await server.ensureWorkflows(believed);
       assert.equal(await taskQueue(), messages.taskQueueName(name, 2));
       await onceRequested(() => server.workflows.coordinatorUpdate("removeReplica", { id: 1 }));
-      await until("1 is removed", async () => cluster.voters().join() === "2" && cluster.members.removed.join() === "1");
+      await until(
+        "1 is removed",
+        async () => cluster.voters().join() === "2" && cluster.members.removed.join() === "1",
+      );
     });
   });
 });
 
 /** Silent: that an activity fails is what some tests are about. */
-function environment(info: ConstructorParameters<typeof MockActivityEnvironment>[0] = {}): MockActivityEnvironment {
+function environment(
+  info: ConstructorParameters<typeof MockActivityEnvironment>[0] = {},
+): MockActivityEnvironment {
   return new MockActivityEnvironment(info, { logger: new DefaultLogger("ERROR", () => undefined) });
 }
 
@@ -294,20 +383,33 @@ describe("activities", () => {
   });
 
   test("a voter's store is not taken for another one", async () => {
-    const { registerIncarnation } = createActivities({ replica: fakeReplica(createFakeCluster([1, 2, 3]), 1), log });
-    await assert.rejects(environment().run(registerIncarnation, { id: 2, incarnation: "other" }), /has voted with another store/);
+    const { registerIncarnation } = createActivities({
+      replica: fakeReplica(createFakeCluster([1, 2, 3]), 1),
+      log,
+    });
+    await assert.rejects(
+      environment().run(registerIncarnation, { id: 2, incarnation: "other" }),
+      /has voted with another store/,
+    );
   });
 
   test("learn resumes where the heartbeat says", async () => {
     const { seen, replica } = learner(5);
     const { learn } = createActivities({ replica, log });
     const context = environment({ heartbeatDetails: { source: 2, cursor: "3", copied: 300 } });
-    const result = (await context.run(learn, { learnId: "a", sources: [1, 2], from: null, chunkMs: 60_000 })) as TransferResult;
+    const result = (await context.run(learn, {
+      learnId: "a",
+      sources: [1, 2],
+      from: null,
+      chunkMs: 60_000,
+    })) as TransferResult;
     assert.deepEqual(seen.calls, ["2:3", "2:4"]);
     assert.deepEqual([result.done, result.copied], [true, 500]);
   });
 
-  test("learn fails over to the next source, and the transfer restarts", { timeout: scaled(10_000) }, async () => {
+  test("learn fails over to the next source, and the transfer restarts", {
+    timeout: scaled(10_000),
+  }, async () => {
     const { seen, replica } = learner(2);
     seen.down.add(1);
     const { learn } = createActivities({ replica, log });
@@ -362,7 +464,10 @@ describe("activities", () => {
     const cluster = createFakeCluster([1, 2]);
     const { admitMember } = createActivities({ replica: fakeReplica(cluster, 1), log });
     const input = { member: { ...newMember(2), voter: true }, incarnation: "x" };
-    const ids = [await environment().run(admitMember, input), await environment().run(admitMember, input)].map((a) => (a as Admitted).id);
+    const ids = [
+      await environment().run(admitMember, input),
+      await environment().run(admitMember, input),
+    ].map((a) => (a as Admitted).id);
     assert.deepEqual(ids, [3, 3]);
     assert.deepEqual(
       cluster.members.members.map(({ incarnation }) => incarnation),
@@ -373,14 +478,20 @@ describe("activities", () => {
   test("only the coordinator's datacenter changes members", async () => {
     const cluster = createFakeCluster([1, 2]);
     const { dropMember } = createActivities({ replica: fakeReplica(cluster, 2), log });
-    await assert.rejects(() => environment().run(dropMember, { id: 5 }), { type: "notCoordinator", nonRetryable: true });
+    await assert.rejects(() => environment().run(dropMember, { id: 5 }), {
+      type: "notCoordinator",
+      nonRetryable: true,
+    });
   });
 
   test("a change of voters decided upon an outdated epoch does nothing", async () => {
     const cluster = createFakeCluster([1, 2, 3]);
     cluster.chain.push({ epoch: 2, voters: [1, 2] });
     const { changeVoters } = createActivities({ replica: fakeReplica(cluster, 1), log });
-    const view = (await environment().run(changeVoters, { epoch: 1, voters: [1, 2, 3, 4] })) as ClusterView;
+    const view = (await environment().run(changeVoters, {
+      epoch: 1,
+      voters: [1, 2, 3, 4],
+    })) as ClusterView;
     assert.deepEqual([view.epoch, view.voters], [2, [1, 2]]);
   });
 });

@@ -3,7 +3,9 @@ import type { SignalDefinition, UpdateDefinition } from "@temporalio/common";
 import { defineSignal, defineUpdate } from "@temporalio/workflow";
 import type { Accepted, ChangeName, Changes } from "../../../workflows/messages.ts";
 
-export function changeUpdate<N extends ChangeName>(name: N): UpdateDefinition<Accepted, [Changes[N]]> {
+export function changeUpdate<N extends ChangeName>(
+  name: N,
+): UpdateDefinition<Accepted, [Changes[N]]> {
   return defineUpdate<Accepted, [Changes[N]]>(name);
 }
 

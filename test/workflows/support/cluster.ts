@@ -1,6 +1,7 @@
 /**
- * A cluster as activities see it, in memory: datacenters that can be unreachable, a members key and a chain of voters. It stands where
- * `Replica` stands, so the real activities and the real workflows run; consensus itself has its own tests.
+ * A cluster as activities see it, in memory: datacenters that can be unreachable, a members key and
+ * a chain of voters. It stands where `Replica` stands, so the real activities and the real
+ * workflows run; consensus itself has its own tests.
  */
 import type { Replica, ReplicaReport } from "../../../proposals/api.ts";
 import { PeerUnreachable } from "../../../proposals/ports.ts";
@@ -26,10 +27,17 @@ export type FakeCluster = {
   beforeChange?: (next: Members) => Promise<void>;
   /** Milliseconds that a change of voters takes. */
   changeMs: number;
-  /** The number of changes of voters that are refused because too few of the next voters are reachable yet. */
+  /**
+   * The number of changes of voters that are refused because too few of the next voters are
+   * reachable yet.
+   */
   voterChangesAway: number;
   /** The datacenters that got BeginLearning, in order. */
-  readonly learning: { readonly id: number; readonly learnId: string; readonly sources: readonly number[] }[];
+  readonly learning: {
+    readonly id: number;
+    readonly learnId: string;
+    readonly sources: readonly number[];
+  }[];
   readonly forwarded: { readonly name: string; readonly argument: unknown }[];
   onLearn: ((id: number, learnId: string) => void) | null;
   voters(): readonly number[];
@@ -62,11 +70,21 @@ export function createFakeCluster(ids: readonly number[]): FakeCluster {
 }
 
 export function newMember(id: number): { name: string; peerUrl: string; apiUrl: string } {
-  return { name: `dc-${id}`, peerUrl: `http://10.0.0.${id}:7111`, apiUrl: `http://10.0.0.${id}:7110` };
+  return {
+    name: `dc-${id}`,
+    peerUrl: `http://10.0.0.${id}:7111`,
+    apiUrl: `http://10.0.0.${id}:7110`,
+  };
 }
 
 function fakeMember(id: number): Member {
-  return { ...newMember(id), id: id as ReplicaId, voter: true, incarnation: `store-${id}`, leaving: false };
+  return {
+    ...newMember(id),
+    id: id as ReplicaId,
+    voter: true,
+    incarnation: `store-${id}`,
+    leaving: false,
+  };
 }
 
 /** The replica of datacenter `self` in this cluster. */
@@ -74,7 +92,10 @@ export function fakeReplica(cluster: FakeCluster, self: number): Replica {
   const quorum = () => {
     const alive = cluster.voters().filter((id) => !cluster.down.has(newMember(id).peerUrl));
     if (alive.length <= cluster.voters().length / 2)
-      throw new EpoxyError("noQuorum", `${alive.length} of ${cluster.voters().length} voters answer; no quorum`);
+      throw new EpoxyError(
+        "noQuorum",
+        `${alive.length} of ${cluster.voters().length} voters answer; no quorum`,
+      );
   };
   const reachable = (url: string) => {
     if (cluster.down.has(url)) throw new PeerUnreachable(`connect ECONNREFUSED ${url}`);
@@ -96,7 +117,8 @@ export function fakeReplica(cluster: FakeCluster, self: number): Replica {
     chain: async () => [...cluster.chain] as unknown as readonly ChainLink[],
     async changeMembers(change) {
       quorum();
-      if (cluster.consensusMs > 0) await new Promise((resolve) => setTimeout(resolve, cluster.consensusMs));
+      if (cluster.consensusMs > 0)
+        await new Promise((resolve) => setTimeout(resolve, cluster.consensusMs));
       await cluster.beforeChange?.(change(cluster.members) ?? cluster.members);
       // Through its text, as the replicas have it: what they cannot read is no members key.
       cluster.members = decodeMembers(encodeMembers(change(cluster.members) ?? cluster.members));
@@ -113,12 +135,17 @@ export function fakeReplica(cluster: FakeCluster, self: number): Replica {
         await new Promise((resolve) => setTimeout(resolve, cluster.changeMs / 4));
         if (signal?.aborted) throw new EpoxyError("noQuorum", "given up");
       }
-      if (JSON.stringify(cluster.voters()) !== JSON.stringify(voters)) cluster.chain.push({ epoch: cluster.chain.length + 1, voters });
+      if (JSON.stringify(cluster.voters()) !== JSON.stringify(voters))
+        cluster.chain.push({ epoch: cluster.chain.length + 1, voters });
       return cluster.chain.length as Epoch;
     },
     async healthCheck(url) {
       reachable(url);
-      const store = cluster.stores.get(url) ?? { clusterId: "", replica: 0, incarnation: `store-at-${url}` };
+      const store = cluster.stores.get(url) ?? {
+        clusterId: "",
+        replica: 0,
+        incarnation: `store-at-${url}`,
+      };
       return { ...store, replica: store.replica as ReplicaId, status: "joining", build: "test" };
     },
     async requestLearning({ id, url, learnId, sources }) {
@@ -133,7 +160,11 @@ export function fakeReplica(cluster: FakeCluster, self: number): Replica {
       else cluster.onLearn?.(id, learnId);
     },
     async cancelLearning({ id }) {
-      if (cluster.withoutTemporal.has(id)) throw new EpoxyError("internal", "this replica could not handle the request; its log says why");
+      if (cluster.withoutTemporal.has(id))
+        throw new EpoxyError(
+          "internal",
+          "this replica could not handle the request; its log says why",
+        );
     },
     async coordinatorRequest(name, argument) {
       cluster.forwarded.push({ name, argument });

@@ -1,4 +1,7 @@
-/** A coordinator workflow in a real Temporal, one for all tests of the process, with the real activities over a cluster in memory. */
+/**
+ * A coordinator workflow in a real Temporal, one for all tests of the process, with the real
+ * activities over a cluster in memory.
+ */
 import assert from "node:assert/strict";
 import { after, before } from "node:test";
 import { type WorkflowHandle, WorkflowUpdateFailedError } from "@temporalio/client";
@@ -39,12 +42,18 @@ export type Run = {
   readonly cluster: FakeCluster;
   readonly name: string;
   readonly handle: WorkflowHandle<typeof coordinator>;
-  update<N extends messages.ChangeName>(name: N, argument: messages.Changes[N]): Promise<messages.Accepted>;
+  update<N extends messages.ChangeName>(
+    name: N,
+    argument: messages.Changes[N],
+  ): Promise<messages.Accepted>;
   settled(generation: number): Promise<void>;
   now(): Promise<messages.Reconfiguration>;
 };
 
-/** One coordinator with its worker over `ids`, ended when `body` is. Its history is kept as `shape` when RECORD_HISTORIES is set. */
+/**
+ * One coordinator with its worker over `ids`, ended when `body` is. Its history is kept as `shape`
+ * when RECORD_HISTORIES is set.
+ */
 export async function withCoordinator(
   ids: readonly number[],
   shape: string,
@@ -59,14 +68,22 @@ export async function withCoordinator(
     connection: temporal.nativeConnection,
     taskQueue,
     workflowBundle: bundle,
-    activities: createActivities({ replica: fakeReplica(cluster, cluster.members.coordinator), log }),
+    activities: createActivities({
+      replica: fakeReplica(cluster, cluster.members.coordinator),
+      log,
+    }),
     shutdownGraceTime: 0,
-    // Runs the workflows in this thread. Another thread for each worker would take most of the time of these tests.
+    // Runs the workflows in this thread. Another thread for each worker would take most of the time
+    // of these tests.
     debugMode: true,
     maxHeartbeatThrottleInterval: 50,
     ...(codec && { dataConverter: { payloadCodecs: [codec] } }),
   });
-  const input: messages.CoordinatorInput = { cluster: name, datacenter: 1, timing: { ...TIMING, ...timing } };
+  const input: messages.CoordinatorInput = {
+    cluster: name,
+    datacenter: 1,
+    timing: { ...TIMING, ...timing },
+  };
   await worker.runUntil(async () => {
     const started = await temporal.client.workflow.start<typeof coordinator>("coordinator", {
       taskQueue,
@@ -75,11 +92,19 @@ export async function withCoordinator(
     });
     // Without its run id: it goes on under new ones.
     const handle = temporal.client.workflow.getHandle<typeof coordinator>(started.workflowId);
-    cluster.onLearn = (id, learnId) => void handle.signal(messages.replicaStatusChanged, { id, status: "learning", epoch: 1, learnId });
+    cluster.onLearn = (id, learnId) =>
+      void handle.signal(messages.replicaStatusChanged, {
+        id,
+        status: "learning",
+        epoch: 1,
+        learnId,
+      });
     const now = () => handle.query(messages.reconfiguration);
     const settled = async (generation: number) => {
-      const wait = () => handle.executeUpdate(messages.awaitSettled, { args: [{ generation, ms: hangTimeoutMs }] });
-      // A run that ends responds at once, or drops the update. Then the client retries with the next run.
+      const wait = () =>
+        handle.executeUpdate(messages.awaitSettled, { args: [{ generation, ms: hangTimeoutMs }] });
+      // A run that ends responds at once, or drops the update. Then the client retries with the
+      // next run.
       await until(`generation ${generation} settled`, () =>
         wait().then(
           (response) => response.settled,
@@ -94,7 +119,8 @@ export async function withCoordinator(
         handle,
         now,
         settled,
-        update: (change, argument) => handle.executeUpdate(changeUpdate(change), { args: [argument] }),
+        update: (change, argument) =>
+          handle.executeUpdate(changeUpdate(change), { args: [argument] }),
       });
       await recordHistory(temporal, shape, started.workflowId, started.firstExecutionRunId);
     } finally {
@@ -104,7 +130,9 @@ export async function withCoordinator(
 }
 
 /** Only those of the sender's doing have a code. */
-export async function refusal(request: Promise<unknown>): Promise<{ code: string | null | undefined; message: string }> {
+export async function refusal(
+  request: Promise<unknown>,
+): Promise<{ code: string | null | undefined; message: string }> {
   try {
     await request;
   } catch (error) {
@@ -115,13 +143,22 @@ export async function refusal(request: Promise<unknown>): Promise<{ code: string
   throw new assert.AssertionError({ message: "it was accepted" });
 }
 
-/** A change to these voters that happens without this coordinator's knowledge must not be undone. */
-export async function leavesAsItIs({ cluster, now, handle }: Run, voters: readonly number[], become: () => void): Promise<void> {
+/**
+ * A change to these voters that happens without this coordinator's knowledge must not be undone.
+ */
+export async function leavesAsItIs(
+  { cluster, now, handle }: Run,
+  voters: readonly number[],
+  become: () => void,
+): Promise<void> {
   await until("it is idle", async () => (await now()).phase === "settled");
   const { generation } = await now();
   become();
   await handle.signal(messages.lookAgain);
-  await until("it has looked", async () => (await now()).generation > generation && (await now()).phase === "settled");
+  await until(
+    "it has looked",
+    async () => (await now()).generation > generation && (await now()).phase === "settled",
+  );
   assert.deepEqual(
     cluster.members.members.map(({ id, leaving }) => [id, leaving]),
     voters.map((id) => [id, false]),

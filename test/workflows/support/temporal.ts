@@ -8,7 +8,8 @@ import { searchAttributes } from "../../../workflows/messages.ts";
 
 export function temporalCli(): string {
   const found = findTemporal();
-  if (found === null) throw new Error("no Temporal CLI: run `npm run setup`, or set TEMPORAL_CLI to its path");
+  if (found === null)
+    throw new Error("no Temporal CLI: run `npm run setup`, or set TEMPORAL_CLI to its path");
   return found;
 }
 
@@ -16,7 +17,8 @@ let installed = false;
 
 export async function startTemporal(): Promise<TestWorkflowEnvironment> {
   // Failing activities are what these tests are about; each would log thirty lines.
-  if (!installed) Runtime.install({ logger: new DefaultLogger("ERROR", () => undefined), shutdownSignals: [] });
+  if (!installed)
+    Runtime.install({ logger: new DefaultLogger("ERROR", () => undefined), shutdownSignals: [] });
   installed = true;
   return TestWorkflowEnvironment.createLocal({
     server: {
@@ -28,10 +30,15 @@ export async function startTemporal(): Promise<TestWorkflowEnvironment> {
 }
 
 /**
- * Keeps the events of a workflow's first run as test/histories/SHAPE.json, when RECORD_HISTORIES is set: one a line, without what names
- * the machine.
+ * Keeps the events of a workflow's first run as test/histories/SHAPE.json, when RECORD_HISTORIES is
+ * set: one a line, without what names the machine.
  */
-export async function recordHistory(temporal: TestWorkflowEnvironment, shape: string, workflowId: string, runId?: string): Promise<void> {
+export async function recordHistory(
+  temporal: TestWorkflowEnvironment,
+  shape: string,
+  workflowId: string,
+  runId?: string,
+): Promise<void> {
   const env = process.env as { RECORD_HISTORIES?: string };
   if (env.RECORD_HISTORIES === undefined) return;
   const history = await temporal.client.workflow.getHandle(workflowId, runId).fetchHistory();
@@ -42,5 +49,8 @@ export async function recordHistory(temporal: TestWorkflowEnvironment, shape: st
   const folder = new URL("../../histories/", import.meta.url);
   mkdirSync(folder, { recursive: true });
   const { events } = JSON.parse(reported) as { readonly events: readonly unknown[] };
-  writeFileSync(new URL(`${shape}.json`, folder), `{"events":[\n${events.map((event) => JSON.stringify(event)).join(",\n")}\n]}\n`);
+  writeFileSync(
+    new URL(`${shape}.json`, folder),
+    `{"events":[\n${events.map((event) => JSON.stringify(event)).join(",\n")}\n]}\n`,
+  );
 }

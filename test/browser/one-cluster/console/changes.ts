@@ -65,7 +65,10 @@ describe("the console's changes", { skip: noBrowser }, () => {
     const shown = await openConsole(t, url, "#/keys?prefix=streams/");
     const onlyStream = (pattern: RegExp) =>
       eventually(`only the stream ${pattern}`, hangTimeoutMs, () => {
-        return seen.streams === 1 && pattern.test(seen.requests.findLast((request) => request.includes("/v1/watch")) ?? "");
+        return (
+          seen.streams === 1 &&
+          pattern.test(seen.requests.findLast((request) => request.includes("/v1/watch")) ?? "")
+        );
       });
     for (let round = 0; round < 2; round++) {
       await onlyStream(/prefix=streams%2F&after/);
@@ -81,7 +84,8 @@ describe("the console's changes", { skip: noBrowser }, () => {
   test("hidden tabs and pages that were left hold no stream, so they cannot use up the browser's six connections", async (t) => {
     const client = clientAt(t, cluster.api(1).url);
     const { url, seen } = await startProxy(t, cluster.api(1).url);
-    const streamsAre = (count: number) => eventually(`${count} streams`, hangTimeoutMs, () => seen.streams === count);
+    const streamsAre = (count: number) =>
+      eventually(`${count} streams`, hangTimeoutMs, () => seen.streams === count);
     const key = await openConsole(t, url, "#/key?key=hidden/key");
     await key.sees("Live");
     const feed = await openConsole(t, url, "#/changes?prefix=hidden/");

@@ -14,7 +14,9 @@ const FLAGS = 3304740253564472344n;
 const stored = (text: string, flags: bigint, lockIndex: number, session: string | null) =>
   toWire(encodeConsulValue({ value: Buffer.from(text), flags, lockIndex, session }));
 
-test("the console shows Consul's flags and lock, keeps the current holder, and copies no lock", { skip: noBrowser }, async (t) => {
+test("the console shows Consul's flags and lock, keeps the current holder, and copies no lock", {
+  skip: noBrowser,
+}, async (t) => {
   const [{ apiUrl }] = (await servedCluster(t, { tokens: [] })).places;
   const client = clientAt(t, apiUrl);
   const assertStored = async (value) => assert.deepEqual((await client.get("leader")).value, value);
@@ -31,7 +33,10 @@ test("the console shows Consul's flags and lock, keeps the current holder, and c
   );
   await shown.press("Export");
   await shown.confirm("Download", "The Consul locks of 1 key are not copied");
-  assert.deepEqual(JSON.parse(await page.evaluate("saved.text()")), { key: "leader", value: stored("zürich", FLAGS, 1, null) });
+  assert.deepEqual(JSON.parse(await page.evaluate("saved.text()")), {
+    key: "leader",
+    value: stored("zürich", FLAGS, 1, null),
+  });
   await shown.checkLooks("consul-keys");
 
   await go("#/leases?lock=leader");

@@ -1,4 +1,7 @@
-/** Membership changes in the console. One extra datacenter plays every part, and the cluster ends up without dc-3. */
+/**
+ * Membership changes in the console. One extra datacenter plays every part, and the cluster ends up
+ * without dc-3.
+ */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { Connection, Client as TemporalClient } from "@temporalio/client";
@@ -16,7 +19,10 @@ let lima: TestDatacenter;
 
 const open = (t) => openConsole(t, cluster.api(1).url, "#/datacenters");
 const members = async () =>
-  bodyOf<{ replicas: { id: number; name: string }[] }>(await cluster.api(1).request("GET", "/v1/cluster"), 200).replicas;
+  bodyOf<{ replicas: { id: number; name: string }[] }>(
+    await cluster.api(1).request("GET", "/v1/cluster"),
+    200,
+  ).replicas;
 const names = async () => (await members()).map(({ name }) => name);
 
 function emptyLima(): Promise<void> {
@@ -27,15 +33,17 @@ function emptyLima(): Promise<void> {
 }
 
 /**
- * Repeats the check until it finds `problem`, or passes if none is given. A datacenter notices only after a while that its worker has come
- * or gone.
+ * Repeats the check until it finds `problem`, or passes if none is given. A datacenter notices only
+ * after a while that its worker has come or gone.
  */
 async function checkUntil(shown: ConsolePage, problem?: string): Promise<void> {
   const found = `document.querySelector("dialog").innerText.includes(${JSON.stringify(problem)})`;
   const attempt = async () => {
     await shown.press("Check");
     await shown.seesNo("Checking…", "dialog");
-    return shown.page.evaluate(problem === undefined ? `!document.querySelector("dialog .primary").disabled` : found);
+    return shown.page.evaluate(
+      problem === undefined ? `!document.querySelector("dialog .primary").disabled` : found,
+    );
   };
   await eventually(`the check ${problem ?? "passes"}`, hangTimeoutMs, attempt, 500);
 }
@@ -46,9 +54,14 @@ async function enter(shown: ConsolePage, name: string, peerUrl: string): Promise
 }
 
 async function seesSettled(shown: ConsolePage, voters: number): Promise<void> {
-  const conditions = ["No change is in progress", `${voters} of ${voters} voters available`].map((text) => `text.includes("${text}")`);
+  const conditions = ["No change is in progress", `${voters} of ${voters} voters available`].map(
+    (text) => `text.includes("${text}")`,
+  );
   const condition = `((text) => ${conditions.join(" && ")})(document.querySelector("main").innerText)`;
-  await shown.until(`${voters} settled voters`, `document.querySelector("dialog") === null && ${condition}`);
+  await shown.until(
+    `${voters} settled voters`,
+    `document.querySelector("dialog") === null && ${condition}`,
+  );
 }
 
 /** The events of all runs, since a workflow may continue as new at any time. */
@@ -66,8 +79,12 @@ describe("the console's datacenters", { skip: noBrowser }, () => {
 
   test("a read token sees the datacenters, but no action and no dialog", async (t) => {
     const token = "a-token-that-only-reads";
-    const { places } = await servedCluster(t, { tokens: [{ scope: "read", token: new Secret(token) }] });
-    const shown = await openConsole(t, places[0].apiUrl, "#/datacenters?action=remove&id=2", { token });
+    const { places } = await servedCluster(t, {
+      tokens: [{ scope: "read", token: new Secret(token) }],
+    });
+    const shown = await openConsole(t, places[0].apiUrl, "#/datacenters?action=remove&id=2", {
+      token,
+    });
     await shown.sees(places[1].peerUrl);
     assert.equal(await shown.page.$("main button, dialog"), null);
   });
@@ -75,7 +92,14 @@ describe("the console's datacenters", { skip: noBrowser }, () => {
   test("each datacenter is listed, and the workflow is linked", async (t) => {
     const shown = await open(t);
     await seesSettled(shown, 3);
-    for (const text of ["Tolerates 1 failure", "Voter, coordinator", cluster.api(2).url, "Redis", "Running", "worker "])
+    for (const text of [
+      "Tolerates 1 failure",
+      "Voter, coordinator",
+      cluster.api(2).url,
+      "Redis",
+      "Running",
+      "worker ",
+    ])
       await shown.sees(text, "main");
     const link = await shown
       .find("link", "Open in Temporal")
@@ -144,7 +168,9 @@ describe("the console's datacenters", { skip: noBrowser }, () => {
     const summaries: string[] = [];
     for (const id of ["coordinator", `replica/${(await members()).at(-1).id}`]) {
       const events = await eventsOf(workflow, `epoxy/default/${id}`);
-      for (const event of events.filter((each) => each.timerStartedEventAttributes || each.activityTaskScheduledEventAttributes)) {
+      for (const event of events.filter(
+        (each) => each.timerStartedEventAttributes || each.activityTaskScheduledEventAttributes,
+      )) {
         assert.ok(event.userMetadata?.summary, `event ${event.eventId} of ${id}`);
         summaries.push(JSON.parse(Buffer.from(event.userMetadata.summary.data).toString()));
       }

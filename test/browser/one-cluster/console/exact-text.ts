@@ -18,10 +18,18 @@ async function served(t) {
 describe("the exact text of keys and values in the console", { skip: noBrowser }, () => {
   test("spaces at the end of a key and invisible characters are marked, and a new key keeps them after a warning", async (t) => {
     const { apiUrl, client } = await served(t);
-    await putAll(client, ["al/host", "al/host ", "al/host\u00a0", "al/ho\u00adst", "al/host\u2060"]);
+    await putAll(client, [
+      "al/host",
+      "al/host ",
+      "al/host\u00a0",
+      "al/ho\u00adst",
+      "al/host\u2060",
+    ]);
     const shown = await openConsole(t, apiUrl, "#/keys?prefix=al/");
     await shown.sees("5 keys");
-    const names = await shown.page.$$eval(".key-table a", (links) => links.map((link) => link.textContent));
+    const names = await shown.page.$$eval(".key-table a", (links) =>
+      links.map((link) => link.textContent),
+    );
     assert.deepEqual(names, ["host", "host\\x20", "host\\u00a0", "host\\u2060", "ho\\u00adst"]);
     await shown.press("Create key");
     await shown.fill("Key", "al/port ");
@@ -43,22 +51,38 @@ describe("the exact text of keys and values in the console", { skip: noBrowser }
     t.after(() => rmSync(folder, { recursive: true, force: true }));
     const shown = await openConsole(t, apiUrl, "#/key?key=windows");
     await shown.sees("Lines end with CRLF");
-    assert.equal(await shown.page.$eval("main pre", (view) => view.textContent), '{\n  "a": "\\u200b"\n}\n');
+    assert.equal(
+      await shown.page.$eval("main pre", (view) => view.textContent),
+      '{\n  "a": "\\u200b"\n}\n',
+    );
     const session = await shown.page.createCDPSession();
-    await session.send("Browser.grantPermissions", { origin: apiUrl, permissions: ["clipboardReadWrite", "clipboardSanitizedWrite"] });
+    await session.send("Browser.grantPermissions", {
+      origin: apiUrl,
+      permissions: ["clipboardReadWrite", "clipboardSanitizedWrite"],
+    });
     await session.send("Browser.setDownloadBehavior", { behavior: "allow", downloadPath: folder });
     await shown.page.evaluate("globalThis.clipboard = navigator.clipboard");
-    const isCopied = () => shown.until("the value on the clipboard", `(await clipboard.readText()) === ${JSON.stringify(value)}`);
+    const isCopied = () =>
+      shown.until(
+        "the value on the clipboard",
+        `(await clipboard.readText()) === ${JSON.stringify(value)}`,
+      );
     await shown.press("Copy value");
     await isCopied();
     await shown.checkLooks("key-crlf");
     // A page that is served over plain HTTP has no Clipboard API.
-    await shown.page.evaluate(`clipboard.writeText("other").then(() => delete Navigator.prototype.clipboard)`);
+    await shown.page.evaluate(
+      `clipboard.writeText("other").then(() => delete Navigator.prototype.clipboard)`,
+    );
     await shown.press("Copy value");
     await isCopied();
     await shown.press("Download value");
     const file = join(folder, "value");
-    await eventually("the download", hangTimeoutMs, () => existsSync(file) && readFileSync(file, "utf8") === value);
+    await eventually(
+      "the download",
+      hangTimeoutMs,
+      () => existsSync(file) && readFileSync(file, "utf8") === value,
+    );
   });
 
   test("text at the end of a long value is found in the view and in the editor", async (t) => {
@@ -78,7 +102,10 @@ describe("the exact text of keys and values in the console", { skip: noBrowser }
     await page.keyboard.type("opt_5000");
     await page.keyboard.press("Enter");
     const match = `document.querySelector(".editor").shadowRoot.querySelector(".cm-searchMatch-selected")`;
-    await shown.until("the match", `${match}.closest(".cm-line").textContent.startsWith("opt_5000")`);
+    await shown.until(
+      "the match",
+      `${match}.closest(".cm-line").textContent.startsWith("opt_5000")`,
+    );
     await shown.checkLooks("key-search");
   });
 });

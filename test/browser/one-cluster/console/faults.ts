@@ -1,4 +1,7 @@
-/** An open tab whose server changes: an upgrade, a restore, a revoked token, a purged tombstone. And a server that does not vote. */
+/**
+ * An open tab whose server changes: an upgrade, a restore, a revoked token, a purged tombstone. And
+ * a server that does not vote.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -19,13 +22,20 @@ async function openBehindProxy(t, hash: string) {
 describe("an open console whose server changes", { skip: noBrowser }, () => {
   test("a response of another shape, and a chunk that an upgrade has removed, break only their own part", async (t) => {
     const { shown, faults } = await openBehindProxy(t, "#/keys");
-    const replaced = { "/console/leases": "/console/session", "/console/read-import": "/console/removed.js" };
-    faults.handle = (_, url) => ({ url: Object.entries(replaced).find(([start]) => url.startsWith(start))?.[1] ?? url });
+    const replaced = {
+      "/console/leases": "/console/session",
+      "/console/read-import": "/console/removed.js",
+    };
+    faults.handle = (_, url) => ({
+      url: Object.entries(replaced).find(([start]) => url.startsWith(start))?.[1] ?? url,
+    });
     await shown.press("Leases and locks", "link");
     await shown.sees("The console cannot show this view");
     await shown.press("Keys", "link");
     await shown.press("Import");
-    await (await shown.page.waitForSelector("input[type=file]")).uploadFile(fileURLToPath(import.meta.url));
+    await (await shown.page.waitForSelector("input[type=file]")).uploadFile(
+      fileURLToPath(import.meta.url),
+    );
     await shown.sees("could not be loaded: check the connection, and reload the page", "dialog");
   });
 
@@ -54,7 +64,9 @@ describe("an open console whose server changes", { skip: noBrowser }, () => {
     await shown.sees("Live", "main .card");
     await cluster.propose(1, set(key, "the old value"));
     await cluster.propose(1, { kind: "delete", key });
-    const editor = await openConsole(t, shown.page.url().split("/#")[0], "#/key?key=purged", { token: adminToken });
+    const editor = await openConsole(t, shown.page.url().split("/#")[0], "#/key?key=purged", {
+      token: adminToken,
+    });
     await editor.sees("The deletion is version 2");
     await editor.press("Create this key");
     await cluster.propose(1, { kind: "forget", key, version: 2 });
@@ -67,7 +79,10 @@ describe("an open console whose server changes", { skip: noBrowser }, () => {
     await editor.press("History", "link");
     await editor.press("Restore version 1");
     await editor.confirm("Restore");
-    assert.equal(textOf(await cluster.replica(1).read(key, "local", hangTimeoutMs)), "the old value");
+    assert.equal(
+      textOf(await cluster.replica(1).read(key, "local", hangTimeoutMs)),
+      "the old value",
+    );
   });
 
   test("an export without a quorum is saved with a warning that it is stale", async (t) => {
@@ -80,7 +95,10 @@ describe("an open console whose server changes", { skip: noBrowser }, () => {
     cluster.isolate(1);
     await shown.press("Download");
     await shown.sees("This export is stale", "dialog");
-    assert.deepEqual(JSON.parse(await shown.page.evaluate("saved.text()")), { key: "key", value: "old" });
+    assert.deepEqual(JSON.parse(await shown.page.evaluate("saved.text()")), {
+      key: "key",
+      value: "old",
+    });
   });
 
   test("a learner's console says what it cannot do, and follows a key by polling", async (t) => {

@@ -39,7 +39,9 @@ describe("the console's frame", { skip: noBrowser }, () => {
 
   test("without a valid token there is only the sign-in, and a token for some keys gets only their screens", async (t) => {
     const token = "a-token-for-some-keys";
-    const { places } = await servedCluster(t, { tokens: [{ scope: "read", prefix: "app/", token: new Secret(token) }] });
+    const { places } = await servedCluster(t, {
+      tokens: [{ scope: "read", prefix: "app/", token: new Secret(token) }],
+    });
     const shown = await openConsole(t, places[0].apiUrl);
     const signIn = async (text: string) => {
       await shown.page.locator("input[type=password]").fill(text);
@@ -52,7 +54,10 @@ describe("the console's frame", { skip: noBrowser }, () => {
     await shown.sees("Keys", "main h1");
     await shown.page.reload();
     await shown.sees("read on app/");
-    assert.deepEqual(await shown.page.$$eval("header nav a", (links) => links.map((link) => link.textContent)), ["Keys", "Changes"]);
+    assert.deepEqual(
+      await shown.page.$$eval("header nav a", (links) => links.map((link) => link.textContent)),
+      ["Keys", "Changes"],
+    );
     await shown.checkLooks("token-for-some-keys");
     await shown.press("Sign out");
     await shown.sees("Sign in");

@@ -1,4 +1,7 @@
-/** The overview, the diagnostics and the banner, while datacenters and workers stop. Every test resumes what it has paused. */
+/**
+ * The overview, the diagnostics and the banner, while datacenters and workers stop. Every test
+ * resumes what it has paused.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -41,9 +44,14 @@ describe("the console's overview and diagnostics", { skip: noBrowser }, () => {
     keepBusy(t);
     const shown = await openConsole(t, cluster.api(1).url);
     const matches = (selector: string, pattern: RegExp) =>
-      shown.until(`${pattern}`, `${pattern}.test(document.querySelector('${selector}')?.textContent)`);
+      shown.until(
+        `${pattern}`,
+        `${pattern}.test(document.querySelector('${selector}')?.textContent)`,
+      );
     const samples = () =>
-      shown.page.evaluate(`JSON.parse(sessionStorage["epoxy-traffic " + location.origin]).samples.map((each) => each.wallMs)`);
+      shown.page.evaluate(
+        `JSON.parse(sessionStorage["epoxy-traffic " + location.origin]).samples.map((each) => each.wallMs)`,
+      );
     await shown.sees(HEALTHY);
     await matches(".topology", /([\d.]+ m?s){3}/);
     await matches("[data-name=dc-2]", /Redis, [\d.]+ MiB/);
@@ -88,10 +96,13 @@ describe("the console's overview and diagnostics", { skip: noBrowser }, () => {
     await shown.sees("Run epoxy start or epoxy worker there", ".problems");
     await shown.checkLooks("overview-degraded");
 
-    // A write is proposed only while the quorum still seems reachable, so it is repeated if the machine has stalled for too long.
+    // A write is proposed only while the quorum still seems reachable, so it is repeated if the
+    // machine has stalled for too long.
     await eventually("a write is left undecided", hangTimeoutMs, async () => {
       cluster.pause(2);
-      const { status } = await cluster.api(1).put("health/stuck", "v", { headers: { "epoxy-timeout-ms": "1000" } });
+      const { status } = await cluster
+        .api(1)
+        .put("health/stuck", "v", { headers: { "epoxy-timeout-ms": "1000" } });
       if (status === 504) return true;
       cluster.resume(2);
       await eventually("dc-1 has a quorum", hangTimeoutMs, () => cluster.api(1).isReady());
@@ -100,7 +111,9 @@ describe("the console's overview and diagnostics", { skip: noBrowser }, () => {
     await shown.sees("Unavailable dc-2 and dc-3 are down; writes have stopped: start dc-2 or dc-3");
     await shown.page.goto(`${cluster.api(1).url}/#/diagnostics?tab=instances`);
     await shown.sees("writes have stopped", "main > .notice");
-    const instance = await (await shown.page.waitForSelector("tbody th a")).evaluate((link) => link.textContent);
+    const instance = await (await shown.page.waitForSelector("tbody th a")).evaluate(
+      (link) => link.textContent,
+    );
     await shown.press(instance, "link");
     await shown.sees("Not known", ".copies");
     await shown.press(`Recover ${instance}`);
@@ -122,7 +135,10 @@ describe("the console's overview and diagnostics", { skip: noBrowser }, () => {
   });
 });
 
-/** These need other limits or formats than those of the shared cluster, so they run the replicas in this process. */
+/**
+ * These need other limits or formats than those of the shared cluster, so they run the replicas in
+ * this process.
+ */
 describe("the console's diagnostic actions", { skip: noBrowser }, () => {
   const readToken = "a-token-that-only-reads";
   const tokens = [
@@ -136,8 +152,12 @@ describe("the console's diagnostic actions", { skip: noBrowser }, () => {
     const { cluster: served, places } = await servedCluster(t, { tokens }, { limits });
     served.intercept(({ from }) => (from === 1 ? "replyLost" : "deliver"));
     void served.propose(1, set("<b>stuck</b>", "v")).catch(() => undefined);
-    const reader = await openConsole(t, places[1].apiUrl, "#/diagnostics?tab=instances", { token: readToken });
-    const instance = await (await reader.page.waitForSelector("tbody th a")).evaluate((link) => link.textContent);
+    const reader = await openConsole(t, places[1].apiUrl, "#/diagnostics?tab=instances", {
+      token: readToken,
+    });
+    const instance = await (await reader.page.waitForSelector("tbody th a")).evaluate(
+      (link) => link.textContent,
+    );
     await reader.fill("Instance", "nonsense");
     await reader.press("Look up");
     await reader.sees("as in 1.42", ".card > .notice.bad");
@@ -149,23 +169,36 @@ describe("the console's diagnostic actions", { skip: noBrowser }, () => {
       [],
     );
 
-    const admin = await openConsole(t, places[1].apiUrl, `#/diagnostics?instance=${instance}`, { token: adminToken });
+    const admin = await openConsole(t, places[1].apiUrl, `#/diagnostics?instance=${instance}`, {
+      token: adminToken,
+    });
     await admin.sees("set <b>stuck</b>", ".copies");
     await admin.checkLooks("instance");
     await admin.press(`Recover ${instance}`);
-    await admin.until("the result", `/Instance ${instance} is (committed|executed)/.test(document.body.innerText)`);
+    await admin.until(
+      "the result",
+      `/Instance ${instance} is (committed|executed)/.test(document.body.innerText)`,
+    );
     served.intercept(null);
     await admin.sees("No instance is stuck");
   });
 
   test("the upgrade is blocked until every process supports the format, and then it succeeds", async (t) => {
-    const { cluster: served, places } = await servedCluster(t, { tokens }, { newestFormat: 1, limits: { processHeartbeatMs: NEVER_MS } });
+    const { cluster: served, places } = await servedCluster(
+      t,
+      { tokens },
+      { newestFormat: 1, limits: { processHeartbeatMs: NEVER_MS } },
+    );
     served.formats.newest = 2;
-    const reader = await openConsole(t, places[0].apiUrl, "#/diagnostics?tab=builds", { token: readToken });
+    const reader = await openConsole(t, places[0].apiUrl, "#/diagnostics?tab=builds", {
+      token: readToken,
+    });
     await reader.sees("this server supports format 2");
     assert.ok(!(await reader.buttons()).includes("Upgrade the format"));
 
-    const admin = await openConsole(t, places[0].apiUrl, "#/diagnostics?tab=builds", { token: adminToken });
+    const admin = await openConsole(t, places[0].apiUrl, "#/diagnostics?tab=builds", {
+      token: adminToken,
+    });
     await admin.sees("this server supports format 2");
     await admin.checkLooks("builds");
     await admin.press("Upgrade the format");

@@ -28,12 +28,18 @@ async function append({ page }: ConsolePage, text: string) {
 }
 
 const editorHas = (shown: ConsolePage, text: string, within = "main") =>
-  shown.until(text, `document.querySelector("${within} .editor")?.shadowRoot?.textContent.includes(${JSON.stringify(text)})`);
+  shown.until(
+    text,
+    `document.querySelector("${within} .editor")?.shadowRoot?.textContent.includes(${JSON.stringify(text)})`,
+  );
 
 /** A request searches for one second at most, so a stalled machine may need several. */
 function seesWholeHistory(shown: ConsolePage) {
   const older = `[...document.querySelectorAll("main button")].find((button) => button.textContent === "Search older changes")`;
-  return shown.until("the whole history", `document.body.innerText.includes("The history is complete") || ${older}?.click()`);
+  return shown.until(
+    "the whole history",
+    `document.body.innerText.includes("The history is complete") || ${older}?.click()`,
+  );
 }
 
 async function save(shown: ConsolePage) {
@@ -46,7 +52,8 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
   test("two editors conflict: the second sees both values, keeps its draft, and overwrites", async (t) => {
     const client = clientOf(t);
     const key = "key-screen/config/limits";
-    const json = '{"id":12345678901234567890,"retries":3,"retries":5,"regions":["eu","us"],"beta":true}';
+    const json =
+      '{"id":12345678901234567890,"retries":3,"retries":5,"regions":["eu","us"],"beta":true}';
     await client.put(key, json);
     const first = await openConsole(t, cluster.api(2).url, hashOf(key));
     const second = await openConsole(t, cluster.api(1).url, hashOf(key));
@@ -56,7 +63,10 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
     await second.press("Format JSON");
     await append(second, "\nsecond");
     await second.page.keyboard.press("Tab");
-    assert.equal(await second.page.evaluate("document.activeElement.textContent"), "Review and save");
+    assert.equal(
+      await second.page.evaluate("document.activeElement.textContent"),
+      "Review and save",
+    );
     await first.press("Edit");
     await append(first, " first");
     await first.press("Review and save");
@@ -77,7 +87,10 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
     assert.equal((await client.get(key)).version, 2);
     await second.confirm("Overwrite version 2");
     await second.seesNo("Review and save");
-    assert.match((await client.get(key)).value, /^\{\n {2}"id": 12345678901234567890,.*\n\}\nsecond$/s);
+    assert.match(
+      (await client.get(key)).value,
+      /^\{\n {2}"id": 12345678901234567890,.*\n\}\nsecond$/s,
+    );
   });
 
   test("a lost response is an unknown outcome, and the retry writes no second version", async (t) => {
@@ -106,7 +119,10 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
     await shown.page.setExtraHTTPHeaders({});
     await shown.confirm("Save");
     await shown.seesNo("Review and save");
-    assert.deepEqual([await client.get(key), seen.idempotencyKeys.size], [{ key, value: "ab", version: 2 }, 1]);
+    assert.deepEqual(
+      [await client.get(key), seen.idempotencyKeys.size],
+      [{ key, value: "ab", version: 2 }, 1],
+    );
   });
 
   test("markup, control characters and a megabyte stay text, and an edit keeps all other bytes and the lease", async (t) => {
@@ -114,7 +130,12 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
     const { id: lease } = await client.lease({ ttlMs: 3_600_000 });
     const shown = await openConsole(t, cluster.api(1).url, "#/key");
     for (const [name, value, label, added] of [
-      ["<img src=x>\u202e\n", "\ufeff<b>x</b>\r\n\0\x1b\n\u2028c\r", "\\ufeff<b>x</b>\\x0d\n\\x00\\x1b", "\nz"],
+      [
+        "<img src=x>\u202e\n",
+        "\ufeff<b>x</b>\r\n\0\x1b\n\u2028c\r",
+        "\\ufeff<b>x</b>\\x0d\n\\x00\\x1b",
+        "\nz",
+      ],
       ["crlf", "a\r\nb\rc\r\n", "b\\x0dc", "\r\nz"],
       ["large", "0123456789 abcde".repeat(65_535), "Show more", "\nz"],
     ]) {
@@ -198,14 +219,21 @@ describe("a key's history and replicas in the console", { skip: noBrowser }, () 
   test("older versions are searched on request, and new ones appear by themselves", async (t) => {
     const client = clientOf(t);
     const key = "key-screen/counter";
-    await client.propose(Array.from({ length: 25 }, (_, i) => ({ kind: "set", key, value: `value ${i + 1}.` })));
+    await client.propose(
+      Array.from({ length: 25 }, (_, i) => ({ kind: "set", key, value: `value ${i + 1}.` })),
+    );
     const shown = await openConsole(t, cluster.api(1).url, hashOf(key, "history"));
     await shown.press("Search older changes");
     await seesWholeHistory(shown);
     // An idempotency key that names its hour is timestamped with the start of that hour.
-    await client.put(key, "value 26.", { idempotencyKey: `${Math.floor(Date.now() / 3_600_000)}\tcounter` });
+    await client.put(key, "value 26.", {
+      idempotencyKey: `${Math.floor(Date.now() / 3_600_000)}\tcounter`,
+    });
     await shown.sees("value 26.");
-    assert.match(await shown.page.$eval("[data-label=Time]", (cell) => cell.textContent), /^[\d-]+ \d\d:\d\d:\d\d \S+$/);
+    assert.match(
+      await shown.page.$eval("[data-label=Time]", (cell) => cell.textContent),
+      /^[\d-]+ \d\d:\d\d:\d\d \S+$/,
+    );
     assert.equal((await shown.page.$$("main tbody tr")).length, 26);
   });
 
@@ -213,7 +241,11 @@ describe("a key's history and replicas in the console", { skip: noBrowser }, () 
     const key = "key-screen/everywhere";
     await clientOf(t).put(key, "the same");
     const shown = await openConsole(t, cluster.api(1).url, hashOf(key, "datacenters"));
-    const allHaveIt = () => shown.until("three copies", `document.querySelector("main tbody")?.innerText.split("the same").length === 4`);
+    const allHaveIt = () =>
+      shown.until(
+        "three copies",
+        `document.querySelector("main tbody")?.innerText.split("the same").length === 4`,
+      );
     await allHaveIt();
     cluster.pause(3, "server");
     try {
@@ -233,23 +265,26 @@ describe("a key's history and replicas in the console", { skip: noBrowser }, () 
       { scope: "read", prefix: "team/a/", token: new Secret(token) },
     ];
     const { places } = await servedCluster(t, { tokens });
-    for (const [i, { apiUrl }] of places.entries()) await clientAt(t, apiUrl, adminToken).put(key, `808${i}`);
+    for (const [i, { apiUrl }] of places.entries())
+      await clientAt(t, apiUrl, adminToken).put(key, `808${i}`);
     const shown = await openConsole(t, places[0].apiUrl, hashOf(key), { token });
     await shown.sees("8082");
     await shown.press("Hex", "link");
     await shown.sees("38 30 38 32");
-    assert.deepEqual(await shown.page.$$eval("main button", (all) => all.map((each) => each.textContent)), [
-      "Copy as curl",
-      "Copy value",
-      "Download value",
-    ]);
+    assert.deepEqual(
+      await shown.page.$$eval("main button", (all) => all.map((each) => each.textContent)),
+      ["Copy as curl", "Copy value", "Download value"],
+    );
     await shown.press("Copy as curl");
     await shown.page.evaluate(
       `delete Navigator.prototype.clipboard; addEventListener("copy", () => (globalThis.copied = String(getSelection())))`,
     );
     await shown.press("Copy the read command");
     await shown.sees("Copied");
-    assert.equal(await shown.page.evaluate("copied"), `curl -H "Authorization: Bearer $EPOXY_TOKEN" '${places[0].apiUrl}/v1/kv/${key}'`);
+    assert.equal(
+      await shown.page.evaluate("copied"),
+      `curl -H "Authorization: Bearer $EPOXY_TOKEN" '${places[0].apiUrl}/v1/kv/${key}'`,
+    );
     await shown.checkLooks("key-curl");
     await shown.press("Close");
     await shown.press("History", "link");
@@ -265,7 +300,8 @@ describe("a key's history and replicas in the console", { skip: noBrowser }, () 
   test("the dependency graph links to its instances", async (t) => {
     const key = "key-screen/contended";
     let instance = "";
-    for (const datacenter of [1, 2, 1, 3, 1]) ({ instance } = await clientOf(t, datacenter).put(key, "x"));
+    for (const datacenter of [1, 2, 1, 3, 1])
+      ({ instance } = await clientOf(t, datacenter).put(key, "x"));
     const shown = await openConsole(t, cluster.api(1).url, hashOf(key, "dependencies"));
     await shown.page.waitForSelector(`.key-graph a[href="#/diagnostics?instance=${instance}"]`);
     await shown.page.waitForSelector(".key-graph .edge");

@@ -14,9 +14,14 @@ import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
 import { eventually, hangTimeoutMs } from "../../../support/wait.ts";
 import { cluster } from "../cluster.ts";
 
-const namesIn = ({ page }: ConsolePage) => page.$$eval(".key-table a", (links) => links.map((link) => link.textContent));
+const namesIn = ({ page }: ConsolePage) =>
+  page.$$eval(".key-table a", (links) => links.map((link) => link.textContent));
 
-async function confirmWithResult(shown: ConsolePage, button: string, result: string): Promise<void> {
+async function confirmWithResult(
+  shown: ConsolePage,
+  button: string,
+  result: string,
+): Promise<void> {
   await shown.confirm(button);
   await shown.sees(result);
 }
@@ -30,7 +35,12 @@ function folderFor(t): string {
 describe("the console's keys", { skip: noBrowser }, () => {
   test("folders, pages and searches have URLs, any key stays text, and the list follows writes", async (t) => {
     const client = clientAt(t, cluster.api(1).url);
-    await putAll(client, [...numbered("browse/users/", 130), "browse/<b>bold\n", { base64: btoa("browse/\xff/x") }, "browse/config/Theme"]);
+    await putAll(client, [
+      ...numbered("browse/users/", 130),
+      "browse/<b>bold\n",
+      { base64: btoa("browse/\xff/x") },
+      "browse/config/Theme",
+    ]);
     await client.put("browse/large", "x".repeat(1024 * 1024));
     const { url, seen } = await startProxy(t, cluster.api(1).url);
     const shown = await openConsole(t, url, "#/keys?prefix=browse/");
@@ -99,18 +109,29 @@ describe("the console's keys", { skip: noBrowser }, () => {
     await client.put("move/control", "\x7f\n");
     const all = async () => {
       const entries = [];
-      for await (const { key, value } of client.listAll({ prefix: "move/", read: "linearizable" })) entries.push({ key, value });
+      for await (const { key, value } of client.listAll({ prefix: "move/", read: "linearizable" }))
+        entries.push({ key, value });
       return entries;
     };
     const before = await all();
     const shown = await openConsole(t, cluster.api(1).url, "#/keys?prefix=move/");
-    await (await shown.page.createCDPSession()).send("Browser.setDownloadBehavior", { behavior: "allow", downloadPath: folder });
+    await (await shown.page.createCDPSession()).send("Browser.setDownloadBehavior", {
+      behavior: "allow",
+      downloadPath: folder,
+    });
     await shown.press("Export");
     await shown.checkLooks("keys-export");
     await shown.confirm("Download", "Exported 1,102 keys");
     const file = join(folder, "epoxy-move.jsonl");
-    await eventually("the download", hangTimeoutMs, () => existsSync(file) && readFileSync(file, "utf8").split("\n").length === 1_103);
-    const lines = ['{"key":"move/bytes","value":{"base64":"/wA="}}', '{"key":"move/control","value":"\\u007f\\n"}'];
+    await eventually(
+      "the download",
+      hangTimeoutMs,
+      () => existsSync(file) && readFileSync(file, "utf8").split("\n").length === 1_103,
+    );
+    const lines = [
+      '{"key":"move/bytes","value":{"base64":"/wA="}}',
+      '{"key":"move/control","value":"\\u007f\\n"}',
+    ];
     assert.deepEqual(readFileSync(file, "utf8").split("\n", 2), lines);
 
     await shown.press("Delete prefix");
@@ -140,7 +161,10 @@ describe("the console's keys", { skip: noBrowser }, () => {
       await (await shown.page.waitForSelector("input[type=file]")).uploadFile(join(folder, name));
     };
     await shown.press("Import");
-    await choose("broken", '{"key":"import/first","value":"1"}\n{"key":"import/second" "value":"2"}\n');
+    await choose(
+      "broken",
+      '{"key":"import/first","value":"1"}\n{"key":"import/second" "value":"2"}\n',
+    );
     await shown.sees('line 2, column 24: a comma or "}" is missing');
     await choose("latin1", Buffer.from('{"key":"import/\xe9","value":""}', "latin1"));
     await shown.sees("line 1, column 16: it is not saved as UTF-8");
@@ -152,14 +176,28 @@ describe("the console's keys", { skip: noBrowser }, () => {
     await shown.sees("Choose the format consul");
     await shown.page.select("dialog select", "consul");
     await shown.sees("The file has 1 key");
-    const consul = ["a", "b"].map((name) => ({ key: `import/${name}`, flags: 7, value: btoa("new") }));
+    const consul = ["a", "b"].map((name) => ({
+      key: `import/${name}`,
+      flags: 7,
+      value: btoa("new"),
+    }));
     const content = gzipSync(Buffer.from(`\ufeff${JSON.stringify(consul, null, 2)}`, "utf16le"));
     await choose("consul.json.gz", content);
     await shown.sees("The flags of 2 keys are not kept");
     await shown.checkLooks("keys-import");
-    await confirmWithResult(shown, "Import 2 keys", "Imported 1 key. Left 1 existing key unchanged.");
-    assert.match(await shown.page.$eval(".notice.warning", ({ textContent }) => textContent), /another value for 1 key\..*import\/a$/);
-    const values = async () => (await client.list({ prefix: "import/", read: "linearizable" })).entries.map(({ value }) => value);
+    await confirmWithResult(
+      shown,
+      "Import 2 keys",
+      "Imported 1 key. Left 1 existing key unchanged.",
+    );
+    assert.match(
+      await shown.page.$eval(".notice.warning", ({ textContent }) => textContent),
+      /another value for 1 key\..*import\/a$/,
+    );
+    const values = async () =>
+      (await client.list({ prefix: "import/", read: "linearizable" })).entries.map(
+        ({ value }) => value,
+      );
     assert.deepEqual(await values(), ["old", "new"]);
     await shown.press("Import");
     await choose("consul.json.gz", content);
@@ -183,7 +221,11 @@ describe("the console's keys", { skip: noBrowser }, () => {
     const shown = await openConsole(t, apiUrl, "#/keys");
     await shown.press("Import");
     await (await shown.page.waitForSelector("input[type=file]")).uploadFile(file);
-    await confirmWithResult(shown, "Import 6 keys", "Imported 2 keys. Left 4 existing keys unchanged.");
+    await confirmWithResult(
+      shown,
+      "Import 6 keys",
+      "Imported 2 keys. Left 4 existing keys unchanged.",
+    );
     assert.equal((await client.get("tenant/005")).value, "{}");
   });
 
@@ -195,7 +237,11 @@ describe("the console's keys", { skip: noBrowser }, () => {
     await shown.sees("There are no keys here");
     await eventually("polling without a stream", hangTimeoutMs, async () => {
       await putAll(client, numbered("busy/all/", 500));
-      return (await shown.page.evaluate('document.querySelector("main").innerText.includes("Polling")')) && seen.streams === 0;
+      return (
+        (await shown.page.evaluate(
+          'document.querySelector("main").innerText.includes("Polling")',
+        )) && seen.streams === 0
+      );
     });
     await client.put("busy/later", "v");
     await shown.sees("later", ".key-table");
@@ -211,13 +257,17 @@ describe("the console's keys", { skip: noBrowser }, () => {
     const { url, faults } = await startProxy(t, places[0].apiUrl);
     faults.handle = (_, path) => (/^\/console\/keys.*cursor=\w/.test(path) ? "hold" : "forward");
     const shown = await openConsole(t, url, "#/keys?search=match", { token: adminToken });
-    await eventually("the search is stopped before the held request times out", hangTimeoutMs, async () => {
-      await shown.sees("Found 8 keys");
-      const stop = `const stop = document.querySelector("[aria-busy=true] + .actions button"); stop?.click(); stop !== null`;
-      if (await shown.page.evaluate(`{ ${stop} }`)) return true;
-      await shown.page.reload();
-      return false;
-    });
+    await eventually(
+      "the search is stopped before the held request times out",
+      hangTimeoutMs,
+      async () => {
+        await shown.sees("Found 8 keys");
+        const stop = `const stop = document.querySelector("[aria-busy=true] + .actions button"); stop?.click(); stop !== null`;
+        if (await shown.page.evaluate(`{ ${stop} }`)) return true;
+        await shown.page.reload();
+        return false;
+      },
+    );
     await shown.sees("Stopped. Found 8 keys");
     faults.handle = () => "forward";
     await shown.press("Continue");
@@ -236,14 +286,21 @@ describe("the console's keys", { skip: noBrowser }, () => {
     ];
     const { places } = await servedCluster(t, { tokens });
     const shown = await openConsole(t, places[0].apiUrl, "", { token: "a-token-for-two-prefixes" });
-    const actions = () => shown.page.$$eval(".page-header button", (all) => all.map((button) => button.textContent));
+    const actions = () =>
+      shown.page.$$eval(".page-header button", (all) => all.map((button) => button.textContent));
     await shown.press("shared/", "link");
     await shown.sees("There are no keys here");
     assert.deepEqual(await actions(), ["Copy or move", "Export"]);
     await shown.press("All keys", "link");
     await shown.press("team/a/", "link");
     await shown.sees("There are no keys here");
-    assert.deepEqual(await actions(), ["Delete prefix", "Copy or move", "Export", "Import", "Create key"]);
+    assert.deepEqual(await actions(), [
+      "Delete prefix",
+      "Copy or move",
+      "Export",
+      "Import",
+      "Create key",
+    ]);
     await shown.checkLooks("keys-empty");
     const file = join(folderFor(t), "keys.jsonl");
     writeFileSync(file, '{"key":"team/a/1","value":""}\n{"key":"shared/1","value":""}\n');

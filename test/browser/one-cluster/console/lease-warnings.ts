@@ -1,4 +1,6 @@
-/** The console warns wherever it writes, without a lease, a value that had one or may have had one. */
+/**
+ * The console warns wherever it writes, without a lease, a value that had one or may have had one.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { Secret } from "../../../../server/access/secret.ts";
@@ -61,7 +63,12 @@ describe("writes without a lease in the console", { skip: noBrowser }, () => {
     await shown.press("Edit");
     await shown.press("Review and save");
     await shown.confirm("Save");
-    assert.deepEqual(await client.get("team/worker"), { key: "team/worker", value: "up", version: 2, lease });
+    assert.deepEqual(await client.get("team/worker"), {
+      key: "team/worker",
+      value: "up",
+      version: 2,
+      lease,
+    });
   });
 
   test("undeleting or creating a slot warns that it blocks its semaphore", async (t) => {

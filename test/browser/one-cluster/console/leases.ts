@@ -70,18 +70,29 @@ describe("the console's leases and locks", { skip: noBrowser }, () => {
     await shown.sees("bob");
     await shown.press("Set TTL");
     await shown.confirm("Remove the TTL", "TTL\nNone");
-    assert.deepEqual(await client.get("leases/trial"), { key: "leases/trial", value: "bob", version: 5 });
+    assert.deepEqual(await client.get("leases/trial"), {
+      key: "leases/trial",
+      value: "bob",
+      version: 5,
+    });
     for (const lease of leases) assert.equal(await client.renewLease(lease), false);
   });
 
   test("a semaphore shows its slots and its newest fencing token", async (t) => {
     const { url } = cluster.api(1);
     const client = clientAt(t, url);
-    const hold = (owner: string, work) => client.lock("leases/pool", { ttlMs, limit: 3, owner }, work);
+    const hold = (owner: string, work) =>
+      client.lock("leases/pool", { ttlMs, limit: 3, owner }, work);
     await hold("paris", () =>
       hold("tokyo", async ({ token }) => {
         const shown = await openConsole(t, url, "#/leases?lock=leases/pool");
-        for (const text of ["Semaphore leases/pool", "2 of 3", "paris", "tokyo", `Newest fencing token\n${token}\n`])
+        for (const text of [
+          "Semaphore leases/pool",
+          "2 of 3",
+          "paris",
+          "tokyo",
+          `Newest fencing token\n${token}\n`,
+        ])
           await shown.sees(text, "main");
         await shown.checkLooks("semaphore");
       }),
@@ -98,10 +109,17 @@ describe("the console's leases and locks", { skip: noBrowser }, () => {
     const client = clientAt(t, places[0].apiUrl, adminToken);
     const shown = await openConsole(t, places[0].apiUrl, "#/leases", { token });
     await shown.sees("There are no leases");
-    const ids = (await Promise.all(Array.from({ length: 21 }, () => client.lease({ ttlMs })))).map(({ id }) => id).sort();
-    await Promise.all(Array.from({ length: 51 }, (_, i) => client.put(`worker/${i + 10}`, "up", { lease: ids[0] })));
+    const ids = (await Promise.all(Array.from({ length: 21 }, () => client.lease({ ttlMs }))))
+      .map(({ id }) => id)
+      .sort();
+    await Promise.all(
+      Array.from({ length: 51 }, (_, i) => client.put(`worker/${i + 10}`, "up", { lease: ids[0] })),
+    );
     await shown.sees("and more");
-    await shown.until("the countdown", `/\\d min [1-9]\\d? s of 10 min/.test(document.querySelector("tbody").innerText)`);
+    await shown.until(
+      "the countdown",
+      `/\\d min [1-9]\\d? s of 10 min/.test(document.querySelector("tbody").innerText)`,
+    );
     assert.equal((await shown.page.$$("tbody tr")).length, 20);
     await shown.checkLooks("leases");
     await shown.press("Next page", "link");

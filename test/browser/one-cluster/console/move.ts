@@ -17,7 +17,9 @@ describe("the console's copies and moves", { skip: noBrowser }, () => {
     await putAll(client, numbered("moving/old/", 300));
     await client.put("moving/old/<b>taken", "new");
     await client.put("moving/new/<b>taken", "old");
-    await client.put("moving/old/job", "locked", { lease: await client.lease({ ttlMs: 3_600_000 }) });
+    await client.put("moving/old/job", "locked", {
+      lease: await client.lease({ ttlMs: 3_600_000 }),
+    });
     const shown = await openConsole(t, cluster.api(1).url, "#/keys?prefix=moving/old/");
     await shown.press("Copy or move");
     await shown.confirm("Preview", "The prefixes overlap");
@@ -55,18 +57,25 @@ describe("the console's copies and moves", { skip: noBrowser }, () => {
   test("Enter shows the preview with its warnings, and a second Enter moves", async (t) => {
     const client = clientAt(t, cluster.api(1).url);
     await putAll(client, ["moving/prod/gains", "moving/stg/loses", "moving/stg2/a", "moving/stg/"]);
-    for (const key of ["moving/stg/gains", "moving/prod/loses"]) await client.put(key, "v", { ttlMs: 3_600_000 });
+    for (const key of ["moving/stg/gains", "moving/prod/loses"])
+      await client.put(key, "v", { ttlMs: 3_600_000 });
     const entry = await openConsole(t, cluster.api(1).url, "#/key?key=moving/stg/");
     await entry.press("Copy or move");
     await entry.fill("Destination", "moving/prod/");
     await entry.confirm("Preview", "Only the key with the folder's name is moved.");
-    const leases = await Promise.all(["moving/stg/gains", "moving/prod/loses"].map(async (key) => (await client.get(key)).lease));
+    const leases = await Promise.all(
+      ["moving/stg/gains", "moving/prod/loses"].map(async (key) => (await client.get(key)).lease),
+    );
     const shown = await openConsole(t, cluster.api(1).url, "#/keys?prefix=moving/stg");
     await shown.press("Copy or move");
     await shown.fill("If a destination exists", "overwrite", "combobox");
     await shown.fill("Destination", "moving/prod");
     await shown.page.keyboard.press("Enter");
-    for (const text of ["a permanent destination gets the TTL", "the destination loses its TTL", "the prefix ends within a name"])
+    for (const text of [
+      "a permanent destination gets the TTL",
+      "the destination loses its TTL",
+      "the prefix ends within a name",
+    ])
       await shown.sees(`1 key with a warning: ${text}`, "dialog");
     await shown.checkLooks("keys-move-warnings");
     await shown.page.keyboard.press("Enter");
@@ -84,7 +93,9 @@ describe("the console's copies and moves", { skip: noBrowser }, () => {
     const { apiUrl } = (await servedCluster(t, { tokens })).places[0];
     const client = clientAt(t, apiUrl, "a-token-for-all-keys");
     await client.put("shared/theme", "dark");
-    const shown = await openConsole(t, apiUrl, "#/keys?prefix=shared/", { token: "a-token-for-two-prefixes" });
+    const shown = await openConsole(t, apiUrl, "#/keys?prefix=shared/", {
+      token: "a-token-for-two-prefixes",
+    });
     await shown.press("Copy or move");
     await shown.fill("Destination", "other/");
     await shown.confirm("Preview", "This token may not write the destination.");
@@ -96,7 +107,9 @@ describe("the console's copies and moves", { skip: noBrowser }, () => {
     writeFileSync(join(folder, "keys.jsonl"), '{"key":"port","value":"80"}\n');
     await shown.press("team/", "link");
     await shown.press("Import");
-    await (await shown.page.waitForSelector("input[type=file]")).uploadFile(join(folder, "keys.jsonl"));
+    await (await shown.page.waitForSelector("input[type=file]")).uploadFile(
+      join(folder, "keys.jsonl"),
+    );
     await shown.sees("this token may not write its key port");
     await shown.fill("Prefix for all keys", "team/");
     await shown.sees("team/port", "dialog");

@@ -27,11 +27,18 @@ describe("the console behind nginx", { skip: noBrowser || noNginx }, () => {
     const { page } = shown;
     const operation = ".opblock:has([data-path='/healthz'])";
     const click = (selector: string) =>
-      shown.until(selector, `document.querySelector(${JSON.stringify(`${operation} ${selector}`)}).click() ?? true`);
+      shown.until(
+        selector,
+        `document.querySelector(${JSON.stringify(`${operation} ${selector}`)}).click() ?? true`,
+      );
     const triesOut = async (base: string) => {
-      for (const selector of [".opblock-summary-control", ".try-out__btn", ".execute"]) await click(selector);
+      for (const selector of [".opblock-summary-control", ".try-out__btn", ".execute"])
+        await click(selector);
       await shown.sees("200", `${operation} .live-responses-table`);
-      assert.equal(await page.$eval(`${operation} .request-url pre`, (element) => element.textContent), `${base}/healthz`);
+      assert.equal(
+        await page.$eval(`${operation} .request-url pre`, (element) => element.textContent),
+        `${base}/healthz`,
+      );
     };
     const link = await shown.find("link", "API reference").waitHandle();
     await page.goto(await link.evaluate(({ href }) => href));
@@ -47,7 +54,11 @@ describe("the console behind nginx", { skip: noBrowser || noNginx }, () => {
     const folder = mkdtempSync(join(tmpdir(), "epoxy-passwords-"));
     t.after(() => rmSync(folder, { recursive: true }));
     writeFileSync(join(folder, "users"), "ana:{PLAIN}password\n");
-    const url = await behindNginx(t, places[0].apiUrl, `auth_basic Epoxy; auth_basic_user_file ${join(folder, "users")};`);
+    const url = await behindNginx(
+      t,
+      places[0].apiUrl,
+      `auth_basic Epoxy; auth_basic_user_file ${join(folder, "users")};`,
+    );
     const shown = await openConsole(t, places[0].apiUrl);
     await shown.page.authenticate({ username: "ana", password: "password" });
     await shown.page.goto(`${url}/`);

@@ -13,14 +13,26 @@ import { cluster } from "../cluster.ts";
 describe("the console's deleted keys", { skip: noBrowser }, () => {
   test("a folder lists its deleted keys, and restores one or all, but none with a lease or a newer write", async (t) => {
     const client = clientAt(t, cluster.api(1).url);
-    await client.propose(Array.from({ length: 150 }, (_, i) => ({ kind: "set", key: `trash/bulk/${i}`, value: `${i}` })));
+    await client.propose(
+      Array.from({ length: 150 }, (_, i) => ({
+        kind: "set",
+        key: `trash/bulk/${i}`,
+        value: `${i}`,
+      })),
+    );
     await client.put("trash/theme", "<b>dark</b>");
     await client.put("trash/raced", "old");
     await client.put("trash/session", "ada", { ttlMs: 600_000 });
     await client.deletePrefix("trash/");
     const shown = await openConsole(t, cluster.api(1).url, "#/keys?prefix=trash/");
     await shown.press("Deleted keys", "link");
-    for (const text of ["153 deleted keys", "change stream reaches back to", "<b>dark</b>", "had a lease"]) await shown.sees(text);
+    for (const text of [
+      "153 deleted keys",
+      "change stream reaches back to",
+      "<b>dark</b>",
+      "had a lease",
+    ])
+      await shown.sees(text);
     await shown.press("Undelete trash/theme");
     await shown.sees("restored");
     assert.equal((await client.get("trash/theme")).value, "<b>dark</b>");
@@ -45,13 +57,18 @@ describe("the console's deleted keys", { skip: noBrowser }, () => {
     await setSince("1h30m");
     await shown.confirm("Undelete", "Restored 150 keys. Not restored: 1 key.");
     await shown.sees("Found 1 deleted key.");
-    assert.deepEqual([await client.count({ prefix: "trash/" }), (await client.get("trash/raced")).value], [152, "new"]);
+    assert.deepEqual(
+      [await client.count({ prefix: "trash/" }), (await client.get("trash/raced")).value],
+      [152, "new"],
+    );
   });
 
   test("another tab completes an interrupted undelete whose deletions were trimmed, and the browser then keeps no value", async (t) => {
     const { apiUrl, stored, values, failAfterOneProposal } = await deletedFolder(t);
     const undelete = async (result: string) => {
-      const shown = await openConsole(t, apiUrl, "#/keys?prefix=docs/&show=deleted", { token: adminToken });
+      const shown = await openConsole(t, apiUrl, "#/keys?prefix=docs/&show=deleted", {
+        token: adminToken,
+      });
       await shown.press("Undelete prefix");
       await shown.confirm("Undelete", result);
       return shown.page;
@@ -79,7 +96,9 @@ describe("the console's deleted keys", { skip: noBrowser }, () => {
     t.after(() => client.close());
     await client.put("app/a", "gone");
     await client.delete("app/a");
-    const shown = await openConsole(t, apiUrl, "#/keys?prefix=app/&show=deleted", { token: "reader" });
+    const shown = await openConsole(t, apiUrl, "#/keys?prefix=app/&show=deleted", {
+      token: "reader",
+    });
     await shown.sees("gone");
     assert.deepEqual(
       (await shown.buttons()).filter((name) => name.includes("Undelete")),

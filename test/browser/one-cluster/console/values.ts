@@ -10,7 +10,13 @@ describe("the console's values", { skip: noBrowser }, () => {
   test("a search finds the keys whose value contains the text, in all pages", async (t) => {
     const client = clientAt(t, cluster.api(1).url);
     for (let at = 0; at < 1_500; at += 500)
-      await client.propose(Array.from({ length: 500 }, (_, i) => ({ kind: "set", key: `hosts/${at + i}`, value: `db${at + i}.example` })));
+      await client.propose(
+        Array.from({ length: 500 }, (_, i) => ({
+          kind: "set",
+          key: `hosts/${at + i}`,
+          value: `db${at + i}.example`,
+        })),
+      );
     const shown = await openConsole(t, cluster.api(1).url, "#/keys?prefix=hosts/");
     await shown.fill("Search in", "values", "combobox");
     await shown.fill("Part of a value", "b999.", "searchbox");

@@ -19,8 +19,11 @@ export async function restoreKeys(cluster: MemoryCluster): Promise<void> {
 
 /** Fills the change stream with deletes that each record 60 MiB of values. */
 export async function storeLargeDeletes(cluster: MemoryCluster): Promise<void> {
-  const folders = [..."abcd"].map((folder) => Array.from({ length: 60 }, (_, i) => `deleted/${folder}/${i}` as Key));
-  for (const key of folders.flat()) await cluster.propose(1, { kind: "set", key, value: stored[LARGE_KEY] });
+  const folders = [..."abcd"].map((folder) =>
+    Array.from({ length: 60 }, (_, i) => `deleted/${folder}/${i}` as Key),
+  );
+  for (const key of folders.flat())
+    await cluster.propose(1, { kind: "set", key, value: stored[LARGE_KEY] });
   for (const keys of folders) {
     const commands = keys.map((key) => ({ kind: "set" as const, key, value: null }));
     await cluster.replica(1).propose({ commands, idempotencyKey: null, timeoutMs: 10_000 });

@@ -22,12 +22,14 @@ const CHUNK_BYTES = 64 * 1024;
 const FILE_BYTES_MAX = 8 * 2 ** 20;
 
 async function* chunksOf(file: Buffer): AsyncGenerator<Uint8Array> {
-  for (let at = 0; at < file.length; at += CHUNK_BYTES) yield await setImmediate(file.subarray(at, at + CHUNK_BYTES));
+  for (let at = 0; at < file.length; at += CHUNK_BYTES)
+    yield await setImmediate(file.subarray(at, at + CHUNK_BYTES));
 }
 
 async function readImport(file: Buffer): Promise<void> {
   const decoder = new EntryDecoder({ limits: fixedLimits });
-  for await (const values of jsonValuesOf(uncompressed(chunksOf(file)))) for (const value of values) decoder.decode(value);
+  for await (const values of jsonValuesOf(uncompressed(chunksOf(file))))
+    for (const value of values) decoder.decode(value);
 }
 
 function readConfig(file: Buffer): void {
@@ -41,7 +43,12 @@ function readSecretFile(variable: string, file: Buffer): void {
   const environment = { [variable]: "file" };
   const readFile = () => file;
   readSecrets(
-    { environment, file: {}, readFile, secrets: createSecretVariables(environment, readFile, problems) },
+    {
+      environment,
+      file: {},
+      readFile,
+      secrets: createSecretVariables(environment, readFile, problems),
+    },
     { problems, warnings: [] },
   );
   if (problems.length > 0) throw new Error(problems.join("\n"));
@@ -65,7 +72,11 @@ function targetOf(
     seeds: files,
     encodingOf: (path) => (path.length === 0 ? "text" : "json"),
     async prepare(input) {
-      const text = Buffer.from(typeof input === "string" ? input : (input as unknown[]).map((line) => `${toJson(line)}\n`).join(""));
+      const text = Buffer.from(
+        typeof input === "string"
+          ? input
+          : (input as unknown[]).map((line) => `${toJson(line)}\n`).join(""),
+      );
       if (text.length > FILE_BYTES_MAX) return null;
       const file = pack(text);
       const run = async () => {
@@ -74,7 +85,10 @@ function targetOf(
           return { outputBytes: 0, kind: "served" } as const;
         } catch (error) {
           const isBug = error instanceof TypeError || error instanceof RangeError;
-          return { outputBytes: String(error).length, kind: isBug ? "crashed" : "refused" } as const;
+          return {
+            outputBytes: String(error).length,
+            kind: isBug ? "crashed" : "refused",
+          } as const;
         }
       };
       return { inputBytes: text.length, run };
@@ -84,34 +98,57 @@ function targetOf(
 
 export function fileTargets(): Target[] {
   const lease = "0".repeat(32);
-  const head = { epoxyBackup: 3, cluster: "a", clusterId: lease, replica: 1, epoch: 1, takenAt: "2026", tokenBase: 1 };
+  const head = {
+    epoxyBackup: 3,
+    cluster: "a",
+    clusterId: lease,
+    replica: 1,
+    epoch: 1,
+    takenAt: "2026",
+    tokenBase: 1,
+  };
   const entry = { key: "a", value: { base64: "MQ==" }, version: 1 };
   const member = { name: "a", peerUrl: "http://a.test", apiUrl: "http://a.test" };
   const tokens = [{ scope: "read", prefix: "a", file: "a" }];
   const secrets = [`${"a".repeat(64)}\n#`];
   return [
     targetOf("import of Epoxy", readImport, ['{"key":"', [{ ...entry, lease }]]),
-    targetOf("import of Consul", readImport, ["[", [[{ key: "a", flags: 0, value: "MQ==", namespace: "a" }]]]),
-    targetOf("import of etcd", readImport, [[{ header: { revision: 1 }, kvs: [{ key: "YQ==", value: "MQ==", lease: "1" }], count: 1 }]]),
+    targetOf("import of Consul", readImport, [
+      "[",
+      [[{ key: "a", flags: 0, value: "MQ==", namespace: "a" }]],
+    ]),
+    targetOf("import of etcd", readImport, [
+      [{ header: { revision: 1 }, kvs: [{ key: "YQ==", value: "MQ==", lease: "1" }], count: 1 }],
+    ]),
     targetOf("import with gzip", readImport, ['{"key":"'], (file) => gzipSync(file, { level: 1 })),
     targetOf("backup", (file) => checkBackup({ name: "file", read: () => chunksOf(file) }), [
       `${toJson(head)}\n`,
       [head, { end: { entries: 0, keys: 0, sha256: "" } }],
       [head, { ...entry, lease: { id: lease, ttlMs: 1 } }],
     ]),
-    targetOf("config", readConfig, ['{"name":', [{ [CONFIG_FILE_FIELDS[0] as string]: "a", replicas: [member], tokens }]]),
+    targetOf("config", readConfig, [
+      '{"name":',
+      [{ [CONFIG_FILE_FIELDS[0] as string]: "a", replicas: [member], tokens }],
+    ]),
     targetOf("tokens", (file) => readSecretFile("EPOXY_ADMIN_TOKEN_FILE", file), secrets),
     targetOf("peer secrets", (file) => readSecretFile("EPOXY_PEER_SECRET_FILE", file), secrets),
     targetOf("txn", (file) => txnOf(parseObject("file", file)), [
       '{"commands":',
-      [{ checks: [{ key: "a", expectOneOf: ["1"] }], commands: [{ kind: "set", key: "a", value: "1" }] }],
+      [
+        {
+          checks: [{ key: "a", expectOneOf: ["1"] }],
+          commands: [{ kind: "set", key: "a", value: "1" }],
+        },
+      ],
     ]),
     targetOf("members set", (file) => desiredOf(parseObject("file", file)), [
       "[",
       [[member]],
       [{ clusterId: lease, replicas: [member], reconfiguration: { generation: 1 } }],
     ]),
-    targetOf("region matrix", (file) => parseMatrix(file.toString()), [[{ "a-b": 1, c: { d: 1 } }]]),
+    targetOf("region matrix", (file) => parseMatrix(file.toString()), [
+      [{ "a-b": 1, c: { d: 1 } }],
+    ]),
     targetOf("certificates", readCertificates, ["-----BEGIN CERTIFICATE-----\n"]),
   ];
 }

@@ -1,9 +1,11 @@
 /**
- * `npm run faults -- cost`: grows every field of every route, multiplexed request, peer message and file to its limit. It reports work and
- * memory that grow faster than the input and the response, and the longest block of the event loop.
+ * `npm run faults -- cost`: grows every field of every route, multiplexed request, peer message and
+ * file to its limit. It reports work and memory that grow faster than the input and the response,
+ * and the longest block of the event loop.
  *   --only PATTERN   the targets whose names match this regular expression
  *   --quick          small inputs only, as in `npm run test:slow`
- * Exits with code 1 if there is a finding. A long block alone is none, since it depends on the machine.
+ * Exits with code 1 if there is a finding. A long block alone is none, since it depends on the
+ * machine.
  */
 import { reportCounts } from "../../../../scripts/counts.mjs";
 import { readOptions } from "../../../../scripts/options.mjs";
@@ -21,15 +23,21 @@ const endings: (() => unknown)[] = [];
 const t = { after: (run: () => unknown) => void endings.push(run) };
 let targets = 0;
 let findings = 0;
-/** The longest block of each slow target, in the form of a count, so that the record of a release names the target. */
+/**
+ * The longest block of each slow target, in the form of a count, so that the record of a release
+ * names the target.
+ */
 const blocks: Record<string, number> = {};
 console.log("longest block   runs  target");
-// One group at a time, since the background work of a replica would count for the targets of another group.
+// One group at a time, since the background work of a replica would count for the targets of
+// another group.
 for (const targetsOf of [routeTargets, peerTargets, fileTargets]) {
   for (const target of (await targetsOf(t)).filter(({ name }) => new RegExp(only).test(name))) {
     const { runs, blockMs, blockedBy, findings: found } = await search(target, quick);
     const isSlow = blockMs > SLOW_BLOCK_MS;
-    console.log(`${blockMs.toFixed(0).padStart(10)} ms ${String(runs).padStart(6)}  ${target.name}${isSlow ? `  SLOW ${blockedBy}` : ""}`);
+    console.log(
+      `${blockMs.toFixed(0).padStart(10)} ms ${String(runs).padStart(6)}  ${target.name}${isSlow ? `  SLOW ${blockedBy}` : ""}`,
+    );
     for (const finding of found) console.log(`    FINDING ${finding}`);
     targets++;
     findings += found.length;
@@ -38,6 +46,8 @@ for (const targetsOf of [routeTargets, peerTargets, fileTargets]) {
   for (const end of endings.splice(0).reverse()) await end();
 }
 const slow = Object.keys(blocks).length;
-console.log(`${targets} targets, ${findings} findings, ${slow} targets with a block of more than ${SLOW_BLOCK_MS} ms`);
+console.log(
+  `${targets} targets, ${findings} findings, ${slow} targets with a block of more than ${SLOW_BLOCK_MS} ms`,
+);
 reportCounts({ targets, [`blocked the event loop over ${SLOW_BLOCK_MS} ms`]: slow, ...blocks });
 process.exitCode = findings > 0 || targets === 0 ? 1 : 0;

@@ -1,7 +1,14 @@
-/** Measures the CPU time, the longest block of the event loop and the allocations of a piece of work in this process. */
+/**
+ * Measures the CPU time, the longest block of the event loop and the allocations of a piece of work
+ * in this process.
+ */
 import { GCProfiler, getHeapStatistics } from "node:v8";
 
-export type Cost = { readonly cpuMs: number; readonly blockMs: number; readonly allocatedBytes: number };
+export type Cost = {
+  readonly cpuMs: number;
+  readonly blockMs: number;
+  readonly allocatedBytes: number;
+};
 
 export async function measure<T>(work: () => Promise<T>): Promise<Cost & { readonly result: T }> {
   const profiler = new GCProfiler();
@@ -14,11 +21,16 @@ export async function measure<T>(work: () => Promise<T>): Promise<Cost & { reado
   const endTurn = () => {
     const nowCpuMs = usedCpuMs();
     const nowWallMs = performance.now();
-    // CPU time may include V8's background threads, and wall time other processes. Each is an upper bound on the main thread's time.
+    // CPU time may include V8's background threads, and wall time other processes. Each is an upper
+    // bound on the main thread's time.
     const turnMs = Math.min(nowCpuMs - lastCpuMs, nowWallMs - lastWallMs);
     cpuMs += turnMs;
     blockMs = Math.max(blockMs, turnMs);
-    if (turnMs > 1) externalBytes = Math.max(externalBytes, getHeapStatistics().external_memory - before.external_memory);
+    if (turnMs > 1)
+      externalBytes = Math.max(
+        externalBytes,
+        getHeapStatistics().external_memory - before.external_memory,
+      );
     lastCpuMs = nowCpuMs;
     lastWallMs = nowWallMs;
   };

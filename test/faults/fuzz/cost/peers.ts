@@ -1,4 +1,7 @@
-/** A target for each kind of peer message, from the examples that the wire format's tests have for every kind. */
+/**
+ * A target for each kind of peer message, from the examples that the wire format's tests have for
+ * every kind.
+ */
 import { Contradiction } from "../../../../protocol/assert.ts";
 import { fixedLimits } from "../../../../protocol/limits.ts";
 import type { PeerRequest, RequestHeader } from "../../../../protocol/messages.ts";
@@ -23,32 +26,61 @@ import { isRecord, mapFields } from "./shapes.ts";
 
 export async function peerTargets(t: Ending): Promise<Target[]> {
   let cluster = await start();
-  /** A message that is stored leaves instances to recover and to fetch, whose cost would count for the next one. */
+  /**
+   * A message that is stored leaves instances to recover and to fetch, whose cost would count for
+   * the next one.
+   */
   let isChanged = false;
-  const app = buildPeerApp(fakePeerDeps((envelope) => cluster.replica(1).handle(envelope), { clock: virtualClock }));
+  const app = buildPeerApp(
+    fakePeerDeps((envelope) => cluster.replica(1).handle(envelope), { clock: virtualClock }),
+  );
   t.after(() => Promise.all([app.close(), stop(cluster)]));
 
   async function send(payload: Buffer): Promise<Outcome> {
     const { store, fatal } = cluster.process(1);
     const counter = store.counter();
     const headers = { "content-type": PEER_CONTENT_TYPE };
-    const { statusCode, rawPayload } = await app.inject({ method: "POST", url: peerPath(LATEST_VERSION), headers, payload });
+    const { statusCode, rawPayload } = await app.inject({
+      method: "POST",
+      url: peerPath(LATEST_VERSION),
+      headers,
+      payload,
+    });
     isChanged = store.counter() !== counter;
     // These replicas have no Temporal to pass a request on to.
-    const isBroken = fatal.splice(0).some((error) => !(error instanceof Contradiction) && !String(error).includes("no coordinator"));
+    const isBroken = fatal
+      .splice(0)
+      .some(
+        (error) => !(error instanceof Contradiction) && !String(error).includes("no coordinator"),
+      );
     // A large reply is not decoded, since that would add to the cost.
-    const replies = statusCode === 200 && rawPayload.length < 2 ** 16 ? decodeReply(LATEST_VERSION, rawPayload).replies : [];
-    const isRefused = statusCode !== 200 || (replies.length === 1 && replies[0]?.kind === "refused");
-    return { outputBytes: rawPayload.length, kind: isBroken || statusCode === 500 ? "crashed" : isRefused ? "refused" : "served" };
+    const replies =
+      statusCode === 200 && rawPayload.length < 2 ** 16
+        ? decodeReply(LATEST_VERSION, rawPayload).replies
+        : [];
+    const isRefused =
+      statusCode !== 200 || (replies.length === 1 && replies[0]?.kind === "refused");
+    return {
+      outputBytes: rawPayload.length,
+      kind: isBroken || statusCode === 500 ? "crashed" : isRefused ? "refused" : "served",
+    };
   }
 
-  const examples = [...Object.values(requestExamples), leaseRequest, listedRequest, withinRequest, purgeRequest, releaseRequest];
+  const examples = [
+    ...Object.values(requestExamples),
+    leaseRequest,
+    listedRequest,
+    withinRequest,
+    purgeRequest,
+    releaseRequest,
+  ];
   return Object.keys(requestExamples).map((kind) => ({
     name: `peer ${kind}`,
     seeds: examples
       .filter((example) => example.kind === kind)
       .map((example) => ["key" in example ? { ...example, key: LARGE_KEY } : example]),
-    encodingOf: (path) => (path.at(-1) === "kind" ? "fixed" : path.length === 2 ? "text" : "binary"),
+    encodingOf: (path) =>
+      path.at(-1) === "kind" ? "fixed" : path.length === 2 ? "text" : "binary",
     async prepare(requests) {
       if (isChanged) cluster = await stop(cluster).then(start);
       else await restoreKeys(cluster);
@@ -75,9 +107,14 @@ async function stop(cluster: MemoryCluster): Promise<void> {
 /** Moves the requests into the cluster's epoch. Null if no message can have them. */
 function encode(header: RequestHeader, requests: readonly PeerRequest[]): Buffer | null {
   const inEpoch = (value: unknown): unknown =>
-    isRecord(value) ? mapFields(value, (field, name) => (name === "epoch" ? header.epoch : inEpoch(field))) : value;
+    isRecord(value)
+      ? mapFields(value, (field, name) => (name === "epoch" ? header.epoch : inEpoch(field)))
+      : value;
   try {
-    const bytes = encodeRequest(LATEST_VERSION, { header, requests: requests.map(inEpoch) as PeerRequest[] });
+    const bytes = encodeRequest(LATEST_VERSION, {
+      header,
+      requests: requests.map(inEpoch) as PeerRequest[],
+    });
     return bytes.length > fixedLimits.peerMessageBytesMax ? null : Buffer.from(bytes);
   } catch {
     return null;

@@ -1,7 +1,11 @@
 /** The ways to grow one field of a valid input. They depend only on the field's type. */
 
 export type Path = readonly (string | number)[];
-export type Shape = { readonly name: string; readonly sizes: readonly number[]; grow(size: number): unknown };
+export type Shape = {
+  readonly name: string;
+  readonly sizes: readonly number[];
+  grow(size: number): unknown;
+};
 
 /** JSON text that is inserted as it is, because `JSON.stringify` cannot produce it. */
 export class RawJson {
@@ -16,7 +20,10 @@ const COUNTS = [3, 64, 512, 1024, 16_000];
 /** What parsers skip, split at, escape or decode. */
 const FILLS = [...'a0 ,;/.-%&"\\\n[', "\0", "é", '"1",', "%41"];
 
-/** Runs of one unit after a start that a parser may accept, and before an end that it may not: the worst case of backtracking. */
+/**
+ * Runs of one unit after a start that a parser may accept, and before an end that it may not: the
+ * worst case of backtracking.
+ */
 export function textShapes(starts: readonly string[]): Shape[] {
   return [...new Set(starts)].flatMap((start) => FILLS.map((fill) => textShape(start, fill)));
 }
@@ -32,14 +39,21 @@ export function textShape(start: string, fill: string): Shape {
 
 /** The shapes that keep the type of `value`, apart from those of text. */
 export function shapesOf(value: unknown): Shape[] {
-  if (typeof value === "number") return [{ name: "a large number", sizes: [12, 24, 40, 53], grow: (bits) => 2 ** bits - 1 }];
-  if (value instanceof Uint8Array) return [{ name: "zero bytes", sizes: TEXT_SIZES, grow: (size) => new Uint8Array(size) }];
+  if (typeof value === "number")
+    return [{ name: "a large number", sizes: [12, 24, 40, 53], grow: (bits) => 2 ** bits - 1 }];
+  if (value instanceof Uint8Array)
+    return [{ name: "zero bytes", sizes: TEXT_SIZES, grow: (size) => new Uint8Array(size) }];
   if (Array.isArray(value) && value.length > 0) {
-    const copies = (count: number, copy: (at: number) => unknown) => Array.from({ length: count }, (_, at) => copy(at));
+    const copies = (count: number, copy: (at: number) => unknown) =>
+      Array.from({ length: count }, (_, at) => copy(at));
     const sizes = typeof value.at(-1) === "object" ? COUNTS : [...COUNTS, 100_000];
     return [
       { name: "equal elements", sizes, grow: (count) => copies(count, () => value.at(-1)) },
-      { name: "distinct elements", sizes, grow: (count) => copies(count, (at) => varied(value.at(-1), at)) },
+      {
+        name: "distinct elements",
+        sizes,
+        grow: (count) => copies(count, (at) => varied(value.at(-1), at)),
+      },
       {
         name: "64 elements with long lists",
         sizes: COUNTS.slice(0, 3),
@@ -53,16 +67,29 @@ export function shapesOf(value: unknown): Shape[] {
 /** Fields that the format does not have. */
 export function unknownFields(value: unknown): Shape[] {
   if (!isRecord(value)) return [];
-  const fields = (count: number) => Object.fromEntries(Array.from({ length: count }, (_, at) => [`f${at}`, "1"]));
+  const fields = (count: number) =>
+    Object.fromEntries(Array.from({ length: count }, (_, at) => [`f${at}`, "1"]));
   return [
-    { name: "many fields", sizes: [64, 1024, 16_000], grow: (count) => ({ ...value, ...fields(count) }) },
-    { name: "a long field name", sizes: [PROBE_SIZE, KiB * KiB], grow: (size) => ({ ...value, ["f".repeat(size)]: "1" }) },
+    {
+      name: "many fields",
+      sizes: [64, 1024, 16_000],
+      grow: (count) => ({ ...value, ...fields(count) }),
+    },
+    {
+      name: "a long field name",
+      sizes: [PROBE_SIZE, KiB * KiB],
+      grow: (size) => ({ ...value, ["f".repeat(size)]: "1" }),
+    },
   ];
 }
 
 /** JSON of types that a field does not expect. */
 export const wrongTypes: readonly Shape[] = [
-  { name: "nested lists", sizes: [PROBE_SIZE, 60_000], grow: (depth) => new RawJson(`${"[".repeat(depth)}${"]".repeat(depth)}`) },
+  {
+    name: "nested lists",
+    sizes: [PROBE_SIZE, 60_000],
+    grow: (depth) => new RawJson(`${"[".repeat(depth)}${"]".repeat(depth)}`),
+  },
   { name: "an object without toString", sizes: [1], grow: () => ({ toString: 1 }) },
   { name: "digits", sizes: [PROBE_SIZE, KiB * KiB], grow: (size) => new RawJson("9".repeat(size)) },
   { name: "text", sizes: [PROBE_SIZE, KiB * KiB], grow: (size) => "9".repeat(size) },
@@ -73,26 +100,35 @@ function varied(value: unknown, by: number): unknown {
   if (typeof value === "string") return `${value}${by}`;
   if (typeof value === "number") return value + by;
   if (!isRecord(value)) return value;
-  return mapFields(value, (field, name) => (["id", "key", "name"].includes(name) || isRecord(field) ? varied(field, by) : field));
+  return mapFields(value, (field, name) =>
+    ["id", "key", "name"].includes(name) || isRecord(field) ? varied(field, by) : field,
+  );
 }
 
 /** A copy whose outermost lists have `count` distinct elements. */
 function widened(value: unknown, count: number, at: number): unknown {
   if (Array.isArray(value))
-    return value.length === 0 ? value : Array.from({ length: count }, (_, i) => varied(value.at(-1), at * count + i));
+    return value.length === 0
+      ? value
+      : Array.from({ length: count }, (_, i) => varied(value.at(-1), at * count + i));
   return isRecord(value) ? mapFields(value, (field) => widened(field, count, at)) : value;
 }
 
 export function* fieldsOf(value: unknown, path: Path = []): Generator<readonly [Path, unknown]> {
   yield [path, value];
-  if (Array.isArray(value)) for (const [at, element] of value.entries()) yield* fieldsOf(element, [...path, at]);
-  else if (isRecord(value)) for (const [name, field] of Object.entries(value)) yield* fieldsOf(field, [...path, name]);
+  if (Array.isArray(value))
+    for (const [at, element] of value.entries()) yield* fieldsOf(element, [...path, at]);
+  else if (isRecord(value))
+    for (const [name, field] of Object.entries(value)) yield* fieldsOf(field, [...path, name]);
 }
 
 export function replaced(value: unknown, [step, ...rest]: Path, by: unknown): unknown {
   if (step === undefined) return by;
-  if (Array.isArray(value)) return value.with(step as number, replaced(value[step as number], rest, by));
-  return mapFields(value as Record<string, unknown>, (field, name) => (name === step ? replaced(field, rest, by) : field));
+  if (Array.isArray(value))
+    return value.with(step as number, replaced(value[step as number], rest, by));
+  return mapFields(value as Record<string, unknown>, (field, name) =>
+    name === step ? replaced(field, rest, by) : field,
+  );
 }
 
 export function toJson(value: unknown): string {
@@ -106,9 +142,16 @@ export function toJson(value: unknown): string {
 }
 
 export function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && Object.getPrototypeOf(value) === Object.prototype;
+  return (
+    typeof value === "object" && value !== null && Object.getPrototypeOf(value) === Object.prototype
+  );
 }
 
-export function mapFields(record: Record<string, unknown>, map: (field: unknown, name: string) => unknown): Record<string, unknown> {
-  return Object.fromEntries(Object.entries(record).map(([name, field]) => [name, map(field, name)]));
+export function mapFields(
+  record: Record<string, unknown>,
+  map: (field: unknown, name: string) => unknown,
+): Record<string, unknown> {
+  return Object.fromEntries(
+    Object.entries(record).map(([name, field]) => [name, map(field, name)]),
+  );
 }

@@ -15,7 +15,10 @@ export type ConsulPlan = {
   readonly reachesLimits?: boolean;
 };
 
-export function consulActors(gateways: Gateways, { expiresSession = false, reachesLimits = false }: ConsulPlan): Record<string, Actor> {
+export function consulActors(
+  gateways: Gateways,
+  { expiresSession = false, reachesLimits = false }: ConsulPlan,
+): Record<string, Actor> {
   const connect = ({ stack, rng }: Work) => connectConsul(stack, gateways, rng);
   return {
     consulHistory: (work) => consulHistory(work, connect(work)),

@@ -1,4 +1,7 @@
-/** Requests to the gateways, recorded for the linearizability checker. Values are unique, so an index stands for the value that it came with. */
+/**
+ * Requests to the gateways, recorded for the linearizability checker. Values are unique, so an
+ * index stands for the value that it came with.
+ */
 import type { Command, Operation, Result } from "../../../../sim/checker/history.ts";
 import { checkLinearizable } from "../workload/history.ts";
 import type { Work } from "../workload/work.ts";
@@ -9,7 +12,11 @@ const KEYS = ["a", "b", "c"];
 const LANES = 3;
 
 /** A request in flight, and the equivalent proposal. */
-type Call = { readonly reply: Promise<Reply>; readonly commands: readonly Command[]; resultsOf(reply: Reply): Result[] };
+type Call = {
+  readonly reply: Promise<Reply>;
+  readonly commands: readonly Command[];
+  resultsOf(reply: Reply): Result[];
+};
 
 export async function consulHistory(work: Work, consul: Consul) {
   const { stack, rng } = work;
@@ -22,7 +29,15 @@ export async function consulHistory(work: Work, consul: Consul) {
     const reply = await call.reply;
     const { status } = reply;
     const result = status === "ok" ? { results: call.resultsOf(reply) } : null;
-    operations.push({ client: operations.length, op: "proposal", args: { commands }, status, result, startNs, endNs: nowNs() });
+    operations.push({
+      client: operations.length,
+      op: "proposal",
+      args: { commands },
+      status,
+      result,
+      startNs,
+      endNs: nowNs(),
+    });
     stack.count(`consul ${kind}: ${result?.results[0]?.ok === false ? "refused" : status}`);
   };
   const lane = async () => {
@@ -41,15 +56,21 @@ function createCalls({ stack, rng, prefix }: Work) {
   let values = 0;
   const observe = (pair: Pair | undefined): Result => {
     if (pair?.Value == null) return { value: null };
-    const other = seen.find((old) => old.Key === pair.Key && (old.ModifyIndex === pair.ModifyIndex) !== (old.Value === pair.Value));
-    if (other !== undefined) stack.violation(`values and indexes do not correspond: ${JSON.stringify([other, pair])}`);
+    const other = seen.find(
+      (old) =>
+        old.Key === pair.Key &&
+        (old.ModifyIndex === pair.ModifyIndex) !== (old.Value === pair.Value),
+    );
+    if (other !== undefined)
+      stack.violation(`values and indexes do not correspond: ${JSON.stringify([other, pair])}`);
     seen.push(pair);
     return { value: textOf(pair) };
   };
   const read = (names: readonly string[], reply: Promise<Reply>): Call => ({
     reply,
     commands: names.map((key) => ({ kind: "get", key })),
-    resultsOf: (given) => names.map((key) => observe(pairsOf(given).find(({ Key }) => Key === key))),
+    resultsOf: (given) =>
+      names.map((key) => observe(pairsOf(given).find(({ Key }) => Key === key))),
   });
   const write = (command: Command, reply: Promise<Reply>): Call => {
     return { reply, commands: [command], resultsOf: ({ text }) => [{ ok: JSON.parse(text) }] };
@@ -68,14 +89,20 @@ function createCalls({ stack, rng, prefix }: Work) {
         // As one proposal, it must have read all keys at one point in time.
         return read(keys, send("GET", `kv/${prefix}?recurse`));
       case "put":
-        return write({ kind: "set", key, value }, send("PUT", `kv/${key}?flags=${values % 2}`, value));
+        return write(
+          { kind: "set", key, value },
+          send("PUT", `kv/${key}?flags=${values % 2}`, value),
+        );
       case "cas":
         return write(cas, send("PUT", `kv/${key}?cas=${index}`, value));
       case "delete":
         return write({ kind: "delete", key }, send("DELETE", `kv/${key}`));
       case "deleteCas":
         // Consul accepts any index for an absent key.
-        return write({ ...cas, expectOneOf: [expected, null], newValue: null }, send("DELETE", `kv/${key}?cas=${index}`));
+        return write(
+          { ...cas, expectOneOf: [expected, null], newValue: null },
+          send("DELETE", `kv/${key}?cas=${index}`),
+        );
       case "txn": {
         const body = txnBody([
           { Verb: "get-or-empty", Key: third },
@@ -84,9 +111,16 @@ function createCalls({ stack, rng, prefix }: Work) {
         ]);
         return {
           reply: send("PUT", "txn", body),
-          commands: [{ kind: "txn", commands: [{ kind: "get", key: third }, cas, { kind: "set", key: second, value }] }],
+          commands: [
+            {
+              kind: "txn",
+              commands: [{ kind: "get", key: third }, cas, { kind: "set", key: second, value }],
+            },
+          ],
           resultsOf: (reply) => [
-            reply.code === 200 ? { ok: true, results: [observe(pairsOf(reply)[0]), { ok: true }, { ok: true }] } : { ok: false },
+            reply.code === 200
+              ? { ok: true, results: [observe(pairsOf(reply)[0]), { ok: true }, { ok: true }] }
+              : { ok: false },
           ],
         };
       }

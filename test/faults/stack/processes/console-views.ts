@@ -1,10 +1,18 @@
-/** Polls the routes of the console while a key changes. They read local state, so a result may be stale, but never wrong. */
+/**
+ * Polls the routes of the console while a key changes. They read local state, so a result may be
+ * stale, but never wrong.
+ */
 import type { Client } from "../../../../epoxy-client/src/client.ts";
 import { jsonOf } from "../../../../epoxy-client/src/transport/outcome.ts";
 import { assess } from "../../../../health/assess.ts";
 import { type Actor, attempt, eventually, type Work } from "../workload/work.ts";
 
-type Shown = { readonly route: string; readonly version: number; readonly valueBytes: number | null; readonly value?: unknown };
+type Shown = {
+  readonly route: string;
+  readonly version: number;
+  readonly valueBytes: number | null;
+  readonly value?: unknown;
+};
 
 export const consoleViews: Actor = async (work) => {
   const { stack, prefix } = work;
@@ -28,14 +36,17 @@ export const consoleViews: Actor = async (work) => {
       if (value === undefined) continue;
       stack.count("console: version checked");
       if (valueBytes !== value.length || ("value" in row && row.value !== value))
-        stack.violation(`${route} showed ${valueBytes} bytes (${row.value}) as version ${version} of ${key}, which is ${value}`);
+        stack.violation(
+          `${route} showed ${valueBytes} bytes (${row.value}) as version ${version} of ${key}, which is ${value}`,
+        );
     }
     let summary = null;
     const isHealthy = async () => {
       summary = await summaryAt(client);
       return summary?.state === "healthy";
     };
-    if (!(await eventually(stack, isHealthy))) stack.violation(`after all faults have ended, the console says: ${summary?.text}`);
+    if (!(await eventually(stack, isHealthy)))
+      stack.violation(`after all faults have ended, the console says: ${summary?.text}`);
   };
 };
 
@@ -59,7 +70,8 @@ async function readViews({ stack, prefix, client }: Work, key: string): Promise<
   ]);
   stack.count(`console: ${summary?.state ?? "no overview"}`);
   const versions = history?.versions.map(({ version }) => version) ?? [];
-  if (versions.some((version, i) => i > 0 && version >= versions[i - 1])) stack.violation(`the history of ${key} lists ${versions}`);
+  if (versions.some((version, i) => i > 0 && version >= versions[i - 1]))
+    stack.violation(`the history of ${key} lists ${versions}`);
   const from = (route: string, rows = []) => rows.map((row) => ({ ...row, route }));
   return [
     ...from("/console/keys", folder?.rows),

@@ -10,17 +10,32 @@ import { scaled } from "../../../support/wait.ts";
 export const COMMAND_MS = scaled(180_000);
 
 /** @throws Error with `code` and `stderr`, unless the command exits with 0 */
-export function epoxy(...args: string[]): Promise<{ readonly stdout: string; readonly stderr: string }> {
-  return promisify(execFile)(process.execPath, [launcher, ...args], { env: commandEnv(), timeout: COMMAND_MS });
+export function epoxy(
+  ...args: string[]
+): Promise<{ readonly stdout: string; readonly stderr: string }> {
+  return promisify(execFile)(process.execPath, [launcher, ...args], {
+    env: commandEnv(),
+    timeout: COMMAND_MS,
+  });
 }
 
-/** For a command that runs until it is stopped: `stop` sends SIGTERM. Resolves when it has exited. */
-export function startEpoxy(args: readonly string[], stop: AbortSignal): Promise<{ readonly code: number | null; readonly stderr: string }> {
+/**
+ * For a command that runs until it is stopped: `stop` sends SIGTERM. Resolves when it has exited.
+ */
+export function startEpoxy(
+  args: readonly string[],
+  stop: AbortSignal,
+): Promise<{ readonly code: number | null; readonly stderr: string }> {
   return new Promise((resolve) => {
-    const child = execFile(process.execPath, [launcher, ...args], { env: commandEnv() }, (_error, _stdout, stderr) => {
-      stop.removeEventListener("abort", terminate);
-      resolve({ code: child.exitCode, stderr });
-    });
+    const child = execFile(
+      process.execPath,
+      [launcher, ...args],
+      { env: commandEnv() },
+      (_error, _stdout, stderr) => {
+        stop.removeEventListener("abort", terminate);
+        resolve({ code: child.exitCode, stderr });
+      },
+    );
     const terminate = () => child.kill("SIGTERM");
     stop.addEventListener("abort", terminate);
     killAtExit(child);

@@ -24,15 +24,29 @@ export async function startGateways(
   const start = async (gateway: number) => {
     const name = `gateway-${gateway}`;
     const log = openSync(join(cluster.folder, "logs", `${name}.log`), "a");
-    const args = ["consul-gateway", "--api", endpoints[gateway].join(), "--listen", `${host}:${ports[gateway]}`];
-    const child = spawn(process.execPath, [launcher, ...args], { env: commandEnv(), stdio: ["ignore", log, log] });
+    const args = [
+      "consul-gateway",
+      "--api",
+      endpoints[gateway].join(),
+      "--listen",
+      `${host}:${ports[gateway]}`,
+    ];
+    const child = spawn(process.execPath, [launcher, ...args], {
+      env: commandEnv(),
+      stdio: ["ignore", log, log],
+    });
     closeSync(log);
     killAtExit(child);
     let isKilled = false;
     const exited = once(child, "exit").then(([code, signal]) => {
-      if (!isKilled) violation(`${name} crashed (${signal ?? code}): ${cluster.log(name).slice(-1_500)}`);
+      if (!isKilled)
+        violation(`${name} crashed (${signal ?? code}): ${cluster.log(name).slice(-1_500)}`);
     });
-    await eventually(`${name} listens`, COMMAND_MS, async () => child.exitCode !== null || portIsTaken(ports[gateway]));
+    await eventually(
+      `${name} listens`,
+      COMMAND_MS,
+      async () => child.exitCode !== null || portIsTaken(ports[gateway]),
+    );
     const kill = () => {
       isKilled = true;
       child.kill("SIGKILL");
@@ -66,9 +80,18 @@ export async function startGateways(
   };
 }
 
-/** The port that the layout reserves. An ephemeral port could be taken by an outgoing connection while the gateway is down. */
+/**
+ * The port that the layout reserves. An ephemeral port could be taken by an outgoing connection
+ * while the gateway is down.
+ */
 function consulPortOf(cluster: TortureCluster, datacenter: number): number {
   const { servers, storePort } = cluster.place(datacenter);
-  const offsets = placeOf(datacenter, true, { datacenters: 3, learners: 0, servers: servers.length, port: 0, consul: true }, "", true);
+  const offsets = placeOf(
+    datacenter,
+    true,
+    { datacenters: 3, learners: 0, servers: servers.length, port: 0, consul: true },
+    "",
+    true,
+  );
   return storePort - offsets.storePort + (offsets.consulPort as number);
 }

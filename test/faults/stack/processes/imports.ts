@@ -11,14 +11,26 @@ type Entries = Parameters<Stack["importKeys"]>[1];
 
 const FORMATS: Record<string, (entries: Entries) => string> = {
   "JSON lines": (entries) => entries.map((entry) => `${JSON.stringify(entry)}\n`).join(""),
-  Consul: (entries) => JSON.stringify(entries.map(({ key, value }) => ({ key, flags: 0, value: btoa(value) }))),
+  Consul: (entries) =>
+    JSON.stringify(entries.map(({ key, value }) => ({ key, flags: 0, value: btoa(value) }))),
   etcd: (entries) => {
-    const kvs = entries.map(({ key, value }) => ({ key: btoa(key), create_revision: 2, mod_revision: 2, version: 1, value: btoa(value) }));
+    const kvs = entries.map(({ key, value }) => ({
+      key: btoa(key),
+      create_revision: 2,
+      mod_revision: 2,
+      version: 1,
+      value: btoa(value),
+    }));
     return JSON.stringify({ header: { revision: 2 }, kvs, count: kvs.length });
   },
 };
 
-export function importer(urls: readonly string[], file: string, rng: Rng, report: Pick<Stack, "violation" | "count">): Stack["importKeys"] {
+export function importer(
+  urls: readonly string[],
+  file: string,
+  rng: Rng,
+  report: Pick<Stack, "violation" | "count">,
+): Stack["importKeys"] {
   return async (client, entries) => {
     const format = rng.pick(Object.keys(FORMATS));
     const text = FORMATS[format](entries);

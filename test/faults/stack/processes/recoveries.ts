@@ -12,8 +12,16 @@ import { emptyStores, storeUrl } from "./stores.ts";
 
 type Report = Pick<Stack, "violation" | "count">;
 
-/** Empties all stores, restores into one, and runs `epoxy init` at every datacenter while one of them crashes. */
-export async function restore(cluster: TortureCluster, backup: Uint8Array, rng: Rng, report: Report): Promise<void> {
+/**
+ * Empties all stores, restores into one, and runs `epoxy init` at every datacenter while one of
+ * them crashes.
+ */
+export async function restore(
+  cluster: TortureCluster,
+  backup: Uint8Array,
+  rng: Rng,
+  report: Report,
+): Promise<void> {
   await Promise.all(cluster.datacenters.map((datacenter) => cluster.kill(datacenter)));
   await emptyStores(cluster);
   cluster.stores.rotate();
@@ -21,15 +29,28 @@ export async function restore(cluster: TortureCluster, backup: Uint8Array, rng: 
   writeFileSync(file, backup);
   await epoxy("restore", file, "--store", storeUrl(cluster, 1));
   cluster.heal();
-  const runs = cluster.datacenters.map((datacenter) => init(cluster, datacenter, "--wait", "--json"));
+  const runs = cluster.datacenters.map((datacenter) =>
+    init(cluster, datacenter, "--wait", "--json"),
+  );
   const [outputs] = await Promise.all([Promise.all(runs), crashWhileForming(cluster, rng, report)]);
   const clusterIds = new Set(outputs.map(({ stdout }) => JSON.parse(stdout).clusterId));
-  if (clusterIds.size !== 1) report.violation(`concurrent runs of epoxy init reported the clusters ${[...clusterIds].join(", ")}`);
+  if (clusterIds.size !== 1)
+    report.violation(
+      `concurrent runs of epoxy init reported the clusters ${[...clusterIds].join(", ")}`,
+    );
   await untilSettled(cluster);
 }
 
-async function crashWhileForming(cluster: TortureCluster, rng: Rng, { count }: Report): Promise<void> {
-  await eventually("the first replica exists", COMMAND_MS, async () => (await clusterAt(cluster, 1)).clusterId !== null);
+async function crashWhileForming(
+  cluster: TortureCluster,
+  rng: Rng,
+  { count }: Report,
+): Promise<void> {
+  await eventually(
+    "the first replica exists",
+    COMMAND_MS,
+    async () => (await clusterAt(cluster, 1)).clusterId !== null,
+  );
   await sleep(rng.between(0, 3_000));
   const datacenter = rng.pick(cluster.datacenters);
   await cluster.kill(datacenter, "server", "worker");
@@ -38,7 +59,11 @@ async function crashWhileForming(cluster: TortureCluster, rng: Rng, { count }: R
 }
 
 /** Empties one store while the workload runs. */
-export async function loseDiskAndRejoin(cluster: TortureCluster, rng: Rng, report: Report): Promise<void> {
+export async function loseDiskAndRejoin(
+  cluster: TortureCluster,
+  rng: Rng,
+  report: Report,
+): Promise<void> {
   await cluster.untilReady(COMMAND_MS);
   const datacenter = rng.pick(cluster.datacenters);
   const { coordinator, replica } = await clusterAt(cluster, datacenter);
@@ -49,18 +74,29 @@ export async function loseDiskAndRejoin(cluster: TortureCluster, rng: Rng, repor
     ({ stdout }) => stdout,
     (error: Error) => error.message,
   );
-  if (!refusal.includes("has lost its data")) report.violation(`epoxy init after a lost disk: ${refusal}`);
+  if (!refusal.includes("has lost its data"))
+    report.violation(`epoxy init after a lost disk: ${refusal}`);
 
   const endpoints = cluster.datacenters.flatMap((each) => ["--api", apiUrl(cluster.place(each))]);
-  const rejoin = () => epoxy(...endpoints, "members", "rejoin", cluster.place(datacenter).name, "--wait");
+  const rejoin = () =>
+    epoxy(...endpoints, "members", "rejoin", cluster.place(datacenter).name, "--wait");
   // It is refused until the worker is up.
-  await eventually(`dc-${datacenter} has rejoined`, COMMAND_MS, () => rejoin().then(Boolean), 1_000);
+  await eventually(
+    `dc-${datacenter} has rejoined`,
+    COMMAND_MS,
+    () => rejoin().then(Boolean),
+    1_000,
+  );
   await untilSettled(cluster);
-  report.count(`fault: lost disk ${coordinator === replica.id ? "with" : "without"} the coordinator, and rejoin`);
+  report.count(
+    `fault: lost disk ${coordinator === replica.id ? "with" : "without"} the coordinator, and rejoin`,
+  );
 }
 
 function init(cluster: TortureCluster, at: number, ...flags: string[]): ReturnType<typeof epoxy> {
-  const listed = cluster.datacenters.map((each) => `${cluster.place(each).name}=${peerUrl(cluster.place(each))}`);
+  const listed = cluster.datacenters.map(
+    (each) => `${cluster.place(each).name}=${peerUrl(cluster.place(each))}`,
+  );
   return epoxy("--api", apiUrl(cluster.place(at)), "init", ...listed, ...flags);
 }
 
@@ -72,8 +108,16 @@ async function clusterAt(cluster: TortureCluster, datacenter: number) {
 export async function untilSettled(cluster: TortureCluster): Promise<void> {
   const isSettled = async () => {
     const { replicas, reconfiguration } = await clusterAt(cluster, 1);
-    return reconfiguration?.phase === "settled" && replicas.every(({ status }: { status: string }) => status === "active");
+    return (
+      reconfiguration?.phase === "settled" &&
+      replicas.every(({ status }: { status: string }) => status === "active")
+    );
   };
-  await eventually("all datacenters vote, and no membership change is in progress", COMMAND_MS, isSettled, 300);
+  await eventually(
+    "all datacenters vote, and no membership change is in progress",
+    COMMAND_MS,
+    isSettled,
+    300,
+  );
   await cluster.untilReady(COMMAND_MS);
 }

@@ -1,4 +1,7 @@
-/** One run of the whole-stack campaign on real processes. The seed repeats its choices, but not the timing of the processes. */
+/**
+ * One run of the whole-stack campaign on real processes. The seed repeats its choices, but not the
+ * timing of the processes.
+ */
 import { createRng } from "../../../../sim/random.ts";
 import type { TortureCluster } from "../../torture/cluster.ts";
 import { wrongInLogs } from "../../torture/logs.ts";
@@ -20,7 +23,12 @@ export async function runOnProcesses(
   const violations: string[] = [];
   const diedBefore = cluster.died.length;
   const { losesDisk = createRng(`lost disk ${seed}`).chance(0.4) } = fixed;
-  const stack = createProcessStack(cluster, rng.fork("stack"), { count, violation: (what) => void violations.push(what) }, losesDisk);
+  const stack = createProcessStack(
+    cluster,
+    rng.fork("stack"),
+    { count, violation: (what) => void violations.push(what) },
+    losesDisk,
+  );
   const plan = {
     prefix: `${seed}/`,
     faultsMs: 8_000,
@@ -34,6 +42,8 @@ export async function runOnProcesses(
   await runCampaign(stack, rng.fork("campaign"), { ...plan, ...fixed })
     .then(() => checkStores(cluster, stack))
     .catch((error) => violations.push(error.stack ?? `${error}`));
-  const crashes = cluster.died.slice(diedBefore).map(({ name, how, tail }) => `${name} crashed (${how}): ${tail.slice(-1_500)}`);
+  const crashes = cluster.died
+    .slice(diedBefore)
+    .map(({ name, how, tail }) => `${name} crashed (${how}): ${tail.slice(-1_500)}`);
   return [...violations, ...crashes, ...wrongInLogs(cluster)];
 }

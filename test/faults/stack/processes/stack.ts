@@ -1,4 +1,7 @@
-/** Real processes as a `Stack`: servers, workers, Temporal, and Redis or PostgreSQL with the files of deploy/. */
+/**
+ * Real processes as a `Stack`: servers, workers, Temporal, and Redis or PostgreSQL with the files
+ * of deploy/.
+ */
 
 import { readFileSync, truncateSync } from "node:fs";
 import { join } from "node:path";
@@ -34,17 +37,21 @@ export function createProcessStack(
   losesDisk: boolean,
 ): Stack {
   const urls = cluster.datacenters.map((datacenter) => apiUrl(cluster.place(datacenter)));
-  const serverUrls = (datacenter: number) => cluster.apis(datacenter).map((_, server) => apiUrl(cluster.place(datacenter), server));
+  const serverUrls = (datacenter: number) =>
+    cluster.apis(datacenter).map((_, server) => apiUrl(cluster.place(datacenter), server));
   const serverRng = rng.fork("servers");
   /** Each client has its own order of the servers of a datacenter, so all of them get requests. */
   const endpointsFrom = (first: number) =>
-    [...cluster.datacenters.slice(first - 1), ...cluster.datacenters.slice(0, first - 1)].flatMap((datacenter) =>
-      serverRng.chance(0.5) ? serverUrls(datacenter) : serverUrls(datacenter).reverse(),
+    [...cluster.datacenters.slice(first - 1), ...cluster.datacenters.slice(0, first - 1)].flatMap(
+      (datacenter) =>
+        serverRng.chance(0.5) ? serverUrls(datacenter) : serverUrls(datacenter).reverse(),
     );
   /** All servers of a datacenter, or in half of the cases one of several. */
   const someServers = (datacenter: number): Target => {
     const { length } = cluster.apis(datacenter);
-    return length > 1 && serverRng.chance(0.5) ? { server: serverRng.between(0, length - 1) } : "server";
+    return length > 1 && serverRng.chance(0.5)
+      ? { server: serverRng.between(0, length - 1) }
+      : "server";
   };
   const connect = clientFactory(rng.fork("hedging"), report.count);
   const connectsMs = new Map<string, number>();
@@ -56,13 +63,23 @@ export function createProcessStack(
     runtime: systemRuntime,
     storage: createStorage(cluster),
     bulk: { valueBytes: 64 * 1024, keys: 24 },
-    connect: (first) => connect(endpointsFrom(first), { runtime: systemRuntime, agent: withSlowConnects(createAgent(), connectsMs) }),
+    connect: (first) =>
+      connect(endpointsFrom(first), {
+        runtime: systemRuntime,
+        agent: withSlowConnects(createAgent(), connectsMs),
+      }),
     connectToServer(datacenter) {
       const server = serverRng.between(0, serverUrls(datacenter).length - 1);
       const pid = cluster.pid(datacenter, { server });
       const ports = { runtime: systemRuntime, agent: createAgent() };
-      const { client } = assembleWithTransport({ endpoints: [serverUrls(datacenter)[server]] }, ports);
-      return { client, isSameProcess: () => pid !== null && cluster.pid(datacenter, { server }) === pid };
+      const { client } = assembleWithTransport(
+        { endpoints: [serverUrls(datacenter)[server]] },
+        ports,
+      );
+      return {
+        client,
+        isSameProcess: () => pid !== null && cluster.pid(datacenter, { server }) === pid,
+      };
     },
     audit: {
       tokenName: null,
@@ -105,9 +122,13 @@ export function createProcessStack(
       if (part !== "store") cluster.start(datacenter, servers);
     },
     async failDatabases() {
-      const datacenters = cluster.datacenters.filter((datacenter) => cluster.stores.databaseOf(datacenter) !== null);
+      const datacenters = cluster.datacenters.filter(
+        (datacenter) => cluster.stores.databaseOf(datacenter) !== null,
+      );
       for (const datacenter of datacenters) await untilStarted(cluster, datacenter);
-      const databases = datacenters.flatMap((datacenter) => cluster.stores.databaseOf(datacenter) ?? []);
+      const databases = datacenters.flatMap(
+        (datacenter) => cluster.stores.databaseOf(datacenter) ?? [],
+      );
       areDatabasesFailing = true;
       try {
         await injectDatabaseFaults(databases, injection);
@@ -148,13 +169,25 @@ export function createProcessStack(
   return stack;
 }
 
-/** A server exits if its store fails while it starts, and no supervisor restarts it here. So a fault of the store waits for this. */
+/**
+ * A server exits if its store fails while it starts, and no supervisor restarts it here. So a fault
+ * of the store waits for this.
+ */
 async function untilStarted(cluster: TortureCluster, datacenter: number): Promise<void> {
   for (const api of cluster.apis(datacenter))
-    await eventually(`dc-${datacenter} has started`, READY_MS, async () => (await api.request("GET", "/healthz")).status > 0);
+    await eventually(
+      `dc-${datacenter} has started`,
+      READY_MS,
+      async () => (await api.request("GET", "/healthz")).status > 0,
+    );
 }
 
-async function killStore(cluster: TortureCluster, datacenter: number, downMs: number, injection: Injection): Promise<void> {
+async function killStore(
+  cluster: TortureCluster,
+  datacenter: number,
+  downMs: number,
+  injection: Injection,
+): Promise<void> {
   const database = cluster.stores.databaseOf(datacenter);
   if (database !== null) return killDatabase(database, downMs, injection);
   await cluster.kill(datacenter, "redis");
@@ -162,7 +195,10 @@ async function killStore(cluster: TortureCluster, datacenter: number, downMs: nu
   cluster.start(datacenter, "redis");
 }
 
-/** On loopback a connection opens at once, so this holds a request back for as long as a slow connect would. */
+/**
+ * On loopback a connection opens at once, so this holds a request back for as long as a slow
+ * connect would.
+ */
 function withSlowConnects(agent: Agent, connectsMs: ReadonlyMap<string, number>): Agent {
   return {
     ...agent,
@@ -181,5 +217,10 @@ function withSlowConnects(agent: Agent, connectsMs: ReadonlyMap<string, number>)
 /** @param learner the name of the one member that shall not vote */
 async function setVoters(admin: Client, learner: string | null): Promise<void> {
   const { replicas } = await admin.cluster();
-  await admin.setReplicas({ replicas: replicas.map(({ status: _, ...member }) => ({ ...member, voter: member.name !== learner })) });
+  await admin.setReplicas({
+    replicas: replicas.map(({ status: _, ...member }) => ({
+      ...member,
+      voter: member.name !== learner,
+    })),
+  });
 }

@@ -10,7 +10,8 @@ import { storeUrl } from "./stores.ts";
 
 export function createStorage(cluster: TortureCluster): Storage {
   const hasRedis = (datacenter: number) => cluster.stores.kindOf(datacenter) === "redis";
-  const usedBytes = async (datacenter: number) => (await inspectStore(storeUrl(cluster, datacenter), hangTimeoutMs)).usedBytes();
+  const usedBytes = async (datacenter: number) =>
+    (await inspectStore(storeUrl(cluster, datacenter), hangTimeoutMs)).usedBytes();
   const setMaxmemory = async (datacenter: number, bytes: number) => {
     const redis = inspectRedis(redisUrl(cluster.place(datacenter)), hangTimeoutMs);
     await eventually("Redis is up", hangTimeoutMs, redis.isReady);
@@ -27,9 +28,12 @@ export function createStorage(cluster: TortureCluster): Storage {
     fillerBytes: 256 * 1024,
     fillerPauseMs: 1_500,
     async limit(freeBytes) {
-      const capacityOf = async (datacenter: number) => (freeBytes === null ? null : (await usedBytes(datacenter)) + freeBytes);
-      for (const each of cluster.datacenters) if (hasRedis(each)) await setMaxmemory(each, (await capacityOf(each)) ?? 0);
-      for (const each of cluster.datacenters) if (!hasRedis(each)) await restartWith(each, await capacityOf(each));
+      const capacityOf = async (datacenter: number) =>
+        freeBytes === null ? null : (await usedBytes(datacenter)) + freeBytes;
+      for (const each of cluster.datacenters)
+        if (hasRedis(each)) await setMaxmemory(each, (await capacityOf(each)) ?? 0);
+      for (const each of cluster.datacenters)
+        if (!hasRedis(each)) await restartWith(each, await capacityOf(each));
       await cluster.untilReady(COMMAND_MS);
     },
     async fill(datacenter) {
@@ -48,10 +52,19 @@ export function createStorage(cluster: TortureCluster): Storage {
       return () => cluster.links.heal();
     },
     async stateOf(datacenter) {
-      const { text } = await cluster.api(datacenter).request("GET", "/metrics", { timeoutMs: hangTimeoutMs });
-      return { epoch: Number(/^epoxy_epoch (\d+)$/m.exec(text)?.[1]), isReady: /^epoxy_ready 1$/m.test(text) };
+      const { text } = await cluster
+        .api(datacenter)
+        .request("GET", "/metrics", { timeoutMs: hangTimeoutMs });
+      return {
+        epoch: Number(/^epoxy_epoch (\d+)$/m.exec(text)?.[1]),
+        isReady: /^epoxy_ready 1$/m.test(text),
+      };
     },
     hasPruned: async (datacenter, instance) =>
-      (await cluster.api(datacenter).request("GET", `/v1/instances/${instance}`, { timeoutMs: hangTimeoutMs })).status === 404,
+      (
+        await cluster
+          .api(datacenter)
+          .request("GET", `/v1/instances/${instance}`, { timeoutMs: hangTimeoutMs })
+      ).status === 404,
   };
 }

@@ -13,26 +13,43 @@ import type { Stack } from "../stack.ts";
 
 /** The URL of a datacenter's store, without a proxy. */
 export function storeUrl(cluster: TortureCluster, datacenter: number): string {
-  return cluster.stores.databaseOf(datacenter)?.url ?? asEpoxyUser(redisUrl(cluster.place(datacenter)));
+  return (
+    cluster.stores.databaseOf(datacenter)?.url ?? asEpoxyUser(redisUrl(cluster.place(datacenter)))
+  );
 }
 
-/** @throws Error if the digests or the records differ, or if the totals that a PostgreSQL store keeps differ from its rows */
-export async function checkStores(cluster: TortureCluster, { count }: Pick<Stack, "count">): Promise<void> {
+/**
+ * @throws Error if the digests or the records differ, or if the totals that a PostgreSQL store
+ *   keeps differ from its rows
+ */
+export async function checkStores(
+  cluster: TortureCluster,
+  { count }: Pick<Stack, "count">,
+): Promise<void> {
   await untilStoresAgree(cluster.datacenters.map((datacenter) => storeUrl(cluster, datacenter)));
   count("stores: digests and totals agree");
-  const { code, stdout, stderr } = await runCli(["verify", "--api", cluster.api(cluster.datacenters[0]).url]);
+  const { code, stdout, stderr } = await runCli([
+    "verify",
+    "--api",
+    cluster.api(cluster.datacenters[0]).url,
+  ]);
   assert.equal(code, 0, `epoxy verify: ${stdout}${stderr}`);
 }
 
 /** All processes of these datacenters must be down. Resolves when their stores are up and empty. */
-export async function emptyStores(cluster: TortureCluster, datacenters = cluster.datacenters): Promise<void> {
+export async function emptyStores(
+  cluster: TortureCluster,
+  datacenters = cluster.datacenters,
+): Promise<void> {
   await Promise.all(
     datacenters.map(async (datacenter) => {
       const place = cluster.place(datacenter);
       rmSync(join(place.folder, "redis", "appendonlydir"), { recursive: true });
       cluster.start(datacenter, "redis");
       await cluster.stores.databaseOf(datacenter)?.empty();
-      await eventually("Redis is up", hangTimeoutMs, () => inspectRedis(redisUrl(place), 1_000).isReady());
+      await eventually("Redis is up", hangTimeoutMs, () =>
+        inspectRedis(redisUrl(place), 1_000).isReady(),
+      );
     }),
   );
 }

@@ -1,4 +1,7 @@
-/** `epoxy watch -- COMMAND` on a key that keeps changing. If it gives up, it is started again with `--after`, as a supervisor would. */
+/**
+ * `epoxy watch -- COMMAND` on a key that keeps changing. If it gives up, it is started again with
+ * `--after`, as a supervisor would.
+ */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { apiUrl } from "../../../../cli/dev/layout.ts";
@@ -7,10 +10,14 @@ import type { TortureCluster } from "../../torture/cluster.ts";
 import { type Actor, attempt, eventually, type Work } from "../workload/work.ts";
 import { startEpoxy } from "./epoxy.ts";
 
-const HANDLER = 'echo "$EPOXY_WATCH_EVENT $EPOXY_WATCH_POSITION $EPOXY_WATCH_VERSION $(cat)" >> "$0"';
+const HANDLER =
+  'echo "$EPOXY_WATCH_EVENT $EPOXY_WATCH_POSITION $EPOXY_WATCH_VERSION $(cat)" >> "$0"';
 
 export function watchHandler(cluster: TortureCluster): Actor {
-  const apis = cluster.datacenters.flatMap((datacenter) => ["--api", apiUrl(cluster.place(datacenter))]);
+  const apis = cluster.datacenters.flatMap((datacenter) => [
+    "--api",
+    apiUrl(cluster.place(datacenter)),
+  ]);
   return async (work) => {
     const { stack } = work;
     const key = `${work.prefix}key`;
@@ -29,16 +36,21 @@ export function watchHandler(cluster: TortureCluster): Actor {
         await attempt(client.put(key, "end"));
         return eventsIn(file).some(({ value }) => value === "end");
       };
-      if (!(await eventually(stack, hasHandledEnd))) stack.violation("the command of a watch does not run after the faults have ended");
+      if (!(await eventually(stack, hasHandledEnd)))
+        stack.violation("the command of a watch does not run after the faults have ended");
       over.abort();
       await watching;
       let last = null;
       for (const { event, version, value } of eventsIn(file)) {
         stack.count(`watch command: ${event}`);
         if (event === "put" && last !== null && version !== last + 1)
-          stack.violation(`without a gap, the command of a watch ran for version ${last} of ${key} and then for ${version}`);
+          stack.violation(
+            `without a gap, the command of a watch ran for version ${last} of ${key} and then for ${version}`,
+          );
         if (event === "put" && value !== (written.get(version) ?? value))
-          stack.violation(`the command of a watch got ${value} as version ${version} of ${key}, which is ${written.get(version)}`);
+          stack.violation(
+            `the command of a watch got ${value} as version ${version} of ${key}, which is ${written.get(version)}`,
+          );
         last = event === "put" ? version : null;
       }
     };
@@ -48,16 +60,27 @@ export function watchHandler(cluster: TortureCluster): Actor {
 /** Leaves out a line that is still being written. */
 function eventsIn(file: string) {
   const lines = readFileSync(file, "utf8").split("\n").slice(0, -1);
-  return lines.map((line) => line.split(" ")).map(([event, position, version, value]) => ({ event, position, version: +version, value }));
+  return lines
+    .map((line) => line.split(" "))
+    .map(([event, position, version, value]) => ({ event, position, version: +version, value }));
 }
 
-async function supervise({ stack }: Work, args: readonly string[], file: string, over: AbortSignal): Promise<void> {
+async function supervise(
+  { stack }: Work,
+  args: readonly string[],
+  file: string,
+  over: AbortSignal,
+): Promise<void> {
   while (!over.aborted) {
     const last = eventsIn(file).at(-1);
     const resume = last === undefined ? [] : ["--after", last.position];
-    const { code, stderr } = await startEpoxy([...args, ...resume, "--", "sh", "-c", HANDLER, file], over);
+    const { code, stderr } = await startEpoxy(
+      [...args, ...resume, "--", "sh", "-c", HANDLER, file],
+      over,
+    );
     if (over.aborted) return;
-    if (code === exit.done || code === exit.usage) return stack.violation(`epoxy watch exited with ${code}: ${stderr}`);
+    if (code === exit.done || code === exit.usage)
+      return stack.violation(`epoxy watch exited with ${code}: ${stderr}`);
     stack.count("watch command: restart");
   }
 }

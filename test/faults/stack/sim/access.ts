@@ -6,7 +6,8 @@ import { SECRET } from "../workload/audited.ts";
 export type Access = ReturnType<typeof createAccess>;
 
 export function createAccess() {
-  const tokenOf = (name: "client" | "gateway" | "consul-client") => `the-${SECRET}-token-of-the-${name}`;
+  const tokenOf = (name: "client" | "gateway" | "consul-client") =>
+    `the-${SECRET}-token-of-the-${name}`;
   const tokens = (["client", "gateway", "consul-client"] as const).map((name) => ({
     name,
     scope: name === "client" ? "admin" : "write",
@@ -23,5 +24,10 @@ export function createAccess() {
     text = "";
     return taken;
   };
-  return { tokenOf, tokens, auditLog, audit: { tokenName: "client", take } satisfies Stack["audit"] };
+  return {
+    tokenOf,
+    tokens,
+    auditLog,
+    audit: { tokenName: "client", take } satisfies Stack["audit"],
+  };
 }

@@ -11,9 +11,17 @@ import { createLog, type Servers } from "./servers.ts";
 import { createConnection } from "./socket.ts";
 
 /** @param endpoints those of each gateway */
-export async function startGateways(world: World, servers: Servers, endpoints: readonly string[][], access?: Access): Promise<Gateways> {
+export async function startGateways(
+  world: World,
+  servers: Servers,
+  endpoints: readonly string[][],
+  access?: Access,
+): Promise<Gateways> {
   const rng = world.rng.fork("gateways");
-  const start = (gateway: number) => servers.inRealTime(() => startProcess(world, servers, endpoints[gateway], rng.fork(rng.id()), access));
+  const start = (gateway: number) =>
+    servers.inRealTime(() =>
+      startProcess(world, servers, endpoints[gateway], rng.fork(rng.id()), access),
+    );
   const hosts = endpoints.map((_, gateway) => `gateway-${gateway}`);
   const processes = await Promise.all(hosts.map((_, gateway) => start(gateway)));
   const agent = createAgent(createRuntime(world, rng), {
@@ -25,7 +33,8 @@ export async function startGateways(world: World, servers: Servers, endpoints: r
     urls: hosts.map((host) => `http://${host}`),
     agent: {
       ...agent,
-      dispatch: (request, progress) => agent.dispatch({ ...request, headers: { ...request.headers, ...token } }, progress),
+      dispatch: (request, progress) =>
+        agent.dispatch({ ...request, headers: { ...request.headers, ...token } }, progress),
     },
     pause: (gateway, ms) => processes[gateway].pause(ms),
     async crash(gateway, ms) {
@@ -39,7 +48,13 @@ export async function startGateways(world: World, servers: Servers, endpoints: r
   };
 }
 
-async function startProcess(world: World, servers: Servers, endpoints: string[], rng: Rng, access?: Access) {
+async function startProcess(
+  world: World,
+  servers: Servers,
+  endpoints: string[],
+  rng: Rng,
+  access?: Access,
+) {
   const sockets = new Set<Duplex>();
   let isAlive = true;
   let pausedUntilMs = 0;
@@ -49,7 +64,10 @@ async function startProcess(world: World, servers: Servers, endpoints: string[],
     return socket;
   };
   const runtime = createRuntime(world, rng, { pausedMs, isAlive: () => isAlive });
-  const agent = createAgent(runtime, { setup: servers.setup, connect: (host) => (isAlive ? own(servers.connect(host, pausedMs)) : null) });
+  const agent = createAgent(runtime, {
+    setup: servers.setup,
+    connect: (host) => (isAlive ? own(servers.connect(host, pausedMs)) : null),
+  });
   const { app } = buildGateway(
     {
       client: { endpoints, token: access?.tokenOf("gateway") },

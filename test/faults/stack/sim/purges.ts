@@ -8,12 +8,22 @@ const DAY_MS = 2_000;
 /** With this day length, the next day is due at once. */
 const NO_HOURS = -1_000;
 
-/** Resolves when purging is enabled. Days then pass until the run ends, also in a restored cluster. */
+/**
+ * Resolves when purging is enabled. Days then pass until the run ends, also in a restored cluster.
+ */
 export async function startPurging(world: World, cluster: () => Cluster): Promise<void> {
-  const replicas = () => cluster().datacenters.flatMap((datacenter) => running(datacenter).map(({ replica }) => replica));
-  const today = () => Math.max(...replicas().map((replica) => replica.report().members?.forgetting?.day ?? 0));
+  const replicas = () =>
+    cluster().datacenters.flatMap((datacenter) =>
+      running(datacenter).map(({ replica }) => replica),
+    );
+  const today = () =>
+    Math.max(...replicas().map((replica) => replica.report().members?.forgetting?.day ?? 0));
   const passDays = async () => {
-    for (const usual = world.limits.purgeDayHours; world.violation === null; await pause(world, DAY_MS)) {
+    for (
+      const usual = world.limits.purgeDayHours;
+      world.violation === null;
+      await pause(world, DAY_MS)
+    ) {
       world.limits.purgeDayHours = NO_HOURS;
       for (const day = today(); today() === day; ) await pause(world, 50);
       world.limits.purgeDayHours = usual;

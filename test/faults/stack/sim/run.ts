@@ -13,9 +13,16 @@ const SCALE = 256;
 /** No run takes this long unless something waits for ever. */
 const HANGS_MS = 900_000;
 
-type Options = { readonly keepsLines?: boolean /** Drawn from the seed unless given. */; readonly servers?: number | undefined };
+type Options = {
+  readonly keepsLines?: boolean /** Drawn from the seed unless given. */;
+  readonly servers?: number | undefined;
+};
 
-export async function runStackSeed(seed: number, count: Tally["count"], { keepsLines = false, servers }: Options = {}): Promise<World> {
+export async function runStackSeed(
+  seed: number,
+  count: Tally["count"],
+  { keepsLines = false, servers }: Options = {},
+): Promise<World> {
   const world = createWorld(`stack ${seed}`, { keepsLines, verifyIntervalMs: 10_000 });
   const rng = world.rng.fork("plan");
   const isLarge = rng.chance(0.1);
@@ -27,8 +34,11 @@ export async function runStackSeed(seed: number, count: Tally["count"], { keepsL
   const shape: Shape = {
     servers: servers ?? drawnServers,
     encodes: isLarge,
-    // Together the large values exceed what one record can hold, as 80 values of 1 MiB do in a server.
-    bulk: isLarge ? { valueBytes: fixedLimits.valueBytesMax / SCALE, keys: 80 } : { valueBytes: 16, keys: 4 },
+    // Together the large values exceed what one record can hold, as 80 values of 1 MiB do in a
+    // server.
+    bulk: isLarge
+      ? { valueBytes: fixedLimits.valueBytesMax / SCALE, keys: 80 }
+      : { valueBytes: 16, keys: 4 },
     reconfigurations: changes - losses,
     losses,
     isLossy: rng.chance(0.3),
@@ -39,17 +49,36 @@ export async function runStackSeed(seed: number, count: Tally["count"], { keepsL
   };
   const restores = rng.chance(0.1) ? rng.between(1, 2) : 0;
   const expiresSession = world.rng.fork("sessions").chance(0.25);
-  const plan = { prefix: "", faultsMs: rng.pick([1_000, 2_000, 5_000]), longPartition: rng.chance(0.04), restores, expiresSession, outage };
+  const plan = {
+    prefix: "",
+    faultsMs: rng.pick([1_000, 2_000, 5_000]),
+    longPartition: rng.chance(0.04),
+    restores,
+    expiresSession,
+    outage,
+  };
   world.trace.line([], () => JSON.stringify({ shape, plan }));
-  const untune = tune(world, { rng: null, keepsStacks: keepsLines, isLowBandwidth: isLarge, daysPass: shape.purgesTombstones });
+  const untune = tune(world, {
+    rng: null,
+    keepsStacks: keepsLines,
+    isLowBandwidth: isLarge,
+    daysPass: shape.purgesTombstones,
+  });
   if (isLarge) world.limits.encodedBytesMax /= SCALE;
-  if (shape.servers > 1 && world.rng.fork("backoff").chance(EAGER_BACKOFF_CHANCE)) Object.assign(world.limits, EAGER_BACKOFF);
+  if (shape.servers > 1 && world.rng.fork("backoff").chance(EAGER_BACKOFF_CHANCE))
+    Object.assign(world.limits, EAGER_BACKOFF);
   try {
     await simulate(world, shape, async (stack) => {
       if (shape.purgesTombstones) await startPurging(world, stack.cluster);
       await runCampaign(stack, world.rng.fork("campaign"), plan);
-      for (let waitedMs = 0; stack.servers.openConnections() > 0 && waitedMs < 15_000; waitedMs += 100) await pause(world, 100);
-      if (stack.servers.openConnections() > 0) stack.violation("connections stay open after all clients were closed");
+      for (
+        let waitedMs = 0;
+        stack.servers.openConnections() > 0 && waitedMs < 15_000;
+        waitedMs += 100
+      )
+        await pause(world, 100);
+      if (stack.servers.openConnections() > 0)
+        stack.violation("connections stay open after all clients were closed");
     });
   } finally {
     untune();
@@ -58,9 +87,14 @@ export async function runStackSeed(seed: number, count: Tally["count"], { keepsL
 }
 
 /** Forms a cluster, and runs the story until it ends or something is violated. */
-export async function simulate(world: World, shape: Shape, story: (stack: SimStack) => Promise<void>): Promise<void> {
+export async function simulate(
+  world: World,
+  shape: Shape,
+  story: (stack: SimStack) => Promise<void>,
+): Promise<void> {
   const stack = createSimStack(world, shape);
-  const crash = (error: unknown) => violate(world, "crash", error instanceof Error ? (error.stack ?? error.message) : `${error}`);
+  const crash = (error: unknown) =>
+    violate(world, "crash", error instanceof Error ? (error.stack ?? error.message) : `${error}`);
   let isOver = false;
   process.on("unhandledRejection", crash);
   world.schedule.after(HANGS_MS, () => violate(world, "stack", "the run does not end"));
@@ -73,8 +107,12 @@ export async function simulate(world: World, shape: Shape, story: (stack: SimSta
     });
   try {
     while (!isOver && world.violation === null) {
-      // One event at a time, because backups and watches yield with setImmediate, which must take next to no virtual time.
-      await world.schedule.run(() => isOver || world.violation !== null || stack.servers.isOutdated(), 1);
+      // One event at a time, because backups and watches yield with setImmediate, which must take
+      // next to no virtual time.
+      await world.schedule.run(
+        () => isOver || world.violation !== null || stack.servers.isOutdated(),
+        1,
+      );
       await stack.servers.update();
     }
   } catch (error) {

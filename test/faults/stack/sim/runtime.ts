@@ -8,7 +8,11 @@ import type { World } from "../../../../sim/world.ts";
 type Process = { pausedMs(): number; isAlive(): boolean };
 const RUNNING: Process = { pausedMs: () => 0, isAlive: () => true };
 
-export function createRuntime({ schedule }: World, rng: Rng, { pausedMs, isAlive } = RUNNING): Runtime {
+export function createRuntime(
+  { schedule }: World,
+  rng: Rng,
+  { pausedMs, isAlive } = RUNNING,
+): Runtime {
   const startTimer: After = (ms, then) => {
     const fire = () => {
       if (pausedMs() > 0) event = schedule.after(pausedMs(), fire);

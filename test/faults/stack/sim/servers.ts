@@ -15,11 +15,19 @@ export type Servers = Pick<Listeners, "setup"> & {
    * @param latencyMs one way. By default, each datacenter has a random one
    * @param only the server to connect to. By default, a random one of the datacenter
    */
-  connect(host: string, clientPausedMs?: () => number, latencyMs?: number, only?: Process): Duplex | null;
+  connect(
+    host: string,
+    clientPausedMs?: () => number,
+    latencyMs?: number,
+    only?: Process,
+  ): Duplex | null;
   slowConnects(datacenter: number, connectMs: number | null): void;
   /** Whether a process has started or died since the last `update`, or a task waits for it. */
   isOutdated(): boolean;
-  /** Builds the routes of new processes, and resets the connections of dead ones. It takes real time, so virtual time must wait for it. */
+  /**
+   * Builds the routes of new processes, and resets the connections of dead ones. It takes real
+   * time, so virtual time must wait for it.
+   */
   update(): Promise<void>;
   /** Runs the task in the next `update`, while virtual time stands still. */
   inRealTime<T>(task: () => Promise<T>): Promise<T>;
@@ -34,21 +42,37 @@ export function createServers(world: World, cluster: () => Cluster, access?: Acc
   const slow = new Map<number, number | null>();
   const oneWayMs = Array.from({ length: 16 }, () => rng.pick([1, 1, 5, 40, 150]));
   const numberOf = (host: string) => Number(/\d+/.exec(host)?.[0]);
-  const isNew = (process: Process) => process.alive && process.role === "server" && !served.has(process);
+  const isNew = (process: Process) =>
+    process.alive && process.role === "server" && !served.has(process);
   return {
     slowConnects: (datacenter, connectMs) => void slow.set(datacenter, connectMs),
     setup(host) {
       const connectMs = slow.get(numberOf(host)) ?? null;
-      return { ms: connectMs ?? 2 * (oneWayMs[numberOf(host)] as number), dropsIdle: connectMs !== null };
+      return {
+        ms: connectMs ?? 2 * (oneWayMs[numberOf(host)] as number),
+        dropsIdle: connectMs !== null,
+      };
     },
-    connect(host, clientPausedMs, latencyMs = oneWayMs[numberOf(host)] as number, only = undefined) {
+    connect(
+      host,
+      clientPausedMs,
+      latencyMs = oneWayMs[numberOf(host)] as number,
+      only = undefined,
+    ) {
       const datacenter = cluster().datacenters[numberOf(host) - 1];
       const processes =
-        datacenter === undefined ? [] : running(datacenter).filter((process) => served.has(process) && process === (only ?? process));
+        datacenter === undefined
+          ? []
+          : running(datacenter).filter(
+              (process) => served.has(process) && process === (only ?? process),
+            );
       if (processes.length === 0) return null;
       const process = rng.pick(processes);
       const { app, sockets } = served.get(process) as Served;
-      const path = { oneWayMs: latencyMs, serverPausedMs: () => pausedMs(process, world.schedule.nowMs()) };
+      const path = {
+        oneWayMs: latencyMs,
+        serverPausedMs: () => pausedMs(process, world.schedule.nowMs()),
+      };
       const { client, server } = createConnection(world, { ...path, clientPausedMs });
       world.trace.mix("connect", process.datacenter.number, sockets.size);
       sockets.add(server.once("close", () => sockets.delete(server)));
@@ -57,7 +81,10 @@ export function createServers(world: World, cluster: () => Cluster, access?: Acc
     },
     isOutdated() {
       for (const process of served.keys()) if (!process.alive) return true;
-      return tasks.length > 0 || cluster().datacenters.some((datacenter) => datacenter.processes.some(isNew));
+      return (
+        tasks.length > 0 ||
+        cluster().datacenters.some((datacenter) => datacenter.processes.some(isNew))
+      );
     },
     async update() {
       for (const [process, { sockets }] of served) {
@@ -65,7 +92,9 @@ export function createServers(world: World, cluster: () => Cluster, access?: Acc
         served.delete(process);
         for (const socket of sockets) socket.destroy();
       }
-      for (const process of cluster().datacenters.flatMap((datacenter) => datacenter.processes.filter(isNew)))
+      for (const process of cluster().datacenters.flatMap((datacenter) =>
+        datacenter.processes.filter(isNew),
+      ))
         served.set(process, { app: await buildRoutes(world, process, access), sockets: new Set() });
       for (const task of tasks.splice(0)) await task();
     },
@@ -82,12 +111,26 @@ export function createLog(world: World, name: string): FastifyBaseLogger {
   return log;
 }
 
-async function buildRoutes(world: World, { name, datacenter, replica, store, clock }: Process, access?: Access): Promise<FastifyInstance> {
+async function buildRoutes(
+  world: World,
+  { name, datacenter, replica, store, clock }: Process,
+  access?: Access,
+): Promise<FastifyInstance> {
   const usual = fakeDeps({ tokens: access?.tokens, auditLog: access?.auditLog });
   const log = createLog(world, name);
   const hosts = { names: [new URL(datacenter.apiUrl).host], takesOthers: false };
   const { limits, formats } = world;
-  const app = buildApp({ ...usual, limits, formats, replica, store, clock, log, hosts, random: world.rng.fork(`routes of ${name}`) });
+  const app = buildApp({
+    ...usual,
+    limits,
+    formats,
+    replica,
+    store,
+    clock,
+    log,
+    hosts,
+    random: world.rng.fork(`routes of ${name}`),
+  });
   await app.ready();
   return app;
 }

@@ -2,11 +2,16 @@
 import { Duplex } from "node:stream";
 
 /** All that a connection needs of the simulator's world. */
-type World = { readonly schedule: { nowMs(): number; after(ms: number, run: () => void): unknown } };
+type World = {
+  readonly schedule: { nowMs(): number; after(ms: number, run: () => void): unknown };
+};
 
 export type Path = {
   readonly oneWayMs: number;
-  /** For how much longer the server reads nothing. What arrives meanwhile waits in its socket, also after the client has closed. */
+  /**
+   * For how much longer the server reads nothing. What arrives meanwhile waits in its socket, also
+   * after the client has closed.
+   */
   readonly serverPausedMs: () => number;
   /** The same for the client. Default: it is never paused. */
   readonly clientPausedMs?: (() => number) | undefined;
@@ -49,11 +54,16 @@ function createEnd(send: (deliver: () => void) => void, peer: () => Duplex): Dup
 }
 
 /** Delivers in order, each segment in an event of its own. */
-function createQueue({ schedule }: World, oneWayMs: number, pausedMs: () => number): (deliver: () => void) => void {
+function createQueue(
+  { schedule }: World,
+  oneWayMs: number,
+  pausedMs: () => number,
+): (deliver: () => void) => void {
   const queue: { readonly atMs: number; readonly deliver: () => void }[] = [];
   const wait = () => {
     const [head] = queue;
-    if (head !== undefined) schedule.after(Math.max(head.atMs - schedule.nowMs(), pausedMs()), next);
+    if (head !== undefined)
+      schedule.after(Math.max(head.atMs - schedule.nowMs(), pausedMs()), next);
   };
   const next = () => {
     if (pausedMs() <= 0) queue.shift()?.deliver();

@@ -24,21 +24,32 @@ import { createStorage } from "./storage.ts";
 
 export type Shape = Pick<ClusterOptions, "servers" | "encodes" | "cacheEntriesMax"> &
   Pick<Stack, "bulk" | "count" | "purgesTombstones"> & {
-    /** Membership changes and lost datacenters. With more than two, the clients' endpoints could all be gone. */
+    /**
+     * Membership changes and lost datacenters. With more than two, the clients' endpoints could all
+     * be gone.
+     */
     readonly reconfigurations: number;
     readonly losses: number;
     /** Whether messages and store operations fail too, as in the simulator's own runs. */
     readonly isLossy: boolean;
-    /** Whether the invariants of spec/INVARIANTS.md are checked at each write. Their ledger grows with the run. */
+    /**
+     * Whether the invariants of spec/INVARIANTS.md are checked at each write. Their ledger grows
+     * with the run.
+     */
     readonly isObserved: boolean;
     /** Whether the servers require named tokens, and write an audit log. */
     readonly isAudited?: boolean;
   };
-export type SimStack = Stack & { readonly servers: Servers; cluster(): Cluster; form(): Promise<void> };
+export type SimStack = Stack & {
+  readonly servers: Servers;
+  cluster(): Cluster;
+  form(): Promise<void>;
+};
 
 /**
- * The workload leaves some 1,600 records, and a simulated snapshot transfer takes a round trip for every four (sim/tuning.ts). That is 140 s
- * on the slowest links. An injected loss of a record repeats the transfer, and the changes made meanwhile take time too.
+ * The workload leaves some 1,600 records, and a simulated snapshot transfer takes a round trip for
+ * every four (sim/tuning.ts). That is 140 s on the slowest links. An injected loss of a record
+ * repeats the transfer, and the changes made meanwhile take time too.
  */
 const JOIN_MS = 450_000;
 
@@ -49,13 +60,22 @@ export function createSimStack(world: World, shape: Shape): SimStack {
   const runtime = createRuntime(world, rng.fork("clients"));
   const observer = createObserver(world);
   const options = { ...shape, replicas: 3, worker: false, speedup: 1, bandwidths: [null] };
-  let cluster = createCluster(world, { ...options, watch: shape.isObserved ? observer : unobserved });
+  let cluster = createCluster(world, {
+    ...options,
+    watch: shape.isObserved ? observer : unobserved,
+  });
   const access = shape.isAudited ? createAccess() : undefined;
   const token = access?.tokenOf("client");
   const servers = createServers(world, () => cluster, access);
   const datacenterAt = (datacenter: number) => cluster.datacenters[datacenter - 1] as SimDatacenter;
-  const endpoints = Array.from({ length: shape.reconfigurations + shape.losses > 0 ? 5 : 3 }, (_, i) => `http://dc-${i + 1}.api`);
-  const endpointsFrom = (first: number) => [...endpoints.slice(first - 1), ...endpoints.slice(0, first - 1)];
+  const endpoints = Array.from(
+    { length: shape.reconfigurations + shape.losses > 0 ? 5 : 3 },
+    (_, i) => `http://dc-${i + 1}.api`,
+  );
+  const endpointsFrom = (first: number) => [
+    ...endpoints.slice(first - 1),
+    ...endpoints.slice(0, first - 1),
+  ];
   const connect = clientFactory(rng.fork("hedging"), shape.count, token);
   const form = async () => {
     if (!(await cluster.form(JOIN_MS))) throw new Error("the cluster did not form");
@@ -72,35 +92,61 @@ export function createSimStack(world: World, shape: Shape): SimStack {
     storage: createStorage(world, () => cluster),
     isPurgeHeldUp: () =>
       [...observer.ledger.mirrors.values()].some(
-        ({ datacenter: { number, lost }, replica }) => cluster.desired.wanted.has(number) && (lost || replica?.epoch === 0),
+        ({ datacenter: { number, lost }, replica }) =>
+          cluster.desired.wanted.has(number) && (lost || replica?.epoch === 0),
       ),
-    connect: (first) => connect(endpointsFrom(first), { runtime, agent: createAgent(runtime, servers) }),
+    connect: (first) =>
+      connect(endpointsFrom(first), { runtime, agent: createAgent(runtime, servers) }),
     connectToServer(datacenter) {
       const [server] = rng.shuffle(running(datacenterAt(datacenter)));
-      const agent = createAgent(runtime, { setup: servers.setup, connect: (host) => servers.connect(host, undefined, 1, server) });
-      const { client } = assembleWithTransport({ endpoints: [endpoints[datacenter - 1]], token }, { runtime, agent });
+      const agent = createAgent(runtime, {
+        setup: servers.setup,
+        connect: (host) => servers.connect(host, undefined, 1, server),
+      });
+      const { client } = assembleWithTransport(
+        { endpoints: [endpoints[datacenter - 1]], token },
+        { runtime, agent },
+      );
       return { client, isSameProcess: () => server?.alive === true };
     },
     audit: access?.audit ?? null,
-    startGateways: (datacenters) => startGateways(world, servers, datacenters.map(endpointsFrom), access),
+    startGateways: (datacenters) =>
+      startGateways(world, servers, datacenters.map(endpointsFrom), access),
     async importKeys(client, entries) {
-      const size = Math.max(1, Math.floor(world.limits.requestBytesMax / 2 / shape.bulk.valueBytes));
-      const batches = Array.from({ length: Math.ceil(entries.length / size) }, (_, i) => entries.slice(i * size, (i + 1) * size));
-      const tried = await Promise.all(batches.map((batch) => attempt(client.propose(batch.map((entry) => ({ kind: "set", ...entry }))))));
+      const size = Math.max(
+        1,
+        Math.floor(world.limits.requestBytesMax / 2 / shape.bulk.valueBytes),
+      );
+      const batches = Array.from({ length: Math.ceil(entries.length / size) }, (_, i) =>
+        entries.slice(i * size, (i + 1) * size),
+      );
+      const tried = await Promise.all(
+        batches.map((batch) =>
+          attempt(client.propose(batch.map((entry) => ({ kind: "set", ...entry })))),
+        ),
+      );
       return tried.every(({ status }) => status === "ok");
     },
     startChanges(withinMs) {
       const { reconfigurations, losses, isLossy } = shape;
       if (isLossy) cluster.faultProfile = { ...drawFaultProfile(rng.fork("weather")), crash: 0 };
       if (reconfigurations + losses > 0) cluster.drive(datacenterAt(1));
-      const faults = { everyMs: isLossy ? 3_000 : 0, reconfigurations, losses, membersEveryMs: withinMs / 3, hours: 0 };
+      const faults = {
+        everyMs: isLossy ? 3_000 : 0,
+        reconfigurations,
+        losses,
+        membersEveryMs: withinMs / 3,
+        hours: 0,
+      };
       const injector = startFaults({ world, cluster, ledger: observer.ledger, faults });
       return async () => {
         cluster.faultProfile = CALM;
         injector.stop();
         if (reconfigurations + losses === 0) return;
-        // A change or a loss can leave two voters. One wrong clock then makes both refuse idempotency keys (spec/KEYS.md, "The time").
-        for (const each of cluster.datacenters) if (Math.abs(each.wallSkewMs) > fixedLimits.clocksAgreeMs) each.wallSkewMs = 0;
+        // A change or a loss can leave two voters. One wrong clock then makes both refuse
+        // idempotency keys (spec/KEYS.md, "The time").
+        for (const each of cluster.datacenters)
+          if (Math.abs(each.wallSkewMs) > fixedLimits.clocksAgreeMs) each.wallSkewMs = 0;
         await settle(world, cluster, observer, () => true, JOIN_MS);
       };
     },
@@ -125,7 +171,12 @@ export function createSimStack(world: World, shape: Shape): SimStack {
           yield backup;
         },
       };
-      await restoreKeys(keysOf(source), { store, place: "the new storage", incarnation: rng.id(), onProgress() {} });
+      await restoreKeys(keysOf(source), {
+        store,
+        place: "the new storage",
+        incarnation: rng.id(),
+        onProgress() {},
+      });
       world.rng = rng.fork(rng.id());
       cluster = createCluster(world, { ...options, encodes: true, watch: unobserved, firstDisk });
       await form();
@@ -135,8 +186,15 @@ export function createSimStack(world: World, shape: Shape): SimStack {
   };
 }
 
-type Faults = Pick<Stack, "pause" | "partition" | "cutLinks" | "slowStore" | "crash" | "slowConnects">;
-type Parts = { readonly servers: Servers; readonly datacenterAt: (datacenter: number) => SimDatacenter; readonly cluster: () => Cluster };
+type Faults = Pick<
+  Stack,
+  "pause" | "partition" | "cutLinks" | "slowStore" | "crash" | "slowConnects"
+>;
+type Parts = {
+  readonly servers: Servers;
+  readonly datacenterAt: (datacenter: number) => SimDatacenter;
+  readonly cluster: () => Cluster;
+};
 
 function faultsOf(world: World, { servers, datacenterAt, cluster }: Parts): Faults {
   const rng = world.rng.fork("stack faults");
@@ -147,19 +205,24 @@ function faultsOf(world: World, { servers, datacenterAt, cluster }: Parts): Faul
   return {
     partition,
     async cutLinks(links, ms) {
-      for (const [from, to] of links) cluster().network.partition(datacenterAt(from), datacenterAt(to));
+      for (const [from, to] of links)
+        cluster().network.partition(datacenterAt(from), datacenterAt(to));
       await pause(world, ms);
       for (const [from, to] of links) cluster().network.heal(datacenterAt(from), datacenterAt(to));
     },
     async slowStore(datacenter, ms, operationMs) {
-      datacenterAt(datacenter).slowStore = { ms: operationMs, untilMs: world.schedule.nowMs() + ms };
+      datacenterAt(datacenter).slowStore = {
+        ms: operationMs,
+        untilMs: world.schedule.nowMs() + ms,
+      };
       await pause(world, ms);
     },
     async pause(datacenter, ms) {
       const processes = running(datacenterAt(datacenter));
       const isSuspended = processes.length < 2 && rng.chance(0.3);
       if (isSuspended) suspend(datacenterAt(datacenter), world.schedule.nowMs(), ms);
-      else if (processes.length > 0) rng.pick(processes).pausedUntilMs = world.schedule.nowMs() + ms;
+      else if (processes.length > 0)
+        rng.pick(processes).pausedUntilMs = world.schedule.nowMs() + ms;
       await (isSuspended ? partition(datacenter, ms) : pause(world, ms));
     },
     async crash(datacenter, ms) {

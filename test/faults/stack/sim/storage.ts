@@ -6,7 +6,10 @@ import { running } from "../../../../sim/datacenter.ts";
 import type { World } from "../../../../sim/world.ts";
 import type { Storage } from "../stack.ts";
 
-/** The workload runs on during a resync, so its pages are larger than those of sim/tuning.ts. It still takes dozens. */
+/**
+ * The workload runs on during a resync, so its pages are larger than those of sim/tuning.ts. It
+ * still takes dozens.
+ */
 const PAGES = { snapshotPageEntries: 64, snapshotChangesEntries: 128 };
 
 export function createStorage(world: World, cluster: () => Cluster): Storage {
@@ -17,7 +20,8 @@ export function createStorage(world: World, cluster: () => Cluster): Storage {
       Object.assign(world.limits, PAGES);
       for (const datacenter of cluster().datacenters) {
         const { disk } = datacenter;
-        disk.capacityBytes = freeBytes === null ? null : disk.recordsBytes + disk.changesBytes + freeBytes;
+        disk.capacityBytes =
+          freeBytes === null ? null : disk.recordsBytes + disk.changesBytes + freeBytes;
         // The faults of the round before may have killed a process that was starting.
         cluster().boot(datacenter);
       }
@@ -30,7 +34,8 @@ export function createStorage(world: World, cluster: () => Cluster): Storage {
       const { network, datacenters } = cluster();
       const absent = at(datacenter);
       // One wrong clock makes both survivors refuse idempotency keys (spec/KEYS.md, "The time").
-      for (const each of datacenters) if (Math.abs(each.wallSkewMs) > fixedLimits.clocksAgreeMs) each.wallSkewMs = 0;
+      for (const each of datacenters)
+        if (Math.abs(each.wallSkewMs) > fixedLimits.clocksAgreeMs) each.wallSkewMs = 0;
       let isDown = true;
       // Repeated, because the end of an earlier fault heals links and restarts processes.
       const keepDown = () => {
@@ -54,6 +59,7 @@ export function createStorage(world: World, cluster: () => Cluster): Storage {
       if (report?.self == null) throw new Error(`dc-${datacenter} has not started`);
       return { epoch: report.epoch, isReady: report.problems.length === 0 };
     },
-    hasPruned: async (datacenter, instance) => !at(datacenter).disk.records.has(recordName("instance", instance)),
+    hasPruned: async (datacenter, instance) =>
+      !at(datacenter).disk.records.has(recordName("instance", instance)),
   };
 }

@@ -1,4 +1,6 @@
-/** Backups that are taken during the faults, and the check of a cluster that was restored from one. */
+/**
+ * Backups that are taken during the faults, and the check of a cluster that was restored from one.
+ */
 
 import type { Client } from "../../../../epoxy-client/src/client.ts";
 import { fromWire } from "../../../../epoxy-client/src/core/bytes.ts";
@@ -8,8 +10,9 @@ import type { States } from "./states.ts";
 import { type Actor, attempt, insist, listing } from "./work.ts";
 
 /**
- * Writes two keys in one transaction, and takes backups. Each must be a consistent snapshot. Unless it is marked as stale, it must also
- * have every write that was acknowledged before it, at any datacenter.
+ * Writes two keys in one transaction, and takes backups. Each must be a consistent snapshot. Unless
+ * it is marked as stale, it must also have every write that was acknowledged before it, at any
+ * datacenter.
  */
 export function backups(keep: (backup: Uint8Array) => void, states: States): Actor {
   return async (work) => {
@@ -21,14 +24,24 @@ export function backups(keep: (backup: Uint8Array) => void, states: States): Act
     const acknowledged: string[] = [];
     const take = async (from: Client) => {
       const written = `${prefix}write/${writes++}`;
-      if ((await attempt(work.client().put(written, "before"))).status === "ok") acknowledged.push(written);
-      const writing = attempt(from.txn({ checks: [], commands: pair.map((key) => ({ kind: "set", key, value: `${count}` })) }));
+      if ((await attempt(work.client().put(written, "before"))).status === "ok")
+        acknowledged.push(written);
+      const writing = attempt(
+        from.txn({
+          checks: [],
+          commands: pair.map((key) => ({ kind: "set", key, value: `${count}` })),
+        }),
+      );
       const { bytes } = await from.raw("/v1/backup").finally(() => writing);
       const { values, isStale } = contentsOf(bytes);
       const missing = acknowledged.filter((key) => !values.has(key));
       if (isStale) stack.count("stale backup");
-      else if (missing.length > 0) stack.violation(`a backup that is not marked as stale lacks the acknowledged write of ${missing[0]}`);
-      if (new Set(pair.map((key) => values.get(key))).size > 1) stack.violation("a backup has half of a transaction");
+      else if (missing.length > 0)
+        stack.violation(
+          `a backup that is not marked as stale lacks the acknowledged write of ${missing[0]}`,
+        );
+      if (new Set(pair.map((key) => values.get(key))).size > 1)
+        stack.violation("a backup has half of a transaction");
       states.check("a backup", values);
       stack.count("backup");
       count++;
@@ -41,20 +54,32 @@ export function backups(keep: (backup: Uint8Array) => void, states: States): Act
   };
 }
 
-/** The restored cluster has exactly the values of the backup. Keys with leases are left out: they expire. */
-export async function checkRestored(stack: Stack, client: Client, backup: Uint8Array): Promise<void> {
+/**
+ * The restored cluster has exactly the values of the backup. Keys with leases are left out: they
+ * expire.
+ */
+export async function checkRestored(
+  stack: Stack,
+  client: Client,
+  backup: Uint8Array,
+): Promise<void> {
   const expected = contentsOf(backup).values;
   const stored = await listing(stack, client, "");
   for (const key of new Set([...expected.keys(), ...stored.keys()])) {
     const found = stored.get(key);
     const value = found && Buffer.from(fromWire(found.value)).toString("latin1");
     if (found?.lease === undefined && value !== expected.get(key))
-      stack.violation(`after a restore ${key} is ${value?.slice(0, 40)}, and in the backup ${expected.get(key)?.slice(0, 40)}`);
+      stack.violation(
+        `after a restore ${key} is ${value?.slice(0, 40)}, and in the backup ${expected.get(key)?.slice(0, 40)}`,
+      );
   }
 }
 
 /** @throws EpoxyError if the backup is corrupt or truncated */
-function contentsOf(backup: Uint8Array): { readonly values: ReadonlyMap<string, string>; readonly isStale: boolean } {
+function contentsOf(backup: Uint8Array): {
+  readonly values: ReadonlyMap<string, string>;
+  readonly isStale: boolean;
+} {
   const reader = createReader("the backup");
   const values = new Map<string, string>();
   for (const [key, { value, lease }] of reader.take(backup)) {

@@ -1,4 +1,7 @@
-/** Reads with a bounded age must include every write that was acknowledged more than that long before they began. */
+/**
+ * Reads with a bounded age must include every write that was acknowledged more than that long
+ * before they began.
+ */
 import type { Client } from "../../../../epoxy-client/src/client.ts";
 import { type Actor, attempt, type Work } from "./work.ts";
 
@@ -18,24 +21,33 @@ export const boundedReads: Actor = async (work) => {
     const { version } = await work.client().put(key, "value", { timeoutMs: TIMEOUT_MS });
     acknowledged.push({ key, version, atMs: stack.runtime.nowMs() });
   };
-  // Calls overlap, so that one that waits for a quorum does not keep the others from observing the fault.
+  // Calls overlap, so that one that waits for a quorum does not keep the others from observing the
+  // fault.
   const calls: Promise<unknown>[] = [];
-  while (await work.rest(150)) calls.push(attempt(rng.chance(0.25) ? write() : readOnce(work, work.client(), acknowledged)));
+  while (await work.rest(150))
+    calls.push(attempt(rng.chance(0.25) ? write() : readOnce(work, work.client(), acknowledged)));
   await Promise.all(calls);
   return async () => {};
 };
 
-async function readOnce({ stack, rng, prefix }: Work, client: Client, acknowledged: readonly Acknowledged[]): Promise<void> {
+async function readOnce(
+  { stack, rng, prefix }: Work,
+  client: Client,
+  acknowledged: readonly Acknowledged[],
+): Promise<void> {
   const kind = rng.pick(["get", "list", "count"] as const);
   const maxAgeMs = rng.pick(BOUNDS_MS);
   const options = { maxAgeMs, timeoutMs: TIMEOUT_MS };
   const boundMs = stack.runtime.nowMs() - maxAgeMs;
   const due = acknowledged.filter(({ atMs }) => atMs < boundMs);
-  const violation = (what: string) => stack.violation(`a ${kind} with maxAgeMs ${maxAgeMs} ${what}`);
+  const violation = (what: string) =>
+    stack.violation(`a ${kind} with maxAgeMs ${maxAgeMs} ${what}`);
   const check = (writes: readonly Acknowledged[], versionOf: (key: string) => number) => {
     const missed = writes.find(({ key, version }) => versionOf(key) < version);
     if (missed !== undefined)
-      violation(`lacks version ${missed.version} of ${missed.key}, acknowledged ${boundMs - missed.atMs} ms before the bound`);
+      violation(
+        `lacks version ${missed.version} of ${missed.key}, acknowledged ${boundMs - missed.atMs} ms before the bound`,
+      );
   };
   if (kind === "get") {
     const key = `${prefix}0`;
@@ -45,7 +57,8 @@ async function readOnce({ stack, rng, prefix }: Work, client: Client, acknowledg
     stack.count(`bounded get: ${found?.read ?? "absent"}`);
   } else if (kind === "list") {
     const { entries, cursor, read } = await client.list({ prefix, ...options });
-    if (cursor === null) check(due, (key) => entries.find((entry) => entry.key === key)?.version ?? 0);
+    if (cursor === null)
+      check(due, (key) => entries.find((entry) => entry.key === key)?.version ?? 0);
     stack.count(`bounded list: ${cursor === null ? read : "several pages"}`);
   } else {
     const count = await client.count({ prefix, ...options });

@@ -1,4 +1,7 @@
-/** Deploys two releases of a folder with the code of `epoxy import --prune`, reads the history of a key, and rolls it back. */
+/**
+ * Deploys two releases of a folder with the code of `epoxy import --prune`, reads the history of a
+ * key, and rolls it back.
+ */
 import { isDeepStrictEqual } from "node:util";
 import { applyPlan } from "../../../../cli/import/apply.ts";
 import { createKeySet } from "../../../../cli/import/key-set.ts";
@@ -19,13 +22,19 @@ export const deployments: Actor = async (work) => {
     allowed.set(prefix, await deployAndRollBack(work, prefix));
   }
   return async (client) => {
-    const { entries } = await insist(stack, () => client.snapshot({ prefix: work.prefix, read: "linearizable" }));
+    const { entries } = await insist(stack, () =>
+      client.snapshot({ prefix: work.prefix, read: "linearizable" }),
+    );
     for (const [prefix, states] of allowed) {
       const found = Object.fromEntries(
-        entries.flatMap(({ key, value }) => (key.startsWith(prefix) ? [[key.slice(prefix.length), value]] : [])),
+        entries.flatMap(({ key, value }) =>
+          key.startsWith(prefix) ? [[key.slice(prefix.length), value]] : [],
+        ),
       );
       if (!states.some((state) => isDeepStrictEqual(state, found)))
-        stack.violation(`after its deployments, ${prefix} must be one of ${JSON.stringify(states)}, and is ${JSON.stringify(found)}`);
+        stack.violation(
+          `after its deployments, ${prefix} must be one of ${JSON.stringify(states)}, and is ${JSON.stringify(found)}`,
+        );
     }
   };
 };
@@ -51,15 +60,26 @@ async function deployAndRollBack(work: Work, prefix: string): Promise<readonly F
 async function deploy(client: Client, prefix: string, files: Files): Promise<void> {
   const source = createKeySet();
   for (const [name, value] of Object.entries(files)) source.set(prefix + name, value);
-  await applyPlan(client, await planImport(client, source, { prefix, overwrite: true, prune: true }));
+  await applyPlan(
+    client,
+    await planImport(client, source, { prefix, overwrite: true, prune: true }),
+  );
 }
 
-/** Checks the history. It lacks the first version if the change stream was trimmed, or began again after a resync. */
+/**
+ * Checks the history. It lacks the first version if the change stream was trimmed, or began again
+ * after a resync.
+ */
 async function firstVersion(work: Work, key: string): Promise<number | undefined> {
   const read = await attempt(work.client().history(key, { limit: 2 }));
   if (read.status !== "ok") return undefined;
   const [second, first] = read.value.versions;
-  if (second?.value !== SECOND.changed || (first !== undefined && (first.value !== FIRST.changed || first.version !== second.version - 1)))
-    work.stack.violation(`after two imports, the history of ${key} is ${JSON.stringify(read.value.versions)}`);
+  if (
+    second?.value !== SECOND.changed ||
+    (first !== undefined && (first.value !== FIRST.changed || first.version !== second.version - 1))
+  )
+    work.stack.violation(
+      `after two imports, the history of ${key} is ${JSON.stringify(read.value.versions)}`,
+    );
   return first?.version;
 }

@@ -1,5 +1,10 @@
 /** Every call on keys, recorded for the linearizability checker. */
-import type { Client, CommandJson, KeyAnswer, ProposalAnswer } from "../../../../epoxy-client/src/client.ts";
+import type {
+  Client,
+  CommandJson,
+  KeyAnswer,
+  ProposalAnswer,
+} from "../../../../epoxy-client/src/client.ts";
 import { checkHistory } from "../../../../sim/checker/check-history.ts";
 import type { Command, Operation, Result } from "../../../../sim/checker/history.ts";
 import type { Stack } from "../stack.ts";
@@ -36,16 +41,28 @@ export const history: Actor = async (work) => {
   };
   await Promise.all(Array.from({ length: LANES }, lane));
   return async (client) => {
-    for (const key of [...REGISTERS, ...COUNTERS]) await insist(stack, () => recorder.get(client, `${prefix}${key}`));
+    for (const key of [...REGISTERS, ...COUNTERS])
+      await insist(stack, () => recorder.get(client, `${prefix}${key}`));
     // A restore and a long-lived cluster start versions anywhere, but these keys are new.
-    stack.count(`history: ${checkLinearizable(stack, recorder.operations, { versions: !stack.purgesTombstones })}`);
+    stack.count(
+      `history: ${checkLinearizable(stack, recorder.operations, { versions: !stack.purgesTombstones })}`,
+    );
   };
 };
 
 /** Reports a violation, and returns the verdict. */
-export function checkLinearizable(stack: Stack, operations: readonly Operation[], { versions }: { versions: boolean }): string {
-  const verdict = checkHistory(operations, { configurationsMax: CONFIGURATIONS_MAX, timeoutMs: 600_000, versions });
-  if (verdict.verdict === "violation") stack.violation(`not linearizable: ${verdict.reason}\n${verdict.window}`);
+export function checkLinearizable(
+  stack: Stack,
+  operations: readonly Operation[],
+  { versions }: { versions: boolean },
+): string {
+  const verdict = checkHistory(operations, {
+    configurationsMax: CONFIGURATIONS_MAX,
+    timeoutMs: 600_000,
+    versions,
+  });
+  if (verdict.verdict === "violation")
+    stack.violation(`not linearizable: ${verdict.reason}\n${verdict.window}`);
   return verdict.verdict;
 }
 
@@ -54,7 +71,12 @@ function createRecorder({ stack }: Work) {
   let values = 0;
   const nowNs = () => Math.floor(stack.runtime.nowMs() * 1_000_000);
   const add = (startNs: number, rest: object) =>
-    void operations.push({ client: operations.length, startNs, endNs: nowNs(), ...rest } as Operation);
+    void operations.push({
+      client: operations.length,
+      startNs,
+      endNs: nowNs(),
+      ...rest,
+    } as Operation);
   const resultOf = (found: Pick<KeyAnswer, "value" | "version"> | null | undefined) =>
     found == null ? { value: null } : { value: found.value, version: found.version };
   return {
@@ -89,14 +111,19 @@ async function callOnce(work: Work, client: Client, recorder: Recorder): Promise
   const written = ({ version }: { version: number }) => ({ ok: true, version });
   switch (kind) {
     case "get":
-      return void (await attempt(recorder.get(client, `${prefix}${rng.pick([...REGISTERS, ...COUNTERS])}`)));
+      return void (await attempt(
+        recorder.get(client, `${prefix}${rng.pick([...REGISTERS, ...COUNTERS])}`),
+      ));
     case "weakGet":
     case "list":
     case "update":
     case "reserve":
       return compoundCalls[kind]({ work, client, recorder, key, value });
     case "put":
-      return recorder.write({ kind: "set", key, value }, client.put(key, value, options).then(written));
+      return recorder.write(
+        { kind: "set", key, value },
+        client.put(key, value, options).then(written),
+      );
     case "delete":
       return recorder.write({ kind: "delete", key }, client.delete(key, options).then(written));
     case "putIfAbsent":
@@ -112,7 +139,10 @@ async function callOnce(work: Work, client: Client, recorder: Recorder): Promise
       );
     }
     case "add":
-      return recorder.write({ kind: "add", key: `${prefix}n`, delta: 1 }, client.add(`${prefix}n`, 1, options).then(first));
+      return recorder.write(
+        { kind: "add", key: `${prefix}n`, delta: 1 },
+        client.add(`${prefix}n`, 1, options).then(first),
+      );
     case "addWithin": {
       const seats = `${prefix}seats`;
       const delta = rng.pick([1, 1, -1]);
@@ -122,7 +152,10 @@ async function callOnce(work: Work, client: Client, recorder: Recorder): Promise
       );
     }
     case "txn": {
-      const [a, b] = rng.shuffle(REGISTERS.slice(0, 2)).map((name) => `${prefix}${name}`) as [string, string];
+      const [a, b] = rng.shuffle(REGISTERS.slice(0, 2)).map((name) => `${prefix}${name}`) as [
+        string,
+        string,
+      ];
       const commands = [
         { kind: "get", key: a },
         { kind: "set", key: b, value },
@@ -133,7 +166,13 @@ async function callOnce(work: Work, client: Client, recorder: Recorder): Promise
   }
 }
 
-type Compound = { readonly work: Work; readonly client: Client; readonly recorder: Recorder; readonly key: string; readonly value: string };
+type Compound = {
+  readonly work: Work;
+  readonly client: Client;
+  readonly recorder: Recorder;
+  readonly key: string;
+  readonly value: string;
+};
 
 /** Calls that are not one command. */
 const compoundCalls = {
@@ -141,14 +180,25 @@ const compoundCalls = {
     const read = work.rng.pick(["local", "optimistic"] as const);
     const startNs = recorder.nowNs();
     const tried = await attempt(client.get(key, { read }));
-    if (tried.status === "ok") recorder.add(startNs, { op: "getLocal", key, status: "ok", result: recorder.resultOf(tried.value) });
+    if (tried.status === "ok")
+      recorder.add(startNs, {
+        op: "getLocal",
+        key,
+        status: "ok",
+        result: recorder.resultOf(tried.value),
+      });
   },
   /** A linearizable list is a read of each key, but not of all at one point in time. */
   async list({ work, client, recorder }: Compound): Promise<void> {
     const startNs = recorder.nowNs();
     const found = await listing(work.stack, client, work.prefix);
     for (const key of REGISTERS.map((name) => `${work.prefix}${name}`))
-      recorder.add(startNs, { op: "get", key, status: "ok", result: recorder.resultOf(found.get(key)) });
+      recorder.add(startNs, {
+        op: "get",
+        key,
+        status: "ok",
+        result: recorder.resultOf(found.get(key)),
+      });
   },
   /** Only its last attempt can be applied, on the value that the function saw last. */
   async update({ client, recorder, key, value }: Compound): Promise<void> {
@@ -160,13 +210,25 @@ const compoundCalls = {
     };
     const tried = await attempt(client.update(key, change));
     const result = tried.status === "ok" ? { ok: true, version: tried.value.version } : null;
-    recorder.add(startNs, { op: "checkAndSet", key, args: { expectOneOf: [seen], newValue: value }, status: tried.status, result });
+    recorder.add(startNs, {
+      op: "checkAndSet",
+      key,
+      args: { expectOneOf: [seen], newValue: value },
+      status: tried.status,
+      result,
+    });
   },
   /** The name of another owner may be stale, by its documentation. */
   async reserve({ client, recorder, key, value }: Compound): Promise<void> {
     const startNs = recorder.nowNs();
     const tried = await attempt(client.reserve(key, value));
     const status = tried.status === "ok" && !tried.value.isMine ? "fail" : tried.status;
-    recorder.add(startNs, { op: "checkAndSet", key, args: { expectOneOf: [null], newValue: value }, status, result: { ok: true } });
+    recorder.add(startNs, {
+      op: "checkAndSet",
+      key,
+      args: { expectOneOf: [null], newValue: value },
+      status,
+      result: { ok: true },
+    });
   },
 };

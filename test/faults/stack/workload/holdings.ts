@@ -1,4 +1,7 @@
-/** The record of who held which lock, and the checks of spec/LEASES.md L2 and L7. It outlives restores. */
+/**
+ * The record of who held which lock, and the checks of spec/LEASES.md L2 and L7. It outlives
+ * restores.
+ */
 import type { Holding } from "../../../../epoxy-client/src/client.ts";
 import type { Stack } from "../stack.ts";
 
@@ -20,25 +23,39 @@ export function createHoldings(stack: Pick<Stack, "count" | "violation" | "runti
     clear: () => byName.clear(),
     /**
      * @param startedMs when the call began that acquired the lock
-     * @param isBroken whether other clients revoke or overwrite this lock. Then a slow response may return after that of a later holder
-     * @param limit of the semaphore. Its holders overlap, so their responses may arrive in any order
+     * @param isBroken whether other clients revoke or overwrite this lock. Then a slow response may
+     *   return after that of a later holder
+     * @param limit of the semaphore. Its holders overlap, so their responses may arrive in any
+     *   order
      */
     acquired(name: string, held: Holding, { startedMs, isBroken, limit = 1 }: How): void {
       const { token } = held;
       const earlier = byName.get(name) ?? [];
       stack.count(restores > 0 ? "lock: acquired after a restore" : "lock: acquired");
-      if (!Number.isSafeInteger(token)) stack.violation(`the fencing token ${token} is not below 2^53`);
+      if (!Number.isSafeInteger(token))
+        stack.violation(`the fencing token ${token} is not below 2^53`);
       for (const other of earlier) {
         const isExclusive = !isBroken && held.isSure() && (limit === 1 || limit !== other.limit);
-        if (token === other.token || (token < other.token && (isExclusive || other.atMs < startedMs)))
-          stack.violation(`${name} was acquired with the fencing token ${token} after ${other.token}`);
+        if (
+          token === other.token ||
+          (token < other.token && (isExclusive || other.atMs < startedMs))
+        )
+          stack.violation(
+            `${name} was acquired with the fencing token ${token} after ${other.token}`,
+          );
         if (isExclusive && other.restores === restores && other.held.isSure())
-          stack.violation(`the holders of ${name} with tokens ${other.token} and ${token} are both valid`);
+          stack.violation(
+            `the holders of ${name} with tokens ${other.token} and ${token} are both valid`,
+          );
       }
-      const valid = earlier.filter((other) => other.restores === restores && other.held.isSure()).length + 1;
+      const valid =
+        earlier.filter((other) => other.restores === restores && other.held.isSure()).length + 1;
       if (limit > 1 && !isBroken && held.isSure()) {
         if (valid === limit) stack.count("semaphore: full");
-        if (valid > limit) stack.violation(`the semaphore ${name} has ${valid} valid holders, and the limit ${limit}`);
+        if (valid > limit)
+          stack.violation(
+            `the semaphore ${name} has ${valid} valid holders, and the limit ${limit}`,
+          );
       }
       byName.set(name, [...earlier, { token, atMs: stack.runtime.nowMs(), restores, held, limit }]);
     },

@@ -1,4 +1,7 @@
-/** Keys with leases: they exist while their lease is valid, and are gone once it was revoked. Keys with a TTL: they outlive it, and expire. */
+/**
+ * Keys with leases: they exist while their lease is valid, and are gone once it was revoked. Keys
+ * with a TTL: they outlive it, and expire.
+ */
 import type { Client } from "../../../../epoxy-client/src/client.ts";
 import { type Actor, attempt, insist, listing, shortTimeout, type Work } from "./work.ts";
 
@@ -8,7 +11,8 @@ export const leases: Actor = async (work) => {
     const client = work.client();
     for (let round = 0; await work.rest(500); round++) {
       const key = `${work.prefix}${name}${round}`;
-      if (await holdAndRevoke(work, client, { key, ttlMs, reads: work.rng.between(1, readsMax) })) revoked.push(key);
+      if (await holdAndRevoke(work, client, { key, ttlMs, reads: work.rng.between(1, readsMax) }))
+        revoked.push(key);
     }
   };
   // The lease of a minute outlives snapshot transfers and restarts.
@@ -24,14 +28,20 @@ export const leases: Actor = async (work) => {
     await checkLong(client);
     const stored = await listing(work.stack, client, work.prefix);
     for (const key of revoked.filter((each) => stored.has(each)))
-      work.stack.violation(`${key} is ${JSON.stringify(stored.get(key))} after its lease was revoked`);
+      work.stack.violation(
+        `${key} is ${JSON.stringify(stored.get(key))} after its lease was revoked`,
+      );
   };
 };
 
 type Plan = { readonly key: string; readonly ttlMs: number; readonly reads: number };
 
 /** @returns whether the revocation was acknowledged */
-async function holdAndRevoke(work: Work, client: Client, { key, ttlMs, reads }: Plan): Promise<boolean> {
+async function holdAndRevoke(
+  work: Work,
+  client: Client,
+  { key, ttlMs, reads }: Plan,
+): Promise<boolean> {
   const { stack } = work;
   const granted = await attempt(client.lease({ ttlMs }));
   if (granted.status !== "ok") return false;
@@ -40,7 +50,8 @@ async function holdAndRevoke(work: Work, client: Client, { key, ttlMs, reads }: 
     const read = await attempt(client.get(key));
     if (read.status !== "ok" || !lease.isSure()) return;
     stack.count("lease: key checked");
-    if (read.value?.lease !== lease.id) stack.violation(`${key} is ${JSON.stringify(read.value)} ${when}, while its lease is valid`);
+    if (read.value?.lease !== lease.id)
+      stack.violation(`${key} is ${JSON.stringify(read.value)} ${when}, while its lease is valid`);
   };
   if ((await attempt(client.put(key, "held", { lease }))).status === "ok") {
     for (let left = reads; left > 0 && (await work.rest(1_500)); left--) {
@@ -48,22 +59,33 @@ async function holdAndRevoke(work: Work, client: Client, { key, ttlMs, reads }: 
       await expectKey("after it was written");
     }
     const ending = attempt(client.endLease(lease.id, shortTimeout(work, 0.5)));
-    const [ended] = await Promise.all([ending, work.rng.chance(0.5) && updateLeased(work, client, key, () => false)]);
+    const [ended] = await Promise.all([
+      ending,
+      work.rng.chance(0.5) && updateLeased(work, client, key, () => false),
+    ]);
     stack.count(`endLease: ${ended.status}`);
-    if (ended.status === "fail") await work.rest(4_000).then(() => expectKey("after endLease ended with NothingHappened"));
+    if (ended.status === "fail")
+      await work.rest(4_000).then(() => expectKey("after endLease ended with NothingHappened"));
   }
   return (await attempt(lease.end())).status === "ok";
 }
 
 /**
- * Races with the expiry or revocation of the key's lease, and the final check finds a key that has outlived it. An update rightly creates
- * a permanent key if its first read finds none, so only then does the function leave the key absent.
+ * Races with the expiry or revocation of the key's lease, and the final check finds a key that has
+ * outlived it. An update rightly creates a permanent key if its first read finds none, so only then
+ * does the function leave the key absent.
  */
-async function updateLeased(work: Work, client: Client, key: string, mustExist: () => boolean): Promise<void> {
+async function updateLeased(
+  work: Work,
+  client: Client,
+  key: string,
+  mustExist: () => boolean,
+): Promise<void> {
   const { stack } = work;
   let wasPresent = false;
   const change = async (value: unknown) => {
-    if (value === null && mustExist()) stack.violation(`an update found ${key} absent, while its lease is valid`);
+    if (value === null && mustExist())
+      stack.violation(`an update found ${key} absent, while its lease is valid`);
     if (value === null && wasPresent) stack.count("lease: ended during an update");
     wasPresent ||= value !== null;
     await work.rest(500);
@@ -88,10 +110,15 @@ const keysWithTtl: Actor = async (work) => {
     const ttlMs = rng.pick([2_000, 6_000]);
     const client = work.client();
     const options = rng.chance(0.5) ? { ttlMs, idempotencyKey: key } : { ttlMs };
-    const put = (by: Client) => attempt(by.put(key, "v", { ...options, ...shortTimeout(work, 0.3) }));
+    const put = (by: Client) =>
+      attempt(by.put(key, "v", { ...options, ...shortTimeout(work, 0.3) }));
     let sinceStartMs = stack.runtime.stopwatch();
     let written = await put(client);
-    if (written.status === "fail" && options.idempotencyKey !== undefined && (await work.rest(4_000))) {
+    if (
+      written.status === "fail" &&
+      options.idempotencyKey !== undefined &&
+      (await work.rest(4_000))
+    ) {
       // Nothing was written, so the TTL counts from the start of the retry.
       sinceStartMs = stack.runtime.stopwatch();
       written = await put(client);
@@ -104,27 +131,41 @@ const keysWithTtl: Actor = async (work) => {
     // The 2 % are for clock drift, as for the holder of a lease.
     if (read.status === "ok" && sinceStartMs() < 0.98 * ttlMs) {
       stack.count("ttl: key checked");
-      if (read.value === null) stack.violation(`${key} is gone ${sinceStartMs()} ms after a put with a TTL of ${ttlMs} ms began`);
+      if (read.value === null)
+        stack.violation(
+          `${key} is gone ${sinceStartMs()} ms after a put with a TTL of ${ttlMs} ms began`,
+        );
     }
     if (options.idempotencyKey === undefined) continue;
     const again = await put(work.client());
-    if (again.status === "ok" ? again.value.instance !== written.value.instance : again.error.code === "idempotencyKeyReused")
-      stack.violation(`the retry of the put of ${key} got ${JSON.stringify(again)} instead of ${JSON.stringify(written)}`);
+    if (
+      again.status === "ok"
+        ? again.value.instance !== written.value.instance
+        : again.error.code === "idempotencyKeyReused"
+    )
+      stack.violation(
+        `the retry of the put of ${key} got ${JSON.stringify(again)} instead of ${JSON.stringify(written)}`,
+      );
   }
   return async (client) => {
     const passedMs = stack.runtime.stopwatch();
     for (const key of refused) {
       const [read] = (await insist(stack, () => client.propose([{ kind: "get", key }]))).results;
-      if (read?.ok === true && read.value != null) stack.violation(`${key} exists after its put ended with NothingHappened`);
+      if (read?.ok === true && read.value != null)
+        stack.violation(`${key} exists after its put ended with NothingHappened`);
     }
     for (; (await listing(stack, client, prefix)).size > 0; await stack.runtime.sleep(500))
-      if (passedMs() > EXPIRY_MS) return stack.violation(`keys with a TTL under ${prefix} do not expire`);
+      if (passedMs() > EXPIRY_MS)
+        return stack.violation(`keys with a TTL under ${prefix} do not expire`);
   };
 };
 
 const WEEK_MS = 7 * 24 * 3_600_000;
 
-/** A run is too short to see such a lease end. It would end early if a voter had counted more time than has passed, so that is checked. */
+/**
+ * A run is too short to see such a lease end. It would end early if a voter had counted more time
+ * than has passed, so that is checked.
+ */
 const keysForAWeek: Actor = async (work) => {
   const { stack, rng } = work;
   /** The lease of each key, and the time since the put that granted it began. */
@@ -132,14 +173,16 @@ const keysForAWeek: Actor = async (work) => {
   const check = async (client: Client, key: string) => {
     const read = await attempt(client.get(key));
     if (read.status !== "ok") return;
-    if (read.value === null) return stack.violation(`${key} is gone, although it has a TTL of a week`);
+    if (read.value === null)
+      return stack.violation(`${key} is gone, although it has a TTL of a week`);
     const known = keys.get(key);
     if (known === undefined || known.lease !== read.value.lease) return;
     const found = await attempt(client.raw(`/v1/leases/${known.lease}`));
     if (found.status !== "ok") return;
     const countedMs = WEEK_MS - JSON.parse(new TextDecoder().decode(found.value.bytes)).leftMs;
     stack.count("long lease: count checked");
-    if (0.98 * countedMs > known.passedMs()) stack.violation(`${countedMs} ms are counted for ${key} after ${known.passedMs()} ms`);
+    if (0.98 * countedMs > known.passedMs())
+      stack.violation(`${countedMs} ms are counted for ${key} after ${known.passedMs()} ms`);
   };
   while (await work.rest(1_000)) {
     // The first key is never written again, so that its count spans all faults.
@@ -151,7 +194,11 @@ const keysForAWeek: Actor = async (work) => {
       const written = await attempt(client.put(key, "v", { ttlMs: WEEK_MS }));
       stack.count(`put with a long TTL: ${written.status}`);
       const read = await attempt(client.get(key));
-      if (written.status === "ok" && read.status === "ok" && read.value?.version === written.value.version)
+      if (
+        written.status === "ok" &&
+        read.status === "ok" &&
+        read.value?.version === written.value.version
+      )
         keys.set(key, { lease: read.value.lease as string, passedMs });
     }
     if (keys.has(key)) await check(work.client(), key);
@@ -163,7 +210,10 @@ const keysForAWeek: Actor = async (work) => {
   };
 };
 
-/** LEASES L9: one client replaces a key's TTL, which releases its lease, while another writes with that lease. */
+/**
+ * LEASES L9: one client replaces a key's TTL, which releases its lease, while another writes with
+ * that lease.
+ */
 async function rewritesDuringReleases(work: Work): Promise<void> {
   const { stack, rng } = work;
   const key = `${work.prefix}week/rewritten`;
@@ -171,9 +221,11 @@ async function rewritesDuringReleases(work: Work): Promise<void> {
   while (await work.rest(1_000)) {
     const read = await attempt(work.client().get(key));
     if (read.status !== "ok") continue;
-    if (exists && read.value === null) return stack.violation(`${key} is gone, although each of its writes had a TTL of a week`);
+    if (exists && read.value === null)
+      return stack.violation(`${key} is gone, although each of its writes had a TTL of a week`);
     const sinceStartMs = stack.runtime.stopwatch();
-    if ((await attempt(work.client().put(key, "extended", { ttlMs: WEEK_MS }))).status !== "ok") continue;
+    if ((await attempt(work.client().put(key, "extended", { ttlMs: WEEK_MS }))).status !== "ok")
+      continue;
     exists = true;
     if (read.value === null) continue;
     // The release begins now, and takes about as long as the put.

@@ -1,13 +1,22 @@
-/** Locks and elections: contenders, an operator who breaks a lock, and a standby that must take over. */
+/**
+ * Locks and elections: contenders, an operator who breaks a lock, and a standby that must take
+ * over.
+ */
 import type { Client, Holding } from "../../../../epoxy-client/src/client.ts";
 import type { Holdings } from "./holdings.ts";
 import { type Actor, attempt, eventually, insist, type Work } from "./work.ts";
 
-/** A client that keeps getting prompt responses for this long is connected, and must have noticed a change. */
+/**
+ * A client that keeps getting prompt responses for this long is connected, and must have noticed a
+ * change.
+ */
 const CONNECTED_MS = 18_000;
 const PROMPT_MS = 2_000;
 
-/** Three clients contend for one lock. Its name is the same after a restore, so that tokens are compared across it. */
+/**
+ * Three clients contend for one lock. Its name is the same after a restore, so that tokens are
+ * compared across it.
+ */
 export function contenders(holdings: Holdings, name: string): Actor {
   return async (work) => {
     const { stack, rng, stopped } = work;
@@ -15,7 +24,11 @@ export function contenders(holdings: Holdings, name: string): Actor {
       const client = work.client();
       while (await work.rest(1_000)) {
         const startedMs = stack.runtime.nowMs();
-        const options = { ttlMs: rng.pick([3_000, 6_000]), waitMs: rng.pick([0, 2_000, undefined]), signal: stopped };
+        const options = {
+          ttlMs: rng.pick([3_000, 6_000]),
+          waitMs: rng.pick([0, 2_000, undefined]),
+          signal: stopped,
+        };
         const hold = async (held: Holding) => {
           holdings.acquired(name, held, { startedMs, isBroken: false });
           // It ignores its signal, as a paused process would.
@@ -49,7 +62,9 @@ export function brokenLocks(holdings: Holdings): Actor {
       if ((await attempt(breakLock(operator, name, how))).status === "ok") {
         const next = how === "overwrite" ? null : await elect(operator, "second");
         if (await staysUnaware(work, holder, name, () => held.signal.aborted && !held.isSure()))
-          stack.violation(`the holder of ${name} was not notified of the ${how}, though it is connected`);
+          stack.violation(
+            `the holder of ${name} was not notified of the ${how}, though it is connected`,
+          );
         stack.count(`lock: ${how}`);
         if (next !== null) await attempt(next.end());
       }
@@ -59,14 +74,21 @@ export function brokenLocks(holdings: Holdings): Actor {
   };
 }
 
-async function breakLock(client: Client, name: string, how: "revoke" | "delete" | "overwrite"): Promise<unknown> {
+async function breakLock(
+  client: Client,
+  name: string,
+  how: "revoke" | "delete" | "overwrite",
+): Promise<unknown> {
   if (how === "delete") return client.delete(name);
   if (how === "overwrite") return client.put(name, "foreign");
   const lease = (await client.get(name))?.lease;
   return lease === undefined ? null : client.endLease(lease);
 }
 
-/** A standby waits while the leader resigns. It must take over, also if the datacenter at which it waits is partitioned. */
+/**
+ * A standby waits while the leader resigns. It must take over, also if the datacenter at which it
+ * waits is partitioned.
+ */
 export const handovers: Actor = async (work) => {
   const { stack } = work;
   const name = `${work.prefix}leader`;
@@ -85,15 +107,20 @@ export const handovers: Actor = async (work) => {
   while (!work.stopped.aborted) {
     const client = work.client();
     let isOver = false;
-    const waiting = attempt(client.elect(name, "leader", { ttlMs: 6_000, signal: work.stopped })).finally(() => {
+    const waiting = attempt(
+      client.elect(name, "leader", { ttlMs: 6_000, signal: work.stopped }),
+    ).finally(() => {
       isOver = true;
     });
     if (leader !== null) await work.rest(3_000);
     const hasResigned = leader !== null && (await attempt(leader.end())).status === "ok";
     if (hasResigned && (await staysUnaware(work, client, name, () => isOver)))
-      stack.violation(`a standby still waits for ${name} long after its leader resigned, though its client reads the key`);
+      stack.violation(
+        `a standby still waits for ${name} long after its leader resigned, though its client reads the key`,
+      );
     const won = await waiting;
-    if (won.status !== "ok" && !work.stopped.aborted) stack.violation(`a standby without waitMs gave up: ${won.error.message}`);
+    if (won.status !== "ok" && !work.stopped.aborted)
+      stack.violation(`a standby without waitMs gave up: ${won.error.message}`);
     leader = won.status === "ok" ? won.value : null;
     if (!hasResigned || leader === null) continue;
     stack.count("lock: handover");
@@ -103,33 +130,60 @@ export const handovers: Actor = async (work) => {
   if (leader !== null) await attempt(leader.end());
   return async (client) => {
     await insist(stack, () => client.put(name, "last"));
-    if (!(await eventually(stack, () => observed === "last"))) stack.violation(`leader() still names ${observed} for ${name}`);
+    if (!(await eventually(stack, () => observed === "last")))
+      stack.violation(`leader() still names ${observed} for ${name}`);
     over.abort();
     await observing;
   };
 };
 
 /** `leader()` must keep reporting changes while leaders come and go. */
-async function checkObserver(work: Work, client: Client, seen: Readonly<{ changes: number; handovers: number }>): Promise<void> {
+async function checkObserver(
+  work: Work,
+  client: Client,
+  seen: Readonly<{ changes: number; handovers: number }>,
+): Promise<void> {
   while (!work.stopped.aborted) {
     const before = { ...seen };
     // The first handover may have been reported already.
-    while (seen.handovers < before.handovers + 2 && seen.changes === before.changes) if (!(await work.rest(500))) return;
-    if (await staysUnaware(work, client, `${work.prefix}absent`, () => seen.changes > before.changes || work.stopped.aborted))
-      work.stack.violation(`leader() reports no change below ${work.prefix}, though its client is connected`);
+    while (seen.handovers < before.handovers + 2 && seen.changes === before.changes)
+      if (!(await work.rest(500))) return;
+    if (
+      await staysUnaware(
+        work,
+        client,
+        `${work.prefix}absent`,
+        () => seen.changes > before.changes || work.stopped.aborted,
+      )
+    )
+      work.stack.violation(
+        `leader() reports no change below ${work.prefix}, though its client is connected`,
+      );
   }
 }
 
-/** Whether the client goes on getting responses without noticing. Only consecutive responses count, so that outages are excused. */
-async function staysUnaware({ stack }: Work, client: Client, key: string, hasNoticed: () => boolean): Promise<boolean> {
+/**
+ * Whether the client goes on getting responses without noticing. Only consecutive responses count,
+ * so that outages are excused.
+ */
+async function staysUnaware(
+  { stack }: Work,
+  client: Client,
+  key: string,
+  hasNoticed: () => boolean,
+): Promise<boolean> {
   const { runtime } = stack;
   for (let sinceMs = runtime.nowMs(); runtime.nowMs() - sinceMs < CONNECTED_MS; ) {
     for (let i = 0; i < 10 && !hasNoticed(); i++) await runtime.sleep(100);
     if (hasNoticed()) return false;
     const startMs = runtime.nowMs();
     const read = await attempt(client.get(key));
-    // After a write with an unknown outcome, a standby may have to wait for the expiry of its own earlier lease.
-    const isExcused = read.status !== "ok" || read.value?.value === "leader" || runtime.nowMs() - startMs > PROMPT_MS;
+    // After a write with an unknown outcome, a standby may have to wait for the expiry of its own
+    // earlier lease.
+    const isExcused =
+      read.status !== "ok" ||
+      read.value?.value === "leader" ||
+      runtime.nowMs() - startMs > PROMPT_MS;
     if (isExcused) sinceMs = runtime.nowMs();
   }
   return !hasNoticed();

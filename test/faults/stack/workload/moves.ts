@@ -1,6 +1,6 @@
 /**
- * Moves a folder while writers append to its keys and to their destinations. A value is a list of unique items, so the store shows whether
- * a write was lost or duplicated.
+ * Moves a folder while writers append to its keys and to their destinations. A value is a list of
+ * unique items, so the store shows whether a write was lost or duplicated.
  */
 
 import { applyMove, MoveConflict, previewMove } from "../../../../epoxy-client/src/bulk/move.ts";
@@ -30,29 +30,54 @@ export const moves: Actor = async (work) => {
       // One large folder is enough, since it costs as much as a hundred small ones.
       const isAtomic = number > 1 || round > 0;
       const prefix = `${work.prefix}${number}.${round}/`;
-      const names = Array.from({ length: isAtomic ? WRITTEN_KEYS : pageKeysMax + 4 }, (_, i) => `k${i}`);
-      const fill = names.map((name) => ({ kind: "set", key: `${prefix}from/${name}`, value: name }) as const);
+      const names = Array.from(
+        { length: isAtomic ? WRITTEN_KEYS : pageKeysMax + 4 },
+        (_, i) => `k${i}`,
+      );
+      const fill = names.map(
+        (name) => ({ kind: "set", key: `${prefix}from/${name}`, value: name }) as const,
+      );
       if ((await attempt(work.client().propose(fill))).status !== "ok") continue;
-      const folder: Folder = { prefix, names, items: new Map(names.map((name) => [name, "ok"])), moved: new Set(), isAtomic };
+      const folder: Folder = {
+        prefix,
+        names,
+        items: new Map(names.map((name) => [name, "ok"])),
+        moved: new Set(),
+        isAtomic,
+      };
       folders.push(folder);
-      await Promise.all([moveFolder(work, folder), append(work, folder, 1), append(work, folder, 2), readDuringMove(work, folder)]);
+      await Promise.all([
+        moveFolder(work, folder),
+        append(work, folder, 1),
+        append(work, folder, 2),
+        readDuringMove(work, folder),
+      ]);
     }
   };
   await Promise.all([1, 2, 3].map(lane));
   return async (client) => {
-    for (const folder of folders) check(work, folder, await insist(work.stack, () => snapshotOf(client, folder)));
+    for (const folder of folders)
+      check(work, folder, await insist(work.stack, () => snapshotOf(client, folder)));
   };
 };
 
 /** Interrupts some runs, and runs the move again as a user would. */
 async function moveFolder(work: Work, { prefix, moved, isAtomic }: Folder): Promise<void> {
   const ifExists = isAtomic ? "refuse" : "skip";
-  const move: Move = { from: `${prefix}from/`, to: `${prefix}to/`, isPrefix: true, isCopy: false, ifExists, includesLeased: false };
+  const move: Move = {
+    from: `${prefix}from/`,
+    to: `${prefix}to/`,
+    isPrefix: true,
+    isCopy: false,
+    ifExists,
+    includesLeased: false,
+  };
   for (let run = 0, status = ""; run < RUNS_MAX && status !== "ok"; run++) {
     const mover = { client: work.client(), move, signal: shortTimeout(work, 0.4).signal };
     const apply = async () =>
       applyMove(mover, await previewMove(mover), (_report, steps) => {
-        for (const { source, outcome } of steps) if (!isSkipped(outcome)) moved.add(`${source.key}`.slice(`${move.from}`.length));
+        for (const { source, outcome } of steps)
+          if (!isSkipped(outcome)) moved.add(`${source.key}`.slice(`${move.from}`.length));
       });
     try {
       ({ status } = await attempt(apply()));
@@ -73,7 +98,10 @@ async function append(work: Work, { prefix, items }: Folder, writer: number): Pr
     const read = await attempt(client.get(key));
     if (read.status !== "ok") continue;
     const value = read.value === null ? item : `${read.value.value} ${item}`;
-    items.set(item, (await attempt(client.put(key, value, { ifVersion: read.value?.version ?? null }))).status);
+    items.set(
+      item,
+      (await attempt(client.put(key, value, { ifVersion: read.value?.version ?? null }))).status,
+    );
   }
 }
 
@@ -90,15 +118,25 @@ async function readDuringMove(work: Work, folder: Folder): Promise<void> {
   if (read.status === "ok") check(work, known, read.value);
 }
 
-function check({ stack }: Work, { prefix, names, items, moved, isAtomic }: Folder, stored: Listing): void {
+function check(
+  { stack }: Work,
+  { prefix, names, items, moved, isAtomic }: Folder,
+  stored: Listing,
+): void {
   const found = [...stored.values()].flatMap(({ value }) => value.split(" "));
   for (const [item, status] of items) {
     const times = found.filter((each) => each === item).length;
     if (times > (status === "fail" ? 0 : 1) || (times === 0 && status === "ok"))
-      stack.violation(`the write of ${item} below ${prefix} ended with ${status}, and is there ${times} times in a snapshot`);
+      stack.violation(
+        `the write of ${item} below ${prefix} ended with ${status}, and is there ${times} times in a snapshot`,
+      );
   }
-  const arrived = names.filter((name) => stored.get(`${prefix}to/${name}`)?.value.split(" ")[0] === name);
+  const arrived = names.filter(
+    (name) => stored.get(`${prefix}to/${name}`)?.value.split(" ")[0] === name,
+  );
   for (const name of moved)
-    if (!arrived.includes(name)) stack.violation(`${prefix}from/${name} was reported as moved, and has not arrived`);
-  if (isAtomic && arrived.length > 0 && arrived.length < names.length) stack.violation(`an atomic move of ${prefix} moved only ${arrived}`);
+    if (!arrived.includes(name))
+      stack.violation(`${prefix}from/${name} was reported as moved, and has not arrived`);
+  if (isAtomic && arrived.length > 0 && arrived.length < names.length)
+    stack.violation(`an atomic move of ${prefix} moved only ${arrived}`);
 }

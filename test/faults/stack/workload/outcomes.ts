@@ -1,4 +1,7 @@
-/** Bursts of multiplexed writes, many of them aborted. Each has a key of its own, so the store shows whether its outcome was true. */
+/**
+ * Bursts of multiplexed writes, many of them aborted. Each has a key of its own, so the store shows
+ * whether its outcome was true.
+ */
 import { type Actor, attempt, listing, shortTimeout } from "./work.ts";
 
 export const outcomes: Actor = async (work) => {
@@ -11,7 +14,9 @@ export const outcomes: Actor = async (work) => {
       const key = `${prefix}${statuses.size}`;
       const options = shortTimeout(work, 0.5);
       statuses.set(key, null);
-      const call: Promise<unknown> = rng.chance(0.5) ? client.put(key, "1", options) : client.add(key, 1, options);
+      const call: Promise<unknown> = rng.chance(0.5)
+        ? client.put(key, "1", options)
+        : client.add(key, 1, options);
       calls.push(attempt(call).then(({ status }) => void statuses.set(key, status)));
     }
   }
@@ -19,11 +24,14 @@ export const outcomes: Actor = async (work) => {
   return async (client) => {
     const stored = await listing(stack, client, prefix);
     for (const [key, status] of statuses) {
-      // With purging, versions start above the floor, so only the value of a counter shows a second application.
+      // With purging, versions start above the floor, so only the value of a counter shows a second
+      // application.
       const times = Number(stored.get(key)?.[stack.purgesTombstones ? "value" : "version"] ?? 0);
       stack.count(`burst: ${status}`);
-      if (status === "fail" && times > 0) stack.violation(`the write of ${key} ended with NothingHappened, and was applied`);
-      if (status === "ok" && times === 0) stack.violation(`the acknowledged write of ${key} is lost`);
+      if (status === "fail" && times > 0)
+        stack.violation(`the write of ${key} ended with NothingHappened, and was applied`);
+      if (status === "ok" && times === 0)
+        stack.violation(`the acknowledged write of ${key} is lost`);
       if (times > 1) stack.violation(`the write of ${key} was applied ${times} times`);
     }
   };

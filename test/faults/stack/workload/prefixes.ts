@@ -1,4 +1,7 @@
-/** Fills a prefix, deletes it, and fills it again. A delayed attempt of the deletion must not delete the new keys. */
+/**
+ * Fills a prefix, deletes it, and fills it again. A delayed attempt of the deletion must not delete
+ * the new keys.
+ */
 import type { Client } from "../../../../epoxy-client/src/client.ts";
 import { type Actor, attempt, listing, shortTimeout, type Work } from "./work.ts";
 
@@ -20,13 +23,19 @@ export const prefixes: Actor = async (work) => {
     for (const [prefix, keys] of expected) {
       const found = stored.filter((key) => key.startsWith(prefix));
       if (`${found}` !== `${keys}`)
-        stack.violation(`after deletePrefix and later writes, ${prefix} must have [${keys}], and has [${found}]`);
+        stack.violation(
+          `after deletePrefix and later writes, ${prefix} must have [${keys}], and has [${found}]`,
+        );
     }
   };
 };
 
 /** @returns the keys that the prefix has now, or null if an outcome is unknown */
-async function clearAndFill(work: Work, client: Client, prefix: string): Promise<readonly string[] | null> {
+async function clearAndFill(
+  work: Work,
+  client: Client,
+  prefix: string,
+): Promise<readonly string[] | null> {
   const fill = async (keys: readonly string[]) =>
     (await attempt(client.propose(keys.map((key) => ({ kind: "set", key, value: "x" }))))).status;
   const before = [`${prefix}a`, `${prefix}b`];
@@ -38,22 +47,34 @@ async function clearAndFill(work: Work, client: Client, prefix: string): Promise
   return deleted.status === "ok" && (await fill(after)) === "ok" ? after : null;
 }
 
-/** Imports large values, and replaces all of them with one small request, while the watchers request previous values. */
+/**
+ * Imports large values, and replaces all of them with one small request, while the watchers request
+ * previous values.
+ */
 export const bulk: Actor = async (work) => {
   const { stack, prefix } = work;
   const client = work.client();
   const value = "x".repeat(stack.bulk.valueBytes);
-  const entries = Array.from({ length: stack.bulk.keys }, (_, i) => ({ key: `${prefix}${i}`, value }));
+  const entries = Array.from({ length: stack.bulk.keys }, (_, i) => ({
+    key: `${prefix}${i}`,
+    value,
+  }));
   await work.rest(1_000);
   if (!(await stack.importKeys(client, entries))) return async () => {};
   const counted = await attempt(client.count({ prefix, read: "linearizable" }));
   if (counted.status === "ok" && counted.value !== entries.length)
     stack.violation(`${entries.length} keys were imported, and ${counted.value} counted`);
-  const overwrite = () => client.propose(entries.map(({ key }) => ({ kind: "set", key, value: "small" })));
-  const { status } = await attempt<unknown>(work.rng.chance(0.5) ? client.deletePrefix(prefix) : overwrite());
+  const overwrite = () =>
+    client.propose(entries.map(({ key }) => ({ kind: "set", key, value: "small" })));
+  const { status } = await attempt<unknown>(
+    work.rng.chance(0.5) ? client.deletePrefix(prefix) : overwrite(),
+  );
   stack.count(`bulk replacement: ${status}`);
   return async (reader) => {
-    const left = [...(await listing(stack, reader, prefix)).values()].filter((entry) => entry.value === value);
-    if (status === "ok" && left.length > 0) stack.violation(`${left.length} imported values below ${prefix} were not replaced`);
+    const left = [...(await listing(stack, reader, prefix)).values()].filter(
+      (entry) => entry.value === value,
+    );
+    if (status === "ok" && left.length > 0)
+      stack.violation(`${left.length} imported values below ${prefix} were not replaced`);
   };
 };

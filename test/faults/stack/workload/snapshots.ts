@@ -9,15 +9,23 @@ export function snapshots(states: States): Actor {
   return async (work) => {
     while (await work.rest(500)) {
       const client = work.client();
-      const taken = await attempt(takeSnapshot(work, states, client, work.rng.pick(["local", "linearizable"])));
+      const taken = await attempt(
+        takeSnapshot(work, states, client, work.rng.pick(["local", "linearizable"])),
+      );
       work.stack.count(`snapshot: ${taken.status}`);
       if (taken.status === "ok") await attempt(continueFrom(work, states, client, taken.value));
     }
-    return async (client) => void (await insist(work.stack, () => takeSnapshot(work, states, client, "linearizable")));
+    return async (client) =>
+      void (await insist(work.stack, () => takeSnapshot(work, states, client, "linearizable")));
   };
 }
 
-async function takeSnapshot({ stack }: Work, states: States, client: Client, read: "local" | "linearizable") {
+async function takeSnapshot(
+  { stack }: Work,
+  states: States,
+  client: Client,
+  read: "local" | "linearizable",
+) {
   const isFresh = states.freshness();
   const snapshot = await client.snapshot({ prefix: states.prefix, read });
   const values = valuesOf(snapshot.entries);
@@ -28,16 +36,27 @@ async function takeSnapshot({ stack }: Work, states: States, client: Client, rea
 }
 
 /** Applies the later changes for a while. None may be skipped or repeated. */
-async function continueFrom(work: Work, states: States, client: Client, { entries, position }): Promise<void> {
+async function continueFrom(
+  work: Work,
+  states: States,
+  client: Client,
+  { entries, position },
+): Promise<void> {
   const state = new Map(entries.map((entry) => [entry.key, entry]));
   const over = new AbortController();
   void work.rest(3_000).then(() => over.abort());
-  for await (const { event, data } of client.watchBatches({ prefix: states.prefix, after: position, signal: over.signal })) {
+  for await (const { event, data } of client.watchBatches({
+    prefix: states.prefix,
+    after: position,
+    signal: over.signal,
+  })) {
     if (event === "gap") return work.stack.count("snapshot: gap in its watch");
     for (const { data: entry } of data) {
       const known = state.get(entry.key);
       if (known !== undefined && entry.version !== known.version + 1)
-        work.stack.violation(`a watch after a snapshot went from version ${known.version} of ${entry.key} to ${entry.version}`);
+        work.stack.violation(
+          `a watch after a snapshot went from version ${known.version} of ${entry.key} to ${entry.version}`,
+        );
       if (entry.value === null) state.delete(entry.key);
       else state.set(entry.key, entry);
     }
@@ -50,10 +69,12 @@ export function caches(states: States): Actor {
   return async (work) => {
     let cache: Cache | undefined;
     const change = () => {
-      if (cache !== undefined && !work.stopped.aborted) states.check("a cache", valuesOf(cache.entries()));
+      if (cache !== undefined && !work.stopped.aborted)
+        states.check("a cache", valuesOf(cache.entries()));
     };
     while (cache === undefined && (await work.rest(500)))
-      cache = (await attempt(work.client().cache(states.prefix, { change, signal: work.stopped }))).value;
+      cache = (await attempt(work.client().cache(states.prefix, { change, signal: work.stopped })))
+        .value;
     change();
     return async () => {};
   };

@@ -1,4 +1,7 @@
-/** The writers of states.ts: transfers and moves from all datacenters, and consecutive writes at one server. */
+/**
+ * The writers of states.ts: transfers and moves from all datacenters, and consecutive writes at one
+ * server.
+ */
 import { ACCOUNTS, PLACES, type States } from "./states.ts";
 import { type Actor, attempt, shortTimeout, type Work } from "./work.ts";
 
@@ -20,10 +23,13 @@ async function transferAndMove(work: Work, prefix: string): Promise<void> {
     checks: [{ key: accounts[0], expectOneOf: [null] }],
     commands: [...accounts, places[0]].map((key) => ({ kind: "set", key, value: "0" })),
   };
-  while ((await attempt(work.client().txn(create))).status !== "ok") if (!(await work.rest(500))) return;
+  while ((await attempt(work.client().txn(create))).status !== "ok")
+    if (!(await work.rest(500))) return;
   const send = async (what: string, txn) => {
     const tried = await attempt(work.client().txn(txn, shortTimeout(work, 0.2)));
-    stack.count(`${what}: ${tried.status === "ok" && !tried.value.results[0].ok ? "check failed" : tried.status}`);
+    stack.count(
+      `${what}: ${tried.status === "ok" && !tried.value.results[0].ok ? "check failed" : tried.status}`,
+    );
   };
   while (await work.rest(1_000)) {
     const [payer, payee] = rng.shuffle([...accounts]);
@@ -51,7 +57,9 @@ async function writeSequences(work: Work, states: States): Promise<void> {
     const { client, isSameProcess } = stack.connectToServer(rng.between(1, 3));
     const { keys, acknowledge } = states.startSequence();
     for (let number = 1; ; number++) {
-      const { status } = await attempt(client.put(keys[number % 2], `${number}`, { timeoutMs: PINNED_TIMEOUT_MS }));
+      const { status } = await attempt(
+        client.put(keys[number % 2], `${number}`, { timeoutMs: PINNED_TIMEOUT_MS }),
+      );
       if (status !== "ok" || !isSameProcess()) break;
       acknowledge(number);
       if (number > 1) stack.count("consecutive write");

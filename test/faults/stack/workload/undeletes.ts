@@ -1,4 +1,7 @@
-/** Deletes the keys of a prefix and undeletes them, while another client writes and deletes the same keys. */
+/**
+ * Deletes the keys of a prefix and undeletes them, while another client writes and deletes the same
+ * keys.
+ */
 
 import { undeleteAll } from "../../../../epoxy-client/src/bulk/undelete-all.ts";
 import { RequestError } from "../../../../epoxy-client/src/client.ts";
@@ -12,22 +15,32 @@ export const undeletes: Actor = async (work) => {
   const allowed = new Map<string, readonly (string | undefined)[]>();
   for (let round = 0; await work.rest(600); round++) {
     const prefix = `${work.prefix}${round}/`;
-    for (const [name, values] of Object.entries(await deleteAndUndelete(work, prefix))) allowed.set(prefix + name, values);
+    for (const [name, values] of Object.entries(await deleteAndUndelete(work, prefix)))
+      allowed.set(prefix + name, values);
   }
   return async (client) => {
     const stored = await listing(stack, client, work.prefix);
     for (const [key, values] of allowed)
       if (!values.includes(stored.get(key)?.value))
-        stack.violation(`after an undelete, ${key} must be one of [${values.map(String)}], and is ${stored.get(key)?.value}`);
+        stack.violation(
+          `after an undelete, ${key} must be one of [${values.map(String)}], and is ${stored.get(key)?.value}`,
+        );
   };
 };
 
-async function deleteAndUndelete(work: Work, prefix: string): Promise<Record<string, readonly (string | undefined)[]>> {
+async function deleteAndUndelete(
+  work: Work,
+  prefix: string,
+): Promise<Record<string, readonly (string | undefined)[]>> {
   const client = work.client();
   const rival = work.client();
   const [plain, rewritten, redeleted, leased] = NAMES.map((name) => prefix + name);
   const prepare = async () => {
-    await client.propose(["first", "last"].flatMap((value) => [plain, rewritten, redeleted].map((key) => ({ kind: "set", key, value }))));
+    await client.propose(
+      ["first", "last"].flatMap((value) =>
+        [plain, rewritten, redeleted].map((key) => ({ kind: "set", key, value })),
+      ),
+    );
     await client.put(leased, "leased", { ttlMs: 30_000 });
     await client.deletePrefix(prefix);
   };
@@ -55,10 +68,14 @@ async function deleteAndUndelete(work: Work, prefix: string): Promise<Record<str
         return work.rest(100);
       },
     });
-  const [written, undeleted] = await Promise.all([attempt(interfere()), attempt(undelete()).catch(afterFailover)]);
+  const [written, undeleted] = await Promise.all([
+    attempt(interfere()),
+    attempt(undelete()).catch(afterFailover),
+  ]);
   work.stack.count(`undelete: ${undeleted.status}`);
   // A key whose tombstone was purged is not found.
-  const isRestored = undeleted.status === "ok" && undeleted.value.found === NAMES.length && !skipped.has(plain);
+  const isRestored =
+    undeleted.status === "ok" && undeleted.value.found === NAMES.length && !skipped.has(plain);
   if (isRestored) work.stack.count("undelete: a key is restored");
   return {
     plain: isRestored ? ["last"] : skipped.has(plain) ? [undefined] : ["last", undefined],
@@ -69,6 +86,7 @@ async function deleteAndUndelete(work: Work, prefix: string): Promise<Record<str
 
 /** A search that fails over between two pages is refused. */
 function afterFailover(error: unknown): { status: "info" } {
-  if (error instanceof RequestError && error.details["where"] === "query.cursor") return { status: "info" };
+  if (error instanceof RequestError && error.details["where"] === "query.cursor")
+    return { status: "info" };
   throw error;
 }

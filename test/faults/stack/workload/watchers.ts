@@ -12,15 +12,20 @@ type Ack = { readonly key: string; readonly version: number; readonly atMs: numb
 export const watchers: Actor = async (work) => {
   const { stack, rng, prefix } = work;
   const over = new AbortController();
-  const followers = [work.client(), work.client()].map((client) => follow(work, client, over.signal));
+  const followers = [work.client(), work.client()].map((client) =>
+    follow(work, client, over.signal),
+  );
   const acks: Ack[] = [];
   const caching = keepCache(work, acks, over.signal);
   const writer = work.client();
   for (let value = 0; await work.rest(500); value++) {
     // The key `seq` is never deleted, so the cache always has its version.
     const key = `${prefix}${rng.chance(0.5) ? "seq" : rng.pick(KEYS)}`;
-    const tried = await attempt(key.endsWith("seq") || rng.chance(0.7) ? writer.put(key, `${value}`) : writer.delete(key));
-    if (tried.status === "ok" && key.endsWith("seq")) acks.push({ key, version: tried.value.version, atMs: stack.runtime.nowMs() });
+    const tried = await attempt(
+      key.endsWith("seq") || rng.chance(0.7) ? writer.put(key, `${value}`) : writer.delete(key),
+    );
+    if (tried.status === "ok" && key.endsWith("seq"))
+      acks.push({ key, version: tried.value.version, atMs: stack.runtime.nowMs() });
   }
   return async (client) => {
     // A write with an unknown outcome may still arrive, so compare with the store more than once.
@@ -37,12 +42,17 @@ export const watchers: Actor = async (work) => {
     for (let attempts = 1; ; attempts++) {
       await insist(stack, () => client.put(`${prefix}end`, `${attempts}`));
       const stored = await listing(stack, client, prefix);
-      const isCaughtUp = await eventually(stack, () => views.every((view) => view(`${prefix}end`) === `${attempts}`));
+      const isCaughtUp = await eventually(stack, () =>
+        views.every((view) => view(`${prefix}end`) === `${attempts}`),
+      );
       await stack.runtime.sleep(attempts === 1 ? 0 : 1_000);
       const differing = views.flatMap((view, i) =>
         names
           .filter((key) => (view(key) ?? null) !== (stored.get(key)?.value ?? null))
-          .map((key) => `${i < followers.length ? "a watcher" : "the cache"} has ${key}=${view(key)}, the store ${stored.get(key)?.value}`),
+          .map(
+            (key) =>
+              `${i < followers.length ? "a watcher" : "the cache"} has ${key}=${view(key)}, the store ${stored.get(key)?.value}`,
+          ),
       );
       if (differing.length === 0) break;
       if (isCaughtUp && attempts < 4) continue;
@@ -54,7 +64,10 @@ export const watchers: Actor = async (work) => {
   };
 };
 
-/** Follows the prefix as the documentation says: it lists after each gap, and applies the events that are newer. */
+/**
+ * Follows the prefix as the documentation says: it lists after each gap, and applies the events
+ * that are newer.
+ */
 function follow(work: Work, client: Client, signal: AbortSignal) {
   const { stack, prefix } = work;
   const state = new Map<string, State>();
@@ -72,22 +85,34 @@ function follow(work: Work, client: Client, signal: AbortSignal) {
     const key = data.key as string;
     const { previous, version } = data;
     // A purge has no event, and the key's next version is then above the floor.
-    if (stack.purgesTombstones && streamed.get(key)?.value === null && !previous?.version) streamed.delete(key);
+    if (stack.purgesTombstones && streamed.get(key)?.value === null && !previous?.version)
+      streamed.delete(key);
     const last = streamed.get(key);
     if (last !== undefined && version !== last.version + 1)
-      stack.violation(`a watch without a gap went from version ${last.version} of ${key} to ${version}`);
-    if (last !== undefined && previous !== undefined && (previous.value !== last.value || previous.version !== last.version))
-      stack.violation(`the previous value of ${key} is ${JSON.stringify(previous)}, and its last event had ${JSON.stringify(last)}`);
+      stack.violation(
+        `a watch without a gap went from version ${last.version} of ${key} to ${version}`,
+      );
+    if (
+      last !== undefined &&
+      previous !== undefined &&
+      (previous.value !== last.value || previous.version !== last.version)
+    )
+      stack.violation(
+        `the previous value of ${key} is ${JSON.stringify(previous)}, and its last event had ${JSON.stringify(last)}`,
+      );
     streamed.set(key, data);
     if (version > (state.get(key)?.version ?? 0)) state.set(key, data);
   };
   const consume = async () => {
-    for await (const event of client.watch({ prefix, previous: true, gapFirst: true, signal })) await take(event);
+    for await (const event of client.watch({ prefix, previous: true, gapFirst: true, signal }))
+      await take(event);
   };
   return { state, ended: insist(stack, consume) };
 }
 
-/** Checks all the time that the cache has every write that was acknowledged more than `ageMs()` ago. */
+/**
+ * Checks all the time that the cache has every write that was acknowledged more than `ageMs()` ago.
+ */
 async function keepCache(work: Work, acks: readonly Ack[], signal: AbortSignal): Promise<Cache> {
   const { stack } = work;
   const client = work.client();
@@ -102,7 +127,9 @@ async function keepCache(work: Work, acks: readonly Ack[], signal: AbortSignal):
     if (due === undefined) continue;
     stack.count("cache: checked");
     if ((cache.get(due.key)?.version ?? 0) < due.version)
-      stack.violation(`a cache of age ${ageMs} ms lacks a write that was acknowledged ${Math.round(nowMs - due.atMs)} ms ago`);
+      stack.violation(
+        `a cache of age ${ageMs} ms lacks a write that was acknowledged ${Math.round(nowMs - due.atMs)} ms ago`,
+      );
   }
   return cache;
 }

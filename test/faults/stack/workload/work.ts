@@ -1,5 +1,10 @@
 /** What the actors of the workload share. */
-import { type CallOptions, type Client, NothingHappened, RequestError } from "../../../../epoxy-client/src/client.ts";
+import {
+  type CallOptions,
+  type Client,
+  NothingHappened,
+  RequestError,
+} from "../../../../epoxy-client/src/client.ts";
 import type { Rng } from "../../../../sim/random.ts";
 import type { Stack } from "../stack.ts";
 
@@ -12,24 +17,39 @@ export type Work = {
   readonly stopped: AbortSignal;
   /** One of the round's clients. Actors share them, so that their calls are multiplexed. */
   client(): Client;
-  /** Sleeps for a random time of at most `msMax`. Resolves with false once the workload is stopped. */
+  /**
+   * Sleeps for a random time of at most `msMax`. Resolves with false once the workload is stopped.
+   */
   rest(msMax: number): Promise<boolean>;
 };
-/** Runs until the workload is stopped, and returns the check to run once all faults and all actors have ended. */
+/**
+ * Runs until the workload is stopped, and returns the check to run once all faults and all actors
+ * have ended.
+ */
 export type Actor = (work: Work) => Promise<FinalCheck>;
 export type FinalCheck = (client: Client) => Promise<void>;
 
-export type Attempt<T> = { readonly status: "ok"; readonly value: T } | { readonly status: "fail" | "info"; readonly error: RequestError };
+export type Attempt<T> =
+  | { readonly status: "ok"; readonly value: T }
+  | { readonly status: "fail" | "info"; readonly error: RequestError };
 
 /** Guards against a hang only: a healed cluster responds at once. */
 const HEALED_MS = 90_000;
 
-/** `fail` is `NothingHappened`, and `info` is `OutcomeUnknown`, as in the checker. Any other error is a bug, and is thrown. */
+/**
+ * `fail` is `NothingHappened`, and `info` is `OutcomeUnknown`, as in the checker. Any other error
+ * is a bug, and is thrown.
+ */
 export async function attempt<T>(call: Promise<T>): Promise<Attempt<T>> {
   try {
     return { status: "ok", value: await call };
   } catch (error) {
-    if (!(error instanceof RequestError) || error.code === "badRequest" || error.code === "internal") throw error;
+    if (
+      !(error instanceof RequestError) ||
+      error.code === "badRequest" ||
+      error.code === "internal"
+    )
+      throw error;
     return { status: error instanceof NothingHappened ? "fail" : "info", error };
   }
 }
@@ -44,8 +64,13 @@ export async function insist<T>(stack: Stack, call: () => Promise<T>): Promise<T
 }
 
 /** Resolves with false if the condition is still not met long after the faults have ended. */
-export async function eventually(stack: Stack, isMet: () => boolean | Promise<boolean>, everyMs = 50): Promise<boolean> {
-  for (const isOverdue = hangGuard(stack); !(await isMet()); await stack.runtime.sleep(everyMs)) if (isOverdue()) return false;
+export async function eventually(
+  stack: Stack,
+  isMet: () => boolean | Promise<boolean>,
+  everyMs = 50,
+): Promise<boolean> {
+  for (const isOverdue = hangGuard(stack); !(await isMet()); await stack.runtime.sleep(everyMs))
+    if (isOverdue()) return false;
   return true;
 }
 
@@ -68,13 +93,17 @@ export function shortTimeout({ stack, rng }: Work, probability: number): CallOpt
   return { signal: controller.signal };
 }
 
-export type Listing = ReadonlyMap<string, { readonly value: string; readonly version: number; readonly lease?: string }>;
+export type Listing = ReadonlyMap<
+  string,
+  { readonly value: string; readonly version: number; readonly lease?: string }
+>;
 
 /** A linearizable listing. */
 export function listing(stack: Stack, client: Client, prefix: string): Promise<Listing> {
   return insist(stack, async () => {
     const found = new Map();
-    for await (const { key, ...entry } of client.listAll({ prefix, read: "linearizable" })) found.set(key, entry);
+    for await (const { key, ...entry } of client.listAll({ prefix, read: "linearizable" }))
+      found.set(key, entry);
     return found;
   });
 }

@@ -1,4 +1,7 @@
-/** Simulates power loss and slow fsync. `synced.c` intercepts the system calls of Redis and PostgreSQL. */
+/**
+ * Simulates power loss and slow fsync. `synced.c` intercepts the system calls of Redis and
+ * PostgreSQL.
+ */
 import { execFileSync } from "node:child_process";
 import {
   chmodSync,
@@ -16,11 +19,22 @@ import {
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-/** Compiles it into `folder`, which outlives the cluster. @returns its path; null where there is no Linux or no C compiler */
+/**
+ * Compiles it into `folder`, which outlives the cluster.
+ * @returns its path; null where there is no Linux or no C compiler
+ */
 export function compileSynced(folder: string): string | null {
   if (lacksCompiler() !== null) return null;
   const library = join(folder, "synced.so");
-  execFileSync("cc", ["-shared", "-fPIC", "-O2", "-o", library, fileURLToPath(new URL("synced.c", import.meta.url)), "-ldl"]);
+  execFileSync("cc", [
+    "-shared",
+    "-fPIC",
+    "-O2",
+    "-o",
+    library,
+    fileURLToPath(new URL("synced.c", import.meta.url)),
+    "-ldl",
+  ]);
   // Root runs PostgreSQL as another user.
   for (const path of [folder, library]) chmodSync(path, 0o755);
   return library;
@@ -36,19 +50,26 @@ export function lacksCompiler(): string | null {
   }
 }
 
-/** Truncates the newest log of a stopped Redis to its last fsync. @returns the number of bytes removed */
+/**
+ * Truncates the newest log of a stopped Redis to its last fsync.
+ * @returns the number of bytes removed
+ */
 export function truncateToSynced(redisFolder: string): number {
   const log = newestLog(redisFolder);
   const lengthFile = join(redisFolder, `${log.slice(log.lastIndexOf("/") + 1)}.synced`);
   // A log of which nothing was ever synced.
   const synced = existsSync(lengthFile) ? Number(readFileSync(lengthFile, "utf8")) : 0;
   const { size } = statSync(log);
-  if (!Number.isSafeInteger(synced) || synced > size) throw new Error(`${log} has ${size} bytes, and ${synced} were synced`);
+  if (!Number.isSafeInteger(synced) || synced > size)
+    throw new Error(`${log} has ${size} bytes, and ${synced} were synced`);
   truncateSync(log, synced);
   return size - synced;
 }
 
-/** Undoes the writes to the WAL of a stopped PostgreSQL that no sync has followed. @returns their number */
+/**
+ * Undoes the writes to the WAL of a stopped PostgreSQL that no sync has followed.
+ * @returns their number
+ */
 export function undoUnsyncedWal(data: string): number {
   const folder = join(data, "pg_wal");
   let undone = 0;
@@ -59,10 +80,14 @@ export function undoUnsyncedWal(data: string): number {
     for (let at = 16, length = 0; at <= records.length; at += length + 16) {
       length = Number(records.readBigInt64LE(at - 8));
       if (at + length <= records.length)
-        writes.push({ offset: Number(records.readBigInt64LE(at - 16)), old: records.subarray(at, at + length) });
+        writes.push({
+          offset: Number(records.readBigInt64LE(at - 16)),
+          old: records.subarray(at, at + length),
+        });
     }
     const segment = openSync(join(folder, name.slice(0, -".undo".length)), "r+");
-    for (const { offset, old } of writes.toReversed()) writeSync(segment, old, 0, old.length, offset);
+    for (const { offset, old } of writes.toReversed())
+      writeSync(segment, old, 0, old.length, offset);
     closeSync(segment);
     rmSync(join(folder, name));
     undone += writes.length;

@@ -1,5 +1,6 @@
-// Loaded by `node --import` before each process of a campaign: the wall clock of a datacenter's processes is what the file
-// $EPOXY_TEST_FAILPOINTS/NAME.clock says, {"offsetMs", "rate"}. Timers and the monotonic clock go on as they are.
+// Loaded by `node --import` before each process of a campaign: the wall clock of a datacenter's
+// processes is what the file $EPOXY_TEST_FAILPOINTS/NAME.clock says, {"offsetMs", "rate"}. Timers
+// and the monotonic clock go on as they are.
 import { join } from "node:path";
 import { textOf } from "./text-of.mjs";
 
@@ -22,7 +23,8 @@ if (at >= 0) {
   };
   RealDate.now = now;
   globalThis.Date = new Proxy(RealDate, {
-    construct: (target, args, made) => Reflect.construct(target, args.length === 0 ? [now()] : args, made),
+    construct: (target, args, made) =>
+      Reflect.construct(target, args.length === 0 ? [now()] : args, made),
   });
   poll();
   setInterval(poll, 20).unref();

@@ -1,5 +1,6 @@
-// Loaded by `node --import` before each process of a campaign. A server crashes, as by kill -9, at the step named in the file
-// $EPOXY_TEST_FAILPOINTS/NAME.server, and a worker at that of NAME.worker. If the second line has a pid, it kills that process instead.
+// Loaded by `node --import` before each process of a campaign. A server crashes, as by kill -9, at
+// the step named in the file $EPOXY_TEST_FAILPOINTS/NAME.server, and a worker at that of
+// NAME.worker. If the second line has a pid, it kills that process instead.
 import { subscribe } from "node:diagnostics_channel";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
@@ -17,7 +18,9 @@ if (at >= 0 && part !== undefined) {
     armed = null;
   };
   // A message leaves only after the pending callbacks have run.
-  subscribe("epoxy:failpoint", (step) => (/^\w+ sent$/.test(step) ? setTimeout(fire, 1, step) : fire(step)));
+  subscribe("epoxy:failpoint", (step) =>
+    /^\w+ sent$/.test(step) ? setTimeout(fire, 1, step) : fire(step),
+  );
   const poll = () => {
     const [step, pid = process.pid] = textOf(file).split("\n");
     armed = step === "" ? null : { step, pid: Number(pid) };

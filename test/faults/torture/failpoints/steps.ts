@@ -37,7 +37,10 @@ export const driverSteps = [
   "live, not reported",
 ];
 
-/** The failpoints of joining and leaving, around the voter change, in order. `by` says whose worker reaches each. */
+/**
+ * The failpoints of joining and leaving, around the voter change, in order. `by` says whose worker
+ * reaches each.
+ */
 export const memberSteps = [
   { at: "health check begun", by: "coordinator", when: "joining" },
   { at: "admitted, not reported", by: "coordinator", when: "joining" },

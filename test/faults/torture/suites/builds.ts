@@ -43,6 +43,11 @@ async function restarted(run: Run, datacenter: number, name: string): Promise<vo
 function newerRequests(buildsFile: string): number {
   return readdirSync(dirname(buildsFile))
     .filter((name) => name.startsWith(`${basename(buildsFile)}.`))
-    .map((name) => JSON.parse(readFileSync(join(dirname(buildsFile), name), "utf8")) as { readonly requests: Record<string, number> })
+    .map(
+      (name) =>
+        JSON.parse(readFileSync(join(dirname(buildsFile), name), "utf8")) as {
+          readonly requests: Record<string, number>;
+        },
+    )
     .reduce((sum, { requests }) => sum + (requests[2] ?? 0), 0);
 }

@@ -1,4 +1,7 @@
-/** Clock skew. Safety does not depend on wall clocks, and only the freshness check of signatures may reject messages because of skew. */
+/**
+ * Clock skew. Safety does not depend on wall clocks, and only the freshness check of signatures may
+ * reject messages because of skew.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Run, TortureCase } from "../case.ts";
 import { inTurn, readyAgain } from "../faults.ts";
@@ -15,7 +18,8 @@ export const cases: readonly TortureCase[] = [
     name: "clock-wrong",
     what: "the clock of one datacenter after the other jumps by an hour, runs at double speed, jumps to and fro, or shows 1970",
     seconds: 40,
-    inject: (run) => inTurn(run, (datacenter) => wrong(run, datacenter, run.rng.pick(kinds), "serves")),
+    inject: (run) =>
+      inTurn(run, (datacenter) => wrong(run, datacenter, run.rng.pick(kinds), "serves")),
   },
   {
     name: "clock-wrong-signed",
@@ -24,8 +28,14 @@ export const cases: readonly TortureCase[] = [
     signed: true,
     inject: (run) =>
       inTurn(run, async (datacenter) => {
-        if (run.rng.chance(0.5)) return wrong(run, datacenter, steady("40 s ahead", 40_000), "serves");
-        await wrong(run, datacenter, run.rng.pick([steady("an hour ahead", hourMs), steady("an hour behind", -hourMs)]), "may not");
+        if (run.rng.chance(0.5))
+          return wrong(run, datacenter, steady("40 s ahead", 40_000), "serves");
+        await wrong(
+          run,
+          datacenter,
+          run.rng.pick([steady("an hour ahead", hourMs), steady("an hour behind", -hourMs)]),
+          "may not",
+        );
         await readyAgain(run, [datacenter]);
       }),
   },
@@ -52,18 +62,27 @@ function steady(name: string, offsetMs: number): Wrong {
   return { name, ms: 4_000, set: async (clock) => clock(offsetMs) };
 }
 
-async function wrong(run: Run, datacenter: number, { name, ms, set }: Wrong, expected: "serves" | "may not"): Promise<void> {
+async function wrong(
+  run: Run,
+  datacenter: number,
+  { name, ms, set }: Wrong,
+  expected: "serves" | "may not",
+): Promise<void> {
   const before = run.recorder.operations.length;
   await run.fault(`clock ${name}`, [datacenter], async () => {
     await set((offsetMs, rate = 1) => run.cluster.setClock(datacenter, { offsetMs, rate }));
     await sleep(ms);
     run.cluster.setClock(datacenter, null);
   });
-  const here = run.recorder.operations.slice(before).filter(({ client }) => `${client}`.startsWith(`dc-${datacenter}.`));
+  const here = run.recorder.operations
+    .slice(before)
+    .filter(({ client }) => `${client}`.startsWith(`dc-${datacenter}.`));
   const ok = here.filter(({ status }) => status === "ok").length;
   run.count(`requests with a clock ${name}`, here.length);
   run.count(`ok with a clock ${name}`, ok);
   // A busy machine may have let some time out.
   if (expected === "serves" && 2 * ok < here.length)
-    run.violation(`only ${ok} of ${here.length} were ok with the clock of dc-${datacenter} ${name}`);
+    run.violation(
+      `only ${ok} of ${here.length} were ok with the clock of dc-${datacenter} ${name}`,
+    );
 }

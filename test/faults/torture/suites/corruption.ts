@@ -1,4 +1,7 @@
-/** Corrupt Redis logs: truncated, zeroed, or with one flipped bit. Corrupt data must never be served. */
+/**
+ * Corrupt Redis logs: truncated, zeroed, or with one flipped bit. Corrupt data must never be
+ * served.
+ */
 import { appendFileSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -33,7 +36,9 @@ export const cases: readonly TortureCase[] = [
     seconds: 20,
     inject: (run) =>
       inTurn(run, (datacenter) =>
-        refusedByRedis(run, datacenter, "a bit of the log's structure flipped", (log) => flipBit(log, structureAt(run, log), 0x40)),
+        refusedByRedis(run, datacenter, "a bit of the log's structure flipped", (log) =>
+          flipBit(log, structureAt(run, log), 0x40),
+        ),
       ),
   },
   {
@@ -49,23 +54,36 @@ async function torn(run: Run, datacenter: number): Promise<void> {
   await run.fault("log truncated", [datacenter], async () => {
     await run.cluster.kill(datacenter);
     const unwritten = Buffer.from("*3\r\n$3\r\nSET\r\n$9\r\nunwritten");
-    appendFileSync(logOf(run, datacenter), unwritten.subarray(0, run.rng.between(1, unwritten.length)));
+    appendFileSync(
+      logOf(run, datacenter),
+      unwritten.subarray(0, run.rng.between(1, unwritten.length)),
+    );
     await startAgain(run, datacenter);
   });
   await readyAgain(run, [datacenter]);
 }
 
 /** @param corrupt returns a function that undoes the corruption */
-async function refusedByRedis(run: Run, datacenter: number, name: string, corrupt: (log: string) => () => void): Promise<void> {
+async function refusedByRedis(
+  run: Run,
+  datacenter: number,
+  name: string,
+  corrupt: (log: string) => () => void,
+): Promise<void> {
   const { cluster } = run;
   await run.fault(name, [datacenter], async () => {
     await cluster.kill(datacenter);
     const undo = corrupt(logOf(run, datacenter));
     run.expectDeath("exit code 1");
     cluster.start(datacenter);
-    await eventually("Redis refuses its log", 20_000, () => cluster.pid(datacenter, "redis") === null);
+    await eventually(
+      "Redis refuses its log",
+      20_000,
+      () => cluster.pid(datacenter, "redis") === null,
+    );
     for (let waited = 0; waited < 3_000; waited += 200) {
-      if (await cluster.api(datacenter).isReady()) run.violation(`dc-${datacenter} is ready with ${name}`);
+      if (await cluster.api(datacenter).isReady())
+        run.violation(`dc-${datacenter} is ready with ${name}`);
       await sleep(200);
     }
     undo();
@@ -76,8 +94,9 @@ async function refusedByRedis(run: Run, datacenter: number, name: string, corrup
 }
 
 /**
- * The value is in several records, and the bit is flipped in one of the last two. Reads there must return the written value from a repaired
- * record, or fail. If the record cannot be repaired, the replica stops voting, and this flips the bit back.
+ * The value is in several records, and the bit is flipped in one of the last two. Reads there must
+ * return the written value from a repaired record, or fail. If the record cannot be repaired, the
+ * replica stops voting, and this flips the bit back.
  */
 async function valueBit(run: Run, datacenter: number): Promise<void> {
   const { cluster, recorder, rng } = run;
@@ -86,17 +105,23 @@ async function valueBit(run: Run, datacenter: number): Promise<void> {
   const value = `to be flipped ${rng.id()}`;
   const written = await recorder.set(`dc-${datacenter}.bit`, api, key, value);
   if (written.status !== "ok") return;
-  const read = (mode: "local" | "linearizable") => recorder.get(`dc-${datacenter}.bit`, api, key, mode);
+  const read = (mode: "local" | "linearizable") =>
+    recorder.get(`dc-${datacenter}.bit`, api, key, mode);
   await run.fault("a bit of a value flipped", [datacenter], async () => {
     await sleep(500);
     await cluster.kill(datacenter, "server", "worker", "redis");
     const log = logOf(run, datacenter);
     const places = placesOf(readFileSync(log), Buffer.from(value)).slice(-2);
-    const undo = flipBit(log, rng.pick(places) + rng.between(0, value.length - 1), 1 << rng.between(0, 7));
+    const undo = flipBit(
+      log,
+      rng.pick(places) + rng.between(0, value.length - 1),
+      1 << rng.between(0, 7),
+    );
     await startAgain(run, datacenter);
     let succeeded = 0;
     for (let waited = 0; waited < 8_000; waited += 250) {
-      for (const mode of ["local", "linearizable"] as const) if ((await read(mode)).status === "ok") succeeded++;
+      for (const mode of ["local", "linearizable"] as const)
+        if ((await read(mode)).status === "ok") succeeded++;
       await sleep(250);
     }
     const found = cluster.log(`${cluster.place(datacenter).name}-server`);

@@ -1,4 +1,7 @@
-/** Processes killed under load: servers, Redis, workers, one at a time and all at once, and at chosen steps of the protocol. */
+/**
+ * Processes killed under load: servers, Redis, workers, one at a time and all at once, and at
+ * chosen steps of the protocol.
+ */
 import { rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
@@ -12,7 +15,10 @@ export const cases: readonly TortureCase[] = [
     name: "kill-server",
     what: "kill -9 of one server after the other, each back after up to 3 s",
     seconds: 40,
-    inject: (run) => inTurn(run, (datacenter) => down(run, "server killed", [datacenter], run.rng.between(0, 3_000), "server")),
+    inject: (run) =>
+      inTurn(run, (datacenter) =>
+        down(run, "server killed", [datacenter], run.rng.between(0, 3_000), "server"),
+      ),
   },
   {
     name: "kill-two-servers",
@@ -20,13 +26,25 @@ export const cases: readonly TortureCase[] = [
     datacenters: 5,
     seconds: 40,
     restMsMax: restOfFiveMsMax,
-    inject: (run) => inTurn(run, () => down(run, "two servers killed", some(run, 2), run.rng.between(0, 5_000), "server")),
+    inject: (run) =>
+      inTurn(run, () =>
+        down(run, "two servers killed", some(run, 2), run.rng.between(0, 5_000), "server"),
+      ),
   },
   {
     name: "kill-all-servers",
     what: "kill -9 of all servers at once",
     seconds: 40,
-    inject: (run) => inTurn(run, () => down(run, "all servers killed", run.cluster.datacenters, run.rng.between(0, 1_000), "server")),
+    inject: (run) =>
+      inTurn(run, () =>
+        down(
+          run,
+          "all servers killed",
+          run.cluster.datacenters,
+          run.rng.between(0, 1_000),
+          "server",
+        ),
+      ),
   },
   {
     name: "kill-at-step",
@@ -42,7 +60,8 @@ export const cases: readonly TortureCase[] = [
       };
       await inTurn(run, one);
       // Recovery steps are not reached while the cluster is healthy.
-      for (let attempts = 0; ended === 0 && attempts < steps.length; attempts++) await one(run.rng.pick(run.cluster.datacenters));
+      for (let attempts = 0; ended === 0 && attempts < steps.length; attempts++)
+        await one(run.rng.pick(run.cluster.datacenters));
       if (ended === 0) run.violation("no server came to any of its steps");
     },
   },
@@ -50,7 +69,10 @@ export const cases: readonly TortureCase[] = [
     name: "kill-redis",
     what: "kill -9 of one Redis after the other, the server staying up",
     seconds: 40,
-    inject: (run) => inTurn(run, (datacenter) => down(run, "Redis killed", [datacenter], run.rng.between(0, 3_000), "redis")),
+    inject: (run) =>
+      inTurn(run, (datacenter) =>
+        down(run, "Redis killed", [datacenter], run.rng.between(0, 3_000), "redis"),
+      ),
   },
   {
     name: "power-loss",
@@ -68,7 +90,10 @@ export const cases: readonly TortureCase[] = [
   },
 ];
 
-/** Abandons a failpoint that is not reached within a few seconds, such as those of a recovery. @returns whether the server crashed at it */
+/**
+ * Abandons a failpoint that is not reached within a few seconds, such as those of a recovery.
+ * @returns whether the server crashed at it
+ */
 async function endAt(run: Run, datacenter: number, step: string): Promise<boolean> {
   const { cluster } = run;
   const before = cluster.pid(datacenter, "server");
@@ -76,7 +101,12 @@ async function endAt(run: Run, datacenter: number, step: string): Promise<boolea
   await run.fault(`server ends at: ${step}`, [datacenter], async () => {
     const file = cluster.failpointFile(datacenter, "server");
     writeFileSync(file, step);
-    for (let waited = 0; waited < 3_000 && cluster.pid(datacenter, "server") === before; waited += 50) await sleep(50);
+    for (
+      let waited = 0;
+      waited < 3_000 && cluster.pid(datacenter, "server") === before;
+      waited += 50
+    )
+      await sleep(50);
     hasEnded = cluster.pid(datacenter, "server") !== before;
     if (hasEnded) run.expectDeath();
     run.count(hasEnded ? "servers ended at a step" : "steps nobody took");
@@ -87,7 +117,10 @@ async function endAt(run: Run, datacenter: number, step: string): Promise<boolea
   return hasEnded;
 }
 
-/** Redis syncs once a second, so the last second may be lost. The servers check its settings too seldom to prevent this. */
+/**
+ * Redis syncs once a second, so the last second may be lost. The servers check its settings too
+ * seldom to prevent this.
+ */
 async function lastSecondGone(run: Run): Promise<void> {
   const { cluster } = run;
   await run.fault("power loss everywhere, the last second gone", cluster.datacenters, async () => {

@@ -1,10 +1,20 @@
-/** Kills the driver of a voter change at every step. No request may fail because of it, and the change must complete by itself. */
+/**
+ * Kills the driver of a voter change at every step. No request may fail because of it, and the
+ * change must complete by itself.
+ */
 import { rmSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "../../../support/wait.ts";
 import type { Run, TortureCase } from "../case.ts";
 import { driverSteps } from "../failpoints/steps.ts";
-import { added, another, type JoiningMember, requestVote, untilDriverTakes, untilVotes } from "../members.ts";
+import {
+  added,
+  another,
+  type JoiningMember,
+  requestVote,
+  untilDriverTakes,
+  untilVotes,
+} from "../members.ts";
 import { longestPauseMs, serving } from "../serving.ts";
 import { checkStartCpu } from "../starts.ts";
 
@@ -19,8 +29,8 @@ export const cases: readonly TortureCase[] = [
     name: "driver-killed",
     what: "the worker that changes the voters is killed at each step of it, and is back after a second",
     seconds: 600,
-    // From when the new worker polls Temporal until the coordinator has nothing left to do. Before that, the worker only loads its code,
-    // for which its CPU time is bounded.
+    // From when the new worker polls Temporal until the coordinator has nothing left to do. Before
+    // that, the worker only loads its code, for which its CPU time is bounded.
     params: { endsWithinMs: 15_000, startCpuMsMax: 8_000 },
     timeoutMs: 10_000,
     destroysCluster: true,
@@ -28,7 +38,10 @@ export const cases: readonly TortureCase[] = [
   },
 ];
 
-/** A datacenter's vote is taken and given again and again, each time with the driver ending at another step. */
+/**
+ * A datacenter's vote is taken and given again and again, each time with the driver ending at
+ * another step.
+ */
 async function driverKilled(run: Run): Promise<void> {
   const { number, joining } = await another(run);
   await run.fault("datacenter added", [number], () => added(run, joining));
@@ -47,7 +60,12 @@ async function driverKilled(run: Run): Promise<void> {
 }
 
 /** @returns false where the voters were changed without it: the server beside it was there first */
-async function endDriverAt(run: Run, step: string, joining: JoiningMember, voter: boolean): Promise<boolean> {
+async function endDriverAt(
+  run: Run,
+  step: string,
+  joining: JoiningMember,
+  voter: boolean,
+): Promise<boolean> {
   const { cluster } = run;
   const file = cluster.failpointFile(driver, "worker");
   const before = cluster.pid(driver, "worker");
@@ -85,8 +103,12 @@ async function endDriverAt(run: Run, step: string, joining: JoiningMember, voter
     run.most(`${step}: the worker was back after, ms`, Math.round(backMs - endedMs));
     run.most(`${step}: done after it was back, ms`, tookMs);
     const during = run.recorder.operations.filter(({ endNs }) => (endNs ?? 0n) >= startNs);
-    run.most(`${step}: longest time without a write, ms`, Math.round(longestPauseMs(during, startNs)));
-    if (tookMs > run.param("endsWithinMs")) run.violation(`${step}: the change was done only ${tookMs} ms after its driver was back`);
+    run.most(
+      `${step}: longest time without a write, ms`,
+      Math.round(longestPauseMs(during, startNs)),
+    );
+    if (tookMs > run.param("endsWithinMs"))
+      run.violation(`${step}: the change was done only ${tookMs} ms after its driver was back`);
   });
   return hasEnded();
 }

@@ -19,7 +19,10 @@ export const cases: readonly TortureCase[] = [
     what: "well-formed peer messages that are unsigned or wrongly signed, and rightly signed ones with votes that are nobody's",
     seconds: 20,
     signed: true,
-    inject: (run) => inTurn(run, (datacenter) => run.fault("forged messages", [datacenter], () => forge(run, datacenter))),
+    inject: (run) =>
+      inTurn(run, (datacenter) =>
+        run.fault("forged messages", [datacenter], () => forge(run, datacenter)),
+      ),
   },
 ];
 
@@ -27,12 +30,20 @@ async function forge(run: Run, datacenter: number): Promise<void> {
   const { cluster, rng } = run;
   const peer = (number: number) => `http://127.0.0.1:${cluster.place(number).servers[0]?.peerPort}`;
   const to = new URL(peer(datacenter));
-  const header = await headerOf(secret, peer((datacenter % cluster.datacenters.length) + 1), to.href);
+  const header = await headerOf(
+    secret,
+    peer((datacenter % cluster.datacenters.length) + 1),
+    to.href,
+  );
   const below = (limit: number) => rng.between(0, limit - 1);
   const whole = wholeMessages(header, below(2 ** 31));
   for (let i = 0; i < ofEachKind * forgeries.length; i++) {
     const how = forgeries[i % forgeries.length] ?? "unsigned";
-    const { status } = await sendPeer(to, path, forged(how, header, secret, rng.pick(whole), below));
+    const { status } = await sendPeer(
+      to,
+      path,
+      forged(how, header, secret, rng.pick(whole), below),
+    );
     run.count(`${how}: ${status}`);
     if (![400, 401, 403, 413].includes(status)) run.violation(`${how}: got status ${status}`);
   }
@@ -45,12 +56,24 @@ async function forge(run: Run, datacenter: number): Promise<void> {
   }
 }
 
-/** Of an instance of the receiver that is far from being used: a ballot beyond all others, the owner's ballot, and one of no voter. */
+/**
+ * Of an instance of the receiver that is far from being used: a ballot beyond all others, the
+ * owner's ballot, and one of no voter.
+ */
 function unlawful({ epoch, from, to }: RequestHeader): PeerRequest[] {
   const about = { epoch: epoch as Epoch, id: instanceId(to as ReplicaId, (2 ** 39) as Slot) };
-  const accept = { kind: "accept", ...about, value: "nop", deps: { floor: [], explicit: [] } } as const;
+  const accept = {
+    kind: "accept",
+    ...about,
+    value: "nop",
+    deps: { floor: [], explicit: [] },
+  } as const;
   return [
-    { kind: "recover", ...about, ballot: { epoch: about.epoch, counter: Number.MAX_SAFE_INTEGER, replica: from as ReplicaId } },
+    {
+      kind: "recover",
+      ...about,
+      ballot: { epoch: about.epoch, counter: Number.MAX_SAFE_INTEGER, replica: from as ReplicaId },
+    },
     { ...accept, ballot: { epoch: about.epoch, counter: 0, replica: from as ReplicaId } },
     { ...accept, ballot: { epoch: about.epoch, counter: 1, replica: 8_191 as ReplicaId } },
   ];

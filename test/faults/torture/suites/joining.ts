@@ -1,6 +1,6 @@
 /**
- * A datacenter joins a cluster with many keys: the speed and memory use of its snapshot transfer, which must resume after any process is
- * killed.
+ * A datacenter joins a cluster with many keys: the speed and memory use of its snapshot transfer,
+ * which must resume after any process is killed.
  */
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -24,7 +24,8 @@ export const cases: readonly TortureCase[] = [
     what: "a datacenter joins one that holds many keys; then another joins, while each of its processes and of its source's is killed once",
     datacenters: 1,
     seconds: 1,
-    // keysASecond: the minimum transfer rate, for a machine of known speed. The report has the rate in any case.
+    // keysASecond: the minimum transfer rate, for a machine of known speed. The report has the rate
+    // in any case.
     params: { keys: 1_000_000, keysASecond: 0 },
     timeoutMs: 10_000,
     destroysCluster: true,
@@ -36,7 +37,10 @@ async function joinWithKeys(run: Run): Promise<void> {
   const keys = run.param("keys");
   const startMs = performance.now();
   await fill(run, keys);
-  run.most("keys written a second before", Math.round((keys * 1000) / (performance.now() - startMs)));
+  run.most(
+    "keys written a second before",
+    Math.round((keys * 1000) / (performance.now() - startMs)),
+  );
   await join(run, "undisturbed", []);
   const { cluster } = run;
   await join(run, "with kills", [
@@ -68,7 +72,13 @@ async function fill(run: Run, keys: number): Promise<void> {
         key: `${run.prefix}join/${from + i}`,
         value: `value of ${from + i}`,
       }));
-      bodyOf(await api.propose(commands, { headers: { "epoxy-timeout-ms": "60000" }, timeoutMs: 90_000 }), 200);
+      bodyOf(
+        await api.propose(commands, {
+          headers: { "epoxy-timeout-ms": "60000" },
+          timeoutMs: 90_000,
+        }),
+        200,
+      );
     }
   };
   await Promise.all(Array.from({ length: writersAtOnce }, writer));
@@ -84,15 +94,23 @@ async function join(run: Run, name: string, kills: readonly Kill[]): Promise<voi
     const watched = watch(run, number);
     await requestMember(run, joining);
     for (const [i, [what, kill]] of kills.entries()) {
-      await eventually(`part ${i + 1} is transferred`, 300_000, () => watched.copied() > (keys * (i + 1)) / (kills.length + 1), 20);
+      await eventually(
+        `part ${i + 1} is transferred`,
+        300_000,
+        () => watched.copied() > (keys * (i + 1)) / (kills.length + 1),
+        20,
+      );
       await run.fault(`killed: ${what}`, [number], () => kill(number));
       run.count("killed in mid-download");
     }
     await eventually("the snapshot is transferred", 300_000, () => watched.copied() >= keys, 20);
     const { seconds, fell, worker, server } = watched.stop();
     await voted(run, joining);
-    const [there, here] = await Promise.all([source, number].map((each) => entriesAt(run.cluster.api(each), `${run.prefix}join/`)));
-    if (there?.length !== keys) run.violation(`the source lists ${there?.length} of the ${keys} keys that were written`);
+    const [there, here] = await Promise.all(
+      [source, number].map((each) => entriesAt(run.cluster.api(each), `${run.prefix}join/`)),
+    );
+    if (there?.length !== keys)
+      run.violation(`the source lists ${there?.length} of the ${keys} keys that were written`);
     if (JSON.stringify(there) !== JSON.stringify(here))
       run.violation(`${name}: it lists ${here?.length} of the ${there?.length} keys, or others`);
     const rate = Math.round(keys / seconds);
@@ -114,7 +132,11 @@ async function voted(run: Run, joining: JoiningMember): Promise<void> {
   run.most("votes after the last key, ms", Math.round(performance.now() - startMs));
 }
 
-async function down(run: Run, datacenter: number, part: "worker" | "server" | "redis"): Promise<void> {
+async function down(
+  run: Run,
+  datacenter: number,
+  part: "worker" | "server" | "redis",
+): Promise<void> {
   await run.cluster.kill(datacenter, part);
   await sleep(downMs);
   run.cluster.start(datacenter, part);
@@ -123,7 +145,10 @@ async function down(run: Run, datacenter: number, part: "worker" | "server" | "r
 /** Polls the learner's Redis and the processes of the snapshot transfer. */
 function watch(run: Run, number: number) {
   const { cluster } = run;
-  const redis = new Redis(cluster.place(number).storePort, "127.0.0.1", { maxRetriesPerRequest: 0, retryStrategy: () => 100 });
+  const redis = new Redis(cluster.place(number).storePort, "127.0.0.1", {
+    maxRetriesPerRequest: 0,
+    retryStrategy: () => 100,
+  });
   redis.on("error", () => undefined);
   const keys = run.param("keys");
   const memory = { worker: { half: 0, most: 0 }, server: { half: 0, most: 0 } };
@@ -166,7 +191,8 @@ function watch(run: Run, number: number) {
 
 function residentMb(pid: number): number {
   try {
-    const [, kilobytes = "0"] = /VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8")) ?? [];
+    const [, kilobytes = "0"] =
+      /VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8")) ?? [];
     return Math.round(Number(kilobytes) / 1024);
   } catch {
     return 0;

@@ -1,4 +1,6 @@
-/** A lock holder crashes or stalls beyond its lease, and a holder in another datacenter takes over. */
+/**
+ * A lock holder crashes or stalls beyond its lease, and a holder in another datacenter takes over.
+ */
 import { type ChildProcess, fork } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
@@ -34,16 +36,24 @@ async function passOn(run: Run): Promise<void> {
     holder.process.on("message", ({ token, atMs, isNew }: HolderReport) => {
       holder.lastValidMs = atMs;
       if (held !== null && held.holder !== holder && atMs >= held.sinceMs && !isNew)
-        run.violation(`two holders were valid at the same time, with the tokens ${token} and ${held.token}`);
+        run.violation(
+          `two holders were valid at the same time, with the tokens ${token} and ${held.token}`,
+        );
       if (!isNew) return;
       for (const other of holders)
-        if (other !== holder && other.lastValidMs > atMs) run.violation(`another holder was still valid as token ${token} began`);
-      if (held !== null && token <= held.token) run.violation(`token ${token} came after ${held.token}`);
+        if (other !== holder && other.lastValidMs > atMs)
+          run.violation(`another holder was still valid as token ${token} began`);
+      if (held !== null && token <= held.token)
+        run.violation(`token ${token} came after ${held.token}`);
       held = { holder, token, sinceMs: atMs };
     });
   };
   const untilHeldAfter = async (token: number, withinMs: number): Promise<Held> => {
-    await eventually(`token ${token} has a successor`, withinMs, () => held !== null && held.token > token);
+    await eventually(
+      `token ${token} has a successor`,
+      withinMs,
+      () => held !== null && held.token > token,
+    );
     return held as unknown as Held;
   };
   try {
@@ -59,7 +69,8 @@ async function passOn(run: Run): Promise<void> {
         const tookMs = present.sinceMs - endedMs;
         run.count("handovers");
         run.most("longest handover, ms", tookMs);
-        if (tookMs > ttlMs + graceMs) run.violation(`the lock was free only ${tookMs} ms after the end of its holder`);
+        if (tookMs > ttlMs + graceMs)
+          run.violation(`the lock was free only ${tookMs} ms after the end of its holder`);
         if (!isKilled) return void holder.process.kill("SIGCONT");
         holders.delete(holder);
         start(holder.datacenter);

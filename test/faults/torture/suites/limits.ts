@@ -42,7 +42,10 @@ export const cases: readonly TortureCase[] = [
   },
 ];
 
-/** Redis exits if it cannot persist a write. The server stays up, reports it, and resumes by itself once there is space. */
+/**
+ * Redis exits if it cannot persist a write. The server stays up, reports it, and resumes by itself
+ * once there is space.
+ */
 async function diskFull(run: Run, datacenter: number): Promise<void> {
   const { cluster } = run;
   const folder = join(cluster.place(datacenter).folder, "redis");
@@ -54,17 +57,26 @@ async function diskFull(run: Run, datacenter: number): Promise<void> {
     await readyAgain(run, [datacenter]);
     await run.fault("disk full", [datacenter], async () => {
       run.expectDeath("exit code 1");
-      await eventually("Redis finds its disk full", 60_000, () => cluster.pid(datacenter, "redis") === null);
+      await eventually(
+        "Redis finds its disk full",
+        60_000,
+        () => cluster.pid(datacenter, "redis") === null,
+      );
       await sleep(knowsWithinMs);
-      if (await cluster.api(datacenter).isReady()) run.violation(`dc-${datacenter} is ready without its Redis`);
+      if (await cluster.api(datacenter).isReady())
+        run.violation(`dc-${datacenter} is ready without its Redis`);
       disk.grow(256 * 1024 * 1024);
       cluster.start(datacenter, "redis");
     });
     run.count("disks full");
     const startMs = performance.now();
     await readyAgain(run, [datacenter]);
-    run.most("largest wait until ready with space again, ms", Math.round(performance.now() - startMs));
-    if (cluster.pid(datacenter, "server") !== server) run.violation(`the server of dc-${datacenter} is another one`);
+    run.most(
+      "largest wait until ready with space again, ms",
+      Math.round(performance.now() - startMs),
+    );
+    if (cluster.pid(datacenter, "server") !== server)
+      run.violation(`the server of dc-${datacenter} is another one`);
   } finally {
     await run.fault("moved back", [datacenter], async () => {
       await cluster.stop(datacenter, "redis");
@@ -102,7 +114,8 @@ async function evicts(run: Run, datacenter: number): Promise<void> {
       cluster.start(datacenter, "server");
       await untilResponding(run, datacenter);
       for (let waited = 0; waited < 6_000; waited += 200) {
-        if (await cluster.api(datacenter).isReady()) run.violation(`dc-${datacenter} is ready with a Redis that may evict`);
+        if (await cluster.api(datacenter).isReady())
+          run.violation(`dc-${datacenter} is ready with a Redis that may evict`);
         await sleep(200);
       }
       await redis.config("SET", "maxmemory-policy", "noeviction");
@@ -125,6 +138,7 @@ async function restarted(run: Run, datacenter: number): Promise<void> {
     run.cluster.start(datacenter);
   });
   run.count("requests interrupted", run.recorder.interrupted.length - interrupted);
-  for (const what of run.recorder.interrupted.slice(interrupted, interrupted + 3)) run.violation(`a request was interrupted: ${what}`);
+  for (const what of run.recorder.interrupted.slice(interrupted, interrupted + 3))
+    run.violation(`a request was interrupted: ${what}`);
   await readyAgain(run, [datacenter]);
 }

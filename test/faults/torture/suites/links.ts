@@ -1,4 +1,7 @@
-/** Network faults: full, one-way and flapping partitions; delay, loss and duplication; lost replies; replayed messages. */
+/**
+ * Network faults: full, one-way and flapping partitions; delay, loss and duplication; lost replies;
+ * replayed messages.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Run, restOfFiveMsMax, type TortureCase } from "../case.ts";
 import { down, inTurn, some, split } from "../faults.ts";
@@ -9,7 +12,10 @@ export const cases: readonly TortureCase[] = [
     name: "one-cut-off",
     what: "one datacenter after the other is partitioned for 2 to 6 s, with dropped messages or refused connections",
     seconds: 40,
-    inject: (run) => inTurn(run, (datacenter) => partition(run, "partitioned", [datacenter], run.rng.between(2_000, 6_000))),
+    inject: (run) =>
+      inTurn(run, (datacenter) =>
+        partition(run, "partitioned", [datacenter], run.rng.between(2_000, 6_000)),
+      ),
   },
   {
     name: "two-and-three",
@@ -17,7 +23,10 @@ export const cases: readonly TortureCase[] = [
     datacenters: 5,
     seconds: 40,
     restMsMax: restOfFiveMsMax,
-    inject: (run) => inTurn(run, () => partition(run, "two partitioned", some(run, 2), run.rng.between(2_000, 6_000))),
+    inject: (run) =>
+      inTurn(run, () =>
+        partition(run, "two partitioned", some(run, 2), run.rng.between(2_000, 6_000)),
+      ),
   },
   {
     name: "bridge",
@@ -29,9 +38,15 @@ export const cases: readonly TortureCase[] = [
       inTurn(run, () => {
         const [bridge, ...others] = run.rng.shuffle(run.cluster.datacenters);
         const side = (datacenter: number) => others.indexOf(datacenter) < 2;
-        return faultProfile(run, `pairs apart, but for ${bridge}`, run.rng.between(2_000, 6_000), (from, to) => {
-          if (from !== bridge && to !== bridge && side(from) !== side(to)) run.cluster.links.partition(from, to);
-        });
+        return faultProfile(
+          run,
+          `pairs apart, but for ${bridge}`,
+          run.rng.between(2_000, 6_000),
+          (from, to) => {
+            if (from !== bridge && to !== bridge && side(from) !== side(to))
+              run.cluster.links.partition(from, to);
+          },
+        );
       }),
   },
   {
@@ -40,7 +55,9 @@ export const cases: readonly TortureCase[] = [
     seconds: 40,
     inject: (run) =>
       inTurn(run, () =>
-        faultProfile(run, "all links down", run.rng.between(2_000, 5_000), (from, to) => run.cluster.links.partition(from, to)),
+        faultProfile(run, "all links down", run.rng.between(2_000, 5_000), (from, to) =>
+          run.cluster.links.partition(from, to),
+        ),
       ),
   },
   {
@@ -68,22 +85,39 @@ export const cases: readonly TortureCase[] = [
   },
   shaky("delay", "messages take 50 to 300 ms and overtake each other", { delayMs: [50, 300] }),
   shaky("loss", "a fifth of all messages and of all replies is lost", { loss: 0.2 }),
-  shaky("lost-replies", "requests arrive, but of the replies every third is lost", {}, { loss: 0.33 }),
-  shaky("doubled", "every third message arrives twice, in any order", { duplication: 0.33, delayMs: [0, 50] }),
+  shaky(
+    "lost-replies",
+    "requests arrive, but of the replies every third is lost",
+    {},
+    { loss: 0.33 },
+  ),
+  shaky("doubled", "every third message arrives twice, in any order", {
+    duplication: 0.33,
+    delayMs: [0, 50],
+  }),
   {
     name: "old-messages",
     what: "messages are kept, and sent again seconds later, after their receiver was killed and is back",
     seconds: 40,
     inject: (run) =>
       inTurn(run, async (datacenter) => {
-        await faultProfile(run, "messages kept", 3_000, (from, to) => run.cluster.links.set(from, to, { replay: 0.3 }, run.rng));
+        await faultProfile(run, "messages kept", 3_000, (from, to) =>
+          run.cluster.links.set(from, to, { replay: 0.3 }, run.rng),
+        );
         await down(run, "server killed", [datacenter], 0, "server");
-        await run.fault("messages sent again", [], async () => run.count("old messages", await run.cluster.links.replayAll()));
+        await run.fault("messages sent again", [], async () =>
+          run.count("old messages", await run.cluster.links.replayAll()),
+        );
       }),
   },
 ];
 
-function shaky(name: string, what: string, there: Partial<FaultProfile>, back: Partial<FaultProfile> = there): TortureCase {
+function shaky(
+  name: string,
+  what: string,
+  there: Partial<FaultProfile>,
+  back: Partial<FaultProfile> = there,
+): TortureCase {
   return {
     name,
     what,
@@ -97,7 +131,12 @@ function shaky(name: string, what: string, there: Partial<FaultProfile>, back: P
   };
 }
 
-async function partition(run: Run, name: string, side: readonly number[], ms: number): Promise<void> {
+async function partition(
+  run: Run,
+  name: string,
+  side: readonly number[],
+  ms: number,
+): Promise<void> {
   await run.fault(name, side, async () => {
     split(run, side, run.rng.chance(0.5) ? "silent" : "refused");
     await sleep(ms);
@@ -106,7 +145,12 @@ async function partition(run: Run, name: string, side: readonly number[], ms: nu
 }
 
 /** `set` is called for every link in each direction. */
-async function faultProfile(run: Run, name: string, ms: number, set: (from: number, to: number) => void): Promise<void> {
+async function faultProfile(
+  run: Run,
+  name: string,
+  ms: number,
+  set: (from: number, to: number) => void,
+): Promise<void> {
   const { datacenters, links } = run.cluster;
   await run.fault(name, [], async () => {
     for (const from of datacenters) for (const to of datacenters) if (from !== to) set(from, to);

@@ -44,26 +44,43 @@ async function comeBack(run: Run): Promise<void> {
     const startMs = performance.now();
     const missing = [...keys];
     await eventually("it is back", backWithinMs, async () => {
-      return (await hasAll(run, missing)) && (await clusterAt(run, isolated))?.epoch === epoch && (await cluster.api(isolated).isReady());
+      return (
+        (await hasAll(run, missing)) &&
+        (await clusterAt(run, isolated))?.epoch === epoch &&
+        (await cluster.api(isolated).isReady())
+      );
     });
     run.most("back after, ms", Math.round(performance.now() - startMs));
     run.most("of which its line needs, ms", Math.round((keys.length * valueBytes) / bytesPerMs));
     links.limitBandwidth(isolated, null);
   });
   const log = cluster.log(`${cluster.place(isolated).name}-server`);
-  if (log.includes("it resyncs from a snapshot")) run.violation("it discarded its data, although the others had all that it lacked");
+  if (log.includes("it resyncs from a snapshot"))
+    run.violation("it discarded its data, although the others had all that it lacked");
 }
 
-/** Retries on a rejection, because some instances of the partitioned datacenter have yet to be recovered. */
+/**
+ * Retries on a rejection, because some instances of the partitioned datacenter have yet to be
+ * recovered.
+ */
 async function write(run: Run, datacenter: number, key: string): Promise<void> {
   await eventually(`${key} is written`, 30_000, async () => {
-    const response = await run.cluster.api(datacenter).put(key, key.padEnd(valueBytes), { timeoutMs: 15_000 });
+    const response = await run.cluster
+      .api(datacenter)
+      .put(key, key.padEnd(valueBytes), { timeoutMs: 15_000 });
     return response.status === 200;
   });
 }
 
-/** Removes the keys that have arrived from the list. Each is read only once, or polling would dominate the datacenter's work. */
+/**
+ * Removes the keys that have arrived from the list. Each is read only once, or polling would
+ * dominate the datacenter's work.
+ */
 async function hasAll({ cluster }: Run, missing: string[]): Promise<boolean> {
-  while (missing[0] !== undefined && (await cluster.api(isolated).get(missing[0], "local")).status === 200) missing.shift();
+  while (
+    missing[0] !== undefined &&
+    (await cluster.api(isolated).get(missing[0], "local")).status === 200
+  )
+    missing.shift();
   return missing.length === 0;
 }

@@ -1,10 +1,22 @@
-/** Random crashes, pauses, partitions, lossy links, clock skew and voter changes. At most a minority fails for good. */
+/**
+ * Random crashes, pauses, partitions, lossy links, clock skew and voter changes. At most a minority
+ * fails for good.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { fixedLimits } from "../../../../protocol/limits.ts";
 import { eventually } from "../../../support/wait.ts";
 import { type Run, restOfFiveMsMax, type TortureCase } from "../case.ts";
 import { lacksCompiler } from "../disk/synced.ts";
-import { down, killedFor, paused, powerLoss, readyAgain, some, split, storeDown } from "../faults.ts";
+import {
+  down,
+  killedFor,
+  paused,
+  powerLoss,
+  readyAgain,
+  some,
+  split,
+  storeDown,
+} from "../faults.ts";
 import { watchGrowth } from "../growth.ts";
 import { requestVote, untilVotes } from "../members.ts";
 
@@ -38,7 +50,17 @@ export const cases: readonly TortureCase[] = [
 
 const minuteMs = 60_000;
 const hourMs = 3_600_000;
-const kinds = { server: 4, store: 3, pause: 3, pauseAll: 1, partition: 3, faultProfile: 3, clock: 2, voters: 2, everything: 1 } as const;
+const kinds = {
+  server: 4,
+  store: 3,
+  pause: 3,
+  pauseAll: 1,
+  partition: 3,
+  faultProfile: 3,
+  clock: 2,
+  voters: 2,
+  everything: 1,
+} as const;
 
 async function mix(run: Run): Promise<void> {
   for (;;) {
@@ -50,8 +72,8 @@ async function mix(run: Run): Promise<void> {
 }
 
 /**
- * Each minute ends with a fault, the last one too: a rest after it would count as healing time. The first datacenter's processes are never
- * killed, so their memory shows leaks.
+ * Each minute ends with a fault, the last one too: a rest after it would count as healing time. The
+ * first datacenter's processes are never killed, so their memory shows leaks.
  */
 async function soak(run: Run): Promise<void> {
   const growth = watchGrowth(run);
@@ -68,11 +90,18 @@ async function soak(run: Run): Promise<void> {
   }
 }
 
-/** Writes enough to fill the change stream within the first fifth of the run. Its table can level off only once it is trimmed. */
+/**
+ * Writes enough to fill the change stream within the first fifth of the run. Its table can level
+ * off only once it is trimmed.
+ */
 async function fillChanges({ cluster, endMs, prefix }: Run): Promise<void> {
   const body = "x".repeat(128 * 1024);
   const everyMs = (endMs - performance.now()) / 5 / (fixedLimits.changesBytesKept / body.length);
-  for (let nextMs = performance.now(); nextMs < endMs; nextMs = Math.max(nextMs + everyMs, performance.now())) {
+  for (
+    let nextMs = performance.now();
+    nextMs < endMs;
+    nextMs = Math.max(nextMs + everyMs, performance.now())
+  ) {
     await sleep(Math.max(0, nextMs - performance.now()));
     // It is no part of the history, and may fail during a fault.
     await cluster
@@ -82,7 +111,10 @@ async function fillChanges({ cluster, endMs, prefix }: Run): Promise<void> {
   }
 }
 
-/** One fault of the mix, until all are ready again. @param among datacenters whose processes may be killed */
+/**
+ * One fault of the mix, until all are ready again.
+ * @param among datacenters whose processes may be killed
+ */
 async function one(run: Run, among = run.cluster.datacenters): Promise<void> {
   const { cluster, rng } = run;
   const bad = Math.floor((cluster.datacenters.length - 1) / 2);
@@ -124,7 +156,8 @@ async function one(run: Run, among = run.cluster.datacenters): Promise<void> {
       break;
     case "clock":
       await run.fault("clock wrong", at, async () => {
-        for (const each of at) cluster.setClock(each, { offsetMs: rng.pick([-hourMs, hourMs]), rate: 1 });
+        for (const each of at)
+          cluster.setClock(each, { offsetMs: rng.pick([-hourMs, hourMs]), rate: 1 });
         await sleep(ms);
         for (const each of at) cluster.setClock(each, null);
       });
@@ -139,13 +172,19 @@ async function one(run: Run, among = run.cluster.datacenters): Promise<void> {
   await readyAgain(run);
 }
 
-/** The vote of one is taken and given back, while the server of another one, or of itself, is killed. */
+/**
+ * The vote of one is taken and given back, while the server of another one, or of itself, is
+ * killed.
+ */
 async function votersChange(run: Run, killed: readonly number[], ms: number): Promise<void> {
   // The first one has the coordinator.
   const number = run.rng.pick(run.cluster.datacenters.slice(1));
   const member = run.cluster.place(number);
   // A restarted server is ready before it knows where the coordinator is.
-  const wish = (voter: boolean) => eventually("the change is accepted", 30_000, () => requestVote(run, member, voter).then(() => true));
+  const wish = (voter: boolean) =>
+    eventually("the change is accepted", 30_000, () =>
+      requestVote(run, member, voter).then(() => true),
+    );
   await run.fault("vote taken and given", [...new Set([number, ...killed])], async () => {
     await wish(false);
     // Not until they are ready: one that does not vote never is.

@@ -12,7 +12,10 @@ const pauseMs = [500, 3_000] as const;
 const restMs = [300, 1_000] as const;
 const weights = { server: 3, store: 2, powerOfOne: 2, powerOfAll: 1, pause: 2 };
 type Kind = keyof typeof weights;
-/** What shows that a server has work: the name of a count, and the samples on `/metrics` that add up to it. */
+/**
+ * What shows that a server has work: the name of a count, and the samples on `/metrics` that add up
+ * to it.
+ */
 const work = {
   proposed: /^epoxy_commits_total\{path="(?:fast|slow)"/,
   voted: /^epoxy_peer_handled_total\{kind="(?:preAccept|accept)"/,
@@ -20,19 +23,29 @@ const work = {
 
 const both = { seconds: 40, params: { startCpuMsMax: 8_000 }, needs: lacksCompiler, inject: mix };
 export const cases: readonly TortureCase[] = [
-  { ...both, name: "outages", what: "a random mix of kill -9 of a server or a Redis, and power loss of one datacenter or of all" },
+  {
+    ...both,
+    name: "outages",
+    what: "a random mix of kill -9 of a server or a Redis, and power loss of one datacenter or of all",
+  },
   {
     ...both,
     name: "outages-two-servers",
     what: "the same with two servers a datacenter: often only one of them is killed or paused",
     servers: 2,
   },
-  { ...both, name: "outages-postgres", what: "the same with one server and a PostgreSQL in each datacenter", store: "postgres" },
+  {
+    ...both,
+    name: "outages-postgres",
+    what: "the same with one server and a PostgreSQL in each datacenter",
+    store: "postgres",
+  },
 ];
 
 async function mix(run: Run): Promise<void> {
   const { cluster, rng } = run;
-  const any = () => rng.weighted({ ...weights, pause: cluster.apis(1).length > 1 ? weights.pause : 0 });
+  const any = () =>
+    rng.weighted({ ...weights, pause: cluster.apis(1).length > 1 ? weights.pause : 0 });
   // These happen however short the run is. The last one lets any fault come first.
   const owed = rng.shuffle<Kind>(["server", "powerOfOne", "powerOfAll", any()]);
   const countWork = await watchWork(run);
@@ -40,7 +53,8 @@ async function mix(run: Run): Promise<void> {
     await sleep(rng.between(...restMs));
     // Before each fault, since counters end with their process.
     await countWork();
-    // A server that has just served `/metrics` is between two steps. The fault must hit it anywhere.
+    // A server that has just served `/metrics` is between two steps. The fault must hit it
+    // anywhere.
     await sleep(rng.between(0, 100));
     await cause(run, owed.shift() ?? any(), rng.pick(cluster.datacenters));
   }
@@ -69,17 +83,25 @@ async function cause(run: Run, kind: Kind, datacenter: number): Promise<void> {
   }
 }
 
-/** @returns a function that counts what each server has done since the last call. What one does just before its end is missed */
+/**
+ * @returns a function that counts what each server has done since the last call. What one does just
+ *   before its end is missed
+ */
 async function watchWork(run: Run): Promise<() => Promise<void>> {
   const seen = new Map<string, number>();
   const look = async (count: Run["count"]) => {
     const looks = serversOf(run.cluster).map(async ({ datacenter, index, name, api }) => {
       const pid = run.cluster.pid(datacenter, { server: index });
       // The verdict reports a server that died unexpectedly.
-      const samples = await countersAt(api, "epoxy_(?:commits|peer_handled)_total").catch(() => null);
+      const samples = await countersAt(api, "epoxy_(?:commits|peer_handled)_total").catch(
+        () => null,
+      );
       if (samples === null) return;
       for (const [what, pattern] of Object.entries(work)) {
-        const total = [...samples].reduce((sum, [sample, value]) => sum + (pattern.test(sample) ? value : 0), 0);
+        const total = [...samples].reduce(
+          (sum, [sample, value]) => sum + (pattern.test(sample) ? value : 0),
+          0,
+        );
         count(`${name} ${what}`, total - (seen.get(`${pid} ${what}`) ?? 0));
         seen.set(`${pid} ${what}`, total);
       }

@@ -25,8 +25,8 @@ export const cases: readonly TortureCase[] = [
 ];
 
 /**
- * Measures the peak with closed loops, then sends a multiple of it as open-loop load. This process shares the machine with the cluster, so
- * see docs/measured.md for the cluster's own throughput.
+ * Measures the peak with closed loops, then sends a multiple of it as open-loop load. This process
+ * shares the machine with the cluster, so see docs/measured.md for the cluster's own throughput.
  */
 async function overload(run: Run): Promise<void> {
   const { cluster, recorder, prefix, rng, endMs } = run;
@@ -38,7 +38,9 @@ async function overload(run: Run): Promise<void> {
   const send = async () => {
     const datacenter = rng.pick(cluster.datacenters);
     const isHot = rng.chance(0.1) && hotInFlight < hotInFlightMax;
-    const key = isHot ? (keysOf(prefix).hot[0] as string) : `${prefix}spread/${rng.between(1, spread)}`;
+    const key = isHot
+      ? (keysOf(prefix).hot[0] as string)
+      : `${prefix}spread/${rng.between(1, spread)}`;
     const client = `dc-${datacenter}.more.${n++}`;
     if (isHot) hotInFlight++;
     const done = await recorder.set(client, cluster.api(datacenter), key, client);
@@ -72,11 +74,15 @@ async function overload(run: Run): Promise<void> {
       inFlight.add(one);
     }
     for (const [i, each] of cluster.datacenters.entries())
-      run.most("largest growth of a server's memory, MiB", rssMiB(cluster.pid(each, "server")) - (rssBefore[i] as number));
+      run.most(
+        "largest growth of a server's memory, MiB",
+        rssMiB(cluster.pid(each, "server")) - (rssBefore[i] as number),
+      );
   }
   await Promise.all(inFlight);
   const seconds = (performance.now() - fromMs) / 1000;
-  for (const [status, count] of at) run.most(`${status} a second, of four times as many`, Math.round(count / seconds));
+  for (const [status, count] of at)
+    run.most(`${status} a second, of four times as many`, Math.round(count / seconds));
 }
 
 async function writeOneKey(run: Run): Promise<void> {
@@ -92,13 +98,27 @@ async function writeOneKey(run: Run): Promise<void> {
   const watch = async () => {
     for (; performance.now() < endMs; await sleep(1_000))
       for (const each of cluster.datacenters)
-        run.most("most instances that are not executed", await gaugeAt(cluster.api(each), "epoxy_open_instances"));
+        run.most(
+          "most instances that are not executed",
+          await gaugeAt(cluster.api(each), "epoxy_open_instances"),
+        );
   };
-  const before = await Promise.all(cluster.datacenters.map((each) => cluster.api(each).request("GET", "/metrics")));
-  await Promise.all([watch(), ...cluster.datacenters.flatMap((each) => Array.from({ length: writersEach }, (_, i) => write(each, i)))]);
+  const before = await Promise.all(
+    cluster.datacenters.map((each) => cluster.api(each).request("GET", "/metrics")),
+  );
+  await Promise.all([
+    watch(),
+    ...cluster.datacenters.flatMap((each) =>
+      Array.from({ length: writersEach }, (_, i) => write(each, i)),
+    ),
+  ]);
   for (const [i, each] of cluster.datacenters.entries()) {
-    const quantile = (metric: string, share: number) => quantileAt(cluster.api(each), metric, share, before[i]?.text ?? "");
+    const quantile = (metric: string, share: number) =>
+      quantileAt(cluster.api(each), metric, share, before[i]?.text ?? "");
     run.most("largest component, at most", await quantile("epoxy_execution_cycle_instances", 1));
-    run.most("p99 until executed, at most ms", 1000 * (await quantile("epoxy_execute_seconds", 0.99)));
+    run.most(
+      "p99 until executed, at most ms",
+      1000 * (await quantile("epoxy_execute_seconds", 0.99)),
+    );
   }
 }

@@ -15,21 +15,30 @@ export const cases: readonly TortureCase[] = [
     what: "one server after the other is paused for up to longestMs",
     seconds: 40,
     params,
-    inject: (run) => inTurn(run, (datacenter) => paused(run, "server paused", [datacenter], lengthMs(run), "server")),
+    inject: (run) =>
+      inTurn(run, (datacenter) =>
+        paused(run, "server paused", [datacenter], lengthMs(run), "server"),
+      ),
   },
   {
     name: "pause-datacenter",
     what: "a server and its Redis are paused together",
     seconds: 40,
     params,
-    inject: (run) => inTurn(run, (datacenter) => paused(run, "datacenter paused", [datacenter], lengthMs(run), "server", "redis")),
+    inject: (run) =>
+      inTurn(run, (datacenter) =>
+        paused(run, "datacenter paused", [datacenter], lengthMs(run), "server", "redis"),
+      ),
   },
   {
     name: "pause-redis",
     what: "one Redis after the other is paused for up to longestMs, its server is not",
     seconds: 40,
     params,
-    inject: (run) => inTurn(run, (datacenter) => paused(run, "Redis paused", [datacenter], lengthMs(run), "redis")),
+    inject: (run) =>
+      inTurn(run, (datacenter) =>
+        paused(run, "Redis paused", [datacenter], lengthMs(run), "redis"),
+      ),
   },
   {
     name: "slow-disk",

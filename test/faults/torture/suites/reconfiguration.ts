@@ -1,9 +1,26 @@
-/** Datacenters come, go and are replaced under load: no request fails because of it, however long the voters are changing. */
+/**
+ * Datacenters come, go and are replaced under load: no request fails because of it, however long
+ * the voters are changing.
+ */
 import { bodyOf } from "../../../support/api.ts";
 import { eventually } from "../../../support/wait.ts";
 import type { Run, TortureCase } from "../case.ts";
-import { added, another, type JoiningMember, membersAt, requestVote, untilVotes } from "../members.ts";
-import { checkPause, longestPauseMs, longestWriteMs, pauseAllowedMs, roundTripMs, serving } from "../serving.ts";
+import {
+  added,
+  another,
+  type JoiningMember,
+  membersAt,
+  requestVote,
+  untilVotes,
+} from "../members.ts";
+import {
+  checkPause,
+  longestPauseMs,
+  longestWriteMs,
+  pauseAllowedMs,
+  roundTripMs,
+  serving,
+} from "../serving.ts";
 
 type Change = {
   readonly method: "POST" | "PUT" | "DELETE";
@@ -59,9 +76,17 @@ async function growAndShrink(run: Run): Promise<void> {
   for (let i = 0; i < 4; i++) joiningMembers.push((await another(run)).joining);
   await serving(run, async () => {
     const three = await membersAt(run, 1);
-    const replicas = [...three.map(({ id, name, peerUrl, apiUrl }) => ({ id, name, peerUrl, apiUrl })), ...joiningMembers];
+    const replicas = [
+      ...three.map(({ id, name, peerUrl, apiUrl }) => ({ id, name, peerUrl, apiUrl })),
+      ...joiningMembers,
+    ];
     const seven = [1, 2, 3, 4, 5, 6, 7];
-    await change(run, "3 -> 7", { method: "PUT", path: "", body: { replicas } }, { at: [4, 5, 6, 7], voters: seven, seenBy: seven });
+    await change(
+      run,
+      "3 -> 7",
+      { method: "PUT", path: "", body: { replicas } },
+      { at: [4, 5, 6, 7], voters: seven, seenBy: seven },
+    );
     // Those who joined serve like those who were there.
     await run.load.move(2, 5);
     await run.load.move(3, 7);
@@ -69,7 +94,12 @@ async function growAndShrink(run: Run): Promise<void> {
     await run.load.move(5, 2);
     await run.load.move(7, 3);
     const body = { replicas: replicas.slice(0, 3) };
-    await change(run, "7 -> 3", { method: "PUT", path: "", body }, { at: [4, 5, 6, 7], voters: [1, 2, 3], seenBy: [1, 2, 3] });
+    await change(
+      run,
+      "7 -> 3",
+      { method: "PUT", path: "", body },
+      { at: [4, 5, 6, 7], voters: [1, 2, 3], seenBy: [1, 2, 3] },
+    );
   });
 }
 
@@ -96,8 +126,18 @@ async function replaceAll(run: Run): Promise<void> {
   }
 }
 
-function replace(run: Run, old: number, by: JoiningMember, seen: Pick<Expected, "voters" | "seenBy" | "sentTo">): Promise<void> {
-  return change(run, `replace ${old}`, { method: "POST", path: `/${old}/replace`, body: by }, { at: [old], ...seen });
+function replace(
+  run: Run,
+  old: number,
+  by: JoiningMember,
+  seen: Pick<Expected, "voters" | "seenBy" | "sentTo">,
+): Promise<void> {
+  return change(
+    run,
+    `replace ${old}`,
+    { method: "POST", path: `/${old}/replace`, body: by },
+    { at: [old], ...seen },
+  );
 }
 
 /** How long writes wait for a change of voters, of anyone and of the clients of each datacenter. */
@@ -108,7 +148,13 @@ async function pauseOverDistance(run: Run): Promise<void> {
   const oneWayMs = run.param("oneWayMs");
   for (const from of cluster.datacenters)
     for (const to of cluster.datacenters)
-      if (from !== to) cluster.links.set(from, to, { delayMs: [oneWayMs, oneWayMs] }, run.rng.fork(`${from}>${to}`));
+      if (from !== to)
+        cluster.links.set(
+          from,
+          to,
+          { delayMs: [oneWayMs, oneWayMs] },
+          run.rng.fork(`${from}>${to}`),
+        );
   await sleepOfLoad(run, 200);
   const pauses: number[] = [];
   for (let i = 0; i < run.param("changes"); i++) {
@@ -123,7 +169,10 @@ async function pauseOverDistance(run: Run): Promise<void> {
     run.most("longest write, ms", Math.round(longestWriteMs(during)));
     for (const at of [1, 2, 3]) {
       const own = during.filter(({ client }) => `${client}`.startsWith(`dc-${at}.`));
-      run.most(`longest time without a write at datacenter ${at}, ms`, Math.round(longestPauseMs(own, startNs)));
+      run.most(
+        `longest time without a write at datacenter ${at}, ms`,
+        Math.round(longestPauseMs(own, startNs)),
+      );
     }
   }
   const roundTrip = Math.max(2 * oneWayMs, await roundTripMs(run));
@@ -131,7 +180,10 @@ async function pauseOverDistance(run: Run): Promise<void> {
   pauses.sort((a, b) => a - b);
   const longest = Math.round(pauses.at(-1) ?? 0);
   run.most("round trip, ms", Math.round(roundTrip));
-  run.most("longest time without a write, the middle of the changes, ms", Math.round(pauses[Math.floor(pauses.length / 2)] ?? 0));
+  run.most(
+    "longest time without a write, the middle of the changes, ms",
+    Math.round(pauses[Math.floor(pauses.length / 2)] ?? 0),
+  );
   run.most("longest time without a write, ms", longest);
   if (longest > pauseAllowedMs(roundTrip)) run.violation(`no write succeeded for ${longest} ms`);
 }
@@ -145,18 +197,32 @@ type Expected = {
   readonly sentTo?: number;
 };
 
-async function change(run: Run, name: string, { method, path, body }: Change, expected: Expected): Promise<void> {
+async function change(
+  run: Run,
+  name: string,
+  { method, path, body }: Change,
+  expected: Expected,
+): Promise<void> {
   const { at, voters, seenBy, sentTo = 2 } = expected;
   const roundTrip = await roundTripMs(run);
   const startMs = performance.now();
   const startNs = process.hrtime.bigint();
   await run.fault(name, at, async () => {
-    const options = { headers: { "content-type": "application/json" }, body: JSON.stringify(body ?? {}) };
-    bodyOf(await run.cluster.api(sentTo).request(method, `/v1/cluster/replicas${path}`, options), 202);
+    const options = {
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify(body ?? {}),
+    };
+    bodyOf(
+      await run.cluster.api(sentTo).request(method, `/v1/cluster/replicas${path}`, options),
+      202,
+    );
     for (const datacenter of seenBy)
       await eventually(`${voters} vote for datacenter ${datacenter}`, changeMsMax, async () => {
         const members = await membersAt(run, datacenter);
-        return members.every(({ status }) => status === "active") && members.map(({ id }) => id).join() === voters.join();
+        return (
+          members.every(({ status }) => status === "active") &&
+          members.map(({ id }) => id).join() === voters.join()
+        );
       });
   });
   run.most(`${name}: done after, ms`, Math.round(performance.now() - startMs));
@@ -166,5 +232,9 @@ async function change(run: Run, name: string, { method, path, body }: Change, ex
 /** Until so many more operations are done. */
 async function sleepOfLoad(run: Run, operations: number): Promise<void> {
   const before = run.recorder.operations.length;
-  await eventually("the load goes on", 30_000, async () => run.recorder.operations.length >= before + operations);
+  await eventually(
+    "the load goes on",
+    30_000,
+    async () => run.recorder.operations.length >= before + operations,
+  );
 }

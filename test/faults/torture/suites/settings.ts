@@ -56,7 +56,8 @@ async function restartAll(run: Run): Promise<void> {
 async function lossInFirstLog(run: Run, datacenter: number): Promise<void> {
   const { cluster } = run;
   const place = cluster.place(datacenter);
-  const set = (name: string, value: string) => queryRedis(redisUrl(place), [["CONFIG", "SET", name, value]]);
+  const set = (name: string, value: string) =>
+    queryRedis(redisUrl(place), [["CONFIG", "SET", name, value]]);
   await run.fault("power loss in the first log", [datacenter], async () => {
     await cluster.stop(datacenter, "server", "worker");
     await set("appendonly", "no");
@@ -65,7 +66,8 @@ async function lossInFirstLog(run: Run, datacenter: number): Promise<void> {
     cluster.start(datacenter, "server", "worker");
     await untilResponding(run, datacenter);
     for (let waited = 0; waited < 2_000; waited += 100) {
-      if (await cluster.api(datacenter).isReady()) run.violation("ready while Redis writes its first append-only file");
+      if (await cluster.api(datacenter).isReady())
+        run.violation("ready while Redis writes its first append-only file");
       await sleep(100);
     }
     await cluster.kill(datacenter);

@@ -14,7 +14,10 @@ export const cases: readonly TortureCase[] = [
     seconds: 10,
     destroysCluster: true,
     lost: [victim],
-    inject: (run) => refused(run, "Redis emptied", async (folder) => rmSync(join(folder, "appendonlydir"), { recursive: true })),
+    inject: (run) =>
+      refused(run, "Redis emptied", async (folder) =>
+        rmSync(join(folder, "appendonlydir"), { recursive: true }),
+      ),
   },
   {
     name: "redis-put-back",
@@ -34,8 +37,14 @@ export const cases: readonly TortureCase[] = [
   },
 ];
 
-/** Its datacenter goes down, gets the other data, and must be ready no more, while the others go on. */
-async function refused(run: Run, name: string, change: (folder: string) => Promise<void>): Promise<void> {
+/**
+ * Its datacenter goes down, gets the other data, and must be ready no more, while the others go on.
+ */
+async function refused(
+  run: Run,
+  name: string,
+  change: (folder: string) => Promise<void>,
+): Promise<void> {
   const { cluster } = run;
   await run.fault(name, [victim], async () => {
     await cluster.kill(victim);

@@ -1,4 +1,7 @@
-/** Temporal stopped at every step of a change: traffic does not notice, the change ends by itself, and no step is taken twice in effect. */
+/**
+ * Temporal stopped at every step of a change: traffic does not notice, the change ends by itself,
+ * and no step is taken twice in effect.
+ */
 import { rmSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "../../../support/wait.ts";
@@ -22,7 +25,10 @@ const coordinator = 1;
 /** As long as it takes a driver that lives; one that died would cost more. */
 const noticedMs = 4_000;
 const sizes = { stopSeconds: 120, first: 0, steps: 100 };
-/** The check is only that traffic continues, for minutes at each step. The load is light, so that several parts can run in parallel. */
+/**
+ * The check is only that traffic continues, for minutes at each step. The load is light, so that
+ * several parts can run in parallel.
+ */
 const restMsMax = 200;
 
 export const cases: readonly TortureCase[] = [
@@ -59,7 +65,11 @@ async function joining(run: Run): Promise<void> {
     const { number, joining } = await another(run);
     const armed = by === "coordinator" ? coordinator : number;
     const join = () => requestMember(run, joining);
-    if (when === "joining") await stopTemporalAt(run, at, armed, { wish: join, done: () => untilVotes(run, joining, true) });
+    if (when === "joining")
+      await stopTemporalAt(run, at, armed, {
+        wish: join,
+        done: () => untilVotes(run, joining, true),
+      });
     else await added(run, joining);
     const leave = () => requestRemoval(run, joining);
     const gone = () => untilGone(run, joining);
@@ -94,7 +104,12 @@ type Change = { readonly wish: () => Promise<void>; readonly done: () => Promise
  *
  * @returns false where the change was made without it: the server beside it was there first
  */
-async function stopTemporalAt(run: Run, step: string, armed: number, { wish, done }: Change): Promise<boolean> {
+async function stopTemporalAt(
+  run: Run,
+  step: string,
+  armed: number,
+  { wish, done }: Change,
+): Promise<boolean> {
   const { cluster } = run;
   const file = cluster.failpointFile(armed, "worker");
   const before = await clusterAt(run, coordinator);
@@ -111,7 +126,11 @@ async function stopTemporalAt(run: Run, step: string, armed: number, { wish, don
     });
     finished.catch(() => undefined);
     try {
-      await eventually(`Temporal is stopped at: ${step}`, 40_000, () => cluster.temporal.pid() === null || isDone);
+      await eventually(
+        `Temporal is stopped at: ${step}`,
+        40_000,
+        () => cluster.temporal.pid() === null || isDone,
+      );
     } finally {
       rmSync(file, { force: true });
     }
@@ -122,7 +141,10 @@ async function stopTemporalAt(run: Run, step: string, armed: number, { wish, don
     cluster.temporal.start();
     const startedMs = performance.now();
     await done();
-    run.most(`${step}: done after Temporal was back, ms`, Math.round(performance.now() - startedMs));
+    run.most(
+      `${step}: done after Temporal was back, ms`,
+      Math.round(performance.now() - startedMs),
+    );
     const during = run.recorder.operations.filter(({ endNs }) => (endNs ?? 0n) >= startNs);
     const pauseMs = Math.round(longestPauseMs(during, startNs));
     run.most(`${step}: longest time without a write, ms`, pauseMs);
@@ -130,6 +152,8 @@ async function stopTemporalAt(run: Run, step: string, armed: number, { wish, don
   });
   const after = await clusterAt(run, coordinator);
   if (after?.epoch !== (before?.epoch ?? 0) + 1)
-    run.violation(`${step}: epoch ${before?.epoch} became ${after?.epoch}, so a change of voters was made twice`);
+    run.violation(
+      `${step}: epoch ${before?.epoch} became ${after?.epoch}, so a change of voters was made twice`,
+    );
   return wasStopped;
 }

@@ -1,5 +1,6 @@
 /**
- * Membership changes under load, with Temporal down or its workers killed. Traffic must not notice, and the change must complete by itself.
+ * Membership changes under load, with Temporal down or its workers killed. Traffic must not notice,
+ * and the change must complete by itself.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { bodyOf } from "../../../support/api.ts";
@@ -63,7 +64,10 @@ async function added(run: Run, meanwhile: () => Promise<unknown>): Promise<void>
   await adding(run, meanwhile);
 }
 
-/** Adds a datacenter, with something happening meanwhile, until all agree that it votes. @returns its id */
+/**
+ * Adds a datacenter, with something happening meanwhile, until all agree that it votes.
+ * @returns its id
+ */
 async function adding(run: Run, meanwhile: () => Promise<unknown>): Promise<number> {
   const { cluster } = run;
   const { number, joining } = await another(run);
@@ -71,9 +75,16 @@ async function adding(run: Run, meanwhile: () => Promise<unknown>): Promise<numb
   const before = await activeAt(run, 1);
   const startMs = performance.now();
   await run.fault("datacenter added", [number], async () => {
-    bodyOf(await cluster.api(2).request("POST", "/v1/cluster/replicas", { body, headers: json }), 202);
+    bodyOf(
+      await cluster.api(2).request("POST", "/v1/cluster/replicas", { body, headers: json }),
+      202,
+    );
     await meanwhile();
-    await eventually("all see it vote", 90_000, async () => (await activeAt(run, number)).length === before.length + 1);
+    await eventually(
+      "all see it vote",
+      90_000,
+      async () => (await activeAt(run, number)).length === before.length + 1,
+    );
   });
   run.most("added after, ms", Math.round(performance.now() - startMs));
   const id = (await activeAt(run, number)).find((each) => !before.includes(each));
@@ -82,5 +93,7 @@ async function adding(run: Run, meanwhile: () => Promise<unknown>): Promise<numb
 }
 
 async function activeAt(run: Run, datacenter: number): Promise<number[]> {
-  return (await membersAt(run, datacenter)).filter(({ status }) => status === "active").map(({ id }) => id);
+  return (await membersAt(run, datacenter))
+    .filter(({ status }) => status === "active")
+    .map(({ id }) => id);
 }
