@@ -23,7 +23,7 @@ import type { MedianClock } from "./median-clock.ts";
 export type Syncer = {
   runRound(): Promise<void>;
   /**
-   * Sends an extra heartbeat if this store operation succeeds slowly. A round takes about ten of
+   * Sends an extra heartbeat if this store operation is slow. A round takes about ten of
    * them, so on a slow store the rounds are further apart than `quorumLostMs`, and requests would
    * be refused although a quorum is reachable.
    */
@@ -81,11 +81,9 @@ async function syncRound(ctx: Context, state: State): Promise<void> {
 
 function keepAlive<T>(ctx: Context, state: State, operation: Promise<T>): Promise<T> {
   const dueMs = ctx.clock.monotonicMs() + ctx.limits.syncEveryMs / 2;
-  // The caller handles a failure.
-  operation.then(
-    () => ctx.clock.monotonicMs() > dueMs && syncWithAll(ctx, state),
-    ctx.stopIfInvariantViolated,
-  );
+  const sendIfLate = () => ctx.clock.monotonicMs() > dueMs && syncWithAll(ctx, state);
+  // A transaction that fails on conflicts has taken as long. The caller handles the failure.
+  operation.then(sendIfLate, sendIfLate);
   return operation;
 }
 
