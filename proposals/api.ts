@@ -397,6 +397,13 @@ export type Replica = {
   refusal(sender: Sender): string | null;
   /** Whether peers should reconnect, to reach another server of this datacenter (PROPOSAL 77b). */
   isBackingOff(): boolean;
+  /**
+   * The admission check of a route that reads the store itself (core/status.ts).
+   * @throws EpoxyError notReady
+   */
+  assertPermits(
+    activity: "readStore" | "readMetadata" | "watch" | "backUp" | "backUpIncomplete",
+  ): void;
   instance(id: InstanceId): Promise<InstanceRecord | null>;
   /**
    * Recovers the instance now, without waiting for this replica's turn.

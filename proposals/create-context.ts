@@ -12,7 +12,9 @@ import { createInFlight } from "./core/in-flight.ts";
 import { createPauseDetector } from "./core/pauses.ts";
 import { createProgressCache } from "./core/progress-cache.ts";
 import { createReadiness } from "./core/readiness.ts";
+import { slowQuorumMs } from "./core/round-trips.ts";
 import { singleFlight } from "./core/single-flight.ts";
+import { hasStatus, permits } from "./core/status.ts";
 import { createUnexecuted } from "./core/unexecuted.ts";
 import { createVotingGuard } from "./core/voting-guard.ts";
 import { createWaiters } from "./core/waiters.ts";
@@ -50,7 +52,7 @@ export function createContext(ports: Ports, options: ProcessOptions, upcalls: Up
   };
   const stop = createStop();
   const identity = createIdentity({ ...ports, onMembersChanged: () => setAddresses(ctx, options) });
-  const votingGuard = createVotingGuard(identity, ports.store.database);
+  const votingGuard = createVotingGuard(ports.store.database);
   const executed = createExecutedSet();
   const blocked = createBlocked(ports.clock);
   const checked = withCorruptionReports(ports.store, (found) => recordCorruption(ctx, found));
@@ -66,14 +68,20 @@ export function createContext(ports: Ports, options: ProcessOptions, upcalls: Up
     identity,
     votingGuard,
     health: createHealthTracker({ ...ports, identity }),
-    pauses: createPauseDetector(ports.clock),
+    pauses: createPauseDetector(ports, () => slowQuorumMs(ctx)),
     readiness: createReadiness(() => ctx),
     inFlight: createInFlight(ports),
     waiters: createWaiters({ ...ports, ...failures, stop, poll: (ids) => pollAwaited(ctx, ids) }),
     executed,
     progress: createProgressCache(executed),
     blocked,
-    unexecuted: createUnexecuted({ ...ports, identity, executed, blocked }),
+    unexecuted: createUnexecuted({
+      ...ports,
+      identity,
+      isExecuting: () => permits(ctx, "execute") && !hasStatus(ctx, "removed"),
+      executed,
+      blocked,
+    }),
     scanOpen: singleFlight(() => allOpen(ctx)),
     queueExecution: createExecutionQueue((ids) => execute(ctx, ids)),
   };

@@ -105,6 +105,7 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
     enterNewestEpoch: () => enterNewestEpoch(),
     peerLacks: (peer, id) => fetcher.lacks(peer, id),
     isBackingOff: () => backoff.current() !== null,
+    isResyncing: () => resync.isRunning(),
   });
 
   const heartbeats = createProcessHeartbeats(ctx);

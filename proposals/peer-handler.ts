@@ -23,11 +23,11 @@ import type { Frontier, InstanceId, ReplicaId } from "../protocol/types.ts";
 import { impliedCommit } from "../protocol/voter-commit.ts";
 import type { Sender } from "./api.ts";
 import { learnChain } from "./core/chain.ts";
-import { applyWrites, assertNoLoss, type Context } from "./core/context.ts";
+import { applyWrites, type Context } from "./core/context.ts";
 import { REMOVED, UNKNOWN } from "./core/health.ts";
-import { loadIdentity, ownStatus, requestHeader } from "./core/identity.ts";
-import { isReceivingSnapshot } from "./core/identity-cache.ts";
+import { loadIdentity, requestHeader } from "./core/identity.ts";
 import { about, instanceOf } from "./core/log-subject.ts";
+import { assertPermits, BACKING_OFF, permits, reportedStatus, whyRefused } from "./core/status.ts";
 import { afterCommit, type Executed, executeInFewRuns } from "./execution/execute.ts";
 import { payloadOf, type ShortCommit } from "./execution/short-commit.ts";
 import { touchedBy } from "./execution/touched.ts";
@@ -42,7 +42,7 @@ import { readLocal } from "./read/local.ts";
 import type { Relay } from "./recovery/relay.ts";
 import { assignIncarnation } from "./recovery/storage-check.ts";
 import type { Backoff } from "./sync/backoff.ts";
-import { BACKING_OFF, committedIn } from "./sync/catch-up.ts";
+import { committedIn } from "./sync/catch-up.ts";
 import { handleReports, REPORTS_POSITION } from "./sync/reports.ts";
 import type { Syncer } from "./sync/syncer.ts";
 import { priorityOfMessage } from "./write/space-priority.ts";
@@ -89,7 +89,7 @@ export async function handleEnvelope(
       from: replica?.self ?? 0,
       incarnation: ctx.identity.incarnation,
       epoch: replica?.epoch ?? 0,
-      status: ownStatus(ctx),
+      status: reportedStatus(ctx),
       counter: ctx.store.counter(),
     },
     replies,
@@ -208,9 +208,7 @@ async function dispatch(
         ? { kind: "ok" }
         : handleShortCommit(ctx, request);
     case "readIndex":
-      return ctx.votingGuard.suspension() === null
-        ? handleReadIndex(ctx, request, header.from)
-        : noVote(ctx);
+      return permits(ctx, "vote") ? handleReadIndex(ctx, request, header.from) : noVote(ctx);
     case "sync":
       return parts.syncer.reply(request, header.from);
     case "downloadInstances":
@@ -245,19 +243,19 @@ async function dispatch(
     case "fetchConfig":
       return { kind: "config", links: linksAfter(ctx.identity.chain, request.afterEpoch) };
     case "freeze":
-      return ctx.votingGuard.suspension() === null ? handleFreeze(ctx, request.epoch) : noVote(ctx);
+      return permits(ctx, "vote") ? handleFreeze(ctx, request.epoch) : noVote(ctx);
     case "closePrepare":
     case "closeAccept":
-      return ctx.votingGuard.suspension() === null ? handleClose(ctx, request) : noVote(ctx);
+      return permits(ctx, "vote") ? handleClose(ctx, request) : noVote(ctx);
     case "snapshotPage":
-      assertSource(ctx);
-      assertNoLoss(ctx);
+      assertPermits(ctx, "serveSnapshot");
+      assertPermits(ctx, "readStore");
       // A source that lacks rows would give snapshots that are discarded again and again.
       if (request.cursor === "") void checkCount(ctx);
       return handleSnapshotPage(ctx, request.cursor);
     case "snapshotChanges":
       if (request.after === REPORTS_POSITION) return handleReports(ctx);
-      assertSource(ctx);
+      assertPermits(ctx, "serveSnapshot");
       return handleChanges(ctx, request.after);
     case "inspect":
       return handleInspect(ctx, request);
@@ -278,7 +276,7 @@ async function handleHealthCheck(ctx: Context): Promise<PeerReply> {
     clusterId: replica?.clusterId ?? "",
     replica: replica?.self ?? 0,
     incarnation: ctx.identity.incarnation,
-    status: ownStatus(ctx),
+    status: reportedStatus(ctx),
     build: ctx.build,
   };
 }
@@ -305,7 +303,7 @@ function handleChanges(ctx: Context, after: string): Promise<PeerReply> {
   if (after === IS_FULL_POSITION) return handleIsFull(ctx);
   const epoch = parseEndPosition(after);
   if (epoch !== null) return handleEndDigest(ctx, epoch);
-  assertNoLoss(ctx);
+  assertPermits(ctx, "readStore");
   return handleSnapshotChanges(ctx, after);
 }
 
@@ -317,19 +315,8 @@ function parseArgument(text: string): unknown {
   }
 }
 
-/** A replica cannot serve a snapshot while its own is incomplete. */
-function assertSource(ctx: Context): void {
-  if (ctx.identity.replica === null || isReceivingSnapshot(ctx.identity.replica))
-    throw new EpoxyError(
-      "notReady",
-      "this replica cannot serve a snapshot: its own snapshot transfer is not complete",
-    );
-}
-
 function vote(ctx: Context, request: AcceptorRequest): Promise<PeerReply> {
-  return ctx.votingGuard.suspension() === null
-    ? handleAcceptor(ctx, request)
-    : Promise.resolve(noVote(ctx));
+  return permits(ctx, "vote") ? handleAcceptor(ctx, request) : Promise.resolve(noVote(ctx));
 }
 
 /**
@@ -340,7 +327,7 @@ function noVote(ctx: Context): PeerReply {
   return {
     kind: "refused",
     code: "notReady",
-    message: ctx.votingGuard.suspension() ?? "this replica does not vote",
+    message: whyRefused(ctx, "vote") ?? "this replica does not vote",
   };
 }
 

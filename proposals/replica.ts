@@ -1,45 +1,32 @@
 /** Implements the methods of a replica (api.ts) by delegating to its parts (parts.ts). */
 
-import { isForming, isVoter } from "../protocol/chain.ts";
-import type { Problem, ProblemCode } from "../protocol/codes.ts";
 import { EpoxyError } from "../protocol/errors.ts";
-import { purgesTombstones } from "../protocol/format.ts";
 import { frontierSlot } from "../protocol/frontier.ts";
 import { instanceName, ownerOf, slotOf } from "../protocol/ids.ts";
 import { fixedLimits } from "../protocol/limits.ts";
-import { restoresOf } from "../protocol/members.ts";
 import type { InstanceId, InstanceRecord } from "../protocol/types.ts";
-import type { Addressed, Replica, ReplicaReport } from "./api.ts";
-import {
-  allOpen,
-  type Context,
-  clusterFormat,
-  currentLink,
-  membersOf,
-  replicationPeers,
-  requireIdentity,
-  suspected,
-} from "./core/context.ts";
+import type { Replica } from "./api.ts";
+import { allOpen, type Context, clusterFormat, requireIdentity } from "./core/context.ts";
 import { stopOrLog } from "./core/failures.ts";
-import { loadIdentity, ownStatus, requestHeader } from "./core/identity.ts";
-import { isLeftBehind, quorumProblem, quorumReachable } from "./core/reachable.ts";
+import { loadIdentity, requestHeader } from "./core/identity.ts";
+import { highestKnown, lagBehind } from "./core/lag.ts";
+import { assertPermits, errorOf, refusingStatus, reportedStatus } from "./core/status.ts";
 import type { ProcessOptions } from "./create-context.ts";
 import { keepPrevious } from "./execution/previous.ts";
 import { acceptLoss } from "./integrity/accept-loss.ts";
 import { scanStore } from "./integrity/inspect.ts";
 import { readStore, startLoops, syncStep } from "./loops.ts";
-import { formingProblem, whileServing } from "./membership/formation.ts";
+
 import { bootstrap, changeMembers, loadMembers } from "./membership/members.ts";
 import { changeVoters, renewAddresses, upgradeFormat } from "./membership/reconfigure.ts";
 import { coordinatorOf, expect, reportStatus } from "./membership/report-status.ts";
-import { RESYNCING } from "./membership/resync.ts";
 import { sendChain } from "./membership/send-chain.ts";
 import { createParts, type Parts } from "./parts.ts";
 import { handleEnvelope, refusalOf } from "./peer-handler.ts";
 import type { Ports } from "./ports.ts";
 import { awaitAllWrites, list } from "./read/list.ts";
 import { assignIncarnation, markUnverified } from "./recovery/storage-check.ts";
-import { catchingUp, highestKnown, lagBehind, lagOf, whyNotServing } from "./sync/catch-up.ts";
+import { report } from "./report.ts";
 import { within } from "./timers.ts";
 
 export type ReplicaOptions = ProcessOptions & {
@@ -76,6 +63,7 @@ export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
     handle: (envelope) => handleEnvelope(ctx, parts, envelope),
     refusal: (sender) => refusalOf(ctx, sender),
     isBackingOff: ctx.isBackingOff,
+    assertPermits: (activity) => assertPermits(ctx, activity),
     instance: async (id) => (await ctx.store.read("instance", [instanceName(id)]))[0] ?? null,
     recover: (id, timeoutMs) => recoverNow(parts, id, timeoutMs),
     report: () => report(parts),
@@ -135,18 +123,32 @@ export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
   };
 }
 
+type Method = (...args: never[]) => Promise<unknown>;
+
+/** The same methods, which first check that this replica serves clients at all. */
+function whileServing<Methods extends Record<string, Method>>(
+  ctx: Context,
+  methods: Methods,
+): Methods {
+  const guarded =
+    (method: Method): Method =>
+    (...args) => {
+      const status = refusingStatus(ctx, "serveClients");
+      return status === null
+        ? method(...args)
+        : Promise.reject(errorOf(ctx, status, "serveClients"));
+    };
+  return Object.fromEntries(
+    Object.entries(methods).map(([name, method]) => [name, guarded(method)]),
+  ) as Methods;
+}
+
 async function recoverNow(
   { ctx, recovery }: Parts,
   id: InstanceId,
   timeoutMs: number,
 ): Promise<InstanceRecord> {
-  const { epoch, self } = requireIdentity(ctx);
-  const suspension = ctx.votingGuard.suspension();
-  if (suspension !== null) throw new EpoxyError("notReady", suspension);
-  if (!isVoter(ctx.identity.chain, epoch, self))
-    throw new EpoxyError("notReady", `replica ${self} does not vote: use another datacenter`);
-  if (!quorumReachable(ctx))
-    throw new EpoxyError("noQuorum", "too few datacenters can be reached to decide anything");
+  assertPermits(ctx, "recoverOnRequest");
   const deadlineMs = ctx.clock.monotonicMs() + timeoutMs;
   while (ctx.clock.monotonicMs() < deadlineMs && !ctx.stop.signal.aborted) {
     const [before] = await ctx.store.read("instance", [instanceName(id)]);
@@ -187,116 +189,6 @@ async function assertNear(ctx: Context, id: InstanceId): Promise<void> {
   );
 }
 
-function report(parts: Parts): ReplicaReport {
-  const { ctx } = parts;
-  const { replica, chain } = ctx.identity;
-  const status = ownStatus(ctx);
-  const quorum = quorumReachable(ctx);
-  const problems = problemsOf(parts, status, quorum);
-  const now = ctx.clock.monotonicMs();
-  const open = parts.recovery.openInstances();
-  return {
-    status,
-    clusterId: replica?.clusterId ?? null,
-    clusterName: replica?.clusterName ?? null,
-    self: replica?.self ?? null,
-    incarnation: ctx.identity.incarnation,
-    epoch: replica?.epoch ?? 0,
-    frozen: replica?.frozen ?? false,
-    forming: isForming(chain),
-    resyncing: parts.resync.isRunning(),
-    addressed: addressedOf(ctx),
-    voters: chain.at(-1)?.voters ?? [],
-    members: membersOf(ctx),
-    restores: restoresOf(ctx.identity.membersVersion),
-    format: clusterFormat(ctx),
-    forgetting: purgesTombstones(currentLink(ctx)),
-    deletedKeys: parts.tombstoneCounter.latest(),
-    keys: parts.tombstoneCounter.keys(),
-    leases: parts.leases.watch.count(false),
-    longLeases: parts.leases.watch.count(true),
-    processes: parts.heartbeats.processes(),
-    peers: replicationPeers(ctx).map((id) => {
-      const peer = ctx.health.get(id);
-      return {
-        id,
-        reachable: !suspected(ctx, id),
-        lastSeenMs: peer?.lastSeenMs == null ? null : now - peer.lastSeenMs,
-        roundTripMs: peer?.roundTripMs ?? null,
-        epoch: peer?.epoch ?? 0,
-        status: peer?.status ?? null,
-        lag: lagOf(ctx, id),
-        isLeftBehind: peer !== undefined && isLeftBehind(ctx, peer),
-        clockAheadMs: parts.syncer.clockAheadMs(id),
-      };
-    }),
-    quorum,
-    problems: problems.map(({ message }) => message),
-    problemCodes: problems.map(({ code }) => code),
-    warnings: ctx.permissions?.warnings() ?? [],
-    leaseProblem: ctx.permissions?.ownLeaseProblem() ?? null,
-    executed: ctx.progress.executed.reduce((sum, [, slot]) => sum + slot, 0),
-    openInstances: open.count,
-    oldestUndecidedMs: open.oldestUndecidedMs,
-    unexecuted: ctx.unexecuted.oldest(),
-    frozenEpoch: parts.frozenEpoch.report(),
-    verification: parts.verifier.report(),
-    log: parts.logBound.report(),
-    inFlight: ctx.inFlight.proposals.size,
-  };
-}
-
-function problemsOf(
-  { ctx, resync }: Parts,
-  status: ReplicaReport["status"],
-  quorum: boolean,
-): Problem[] {
-  const { identity, votingGuard } = ctx;
-  const problems: Problem[] = [];
-  const add = (code: ProblemCode, message: string | null) => {
-    if (message !== null && !problems.some((known) => known.message === message))
-      problems.push({ code, message });
-  };
-  add("recordsLost", votingGuard.lossProblem());
-  if (status !== "active") {
-    add(
-      "notVoter",
-      status === "learning" && resync.isRunning() ? RESYNCING : statusProblem(status),
-    );
-    add("corrupt", votingGuard.corruption());
-  } else add(suspensionCode(ctx), votingGuard.suspension());
-  if (problems.length === 0 && !quorum) add("noQuorum", quorumProblem(ctx));
-  const forming = isForming(identity.chain);
-  const lag = whyNotServing(ctx) ?? (problems.length === 0 && !forming ? catchingUp(ctx) : null);
-  add(ctx.isBackingOff() ? "backingOff" : "catchingUp", lag);
-  if (forming && status === "active") add("forming", formingProblem(identity.chain));
-  return problems;
-}
-
-/** In the order of `VotingGuard.suspension`. */
-function suspensionCode({ identity, votingGuard }: Context): ProblemCode {
-  if (identity.removed) return "notVoter";
-  if (votingGuard.unsafeStore !== null) return "storeUnsafe";
-  return votingGuard.corruptRecords.size > 0 ? "corrupt" : "storageUnverified";
-}
-
-function addressedOf({ identity, clock }: Context): Addressed | null {
-  if (identity.addressed === null) return null;
-  const { atMs, ...addressed } = identity.addressed;
-  return { ...addressed, agoMs: clock.monotonicMs() - atMs };
-}
-
-function statusProblem(status: "joining" | "learning" | "removed"): string {
-  switch (status) {
-    case "joining":
-      return "this replica is joining: it is in no cluster until `epoxy init`, `epoxy members add` or `epoxy members rejoin` has added it";
-    case "learning":
-      return "this replica is learning: it does not vote yet";
-    case "removed":
-      return "this replica was removed from the cluster";
-  }
-}
-
 async function healthCheck(ctx: Context, url: string): ReturnType<Replica["healthCheck"]> {
   const { reply } = await ctx.peers.requestUrl(
     url,
@@ -335,9 +227,8 @@ async function coordinatorRequest(
   name: string,
   argument: unknown,
 ): Promise<{ readonly generation: number; readonly id: number }> {
-  const status = ownStatus(ctx);
-  if (status === "joining" || status === "removed")
-    throw new EpoxyError("notReady", statusProblem(status));
+  const status = reportedStatus(ctx);
+  if (status === "joining" || status === "removed") throw errorOf(ctx, status, "beReady");
   const coordinator = coordinatorOf(ctx);
   if (coordinator === requireIdentity(ctx).self)
     return ctx.workflows.coordinatorUpdate(name, argument);

@@ -2,6 +2,7 @@
  * The chain of configurations: one link for each epoch, with its voters and what was settled before
  * it. spec/RECONFIGURE.md.
  */
+
 import { assert } from "./assert.ts";
 import { type Formats, knownNumbers, mayFollow, numberOf, withFormat } from "./format.ts";
 import { frontierWithin } from "./frontier.ts";
@@ -223,6 +224,19 @@ export function founderCount(chain: Chain): number {
 export function isForming(chain: Chain): boolean {
   const founders = founderCount(chain);
   return founders > 1 && !chain.some(({ voters }) => voters.length >= founders);
+}
+
+/** The epoch of a replica that is receiving a snapshot. No link has it, so it has no voters. */
+export const RECEIVING_SNAPSHOT = 0 as Epoch;
+
+/**
+ * Whether a replica has an id, but its snapshot transfer is incomplete. It does not execute, vote
+ * or serve reads. For a peer, this is as of its last reply.
+ */
+export function isReceivingSnapshot(
+  replica: { readonly epoch: number } | null | undefined,
+): boolean {
+  return replica?.epoch === RECEIVING_SNAPSHOT;
 }
 
 /**

@@ -1,10 +1,12 @@
 /** What a replica does while one epoch ends and the next one begins: spec/RECONFIGURE.md. */
+
 import { assert, Contradiction } from "./assert.ts";
 import { compareBallots, nextBallot } from "./ballot.ts";
 import {
   type Chain,
   chainOf,
   type Hash,
+  isReceivingSnapshot,
   isVoter,
   linkOf,
   linksAfter,
@@ -242,7 +244,10 @@ export function settleOutside(view: View, ids: readonly InstanceId[]): Step<read
   const wrong: InstanceId[] = [];
   for (const id of ids) {
     const known = getInstance(view, id);
-    if (known === null && (replica === null || replica.epoch === 0 || covers(executed, id)))
+    if (
+      known === null &&
+      (replica === null || isReceivingSnapshot(replica) || covers(executed, id))
+    )
       continue;
     const record = known ?? blankInstance((replica as ReplicaState).epoch, id);
     const next = linkOf(chain, record.epoch + 1);

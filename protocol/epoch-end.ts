@@ -3,6 +3,7 @@
  * when all of K is executed and nothing later (spec/RECONFIGURE.md steps 3b and 10a).
  */
 
+import { RECEIVING_SNAPSHOT } from "./chain.ts";
 import { fixedLimits } from "./limits.ts";
 import { thresholds } from "./quorum.ts";
 import type { EndsRecord, Epoch, ReplicaId } from "./types.ts";
@@ -107,7 +108,7 @@ export function digestAtEnd(record: EndsRecord | null, epoch: Epoch): string | n
  * Whether this replica's data is exactly that of the epoch's end, once all of K is executed here.
  */
 export function standsAtEnd(record: EndsRecord | null, epoch: number): boolean {
-  return epoch > 0 && epoch >= (record?.copiedIn ?? 0);
+  return epoch !== RECEIVING_SNAPSHOT && epoch >= (record?.copiedIn ?? 0);
 }
 
 export type DigestComparison =

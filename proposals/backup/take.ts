@@ -2,12 +2,13 @@
  * Reads all keys of a replica while it serves, as they are at one point of its execution order.
  * server/backup/ has the file.
  */
+
+import { isReceivingSnapshot } from "../../protocol/chain.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import { decodeMembers } from "../../protocol/members.ts";
 import type { Key, KeyState } from "../../protocol/types.ts";
 import { MEMBERS_KEY } from "../core/context.ts";
-import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { changeBytes, FIRST_PAGE_SIZE, nextPageSize, READ_TOGETHER } from "../core/page-size.ts";
 import { CorruptRecord, type Store } from "../ports.ts";
 

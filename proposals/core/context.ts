@@ -1,6 +1,6 @@
 /** The state that the parts of one replica share, and the queries on it. */
 
-import { linkOf } from "../../protocol/chain.ts";
+import { isReceivingSnapshot, linkOf } from "../../protocol/chain.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { formatOf } from "../../protocol/format.ts";
 import type { PeerReply, PeerRequest } from "../../protocol/messages.ts";
@@ -24,7 +24,7 @@ import type { Blocked } from "./blocked.ts";
 import type { ExecutedSet } from "./executed-set.ts";
 import type { Failures } from "./failures.ts";
 import type { HealthTracker } from "./health.ts";
-import { type Identity, isReceivingSnapshot } from "./identity-cache.ts";
+import { type Identity } from "./identity-cache.ts";
 import type { InFlight } from "./in-flight.ts";
 import type { PauseDetector } from "./pauses.ts";
 import type { ProgressCache } from "./progress-cache.ts";
@@ -56,6 +56,8 @@ export type Upcalls = {
   readonly peerLacks: (peer: ReplicaId, id: InstanceId) => boolean;
   /** Whether this server leaves the replica to the other servers for now (sync/backoff.ts). */
   readonly isBackingOff: () => boolean;
+  /** Whether the snapshot that this replica receives replaces its data (membership/resync.ts). */
+  readonly isResyncing: () => boolean;
 };
 
 /**
@@ -146,14 +148,13 @@ export async function allOpen(ctx: Context): Promise<InstanceId[]> {
   }
 }
 
+export const JOINING =
+  "this replica is joining: it is in no cluster until `epoxy init`, `epoxy members add` or `epoxy members rejoin` has added it";
+
 /** @throws EpoxyError notReady while this replica has no identity */
 export function requireIdentity(ctx: Context): ReplicaState {
   const { replica } = ctx.identity;
-  if (replica === null)
-    throw new EpoxyError(
-      "notReady",
-      "this replica is joining: it serves once the coordinator has added it",
-    );
+  if (replica === null) throw new EpoxyError("notReady", JOINING);
   return replica;
 }
 
@@ -166,15 +167,6 @@ export function obeyMark(
   mark: LossRecord | null = null,
 ): void {
   if (mark !== null && votingGuard.loss === null) votingGuard.setLoss(mark);
-}
-
-/**
- * @throws EpoxyError notReady if the store has lost records, so that anything read from it may be
- *   wrong
- */
-export function assertNoLoss({ votingGuard }: Pick<Context, "votingGuard">): void {
-  const problem = votingGuard.lossProblem();
-  if (problem !== null) throw new EpoxyError("notReady", problem);
 }
 
 /** The link of this replica's active epoch. Null while it is joining or receiving a snapshot. */

@@ -6,12 +6,13 @@
  * Within one incarnation, a peer's counter never decreases here, so that a rollback of its storage
  * shows. Only the counters and the reports survive a restart (peer-counters.ts, sync/reports.ts).
  */
-import { linkOf } from "../../protocol/chain.ts";
+
+import { isReceivingSnapshot, linkOf } from "../../protocol/chain.ts";
 import { maxFrontier } from "../../protocol/frontier.ts";
 import type { ReplicaStatus, SyncState } from "../../protocol/messages.ts";
 import type { MemberReport, ReplicaId } from "../../protocol/types.ts";
 import type { PeerResponse, Ports } from "../ports.ts";
-import { type Identity, isReceivingSnapshot } from "./identity-cache.ts";
+import { type Identity } from "./identity-cache.ts";
 import { about } from "./log-subject.ts";
 import type { Writable } from "./writable.ts";
 

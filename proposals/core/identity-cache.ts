@@ -118,13 +118,3 @@ export function createIdentity({ clock, random, onMembersChanged }: Dependencies
   };
   return identity;
 }
-
-/**
- * Whether a replica is in epoch 0: it has an id, but its snapshot transfer is incomplete. It does
- * not execute, vote or serve reads. For a peer, this is as of its last reply.
- */
-export function isReceivingSnapshot(
-  replica: { readonly epoch: number } | null | undefined,
-): boolean {
-  return replica?.epoch === 0;
-}

@@ -2,19 +2,13 @@
  * Loads and reports this replica's identity, epoch and config chain. The store is authoritative,
  * since several processes share it.
  */
-import { statusOf } from "../../protocol/chain.ts";
-import type { ReplicaStatus, RequestHeader } from "../../protocol/messages.ts";
+
+import type { RequestHeader } from "../../protocol/messages.ts";
 import type { Epoch, ReplicaId, ReplicaState } from "../../protocol/types.ts";
 import type { Context } from "./context.ts";
 
 /** A chain of up to this many links costs less to decode than a second round trip to the store. */
 const SHORT_CHAIN_LINKS = 16;
-
-export function ownStatus(ctx: Context): ReplicaStatus {
-  const { replica, chain, members } = ctx.identity;
-  if (ctx.identity.removed) return "removed";
-  return replica === null ? "joining" : statusOf(replica, chain, members);
-}
 
 /** The header that identifies this replica in every request. */
 export function requestHeader(ctx: Context, to: ReplicaId | 0): RequestHeader {

@@ -1,5 +1,6 @@
 import type { ProcessesRecord, ProcessHeartbeat } from "../../protocol/types.ts";
 import type { Context } from "./context.ts";
+import { permits } from "./status.ts";
 
 /**
  * Process heartbeats: which processes use this replica's store, and which cluster formats they
@@ -27,12 +28,7 @@ export type ProcessHeartbeats = {
   deregister(): Promise<void>;
 };
 
-type Dependencies = Pick<
-  Context,
-  "store" | "clock" | "limits" | "formats" | "votingGuard" | "processName" | "build"
->;
-
-export function createProcessHeartbeats(ctx: Dependencies): ProcessHeartbeats {
+export function createProcessHeartbeats(ctx: Context): ProcessHeartbeats {
   const { store, clock, processName } = ctx;
   const heartbeat = (beat: number): ProcessHeartbeat => ({
     name: processName,
@@ -62,8 +58,7 @@ export function createProcessHeartbeats(ctx: Dependencies): ProcessHeartbeats {
     processes: () => processes ?? [heartbeat(1)],
     isConfirmed: (name) => beats.get(name)?.isConfirmed ?? false,
     async beat() {
-      // Nothing may be written to unverified storage.
-      if (ctx.votingGuard.unverifiedStorage !== null) return;
+      if (!permits(ctx, "writeStore")) return;
       const nowMs = clock.monotonicMs();
       if (writtenMs !== null && nowMs - writtenMs < ctx.limits.processHeartbeatMs) return;
       const [record] = await store.read("processes", [""]);

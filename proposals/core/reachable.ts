@@ -2,7 +2,8 @@
  * Whether a quorum is reachable. This only decides which requests fail fast: safety never depends
  * on it.
  */
-import { EpoxyError } from "../../protocol/errors.ts";
+
+import { isReceivingSnapshot } from "../../protocol/chain.ts";
 import { frontierWithin } from "../../protocol/frontier.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
@@ -10,40 +11,52 @@ import { StoreInDoubt } from "../ports.ts";
 import { within } from "../timers.ts";
 import { type Context, currentLink, suspected } from "./context.ts";
 import type { Peer } from "./health.ts";
-import { isReceivingSnapshot } from "./identity-cache.ts";
 
 /** After a read times out, the store gets this long to prove that it is responsive. */
 export const STORE_PROBE_MS = 200;
 
-/**
- * Whether a quorum of the current epoch can be expected to respond. A paused process receives
- * nothing, so its own pause does not count against the peers.
- */
-export function quorumReachable(ctx: Context): boolean {
-  const nowMs = ctx.pauses.tick();
-  const { fromMs, toMs } = ctx.pauses;
-  return (
-    quorumResponded(ctx, nowMs) ||
-    (nowMs - toMs < ctx.limits.quorumLostMs && quorumResponded(ctx, fromMs))
-  );
-}
+type TimeOf = (peer: Peer, id: ReplicaId) => number | null | undefined;
+
+const lastReplyMs: TimeOf = ({ lastSeenMs }) => lastSeenMs;
 
 /**
- * Whether a slow quorum of the current epoch has responded since limits.quorumLostMs before `atMs`.
+ * The latest time since which a slow quorum of the active epoch has responded, or -Infinity. This
+ * replica counts as responding at `atMs`. A peer that cannot vote does not count.
+ *
+ * @param timeOf when a peer last responded, if not every reply counts
  */
-export function quorumResponded(ctx: Context, atMs: number): boolean {
+export function quorumSeenMs(
+  ctx: Context,
+  timeOf = lastReplyMs,
+  atMs = ctx.clock.monotonicMs(),
+): number {
   const link = currentLink(ctx);
-  if (link === null) return false;
-  const hasResponded = (id: ReplicaId) => {
-    if (id === ctx.identity.replica?.self) return true;
+  if (link === null) return -Infinity;
+  const times = link.voters.map((id) => {
+    if (id === ctx.identity.replica?.self) return atMs;
     const peer = ctx.health.get(id);
-    return (
-      peer !== undefined &&
-      canVote(ctx, peer, atMs) &&
-      atMs - (peer.lastSeenMs ?? Number.NEGATIVE_INFINITY) < ctx.limits.quorumLostMs
-    );
-  };
-  return link.voters.filter(hasResponded).length >= thresholds(link.voters.length).slow;
+    return peer !== undefined && canVote(ctx, peer, atMs)
+      ? (timeOf(peer, id) ?? -Infinity)
+      : -Infinity;
+  });
+  // Every request calls this, and for a few voters counting is much cheaper than sorting.
+  const { slow } = thresholds(times.length);
+  let seenMs = -Infinity;
+  for (const candidate of times) {
+    let count = 0;
+    for (const time of times) if (time >= candidate) count++;
+    if (count >= slow && candidate > seenMs) seenMs = candidate;
+  }
+  return seenMs;
+}
+
+/** Whether a slow quorum has responded since `withinMs` before `atMs`. */
+export function hasRecentQuorum(
+  ctx: Context,
+  withinMs: number,
+  atMs = ctx.clock.monotonicMs(),
+): boolean {
+  return atMs - quorumSeenMs(ctx, lastReplyMs, atMs) < withinMs;
 }
 
 /** Whether the log here was truncated past the peer, as of its last sync. */
@@ -62,7 +75,7 @@ export function isLeftBehind({ identity, progress }: Context, { epoch, sync }: P
  * (TRUNCATION step 6). Just after an epoch has ended, a healthy peer can seem left behind until its
  * next heartbeat, so that takes effect only after `quorumLostMs`.
  */
-export function canVote(ctx: Context, peer: Peer, atMs: number): boolean {
+function canVote(ctx: Context, peer: Peer, atMs: number): boolean {
   if (isReceivingSnapshot(peer)) return false;
   return (
     !isLeftBehind(ctx, peer) ||
@@ -82,17 +95,6 @@ export function quorumProblem(ctx: Context): string {
   return behind === 0
     ? problem
     : `${problem}, and ${behind} of them must catch up or resync before voting`;
-}
-
-/**
- * The error for a request that is refused before anything is proposed, because no quorum is
- * reachable.
- */
-export function noQuorum(): EpoxyError {
-  return new EpoxyError(
-    "noQuorum",
-    "too few datacenters can be reached to decide anything; nothing was proposed",
-  );
 }
 
 /**

@@ -3,12 +3,12 @@
  * (PROPOSAL 71). Only its own absence makes it unready, never the return of a peer. Safety does not
  * depend on it.
  */
+
 import { frontierSlot } from "../../protocol/frontier.ts";
 import { instanceId } from "../../protocol/ids.ts";
-import { thresholds } from "../../protocol/quorum.ts";
 import type { Frontier, ReplicaId, Slot } from "../../protocol/types.ts";
-import { type Context, currentLink, type Readiness, respondedSince } from "./context.ts";
-import { canVote } from "./reachable.ts";
+import { type Context, type Readiness, respondedSince } from "./context.ts";
+import { quorumSeenMs } from "./reachable.ts";
 
 type CatchUp = {
   /** Replies to earlier syncs are stale. After a pause they may still be in a socket's buffer. */
@@ -27,9 +27,8 @@ type State = {
   catchUp: CatchUp | null;
   /** When the start of the catch-up was logged. */
   loggedMs: number | null;
-  wallMs: number;
-  /** The uptime minus the monotonic time. It grows while the machine is suspended. */
-  suspendedMs: number;
+  /** How many suspends of the machine have been handled. */
+  suspends: number;
 };
 
 export function createReadiness(context: () => Context): Readiness {
@@ -38,8 +37,7 @@ export function createReadiness(context: () => Context): Readiness {
     syncSentMs: new Map(),
     catchUp: null,
     loggedMs: null,
-    wallMs: -Infinity,
-    suspendedMs: Infinity,
+    suspends: 0,
   };
   const backlog = (): number | null => {
     detectAbsence(context(), state);
@@ -68,52 +66,23 @@ export function createReadiness(context: () => Context): Readiness {
  * would hide it.
  */
 function detectAbsence(ctx: Context, state: State): void {
-  const nowMs = ctx.clock.monotonicMs();
-  const isResumed = wasSuspended(ctx, state);
+  const nowMs = ctx.pauses.tick();
+  const isResumed = ctx.pauses.suspends > state.suspends;
+  state.suspends = ctx.pauses.suspends;
   if (isResumed || nowMs - state.contactMs > ctx.limits.quorumLostMs)
     state.catchUp = {
       freshFromMs: isResumed ? nowMs : nowMs - ctx.limits.peerTimeoutMs,
       targets: new Map(),
       size: 0,
     };
-  const seenMs = quorumTimeMs(ctx, (id) => ctx.health.get(id)?.lastSeenMs);
-  state.contactMs = Math.max(state.contactMs, seenMs);
-}
-
-/**
- * On Linux the monotonic clock stops during a suspend. Reading the uptime is slow, so it only tells
- * a suspend from a step of the wall clock.
- */
-function wasSuspended({ clock, limits }: Context, state: State): boolean {
-  const { wallMs, suspendedMs } = state;
-  state.wallMs = clock.wallMs();
-  if (state.wallMs - wallMs <= limits.quorumLostMs) return false;
-  state.suspendedMs = clock.uptimeMs() - clock.monotonicMs();
-  return state.suspendedMs - suspendedMs > limits.quorumLostMs;
-}
-
-/** The latest time that `timeOf` reaches for a slow quorum, this replica included. */
-export function quorumTimeMs(
-  ctx: Context,
-  timeOf: (id: ReplicaId) => number | null | undefined,
-): number {
-  const link = currentLink(ctx);
-  if (link === null) return -Infinity;
-  const times = link.voters.flatMap((id) => {
-    if (id === ctx.identity.replica?.self) return ctx.clock.monotonicMs();
-    const peer = ctx.health.get(id);
-    return peer === undefined || !canVote(ctx, peer, ctx.clock.monotonicMs())
-      ? []
-      : (timeOf(id) ?? []);
-  });
-  return times.sort((a, b) => b - a)[thresholds(link.voters.length).slow - 1] ?? -Infinity;
+  state.contactMs = Math.max(state.contactMs, quorumSeenMs(ctx));
 }
 
 /** Ends the catch-up once its backlog is executed. @returns the backlog */
 function advance(ctx: Context, state: State): number | null {
   const { catchUp } = state;
   if (catchUp === null) return 0;
-  if (quorumTimeMs(ctx, (id) => state.syncSentMs.get(id)) < catchUp.freshFromMs) return null;
+  if (quorumSeenMs(ctx, (_, id) => state.syncSentMs.get(id)) < catchUp.freshFromMs) return null;
   const backlog = backlogOf(ctx, state, catchUp) || nextRound(ctx, state, catchUp);
   catchUp.size = Math.max(catchUp.size, backlog);
   const nowMs = ctx.clock.monotonicMs();

@@ -3,13 +3,14 @@
  * `epoxy doctor`. The sweep or a failed transaction adds an instance, and it is dropped lazily once
  * it is executed. Nothing here affects the protocol.
  */
+
 import { instanceName } from "../../protocol/ids.ts";
 import type { InstanceId } from "../../protocol/types.ts";
 import type { UnexecutedInstance } from "../api.ts";
 import type { Ports } from "../ports.ts";
 import type { Blocked } from "./blocked.ts";
 import type { ExecutedSet } from "./executed-set.ts";
-import { type Identity, isReceivingSnapshot } from "./identity-cache.ts";
+import { type Identity } from "./identity-cache.ts";
 import { about } from "./log-subject.ts";
 
 /** Shorter failures, such as a restart of the database, are not logged. */
@@ -30,6 +31,7 @@ type Dependencies = Pick<Ports, "clock" | "log"> & {
   readonly identity: Identity;
   readonly executed: ExecutedSet;
   readonly blocked: Blocked;
+  readonly isExecuting: () => boolean;
 };
 
 /** `failure` is the error of the last transaction that failed to commit or execute the instance. */
@@ -41,6 +43,7 @@ export function createUnexecuted({
   identity,
   executed,
   blocked,
+  isExecuting,
 }: Dependencies): Unexecuted {
   /** In insertion order, so the oldest is first. */
   const waiting = new Map<InstanceId, Waiting>();
@@ -54,8 +57,7 @@ export function createUnexecuted({
 
   function oldest(): UnexecutedInstance | null {
     // Nothing executes during a snapshot transfer.
-    if (identity.replica === null || isReceivingSnapshot(identity.replica) || identity.removed)
-      return null;
+    if (!isExecuting()) return null;
     for (const [id, { firstSeenMs, failure }] of waiting) {
       if (!executed.has(id))
         return { id, sinceMs: clock.monotonicMs() - firstSeenMs, cause: causeOf(id, failure) };

@@ -1,13 +1,11 @@
 /**
- * Suspends voting while this replica may have lost a vote that it cast, or may lose the next one.
- * Each process has its own guard, and starts suspended until its storage is verified. Unverified
- * storage, an unsafe store and corrupt records are set and cleared independently, and voting
- * resumes only when none is left. Removal from the cluster suspends it for good, and so does a lost
- * instance.
+ * Records the faults of the store by which this replica may have lost a vote that it cast, or may
+ * lose the next one. status.ts derives from them what it may do. Each process has its own guard,
+ * which starts with unverified storage. The faults are set and cleared independently.
  */
+
 import type { LossRecord } from "../../protocol/types.ts";
 import type { DatabaseName, RecordRef } from "../ports.ts";
-import type { Identity } from "./identity-cache.ts";
 import type { Writable } from "./writable.ts";
 
 export function notYetVerified(database: DatabaseName): string {
@@ -38,8 +36,7 @@ export type VotingGuard = {
    * can be noticed.
    */
   readonly suspensions: number;
-  /** Why this replica must not vote. Null if it may. */
-  suspension(): string | null;
+
   /** Describes the corrupt records and the remedy. Null if there are none. */
   corruption(): string | null;
   /** Describes the loss and the remedy. Null if there is none. */
@@ -55,10 +52,7 @@ export type VotingGuard = {
   markRepaired(name: string): void;
 };
 
-export function createVotingGuard(
-  identity: Pick<Identity, "removed">,
-  database: DatabaseName,
-): VotingGuard {
+export function createVotingGuard(database: DatabaseName): VotingGuard {
   const corruptRecords = new Map<string, RecordRef | null>();
   let hasIntactMajority = false;
   const remedy = (): string =>
@@ -71,12 +65,7 @@ export function createVotingGuard(
     corruptRecords,
     loss: null,
     suspensions: 0,
-    suspension() {
-      if (identity.removed)
-        return "this replica was removed from the cluster; its id is never used again";
-      const lostVotes = guard.loss?.suspendsVoting === true ? guard.lossProblem() : null;
-      return guard.unsafeStore ?? guard.corruption() ?? guard.unverifiedStorage ?? lostVotes;
-    },
+
     corruption() {
       if (corruptRecords.size === 0) return null;
       return `${corruptRecords.size} damaged record(s) in this replica's ${database}; the log names them. A corrupt value is repaired automatically if a peer has the same one. If the corruption persists: ${remedy()}`;

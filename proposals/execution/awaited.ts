@@ -1,6 +1,7 @@
 import type { InstanceId } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
 import { readInstances } from "../core/read-instances.ts";
+import { hasStatus } from "../core/status.ts";
 import { executeAwaited } from "./execute.ts";
 
 /**
@@ -15,7 +16,7 @@ export async function pollAwaited(ctx: Context, ids: readonly InstanceId[]): Pro
   // This process commits the instances that it leads. An instance in `blocked` is committed, and
   // continues with the one it waits for. Neither holds during a backoff, when another server does
   // that work (PROPOSAL 77).
-  const isBackingOff = ctx.isBackingOff();
+  const isBackingOff = hasStatus(ctx, "backingOff");
   const isOpen = (id: InstanceId) =>
     !ctx.executed.has(id) &&
     (isBackingOff || (!ctx.inFlight.leading.has(id) && !ctx.blocked.by.has(id)));

@@ -21,9 +21,9 @@ import type {
 } from "../../protocol/types.ts";
 import { previousWeight, valueWeight } from "../../protocol/wire/weight.ts";
 import { applyWrites, type Context, clusterFormat, obeyMark, suspected } from "../core/context.ts";
-import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { type ProposalOutcome, proposalOutcomeOf } from "../core/proposal-outcome.ts";
 import { undecided } from "../core/read-instances.ts";
+import { permits } from "../core/status.ts";
 import type { RecordRef, Transaction } from "../ports.ts";
 import { withDeleted } from "./deleted.ts";
 import { recordOutcome } from "./outcome.ts";
@@ -403,8 +403,7 @@ function markBlocked(
   if (blocker === undefined) {
     // A learner receives every commit for hours during its snapshot transfer. Afterwards the sweep
     // finds what is left to execute.
-    if (ctx.identity.replica !== null && !isReceivingSnapshot(ctx.identity.replica))
-      ctx.blocked.deferToEpoch(root, epoch);
+    if (permits(ctx, "execute")) ctx.blocked.deferToEpoch(root, epoch);
     return;
   }
   ctx.blocked.block(root, blocker);

@@ -5,8 +5,8 @@ import { frontierSlot, frontierWithin, maxFrontier, minFrontier } from "../../pr
 import { instanceId, instanceName, ownerOf, slotOf } from "../../protocol/ids.ts";
 import type { Frontier, InstanceId, Progress, ReplicaId, Slot } from "../../protocol/types.ts";
 import { type Context, MEMBERS_KEY, replicationPeers, suspected } from "../core/context.ts";
-import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { readInstances } from "../core/read-instances.ts";
+import { permits } from "../core/status.ts";
 
 type Dependencies = {
   /** The owners of unexecuted instances, as of the last sweep. */
@@ -25,12 +25,11 @@ export function createProgressStep(ctx: Context, parts: Dependencies): () => Pro
 
 /** Moves both as far as executed instances reach without a gap. Cheap when nothing has moved. */
 async function advanceProgress(ctx: Context, tracker: Tracker): Promise<void> {
-  const { replica } = ctx.identity;
   const before: Progress = {
     executed: ctx.progress.executed,
     globalFloor: ctx.progress.globalFloor,
   };
-  if (replica === null || isReceivingSnapshot(replica)) return;
+  if (!permits(ctx, "execute")) return;
   await checkGaps(ctx, tracker);
   const executed = ctx.executed.frontier();
   const { membersVersion } = ctx.identity;

@@ -2,11 +2,13 @@
  * Closes the hours of idempotency keys one after the other, by ordinary proposals:
  * spec/KEYS.md, "Closing".
  */
+
 import { BUCKET_MS, BUCKETS_PER_HOUR } from "../../protocol/conflict.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Command } from "../../protocol/types.ts";
 import type { Propose } from "../api.ts";
 import { type Context, currentLink } from "../core/context.ts";
+import { permits } from "../core/status.ts";
 import { agreedTime, voterClocks } from "./clocks.ts";
 import { type ClosedHours, closableHour } from "./closed-hours.ts";
 
@@ -19,7 +21,7 @@ export async function closeOldBuckets(
 ): Promise<void> {
   const link = currentLink(ctx);
   const self = ctx.identity.replica?.self;
-  if (link === null || self === undefined || ctx.votingGuard.suspension() !== null) return;
+  if (link === null || self === undefined || !permits(ctx, "closeBuckets")) return;
   const closed = await closedHours.refresh();
   const place = link.voters.indexOf(self);
   if (

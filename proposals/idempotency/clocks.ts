@@ -2,12 +2,13 @@
  * The cluster time, as agreed by the voters' clocks. Timestamps and the closing of hours use it
  * (spec/KEYS.md, "The time").
  */
+
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import { type Context, currentLink, membersOf, respondedSince } from "../core/context.ts";
-import { noQuorum } from "../core/reachable.ts";
+import { errorOf } from "../core/status.ts";
 
 type ShownTime = { readonly id: ReplicaId; readonly wallMs: number };
 
@@ -49,7 +50,7 @@ export function agreedTime(ctx: Context): number | null {
  */
 export function clocksDisagree(ctx: Context): EpoxyError {
   if (voterClocks(ctx).length < thresholds(currentLink(ctx)?.voters.length ?? 1).slow)
-    return noQuorum();
+    return errorOf(ctx, "noQuorum", "propose");
   const members = membersOf(ctx)?.members;
   const shown = voterClocks(ctx).map(({ id, wallMs }) => {
     const name = members?.find((member) => member.id === id)?.name ?? `replica ${id}`;

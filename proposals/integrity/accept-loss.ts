@@ -2,9 +2,10 @@
  * Lets a replica serve again without its lost records, if no voter is left to rejoin from
  * (INTEGRITY step 7).
  */
+
 import { EpoxyError } from "../../protocol/errors.ts";
 import { type Context, membersOf } from "../core/context.ts";
-import { ownStatus } from "../core/identity.ts";
+import { assertPermits, reportedStatus } from "../core/status.ts";
 import { CorruptRecord } from "../ports.ts";
 import { ACCEPTING, inspectAt, otherVoters, TOTALS } from "./inspect.ts";
 import type { LossMark } from "./loss-mark.ts";
@@ -62,10 +63,9 @@ const LOST_VOTES =
 async function assertLastResort(ctx: Context): Promise<void> {
   const { loss } = ctx.votingGuard;
   if (loss?.suspendsVoting === true) throw refusal(LOST_VOTES);
-  if (ownStatus(ctx) !== "active")
+  if (reportedStatus(ctx) !== "active")
     throw refusal("this datacenter does not vote. Use one that does");
-  const suspension = ctx.votingGuard.suspension();
-  if (suspension !== null) throw new EpoxyError("notReady", suspension);
+  assertPermits(ctx, "vote");
   for (const id of otherVoters(ctx)) {
     const name =
       membersOf(ctx)?.members.find((member) => member.id === id)?.name ?? `replica ${id}`;

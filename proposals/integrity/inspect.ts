@@ -3,6 +3,7 @@
  * (INTEGRITY step 8).
  */
 
+import { isReceivingSnapshot } from "../../protocol/chain.ts";
 import { sumOfHashes } from "../../protocol/comparison.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { instanceName } from "../../protocol/ids.ts";
@@ -11,13 +12,10 @@ import { ATTACHMENT_PREFIX, RECORDS_END } from "../../protocol/state-names.ts";
 import type { Epoch, LeaseId, ReplicaId } from "../../protocol/types.ts";
 import { allOpen, type Context } from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
-import { ownStatus } from "../core/identity.ts";
-import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { READ_TOGETHER } from "../core/page-size.ts";
-import { quorumReachable } from "../core/reachable.ts";
+import { assertPermits, permits, reportedStatus } from "../core/status.ts";
 import { type InspectedPage, PeerUnreachable } from "../ports.ts";
 import { repairValues } from "../recovery/corruption.ts";
-import { whyNotServing } from "../sync/catch-up.ts";
 import { awaitExecuted, NO_INSTANCES, readExecuted } from "./barrier.ts";
 
 export type Inspected = PeerReplyOf<"inspected">;
@@ -77,11 +75,7 @@ export async function inspectWith(
     ctx,
     page.records.flatMap(({ name, condition }) => (condition === "corrupt" ? name : [])),
   );
-  const serves =
-    ownStatus(ctx) === "active" &&
-    votingGuard.suspension() === null &&
-    whyNotServing(ctx) === null &&
-    quorumReachable(ctx);
+  const serves = reportedStatus(ctx) === "active" && permits(ctx, "propose");
   return {
     kind: "inspected",
     ...page,
@@ -103,17 +97,16 @@ export const TOTALS: Query = { range: { from: "", before: "\0", sum: 0 } };
 
 export const CHANGED = "its epoch or the state of its store changed during the comparison";
 
-async function generationOf({
-  store,
-  votingGuard,
-}: Context): Promise<{ epoch: Epoch; copiedIn: number; suspensions: number }> {
+async function generationOf(
+  ctx: Context,
+): Promise<{ epoch: Epoch; copiedIn: number; suspensions: number }> {
+  const { store, votingGuard } = ctx;
   const [[replica], [ends]] = await Promise.all([
     store.read("replica", [""]),
     store.read("ends", [""]),
   ]);
   if (replica == null || isReceivingSnapshot(replica)) throw new EpoxyError("notReady", NO_DATA);
-  if (votingGuard.unverifiedStorage !== null)
-    throw new EpoxyError("notReady", votingGuard.unverifiedStorage);
+  assertPermits(ctx, "serveComparison");
   return {
     epoch: replica.epoch,
     copiedIn: ends?.copiedIn ?? 0,

@@ -2,10 +2,12 @@
  * Keeps a record that was lost here from ending a lease, or deleting its keys, at every replica
  * (LEASES 11b).
  */
+
 import { thresholds } from "../../protocol/quorum.ts";
 import { attachmentName, stateName } from "../../protocol/state-names.ts";
 import type { InstanceId, LeaseId } from "../../protocol/types.ts";
 import { type Context, suspected } from "../core/context.ts";
+import { permits } from "../core/status.ts";
 import { checkCount, inspectAt, otherVoters } from "./inspect.ts";
 
 /**
@@ -26,7 +28,7 @@ export async function endedElsewhere(
     leases.map((lease) => ctx.store.leaseKeys(lease, { after: null, limit: 1 })),
   );
   if (keys.flat().length > 0) await checkCount(ctx);
-  return ctx.votingGuard.loss === null ? ended : [];
+  return permits(ctx, "readStore") ? ended : [];
 }
 
 /** Of leases that have no key here, those that have none at the other voters either. */

@@ -2,12 +2,14 @@
  * Runs the comparison for `epoxy verify` and in the background, and remembers the differences for
  * reports (INTEGRITY step 11).
  */
+
 import type { Difference } from "../../protocol/comparison.ts";
 import { stateName } from "../../protocol/state-names.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import type { ComparedPage, Replica, VerificationReport } from "../api.ts";
-import { type Context, currentLink, membersOf, suspected } from "../core/context.ts";
+import { type Context, membersOf, suspected } from "../core/context.ts";
 import { about } from "../core/log-subject.ts";
+import { permits } from "../core/status.ts";
 import { type Compared, compareNames, comparePage } from "./compare.ts";
 import { checkTotals, PAGE } from "./inspect.ts";
 
@@ -90,12 +92,7 @@ export function createVerifier(ctx: Context): Verifier {
         PAGE.limit,
       ),
     async step() {
-      if (
-        currentLink(ctx) === null ||
-        ctx.identity.removed ||
-        ctx.votingGuard.unverifiedStorage !== null
-      )
-        return;
+      if (!permits(ctx, "compareRecords")) return;
       const reachable = peers().filter((id) => !suspected(ctx, id));
       const own = await ctx.store.integrity.inspect({
         ...PAGE,

@@ -3,7 +3,6 @@
  * do not use the context.
  */
 
-import { isVoter } from "../../protocol/chain.ts";
 import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { frontierWithin } from "../../protocol/frontier.ts";
 import type { Frontier, InstanceId, LeaseId, ReplicaId } from "../../protocol/types.ts";
@@ -15,13 +14,12 @@ import {
   requireIdentity,
   suspected,
 } from "../core/context.ts";
-import { isReceivingSnapshot } from "../core/identity-cache.ts";
-import { quorumResponded } from "../core/reachable.ts";
-import { quorumTimeMs } from "../core/readiness.ts";
+import { highestKnown } from "../core/lag.ts";
+import { quorumSeenMs } from "../core/reachable.ts";
+import type { Role } from "../core/status.ts";
+import { permits, roleOf } from "../core/status.ts";
 import { endedElsewhere, unusedElsewhere } from "../integrity/leases.ts";
 import { assertSnapshotComplete } from "../read/local.ts";
-import { highestKnown, whyNotServing } from "../sync/catch-up.ts";
-import { isClosing } from "../write/refusals.ts";
 
 /**
  * A lease id starts with this many digits of the cluster id. A restored cluster has a new id, so it
@@ -29,11 +27,9 @@ import { isClosing } from "../write/refusals.ts";
  */
 export const CLUSTER_DIGITS = 8;
 
-/** "snapshot" means that the replica is receiving a snapshot. */
-export type Role = "joining" | "snapshot" | "learner" | "voter";
-
 export type ClusterStatus = {
   role(): Role;
+  hasData(): boolean;
   supportsLeases(): boolean;
   /** @throws EpoxyError notReady in a cluster of an older format */
   assertSupportsLeases(): void;
@@ -65,17 +61,9 @@ export type ClusterStatus = {
 };
 
 export function createClusterStatus(ctx: Context): ClusterStatus {
-  const role = (): Role => {
-    const { replica, chain } = ctx.identity;
-    if (replica === null) return "joining";
-    return isReceivingSnapshot(replica)
-      ? "snapshot"
-      : isVoter(chain, replica.epoch, replica.self)
-        ? "voter"
-        : "learner";
-  };
   return {
-    role,
+    role: () => roleOf(ctx),
+    hasData: () => permits(ctx, "execute"),
     supportsLeases: () => clusterFormat(ctx) >= FIRST_FORMAT.grantLease,
     assertSupportsLeases: () => assertFormat(ctx, FIRST_FORMAT.grantLease, "leases"),
     supportsLongLeases: () => clusterFormat(ctx) >= FIRST_FORMAT.longLeases,
@@ -84,12 +72,8 @@ export function createClusterStatus(ctx: Context): ClusterStatus {
     supportsRelease: () => clusterFormat(ctx) >= FIRST_FORMAT.releaseLease,
     assertHasData: () => assertSnapshotComplete(ctx),
     leasePrefix: () => requireIdentity(ctx).clusterId.slice(0, CLUSTER_DIGITS),
-    mayExpire() {
-      if (role() !== "voter" || isClosing(ctx) || ctx.votingGuard.suspension() !== null)
-        return false;
-      return quorumResponded(ctx, ctx.clock.monotonicMs()) && whyNotServing(ctx) === null;
-    },
-    quorumSeenMs: () => quorumTimeMs(ctx, (id) => ctx.health.get(id)?.lastSeenMs),
+    mayExpire: () => permits(ctx, "expireLeases"),
+    quorumSeenMs: () => quorumSeenMs(ctx),
     turnMs(lease) {
       const reachable = (currentLink(ctx)?.voters ?? []).filter((id) => !suspected(ctx, id));
       const place = reachable.indexOf(ctx.identity.replica?.self as ReplicaId);

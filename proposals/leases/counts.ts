@@ -3,6 +3,8 @@
  * count again (spec/LEASES.md steps 26 to 28). The counts are sharded by lease id, which bounds
  * both the size of a write and the number of writes.
  */
+
+import { isReceivingSnapshot } from "../../protocol/chain.ts";
 import type { CountsRecord, LeaseCount, LeaseId } from "../../protocol/types.ts";
 import type { Ports, Transaction } from "../ports.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
@@ -89,7 +91,7 @@ function mergeCounts(
   timedCopy: number | null,
 ): CountsRecord {
   const copiedIn = tx.get("ends", "")?.copiedIn ?? 0;
-  const isReceiving = tx.get("replica", "")?.epoch === 0;
+  const isReceiving = isReceivingSnapshot(tx.get("replica", ""));
   if (isReceiving || (timedCopy !== null && timedCopy !== copiedIn))
     return { copiedIn, counts: [] };
   const record = tx.get("counts", shard);

@@ -2,6 +2,7 @@
  * Expires leases that nobody renews, and deletes the keys of leases that expired or were revoked.
  * spec/LEASES.md steps 9 and 11.
  */
+
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Command, CommandResult, LeaseId } from "../../protocol/types.ts";
@@ -33,7 +34,7 @@ export type Expiry = {
 type Dependencies = Pick<Ports, "store" | "clock" | "limits"> & {
   readonly cluster: Pick<
     ClusterStatus,
-    | "role"
+    | "hasData"
     | "supportsLeases"
     | "supportsRelease"
     | "mayExpire"
@@ -57,8 +58,7 @@ export function createExpiry(parts: Dependencies): Expiry {
   return {
     async runRound() {
       scan.resetOnRoleChange();
-      const role = cluster.role();
-      if (role === "joining" || role === "snapshot" || !cluster.supportsLeases()) return;
+      if (!cluster.hasData() || !cluster.supportsLeases()) return;
       await scan.scanNext();
       for (const batch of batches(overdue(parts), limits.leasesEndedAtOnce))
         if (cluster.mayExpire()) await expire(parts, batch);

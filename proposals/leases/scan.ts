@@ -1,7 +1,8 @@
 import { isLongTtl } from "../../protocol/leases.ts";
 import type { LeaseId } from "../../protocol/types.ts";
+import type { Role } from "../core/status.ts";
 import type { Page, Ports } from "../ports.ts";
-import type { ClusterStatus, Role } from "./cluster-status.ts";
+import type { ClusterStatus } from "./cluster-status.ts";
 import type { KeyCounts } from "./key-counts.ts";
 import type { LeaseWatch } from "./lease-watch.ts";
 import { isForKey } from "./unused.ts";

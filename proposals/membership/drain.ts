@@ -3,11 +3,12 @@
 import { linkOf } from "../../protocol/chain.ts";
 import type { Frontier, InstanceId, ReplicaId } from "../../protocol/types.ts";
 import { type Context, suspected } from "../core/context.ts";
+import { countAbove } from "../core/lag.ts";
 import { readInstances } from "../core/read-instances.ts";
 import { roundTripMs } from "../core/round-trips.ts";
 import { executeAwaited } from "../execution/execute.ts";
 import type { Recovery } from "../recovery/sweep.ts";
-import { countAbove, isBacklogShrinking } from "../sync/catch-up.ts";
+import { isBacklogShrinking } from "../sync/catch-up.ts";
 import { type Fetcher, isCommittedHere } from "../sync/fetch.ts";
 
 /** The maximum number of instances awaited at once. The next call checks the others. */

@@ -29,6 +29,7 @@ import { stopOrLog } from "../core/failures.ts";
 import { loadIdentity } from "../core/identity.ts";
 import { about } from "../core/log-subject.ts";
 import { readInstances } from "../core/read-instances.ts";
+import { hasStatus, permits } from "../core/status.ts";
 import { commitEverywhere } from "../execution/commit-everywhere.ts";
 import { execute, executeBlockedOn } from "../execution/execute.ts";
 import { refreshProgress } from "../execution/progress.ts";
@@ -109,10 +110,7 @@ export function createEpochEntry(ctx: Context, parts: Dependencies): () => Promi
 
 async function enterEpochs(ctx: Context, parts: Dependencies): Promise<void> {
   // Nothing can be written to unverified storage. The sync step that verifies it calls this again.
-  for (
-    let isMoving = true;
-    isMoving && ctx.votingGuard.unverifiedStorage === null && !ctx.stop.signal.aborted;
-  ) {
+  for (let isMoving = true; isMoving && permits(ctx, "writeStore") && !ctx.stop.signal.aborted; ) {
     await loadIdentity(ctx);
     const { replica, chain } = ctx.identity;
     const [progress] = await ctx.store.read("progress", [""]);
@@ -191,8 +189,7 @@ function isStillIn(tx: Transaction, epoch: Epoch): boolean {
  */
 async function drain(ctx: Context, parts: Dependencies, epoch: Epoch): Promise<boolean> {
   const isStalled = createStallTimer(ctx);
-  const isDamaged = (): boolean =>
-    ctx.votingGuard.corruption() !== null || ctx.votingGuard.loss !== null;
+  const isDamaged = (): boolean => hasStatus(ctx, "corrupt") || hasStatus(ctx, "recordsLost");
   while (!ctx.stop.signal.aborted) {
     ctx.failpoint?.("before drain");
     await commitNopsOutsideK(ctx);
@@ -216,7 +213,7 @@ async function drain(ctx: Context, parts: Dependencies, epoch: Epoch): Promise<b
     // fetch them all again.
     const untilMs = ctx.clock.monotonicMs() + ctx.limits.recoverBackoffMsMax;
     while (
-      (isLeftBehind ? isDamaged() : ctx.votingGuard.corruption() !== null) &&
+      (isLeftBehind ? isDamaged() : hasStatus(ctx, "corrupt")) &&
       ctx.clock.monotonicMs() < untilMs &&
       !ctx.stop.signal.aborted
     )

@@ -2,6 +2,7 @@
  * Compares the members' digests at the end of an epoch, before a learner may vote
  * (RECONFIGURE steps 10a and 10b).
  */
+
 import { isVoter } from "../../protocol/chain.ts";
 import {
   asDigest,
@@ -20,6 +21,7 @@ import {
   type Replies,
   startQuorumCall,
 } from "../core/quorum-call.ts";
+import { whyRefused } from "../core/status.ts";
 import { within } from "../timers.ts";
 
 /**
@@ -29,7 +31,7 @@ import { within } from "../timers.ts";
 export async function handleEndDigest(ctx: Context, epoch: Epoch): Promise<PeerReply> {
   // The incremental digest does not show a loss. Unlike notReady, this code is final, so a learner
   // does not wait.
-  const loss = ctx.votingGuard.lossProblem();
+  const loss = whyRefused(ctx, "readStore");
   if (loss !== null) return { kind: "refused", code: "notFound", message: loss };
   const untilMs = ctx.clock.monotonicMs() + ctx.limits.epochEndWaitMs;
   for (;;) {

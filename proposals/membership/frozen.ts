@@ -1,12 +1,10 @@
 /** Monitors a frozen epoch: reports it, and takes over an epoch change whose driver died. */
-import { isVoter, linkOf } from "../../protocol/chain.ts";
+
 import { instanceName } from "../../protocol/ids.ts";
 import type { Epoch } from "../../protocol/types.ts";
 import type { FrozenEpoch } from "../api.ts";
-import { type Context, currentLink } from "../core/context.ts";
-import { ownStatus } from "../core/identity.ts";
-import { isReceivingSnapshot } from "../core/identity-cache.ts";
-import { quorumReachable } from "../core/reachable.ts";
+import { type Context, currentLink, requireIdentity } from "../core/context.ts";
+import { hasStatus, permits, reportedStatus, whyRefused } from "../core/status.ts";
 import { finishFrozenEpoch } from "./reconfigure.ts";
 
 export type FrozenEpochMonitor = {
@@ -39,24 +37,18 @@ export function createFrozenEpochMonitor(ctx: Context): FrozenEpochMonitor {
       return {
         epoch,
         sinceMs: epoch === seen.epoch ? ctx.clock.monotonicMs() - seen.sinceMs : 0,
-        cause: causeOf(ctx, epoch),
+        cause: causeOf(ctx),
       };
     },
     async takeOverIfDue() {
-      const { replica, chain } = ctx.identity;
-      if (
-        replica === null ||
-        ctx.votingGuard.suspension() !== null ||
-        !replica.frozen ||
-        !isVoter(chain, replica.epoch, replica.self) ||
-        linkOf(chain, replica.epoch + 1) !== null
-      ) {
+      const isUndecided = hasStatus(ctx, "frozen") && !hasStatus(ctx, "draining");
+      if (!isUndecided || !permits(ctx, "takeBallot")) {
         waitingSinceMs = null;
         return;
       }
       const now = ctx.clock.monotonicMs();
       waitingSinceMs ??= now;
-      const place = (currentLink(ctx)?.voters ?? []).indexOf(replica.self);
+      const place = (currentLink(ctx)?.voters ?? []).indexOf(requireIdentity(ctx).self);
       if (now - waitingSinceMs < ctx.limits.frozenTakeoverMs + place * 1_000) return;
       waitingSinceMs = now;
       await finishFrozenEpoch(ctx);
@@ -69,16 +61,15 @@ export function createFrozenEpochMonitor(ctx: Context): FrozenEpochMonitor {
  * same way until it has drained.
  */
 function endingEpoch(ctx: Context): Epoch | null {
-  const { replica, chain } = ctx.identity;
-  if (replica === null || isReceivingSnapshot(replica) || ownStatus(ctx) === "removed") return null;
-  return replica.frozen || linkOf(chain, replica.epoch + 1) !== null ? replica.epoch : null;
+  if (!permits(ctx, "execute") || reportedStatus(ctx) === "removed") return null;
+  return hasStatus(ctx, "frozen") ? requireIdentity(ctx).epoch : null;
 }
 
-function causeOf(ctx: Context, epoch: Epoch): string | null {
-  const suspension = ctx.votingGuard.suspension();
+function causeOf(ctx: Context): string | null {
+  const suspension = whyRefused(ctx, "vote");
   if (suspension !== null) return suspension;
-  if (linkOf(ctx.identity.chain, epoch + 1) === null)
-    return quorumReachable(ctx) ? null : "too few voters can be reached to close it";
+  if (!hasStatus(ctx, "draining"))
+    return hasStatus(ctx, "noQuorum") ? "too few voters can be reached to close it" : null;
   const oldest = ctx.unexecuted.oldest();
   if (oldest === null)
     return "the next epoch is decided, but not all instances of this one are committed here";

@@ -3,7 +3,7 @@
  * store track the progress. Storing a page is idempotent.
  */
 
-import { linkOf, NO_PROGRESS } from "../../protocol/chain.ts";
+import { isReceivingSnapshot, linkOf, NO_PROGRESS } from "../../protocol/chain.ts";
 import { digestText, parseSummary, snapshotDiffers } from "../../protocol/epoch-end.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { covers, frontierWithin, minFrontier } from "../../protocol/frontier.ts";
@@ -22,16 +22,10 @@ import type {
   Write,
 } from "../../protocol/types.ts";
 import type { LearnPage, Replica } from "../api.ts";
-import {
-  allOpen,
-  applyWrites,
-  assertNoLoss,
-  type Context,
-  requireIdentity,
-} from "../core/context.ts";
+import { allOpen, applyWrites, type Context, requireIdentity } from "../core/context.ts";
 import { loadIdentity } from "../core/identity.ts";
-import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { about } from "../core/log-subject.ts";
+import { assertPermits, permits } from "../core/status.ts";
 import { refreshProgress } from "../execution/progress.ts";
 import { checkCount } from "../integrity/inspect.ts";
 import type { StateEntry, Transaction } from "../ports.ts";
@@ -82,11 +76,7 @@ type PageRequest = Parameters<Learner["learnPage"]>[0] & { readonly driver: stri
 /** Transfers one page from `source`. A transfer must continue at the source where it started. */
 async function learnPage(ctx: Context, prefetch: Prefetch, input: PageRequest): Promise<LearnPage> {
   // A process that has just started writes nothing until the voters have verified its storage.
-  for (
-    let waits = 0;
-    ctx.votingGuard.unverifiedStorage !== null && waits < VERIFY_POLLS_MAX;
-    waits++
-  )
+  for (let waits = 0; !permits(ctx, "writeStore") && waits < VERIFY_POLLS_MAX; waits++)
     await ctx.clock.sleep(VERIFY_POLL_MS, ctx.stop.signal);
   // Another process may have discarded a complete snapshot.
   await loadIdentity(ctx);
@@ -125,7 +115,7 @@ async function beginTransfer(ctx: Context, { source, driver }: PageRequest): Pro
   await requestReply(ctx, source, { kind: "snapshotChanges", after: "" }, "snapshotChangesOk");
   // After a loss the digest would never match that of the source.
   await checkCount(ctx);
-  assertNoLoss(ctx);
+  assertPermits(ctx, "readStore");
   await clearChanges(ctx, transferId);
   await discardLog(ctx, source, transferId);
   await clearState(ctx, transferId);
@@ -169,7 +159,7 @@ async function clearState(ctx: Context, transferId: number): Promise<void> {
     // The name of a lost record is not deleted with it, so this loop would never end.
     const first = entries[0]?.ref;
     if (first != null) await ctx.store.integrity.findLost(first.kind, [first.id]);
-    assertNoLoss(ctx);
+    assertPermits(ctx, "readStore");
   }
   const open = await allOpen(ctx);
   for (let at = 0; at < open.length; at += ctx.limits.pageEntriesMax) {

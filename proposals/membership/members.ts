@@ -2,7 +2,14 @@
  * This replica's stored identity, and the list of members under the members key
  * (RECONFIGURE steps 1 and 2).
  */
-import { genesisLink, statusOf, verifyLinks } from "../../protocol/chain.ts";
+
+import {
+  genesisLink,
+  isReceivingSnapshot,
+  RECEIVING_SNAPSHOT,
+  statusOf,
+  verifyLinks,
+} from "../../protocol/chain.ts";
 import { timestampHour } from "../../protocol/conflict.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { newestAfter } from "../../protocol/format.ts";
@@ -19,7 +26,7 @@ import type { BootstrapInput, Propose } from "../api.ts";
 import { type Context, MEMBERS_KEY } from "../core/context.ts";
 import { sha256 } from "../core/hash.ts";
 import { loadIdentity } from "../core/identity.ts";
-import { isReceivingSnapshot } from "../core/identity-cache.ts";
+import { permits } from "../core/status.ts";
 import { firstClosedHour } from "../idempotency/closed-hours.ts";
 import { CorruptRecord, LostRecord } from "../ports.ts";
 import type { Reader } from "../read/read.ts";
@@ -144,7 +151,7 @@ export async function handleBeginLearning(
         clusterName: request.clusterName,
         self,
         incarnation,
-        epoch: 0 as Epoch,
+        epoch: RECEIVING_SNAPSHOT,
       }),
     });
     tx.put({ kind: "chain", id: "", record: { links: verified.chain } });
@@ -181,7 +188,7 @@ export async function loadMembers(ctx: Context): Promise<void> {
     throw error;
   });
   if (state === undefined) return;
-  const hasNoState = ctx.identity.replica === null || isReceivingSnapshot(ctx.identity.replica);
+  const hasNoState = !permits(ctx, "execute");
   const version = state?.value == null || hasNoState ? 0 : state.version;
   if (version !== 0 && version <= ctx.identity.membersVersion) return;
   ctx.identity.setMembers(

@@ -2,7 +2,8 @@
  * Drives a change of the voters: freeze, close, drain, activate. Any voter may run this, several
  * times, and while another one runs it. spec/RECONFIGURE.md
  */
-import { isVoter, linkOf, makeLink } from "../../protocol/chain.ts";
+
+import { linkOf, makeLink } from "../../protocol/chain.ts";
 import { chooseClose, reserveCloseBallot } from "../../protocol/cluster.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { newestAfter, numberOf } from "../../protocol/format.ts";
@@ -32,9 +33,10 @@ import {
 } from "../core/context.ts";
 import { sha256 } from "../core/hash.ts";
 import { loadIdentity } from "../core/identity.ts";
+import { lagBehind, lagOf } from "../core/lag.ts";
 import { about } from "../core/log-subject.ts";
 import { quorumCall, type Replies } from "../core/quorum-call.ts";
-import { lagBehind, lagOf } from "../sync/catch-up.ts";
+import { assertPermits } from "../core/status.ts";
 import { fullAmong, type StalledAt, watchExecution } from "./stalled-voters.ts";
 
 const QUORUM_POLL_MS = 100;
@@ -312,13 +314,9 @@ export async function closeEpoch(
   deadlineMs: number,
   onPhase: (phase: Phase) => void,
 ): Promise<void> {
-  const { epoch, self } = requireIdentity(ctx);
-  // Storage that may have lost its ballots must not take a new one.
-  const suspension = ctx.votingGuard.suspension();
-  if (suspension !== null) throw new EpoxyError("notReady", suspension);
-  // A replica that does not vote has no ballot to close the epoch with, so it must not freeze it.
-  if (!isVoter(ctx.identity.chain, epoch, self))
-    throw new EpoxyError("notReady", `this replica does not vote in epoch ${epoch}`);
+  const { epoch } = requireIdentity(ctx);
+  // A replica that has no ballot to close the epoch with must not freeze it.
+  assertPermits(ctx, "takeBallot");
   onPhase("freezing");
   ctx.failpoint?.("before freeze");
   const settled = await freezeQuorum(ctx, epoch, deadlineMs);

@@ -1,10 +1,12 @@
 /** Reports this replica's status to the coordinator's datacenter, which may be this one. */
+
 import { EpoxyError, ERRORS, type ErrorCode } from "../../protocol/errors.ts";
 import type { PeerReply, PeerReplyOf } from "../../protocol/messages.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import { type Context, membersOf, requireIdentity } from "../core/context.ts";
 import { REMOVED, UNKNOWN } from "../core/health.ts";
-import { loadIdentity, ownStatus } from "../core/identity.ts";
+import { loadIdentity } from "../core/identity.ts";
+import { reportedStatus } from "../core/status.ts";
 import { loadMembers } from "./members.ts";
 
 export async function reportStatus(ctx: Context, learnId: string): Promise<void> {
@@ -13,7 +15,7 @@ export async function reportStatus(ctx: Context, learnId: string): Promise<void>
   await loadMembers(ctx);
   const { self, epoch } = requireIdentity(ctx);
   const coordinator = coordinatorOf(ctx);
-  const status = ownStatus(ctx);
+  const status = reportedStatus(ctx);
   if (coordinator === self)
     return ctx.workflows.replicaStatusChanged({ id: self, status, epoch, learnId });
   const { reply } = await ctx.peers.request(

@@ -6,9 +6,9 @@
 import { isStorageFull } from "../../protocol/errors.ts";
 import type { ReplicaId, ResyncTransfer } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
-import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { about } from "../core/log-subject.ts";
 import { roundTripMs } from "../core/round-trips.ts";
+import { hasStatus } from "../core/status.ts";
 import { createLearner, type Learner } from "./learn.ts";
 import type { Resync } from "./resync.ts";
 import { peersAhead } from "./resync-sources.ts";
@@ -52,7 +52,7 @@ export function createResyncStep(
     backoffMs: 0,
   };
   return async () => {
-    if (!isReceivingSnapshot(ctx.identity.replica)) return;
+    if (!hasStatus(ctx, "receivingSnapshot")) return;
     const discarded = (await ctx.store.read("ends", [""]))[0]?.differed ?? null;
     const [best] = discarded === null ? [] : sourcesOf(ctx, driver, discarded.epoch);
     if (discarded === null || best === undefined) return;

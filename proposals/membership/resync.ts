@@ -4,26 +4,19 @@
  * offline while epochs ended and no peer retains the instances that it lacks (step 10c).
  */
 
-import { isVoter, linkOf, progressOf } from "../../protocol/chain.ts";
+import { isVoter, linkOf, progressOf, RECEIVING_SNAPSHOT } from "../../protocol/chain.ts";
 import { canActivate } from "../../protocol/cluster.ts";
 import { RESYNC_PREFIX } from "../../protocol/epoch-end.ts";
 import { boundsLog } from "../../protocol/truncation.ts";
 import type { EndsRecord, Epoch, ReplicaId } from "../../protocol/types.ts";
 import { type Context, membersOf, requireIdentity } from "../core/context.ts";
 import { loadIdentity } from "../core/identity.ts";
-import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { about } from "../core/log-subject.ts";
+import { hasStatus } from "../core/status.ts";
 import { checkCount } from "../integrity/inspect.ts";
 import type { Transaction } from "../ports.ts";
 import { reportStatus } from "./report-status.ts";
 import { allocateTransferId } from "./transfer-state.ts";
-
-/**
- * The readiness problem during a resync. Released commands recognise it by "this replica is
- * learning".
- */
-export const RESYNCING =
-  "this replica is learning: it has discarded its data, and serves again once it has resynced from a snapshot";
 
 /** Each method is documented at the function that implements it. */
 export type Resync = {
@@ -50,7 +43,7 @@ export function createResync(ctx: Context): Resync {
     discardLeftBehind: (epoch, from) => discardLeftBehind(ctx, requested, epoch, from),
     requestSnapshot: () => requestSnapshot(ctx, requested),
     report: (discarded) => report(ctx, discarded),
-    isRunning: () => requested.atMs !== null && isReceivingSnapshot(ctx.identity.replica),
+    isRunning: () => requested.atMs !== null && hasStatus(ctx, "receivingSnapshot"),
   };
 }
 
@@ -138,7 +131,7 @@ async function discardData(
     if (replica === null || replica.epoch !== epoch || linkOf(links, epoch + 1) === null)
       return false;
     // The index and the digest of such a store cannot be cleared, so it must rejoin (INTEGRITY 5).
-    if (ctx.votingGuard.loss !== null) return false;
+    if (hasStatus(ctx, "recordsLost")) return false;
     // Another process has already done this, and the new snapshot is complete.
     if ((tx.get("ends", "")?.copiedIn ?? 0) !== copiedIn || !isNeeded(tx)) return false;
     allocateTransferId(tx);
@@ -151,7 +144,11 @@ async function discardData(
         record: { transfer, discarded, gaps: tx.get("resync", "")?.gaps ?? [] },
       });
     }
-    tx.put({ kind: "replica", id: "", record: { ...replica, epoch: 0 as Epoch, reported: null } });
+    tx.put({
+      kind: "replica",
+      id: "",
+      record: { ...replica, epoch: RECEIVING_SNAPSHOT, reported: null },
+    });
     tx.put({ kind: "progress", id: "", record: null });
     tx.put({
       kind: "ends",
@@ -170,7 +167,7 @@ async function discardData(
  * until the transfer completes.
  */
 async function requestSnapshot(ctx: Context, requested: Requested): Promise<void> {
-  if (!isReceivingSnapshot(ctx.identity.replica)) return;
+  if (!hasStatus(ctx, "receivingSnapshot")) return;
   const [ends] = await ctx.store.read("ends", [""]);
   const differed = ends?.differed ?? null;
   // The store may have been emptied since an earlier resync.

@@ -3,14 +3,15 @@
  * in name order, then the changes since the transfer began. The last page has its executed set and
  * its digest at the final position.
  */
+
 import { digestText, formatSummary } from "../../protocol/epoch-end.ts";
 import type { PeerReply } from "../../protocol/messages.ts";
 import type { Change, InstanceId, Write } from "../../protocol/types.ts";
 import { allOpen, type Context } from "../core/context.ts";
 import { loadIdentity } from "../core/identity.ts";
-import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { changeBytes, countTogether, writeBytes } from "../core/page-size.ts";
 import { readInstances } from "../core/read-instances.ts";
+import { hasStatus } from "../core/status.ts";
 import type { ScanStore, StateEntry } from "../ports.ts";
 
 /** @param cursor the cursor of the previous page's last entry, "" for the first page */
@@ -78,7 +79,7 @@ export async function handleSnapshotChanges(ctx: Context, after: string): Promis
   // Reload, so that the reply's header has the epoch of this state or a later one. Another process
   // may have discarded the data meanwhile.
   await loadIdentity(ctx);
-  if (isReceivingSnapshot(ctx.identity.replica))
+  if (hasStatus(ctx, "receivingSnapshot"))
     return { kind: "refused", code: "notReady", message: "this replica is resyncing its own data" };
   return {
     kind: "snapshotChangesOk",

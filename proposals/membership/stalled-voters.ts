@@ -2,14 +2,15 @@
  * Finds the voters whose execution has stalled, and which could therefore not drain a frozen epoch
  * (RECONFIGURE 3a).
  */
+
 import { covers, frontierOf, frontierSlot, maxFrontier } from "../../protocol/frontier.ts";
 import { instanceId, ownerOf, slotOf } from "../../protocol/ids.ts";
 import type { PeerReply } from "../../protocol/messages.ts";
 import type { Frontier, InstanceId, ReplicaId, Slot } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
+import { highestKnown } from "../core/lag.ts";
 import { refreshProgress } from "../execution/progress.ts";
-import { highestKnown } from "../sync/catch-up.ts";
 
 /**
  * The pseudo-position of SnapshotChanges that asks whether the store is full. The reply's position

@@ -2,9 +2,11 @@
  * The local path of reads with a bounded age (PROPOSAL 61c). Where it returns null, the read must
  * be linearizable instead.
  */
+
 import type { Key, KeyState, Records } from "../../protocol/types.ts";
 import type { ListInput, ListPage, Throttle } from "../api.ts";
 import type { Context } from "../core/context.ts";
+import { permits } from "../core/status.ts";
 import { within } from "../timers.ts";
 import { byTurn } from "./by-turn.ts";
 import { readFilledPage } from "./list.ts";
@@ -108,6 +110,6 @@ export function createBoundedReader(ctx: Context, barriers: PeriodicBarrier): Bo
   };
 }
 
-function wasSuspendedSince({ votingGuard }: Context, barrier: Barrier): boolean {
-  return votingGuard.suspensions !== barrier.suspensions || votingGuard.suspension() !== null;
+function wasSuspendedSince(ctx: Context, barrier: Barrier): boolean {
+  return ctx.votingGuard.suspensions !== barrier.suspensions || !permits(ctx, "readBounded");
 }

@@ -2,8 +2,9 @@ import { parseCounter } from "../../protocol/counter.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key, KeyState } from "../../protocol/types.ts";
 import type { KeyEntry, ListInput, ListPage } from "../api.ts";
-import { assertNoLoss, type Context, obeyMark } from "../core/context.ts";
+import { type Context, obeyMark } from "../core/context.ts";
 import { countTogether } from "../core/page-size.ts";
+import { assertPermits } from "../core/status.ts";
 import { waitForWrites } from "./barrier.ts";
 import { assertSnapshotComplete } from "./local.ts";
 import { addedTo, type Reader, readOrdered } from "./read.ts";
@@ -76,7 +77,7 @@ export async function readFilledPage(
     page = await readPage(ctx, { ...input, after: page.next });
   }
   obeyMark(ctx, (await ctx.store.read("loss", [""]))[0]);
-  assertNoLoss(ctx);
+  assertPermits(ctx, "readStore");
   return page;
 }
 

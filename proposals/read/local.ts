@@ -2,11 +2,13 @@
  * Reads keys as they are executed here, without a request to another datacenter. Every read mode
  * ends with such a read.
  */
+
+import { isReceivingSnapshot } from "../../protocol/chain.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { emptyKeyState } from "../../protocol/state-machine.ts";
 import type { Key, KeyState } from "../../protocol/types.ts";
-import { assertNoLoss, type Context, obeyMark } from "../core/context.ts";
-import { isReceivingSnapshot } from "../core/identity-cache.ts";
+import { type Context, obeyMark } from "../core/context.ts";
+import { assertPermits } from "../core/status.ts";
 import { byTurn } from "./by-turn.ts";
 
 type Read = { readonly key: Key };
@@ -47,7 +49,7 @@ export async function readStates(ctx: Context, reads: readonly Read[]): Promise<
   ]);
   obeyMark(ctx, mark);
   // An instance that the read has waited for may have been executed on a lost record.
-  assertNoLoss(ctx);
+  assertPermits(ctx, "readStore");
   return reads.map(({ key }) => states[places.get(key) as number] ?? emptyKeyState);
 }
 

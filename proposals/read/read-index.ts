@@ -1,6 +1,5 @@
 /** ReadIndex: finds the writes that a linearizable read must wait for (PROPOSAL 58 to 61). */
 
-import { isVoter } from "../../protocol/chain.ts";
 import { keyFootprint } from "../../protocol/conflict.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { maxFrontier } from "../../protocol/frontier.ts";
@@ -8,6 +7,7 @@ import type { PeerReplyOf } from "../../protocol/messages.ts";
 import type { Epoch, Frontier, InstanceId, Key } from "../../protocol/types.ts";
 import { type Context, requireIdentity, votersOf } from "../core/context.ts";
 import { quorumCall } from "../core/quorum-call.ts";
+import { assertPermits } from "../core/status.ts";
 
 export type Index = {
   readonly epoch: Epoch;
@@ -39,7 +39,7 @@ export async function queryReadIndex(
 ): Promise<Index> {
   for (;;) {
     // Checked in each round, since the epoch may have ended meanwhile.
-    assertVoter(ctx);
+    assertPermits(ctx, "queryVoters");
     const { epoch } = requireIdentity(ctx);
     const { voters, need } = votersOf(ctx, epoch);
     const left = deadlineMs - ctx.clock.monotonicMs();
@@ -82,14 +82,4 @@ export async function queryReadIndex(
     if (index === "epochMoved")
       await ctx.clock.sleep(Math.min(50, Math.max(1, left)), ctx.stop.signal);
   }
-}
-
-/** @throws EpoxyError notReady */
-export function assertVoter(ctx: Context): void {
-  const { self, epoch } = requireIdentity(ctx);
-  if (ctx.identity.removed || !isVoter(ctx.identity.chain, epoch, self))
-    throw new EpoxyError(
-      "notReady",
-      `replica ${self} does not vote (it is learning or was removed): it serves local reads only`,
-    );
 }

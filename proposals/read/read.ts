@@ -12,15 +12,14 @@ import type { Frontier, Key, KeyState, ReplicaId } from "../../protocol/types.ts
 import type { Propose, ReadMode, Throttle } from "../api.ts";
 import { type Context, currentLink, requireIdentity } from "../core/context.ts";
 import { quorumCall } from "../core/quorum-call.ts";
-import { quorumReachable, STORE_PROBE_MS, throwIfStoreFails } from "../core/reachable.ts";
+import { STORE_PROBE_MS, throwIfStoreFails } from "../core/reachable.ts";
+import { assertPermits } from "../core/status.ts";
 import { StoreInDoubt } from "../ports.ts";
-import { BACKING_OFF, whyNotServing } from "../sync/catch-up.ts";
 import { within } from "../timers.ts";
 import type { ReadIndexBatcher } from "./batch.ts";
 import { executedPrefix, waitExecuted } from "./executed.ts";
 import type { ReadInTurn } from "./local.ts";
 import type { OptimisticCache } from "./optimistic-cache.ts";
-import { assertVoter } from "./read-index.ts";
 
 export type Reader = {
   read(key: Key, mode: ReadMode, timeoutMs: number, throttle?: Throttle): Promise<KeyState>;
@@ -102,12 +101,7 @@ export async function readOrdered<T>(
 ): Promise<T> {
   const deadlineMs = ctx.clock.monotonicMs() + timeoutMs;
   const readIfReady = async () => {
-    const suspension = ctx.votingGuard.suspension();
-    if (suspension !== null) throw new EpoxyError("notReady", suspension);
-    assertVoter(ctx);
-    const lag = whyNotServing(ctx);
-    if (lag !== null) throw new EpoxyError("notReady", lag);
-    assertQuorum(ctx);
+    assertPermits(ctx, "readLinearizable");
     return read(deadlineMs);
   };
   try {
@@ -228,14 +222,6 @@ export async function addedTo(
   });
 }
 
-function assertQuorum(ctx: Context): void {
-  if (quorumReachable(ctx)) return;
-  throw new EpoxyError(
-    "noQuorum",
-    "too few datacenters can be reached for a linearizable read; local reads still work",
-  );
-}
-
 /**
  * The result of the read, or null at the deadline.
  * @throws EpoxyError noQuorum as soon as no quorum can be reached any more, notReady
@@ -251,9 +237,7 @@ async function whileQuorum<T>(
     // end the process.
     const state = await within(ctx.clock, Math.min(left, ctx.limits.syncEveryMs), reading);
     if (state !== null) return state;
-    // During a backoff, this server's own read index may never succeed.
-    if (ctx.isBackingOff()) throw new EpoxyError("notReady", BACKING_OFF);
-    assertQuorum(ctx);
+    assertPermits(ctx, "continueRead");
   } while (ctx.clock.monotonicMs() < deadlineMs);
   return null;
 }
@@ -269,7 +253,7 @@ async function readOptimistic(
   key: Key,
   throttle: Throttle,
 ): Promise<KeyState> {
-  assertVoter(ctx);
+  assertPermits(ctx, "queryVoters");
   const local = await throttle(() => readInTurn({ key }));
   cache.setPurgeDay((ctx.identity.members?.forgetting ?? NOTHING_PURGED).day);
   const remembered = cache.states.get(key);
@@ -285,7 +269,7 @@ async function readOptimistic(
   throttle.peerQueries?.set(name, query);
   const found = await query;
   // The peers may have replied that this replica was removed.
-  if (found === null) assertVoter(ctx);
+  if (found === null) assertPermits(ctx, "queryVoters");
   if (found === null || found.value === null) return local;
   // Not cached, because the lease may expire while this replica is partitioned.
   if (found.lease === undefined) cache.add(key, found);

@@ -9,22 +9,21 @@ import { instanceId, ownerOf, slotOf } from "../../protocol/ids.ts";
 import type { InstanceId, InstanceRecord, ReplicaId, Slot } from "../../protocol/types.ts";
 import { valueWeight } from "../../protocol/wire/weight.ts";
 import { busyMs } from "../core/batch-delay.ts";
-import { type Context, currentLink, respondedSince, suspected } from "../core/context.ts";
+import { type Context, respondedSince, suspected } from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
 import { beyondMs } from "../core/quorum-call.ts";
 import { readInstances } from "../core/read-instances.ts";
 import { healthyRoundTripMs, otherVoters, roundTripMs, slowQuorumMs } from "../core/round-trips.ts";
+import { permits } from "../core/status.ts";
 import { executeBlockedOn } from "../execution/execute.ts";
-import { lagBehind } from "../sync/catch-up.ts";
 import { type Fetcher, isCommittedHere } from "../sync/fetch.ts";
 import { within } from "../timers.ts";
-import { createHedgeGuard, type HedgeGuard, hasRecentQuorum } from "./hedge-guard.ts";
 import { recoveryMs, type Stuck } from "./recovery-schedule.ts";
 import { isTooLargeToRelay } from "./relay.ts";
 import type { Recovery } from "./sweep.ts";
 
 /** The two halves of a background loop. */
-export type Hedger = Pick<HedgeGuard, "timed"> & {
+export type Hedger = {
   /** Does no I/O unless an instance is late, or its owner is unreachable. */
   step(): Promise<void>;
   /** Resolves when the next step is due. It sets no timer while nothing is blocked. */
@@ -37,7 +36,6 @@ type Dependencies = {
 };
 
 type State = Dependencies & {
-  readonly guard: HedgeGuard;
   /** The owners whose instances are being fetched. */
   readonly fetching: Set<ReplicaId>;
   /**
@@ -54,14 +52,13 @@ export function createHedger(ctx: Context, parts: Dependencies): Hedger {
   const { clock, limits, stop } = ctx;
   const state: State = {
     ...parts,
-    guard: createHedgeGuard(ctx),
+
     fetching: new Set(),
     bypassedUntilMs: new Map(),
   };
   let wake = (): void => {};
   stop.signal.addEventListener("abort", () => wake());
   return {
-    timed: state.guard.timed,
     async step() {
       for (const [owner, ids] of blockers(ctx)) await hedgeOwner(ctx, state, owner, ids);
     },
@@ -80,7 +77,7 @@ export function createHedger(ctx: Context, parts: Dependencies): Hedger {
       const ms = Math.ceil(
         Math.min(longestMs, ...leftMs.map((left) => (left > 0 ? left : limits.hedgeEveryMs))),
       );
-      await state.guard.timed(() => clock.sleep(ms, stop.signal), ms);
+      await ctx.pauses.timed(() => clock.sleep(ms, stop.signal), ms);
     },
   };
 }
@@ -177,13 +174,6 @@ function isBypassed(ctx: Context, state: State, owner: ReplicaId): boolean {
   );
 }
 
-/** Step 75: a drain, a resync and a catch-up fetch and recover by their own rules. */
-function isUpToDate(ctx: Context): boolean {
-  if (ctx.identity.chain.at(-1) !== currentLink(ctx) || ctx.votingGuard.suspension() !== null)
-    return false;
-  return ctx.readiness.backlog() === 0 && lagBehind(ctx) <= ctx.limits.pageEntriesMax;
-}
-
 async function hedgeOwner(
   ctx: Context,
   state: State,
@@ -197,12 +187,12 @@ async function hedgeOwner(
     isTooLargeToRelay(state.recovery.schedule.stuck.get(id)?.bytes ?? 0);
   const late = ids.filter((id) => waitedMs(ctx, id) >= afterMs && (silent || !isLarge(id)));
   const bypassed = isBypassed(ctx, state, owner);
-  if ((late.length === 0 && !bypassed) || state.guard.isStalled() || !isUpToDate(ctx)) return;
+  if ((late.length === 0 && !bypassed) || !permits(ctx, "hedge")) return;
   // Step 76: under overload every instance is late, and hedges would only add work.
   if (!silent && ctx.clock.busyShare() >= ctx.limits.overloadFromShare) return;
   if (bypassed) void fetchAround(ctx, state, owner, ids);
 
-  const records = await state.guard.timed(() => readUndecided(ctx, late));
+  const records = await ctx.pauses.timed(() => readUndecided(ctx, late));
   const hedged = [...records].filter(
     ([id, record]) => graceMs(ctx, owner, record) <= waitedMs(ctx, id) - afterMs,
   );
@@ -262,10 +252,10 @@ async function readUndecided(
  */
 function recoverAll(
   ctx: Context,
-  { recovery, guard }: State,
+  { recovery }: State,
   records: readonly (readonly [InstanceId, InstanceRecord | null])[],
 ): boolean {
-  if (records.length === 0 || guard.isStalled() || !hasRecentQuorum(ctx)) return false;
+  if (records.length === 0 || !permits(ctx, "preemptOwner")) return false;
   const isNew = records.some(
     ([id, record]) => recovery.schedule.stuck.get(id)?.isLate !== true && !isPreempted(id, record),
   );

@@ -10,8 +10,8 @@ import { valueWeight } from "../../protocol/wire/weight.ts";
 import type { Context } from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
 import { timeFor } from "../core/quorum-call.ts";
+import { hasStatus } from "../core/status.ts";
 import type { MedianClock } from "../sync/median-clock.ts";
-import { isClosing } from "../write/refusals.ts";
 
 /**
  * A larger payload would delay the Recover behind it, and compete with the owner's own transfer.
@@ -44,7 +44,12 @@ export function createRelay(ctx: Context, medianClock: MedianClock): Relay {
     send({ id, epoch, phase, initPayload: payload, initDeps: deps }, voters) {
       const self = ctx.identity.replica?.self;
       if (phase !== "preaccepted" || payload === null || deps === null) return;
-      if (self === ownerOf(id) || isClosing(ctx) || isTooLargeToRelay(valueWeight(payload))) return;
+      if (
+        self === ownerOf(id) ||
+        hasStatus(ctx, "frozen") ||
+        isTooLargeToRelay(valueWeight(payload))
+      )
+        return;
       // No client waits any more. After a long partition, the write would replace the newer values
       // of the majority.
       if (medianClock.nowMs() - payload.seq > fixedLimits.timeoutMaxMs) return;

@@ -3,14 +3,15 @@
 import { frontierSlot } from "../../protocol/frontier.ts";
 import { instanceId, instanceName, ownerOf, slotOf } from "../../protocol/ids.ts";
 import type { Limits } from "../../protocol/limits.ts";
-import { thresholds } from "../../protocol/quorum.ts";
 import type { Frontier, InstanceId, ReplicaId, Slot } from "../../protocol/types.ts";
 import type { StuckInstance } from "../api.ts";
-import { allOpen, type Context, currentLink, suspected } from "../core/context.ts";
-import { isReceivingSnapshot } from "../core/identity-cache.ts";
+import { allOpen, type Context, requireIdentity, suspected } from "../core/context.ts";
+import { highestKnown } from "../core/lag.ts";
+import { quorumSeenMs } from "../core/reachable.ts";
 import { readInstances } from "../core/read-instances.ts";
+import { permits } from "../core/status.ts";
 import { execute, executeBlockedOn } from "../execution/execute.ts";
-import { highestKnown, isBacklogShrinking } from "../sync/catch-up.ts";
+import { isBacklogShrinking } from "../sync/catch-up.ts";
 import type { Fetcher } from "../sync/fetch.ts";
 import { createRecoverer, type Recoverer, type RecoveryKind } from "./recover.ts";
 import {
@@ -81,8 +82,7 @@ function openInstances(
   state: State,
 ): { readonly count: number; readonly oldestUndecidedMs: number } {
   const count = state.openCount;
-  if (ctx.identity.replica === null || isReceivingSnapshot(ctx.identity.replica))
-    return { count, oldestUndecidedMs: 0 };
+  if (!permits(ctx, "execute")) return { count, oldestUndecidedMs: 0 };
   const now = ctx.clock.monotonicMs();
   let oldest = 0;
   for (const [id, { firstSeenMs }] of state.schedule.stuck)
@@ -94,8 +94,8 @@ function openInstances(
  * One pass over all open instances: executes those that are ready, and recovers those that are due.
  */
 async function sweep(ctx: Context, state: State): Promise<void> {
-  const { replica } = ctx.identity;
-  if (replica === null || isReceivingSnapshot(replica) || skipsSweep(ctx, state)) return;
+  if (!permits(ctx, "execute") || skipsSweep(ctx, state)) return;
+  const replica = requireIdentity(ctx);
   // Reads the open instances of all owners, so that a long list of one owner does not hide what is
   // stuck at another.
   const unknown = (await allOpen(ctx)).filter((id) => !ctx.executed.has(id));
@@ -241,15 +241,9 @@ function largeBytes(stuck: Stuck | undefined, limits: Limits): number {
  * ago, so it must fetch those instead of recovering them.
  */
 function mayRecover(ctx: Context): boolean {
-  const voters = currentLink(ctx)?.voters ?? [];
-  const self = ctx.identity.replica?.self as ReplicaId;
-  if (ctx.votingGuard.suspension() !== null || !voters.includes(self)) return false;
-  const sinceMs = ctx.clock.monotonicMs() - ctx.limits.suspectMs;
-  const reporting = voters.filter(
-    (id) =>
-      id === self || (!suspected(ctx, id) && (ctx.health.get(id)?.syncMs ?? -Infinity) >= sinceMs),
-  );
-  return reporting.length >= thresholds(voters.length).slow;
+  if (!permits(ctx, "takeBallot")) return false;
+  const reportedMs = quorumSeenMs(ctx, ({ syncMs }, id) => (suspected(ctx, id) ? null : syncMs));
+  return reportedMs >= ctx.clock.monotonicMs() - ctx.limits.suspectMs;
 }
 
 /**

@@ -8,10 +8,9 @@ import { frontierWithin } from "../../protocol/frontier.ts";
 import type { PeerRequest } from "../../protocol/messages.ts";
 import type { Context } from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
-import { ownStatus } from "../core/identity.ts";
 import type { ProcessHeartbeats } from "../core/processes.ts";
+import { hasStatus, reportedStatus } from "../core/status.ts";
 import { refreshProgress } from "../execution/progress.ts";
-import { lagBehind } from "./catch-up.ts";
 import { createStarvationCheck } from "./starvation.ts";
 
 export type Backoff = {
@@ -75,7 +74,7 @@ export function createBackoff(
       .some(
         ({ name }) =>
           name.startsWith("server ") && name < ctx.processName && heartbeats.isConfirmed(name),
-      ) && ownStatus(ctx) === "active";
+      ) && reportedStatus(ctx) === "active";
 
   async function backOff(refusals: Refusals): Promise<void> {
     ctx.meter.count("epoxy_contention_backoffs_total");
@@ -142,7 +141,7 @@ async function awaitEnd(
 
     if (refusals.isVoteNeeded) return "a peer reaches no other server";
     if (!mayBackOff()) return "it is the first server now, or the replica no longer votes";
-    const hasBacklog = lagBehind(ctx) > limits.pageEntriesMax;
+    const hasBacklog = hasStatus(ctx, "lagging");
     const idleMsMax =
       limits.backoffIdleMs * (hasBacklog ? BACKLOG_IDLE_FACTOR : 1) +
       ROUND_TRIPS_PER_ADVANCE * (nowMs - readMs);

@@ -6,7 +6,7 @@
 import { linkOf } from "../../protocol/chain.ts";
 import { NO_DEPS } from "../../protocol/deps.ts";
 import { epochOfAbandoned } from "../../protocol/epoch-fence.ts";
-import { frontierSlot, maxFrontier, minFrontier } from "../../protocol/frontier.ts";
+import { frontierSlot, minFrontier } from "../../protocol/frontier.ts";
 import { instanceId, ownerOf, slotOf } from "../../protocol/ids.ts";
 import type { CommittedInstance, SlotRange } from "../../protocol/messages.ts";
 import { boundary } from "../../protocol/settled.ts";
@@ -14,8 +14,9 @@ import { boundsLog } from "../../protocol/truncation.ts";
 import type { Frontier, InstanceId, ReplicaId, Slot } from "../../protocol/types.ts";
 import { instanceWeight } from "../../protocol/wire/weight.ts";
 import { type Context, suspected } from "../core/context.ts";
-import { isReceivingSnapshot } from "../core/identity-cache.ts";
+import { countAbove } from "../core/lag.ts";
 import { readInstances, undecided } from "../core/read-instances.ts";
+import { hasStatus, permits } from "../core/status.ts";
 import { within } from "../timers.ts";
 import { commitPage, type Fetcher, isCommittedHere } from "./fetch.ts";
 
@@ -46,13 +47,7 @@ export async function committedIn(
  */
 export async function catchUp(ctx: Context, fetcher: Fetcher): Promise<void> {
   ctx.readiness.tick();
-  // Nothing that is fetched could be written to unverified storage.
-  if (
-    ctx.identity.replica === null ||
-    isReceivingSnapshot(ctx.identity.replica) ||
-    ctx.votingGuard.unverifiedStorage !== null
-  )
-    return;
+  if (!permits(ctx, "catchUp")) return;
   const walks = [...ctx.health.all].map(([peer, { previousSync }]) =>
     previousSync === null
       ? null
@@ -91,7 +86,7 @@ async function fetchUpTo(
   );
   // Stop once the peer is suspected. Each further page would take the full timeout, and other peers
   // have the same instances.
-  while (!ctx.stop.signal.aborted && !suspected(ctx, peer) && !ctx.isBackingOff()) {
+  while (!ctx.stop.signal.aborted && !suspected(ctx, peer) && permits(ctx, "maintainLog")) {
     for (const column of columns) followExecution(ctx, column, (id) => fetcher.isWanted(peer, id));
     const part = nextPart(columns, ctx.limits.pageEntriesMax);
     if (part.length === 0) return;
@@ -219,72 +214,5 @@ async function openAmong(
  * `before`.
  */
 export function isBacklogShrinking(ctx: Context, before: Frontier): boolean {
-  return (
-    lagBehind(ctx) > ctx.limits.pageEntriesMax && countAbove(before, ctx.executed.frontier()) > 0
-  );
-}
-
-/** How many instances this replica lacks that another replica has executed. */
-export function lagBehind(ctx: Context): number {
-  return Math.max(
-    0,
-    ...[...ctx.health.all.values()].map(({ sync }) =>
-      countAbove(ctx.progress.executed, sync?.executed ?? []),
-    ),
-  );
-}
-
-/**
- * How many instances a peer is behind this replica. For a peer that is receiving a snapshot or has
- * never synced, all retained ones.
- */
-export function lagOf(ctx: Context, peer: ReplicaId): number {
-  const { executed, globalFloor } = ctx.progress;
-  const sync = ctx.health.get(peer)?.sync ?? null;
-  // This process has just started, and knows nothing yet about an unreachable peer.
-  if (sync === null && globalFloor.length === 0) return 0;
-  return countAbove(maxFrontier([sync?.executed ?? [], globalFloor]), executed);
-}
-
-export function countAbove(low: Frontier, high: Frontier): number {
-  return high.reduce(
-    (sum, [column, slot]) => sum + Math.max(0, slot - frontierSlot(low, column)),
-    0,
-  );
-}
-
-export const BACKING_OFF =
-  "this server is backing off, because its transactions conflict with another server's: use another server";
-
-/**
- * Why clients should use another server: commands here would miss lost records, starve, or wait for
- * a large backlog. Null if they would not.
- */
-export function whyNotServing(ctx: Context): string | null {
-  if (ctx.votingGuard.loss !== null) return ctx.votingGuard.lossProblem();
-  if (ctx.isBackingOff()) return BACKING_OFF;
-  const lag = lagBehind(ctx);
-  if (lag > ctx.limits.lagMax) return lagProblem(lag);
-  const backlog = ctx.readiness.knownBacklog();
-  return backlog > ctx.limits.pageEntriesMax ? lagProblem(backlog) : null;
-}
-
-/** Why this process is not ready after an absence (PROPOSAL 71). Null once it has caught up. */
-export function catchingUp(ctx: Context): string | null {
-  const backlog = ctx.readiness.backlog();
-  if (backlog === null)
-    return "this datacenter was away and has yet to execute what it may have missed: use another one";
-  return backlog > 0 ? lagProblem(backlog) : null;
-}
-
-function lagProblem(instances: number): string {
-  return `this datacenter was away and has yet to execute ${instances} instances: use another one`;
-}
-
-/**
- * The highest slot of each column that any peer has executed. It shows which slots are missing
- * here.
- */
-export function highestKnown({ health }: Context): Frontier {
-  return maxFrontier([...health.all.values()].map(({ sync }) => sync?.executed ?? []));
+  return hasStatus(ctx, "lagging") && countAbove(before, ctx.executed.frontier()) > 0;
 }

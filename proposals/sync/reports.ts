@@ -2,12 +2,14 @@
  * Exchanges what heartbeats lack: the capacity of each voter's store, and the last known progress
  * of members that are unreachable now (TRUNCATION step 10).
  */
+
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { PeerReply } from "../../protocol/messages.ts";
 import type { MemberReport, ReplicaId } from "../../protocol/types.ts";
 import { decodeRecord, encodeRecord } from "../../protocol/wire/records.ts";
 import { type Context, replicationPeers, requireIdentity, suspected } from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
+import { permits } from "../core/status.ts";
 
 /**
  * The pseudo-position of SnapshotChanges that requests the reports. The reply's position is the
@@ -45,8 +47,7 @@ export function createReportExchange(ctx: Context): (isLogRetained: boolean) => 
       (isLogRetained && nowMs - state.storedMs >= ctx.limits.savePeersEveryMs);
     if (!isDue && state.received.size === 0) return;
     await loadReports(ctx);
-    // Nothing may be written to unverified storage.
-    if (ctx.votingGuard.unverifiedStorage !== null) return;
+    if (!permits(ctx, "writeStore")) return;
     await storeReports(ctx, state, isLogRetained);
     state.storedMs = nowMs;
   };

@@ -5,9 +5,9 @@
 
 import type { Context } from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
+import { hasStatus } from "../core/status.ts";
 import { refreshProgress } from "../execution/progress.ts";
 import type { Retrying } from "../ports.ts";
-import { whyNotServing } from "./catch-up.ts";
 
 /** The times are those since the transaction's first conflict. */
 type Observed = {
@@ -54,8 +54,9 @@ export function createStarvationCheck(ctx: Context, probeFromMs = -Infinity): ()
     // starve.
     if (isStoreSlow) return true;
     if (probe === "idle" && nowMs >= probeFromMs) void probeStore();
-    const starvedMs =
-      whyNotServing(ctx) === null || ctx.votingGuard.loss !== null ? limits.starvedAfterMs : 0;
+    // A server that refuses requests for its backlog anyway loses nothing by backing off at once.
+    const isRefusing = !hasStatus(ctx, "recordsLost") && hasStatus(ctx, "farBehind");
+    const starvedMs = isRefusing ? 0 : limits.starvedAfterMs;
     return (
       [...observed.values()].filter(({ lastConflictMs }) => lastConflictMs >= starvedMs).length >=
       limits.starvedMin

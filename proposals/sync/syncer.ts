@@ -3,7 +3,7 @@
  * of its sender.
  */
 
-import { linksAfter, PAGE_LINKS_MAX } from "../../protocol/chain.ts";
+import { isReceivingSnapshot, linksAfter, PAGE_LINKS_MAX } from "../../protocol/chain.ts";
 import { digestText } from "../../protocol/epoch-end.ts";
 import { frontierSlot, minFrontier } from "../../protocol/frontier.ts";
 import { instanceId, ownerOf } from "../../protocol/ids.ts";
@@ -12,9 +12,9 @@ import type { Frontier, ReplicaId, Slot } from "../../protocol/types.ts";
 import { fetchChain } from "../core/chain.ts";
 import { type Context, replicationPeers } from "../core/context.ts";
 import { REMOVED, UNKNOWN } from "../core/health.ts";
-import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { isLeftBehind } from "../core/reachable.ts";
 import { readInstances } from "../core/read-instances.ts";
+import { whyRefused } from "../core/status.ts";
 import { PeerRefused } from "../ports.ts";
 import { within } from "../timers.ts";
 import { type ClockOffsets, createClockOffsets } from "./clock-offsets.ts";
@@ -179,7 +179,7 @@ async function handleSync(
 ): Promise<PeerReply> {
   ctx.health.recordSync(from, request);
   const isStoreUnreachable = ctx.clock.monotonicMs() - ctx.identity.loadedMs > ctx.limits.suspectMs;
-  const refusal = isStoreUnreachable ? "the store cannot be reached" : ctx.votingGuard.suspension();
+  const refusal = isStoreUnreachable ? "the store cannot be reached" : whyRefused(ctx, "vote");
   return refusal === null
     ? { kind: "syncOk", ...syncState(ctx, state, from) }
     : { kind: "refused", code: "notReady", message: refusal };

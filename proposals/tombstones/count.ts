@@ -1,9 +1,10 @@
 /**
  * Counts tombstones, so that an operator can see what they cost. On Redis, it also counts the keys.
  */
+
 import type { TombstoneCount } from "../api.ts";
 import type { Context } from "../core/context.ts";
-import { isReceivingSnapshot } from "../core/identity-cache.ts";
+import { permits } from "../core/status.ts";
 import { scanTombstones } from "./scan.ts";
 import { redisTombstoneBytes } from "./size.ts";
 
@@ -35,7 +36,7 @@ export function createTombstoneCounter(ctx: Context): TombstoneCounter {
         dueMs = startMs;
         return;
       }
-      if (ctx.identity.replica === null || isReceivingSnapshot(ctx.identity.replica)) return;
+      if (!permits(ctx, "execute")) return;
       const indexed = (await ctx.store.tombstones?.count()) ?? null;
       latest = indexed ?? latest;
       // PostgreSQL counts its keys with a query.

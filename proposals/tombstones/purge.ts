@@ -1,4 +1,5 @@
 /** Purges tombstones, one purge day at a time (spec/TOMBSTONES.md steps 7 and 8). */
+
 import { timestampHour } from "../../protocol/conflict.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { purgesTombstones } from "../../protocol/format.ts";
@@ -9,7 +10,7 @@ import { NOTHING_PURGED } from "../../protocol/tombstones.ts";
 import type { Command, InstanceId, PurgeState, ReplicaId } from "../../protocol/types.ts";
 import type { Propose } from "../api.ts";
 import { type Context, currentLink, MEMBERS_KEY } from "../core/context.ts";
-import { quorumReachable } from "../core/reachable.ts";
+import { permits } from "../core/status.ts";
 import { agreedTime } from "../idempotency/clocks.ts";
 import { type ClosedHours, closableHour } from "../idempotency/closed-hours.ts";
 import type { Reader } from "../read/read.ts";
@@ -35,14 +36,7 @@ export function createPurgeStep(ctx: Context, parts: Dependencies): () => Promis
 async function purgeTombstones(ctx: Context, parts: Dependencies, begun: Begun): Promise<void> {
   const link = currentLink(ctx);
   const place = link?.voters.indexOf(ctx.identity.replica?.self as ReplicaId) ?? -1;
-  if (
-    link === null ||
-    !purgesTombstones(link) ||
-    place < 0 ||
-    ctx.votingGuard.suspension() !== null ||
-    !quorumReachable(ctx)
-  )
-    return;
+  if (link === null || !purgesTombstones(link) || !permits(ctx, "purgeTombstones")) return;
   const present = ctx.identity.members?.forgetting ?? NOTHING_PURGED;
   if (begun.day?.number === present.day && covers(ctx.progress.globalFloor, begun.day.instance)) {
     await purgeOld(ctx, parts, present);

@@ -1,17 +1,16 @@
 /** One proposal, from its commands to its results. The steps are those of spec/PROPOSAL.md. */
 
 import { assert, unreachable } from "../../protocol/assert.ts";
-import { isVoter } from "../../protocol/chain.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import { isTooLarge } from "../../protocol/results.ts";
 import type { Command, Entry } from "../../protocol/types.ts";
 import type { Propose, ProposeInput, ProposeResult } from "../api.ts";
-import { assertNoLoss, type Context, requireIdentity } from "../core/context.ts";
-import { noQuorum, quorumReachable, throwIfStoreFails } from "../core/reachable.ts";
+import { type Context } from "../core/context.ts";
+import { throwIfStoreFails } from "../core/reachable.ts";
+import { assertPermits } from "../core/status.ts";
 import { fingerprintOf } from "../idempotency/fingerprint.ts";
 import type { Timestamps } from "../idempotency/timestamps.ts";
-import { whyNotServing } from "../sync/catch-up.ts";
 import type { MedianClock } from "../sync/median-clock.ts";
 import { within } from "../timers.ts";
 import type { WriteBatcher } from "./batch.ts";
@@ -54,7 +53,7 @@ async function propose(
 ): Promise<ProposeResult> {
   const { batcher, leaseAdmission } = parts;
   try {
-    refuseEarly(ctx);
+    assertPermits(ctx, "propose");
   } catch (error) {
     if (error instanceof EpoxyError && error.code === "noQuorum") await throwIfStoreFails(ctx);
     throw error;
@@ -120,7 +119,7 @@ async function drive(
       case "executed": {
         // The outcome here may rest on a lost record, so the client must retry at another
         // datacenter (INTEGRITY 5).
-        assertNoLoss(ctx);
+        assertPermits(ctx, "readStore");
         const outcome = result.outcomes[place.index];
         assert(
           outcome !== undefined,
@@ -148,21 +147,6 @@ async function drive(
         unreachable(result);
     }
   }
-}
-
-function refuseEarly(ctx: Context): void {
-  const known = requireIdentity(ctx);
-  const suspension = ctx.votingGuard.suspension();
-  if (suspension !== null) throw new EpoxyError("notReady", suspension);
-  if (!isVoter(ctx.identity.chain, known.epoch, known.self)) {
-    throw new EpoxyError(
-      "notReady",
-      `replica ${known.self} does not vote (it is learning or was removed): use another datacenter`,
-    );
-  }
-  if (!quorumReachable(ctx)) throw noQuorum();
-  const lag = whyNotServing(ctx);
-  if (lag !== null) throw new EpoxyError("notReady", lag);
 }
 
 async function makeEntry(

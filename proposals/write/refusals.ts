@@ -2,25 +2,19 @@
  * The errors for a proposal without a result. Each says whether the request may still take effect
  * (spec/ERRORS.md).
  */
-import { linkOf } from "../../protocol/chain.ts";
+
 import { EpoxyError } from "../../protocol/errors.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import type { InstanceId } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
-import { quorumReachable } from "../core/reachable.ts";
-
-/** Whether the epoch of this replica is ending, so that no new instance may begin in it. */
-export function isClosing(ctx: Context): boolean {
-  const { replica, chain } = ctx.identity;
-  return replica !== null && (replica.frozen || linkOf(chain, replica.epoch + 1) !== null);
-}
+import { hasStatus } from "../core/status.ts";
 
 /** `heldBy`: the instance for which the request was held back, if it was. */
 export function nothingProposed(
   ctx: Context,
   { heldBy, ...options }: ErrorOptions & { heldBy?: InstanceId | null } = {},
 ): EpoxyError {
-  if (isClosing(ctx)) {
+  if (hasStatus(ctx, "frozen")) {
     return new EpoxyError(
       "reconfiguring",
       "the cluster is changing its voters and did not finish in time; nothing was proposed",
@@ -37,7 +31,7 @@ export function nothingProposed(
   }
   // Step 72a. A server whose store hangs sends no heartbeats either, so this cannot tell the two
   // apart.
-  if (options.cause === undefined && !quorumReachable(ctx))
+  if (options.cause === undefined && hasStatus(ctx, "noQuorum"))
     return new EpoxyError(
       "notReady",
       "too few datacenters responded, or this replica's store did not respond in time; nothing was proposed",

@@ -1,12 +1,13 @@
 /** Which proposals a full store still accepts (proposals/store/README.md, "A full store"). */
+
 import { unreachable } from "../../protocol/assert.ts";
 import { BARRIER_RENEWALS } from "../../protocol/leases.ts";
 import type { AcceptorRequest } from "../../protocol/messages.ts";
 import type { Command, Entry } from "../../protocol/types.ts";
 import { type Context, MEMBERS_KEY } from "../core/context.ts";
+import { lagBehind } from "../core/lag.ts";
+import { hasStatus } from "../core/status.ts";
 import type { SpacePriority } from "../ports.ts";
-import { lagBehind } from "../sync/catch-up.ts";
-import { isClosing } from "./refusals.ts";
 
 const ASCENDING: readonly SpacePriority[] = [
   "write",
@@ -26,7 +27,7 @@ export function priorityOfRequests(requests: readonly { readonly entry: Entry }[
  * of instances.
  */
 export function priorityOfMessage(ctx: Context, request: AcceptorRequest): SpacePriority {
-  if (isClosing(ctx) && request.epoch === ctx.identity.replica?.epoch) return "essential";
+  if (hasStatus(ctx, "frozen") && request.epoch === ctx.identity.replica?.epoch) return "essential";
   const value = "payload" in request ? request.payload : "value" in request ? request.value : "nop";
   if (value === "nop") return "replication";
   const commands = value.entries.flatMap((entry) => entry.commands);
@@ -42,7 +43,7 @@ export function priorityOfMessage(ctx: Context, request: AcceptorRequest): Space
  * (TRUNCATION step 8a).
  */
 export function priorityOfRecovery(ctx: Context): SpacePriority {
-  return isClosing(ctx) ? "essential" : "replication";
+  return hasStatus(ctx, "frozen") ? "essential" : "replication";
 }
 
 function changesMembers(command: Command): boolean {

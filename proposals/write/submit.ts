@@ -11,14 +11,14 @@ import type { Deps, Entry, InstanceId, Payload } from "../../protocol/types.ts";
 import { applyWrites, type Context } from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
 import { loadIdentity } from "../core/identity.ts";
-import { noQuorum, quorumReachable } from "../core/reachable.ts";
+import { errorOf, hasStatus, refusingStatus } from "../core/status.ts";
 import { touchedBy } from "../execution/touched.ts";
 import { StoreInDoubt, type Transaction } from "../ports.ts";
 import type { Backpressure } from "./backpressure.ts";
 import { type Contention, conflictsWith, groupByConflicts } from "./contention.ts";
 import type { Submitted } from "./lead.ts";
 import type { Predecessors } from "./predecessors.ts";
-import { isClosing, nothingProposed } from "./refusals.ts";
+import { nothingProposed } from "./refusals.ts";
 import type { Slots, UsableSlot } from "./slots.ts";
 import { priorityOfRequests } from "./space-priority.ts";
 
@@ -88,8 +88,9 @@ export async function submitBatch(
       ctx.clock.monotonicMs();
     if (left <= 0 || ctx.stop.signal.aborted)
       throw nothingProposed(ctx, { heldBy: requests[0]?.client.heldBy ?? null });
-    if (held === null && isClosing(ctx)) {
-      if (!quorumReachable(ctx)) throw noQuorum();
+    const status = refusingStatus(ctx, "beginInstance");
+    if (held === null && status === "frozen") {
+      if (hasStatus(ctx, "noQuorum")) throw errorOf(ctx, "noQuorum", "beginInstance");
       await ctx.clock.sleep(Math.min(20, left), ctx.stop.signal);
       // Another process of this replica may have activated the next epoch, which the next sync
       // would reveal only half a second later. If the store is unreachable, the loop retries.
@@ -98,7 +99,7 @@ export async function submitBatch(
     }
     // Step 72a: this replica's replies would name the instance, and block the others until they
     // have recovered it.
-    if (!quorumReachable(ctx)) {
+    if (status !== null && hasStatus(ctx, "noQuorum")) {
       await ctx.clock.sleep(Math.min(20, left), ctx.stop.signal);
       continue;
     }

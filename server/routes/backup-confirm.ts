@@ -2,13 +2,13 @@
  * `POST /v1/backup/confirm`. A server cannot know whether a backup that it has sent was saved, so
  * only confirmed ones count as good.
  */
+
 import type { FastifyInstance } from "fastify";
 import { Type } from "typebox";
 import { recordBackup } from "../backup/last-backup.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { asObject } from "../http/fields.ts";
 import { expected, parseQuery } from "../http/json.ts";
-import { assertActive } from "./active.ts";
 import { open } from "./schemas/primitives.ts";
 
 export function addBackupConfirmRoute(app: FastifyInstance, deps: AppDeps): void {
@@ -40,7 +40,7 @@ export function addBackupConfirmRoute(app: FastifyInstance, deps: AppDeps): void
       if (!(takenAtMs >= 0) || new Date(takenAtMs).toISOString() !== takenAt)
         throw expected("takenAt", "a time like 2026-01-31T03:00:00.000Z");
       if (stale !== false) throw expected("stale", "false, because a stale backup does not count");
-      assertActive(deps);
+      deps.replica.assertPermits("backUp");
       const own = deps.replica.report().clusterId;
       if (clusterId !== own) throw expected("clusterId", `the id of this cluster, ${own}`);
       return { lastBackupAt: new Date(await recordBackup(deps, takenAtMs)).toISOString() };

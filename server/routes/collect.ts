@@ -12,7 +12,6 @@ import type { AppDeps } from "../http/app-deps.ts";
 import { booleanOf, expected, parseQuery } from "../http/json.ts";
 import { jsonPayload, valueBytesOf } from "../http/large-json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
-import { assertNoLoss } from "./active.ts";
 import { LIST_MODES, listed } from "./lists.ts";
 import { cursorOf, keyOfCursor, prefixOf } from "./pages.ts";
 
@@ -43,7 +42,7 @@ export function addCollectRoute(app: FastifyInstance, deps: AppDeps, admission: 
         throw expected("query.read", "local, since query.entries is none");
       if (!/^[1-9]\d{0,8}$/.test(keysPerFolder))
         throw expected("query.keysPerFolder", "an integer from 1 to 999999999");
-      assertNoLoss(deps.replica.report());
+      deps.replica.assertPermits("readStore");
       const stream = streamName(deps);
       const input: CollectInput = {
         prefix: prefixOf(query.prefix),

@@ -20,7 +20,6 @@ import {
 } from "../http/json.ts";
 import { jsonPayload, valueBytesOf } from "../http/large-json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
-import { assertNoLoss } from "./active.ts";
 import { LIST_MODES } from "./lists.ts";
 import { costOf } from "./read-mode.ts";
 import { TimeoutHeaders } from "./schemas/headers.ts";
@@ -77,7 +76,7 @@ export function addHistoryRoute(app: FastifyInstance, deps: AppDeps, admission: 
     const isPreview = booleanOf(query.preview, "query.preview");
     const timeoutMs = timeoutOf(headers);
     const cursor = query.cursor || undefined;
-    assertNoLoss(deps.replica.report());
+    deps.replica.assertPermits("readStore");
     // A linearizable read waits until this datacenter has executed every acknowledged write of the
     // key.
     const read = () => deps.replica.read(key, mode, timeoutMs);

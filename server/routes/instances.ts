@@ -6,7 +6,6 @@ import type { InstanceId, InstanceRecord } from "../../protocol/types.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { expected, parseQuery } from "../http/json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
-import { assertActive } from "./active.ts";
 import { commandToJson } from "./commands.ts";
 import { InstanceParameter, InstanceResponse } from "./schemas/diagnostics.ts";
 import { TimeoutHeaders } from "./schemas/headers.ts";
@@ -56,7 +55,7 @@ export function addInstanceRoutes(app: FastifyInstance, deps: AppDeps): void {
 /** @throws EpoxyError badRequest, notReady, notFound */
 export async function instanceHere(deps: AppDeps, name: string): Promise<object> {
   const id = instanceIdOf(name);
-  assertActive(deps);
+  deps.replica.assertPermits("readMetadata");
   const record = await deps.replica.instance(id);
   if (record !== null) return instanceToJson(record);
   throw new EpoxyError(

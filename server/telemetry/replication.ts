@@ -6,6 +6,7 @@
 import type { PeerHealth, ReplicaReport } from "../../proposals/api.ts";
 import type { Clock, Logger, Store } from "../../proposals/ports.ts";
 import type { StopSignal } from "../../proposals/stop.ts";
+import { RECEIVING_SNAPSHOT } from "../../protocol/chain.ts";
 import { logAndReturn } from "./dropped-errors.ts";
 
 const EVERY_MS = 5_000;
@@ -112,7 +113,7 @@ export function trackReplication(
 }
 
 function receivesSnapshot({ status, epoch }: Pick<PeerHealth, "status" | "epoch">): boolean {
-  return status === "learning" && epoch === 0;
+  return status === "learning" && epoch === RECEIVING_SNAPSHOT;
 }
 
 /**

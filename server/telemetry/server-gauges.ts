@@ -2,9 +2,11 @@
  * The gauges that only servers have: a worker times no leases, serves no watchers and does not
  * measure the store.
  */
+
 import type { Registry } from "prom-client";
 import type { ReplicaReport } from "../../proposals/api.ts";
 import type { StoreUsage } from "../../proposals/store/database.ts";
+import { isReceivingSnapshot } from "../../protocol/chain.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import { addGauges } from "./gauge.ts";
@@ -123,7 +125,9 @@ function failuresTolerated(
   const votes = storeTakesWrites && (problems.length === 0 || !quorum);
   // A peer in epoch 0 is receiving a snapshot, and one that was left behind needs one. Both
   // respond, but do not vote.
-  const voting = peers.filter((peer) => peer.reachable && peer.epoch > 0 && !peer.isLeftBehind);
+  const voting = peers.filter(
+    (peer) => peer.reachable && !isReceivingSnapshot(peer) && !peer.isLeftBehind,
+  );
   const available = voters.filter((id) =>
     id === self ? votes : voting.some((peer) => peer.id === id),
   );

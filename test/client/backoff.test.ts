@@ -2,10 +2,11 @@
  * A TCP load balancer stops routing to a server that backs off (PROPOSAL 77), but leaves its
  * connections open.
  */
+
 import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import { test } from "node:test";
-import { BACKING_OFF } from "../../proposals/sync/catch-up.ts";
+import { BACKING_OFF } from "../../proposals/core/status.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";

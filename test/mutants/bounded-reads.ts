@@ -51,7 +51,7 @@ export const boundedReads: readonly Mutant[] = [
   planted(
     "a suspension that has ended is ignored",
     READER,
-    "votingGuard.suspensions !== barrier.suspensions || ",
+    "ctx.votingGuard.suspensions !== barrier.suspensions || ",
     "",
     "has already ended",
   ),

@@ -72,7 +72,7 @@ export const finishedWrites: readonly Mutant[] = [
   mutant("28a: the relay has the coordinator's deps", RELAY, "initDeps: deps }", "deps }", "T46"),
   mutant("28a: the owner is sent the relay", RELAY, " || to === ownerOf(id)", "", "T45"),
   mutant("28a: the owner relays", RELAY, "self === ownerOf(id) || ", "", "T45"),
-  mutant("28a: a frozen voter relays", RELAY, " || isClosing(ctx)", "", "T45"),
+  mutant("28a: a frozen voter relays", RELAY, ' || hasStatus(ctx, "frozen")', "", "T45"),
   mutant(
     "28a: a large payload is relayed",
     RELAY,

@@ -1,7 +1,7 @@
 import { type Mutant, mutant } from "./mutant.ts";
 
 const HEDGE = "proposals/recovery/hedge.ts";
-const GUARD = "proposals/recovery/hedge-guard.ts";
+const STATUS = "proposals/core/status.ts";
 const RECOVER = "proposals/recovery/recover.ts";
 
 /** spec/PROPOSAL.md steps 72 to 76: each mutant removes one guard of hedging. */
@@ -58,42 +58,42 @@ export const hedging: readonly Mutant[] = [
   mutant(
     "72a: an owner resubmits without a quorum",
     "proposals/write/submit.ts",
-    "if (!quorumReachable(ctx)) {",
+    'if (status !== null && hasStatus(ctx, "noQuorum")) {',
     "if (false) {",
     "proposals/hedge: an owner without a quorum",
   ),
   mutant(
     "75: a process hedges after its pause",
-    GUARD,
-    "nowMs < suspendedUntilMs || ",
+    "proposals/core/pauses.ts",
+    "nowMs < stalledUntilMs || ",
     "",
     "proposals/hedge: right after a pause",
   ),
   mutant(
     "75: a process hedges with a slow store",
     "proposals/loops.ts",
-    "hedger.timed(parts.advanceProgress, limits.mayWaitMs)",
+    "pauses.timed(parts.advanceProgress, limits.mayWaitMs)",
     "parts.advanceProgress()",
     "proposals/hedge: the writes of its store are slow",
   ),
   mutant(
     "75: a process hedges without a quorum",
-    HEDGE,
-    " || !hasRecentQuorum(ctx)",
+    STATUS,
+    ', "quorumOverdue"',
     "",
     "proposals/hedge: without recent replies",
   ),
   mutant(
     "75: a process hedges while it catches up",
-    HEDGE,
-    "ctx.readiness.backlog() === 0 && ",
-    "",
+    STATUS,
+    '"catchingUp", "lagging"',
+    '"lagging"',
     "proposals/hedge: catches up after a restart",
   ),
   mutant(
     "75: a process hedges while it lags",
-    HEDGE,
-    " && lagBehind(ctx) <= ctx.limits.pageEntriesMax",
+    STATUS,
+    ', "lagging"',
     "",
     "proposals/hedge: more than a page behind",
   ),

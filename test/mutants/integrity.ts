@@ -25,9 +25,9 @@ export const integrity: readonly Mutant[] = [
   ),
   mutant(
     "any loss ends voting",
-    "proposals/core/voting-guard.ts",
-    "guard.loss?.suspendsVoting === true",
-    "guard.loss !== null",
+    "proposals/core/status.ts",
+    "votingGuard.loss?.suspendsVoting === true",
+    "votingGuard.loss !== null",
     "proposals/lost-records: give an intact voter its quorum",
   ),
 ];

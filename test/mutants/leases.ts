@@ -33,7 +33,7 @@ export const leases: readonly Mutant[] = [
   mutant(
     "a voter counts the time in which no quorum is reachable",
     "proposals/leases/cluster-status.ts",
-    "quorumTimeMs(ctx, (id) => ctx.health.get(id)?.lastSeenMs)",
+    "quorumSeenMs(ctx)",
     "ctx.clock.monotonicMs()",
     "sim/leases.slow: H4",
   ),

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { quorumReachable } from "../../proposals/core/reachable.ts";
+import { hasStatus } from "../../proposals/core/status.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import { standaloneContext } from "../support/standalone-context.ts";
@@ -21,9 +21,9 @@ function oneOfThree() {
 
 test("no peer has responded since the start: nothing can be decided", () => {
   const { ctx, at } = oneOfThree();
-  assert.equal(quorumReachable(ctx), false);
+  assert.equal(hasStatus(ctx, "noQuorum"), true);
   at.ms += 60_000;
-  assert.equal(quorumReachable(ctx), false);
+  assert.equal(hasStatus(ctx, "noQuorum"), true);
 });
 
 test("a process pause does not make the peers look unreachable, whether a timer or a request comes first afterwards", () => {
@@ -33,11 +33,11 @@ test("a process pause does not make the peers look unreachable, whether a timer 
     pass(defaultLimits.quorumLostMs - 500);
     at.ms += 60_000;
     if (isTimerFirst) ctx.pauses.tick();
-    assert.equal(quorumReachable(ctx), true);
+    assert.equal(hasStatus(ctx, "noQuorum"), false);
     pass(defaultLimits.quorumLostMs);
-    assert.equal(quorumReachable(ctx), false, "they had their time to respond");
+    assert.equal(hasStatus(ctx, "noQuorum"), true, "they had their time to respond");
     markReachable(3);
-    assert.equal(quorumReachable(ctx), true);
+    assert.equal(hasStatus(ctx, "noQuorum"), false);
   }
 });
 
@@ -46,5 +46,5 @@ test("a process that had lost the quorum before its pause has not regained it", 
   markReachable(2);
   pass(defaultLimits.quorumLostMs + defaultLimits.leaseTimeMs);
   at.ms += 60_000;
-  assert.equal(quorumReachable(ctx), false);
+  assert.equal(hasStatus(ctx, "noQuorum"), true);
 });

@@ -43,7 +43,7 @@ test("61a: a value from another datacenter is evicted once the key is here", asy
   const ctx = {
     identity: known,
     store,
-    votingGuard: createVotingGuard(known, "Redis"),
+    votingGuard: createVotingGuard("Redis"),
     clock: virtualClock,
     limits: defaultLimits,
   } as unknown as Context;

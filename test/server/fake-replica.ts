@@ -7,6 +7,7 @@ import { pino } from "pino";
 import type { ProposeInput, Replica, ReplicaReport } from "../../proposals/api.ts";
 import { changeBytes } from "../../proposals/core/page-size.ts";
 import type { Meter } from "../../proposals/ports.ts";
+import { EpoxyError } from "../../protocol/errors.ts";
 import { defaultFormats } from "../../protocol/format.ts";
 import { instanceId } from "../../protocol/ids.ts";
 import { defaultLimits, fixedLimits } from "../../protocol/limits.ts";
@@ -138,6 +139,11 @@ export function fakeReplica(change: Partial<Replica> = {}): FakeReplica {
       >;
     },
     refusal: () => null,
+    assertPermits(activity) {
+      const { status, problems } = report();
+      if (activity !== "readStore" && status !== "active")
+        throw new EpoxyError("notReady", problems[0] ?? `this replica is ${status}`);
+    },
     isBackingOff: () => false,
     instance: async () => null,
     recover: missing,

@@ -7,6 +7,7 @@
  * gap, it reads the store. The cache evicts in insertion order, and is cleared after a failed read
  * or a pause, since a store that is rolled back reuses its positions.
  */
+
 import { setImmediate as othersTurn } from "node:timers/promises";
 import { changeBytes, sumOf } from "../../../proposals/core/page-size.ts";
 import { instanceName } from "../../../protocol/ids.ts";
@@ -16,7 +17,6 @@ import { streamName } from "../../changes/search.ts";
 import type { AppDeps } from "../../http/app-deps.ts";
 import { entryToJson, valueToJson } from "../../http/json.ts";
 import { unpooled } from "../../http/unpooled.ts";
-import { assertActive } from "../active.ts";
 
 /** The interval at which the store is polled for changes. Writes do not wait for it. */
 const POLL_MS = 50;
@@ -99,7 +99,7 @@ export function createRecentChanges(
       if (polls > 0 || position === newest) await clock.sleep(POLL_MS);
       // A replica that was removed or is resyncing executes nothing. Its watchers must move to
       // another datacenter.
-      assertActive(deps);
+      deps.replica.assertPermits("watch");
       const found = await withPermit(() => page(position));
       if (found === null || found.length > 0) return found;
     }

@@ -1,0 +1,394 @@
+/**
+ * The status of a replica, as this process sees it, and what each status permits.
+ *
+ * `STATUSES` defines each status and its error. Faults are independent, so a process can be in
+ * several statuses at once. A healthy voter is in none, and may do everything. `REFUSED_IN` lists,
+ * for each activity, the statuses that forbid it. The first of them that holds gives the error.
+ *
+ * Another process of the replica may have stored a newer role or epoch. Wherever safety depends on
+ * these, the transaction or the read checks them again (protocol/epoch-fence.ts, read/local.ts).
+ */
+
+import {
+  founderCount,
+  isForming,
+  isReceivingSnapshot,
+  isVoter,
+  linkOf,
+  statusOf,
+} from "../../protocol/chain.ts";
+import { EpoxyError } from "../../protocol/errors.ts";
+import type { ReplicaStatus } from "../../protocol/messages.ts";
+import type { Context } from "./context.ts";
+import { JOINING } from "./context.ts";
+import { lagBehind } from "./lag.ts";
+import { hasRecentQuorum, quorumProblem } from "./reachable.ts";
+import { slowQuorumMs } from "./round-trips.ts";
+
+type Definition = {
+  readonly holds: (ctx: Context) => boolean;
+  /** The cause and the remedy. A status without a message delays work, but fails no request. */
+  readonly message?: (ctx: Context, activity: Activity) => string | null;
+};
+
+export const BACKING_OFF =
+  "this server is backing off, because its transactions conflict with another server's: use another server";
+
+export type Status =
+  | "joining"
+  | "receivingSnapshot"
+  | "learner"
+  | "leaving"
+  | "removed"
+  | "forming"
+  | "frozen"
+  | "draining"
+  | "storeUnsafe"
+  | "corrupt"
+  | "storageUnverified"
+  | "recordsLost"
+  | "votesLost"
+  | "noQuorum"
+  | "quorumUnconfirmed"
+  | "quorumOverdue"
+  | "backingOff"
+  | "farBehind"
+  | "catchingUp"
+  | "lagging"
+  | "stalled";
+
+export const STATUSES: Readonly<Record<Status, Definition>> = {
+  // Membership (spec/RECONFIGURE.md).
+
+  /** The store has no identity: it is new, or was emptied. */
+  joining: { holds: (ctx) => roleOf(ctx) === "joining", message: notVoterMessage },
+  /** The replica has an id, but only a part of the data. It is being added, or it resyncs. */
+  receivingSnapshot: {
+    holds: (ctx) => roleOf(ctx) === "receivingSnapshot",
+    message: notVoterMessage,
+  },
+  /** The replica has all data, but is no voter of its active epoch. */
+  learner: { holds: (ctx) => roleOf(ctx) === "learner", message: notVoterMessage },
+  /** The replica is a voter of its active epoch, but not of the newest one. */
+  leaving: { holds: isLeaving, message: notVoterMessage },
+  /**
+   * A peer has replied that this replica was removed, which it may have missed (RECONFIGURE 16).
+   */
+  removed: {
+    holds: ({ identity }) => identity.removed,
+    message: (ctx, activity) =>
+      activity === "beReady"
+        ? notVoterMessage(ctx, activity)
+        : "this replica was removed from the cluster; its id is never used again",
+  },
+  /** Not all founding members vote yet, so a write would have too few copies (RECONFIGURE 0c). */
+  forming: {
+    holds: ({ identity }) => isForming(identity.chain),
+    message: ({ identity }) =>
+      `the cluster is being formed, and serves once ${founderCount(identity.chain)} datacenters vote: \`epoxy members\` shows the progress`,
+  },
+  /** The active epoch is ending. A replica that missed the freeze learns it from the next link. */
+  frozen: { holds: (ctx) => ctx.identity.replica?.frozen === true || hasNextEpoch(ctx) },
+  /** The next epoch is decided, and the replica executes the rest of its active one. */
+  draining: { holds: hasNextEpoch },
+
+  // The store. voting-guard.ts records these faults, with their messages.
+
+  /** The database is configured so that it could lose an acknowledged write. */
+  storeUnsafe: {
+    holds: ({ votingGuard }) => votingGuard.unsafeStore !== null,
+    message: ({ votingGuard }) => votingGuard.unsafeStore,
+  },
+  /** A record has failed its checksum, and is not repaired yet: "damaged record(s)". */
+  corrupt: {
+    holds: ({ votingGuard }) => votingGuard.corruptRecords.size > 0,
+    message: ({ votingGuard }) => votingGuard.corruption(),
+  },
+  /**
+   * The process or its database "has just started", and the voters have not confirmed that the
+   * store was not rolled back, or have shown that it was (spec/decisions/0019).
+   */
+  storageUnverified: {
+    holds: ({ votingGuard }) => votingGuard.unverifiedStorage !== null,
+    message: ({ votingGuard }) => votingGuard.unverifiedStorage,
+  },
+  /** The store "has lost records", so a read could miss an acknowledged write (INTEGRITY 5). */
+  recordsLost: {
+    holds: ({ votingGuard }) => votingGuard.loss !== null,
+    message: ({ votingGuard }) => votingGuard.lossProblem(),
+  },
+  /** The lost records include an instance or the members, so a vote could break a promise. */
+  votesLost: {
+    holds: ({ votingGuard }) => votingGuard.loss?.suspendsVoting === true,
+    message: ({ votingGuard }) => votingGuard.lossProblem(),
+  },
+
+  // The quorum, from the most lenient test to the strictest.
+
+  /** No quorum has responded for `quorumLostMs`, and no pause of this process explains that. */
+  noQuorum: { holds: hasLostQuorum, message: noQuorumMessage },
+  /** No quorum has responded for `quorumLostMs`, for whatever reason. */
+  quorumUnconfirmed: { holds: (ctx) => !hasRecentQuorum(ctx, ctx.limits.quorumLostMs) },
+  /** A quorum's replies to the last heartbeat are overdue. */
+  quorumOverdue: {
+    holds: (ctx) => !hasRecentQuorum(ctx, ctx.limits.syncEveryMs + slowQuorumMs(ctx)),
+  },
+
+  // The progress of this process.
+
+  /** Its transactions conflict with another server's, so it yields the store (PROPOSAL 77). */
+  backingOff: { holds: (ctx) => ctx.isBackingOff(), message: () => BACKING_OFF },
+  /** Its backlog is so long that a client is better served by another datacenter. */
+  farBehind: {
+    holds: (ctx) => longBacklog(ctx) > 0,
+    message: (ctx) => backlogMessage(longBacklog(ctx)),
+  },
+  /** It was down, paused or partitioned, and has yet to execute what it missed (PROPOSAL 71). */
+  catchingUp: {
+    holds: (ctx) => ctx.readiness.backlog() !== 0,
+    message: (ctx) => backlogMessage(ctx.readiness.backlog()),
+  },
+  /** A peer is more than a page of instances ahead of it. */
+  lagging: { holds: (ctx) => lagBehind(ctx) > ctx.limits.pageEntriesMax },
+  /** One of its timers or store operations is overdue, or just was. */
+  stalled: { holds: (ctx) => ctx.pauses.isStalled() },
+};
+
+const NO_DATA = ["joining", "receivingSnapshot"] as const;
+/** The statuses in which `reportedStatus` is not "active". */
+export const NOT_ACTIVE = ["removed", ...NO_DATA, "learner", "leaving"] as const;
+/** The replica may have lost a vote, may lose the next one, or has no right to cast it. */
+const SUSPENDED = ["removed", "storeUnsafe", "corrupt", "storageUnverified", "votesLost"] as const;
+/** A ballot or a read index needs this replica's own vote in its active epoch. */
+const NO_OWN_VOTE = ["joining", ...SUSPENDED, "receivingSnapshot", "learner"] as const;
+/** The replica votes, but a command would miss lost records, starve, or wait for a backlog. */
+const NOT_SERVING = ["recordsLost", "backingOff", "farBehind"] as const;
+
+export const REFUSED_IN = {
+  // Requests of clients. The error is 503 noQuorum in the status of that name, else 503 notReady.
+
+  /**
+   * Every read, list, write and lease request passes this check first, and then that of its kind. A
+   * local read needs only a complete snapshot besides. Membership changes bypass the check, since
+   * they form the cluster.
+   */
+  serveClients: ["forming", "recordsLost"],
+  /** Writes, transactions and lease commands. A short backlog only delays them. */
+  propose: [...NO_OWN_VOTE, "noQuorum", ...NOT_SERVING],
+  /**
+   * An admitted write waits while this is refused, since a freeze is short. At its timeout it fails
+   * with 503 reconfiguring, or with notReady if only the quorum is missing. It fails at once with
+   * noQuorum if both hold.
+   */
+  beginInstance: ["frozen", "noQuorum"],
+  /**
+   * Linearizable reads and lists, and read barriers. They add no instance, so a freeze is no bar.
+   */
+  readLinearizable: [...NO_OWN_VOTE, ...NOT_SERVING, "noQuorum"],
+  /** A linearizable read that is already waiting fails early, since it may never get its index. */
+  continueRead: ["backingOff", "noQuorum"],
+  /** A bounded read that is refused here, or has no recent barrier, runs as a linearizable one. */
+  readBounded: SUSPENDED,
+  /** An optimistic read, and each query for a read index, counts this replica among the voters. */
+  queryVoters: ["removed", ...NO_DATA, "learner"],
+  /**
+   * Whatever returns stored data checks this, also afterwards: the read may have found the loss.
+   */
+  readStore: ["recordsLost"],
+  /** A watch reads the local change stream, so it needs no quorum. */
+  watch: ["recordsLost", ...NOT_ACTIVE, "forming"],
+  /** The lookup of an instance, or of the base of fencing tokens. */
+  readMetadata: ["recordsLost", ...NOT_ACTIVE, "forming"],
+  /** A backup also needs `readLinearizable`, unless it is stale. */
+  backUp: ["recordsLost", ...NOT_ACTIVE, "forming"],
+  /** An incomplete backup saves what is left after a loss. */
+  backUpIncomplete: [...NOT_ACTIVE, "forming"],
+  /** An operator's request to recover an instance, which may be what the backlog waits for. */
+  recoverOnRequest: [...NO_OWN_VOTE, "noQuorum"],
+  /**
+   * `/readyz` and the reports. It is stricter than `propose`, so that a load balancer prefers a
+   * replica without any backlog, and a rolling restart waits for it.
+   */
+  beReady: [
+    "recordsLost",
+    ...NOT_ACTIVE,
+    "storeUnsafe",
+    "corrupt",
+    "storageUnverified",
+    "noQuorum",
+    "backingOff",
+    "farBehind",
+    "forming",
+    "catchingUp",
+  ],
+
+  // Requests of peers. Commits and fetches are no votes, and do not ask this table.
+
+  /**
+   * Votes, read indexes and heartbeats. The transaction checks the role, for the request's epoch. A
+   * replica that has lost only values still votes, or an intact voter could lose its quorum. A
+   * server that is `backingOff` refuses votes and Commits too, until a peer proves to need it
+   * (sync/backoff.ts).
+   */
+  vote: SUSPENDED,
+  /** The pages of a snapshot also need `readStore`. */
+  serveSnapshot: NO_DATA,
+  /** A store that may have been rolled back would show differences that are no loss. */
+  serveComparison: ["storageUnverified"],
+
+  // Background work.
+
+  /** Execution, and the steps that follow its progress. Decided instances need no vote. */
+  execute: NO_DATA,
+  /** A write would raise the counter by which the voters recognize a rollback of the store. */
+  writeStore: ["storageUnverified"],
+  /** Fetching missed instances. They must be written to the store, but need no vote. */
+  catchUp: [...NO_DATA, "storageUnverified"],
+  /** The steps that write often, and would abort the transactions of the other server. */
+  maintainLog: ["backingOff"],
+  /** Recovering an instance or closing an epoch. A backlog or a freeze may be waiting for that. */
+  takeBallot: NO_OWN_VOTE,
+  /**
+   * To a process with a fault of its own, every owner looks late. A drain, a resync and a catch-up
+   * fetch and recover by their own rules (PROPOSAL 75).
+   */
+  hedge: ["stalled", ...NO_DATA, "draining", ...SUSPENDED, "catchingUp", "lagging"],
+  /** A hedge's ballot stalls a healthy owner, unless a quorum completes the recovery at once. */
+  preemptOwner: ["stalled", "quorumOverdue"],
+  /**
+   * Time counts against a lease only while its holder could renew it, and this process would see
+   * the renewal. So a freeze stops the count, and a pause excuses nothing (spec/LEASES.md).
+   */
+  expireLeases: [...NO_OWN_VOTE, "frozen", "quorumUnconfirmed", ...NOT_SERVING],
+  /** Closing the buckets of idempotency keys. A learner only reads which ones are closed. */
+  closeBuckets: [...NO_DATA, ...SUSPENDED],
+  /** A purge begins with a scan, which is wasted without a quorum. */
+  purgeTombstones: [...NO_OWN_VOTE, "noQuorum"],
+  /** After a loss the index can have a name twice, and moving it would make the count wrong. */
+  compactIndex: ["storageUnverified", "recordsLost"],
+  /** The background comparison goes on with a damaged store, since it finds the damage. */
+  compareRecords: [...NO_DATA, "removed", "storageUnverified"],
+} as const satisfies Record<string, readonly Status[]>;
+
+export type Activity = keyof typeof REFUSED_IN;
+
+export function hasStatus(ctx: Context, status: Status): boolean {
+  return STATUSES[status].holds(ctx);
+}
+
+/** The first status that forbids the activity. Null if it is permitted. */
+export function refusingStatus(ctx: Context, activity: Activity): Status | null {
+  for (const status of REFUSED_IN[activity]) if (hasStatus(ctx, status)) return status;
+  return null;
+}
+
+export function permits(ctx: Context, activity: Activity): boolean {
+  return refusingStatus(ctx, activity) === null;
+}
+
+/** The message of the error. Null if the activity is permitted. */
+export function whyRefused(ctx: Context, activity: Activity): string | null {
+  const status = refusingStatus(ctx, activity);
+  return status === null ? null : messageOf(ctx, status, activity);
+}
+
+/** @throws EpoxyError noQuorum, notReady */
+export function assertPermits(ctx: Context, activity: Activity): void {
+  const status = refusingStatus(ctx, activity);
+  if (status !== null) throw errorOf(ctx, status, activity);
+}
+
+export function errorOf(ctx: Context, status: Status, activity: Activity): EpoxyError {
+  return new EpoxyError(
+    status === "noQuorum" ? "noQuorum" : "notReady",
+    messageOf(ctx, status, activity),
+  );
+}
+
+export function messageOf(ctx: Context, status: Status, activity: Activity): string {
+  return STATUSES[status].message?.(ctx, activity) ?? `this replica has the status ${status}`;
+}
+
+/** A replica has exactly one role in its active epoch. */
+export type Role = "joining" | "receivingSnapshot" | "learner" | "voter";
+
+export function roleOf({ identity: { replica, chain } }: Context): Role {
+  if (replica === null) return "joining";
+  if (isReceivingSnapshot(replica)) return "receivingSnapshot";
+  return isVoter(chain, replica.epoch, replica.self) ? "voter" : "learner";
+}
+
+/** The `status` field of the API and of peer messages, which describes only the membership. */
+export function reportedStatus({ identity }: Context): ReplicaStatus {
+  return identity.removed
+    ? "removed"
+    : statusOf(identity.replica, identity.chain, identity.members);
+}
+
+function isLeaving(ctx: Context): boolean {
+  const { replica, chain, members } = ctx.identity;
+  return roleOf(ctx) === "voter" && statusOf(replica, chain, members) !== "active";
+}
+
+function hasNextEpoch({ identity: { replica, chain } }: Context): boolean {
+  return replica !== null && linkOf(chain, replica.epoch + 1) !== null;
+}
+
+/** A paused process receives nothing, so the peers get their full time to respond after a pause. */
+function hasLostQuorum(ctx: Context): boolean {
+  const { pauses, limits } = ctx;
+  const nowMs = pauses.tick();
+  if (hasRecentQuorum(ctx, limits.quorumLostMs, nowMs)) return false;
+  return (
+    nowMs - pauses.toMs >= limits.quorumLostMs ||
+    !hasRecentQuorum(ctx, limits.quorumLostMs, pauses.fromMs)
+  );
+}
+
+/** The backlog if it is too long, and otherwise 0. Load causes a lag too, so that may be longer. */
+function longBacklog(ctx: Context): number {
+  const lag = lagBehind(ctx);
+  if (lag > ctx.limits.lagMax) return lag;
+  const missed = ctx.readiness.knownBacklog();
+  return missed > ctx.limits.pageEntriesMax ? missed : 0;
+}
+
+function backlogMessage(instances: number | null): string {
+  const what = instances === null ? "what it may have missed" : `${instances} instances`;
+  return `this datacenter was away and has yet to execute ${what}: use another one`;
+}
+
+function noQuorumMessage(ctx: Context, activity: Activity): string {
+  switch (activity) {
+    case "beReady":
+      return quorumProblem(ctx);
+    case "readLinearizable":
+    case "continueRead":
+      return "too few datacenters can be reached for a linearizable read; local reads still work";
+    default:
+      return "too few datacenters can be reached to decide anything; nothing was proposed";
+  }
+}
+
+function notVoterMessage(ctx: Context, activity: Activity): string {
+  const { replica } = ctx.identity;
+  if (activity === "serveSnapshot")
+    return "this replica cannot serve a snapshot: its own snapshot transfer is not complete";
+  if (replica === null) return JOINING;
+  const cause = `replica ${replica.self} does not vote (it is learning or was removed)`;
+  switch (activity) {
+    case "propose":
+    case "recoverOnRequest":
+      return `${cause}: use another datacenter`;
+    case "readLinearizable":
+    case "queryVoters":
+      return `${cause}: it serves local reads only`;
+    case "takeBallot":
+      return `this replica does not vote in epoch ${replica.epoch}`;
+    default:
+      if (reportedStatus(ctx) === "removed") return "this replica was removed from the cluster";
+      return ctx.isResyncing()
+        ? "this replica is learning: it has discarded its data, and serves again once it has resynced from a snapshot"
+        : "this replica is learning: it does not vote yet";
+  }
+}
