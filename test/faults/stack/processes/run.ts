@@ -2,6 +2,7 @@
  * One run of the whole-stack campaign on real processes. The seed repeats its choices, but not the
  * timing of the processes.
  */
+import { loadavg } from "node:os";
 import { createRng } from "../../../../sim/random.ts";
 import type { TortureCluster } from "../../torture/cluster.ts";
 import { wrongInLogs } from "../../torture/logs.ts";
@@ -41,9 +42,22 @@ export async function runOnProcesses(
   };
   await runCampaign(stack, rng.fork("campaign"), { ...plan, ...fixed })
     .then(() => checkStores(cluster, stack))
-    .catch((error) => violations.push(error.stack ?? `${error}`));
+    .catch(async (error) =>
+      violations.push(`${error.stack ?? error}\n${await describeServers(cluster)}`),
+    );
   const crashes = cluster.died
     .slice(diedBefore)
     .map(({ name, how, tail }) => `${name} crashed (${how}): ${tail.slice(-1_500)}`);
   return [...violations, ...crashes, ...wrongInLogs(cluster)];
+}
+
+/** A run cannot be replayed, so its failure must show whether a server or the machine was stuck. */
+async function describeServers(cluster: TortureCluster): Promise<string> {
+  const lines = cluster.datacenters.flatMap((datacenter) =>
+    cluster.apis(datacenter).map(async (api, server) => {
+      const readiness = await api.request("GET", "/readyz").then(({ text }) => text, String);
+      return `dc-${datacenter}, server ${server + 1}: ${readiness}`;
+    }),
+  );
+  return [`load average: ${loadavg()[0]}`, ...(await Promise.all(lines))].join("\n");
 }
