@@ -26,7 +26,7 @@ type Reason = { readonly code: ProblemCode; readonly hiddenBy?: readonly Status[
 const NOT_VOTER: Reason = { code: "notVoter", hiddenBy: NOT_ACTIVE };
 
 /** How `/readyz` reports each status in which a replica is not ready. */
-export const REASONS: Readonly<Record<Unready, Reason>> = {
+const REASONS: Readonly<Record<Unready, Reason>> = {
   recordsLost: { code: "recordsLost" },
   removed: NOT_VOTER,
   joining: NOT_VOTER,

@@ -99,8 +99,8 @@ export const hedging: readonly Mutant[] = [
   ),
   mutant(
     "75: a process hedges during a drain",
-    HEDGE,
-    "ctx.identity.chain.at(-1) !== currentLink(ctx) || ",
+    STATUS,
+    '"draining", ',
     "",
     "proposals/hedge: while it drains an epoch",
   ),

@@ -1,0 +1,131 @@
+/** Puts a replica into each status, and compares what it permits with ARCHITECTURE.md. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { hasStatus, permits, STATUSES } from "../../proposals/core/status.ts";
+import { loopsOf } from "../../proposals/loops.ts";
+import { report } from "../../proposals/report.ts";
+import { setPeer, standaloneContext } from "../support/standalone-context.ts";
+
+const page = readFileSync(new URL("../../ARCHITECTURE.md", import.meta.url), "utf8");
+
+function rowsUnder(heading: string): string[][] {
+  const [section] = page.split(`\n## ${heading}\n`)[1].split("\n## ");
+  const lines = section.split("\n").filter((line) => line.startsWith("| `"));
+  return lines.map((line) => line.replaceAll("`", "").slice(2, -2).split(" | "));
+}
+
+const linkOf = (epoch, voters) => ({ epoch, voters, members: { members: [], removed: [] } });
+
+/** Replica 1 of three voters, which has just had a heartbeat from replica 2. */
+function healthyVoter() {
+  const { ctx, parts, at } = standaloneContext();
+  ctx.identity.replica = { self: 1, epoch: 1, frozen: false };
+  ctx.identity.chain = [linkOf(1, [1, 2, 3])];
+  ctx.votingGuard.setUnverifiedStorage(null);
+  const heartbeat = (executed = 0, from = 2) => {
+    setPeer(ctx, from, { lastSeenMs: at.ms, epoch: 1, sync: { executed: [[2, executed]] } });
+    ctx.readiness.recordSync(from, at.ms);
+  };
+  const run = (ms) => {
+    for (const endMs = at.ms + ms; at.ms < endMs; at.ms += 250) ctx.pauses.tick();
+  };
+  heartbeat();
+  return { ctx, parts, at, heartbeat, run };
+}
+
+const CAUSES = {
+  joining: ({ ctx }) => ctx.identity.update(null, []),
+  receivingSnapshot: ({ ctx }) => Object.assign(ctx.identity.replica, { epoch: 0 }),
+  learner({ ctx, heartbeat }) {
+    ctx.identity.chain = [linkOf(1, [2, 3])];
+    heartbeat(0, 3);
+  },
+  leaving: ({ ctx }) => ctx.identity.chain.push(linkOf(2, [2, 3])),
+  removed: ({ ctx }) => ctx.identity.markRemoved(),
+  forming: ({ ctx }) =>
+    ctx.identity.chain[0].members.members.push(...[1, 2, 3, 4].map((id) => ({ id }))),
+  frozen: ({ ctx }) => Object.assign(ctx.identity.replica, { frozen: true }),
+  draining: ({ ctx }) => ctx.identity.chain.push(linkOf(2, [1, 2])),
+  storeUnsafe: ({ ctx }) => ctx.votingGuard.setUnsafeStore("appendonly is off"),
+  corrupt: ({ ctx }) => ctx.votingGuard.markCorrupt("v:a", null),
+  storageUnverified: ({ ctx }) => ctx.votingGuard.setUnverifiedStorage("restarted"),
+  recordsLost: ({ ctx }) => ctx.votingGuard.setLoss({ suspendsVoting: false, names: [] }),
+  votesLost: ({ ctx }) => ctx.votingGuard.setLoss({ suspendsVoting: true, names: [] }),
+  noQuorum: ({ run }) => run(3_250),
+  quorumUnconfirmed: ({ at }) => Object.assign(at, { ms: at.ms + 3_250 }),
+  quorumOverdue: ({ run }) => run(750),
+  backingOff: ({ ctx }) => Object.assign(ctx, { isBackingOff: () => true }),
+  farBehind: ({ heartbeat }) => heartbeat(10_001),
+  catchingUp({ run, heartbeat }) {
+    run(3_250);
+    heartbeat(500);
+  },
+  lagging: ({ heartbeat }) => heartbeat(501),
+  stalled({ ctx, run }) {
+    void ctx.pauses.timed(() => new Promise(() => {}));
+    run(250);
+  },
+};
+
+function cellsOf({ ctx, parts }): string[] {
+  const cell = (...activities) => (activities.every((each) => permits(ctx, each)) ? "yes" : "no");
+  const write = cell("serveClients", "propose");
+  return [
+    write === "yes" && !permits(ctx, "beginInstance") ? "waits" : write,
+    cell("serveClients", "readLinearizable"),
+    cell("serveClients", "readStore"),
+    cell("watch"),
+    cell("vote"),
+    cell("maintainLog", "takeBallot"),
+    cell("maintainLog", "hedge"),
+    cell("expireLeases"),
+    report(parts).problemCodes.join() || "ready",
+  ];
+}
+
+const rows = rowsUnder("The status of a replica");
+
+test("the table has every status, and a healthy voter has none", () => {
+  const statuses = Object.keys(STATUSES);
+  assert.deepEqual(
+    rows.map(([status]) => status),
+    statuses,
+  );
+  const { ctx } = healthyVoter();
+  assert.deepEqual(
+    statuses.filter((status) => hasStatus(ctx, status)),
+    [],
+  );
+});
+
+for (const [status, , ...cells] of rows) {
+  test(`${status} permits what the table says`, () => {
+    const voter = healthyVoter();
+    CAUSES[status](voter);
+    assert.ok(hasStatus(voter.ctx, status));
+    // The first footnote marks what passes here, and is refused by a check in the store.
+    const expected = cells.map((cell) => (cell === "no¹" ? "yes" : cell.replace(/\W$/, "")));
+    assert.deepEqual(cellsOf(voter), expected);
+  });
+}
+
+test("a peer that receives a snapshot completes no quorum, although it responds", () => {
+  const { ctx } = healthyVoter();
+  setPeer(ctx, 2, { epoch: 0 });
+  for (const activity of ["propose", "expireLeases", "preemptOwner"])
+    assert.equal(permits(ctx, activity), false, activity);
+});
+
+test("the table of loops has every loop with its interval", () => {
+  const loops = loopsOf(standaloneContext().parts, null, 30_000);
+  const documented = rowsUnder("Background loops");
+  assert.deepEqual(
+    documented.map(([name]) => name),
+    loops.map(({ name }) => name),
+  );
+  for (const [index, { name, every }] of loops.entries()) {
+    if (typeof every !== "number") continue;
+    assert.equal(documented[index][1], every < 1_000 ? `${every} ms` : `${every / 1_000} s`, name);
+  }
+});
