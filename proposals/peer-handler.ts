@@ -367,7 +367,7 @@ export async function handleAcceptor(
   return reply;
 }
 
-/** PROPOSAL 25b: with its payload, a short Commit is a Commit like any other. */
+/** With its payload, a short Commit is a Commit like any other (PROPOSAL 25b). */
 async function handleShortCommit(ctx: Context, request: ShortCommit): Promise<PeerReply> {
   const { epoch, id, deps } = request;
   const value = await payloadOf(ctx, request);
@@ -376,7 +376,10 @@ async function handleShortCommit(ctx: Context, request: ShortCommit): Promise<Pe
     : handleAcceptor(ctx, { kind: "commit", epoch, id, value, deps });
 }
 
-/** PROPOSAL 24a. The reply to the owner does not wait for this transaction. */
+/**
+ * Commits a value that is chosen, because the owner and this voter are a slow quorum and have both
+ * accepted it. The reply to the owner does not wait for this transaction (PROPOSAL 24a).
+ */
 async function commitAccepted(ctx: Context, commit: PeerRequestOf<"commit">): Promise<void> {
   try {
     await handleAcceptor(ctx, commit);

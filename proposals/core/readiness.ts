@@ -105,8 +105,8 @@ function advance(ctx: Context, state: State): number | null {
 }
 
 /**
- * Step 71b: the peers have executed more meanwhile. Each round must halve the backlog, so the
- * rounds end under any load.
+ * Begins another round if the peers are again more than a page ahead. Each round must halve the
+ * backlog, so the rounds end under any load (PROPOSAL 71b).
  */
 function nextRound(ctx: Context, state: State, catchUp: CatchUp): number {
   const { size } = catchUp;
@@ -115,7 +115,10 @@ function nextRound(ctx: Context, state: State, catchUp: CatchUp): number {
   return catchUp.size > ctx.limits.pageEntriesMax && 2 * catchUp.size <= size ? catchUp.size : 0;
 }
 
-/** Step 71a: only reachable peers count. */
+/**
+ * The backlog of this round. Only reachable peers count, so that a majority becomes ready even if
+ * the member that had executed the most is lost (PROPOSAL 71a).
+ */
 function backlogOf(ctx: Context, { syncSentMs }: State, { freshFromMs, targets }: CatchUp): number {
   const sinceMs = ctx.clock.monotonicMs() - ctx.limits.quorumLostMs;
   let backlog = 0;

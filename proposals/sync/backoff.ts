@@ -116,7 +116,11 @@ function recordRefusal({ clock, limits }: Context, refusals: Refusals, vote: str
   refusals.isVoteNeeded = ++refused.count > limits.backoffRefusalsMax;
 }
 
-/** Step 77c. Never rejects. @returns why the backoff ends */
+/**
+ * Waits for the end of a backoff. It ends early if execution stalls, since the other server may be
+ * lost (PROPOSAL 77c). Never rejects.
+ * @returns why the backoff ends
+ */
 async function awaitEnd(
   ctx: Context,
   refusals: Refusals,

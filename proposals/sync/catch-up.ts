@@ -60,8 +60,8 @@ export async function catchUp(ctx: Context, fetcher: Fetcher): Promise<void> {
 }
 
 /**
- * TRUNCATION step 8: instances of later epochs cannot execute yet, and would fill the store of a
- * member that has to resync anyway.
+ * Instances of later epochs cannot execute yet, and would fill the store of a member that has to
+ * resync anyway (TRUNCATION 8).
  */
 function withinEpoch({ identity: { chain, replica } }: Context, target: Frontier): Frontier {
   const next = linkOf(chain, (replica?.epoch ?? 0) + 1);
@@ -117,9 +117,9 @@ type Column = {
 };
 
 /**
- * Skips what is executed. Step 70b: rewinds if execution waits for a slot of another peer's lost
- * page, since nothing after it could execute. That happens once for each slot, so that the walk
- * ends.
+ * Skips what is executed. Rewinds if execution waits for a slot of another peer's lost page, since
+ * nothing after it could execute. That happens once for each slot, so that the walk ends
+ * (PROPOSAL 70b).
  */
 function followExecution(
   ctx: Context,
@@ -137,8 +137,8 @@ function followExecution(
 }
 
 /**
- * Step 70a: takes each slot from the column that is least ahead of its execution. Instances that
- * are fetched early would only wait.
+ * Takes each slot from the column that is least ahead of its execution. Instances that are fetched
+ * early would only wait (PROPOSAL 70a).
  */
 function nextPart(columns: readonly Column[], count: number): InstanceId[] {
   const ahead = ({ reached, executed }: Column): number => reached - executed;
@@ -210,8 +210,8 @@ async function openAmong(
 }
 
 /**
- * Step 70c: whether more than a page is left to catch up on, and execution has advanced beyond
- * `before`.
+ * Whether more than a page is left to catch up on, and execution has advanced beyond `before`
+ * (PROPOSAL 70c).
  */
 export function isBacklogShrinking(ctx: Context, before: Frontier): boolean {
   return hasStatus(ctx, "lagging") && countAbove(before, ctx.executed.frontier()) > 0;

@@ -101,7 +101,8 @@ async function drive(
   client: ClientState,
   startMs: number,
 ): Promise<ProposeResult> {
-  // TOMBSTONES step 8.
+  // A purge takes the highest `seq`, so that in a cycle it is executed after every write that may
+  // name an older version floor (TOMBSTONES 8).
   const isLast = input.commands.some(({ kind }) => kind === "forget");
   const seq = isLast ? Number.MAX_SAFE_INTEGER : parts.medianClock.nowMs();
   const request: ClientRequest = {

@@ -29,8 +29,8 @@ export function nothingProposed(
       `${why}: try again, or use another datacenter; nothing was proposed`,
     );
   }
-  // Step 72a. A server whose store hangs sends no heartbeats either, so this cannot tell the two
-  // apart.
+  // An owner submits nothing without a quorum. A server whose store hangs sends no heartbeats
+  // either, so this cannot tell the two apart (PROPOSAL 72a).
   if (options.cause === undefined && hasStatus(ctx, "noQuorum"))
     return new EpoxyError(
       "notReady",
