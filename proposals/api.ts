@@ -142,8 +142,8 @@ export type ReplicaReport = {
   readonly voters: readonly ReplicaId[];
   readonly members: Members | null;
   /**
-   * The base of fencing tokens in units of 2^32, rounded down (LEASES step 16). 0 if this data was
-   * never restored.
+   * The base of fencing tokens in units of 2^32, rounded down (LEASES 16). 0 if this data was never
+   * restored.
    */
   readonly restores: number;
   /** The format of the cluster in the current epoch. */
@@ -494,7 +494,7 @@ export type Replica = {
   /**
    * Starts an epoch with the current voters and the newest format that this build knows, if the
    * cluster has an older one. `check` throws if some process does not support it yet. It runs
-   * before each attempt, since members may have joined meanwhile (RECONFIGURE step 20). With
+   * before each attempt, since members may have joined meanwhile (RECONFIGURE 20). With
    * `forgetting`, this epoch and all later ones purge tombstones (spec/TOMBSTONES.md).
    *
    * @throws EpoxyError noQuorum when it cannot continue now

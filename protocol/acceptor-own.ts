@@ -1,6 +1,6 @@
 /**
  * The steps in which a replica writes to its own log without a request of a peer, to lead an
- * instance or to start a recovery. Steps 9-11, 19, 20, 25, 28.
+ * instance or to start a recovery (PROPOSAL 9 to 11, 19, 20, 25 and 28).
  */
 import { assert } from "./assert.ts";
 import { compareBallots, nextBallot } from "./ballot.ts";
@@ -45,11 +45,11 @@ import type {
 } from "./types.ts";
 
 /**
- * Steps 9-11: takes an unused slot of this replica's own column for `payload`, with every conflict
- * known here as its deps. The reply has the instance's payload, which may have gained an entry
- * (TOMBSTONES step 3).
+ * Takes an unused slot of this replica's own column for `payload`, with every conflict known here
+ * as its deps (PROPOSAL 9 to 11). The reply has the instance's payload, which may have gained an
+ * entry (TOMBSTONES 3).
  *
- * @param input.predecessors further dependencies, all of which are executed here (step 10a)
+ * @param input.predecessors further dependencies, all of which are executed here (PROPOSAL 10a)
  */
 export function submit(
   view: View,
@@ -68,8 +68,8 @@ export function submit(
     ownerOf(id) === replica.self,
     `slot of replica ${ownerOf(id)} submitted by ${replica.self}`,
   );
-  // Step 9. The record of an executed slot may be dropped already. A slot that an earlier epoch
-  // could have decided is never used again.
+  // The slot must be free, and the record of an executed slot may be dropped already. A slot that
+  // an earlier epoch could have decided is never used again (PROPOSAL 9).
   const before = getInstance(view, id);
   const fresh =
     before === null ||
@@ -83,7 +83,8 @@ export function submit(
     return { reply: { kind: "slotTaken" }, writes: [] };
   }
   const payload = withAbove(view, link, input.payload);
-  // Steps 10 and 10a.
+  // D0 has the executed prefix as its floor, and the known conflicts above it. It also has the
+  // predecessors, so that consecutive writes keep their order (PROPOSAL 10 and 10a).
   const { conflicts, writes } = register(
     view,
     { id, payload, known: progress.executed, progress },
@@ -93,7 +94,8 @@ export function submit(
     maxFrontier([progress.executed, predecessors.floor]),
     [...conflicts, ...predecessors.explicit].filter((other) => !inSettled(link.settled, other)),
   );
-  // Step 11.
+  // The owner stores its own vote before it sends PreAccept, because rule h of recovery relies on
+  // that order (PROPOSAL 11).
   const record: InstanceRecord = {
     ...(before ?? blankInstance(replica.epoch, id)),
     phase: "preaccepted",
@@ -106,8 +108,9 @@ export function submit(
 }
 
 /**
- * Step 19, with both guards. If the store's reply was lost, the same step runs again and finds its
- * own commit.
+ * Commits on the fast path, unless the owner has joined a recovery or begun the slow path, either
+ * of which may choose another value. If the store's reply was lost, the same step runs again and
+ * finds its own commit (PROPOSAL 19).
  */
 export function fastCommit(
   view: View,
@@ -131,8 +134,8 @@ export function fastCommit(
 }
 
 /**
- * Step 20: from here on the instance cannot be committed on the fast path. `deps` is the union of
- * the replies.
+ * Begins the slow path: the owner accepts `deps`, the union of the replies. From here on the
+ * instance cannot be committed on the fast path (PROPOSAL 20).
  */
 export function selfAccept(
   view: View,
@@ -176,8 +179,8 @@ function ownRound(
 }
 
 /**
- * Step 25, for a decision that this replica reached itself. `lost`: the instance was executed and
- * dropped here long ago. Nothing is written.
+ * Commits a decision that this replica reached itself (PROPOSAL 25). `lost`: the instance was
+ * executed and dropped here long ago. Nothing is written.
  *
  * @throws Contradiction if the instance is committed here with another decision
  */
@@ -200,11 +203,11 @@ export function ownCommit(
 }
 
 /**
- * Step 28: takes an unused ballot of this replica, which must be durable before Recover is sent.
- * This replica's own RecoverOK comes from `stepAcceptor` at that ballot (step 30). If the chain
- * says that the instance is a Nop, the reply is `committed` and nothing is written. `above` is the
+ * Takes an unused ballot of this replica, which must be durable before Recover is sent. This
+ * replica's own RecoverOK comes from `stepAcceptor` at that ballot (PROPOSAL 30). If the chain says
+ * that the instance is a Nop, the reply is `committed` and nothing is written. `above` is the
  * highest ballot in the last attempt's nacks. The new ballot is higher, so that it is not refused
- * for the same reason.
+ * for the same reason (PROPOSAL 28).
  */
 export function startRecovery(
   view: View,
@@ -247,7 +250,8 @@ export function startRecovery(
 }
 
 /**
- * Step 8 also bounds the ballots in the replies of peers. One message must not use up the counters.
+ * The ballots in the replies of peers are bounded like those in requests, because one message must
+ * not use up the counters (PROPOSAL 8).
  */
 function seenBallot(own: Ballot, above: Ballot | null): Ballot {
   if (

@@ -1,4 +1,4 @@
-/** A voter's side of a linearizable read (spec/PROPOSAL.md steps 58 and 59). */
+/** A voter's side of a linearizable read (PROPOSAL 58 and 59). */
 import { assert } from "./assert.ts";
 import { pagesAbove } from "./conflict-index.ts";
 import {
@@ -54,8 +54,8 @@ export function readIndex(
 }
 
 /**
- * Step 61b: the same for a list. `open` has every id above the executed prefix that had a record
- * here at some moment after the request arrived, and before this step runs.
+ * The same for a list. `open` has every id above the executed prefix that had a record here at some
+ * moment after the request arrived, and before this step runs (PROPOSAL 61b).
  */
 export function readOpen(
   view: View,
@@ -72,7 +72,9 @@ export function readOpen(
   };
 }
 
-/** Step 59: the state of a voter of exactly this epoch, or the refusal to send to the reader. */
+/**
+ * The state of a voter of exactly this epoch, or the refusal to send to the reader (PROPOSAL 59).
+ */
 function readerState(view: View, epoch: Epoch): VoterState | RefusedByEpoch {
   const state = voterStateOf(view);
   if (state !== null && epoch < state.replica.epoch) return staleEpoch(state, epoch);

@@ -1,6 +1,6 @@
 /**
- * Validate: whether the value that a recovery wants to finish could have been decided at ballot 0.
- * spec/PROPOSAL.md steps 37 to 39.
+ * Validate: whether the value that a recovery wants to finish could have been decided at ballot 0
+ * (PROPOSAL 37 to 39).
  */
 import { compareBallots } from "./ballot.ts";
 import { register } from "./conflict-index.ts";
@@ -27,8 +27,8 @@ export function onValidate(
 ): Step<AcceptorReply> {
   const { id, ballot, payload, deps } = request;
   const { initPayload, initDeps } = record;
-  // Step 37. One id has one initial value. A different one comes from lost storage or a faulty
-  // peer, and gets no vote.
+  // One id has one initial value. A different one comes from lost storage or a faulty peer, and
+  // gets no vote (PROPOSAL 37).
   const sameInit =
     initPayload === null ||
     initDeps === null ||
@@ -46,7 +46,8 @@ export function onValidate(
     const conflict = invalidating(view, state, request, other);
     if (conflict !== null) conflicts.push(conflict);
   }
-  // Step 39: phase, value, deps and accepted ballot stay as they are.
+  // The instance is indexed, so that later conflicts find it. Validate is no vote for the value, so
+  // phase, value, deps and accepted ballot stay as they are (PROPOSAL 39).
   const writes = [...registration.writes];
   if (initPayload === null)
     writes.push(putInstance({ ...record, initPayload: payload, initDeps: deps }));
@@ -54,8 +55,8 @@ export function onValidate(
 }
 
 /**
- * Step 38: `other`, if neither instance depends on the other one, or if it may end so. null:
- * `other` does not speak against the value.
+ * `other`, if neither instance depends on the other one, or if it may end so. null: `other` does
+ * not speak against the value (PROPOSAL 38).
  */
 function invalidating(
   view: View,
@@ -65,9 +66,9 @@ function invalidating(
 ): ValidateConflict | null {
   if (hasDep(deps, other)) return null;
   const record = getIndexed(view, state, other);
-  // The global floor passed `other` only because the owner knows that `id` is decided (step 57).
-  // Rules a and b find a value that was decided by accepts. So `id` was committed fast, and this
-  // scan must not speak against that.
+  // The global floor passed `other` only because the owner knows that `id` is decided
+  // (PROPOSAL 57). Rules a and b find a value that was decided by accepts. So `id` was committed
+  // fast, and this scan must not speak against that.
   if (record === null) return null;
   // Epochs order these two: every instance of an earlier epoch comes before those of a later one,
   // without being in their deps.

@@ -1,7 +1,7 @@
 /**
  * The acceptor: from one replica's record of an instance and one request it makes a reply, and the
  * writes that must be durable before the reply is sent. Every request is checked by every guard,
- * because requests come late, twice, out of order and after crashes. spec/PROPOSAL.md.
+ * because requests come late, twice, out of order and after crashes (spec/PROPOSAL.md).
  */
 import { onValidate } from "./acceptor-validate.ts";
 import { unreachable } from "./assert.ts";
@@ -56,7 +56,8 @@ export function stepAcceptor(view: View, request: AcceptorRequest, limits: Limit
   if (state === null) return replyOnly(notVoting(null));
   const { id } = request;
   const notice = request.kind === "commit" || request.kind === "waiting";
-  // Step 2.
+  // Below the global floor the instance is decided and its record may be pruned, so a request must
+  // not create a new one (PROPOSAL 2).
   if (covers(state.progress.globalFloor, id))
     return replyOnly(notice ? { kind: "ok" } : { kind: "settled", id });
   switch (request.kind) {
@@ -82,7 +83,10 @@ function committed(id: InstanceId, value: Value, deps: Deps): AcceptorStep {
   return replyOnly({ kind: "committed", id, value, deps });
 }
 
-/** Steps 3 to 7. null: the request may get a vote. */
+/**
+ * The epoch fence: only the voters of an instance's own epoch may decide it (PROPOSAL 3 to 7). Null
+ * if the request may get a vote.
+ */
 function fence(view: View, state: VoterState, request: VoteRequest): AcceptorStep | null {
   const { replica, chain } = state;
   const { id, epoch } = request;
@@ -95,28 +99,30 @@ function fence(view: View, state: VoterState, request: VoteRequest): AcceptorSte
   const outcome = isOf(known, epoch)
     ? chainOutcomeOf(chain, epoch, id)
     : chainOutcomeOfSlot(chain, epoch, id);
-  // Step 3. The chain says which ids of a closed epoch are Nops. A settled instance that is not
-  // here must come from a member that has it.
+  // A request of an earlier epoch gets no vote. The chain says which ids of a closed epoch are
+  // Nops. A settled instance that is not here must come from a member that has it (PROPOSAL 3).
   if (epoch < replica.epoch) {
     if (decided !== null) return decided;
     return request.kind !== "preAccept" && outcome === "nop"
       ? committed(id, "nop", NO_DEPS)
       : replyOnly(staleEpoch(state, epoch));
   }
-  // Steps 4 and 5.
+  // Only a voter that has activated the request's epoch counts towards its quorums (PROPOSAL 4 and
+  // 5).
   if (epoch > replica.epoch || !state.voter) return replyOnly(notVoting(state));
   if (decided !== null) return decided;
   if (known?.phase === "committed")
     return replyOnly(known.epoch < epoch ? notVoting(state) : { kind: "frozen", epoch });
-  // Step 7, before step 6: the owner learns that the epoch is ending, and retries in the next one.
+  // The freeze is checked before the chain's outcome, so that the owner learns that the epoch is
+  // ending, and retries in the next one (PROPOSAL 7).
   if (request.kind === "preAccept" && state.frozen) return replyOnly({ kind: "frozen", epoch });
-  // Step 6. An instance of an earlier epoch that came with a snapshot has no record here, and there
-  // is nothing to vote on.
+  // An instance of an earlier epoch that came with a snapshot has no record here, and there is
+  // nothing to vote on (PROPOSAL 6).
   if (outcome === "nop") return committed(id, "nop", NO_DEPS);
   if (outcome === "earlier" || (known === null && covers(state.progress.executed, id)))
     return replyOnly(notVoting(state));
-  // Step 7. Until K is known, a Nop may be accepted: a slow quorum has joined the recovery that
-  // proposes it, so K will have the id.
+  // Until K is known, a Nop may be accepted: a slow quorum has joined the recovery that proposes
+  // it, so K will have the id (PROPOSAL 7).
   const isNop =
     request.kind === "accept" && request.value === "nop" && linkOf(chain, epoch + 1) === null;
   return isNop || mayTake(state, id) ? null : replyOnly({ kind: "frozen", epoch });
@@ -148,8 +154,8 @@ function nack({ id, ballot }: InstanceRecord): AcceptorStep {
 }
 
 /**
- * Step 8: counter 0 belongs to the owner, and only for Accept. Every other ballot belongs to a
- * voter, and its counter may not jump too far.
+ * Counter 0 belongs to the owner, and only for Accept. Every other ballot belongs to a voter, and
+ * its counter may not jump too far (PROPOSAL 8).
  */
 function isValidBallot(
   link: ChainLink | null,
@@ -162,7 +168,10 @@ function isValidBallot(
   return ballot.counter <= record.ballot.counter + fixedLimits.ballotJumpMax;
 }
 
-/** Steps 12 to 15. */
+/**
+ * Pre-accepts an instance, and adds the conflicts known here to its deps. Any two quorums share a
+ * voter, so of two conflicting commands at least one depends on the other (PROPOSAL 12 to 15).
+ */
 function onPreAccept(
   view: View,
   state: VoterState,
@@ -171,10 +180,11 @@ function onPreAccept(
   limits: Limits,
 ): AcceptorStep {
   const { id, payload, deps: ownerDeps } = request;
-  // Step 12: this replica joined a recovery, or the owner itself has already sent Accept.
+  // It is too late to pre-accept: this replica joined a recovery, or the owner itself has already
+  // sent Accept (PROPOSAL 12).
   if (record.ballot.counter !== 0 || record.phase === "accepted") return nack(record);
-  // Step 13: a duplicate gets the first reply again. Another payload under the same id comes from
-  // an owner that lost its storage.
+  // A duplicate gets the first reply again. Another payload under the same id comes from an owner
+  // that lost its storage (PROPOSAL 13).
   if (record.phase === "preaccepted") {
     const same =
       record.initPayload !== null &&
@@ -184,9 +194,9 @@ function onPreAccept(
     return same ? replyOnly({ kind: "preAcceptOk", id, deps: record.deps }) : nack(record);
   }
   if (state.link === null || !state.link.voters.includes(ownerOf(id))) return nack(record);
-  // Step 14. Every conflict known here counts, even a later slot of the owner's own column. Several
+  // Every conflict known here counts, even a later slot of the owner's own column. Several
   // processes reserve slots in blocks, so the order of the slots is not the order of submission. An
-  // id too many in the deps does no harm.
+  // id too many in the deps does no harm (PROPOSAL 14).
   const { settled } = state.link;
   const { conflicts, writes } = register(
     view,
@@ -200,7 +210,8 @@ function onPreAccept(
   // The owner is far behind. The ids that all voters add must fit into one message, so the instance
   // is refused and left to recovery.
   if (deps.explicit.length > ownerDeps.explicit.length + limits.submitDepsMax) return nack(record);
-  // Step 15.
+  // The vote and its index entries are written in the step that scanned the index, so that two
+  // conflicting instances cannot miss each other here (PROPOSAL 15).
   const next: InstanceRecord = {
     ...record,
     phase: "preaccepted",
@@ -212,7 +223,10 @@ function onPreAccept(
   return { reply: { kind: "preAcceptOk", id, deps }, writes: [...writes, putInstance(next)] };
 }
 
-/** Steps 21 to 23. */
+/**
+ * Phase 2 of Paxos: a value is chosen once a slow quorum has accepted it at one ballot (PROPOSAL 21
+ * to 23).
+ */
 function onAccept(
   view: View,
   state: VoterState,
@@ -222,7 +236,7 @@ function onAccept(
 ): AcceptorStep {
   const { id, ballot, value } = request;
   const deps = value === "nop" ? NO_DEPS : request.deps;
-  // Step 22.
+  // By joining a higher ballot, this replica has promised to accept nothing below it (PROPOSAL 22).
   if (compareBallots(record.ballot, ballot) > 0) return nack(record);
   if (record.phase === "accepted" && compareBallots(record.acceptedBallot, ballot) === 0) {
     // One ballot proposes one value. A second value gets no vote.
@@ -230,7 +244,8 @@ function onAccept(
       record.value !== null && sameValue(record.value, value) && sameDeps(record.deps, deps);
     return same ? replyOnly({ kind: "acceptOk", id, ballot }) : nack(record);
   }
-  // Step 23.
+  // The accepted ballot is stored apart from the promise, because a recovery must take the value
+  // that was accepted at the highest ballot (PROPOSAL 23).
   const taken = takeValue(view, state, record, value, limits);
   const next: InstanceRecord = {
     ...record,
@@ -243,13 +258,16 @@ function onAccept(
   return { reply: { kind: "acceptOk", id, ballot }, writes: [...taken.writes, putInstance(next)] };
 }
 
-/** Steps 29 and 30. */
+/**
+ * Phase 1 of Paxos: promises to refuse lower ballots, and reports this replica's vote, so that the
+ * coordinator finds any value that may have been chosen (PROPOSAL 29 and 30).
+ */
 function onRecover(record: InstanceRecord, { ballot }: RequestOf<"recover">): AcceptorStep {
   const order = compareBallots(ballot, record.ballot);
   if (order > 0)
     return { reply: recoverOk(record, ballot), writes: [putInstance({ ...record, ballot })] };
-  // Step 30: a repeated Recover gets the same reply until a value was accepted at its ballot. One
-  // lost reply must not waste a ballot.
+  // A repeated Recover gets the same reply until a value was accepted at its ballot. One lost reply
+  // must not waste a ballot (PROPOSAL 30).
   const again = order === 0 && compareBallots(record.acceptedBallot, ballot) < 0;
   return again ? replyOnly(recoverOk(record, ballot)) : nack(record);
 }
@@ -263,7 +281,7 @@ function recoverOk(record: InstanceRecord, ballot: Ballot): AcceptorReply {
     ballot,
     phase,
     acceptedBallot,
-    // Step 29: a second value, which no rule reads, would double the size of the reply.
+    // A second value, which no rule reads, would double the size of the reply (PROPOSAL 29).
     value: phase === "accepted" ? value : null,
     deps,
     initPayload: isPreaccepted ? initPayload : null,
@@ -272,8 +290,8 @@ function recoverOk(record: InstanceRecord, ballot: Ballot): AcceptorReply {
 }
 
 /**
- * Steps 25 to 27: voters and learners take a commit of any epoch, because every replica has the
- * same decision.
+ * Voters and learners take a commit of any epoch, because every replica has the same decision
+ * (PROPOSAL 25 to 27).
  */
 function onCommit(
   view: View,
@@ -288,8 +306,8 @@ function onCommit(
 }
 
 /**
- * Step 45: the notice is a fact about the past, which is true in every ballot. So the highest count
- * is kept.
+ * The notice is a fact about the past, which is true in every ballot. So the highest count is kept
+ * (PROPOSAL 45).
  */
 function onWaiting(
   view: View,

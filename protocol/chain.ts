@@ -1,6 +1,6 @@
 /**
  * The chain of configurations: one link for each epoch, with its voters and what was settled before
- * it. spec/RECONFIGURE.md.
+ * it (spec/RECONFIGURE.md).
  */
 
 import { assert } from "./assert.ts";
@@ -55,7 +55,7 @@ type Next = {
   readonly format?: number | undefined;
 };
 
-/** Makes a link that can follow `previous`. It is not decided yet. Step 7. */
+/** Makes a link that can follow `previous`. It is not decided yet (RECONFIGURE 7). */
 export function makeLink(input: Next, hash: Hash): ChainLink {
   const { previous, settled, members, format = numberOf(previous) } = input;
   const voters = [...new Set(input.voters)].sort((a, b) => a - b);
@@ -113,7 +113,7 @@ function fieldsText({
 
 /**
  * The link in the format that its hash shows, which a message does not name. null: the hash fits no
- * format that this build knows. Step 19.
+ * format that this build knows (RECONFIGURE 19).
  */
 function verified(link: ChainLink, hash: Hash, formats: Formats): ChainLink | null {
   // The members are the value of a key, so no real link has longer ones. They would be hashed once
@@ -191,8 +191,8 @@ export function linkOf(chain: Chain, epoch: number): ChainLink | null {
 }
 
 /**
- * The next page of links for a replica that knows `epoch` (step 14). A long chain would not arrive
- * within a request's timeout.
+ * The next page of links for a replica that knows `epoch` (RECONFIGURE 14). A long chain would not
+ * arrive within a request's timeout.
  */
 export function linksAfter(chain: Chain, epoch: number): Chain {
   return chain.slice(epoch, epoch + PAGE_LINKS_MAX);
@@ -204,14 +204,15 @@ export function isVoter(chain: Chain, epoch: number, replica: ReplicaId): boolea
 
 /**
  * A replica that has never voted has made no promise, so it may continue with new storage
- * (RECONFIGURE step 2).
+ * (RECONFIGURE 2).
  */
 export function hasVoted(chain: Chain, replica: ReplicaId): boolean {
   return chain.some(({ voters }) => voters.includes(replica));
 }
 
 /**
- * The number of members in the first link. It is 1 unless `epoxy init` formed the cluster. Step 0b.
+ * The number of members in the first link. It is 1 unless `epoxy init` formed the cluster
+ * (RECONFIGURE 0b).
  */
 export function founderCount(chain: Chain): number {
   return chain[0]?.members.members.length ?? 0;
@@ -219,7 +220,7 @@ export function founderCount(chain: Chain): number {
 
 /**
  * Whether the cluster has never had as many voters as founding members. Until then it serves no
- * client. Step 0c.
+ * client (RECONFIGURE 0c).
  */
 export function isForming(chain: Chain): boolean {
   const founders = founderCount(chain);

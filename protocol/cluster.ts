@@ -1,4 +1,4 @@
-/** What a replica does while one epoch ends and the next one begins: spec/RECONFIGURE.md. */
+/** What a replica does while one epoch ends and the next one begins (spec/RECONFIGURE.md). */
 
 import { assert, Contradiction } from "./assert.ts";
 import { compareBallots, nextBallot } from "./ballot.ts";
@@ -75,8 +75,8 @@ export type FreezeReply =
   | RefusedByEpoch;
 
 /**
- * Step 4: from now on this replica starts nothing new in `epoch`. `report` fixes Rep after the
- * caller has listed the records.
+ * From now on this replica starts nothing new in `epoch`. `report` fixes Rep after the caller has
+ * listed the records (RECONFIGURE 4).
  */
 export function freeze(view: View, epoch: Epoch): Step<FreezeReply> {
   const voter = asVoter(view, epoch);
@@ -92,10 +92,10 @@ export function freeze(view: View, epoch: Epoch): Step<FreezeReply> {
 }
 
 /**
- * Step 5: fixes Rep of `epoch`. The first Rep stays.
- * `reported` must have every id that has a record at this replica. So the caller waits until the
- * freeze is durable, lists the records, and then reads the executed prefix. An instance that is
- * executed in between is then in the list or in the prefix.
+ * Fixes Rep of `epoch`. The first Rep stays. `reported` must have every id that has a record at
+ * this replica. So the caller waits until the freeze is durable, lists the records, and then reads
+ * the executed prefix. An instance that is executed in between is then in the list or in the prefix
+ * (RECONFIGURE 5).
  */
 export function report(
   view: View,
@@ -128,9 +128,9 @@ function closeRecord(view: View, epoch: Epoch): CloseRecord {
 }
 
 /**
- * Step 6: takes a ballot that this replica has never used, and promises it to itself in the same
- * step. Two processes of one replica must not share a ballot, and a repeated `closePrepare`
- * succeeds again. So a proposer takes its ballots from here only.
+ * Takes a ballot that this replica has never used, and promises it to itself in the same step. Two
+ * processes of one replica must not share a ballot, and a repeated `closePrepare` succeeds again.
+ * So a proposer takes its ballots from here only (RECONFIGURE 6).
  */
 export function reserveCloseBallot(
   view: View,
@@ -148,7 +148,10 @@ export function reserveCloseBallot(
   };
 }
 
-/** Step 6, acceptor: phase 1 of single-decree Paxos. */
+/**
+ * The acceptor's phase 1 of single-decree Paxos. Each epoch has one decree, so concurrent proposers
+ * end with the same link (RECONFIGURE 6).
+ */
 export function closePrepare(view: View, { epoch, ballot }: CloseBallot): Step<ClosePrepareReply> {
   const voter = asVoter(view, epoch);
   if (voter.kind !== "voter") return { reply: voter, writes: [] };
@@ -161,7 +164,8 @@ export function closePrepare(view: View, { epoch, ballot }: CloseBallot): Step<C
 }
 
 /**
- * Step 7, acceptor: phase 2 of single-decree Paxos.
+ * The acceptor's phase 2 of single-decree Paxos. The link is decided once a slow quorum has
+ * accepted it at one ballot (RECONFIGURE 7).
  *
  * @throws MalformedError for a link that does not follow the link of this epoch
  */
@@ -184,8 +188,8 @@ export function closeAccept(
 }
 
 /**
- * Step 7, proposer: the link with the highest accepted ballot among the promises of a quorum.
- * Without one, the proposer's own link.
+ * The link to propose: that with the highest accepted ballot among the promises of a quorum, since
+ * it may be decided already. Without one, the proposer's own link (RECONFIGURE 7).
  */
 export function chooseClose(
   promises: readonly { readonly accepted: CloseRecord["accepted"] }[],
@@ -200,8 +204,8 @@ export function chooseClose(
 }
 
 /**
- * Step 8: appends decided links. A replica that learns the link after its own epoch is frozen in
- * its epoch (R7).
+ * Appends decided links. A replica that learns the link after its own epoch is frozen in its epoch
+ * (RECONFIGURE 8, R7).
  *
  * @throws Contradiction when one epoch has two configurations
  */
@@ -226,11 +230,11 @@ export function learnLinks(
 }
 
 /**
- * Step 9: an instance that a closed epoch did not settle is a committed Nop for ever (R4), even if
- * a wrong peer said that it was committed. This gives the writes for such instances among `ids`. A
- * record decides which epoch its instance is of, unless the record is only a promise to a recovery.
- * An id without a record counts as one of this replica's epoch or an earlier one, because the
- * caller has seen a later slot of its column that is.
+ * An instance that a closed epoch did not settle is a committed Nop for ever (R4), even if a wrong
+ * peer said that it was committed. This gives the writes for such instances among `ids`. A record
+ * decides which epoch its instance is of, unless the record is only a promise to a recovery. An id
+ * without a record counts as one of this replica's epoch or an earlier one, because the caller has
+ * seen a later slot of its column that is (RECONFIGURE 9).
  *
  * @returns as `reply` the ids that were committed here as a command and are not executed yet. A
  *   quorum decided K, so the replica that committed them was wrong. If one was executed, that shows
@@ -271,9 +275,9 @@ export type Activable =
   | { readonly kind: "missing"; readonly ids: readonly InstanceId[] };
 
 /**
- * Step 11: whether all of K is executed here, so that this replica may activate its next epoch.
- * Otherwise some of the ids that it has to recover or fetch. The list is empty if the next link is
- * not known.
+ * Whether all of K is executed here, so that this replica may activate its next epoch. Otherwise
+ * some of the ids that it has to recover or fetch. The list is empty if the next link is not known
+ * (RECONFIGURE 11).
  */
 export function canActivate(view: View, chain: Chain): Activable {
   const replica = view.get("replica", "");
@@ -296,8 +300,8 @@ export type ActivateReply =
   | { readonly kind: "notReady"; readonly ids: readonly InstanceId[] };
 
 /**
- * Step 12: this replica enters the next epoch. Every id below the boundary of K that K lacks is a
- * Nop for ever.
+ * This replica enters the next epoch. Every id below the boundary of K that K lacks is a Nop for
+ * ever (RECONFIGURE 12).
  */
 export function activate(view: View): Step<ActivateReply> {
   const replica = view.get("replica", "");

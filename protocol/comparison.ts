@@ -1,6 +1,6 @@
 /**
  * Decides from repeated reads of one record whether the members really differ, or only lag
- * (INTEGRITY steps 9 and 10).
+ * (INTEGRITY 9 and 10).
  */
 import type { InspectedRecord } from "./messages.ts";
 import type { ReplicaId } from "./types.ts";

@@ -1,7 +1,7 @@
 /**
- * The instances that a replica knows on each footprint: spec/KEYS.md, PROPOSAL 10. An id leaves the
- * index only below the global floor, and this is also true of a Nop. The exception is a Commit that
- * a resync deletes.
+ * The instances that a replica knows on each footprint (spec/KEYS.md, PROPOSAL 10). An id leaves
+ * the index only below the global floor, and this is also true of a Nop. The exception is a Commit
+ * that a resync deletes.
  */
 import { accessesConflict, footprints } from "./conflict.ts";
 import { covers, frontierOf, frontierWithin, maxFrontier, minFrontier } from "./frontier.ts";
@@ -200,7 +200,7 @@ function withPage(
 
 /**
  * Removes ids above the global floor from a footprint's index and pages. Their records must be
- * deleted with them (TRUNCATION step 6a).
+ * deleted with them (TRUNCATION 6a).
  */
 export function unregister(
   view: View,

@@ -1,4 +1,4 @@
-/** Which commands conflict: spec/KEYS.md. */
+/** Which commands conflict (spec/KEYS.md). */
 import { unreachable } from "./assert.ts";
 import type { Access, Command, Entry, Footprint, Key, LeaseId, Payload } from "./types.ts";
 

@@ -1,6 +1,6 @@
 /**
  * Compares replicas by digest: a snapshot with its source, and all members at the end of an epoch,
- * when all of K is executed and nothing later (spec/RECONFIGURE.md steps 3b and 10a).
+ * when all of K is executed and nothing later (RECONFIGURE 3b and 10a).
  */
 
 import { RECEIVING_SNAPSHOT } from "./chain.ts";

@@ -1,7 +1,4 @@
-/**
- * Epoch fencing: which requests a replica may vote on in each epoch (spec/PROPOSAL.md steps 2 to
- * 8).
- */
+/** Epoch fencing: which requests a replica may vote on in each epoch (PROPOSAL 2 to 8). */
 import { chainOf, linkOf, linksAfter, progressOf, statusOf } from "./chain.ts";
 import { ownerOf } from "./ids.ts";
 import type { RefusedByEpoch } from "./messages.ts";
@@ -60,8 +57,9 @@ export function voterStateOf(view: View): VoterState | null {
 export type ChainOutcome = "open" | "earlier" | "nop";
 
 /**
- * Step 6, for an instance known to be of `epoch`. If the link of `epoch` is not known yet, as with
- * an early commit, the result is `open`.
+ * What the chain says about an instance known to be of `epoch`: the end of an epoch makes a Nop of
+ * every instance that K lacks. If the link of `epoch` is not known yet, as with an early commit,
+ * the result is `open` (PROPOSAL 6).
  */
 export function chainOutcomeOf(
   chain: readonly ChainLink[],
@@ -75,9 +73,9 @@ export function chainOutcomeOf(
 }
 
 /**
- * Step 6, for an id whose epoch no record shows. The sender may have inferred the id from later
- * slots of its column. Above the boundary of K the id may belong to the next epoch, and a closed
- * epoch must not call it a Nop.
+ * What the chain says about an id whose epoch no record shows. The sender may have inferred the id
+ * from later slots of its column. Above the boundary of K the id may belong to the next epoch, and
+ * a closed epoch must not call it a Nop (PROPOSAL 6).
  */
 export function chainOutcomeOfSlot(
   chain: readonly ChainLink[],
@@ -94,10 +92,10 @@ export function chainOutcomeOfSlot(
 }
 
 /**
- * RECONFIGURE 9a, for an id that no member has a record of. It is a Nop for ever if its owner was
- * removed and K of the last epoch in which the owner voted lacks the id. This gives that epoch, or
- * null if the id may be something else. `removed` must come from the members key as executed here.
- * Then no link that this replica lacks has the owner among its voters.
+ * An id that no member has a record of is a Nop for ever if its owner was removed and K of the last
+ * epoch in which the owner voted lacks the id. This gives that epoch, or null if the id may be
+ * something else. `removed` must come from the members key as executed here. Then no link that this
+ * replica lacks has the owner among its voters (RECONFIGURE 9a).
  */
 export function epochOfAbandoned(
   chain: readonly ChainLink[],
@@ -141,7 +139,9 @@ export function recordIn(record: InstanceRecord | null, epoch: Epoch): InstanceR
 }
 
 /**
- * Step 7: whether this voter may join a recovery of `id`, validate it, or accept a command for it.
+ * Whether this voter may join a recovery of `id`, validate it, or accept a command for it. A frozen
+ * voter is limited to its report, and later to K, so that no command is committed outside K
+ * (PROPOSAL 7).
  */
 export function mayTake(state: VoterState, id: InstanceId): boolean {
   if (!state.frozen) return true;
@@ -151,8 +151,9 @@ export function mayTake(state: VoterState, id: InstanceId): boolean {
 }
 
 /**
- * Steps 4, 5 and 7, for a request that starts something new in the replica's own epoch. null: it is
- * not refused.
+ * The refusal of a request that starts something new in the replica's own epoch, or null. Only a
+ * voter takes one, and only until it freezes, since its report must be complete (PROPOSAL 4, 5 and
+ * 7).
  */
 export function refusesNew(state: VoterState | null): RefusedByEpoch | null {
   if (state === null || !state.voter) return notVoting(state);

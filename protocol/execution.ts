@@ -1,6 +1,6 @@
 /**
- * Plans which committed instances may be executed now, and in which order, and executes them:
- * PROPOSAL 53 to 55. A dependency on an instance of an earlier epoch is dropped. If K has the
+ * Plans which committed instances may be executed now, and in which order, and executes them
+ * (PROPOSAL 53 to 55). A dependency on an instance of an earlier epoch is dropped. If K has the
  * instance, it was executed before the next epoch began here. If K lacks it, it is a Nop
  * (RECONFIGURE R4, R7).
  */
@@ -147,8 +147,8 @@ export function planExecution(view: View, root: InstanceId, options: PlanOptions
 }
 
 /**
- * Step 52a: the top of a floor that is far above execution if that instance is missing, or else the
- * missing one that it waits for.
+ * The top of a floor that is far above execution if that instance is missing, or else the missing
+ * one that it waits for (PROPOSAL 52a).
  */
 function distantBlocker(
   graph: Graph,

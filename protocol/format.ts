@@ -1,6 +1,6 @@
 /**
- * Cluster formats (RECONFIGURE steps 18 to 21). Records, commands and voting rules that older
- * builds do not know start a new format, and are used only in epochs of that format or later.
+ * Cluster formats (RECONFIGURE 18 to 21). Records, commands and voting rules that older builds do
+ * not know start a new format, and are used only in epochs of that format or later.
  */
 import type { ChainLink, Command, Expectation } from "./types.ts";
 
@@ -36,19 +36,25 @@ export const FIRST_FORMAT = {
   // Features
   /** Changes can include previous values. */
   previousValues: 3,
-  /** KEYS rule 12. */
+  /**
+   * Responses include the time, so that idempotency keys can name their hour. Older servers refuse
+   * such keys (KEYS 12).
+   */
   timeInResponses: 3,
   /** Redis keeps record names in small sets (names.lua). */
   smallNameSets: 4,
   /** Epochs may purge tombstones (spec/TOMBSTONES.md). */
   purging: 5,
-  /** PROPOSAL 25b. */
+  /** A Commit may have a hash in place of a payload that was sent before (PROPOSAL 25b). */
   shortCommit: 6,
   /** Changes include their time and the deleted values. */
   changeDetails: 7,
   /** TTLs of more than an hour. */
   longLeases: 7,
-  /** spec/TRUNCATION.md. */
+  /**
+   * The log is truncated past a lagging member. Older builds never truncate, and need Temporal to
+   * resync (spec/TRUNCATION.md).
+   */
   boundedLog: 9,
   /** Redis indexes tombstones apart from the live keys. */
   tombstoneIndex: 9,
@@ -81,7 +87,7 @@ export function formatOf(link: Pick<ChainLink, "format"> | null): number {
   return numberOf(link) % PURGING;
 }
 
-/** Whether tombstones are purged in the epoch of this link (TOMBSTONES step 1). */
+/** Whether tombstones are purged in the epoch of this link (TOMBSTONES 1). */
 export function purgesTombstones(link: Pick<ChainLink, "format"> | null): boolean {
   return numberOf(link) > PURGING;
 }

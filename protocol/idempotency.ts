@@ -12,8 +12,8 @@ import type { Idempotency, IdempotencyRecord, View } from "./types.ts";
 const RECORD_HOURS = 25;
 
 /**
- * The hour that this key names, as `HOUR`, a tab and the rest: KEYS rule 9. null: a plain key,
- * which has no tab.
+ * The hour that this key names, as `HOUR`, a tab and the rest (KEYS 9). Null for a plain key, which
+ * has no tab.
  */
 export function hourOfKey(key: string): number | null {
   const tab = key.indexOf("\t");

@@ -66,8 +66,8 @@ export type CommitInput = {
 };
 
 /**
- * Steps 25 to 27: commits an instance, at any ballot. A committed record does not change any more,
- * except that its `path` may become known: replicas do not agree on the path.
+ * Commits an instance, at any ballot. A committed record does not change any more, except that its
+ * `path` may become known: replicas do not agree on the path (PROPOSAL 25 to 27).
  *
  * @throws Contradiction if the instance is committed with another decision, or if its epoch was
  *   closed without it
@@ -81,8 +81,8 @@ export function commitInstance(
   const { id, epoch, value, path } = input;
   const deps = value === "nop" ? NO_DEPS : input.deps;
   const known = getInstance(view, id);
-  // Step 27: the instance came with a snapshot, or was dropped. With a new record it would be
-  // executed twice.
+  // The instance came with a snapshot, or was dropped. With a new record it would be executed twice
+  // (PROPOSAL 27).
   if (known === null && covers(state.progress.executed, id)) return [];
   if (known?.phase === "committed") {
     if (known.value === null || !sameValue(known.value, value))
@@ -106,7 +106,7 @@ export function commitInstance(
 
 /**
  * The value for the record, and the writes of its index entries. If the record has the payload
- * already, the index has its entries, too (step 25a). Then the record keeps its own copy of the
+ * already, the index has its entries, too (PROPOSAL 25a). Then the record keeps its own copy of the
  * payload, and the index is not read.
  */
 export function takeValue(

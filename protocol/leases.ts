@@ -23,17 +23,23 @@ export function isEnded(lease: LeaseState): boolean {
   return lease.ttlMs === 0;
 }
 
-/** LEASES step 25. */
+/**
+ * Whether a lease with this TTL is long. Voters store the time counted for such a lease, so that a
+ * restart does not begin the count again (LEASES 25 and 26).
+ */
 export function isLongTtl(ttlMs: number, limits: Pick<Limits, "shortLeaseTtlMsMax">): boolean {
   return ttlMs > limits.shortLeaseTtlMsMax;
 }
 
-/** Whether `a` is a later state than `b` of one live lease at one replica (LEASES step 14). */
+/** Whether `a` is a later state than `b` of one live lease at one replica (LEASES 14). */
 export function isLaterLease(a: LeaseState, b: LeaseState): boolean {
   return a.renewals > b.renewals || (a.attachments ?? -1) > (b.attachments ?? -1);
 }
 
-/** Makes a release in flight fail (LEASES step 29). @returns false if the lease does not exist */
+/**
+ * Makes a release in flight fail (LEASES 29).
+ * @returns false if the lease does not exist
+ */
 export function attachTo(state: Overlay, id: LeaseId): boolean {
   const lease = getLease(state, id);
   if (lease?.attachments !== undefined)

@@ -1,6 +1,6 @@
 /**
- * The members key: the datacenters of this cluster, as the value of the reserved empty key.
- * spec/RECONFIGURE.md step 1.
+ * The members key: the datacenters of this cluster, as the value of the reserved empty key
+ * (RECONFIGURE 1).
  */
 import { MalformedError } from "./errors.ts";
 import { REPLICA_ID_MAX, replicaId } from "./ids.ts";
@@ -33,8 +33,8 @@ export function firstMembers(input: {
 }
 
 /**
- * Adds the other founding members, with the next ids. Their stores are registered when they join.
- * Step 0b.
+ * Adds the other founding members, with the next ids. Their stores are registered when they join
+ * (RECONFIGURE 0b).
  */
 export function withFounders(first: Members, others: readonly MemberFields[]): Members {
   const added = others.map(({ name, peerUrl, apiUrl }, i): Member => {

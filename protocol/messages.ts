@@ -166,7 +166,7 @@ export type PeerRequest =
   | { readonly kind: "snapshotChanges"; readonly after: string }
   /**
    * Requests the records of a range, or else those with these names, once the instances `after` are
-   * executed (INTEGRITY step 8).
+   * executed (INTEGRITY 8).
    */
   | {
       readonly kind: "inspect";

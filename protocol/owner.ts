@@ -1,6 +1,5 @@
 /**
- * What the owner of an instance concludes from the replies to its PreAccept. Steps 16 to 18 of
- * spec/PROPOSAL.md.
+ * What the owner of an instance concludes from the replies to its PreAccept (PROPOSAL 16 to 18).
  */
 import { sameDeps, unionDeps } from "./deps.ts";
 import type { Thresholds } from "./quorum.ts";
@@ -24,12 +23,14 @@ export function concludePreAccepts(input: {
 }): PreAcceptConclusion {
   const { thresholds, initDeps, oks, fastTimedOut, refused } = input;
   const agreed = [...oks.values()].filter((deps) => sameDeps(deps, initDeps)).length;
-  // Step 16: a voter that has not replied has not agreed. A fast quorum also needs at least `slow`
-  // replies.
+  // A voter that has not replied has not agreed. A fast quorum also needs at least `slow` replies
+  // (PROPOSAL 16).
   if (oks.size < thresholds.slow) return { kind: "wait" };
-  // Step 17: the replies must equal the owner's deps. It is not enough that they equal each other.
+  // The replies must equal the owner's deps. It is not enough that they equal each other
+  // (PROPOSAL 17).
   if (agreed >= thresholds.fast) return { kind: "fast" };
-  // Step 18.
+  // The slow path costs another round trip, so the owner waits while a fast quorum is possible and
+  // not late. Otherwise it takes the union, which has every reported conflict (PROPOSAL 18).
   const outstanding = thresholds.n - oks.size - [...refused].filter((id) => !oks.has(id)).length;
   const fastPossible = agreed + outstanding >= thresholds.fast;
   if (fastPossible && outstanding > 0 && !fastTimedOut) return { kind: "wait" };

@@ -1,9 +1,7 @@
 import { assert } from "./assert.ts";
 import { fixedLimits } from "./limits.ts";
 
-/**
- * How many voters must agree. The replica that counts them is one of them. spec/PROPOSAL.md step 1.
- */
+/** How many voters must agree. The replica that counts them is one of them (PROPOSAL 1). */
 export type Thresholds = {
   readonly n: number;
   /** How many voters may crash. */

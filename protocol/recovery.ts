@@ -1,6 +1,6 @@
 /**
- * What the coordinator of a recovery concludes from the replies: rules a to l, steps 31 to 50 of
- * spec/PROPOSAL.md.
+ * What the coordinator of a recovery concludes from the replies, by rules a to l (PROPOSAL 31 to
+ * 50).
  */
 import { assert, assertAgreed } from "./assert.ts";
 import { compareBallots } from "./ballot.ts";
@@ -43,24 +43,28 @@ export function concludeRecover(input: {
   readonly replies: ReadonlyMap<ReplicaId, RecoverOk>;
 }): Proposal | ({ readonly kind: "validate" } & Candidate) | { readonly kind: "wait" } {
   const { thresholds, id, replies } = input;
-  // Step 31.
+  // Fewer replies than a slow quorum could miss a value that was chosen (PROPOSAL 31).
   if (replies.size < thresholds.slow) return { kind: "wait" };
   assertOneBallot(id, [...replies.values()]);
-  // Steps 32 and 33: rules a and b.
+  // A committed value is final, and the one accepted at the highest ballot may have been chosen, so
+  // these come first (PROPOSAL 32 and 33, rules a and b).
   const decided = acceptedValue([...replies.values()]);
   if (decided !== null) return decided;
-  // Step 33a: rule k. A slow quorum has found no conflict outside D0, and no other deps can have
-  // been committed.
+  // If a slow quorum has found no conflict outside D0, no other deps can have been committed
+  // (PROPOSAL 33a, rule k).
   const preaccepted = [...replies.values()].filter(({ phase }) => phase === "preaccepted");
   const agreed = preaccepted.filter(agreesWithOwner);
   const confirmed = slowPathValue(thresholds, agreed);
   if (confirmed !== null) return confirmed;
-  // Step 33b: rule l.
+  // The fallback is proposed once a fast commit is ruled out. The pre-accepts of a slow quorum
+  // order all conflicts, so they can finish the write. With fewer it is a Nop (PROPOSAL 33b,
+  // rule l).
   const fallback = slowPathValue(thresholds, preaccepted) ?? NOP;
-  // Step 34: rule c. The owner has not committed. It has joined this ballot, so it never will
-  // commit at its own.
+  // The owner has not committed. It has joined this ballot, so it never will commit at its own
+  // (PROPOSAL 34, rule c).
   if (replies.has(ownerOf(id))) return fallback;
-  // Step 35: rule d.
+  // A fast quorum lacks at most e voters. So if all but e of the replies agree with D0, the
+  // instance may have been committed fast, and its value must be validated (PROPOSAL 35, rule d).
   const [first] = agreed;
   if (first !== undefined && agreed.length >= replies.size - thresholds.e) {
     const { initPayload: payload, initDeps: deps } = first;
@@ -79,7 +83,7 @@ export function concludeRecover(input: {
       fallback,
     };
   }
-  // Step 36: rule e.
+  // Too few voters agree with D0 for a fast commit to have happened (PROPOSAL 36, rule e).
   return fallback;
 }
 
@@ -160,20 +164,23 @@ export function concludeValidate(
   | { readonly kind: "waitFor"; readonly ids: readonly InstanceId[] }
   | { readonly kind: "incomplete" } {
   const { thresholds, payload, deps, quorum, count, fallback, conflicts } = input;
-  // Step 40.
+  // Any member of the quorum may be the only one that knows a conflict, so all must reply
+  // (PROPOSAL 40).
   if (!quorum.every((replica) => conflicts.has(replica))) return { kind: "incomplete" };
   const all = quorum.flatMap((replica) => conflicts.get(replica) ?? []);
-  // Step 41: rule f.
+  // No conflict contradicts the value, so it is safe whether or not it was committed fast
+  // (PROPOSAL 41, rule f).
   if (all.length === 0) return { kind: "accept", value: payload, deps };
-  // Step 42: rule g. A conflicting instance is committed, and neither one depends on the other. So
-  // this instance was not committed fast.
+  // A conflicting instance is committed, and neither one depends on the other. So this instance was
+  // not committed fast (PROPOSAL 42, rule g).
   if (all.some(({ committed }) => committed)) return fallback;
-  // Step 43: rule h. For a fast commit all voters outside the quorum must have agreed, and that
-  // owner among them, before it submitted its own instance. But then that instance would have this
-  // one in its deps.
+  // For a fast commit all voters outside the quorum must have agreed, and that owner among them,
+  // before it submitted its own instance. But then that instance would have this one in its deps
+  // (PROPOSAL 43, rule h).
   if (count === quorum.length - thresholds.e && all.some(({ id }) => !quorum.includes(ownerOf(id))))
     return fallback;
-  // Step 44: rule i.
+  // The conflicts are undecided, and may still be committed with or without this instance in their
+  // deps. So the coordinator waits for them (PROPOSAL 44, rule i).
   return { kind: "waitFor", ids: [...new Set(all.map(({ id }) => id))].sort((a, b) => a - b) };
 }
 
@@ -197,7 +204,8 @@ export function concludeWaiting(
   const { thresholds, id, payload, deps, quorum, fallback, waitFor, conflicts } = input;
   assert(waitFor.length > 0, `${instanceName(id)} waits for nothing`);
   const late = [...input.late].filter(([replica]) => !quorum.includes(replica));
-  // Step 49: rule j4. An accepted or committed value counts before the owner's reply.
+  // A late reply from outside the quorum can end the wait. An accepted or committed value counts
+  // before the owner's reply, since it may have been chosen (PROPOSAL 49, rule j4).
   const decided = acceptedValue(late.map(([, reply]) => reply));
   if (decided !== null) return decided;
   if (late.some(([replica]) => replica === ownerOf(id))) return fallback;
@@ -206,12 +214,15 @@ export function concludeWaiting(
     (record) =>
       record?.phase === "committed" && (record.value === "nop" || hasDep(record.deps, id)),
   );
-  // Step 46: rule j1.
+  // A conflict that is committed as a command without this instance in its deps rules out a fast
+  // commit (PROPOSAL 46, rule j1).
   if (records.some((record, i) => record?.phase === "committed" && !ordered[i])) return fallback;
-  // Step 47: rule j2.
+  // If every conflict is committed as a Nop or with this instance in its deps, none contradicts the
+  // value (PROPOSAL 47, rule j2).
   if (ordered.every(Boolean)) return { kind: "accept", value: payload, deps };
-  // Step 48: rule j3. The count must be above n-f-e: at exactly n-f-e either one may have been
-  // committed fast.
+  // A waiting conflict with enough votes rules out a fast commit of this instance. The count must
+  // be above n-f-e: at exactly n-f-e either one may have been committed fast (PROPOSAL 48,
+  // rule j3).
   if (
     records.some(
       (record) => (record?.waitingCount ?? 0) > thresholds.n - thresholds.f - thresholds.e,

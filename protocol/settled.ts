@@ -1,7 +1,4 @@
-/**
- * The sets of instances that end an epoch: Rep of one voter, and K. spec/RECONFIGURE.md steps 5 and
- * 7.
- */
+/** The sets of instances that end an epoch: Rep of one voter, and K (RECONFIGURE 5 and 7). */
 import { includesId, makeDeps } from "./deps.ts";
 import { covers, frontierOf, frontierSlot, maxFrontier } from "./frontier.ts";
 import { instanceId, ownerOf, slotOf } from "./ids.ts";

@@ -269,8 +269,8 @@ function write(
 }
 
 /**
- * TOMBSTONES step 4: the base of the key's next version. A key without a record may have had a
- * tombstone that was purged.
+ * The base of the key's next version. A key without a record may have had a tombstone that was
+ * purged (TOMBSTONES 4).
  */
 function baseOf({ above }: State, { version }: KeyState): number {
   return version === 0 ? (above?.version ?? 0) : version;
@@ -279,7 +279,7 @@ function baseOf({ above }: State, { version }: KeyState): number {
 /**
  * Adds must commute even if they carry different floors. So a counter that began with an add stores
  * the base of its version, and an add with a higher floor raises both by the difference
- * (TOMBSTONES step 5).
+ * (TOMBSTONES 5).
  */
 function add(state: State, key: Key, before: KeyState, value: Bytes): void {
   const { lease } = before;

@@ -2,7 +2,7 @@
 
 /**
  * The heartbeat of a process that uses this store, with the newest cluster format that it supports
- * (RECONFIGURE step 21).
+ * (RECONFIGURE 21).
  */
 export type ProcessHeartbeat = {
   readonly name: string;
@@ -25,7 +25,5 @@ export type PreviousRecord = { readonly untilMs: number };
  */
 export type StorageRecord = { readonly incarnation: string };
 
-/**
- * The mark of a replica that has lost records, with the names of the first few (INTEGRITY step 4).
- */
+/** The mark of a replica that has lost records, with the names of the first few (INTEGRITY 4). */
 export type LossRecord = { readonly suspendsVoting: boolean; readonly names: readonly string[] };

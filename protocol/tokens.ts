@@ -1,6 +1,6 @@
 /**
- * The base of fencing tokens: spec/LEASES.md step 16. It is kept in the high bits of the members
- * key's version, so every replica and every snapshot has it.
+ * The base of fencing tokens (LEASES 16). It is kept in the high bits of the members key's version,
+ * so every replica and every snapshot has it.
  */
 import { VERSIONS_OF_A_RESTORE } from "./members.ts";
 

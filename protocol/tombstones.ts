@@ -12,7 +12,10 @@ export const NOTHING_PURGED: PurgeState = { day: 0, hour: 0, floor: 0 };
 /** Caches the decoded members key. Key states are immutable, and every submit reads this one. */
 const known = new WeakMap<KeyState, PurgeState>();
 
-/** Step 2, as executed here. */
+/**
+ * The purge day and the version floor, from the members key as executed here. They are cached,
+ * since every submit of a purging epoch reads them (TOMBSTONES 2).
+ */
 function purgeStateOf(view: View): PurgeState {
   const state = view.get("value", "" as Key);
   if (state === null || state.value === null) return NOTHING_PURGED;
@@ -24,7 +27,10 @@ function purgeStateOf(view: View): PurgeState {
   return found;
 }
 
-/** Step 3. `view` must be that of the transaction that takes D0. */
+/**
+ * Adds the purge day and the version floor to a payload, so that all replicas execute it with the
+ * same ones. `view` must be that of the transaction that takes D0 (TOMBSTONES 3).
+ */
 export function withAbove(view: View, link: ChainLink, payload: Payload): Payload {
   if (!purgesTombstones(link)) return payload;
   const { day, floor: version } = purgeStateOf(view);

@@ -1,4 +1,4 @@
-/** The rules by which the log is truncated past a lagging member: spec/TRUNCATION.md. */
+/** The rules by which the log is truncated past a lagging member (spec/TRUNCATION.md). */
 import { assert } from "./assert.ts";
 import { type Chain, chainOf, isVoter, linkOf } from "./chain.ts";
 import { FIRST_FORMAT, formatOf } from "./format.ts";
@@ -11,8 +11,8 @@ export function boundsLog(link: ChainLink | null | undefined): boolean {
 }
 
 /**
- * Step 3: raises the global floor without waiting for the other members. The reply says whether it
- * rose.
+ * Raises the global floor without waiting for the other members. The reply says whether it rose
+ * (TRUNCATION 3).
  *
  * @param epochOf an epoch that the peer has activated
  */
@@ -36,8 +36,8 @@ export function truncate(view: View, epochOf: (peer: ReplicaId) => number): Step
 }
 
 /**
- * Step 6a: the same for a member that has discarded its data at the end of `epoch`. The reply is
- * the progress of that data, with the floor.
+ * The same for a member that has discarded its data at the end of `epoch`. The reply is the
+ * progress of that data, with the floor (TRUNCATION 6a).
  *
  * @param epochOf an epoch that the peer has activated
  */
@@ -79,7 +79,7 @@ function liveLink(
 }
 
 /**
- * Step 7: the part of `prefix` that every majority can fetch from another voter.
+ * The part of `prefix` that every majority can fetch from another voter (TRUNCATION 7).
  *
  * @param others what each of the other voters has executed
  */

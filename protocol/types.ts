@@ -32,7 +32,7 @@ export type Epoch = number & { readonly __brand: "Epoch" };
 export type Key = string & { readonly __brand: "Key" };
 /**
  * 32 lower-case hex digits, of which the first 8 are those of the cluster's id. No id is ever given
- * twice: spec/LEASES.md.
+ * twice (spec/LEASES.md).
  */
 export type LeaseId = string & { readonly __brand: "LeaseId" };
 /**
@@ -129,7 +129,10 @@ export type Command =
   | PurgeCommand
   | LeaseCommand;
 
-/** Internal: spec/TOMBSTONES.md. */
+/**
+ * The internal commands that purge tombstones without letting a version repeat
+ * (spec/TOMBSTONES.md).
+ */
 export type PurgeCommand =
   /**
    * The last command of an instance: the floor and the purge day that its owner had executed when
@@ -150,7 +153,7 @@ export type LeaseCommand =
   | { readonly kind: "endLease"; readonly lease: LeaseId; readonly renewals: number | null }
   /**
    * Ends the lease if it still has both counts. Null attachments only make it count them
-   * (LEASES step 29).
+   * (LEASES 29).
    */
   | {
       readonly kind: "releaseLease";
@@ -306,9 +309,9 @@ export type KeyState = {
   /** The lease that the key is attached to, if any. */
   readonly lease?: LeaseId;
   /**
-   * For a tombstone, the purge day of its deletion (TOMBSTONES step 6). For a counter that began
-   * with an add, the base of its version (step 5). After a restore, the members key's tombstone
-   * holds the floor here (step 10). Always absent for a key with a lease.
+   * For a tombstone, the purge day of its deletion (TOMBSTONES 6). For a counter that began with an
+   * add, the base of its version (TOMBSTONES 5). After a restore, the members key's tombstone holds
+   * the floor here (TOMBSTONES 10). Always absent for a key with a lease.
    */
   readonly note?: number;
 };
@@ -395,7 +398,10 @@ export type Members = {
    */
   readonly forgetting?: PurgeState;
 };
-/** TOMBSTONES step 2. */
+/**
+ * The progress of tombstone purging. All three fields only grow, so the floor covers every
+ * tombstone that was ever purged (TOMBSTONES 2).
+ */
 export type PurgeState = {
   /** The current purge day, counted from when purging was enabled. */
   readonly day: number;
@@ -471,7 +477,7 @@ export type PeersRecord = {
  * epochs are executed.
  */
 export type EpochEnd = { readonly epoch: Epoch; readonly digest: string };
-/** Digests by which members compare their data. RECONFIGURE steps 3b and 10a. */
+/** Digests by which members compare their data (RECONFIGURE 3b and 10a). */
 export type EndsRecord = {
   /**
    * This state began as a snapshot that may include instances of epochs up to this one. So it never
@@ -489,7 +495,7 @@ export type EndsRecord = {
 
 /**
  * The progress of the snapshot transfer with id `copy`: all names up to `upTo` have arrived
- * (RECONFIGURE step 3).
+ * (RECONFIGURE 3).
  */
 export type TransferRecord = { readonly copy: number; readonly upTo: string };
 
@@ -497,7 +503,7 @@ export type TransferRecord = { readonly copy: number; readonly upTo: string };
 export type SlotRange = { readonly replica: ReplicaId; readonly from: number; readonly to: number };
 /**
  * A transfer that the replica's own servers run. `driver` is the name of a process, or ""
- * (TRUNCATION step 6).
+ * (TRUNCATION 6).
  */
 export type ResyncTransfer = {
   readonly driver: string;
@@ -505,7 +511,8 @@ export type ResyncTransfer = {
   readonly cursor: string;
 };
 /**
- * `discarded`: the progress of the data that a transfer replaces. `gaps`: see TRUNCATION step 9.
+ * `discarded` is the progress of the data that a transfer replaces. `gaps` are the slots that a
+ * snapshot covered and that have no record here, so pruning skips them (TRUNCATION 9).
  */
 export type ResyncRecord = {
   readonly transfer: ResyncTransfer | null;
@@ -521,7 +528,7 @@ export type MemberReport = Readonly<{
 
 /**
  * At least `countedMs` have passed since this replica first had the lease with this number of
- * renewals (LEASES step 26).
+ * renewals (LEASES 26).
  */
 export type LeaseCount = {
   readonly lease: LeaseId;

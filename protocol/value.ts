@@ -2,7 +2,7 @@ import type { Check, Command, Entry, Expectation, InstanceId, Payload, Value } f
 
 type Ordered = { readonly id: InstanceId; readonly value: Value | null };
 
-/** Sorts by (seq, id). A Nop and an unknown value have seq 0. PROPOSAL 53. */
+/** Sorts by (seq, id). A Nop and an unknown value have seq 0 (PROPOSAL 53). */
 export function earlierFirst(a: Ordered, b: Ordered): number {
   return seqOf(a.value) - seqOf(b.value) || a.id - b.id;
 }

@@ -1,6 +1,6 @@
 /**
- * Step 24a of spec/PROPOSAL.md: where the owner and one more voter are a slow quorum, that voter's
- * accept decides the instance.
+ * Where the owner and one more voter are a slow quorum, that voter's accept decides the instance
+ * (PROPOSAL 24a).
  */
 import { chainOf, linkOf } from "./chain.ts";
 import { ownerOf } from "./ids.ts";
@@ -9,7 +9,10 @@ import type { AcceptorReply, AcceptorRequest, PeerRequestOf } from "./messages.t
 import { thresholds } from "./quorum.ts";
 import type { ChainLink, Epoch, View } from "./types.ts";
 
-/** Whether step 24a applies to the instances of this epoch. */
+/**
+ * Whether a voter commits what it accepts from the owner in this epoch. That needs a slow quorum of
+ * two, since the voter knows of no other accepts (PROPOSAL 24a).
+ */
 export function votersCommitIn(chain: readonly ChainLink[], epoch: Epoch, limits: Limits): boolean {
   const link = linkOf(chain, epoch);
   return limits.voterCommits === 1 && link !== null && thresholds(link.voters.length).slow === 2;
@@ -27,7 +30,7 @@ export function impliedCommit(
 ): PeerRequestOf<"commit"> | null {
   if (request.kind !== "accept" || reply.kind !== "acceptOk") return null;
   const { id, epoch, ballot, value, deps } = request;
-  // Only the owner accepts before it sends Accept (step 20). The coordinator of a recovery may
+  // Only the owner accepts before it sends Accept (PROPOSAL 20). The coordinator of a recovery may
   // never accept its own proposal.
   if (ballot.counter !== 0 || value === "nop") return null;
   if (

@@ -24,20 +24,17 @@ export type Origin = {
    */
   readonly restores: number;
   readonly tokenBase?: number;
-  /**
-   * The version floor of purged tombstones (TOMBSTONES step 10). Null if the cluster does not
-   * purge.
-   */
+  /** The version floor of purged tombstones (TOMBSTONES 10). Null if the cluster does not purge. */
   readonly floor: number | null;
 };
 
 export type RestoreOptions = {
   /**
    * Every fencing token of the new cluster is higher than this, whatever the clock says
-   * (LEASES step 16).
+   * (LEASES 16).
    */
   readonly tokensAbove?: number;
-  /** Added to the version of every key and to the floor (LEASES step 17). */
+  /** Added to the version of every key and to the floor (LEASES 17). */
   readonly bumpVersions?: number;
 };
 

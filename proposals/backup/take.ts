@@ -17,8 +17,8 @@ import { CorruptRecord, type Store } from "../ports.ts";
  */
 export type BackupEntry = readonly [Key, KeyState, number];
 /**
- * `keys` excludes keys created during the backup. `floor` is that of TOMBSTONES step 10, or 0 if no
- * tombstone was purged.
+ * `keys` excludes keys created during the backup. `floor` is the version floor after the last
+ * change, or 0 if no tombstone was purged (TOMBSTONES 10).
  */
 export type Taken = { readonly keys: number; readonly floor: number };
 export type BackupSource = Pick<Store, "recordIds" | "read" | "changes" | "lastChange">;
@@ -29,8 +29,8 @@ export type BackupSource = Pick<Store, "recordIds" | "read" | "changes" | "lastC
  *
  * @param isPurging whether the cluster purges tombstones when the backup starts
  * @throws EpoxyError overloaded if changes are trimmed before they are read; notReady if this
- *   replica discards its data during the backup (RECONFIGURE step 10b), or if the cluster starts
- *   purging during it
+ *   replica discards its data during the backup (RECONFIGURE 10b), or if the cluster starts purging
+ *   during it
  */
 export async function* takeBackup(
   store: BackupSource,

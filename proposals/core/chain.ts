@@ -1,4 +1,4 @@
-/** Learns the config chain from peers. It has one link per epoch (RECONFIGURE steps 8 and 14). */
+/** Learns the config chain from peers. It has one link per epoch (RECONFIGURE 8 and 14). */
 import { PAGE_LINKS_MAX } from "../../protocol/chain.ts";
 import { learnLinks } from "../../protocol/cluster.ts";
 import type { ChainLink, ReplicaId } from "../../protocol/types.ts";

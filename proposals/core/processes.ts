@@ -4,7 +4,7 @@ import { permits } from "./status.ts";
 
 /**
  * Process heartbeats: which processes use this replica's store, and which cluster formats they
- * support. RECONFIGURE step 21.
+ * support (RECONFIGURE 21).
  */
 export type ProcessHeartbeats = {
   /** The live processes of this replica, this one included, as of the last heartbeat. */

@@ -11,8 +11,8 @@ export function roundTripMs(ctx: Context, id: ReplicaId): number {
 }
 
 /**
- * PROPOSAL 72. The replies that a fault has delayed inflate the average, which must not give the
- * peer more time at its next fault.
+ * The round trip to a peer, capped for the hedge delay. The replies that a fault has delayed
+ * inflate the average, which must not give the peer more time at its next fault (PROPOSAL 72).
  */
 export function healthyRoundTripMs(ctx: Context, id: ReplicaId): number {
   return Math.min(
@@ -47,7 +47,10 @@ export function slowQuorumMs(ctx: Context): number {
     : quorumRoundTripMs(ctx, otherVoters(ctx), thresholds(link.voters.length).slow);
 }
 
-/** The base of PROPOSAL 63: time enough to commit and execute an instance on the slow path. */
+/**
+ * The base of the recovery timeouts: time enough to commit and execute an instance on the slow path
+ * (PROPOSAL 63).
+ */
 export function baseTimeoutMs(ctx: Context): number {
   return Math.max(ctx.limits.recoverAfterMs, 3 * slowestRoundTripMs(ctx));
 }

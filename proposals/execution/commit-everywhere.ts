@@ -35,8 +35,8 @@ export function commitEverywhere(ctx: Context, instance: CommittedInstance): voi
 }
 
 /**
- * PROPOSAL 51b: unless the voter acknowledges the short Commit, the whole one follows without
- * delay.
+ * Unless the voter acknowledges the short Commit, the whole one follows without delay
+ * (PROPOSAL 51b).
  */
 async function commitShortAt(
   ctx: Context,

@@ -1,5 +1,5 @@
 /**
- * Records that an instance is decided, and executes it in the same transaction. PROPOSAL 51 to 56.
+ * Records that an instance is decided, and executes it in the same transaction (PROPOSAL 51 to 56).
  */
 import { ownCommit } from "../../protocol/acceptor.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
@@ -45,7 +45,7 @@ export async function commitValue(
 
 /**
  * Commits another replica's decision. That replica broadcasts it, and a member that misses it can
- * fetch it from any other (step 51a).
+ * fetch it from any other (PROPOSAL 51a).
  */
 export async function commitLearned(ctx: Context, at: At, value: Value, deps: Deps): Promise<void> {
   const path = "recovered";
@@ -55,8 +55,8 @@ export async function commitLearned(ctx: Context, at: At, value: Value, deps: De
 }
 
 /**
- * Commits a decision that a voter may have reached by step 24a. That voter sends no Commit, so this
- * replica does (step 51c).
+ * Commits a decision that a voter may have reached by its own accept. That voter sends no Commit,
+ * so this replica does (PROPOSAL 24a and 51c).
  */
 export async function commitReported(
   ctx: Context,

@@ -1,6 +1,6 @@
 /**
- * Executes committed instances: PROPOSAL 52 to 56. One transaction applies whole components, or
- * nothing.
+ * Executes committed instances. One transaction applies whole components, or nothing (PROPOSAL 52
+ * to 56).
  */
 
 import { executeComponents, planExecution } from "../../protocol/execution.ts";

@@ -1,4 +1,4 @@
-/** Advances the executed prefix of this replica and the global floor (step 57). */
+/** Advances the executed prefix of this replica and the global floor (PROPOSAL 57). */
 
 import { NO_PROGRESS } from "../../protocol/chain.ts";
 import { frontierSlot, frontierWithin, maxFrontier, minFrontier } from "../../protocol/frontier.ts";
@@ -109,7 +109,7 @@ function everywhere(ctx: Context, ownFloor: Frontier): Frontier {
   const floors: Frontier[] = [ownFloor];
   for (const id of replicationPeers(ctx)) {
     const peer = ctx.health.get(id);
-    // Another member may have a later heartbeat of an unreachable one (TRUNCATION step 10).
+    // Another member may have a later heartbeat of an unreachable one (TRUNCATION 10).
     floors.push((suspected(ctx, id) ? peer?.reported.floor : peer?.sync?.advertisedFloor) ?? []);
   }
   return minFrontier(floors);

@@ -1,6 +1,6 @@
 /**
- * The short Commit, which has the hash of a payload that the receiver was sent before. PROPOSAL 25b
- * and 51b.
+ * The short Commit, which has the hash of a payload that the receiver was sent before (PROPOSAL 25b
+ * and 51b).
  */
 import { linkOf } from "../../protocol/chain.ts";
 import { FIRST_FORMAT, formatOf } from "../../protocol/format.ts";

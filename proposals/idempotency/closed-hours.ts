@@ -1,4 +1,4 @@
-/** Which hours of idempotency keys are closed: spec/KEYS.md. */
+/** Which hours of idempotency keys are closed (spec/KEYS.md). */
 import { BUCKET_MS, BUCKETS_PER_HOUR, bucketName, timestampHour } from "../../protocol/conflict.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import type { Write } from "../../protocol/types.ts";

@@ -1,6 +1,6 @@
 /**
  * Lets a replica serve again without its lost records, if no voter is left to rejoin from
- * (INTEGRITY step 7).
+ * (INTEGRITY 7).
  */
 
 import { EpoxyError } from "../../protocol/errors.ts";

@@ -1,6 +1,6 @@
 /**
  * The barrier between the rounds of a comparison: a member waits for the instances that the others
- * have executed (INTEGRITY step 10).
+ * have executed (INTEGRITY 10).
  */
 import { EpoxyError } from "../../protocol/errors.ts";
 import { covers, frontierWithin, maxFrontier } from "../../protocol/frontier.ts";

@@ -1,6 +1,4 @@
-/**
- * Compares one page of records between the members, while they serve (INTEGRITY steps 9 and 10).
- */
+/** Compares one page of records between the members, while they serve (INTEGRITY 9 and 10). */
 import { type Difference, judge, sumOfHashes } from "../../protocol/comparison.ts";
 import type { ExecutedInstances, InspectedRecord } from "../../protocol/messages.ts";
 import { RECORDS_END } from "../../protocol/state-names.ts";

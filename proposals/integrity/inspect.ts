@@ -1,6 +1,6 @@
 /**
  * One member's side of a comparison: it reports the records that its store really has
- * (INTEGRITY step 8).
+ * (INTEGRITY 8).
  */
 
 import { isReceivingSnapshot } from "../../protocol/chain.ts";

@@ -1,6 +1,6 @@
 /**
  * Stores the proof of a loss, so that all processes of the replica obey it, also after a restart
- * (INTEGRITY steps 4 and 5a).
+ * (INTEGRITY 4 and 5a).
  */
 
 import { isVoter } from "../../protocol/chain.ts";

@@ -1,6 +1,6 @@
 /**
  * Runs the comparison for `epoxy verify` and in the background, and remembers the differences for
- * reports (INTEGRITY step 11).
+ * reports (INTEGRITY 11).
  */
 
 import type { Difference } from "../../protocol/comparison.ts";

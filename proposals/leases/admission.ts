@@ -79,9 +79,9 @@ function attachesOf(commands: readonly Command[]): readonly Attach[] {
 }
 
 /**
- * LEASES steps 15 and 15a: a restored lease has a record, but must take no new key, because its
- * holder has the token base of the old cluster. Substituting an id without a record gives the
- * result of an expired lease, at replicas of every version.
+ * A restored lease has a record, but must take no new key, because its holder has the token base of
+ * the old cluster. Substituting an id without a record gives the result of an expired lease, at
+ * replicas of every version (LEASES 15 and 15a).
  */
 function onlyAsRewrite(command: Attach, state: KeyState | null): Attach {
   if (state?.lease !== command.lease || (command.expect !== null && !meets(state, command.expect)))

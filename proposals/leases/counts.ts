@@ -1,7 +1,7 @@
 /**
  * Stores the time that this voter has counted for long leases, so that a restart does not begin the
- * count again (spec/LEASES.md steps 26 to 28). The counts are sharded by lease id, which bounds
- * both the size of a write and the number of writes.
+ * count again (LEASES 26 to 28). The counts are sharded by lease id, which bounds both the size of
+ * a write and the number of writes.
  */
 
 import { isReceivingSnapshot } from "../../protocol/chain.ts";
@@ -42,7 +42,8 @@ export function createLeaseCounts(parts: Dependencies): LeaseCounts {
     const { copiedIn, counts } = await store.transact((tx) =>
       mergeCounts(parts, tx, shard, timedCopy),
     );
-    // Step 28. A short resync can pass without this process seeing a change of role.
+    // Time that was counted for an earlier snapshot is void. A short resync can pass without this
+    // process seeing a change of role (LEASES 28).
     if (timedCopy !== null && timedCopy !== copiedIn) watch.restartLongTimers();
     timedCopy = copiedIn;
     for (const count of counts) watch.advanceTimer(count);
@@ -83,7 +84,11 @@ async function refreshTimers({ store, watch }: Dependencies, shard: string): Pro
   }
 }
 
-/** Step 27. @returns the counts that are valid for the replica's data afterwards */
+/**
+ * Merges this process's counts with the stored ones. For equal renewals it takes the maximum and
+ * never the sum, because servers that share a store count the same time (LEASES 27).
+ * @returns the counts that are valid for the replica's data afterwards
+ */
 function mergeCounts(
   { expiryClock, watch }: Dependencies,
   tx: Transaction,

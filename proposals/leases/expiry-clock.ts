@@ -3,8 +3,8 @@ import type { Ports } from "../ports.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
 
 /**
- * The lease expiry clock (spec/LEASES.md steps 8 and 9). It runs only while we are caught up and
- * reach a quorum; otherwise we could expire a lease whose renewal we missed.
+ * The lease expiry clock (LEASES 8 and 9). It runs only while we are caught up and reach a quorum;
+ * otherwise we could expire a lease whose renewal we missed.
  */
 export type ExpiryClock = {
   /** Whether `tick` was ever called. A worker never calls it, and tracks no leases. */

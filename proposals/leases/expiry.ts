@@ -1,6 +1,6 @@
 /**
- * Expires leases that nobody renews, and deletes the keys of leases that expired or were revoked.
- * spec/LEASES.md steps 9 and 11.
+ * Expires leases that nobody renews, and deletes the keys of leases that expired or were revoked
+ * (LEASES 9 and 11).
  */
 
 import { EpoxyError } from "../../protocol/errors.ts";
@@ -27,7 +27,10 @@ export type Expiry = {
    * commit.
    */
   runRound(): Promise<void>;
-  /** Step 12: deletes all keys of a lease whose revocation is executed here. @throws EpoxyError */
+  /**
+   * Deletes all keys of a lease whose revocation is executed here (LEASES 12).
+   * @throws EpoxyError
+   */
   deleteAllKeys(lease: LeaseId): Promise<true>;
 };
 
@@ -86,8 +89,8 @@ export function createExpiry(parts: Dependencies): Expiry {
 }
 
 /**
- * Step 9. Each command carries the renewal count that was timed, so a renewal that arrives after
- * this call makes it fail.
+ * The commands that end the overdue leases. Each carries the renewal count that was timed, so a
+ * renewal that arrives after this call makes it fail (LEASES 9).
  */
 function overdue({ limits, cluster, expiryClock, watch }: Dependencies): readonly EndLease[] {
   if (!cluster.mayExpire()) return [];
@@ -101,7 +104,10 @@ function overdue({ limits, cluster, expiryClock, watch }: Dependencies): readonl
   return commands;
 }
 
-/** Step 30. As in an expiry, a renewal after the timed ones makes the command fail. */
+/**
+ * Releases leases for one key that have no key, since they still count against a limit. As in an
+ * expiry, a renewal after the timed ones makes the command fail (LEASES 30).
+ */
 async function releaseUnused(parts: Dependencies): Promise<void> {
   const { limits, cluster, expiryClock, watch, scan } = parts;
   const nowMs = expiryClock.elapsedMs();
@@ -140,7 +146,7 @@ async function expire(parts: Dependencies, due: readonly EndLease[]): Promise<vo
 
 /**
  * A lease that is not found here may only have lost its record, so the other voters must confirm
- * its end (steps 11a and 11b).
+ * its end (LEASES 11a and 11b).
  */
 async function probe(
   { cluster, watch, propose }: Dependencies,
@@ -162,8 +168,8 @@ async function probe(
 }
 
 /**
- * Step 11: the voter that confirmed the expiry deletes the keys at once, and the others wait for
- * their turn.
+ * The voter that confirmed the expiry deletes the keys at once, and the others wait for their turn
+ * (LEASES 11).
  */
 function dueForDeletion({ cluster, expiryClock, watch }: Dependencies): readonly LeaseId[] {
   const nowMs = expiryClock.elapsedMs();
@@ -203,9 +209,9 @@ async function proposeDeletes(
 }
 
 /**
- * Step 11a. A missing record does not prove that a lease is gone: this process may have read it
- * while another one was resyncing the data. So unconfirmed leases are probed through consensus, and
- * the timers of those that still exist are restarted.
+ * A missing record does not prove that a lease is gone: this process may have read it while another
+ * one was resyncing the data. So unconfirmed leases are probed through consensus, and the timers of
+ * those that still exist are restarted (LEASES 11a).
  */
 async function findAlive(
   parts: Dependencies,

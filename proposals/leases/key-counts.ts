@@ -28,7 +28,8 @@ export function createKeyCounts({ store, limits }: Pick<Ports, "store" | "limits
       let count = counts.get(lease) ?? 0;
       let added = keys.length;
       if (count >= limits.leaseKeysMax) {
-        // LEASES step 3a. Below the limit, every key counts as new, which saves this read.
+        // A key that already has the lease is not added, so it can be rewritten at the limit. Below
+        // the limit, every key counts as new, which saves this read (LEASES 3a).
         added = 0;
         await visitKeys([...new Set(keys)], (_key, state) => {
           if (state?.lease !== lease) added++;

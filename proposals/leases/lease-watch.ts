@@ -26,7 +26,7 @@ export type EndedLease = {
   readonly sinceMs: number;
   /**
    * Whether an `endLease` of this process has confirmed it. Until then it is only a hint, and no
-   * key is deleted (step 11a).
+   * key is deleted (LEASES 11a).
    */
   readonly isConfirmed: boolean;
 };
@@ -37,7 +37,10 @@ export type LeaseWatch = {
   readonly longByShard: ReadonlyMap<string, ReadonlySet<LeaseId>>;
   /** The number of long leases in `live`, or that of the others. */
   count(isLong: boolean): number;
-  /** Step 29a: whether short leases take half of their limit. */
+  /**
+   * Whether short leases take half of their limit. Unused ones are then released instead of being
+   * left to expire (LEASES 29a).
+   */
   areShortScarce(): boolean;
   /** Leases that appear to be expired or revoked, and may have keys left. */
   readonly ended: ReadonlyMap<LeaseId, EndedLease>;
@@ -46,8 +49,8 @@ export type LeaseWatch = {
   /** Starts the TTL of a lease from now. */
   startTimer(id: LeaseId, state: LeaseState): void;
   /**
-   * Step 27: continues from a stored count, if that is for the same renewals and ahead of the
-   * timer.
+   * Continues from a stored count, if that is for the same renewals and ahead of the timer
+   * (LEASES 27).
    */
   advanceTimer(count: LeaseCount): void;
   restartLongTimers(): void;

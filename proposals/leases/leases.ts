@@ -19,7 +19,10 @@ import type { Renewals } from "./renewals.ts";
 import type { LeaseScan } from "./scan.ts";
 import { FOR_KEY_MARK, isForKey, releaseIfUnused } from "./unused.ts";
 
-/** Step 29b: the share by which grants that replace a lease may exceed its limit. */
+/**
+ * The share by which grants that replace a lease may exceed its limit, so that keys in use can
+ * extend their TTLs while new ones are refused (LEASES 29b).
+ */
 const RESERVE_SHARE = 0.1;
 
 export type LeaseApi = Pick<
@@ -90,7 +93,10 @@ async function grantLease(
   return { lease: result.lease, ttlMs: result.ttlMs };
 }
 
-/** Step 2. */
+/**
+ * Draws a random lease id, so that a late command never meets another holder's lease. Its first
+ * digits show the cluster, and whether the lease is for one key (LEASES 2).
+ */
 function drawId(parts: Dependencies, forKey: boolean): LeaseId {
   const mark = forKey ? FOR_KEY_MARK : "";
   const id =
@@ -99,7 +105,8 @@ function drawId(parts: Dependencies, forKey: boolean): LeaseId {
 }
 
 /**
- * Steps 25 and 29b.
+ * Refuses a grant beyond the limit on leases. Long leases have a limit of their own, so that they
+ * never use up those that locks need (LEASES 25 and 29b).
  * @throws EpoxyError overloaded, with a `reason` by which clients tell it from load shedding
  */
 async function checkQuota(
@@ -172,7 +179,10 @@ async function endLease(
   return outcome.kind === "results" && outcome.results[0]?.kind === "leaseEnded";
 }
 
-/** Steps 29 and 29a. */
+/**
+ * Ends a lease for one key if it has no keys. With `keepShort`, a short lease is left to expire
+ * unless short leases are scarce, since programs may still attach keys to it (LEASES 29 and 29a).
+ */
 async function releaseLease(
   parts: Dependencies,
   input: Parameters<Replica["releaseLease"]>[0],

@@ -8,13 +8,13 @@ import type { LeaseWatch } from "./lease-watch.ts";
 import { isForKey } from "./unused.ts";
 
 /**
- * Reconciles the leases that this process knows with its store, which other processes also write.
- * spec/LEASES.md step 10.
+ * Reconciles the leases that this process knows with its store, which other processes also write
+ * (LEASES 10).
  */
 export type LeaseScan = {
   /**
-   * Step 10a: drops all timers when the role changes, because the data that they came from may be
-   * replaced or unverified.
+   * Drops all timers when the role changes, because the data that they came from may be replaced or
+   * unverified (LEASES 10a).
    */
   resetOnRoleChange(): void;
   /**
@@ -23,8 +23,8 @@ export type LeaseScan = {
    */
   scanNext(): Promise<void>;
   /**
-   * Step 30: some of the long or scarce leases for one key of which the last scan found no key.
-   * Each is returned once for a scan.
+   * Some of the long or scarce leases for one key of which the last scan found no key. Each is
+   * returned once for a scan (LEASES 30).
    */
   takeKeyless(count: number): LeaseId[];
   /** Reads the records of the leases that this process does not know yet. */

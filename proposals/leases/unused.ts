@@ -1,4 +1,4 @@
-/** Releases leases that were granted for one key and have none (spec/LEASES.md steps 29 and 30). */
+/** Releases leases that were granted for one key and have none (LEASES 29 and 30). */
 import type { Command, CommandResult, LeaseId } from "../../protocol/types.ts";
 import type { Propose } from "../api.ts";
 import type { Ports } from "../ports.ts";

@@ -1,5 +1,5 @@
 /**
- * Fetches the end of the log with a voter's snapshot (TRUNCATION step 7). If the source is lost
+ * Fetches the end of the log with a voter's snapshot (TRUNCATION 7). If the source is lost
  * afterwards, a lagging voter can neither recover these instances nor get them anywhere else.
  */
 import { stepAcceptor } from "../../protocol/acceptor.ts";

@@ -1,6 +1,6 @@
 /**
  * Makes room for the snapshot of a member that was left behind, by deleting the log that it no
- * longer needs (TRUNCATION step 6a).
+ * longer needs (TRUNCATION 6a).
  */
 import { unregister } from "../../protocol/conflict-index.ts";
 import { covers, minFrontier } from "../../protocol/frontier.ts";

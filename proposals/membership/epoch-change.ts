@@ -1,7 +1,7 @@
 /**
  * A replica's part in a change of voters. As a voter it handles the requests to freeze and to close
  * an epoch. Once an epoch is closed, each replica drains it and activates the next one
- * (RECONFIGURE steps 4 to 12).
+ * (RECONFIGURE 4 to 12).
  */
 
 import { Contradiction } from "../../protocol/assert.ts";
@@ -126,7 +126,10 @@ async function enterEpochs(ctx: Context, parts: Dependencies): Promise<void> {
   }
 }
 
-/** Steps 9 to 12. False: this replica cannot enter the next epoch now. */
+/**
+ * Drains the closed epoch and then activates the next one, so that all of K is executed before any
+ * later instance (RECONFIGURE 9 to 12). False if this replica cannot enter the next epoch now.
+ */
 async function enterNextEpoch(
   ctx: Context,
   parts: Dependencies,
@@ -184,8 +187,8 @@ function isStillIn(tx: Transaction, epoch: Epoch): boolean {
 }
 
 /**
- * Steps 9 to 11: resolves once all of K is executed here. False: another process has entered the
- * next epoch, or this one stops.
+ * Resolves once all of K is executed here. False: another process has entered the next epoch, or
+ * this one stops (RECONFIGURE 9 to 11).
  */
 async function drain(ctx: Context, parts: Dependencies, epoch: Epoch): Promise<boolean> {
   const isStalled = createStallTimer(ctx);
@@ -224,9 +227,9 @@ async function drain(ctx: Context, parts: Dependencies, epoch: Epoch): Promise<b
 }
 
 /**
- * Times a drain that makes no progress (step 10c). `left` describes what it lacks, and is null
- * while no source is reachable. That only pauses the timer, or a flapping link would prevent the
- * resync for ever.
+ * Times a drain that makes no progress (RECONFIGURE 10c). `left` describes what it lacks, and is
+ * null while no source is reachable. That only pauses the timer, or a flapping link would prevent
+ * the resync for ever.
  */
 function createStallTimer({ clock, limits }: Context): (left: string | null) => boolean {
   let missing = "";
@@ -256,8 +259,8 @@ type Comparison = {
 };
 
 /**
- * Steps 10a and 10b: a learner may enter the next epoch only if its digest does not differ from
- * that of the epoch's voters.
+ * A learner may enter the next epoch only if its digest does not differ from that of the epoch's
+ * voters (RECONFIGURE 10a and 10b).
  */
 async function mayEnter(
   ctx: Context,
@@ -280,9 +283,9 @@ async function mayEnter(
 }
 
 /**
- * Step 9: commits a Nop for each instance that is not in K of its epoch, which unblocks the clients
- * and instances that wait for it. Nops in this replica's own slots are also broadcast, since the
- * other members may have no record of them.
+ * Commits a Nop for each instance that is not in K of its epoch, which unblocks the clients and
+ * instances that wait for it. Nops in this replica's own slots are also broadcast, since the other
+ * members may have no record of them (RECONFIGURE 9).
  */
 async function commitNopsOutsideK(ctx: Context): Promise<void> {
   const ids = await outsideK(ctx);

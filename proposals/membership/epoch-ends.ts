@@ -1,6 +1,6 @@
 /**
- * Compares the members' digests at the end of an epoch, before a learner may vote
- * (RECONFIGURE steps 10a and 10b).
+ * Compares the members' digests at the end of an epoch, before a learner may vote (RECONFIGURE 10a
+ * and 10b).
  */
 
 import { isVoter } from "../../protocol/chain.ts";

@@ -1,6 +1,6 @@
 /**
- * The learner's side of a snapshot transfer (RECONFIGURE step 3). A cursor and a record in the
- * store track the progress. Storing a page is idempotent.
+ * The learner's side of a snapshot transfer (RECONFIGURE 3). A cursor and a record in the store
+ * track the progress. Storing a page is idempotent.
  */
 
 import { isReceivingSnapshot, linkOf, NO_PROGRESS } from "../../protocol/chain.ts";
@@ -99,7 +99,7 @@ async function beginTransfer(ctx: Context, { source, driver }: PageRequest): Pro
     const isComplete =
       tx.get("progress", "") !== null || (replica !== null && !isReceivingSnapshot(replica));
     if (isComplete) return null;
-    // TRUNCATION step 6: two drivers would cancel each other's transfers for ever.
+    // Two drivers would cancel each other's transfers for ever (TRUNCATION 6).
     if ((tx.get("resync", "")?.transfer?.driver ?? null) !== driver)
       throw new EpoxyError(
         "notReady",
@@ -278,9 +278,9 @@ async function transferChanges(
 type Executed = NonNullable<PeerReplyOf<"snapshotChangesOk">["executed"]>;
 
 /**
- * Steps 10b and 10c: this replica's processes still remember what was executed in the discarded
- * data, which is at most all of K. So a source that has not executed all of K is refused. The
- * caller waits for it, or switches to another source.
+ * This replica's processes still remember what was executed in the discarded data, which is at most
+ * all of K. So a source that has not executed all of K is refused. The caller waits for it, or
+ * switches to another source (RECONFIGURE 10b and 10c).
  */
 async function refuseOlder(
   ctx: Context,
@@ -303,8 +303,8 @@ async function refuseOlder(
 }
 
 /**
- * Step 3b: verifies the snapshot against the source's digest at the same position. Null if they
- * match, or the source sent no digest.
+ * Verifies the snapshot against the source's digest at the same position. Null if they match, or
+ * the source sent no digest (RECONFIGURE 3b).
  */
 async function problemOf(
   ctx: Context,
@@ -441,8 +441,8 @@ async function completeTransfer(
 }
 
 /**
- * Step 3c: enters the newest closed epoch that began within the snapshot, instead of activating
- * each one before it.
+ * Enters the newest closed epoch that began within the snapshot, instead of activating each one
+ * before it (RECONFIGURE 3c).
  */
 function skipEpochs(tx: Transaction, prefix: Frontier, copiedIn: number): void {
   const replica = tx.get("replica", "");

@@ -1,6 +1,6 @@
 /**
- * Keeps the log within its bound while a member lags, and while this replica does
- * (TRUNCATION steps 2 to 4, and 8).
+ * Keeps the log within its bound while a member lags, and while this replica does (TRUNCATION 2 to
+ * 4, and 8).
  */
 import { frontierWithin } from "../../protocol/frontier.ts";
 import { boundsLog, truncate } from "../../protocol/truncation.ts";
@@ -75,7 +75,10 @@ export function createLogBound(ctx: Context): LogBound {
   };
 }
 
-/** Step 2. */
+/**
+ * The bound of the retained log, as a share of the store's capacity. It shrinks as other data fills
+ * Redis, because ending an epoch needs free space (TRUNCATION 2).
+ */
 function boundOf(
   { store, limits }: Context,
   { usedBytes, capacityBytes }: StoreSpace,
@@ -93,7 +96,7 @@ function boundOf(
 
 /**
  * The log that the smallest voter can store when it returns, but at least that of the last minute
- * (step 2a).
+ * (TRUNCATION 2a).
  */
 function boundForVoters({ identity, health }: Context, retained: RetainedLog): number {
   const capacities = (identity.chain.at(-1)?.voters ?? []).map(
@@ -105,7 +108,7 @@ function boundForVoters({ identity, health }: Context, retained: RetainedLog): n
 async function freeLog(ctx: Context, state: State): Promise<void> {
   if (await truncateLog(ctx, state)) return;
   const link = currentLink(ctx);
-  // Step 4: a closed epoch that cannot be truncated yet is no reason to close another one.
+  // A closed epoch that cannot be truncated yet is no reason to close another one (TRUNCATION 4).
   if (link === null || !frontierWithin(link.settled.frontier, ctx.progress.globalFloor)) return;
   const nowMs = ctx.clock.monotonicMs();
   if (state.over?.epoch !== link.epoch) state.over = { epoch: link.epoch, sinceMs: nowMs };
@@ -118,7 +121,11 @@ async function freeLog(ctx: Context, state: State): Promise<void> {
   await truncateLog(ctx, state);
 }
 
-/** Step 3. @returns whether the global floor rose */
+/**
+ * Raises the global floor past lagging members, so that the log retained for them can be pruned
+ * (TRUNCATION 3).
+ * @returns whether the global floor rose
+ */
 async function truncateLog(ctx: Context, { retained, boundBytes }: State): Promise<boolean> {
   const retainedBytes = retained.bytes();
   const epochOf = (peer: ReplicaId): number => ctx.health.get(peer)?.epoch ?? 0;
@@ -131,7 +138,10 @@ async function truncateLog(ctx: Context, { retained, boundBytes }: State): Promi
   return true;
 }
 
-/** Step 8. It reads the store, so that the budget holds across restarts and for several servers. */
+/**
+ * Measures the open instances, so that Commits of later epochs cannot fill the store. It reads the
+ * store, so that the budget holds across restarts and for several servers (TRUNCATION 8).
+ */
 async function measureBacklog(ctx: Context, state: State): Promise<void> {
   const epoch = ctx.identity.replica?.epoch ?? 0;
   if (epoch === ctx.identity.chain.length) state.backlog = null;

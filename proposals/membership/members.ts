@@ -1,6 +1,6 @@
 /**
- * This replica's stored identity, and the list of members under the members key
- * (RECONFIGURE steps 1 and 2).
+ * This replica's stored identity, and the list of members under the members key (RECONFIGURE 1 and
+ * 2).
  */
 
 import {
@@ -56,7 +56,8 @@ export async function bootstrap(ctx: Context, input: BootstrapInput): Promise<bo
       firstMembers({ name, peerUrl, apiUrl, incarnation: ctx.identity.incarnation }),
       others,
     );
-    // TOMBSTONES step 10.
+    // A restored cluster keeps the version floor of its backup, so that the version of a purged
+    // tombstone is not used again (TOMBSTONES 10).
     const members =
       floor === undefined
         ? first
@@ -91,7 +92,11 @@ export async function bootstrap(ctx: Context, input: BootstrapInput): Promise<bo
   return ctx.identity.replica?.clusterId === clusterId;
 }
 
-/** LEASES step 16. Null unless the store holds a restored backup and no cluster yet. */
+/**
+ * The token base of a restored cluster. It comes from the clock, because a backup cannot know which
+ * clusters were started after it (LEASES 16). Null unless the store holds a restored backup and no
+ * cluster yet.
+ */
 async function chooseTokenBase(ctx: Context): Promise<number | null> {
   const restored = await ctx.store.transact((tx) =>
     tx.get("replica", "") === null ? tx.get("value", MEMBERS_KEY) : null,

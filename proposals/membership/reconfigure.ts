@@ -1,6 +1,6 @@
 /**
  * Drives a change of the voters: freeze, close, drain, activate. Any voter may run this, several
- * times, and while another one runs it. spec/RECONFIGURE.md
+ * times, and while another one runs it (spec/RECONFIGURE.md).
  */
 
 import { linkOf, makeLink } from "../../protocol/chain.ts";
@@ -73,13 +73,13 @@ export async function changeVoters(
 
 type UpgradeOptions = Options & {
   readonly check: () => Promise<void>;
-  /** Enables tombstone purging in the next epoch and every later one (TOMBSTONES step 1). */
+  /** Enables tombstone purging in the next epoch and every later one (TOMBSTONES 1). */
   readonly forgetting?: true | undefined;
 };
 
 /**
- * Step 20. Another driver's link may be decided instead of this one, so every attempt repeats the
- * checks.
+ * Starts an epoch with the same voters and the newest format. Another driver's link may be decided
+ * instead of this one, so every attempt repeats the checks (RECONFIGURE 20).
  */
 export function upgradeFormat(ctx: Context, options: UpgradeOptions): Promise<Epoch> {
   return beginEpochs(ctx, options, async (newest) => {
@@ -141,10 +141,11 @@ async function beginEpochs(
 }
 
 /**
- * Step 3a: an epoch without a quorum could never decide anything, not even the next voters. So wait
- * until a quorum of the present voters, and one of the next, can vote. A voter counts if it has
- * responded since this call began, is not receiving a snapshot, and is not far behind. The quorum
- * of the next voters must also be executing, since they activate their epoch only after the drain.
+ * An epoch without a quorum could never decide anything, not even the next voters. So wait until a
+ * quorum of the present voters, and one of the next, can vote. A voter counts if it has responded
+ * since this call began, is not receiving a snapshot, and is not far behind. The quorum of the next
+ * voters must also be executing, since they activate their epoch only after the drain
+ * (RECONFIGURE 3a).
  */
 async function awaitQuorums(
   ctx: Context,
@@ -282,7 +283,7 @@ export async function renewAddresses(ctx: Context): Promise<void> {
 
 /**
  * Starts an epoch with the same voters, if that is still needed once a quorum has responded
- * (TRUNCATION step 4).
+ * (TRUNCATION 4).
  */
 export async function endEpoch(
   ctx: Context,
@@ -305,8 +306,8 @@ async function renewEpoch(ctx: Context, link: ChainLink): Promise<void> {
 }
 
 /**
- * Steps 4 to 8: the voters of the current epoch decide one link of the chain. It has the instances
- * of the epoch and the next voters.
+ * The voters of the current epoch decide one link of the chain. It has the instances of the epoch
+ * and the next voters (RECONFIGURE 4 to 8).
  */
 export async function closeEpoch(
   ctx: Context,
@@ -454,8 +455,8 @@ function closedOrLost(ctx: Context, replies: Replies): Round | null {
 }
 
 /**
- * Steps 9 to 12: broadcasts the link until a slow quorum of its voters, and this replica, have
- * activated it. False on timeout.
+ * Broadcasts the link until a slow quorum of its voters, and this replica, have activated it. False
+ * on timeout (RECONFIGURE 9 to 12).
  */
 async function reach(
   ctx: Context,
@@ -481,8 +482,8 @@ async function reach(
 
 /**
  * Notifies this replica's own servers, since this process is usually a worker. They recover their
- * own blocking instances at once, while other replicas wait for their turn (step 12a). If the
- * message is lost, their next sync delivers the link.
+ * own blocking instances at once, while other replicas wait for their turn (RECONFIGURE 12a). If
+ * the message is lost, their next sync delivers the link.
  */
 function notifyOwnServers(ctx: Context, link: ChainLink): void {
   const self = requireIdentity(ctx).self;

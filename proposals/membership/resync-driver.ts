@@ -1,6 +1,6 @@
 /**
  * Runs the snapshot transfer of a member that was left behind, in one of its servers and without
- * Temporal (TRUNCATION step 6).
+ * Temporal (TRUNCATION 6).
  */
 
 import { isStorageFull } from "../../protocol/errors.ts";

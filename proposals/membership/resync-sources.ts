@@ -1,4 +1,4 @@
-/** The peers that a member may resync from (RECONFIGURE step 10c, TRUNCATION step 6). */
+/** The peers that a member may resync from (RECONFIGURE 10c, TRUNCATION 6). */
 import { thresholds } from "../../protocol/quorum.ts";
 import { boundsLog } from "../../protocol/truncation.ts";
 import type { ReplicaId } from "../../protocol/types.ts";

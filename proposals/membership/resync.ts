@@ -1,7 +1,7 @@
 /**
  * Resync: discards this replica's data and transfers a new snapshot. It is needed when a learner's
- * digest differs from that of the old voters (RECONFIGURE step 10b), or when this replica was
- * offline while epochs ended and no peer retains the instances that it lacks (step 10c).
+ * digest differs from that of the old voters (RECONFIGURE 10b), or when this replica was offline
+ * while epochs ended and no peer retains the instances that it lacks (RECONFIGURE 10c).
  */
 
 import { isVoter, linkOf, progressOf, RECEIVING_SNAPSHOT } from "../../protocol/chain.ts";
@@ -58,8 +58,9 @@ type Differing = {
 };
 
 /**
- * Step 10b. Only for a replica that does not vote in its epoch: the data of a voter may be as right
- * as that of the others.
+ * Discards a snapshot whose digest differs from that of the old voters. Only for a replica that
+ * does not vote in its epoch: the data of a voter may be as right as that of the others
+ * (RECONFIGURE 10b).
  */
 async function discardDiverged(
   ctx: Context,
@@ -80,8 +81,9 @@ async function discardDiverged(
 }
 
 /**
- * Step 10c, also for a voter. Its epoch is over, and a peer takes part in a later one, so all of K
- * is decided. The promises of this replica stay in the records of its instances.
+ * Discards the data of a member that was left behind. This is safe also for a voter: its epoch is
+ * over, and a peer takes part in a later one, so all of K is decided. The promises of this replica
+ * stay in the records of its instances (RECONFIGURE 10c).
  *
  * @param from the replicas that take part in a later epoch
  */

@@ -1,6 +1,6 @@
 /**
  * Gives a joining replica its id and the config chain, which can outgrow a message, and starts its
- * transfer (RECONFIGURE step 3).
+ * transfer (RECONFIGURE 3).
  */
 import type { Chain } from "../../protocol/chain.ts";
 import type { PeerReply, PeerRequest, PeerRequestOf } from "../../protocol/messages.ts";

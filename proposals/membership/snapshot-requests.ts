@@ -1,4 +1,4 @@
-/** A learner's requests to the source of its snapshot (RECONFIGURE step 3). */
+/** A learner's requests to the source of its snapshot (RECONFIGURE 3). */
 
 import { EpoxyError } from "../../protocol/errors.ts";
 import { purgesTombstones } from "../../protocol/format.ts";
@@ -40,7 +40,7 @@ function requestPage(ctx: Context, source: ReplicaId, after: string): Promise<Pa
 /**
  * Uses the prefetched page if it is still valid. A page of an older transfer may lack changes that
  * this one does not replay. A page that predates applied changes may resurrect a tombstone that
- * they purged (TOMBSTONES step 9).
+ * they purged (TOMBSTONES 9).
  */
 export function pageAfter(
   ctx: Context,

@@ -1,7 +1,7 @@
 /**
- * The source's side of a snapshot transfer (RECONFIGURE steps 3 and 3b). It sends pages of records
- * in name order, then the changes since the transfer began. The last page has its executed set and
- * its digest at the final position.
+ * The source's side of a snapshot transfer (RECONFIGURE 3 and 3b). It sends pages of records in
+ * name order, then the changes since the transfer began. The last page has its executed set and its
+ * digest at the final position.
  */
 
 import { digestText, formatSummary } from "../../protocol/epoch-end.ts";

@@ -22,7 +22,7 @@ function putTransfer(tx: Transaction, { id, pages }: TransferState): void {
 /**
  * Allocates the id of a snapshot transfer: one of this replica's slots, which no instance ever
  * uses. It acts as a fencing token, so that late steps of an older transfer are ignored
- * (RECONFIGURE step 3).
+ * (RECONFIGURE 3).
  */
 export function allocateTransferId(tx: Transaction): number {
   const id = (getTransfer(tx)?.id ?? 1) + 1;

@@ -30,7 +30,10 @@ export async function awaitAllWrites(ctx: Context, timeoutMs: number): Promise<v
   await readOrdered(ctx, timeoutMs, wait);
 }
 
-/** PROPOSAL 61b. */
+/**
+ * A page of a linearizable list. It must include writes to keys that this replica does not know
+ * yet, so a read barrier for the whole prefix precedes the local read (PROPOSAL 61b).
+ */
 async function listOrdered(
   ctx: Context,
   reader: Reader,

@@ -13,7 +13,7 @@ const ENTRY_BYTES = 300;
 export type OptimisticCache = {
   readonly states: ReadonlyMap<Key, KeyState>;
   /**
-   * Empties the cache on a new purge day (TOMBSTONES step 2). Once a tombstone is purged, no local
+   * Empties the cache on a new purge day (TOMBSTONES 2). Once a tombstone is purged, no local
    * version shows that a cached value is stale. A tombstone is never purged on the day of its
    * deletion.
    */

@@ -59,7 +59,10 @@ type Dependencies = Pick<
   Context,
   "clock" | "identity" | "votingGuard" | "stop" | keyof Failures
 > & {
-  /** PROPOSAL 61b for the empty prefix. */
+  /**
+   * The read barrier for all keys: resolves once every write that was acknowledged before the call
+   * is executed here (PROPOSAL 61b).
+   */
   readonly awaitAllWrites: (timeoutMs: number) => Promise<void>;
 };
 

@@ -17,8 +17,8 @@ export type Index = {
 };
 
 /**
- * Step 61b: every instance that the voters of a slow quorum have open, and in `globalFloor` all
- * that they have executed.
+ * Every instance that the voters of a slow quorum have open, and in `globalFloor` all that they
+ * have executed (PROPOSAL 61b).
  *
  * @throws EpoxyError noQuorum, notReady if too many voters are of an older build
  */

@@ -1,6 +1,6 @@
 /**
- * The read modes: PROPOSAL "Reading". A read adds nothing to the log, unless a busy counter makes
- * it fall back to a proposal.
+ * The read modes. A read adds nothing to the log, unless a busy counter makes it fall back to a
+ * proposal (PROPOSAL 58 to 61d).
  */
 
 import { keyFootprint } from "../../protocol/conflict.ts";
@@ -243,9 +243,9 @@ async function whileQuorum<T>(
 }
 
 /**
- * Step 61a, for write-once keys. Returns the local value, or else the first value that any voter
- * has, which is cached until this replica executes a change of the key. "Absent" is returned only
- * if all voters say so, or after a second, and is never cached.
+ * An optimistic read, for write-once keys. Returns the local value, or else the first value that
+ * any voter has, which is cached until this replica executes a change of the key. "Absent" is
+ * returned only if all voters say so, or after a second, and is never cached (PROPOSAL 61a).
  */
 async function readOptimistic(
   ctx: Context,

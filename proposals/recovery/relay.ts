@@ -1,6 +1,6 @@
 /**
  * Relays the owner's PreAccept ahead of Recover, so that rules k and l find enough votes to finish
- * the write. PROPOSAL 28a.
+ * the write (PROPOSAL 28a).
  */
 
 import { ownerOf } from "../../protocol/ids.ts";

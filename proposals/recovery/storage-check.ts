@@ -13,8 +13,8 @@ import { FOREIGN_PAYLOAD } from "../execution/outcome.ts";
 import type { Store } from "../ports.ts";
 
 /**
- * Stores one incarnation for all processes of a joining replica (RECONFIGURE step 2). The replica
- * is admitted with the incarnation that one process reported, but another process, or the same one
+ * Stores one incarnation for all processes of a joining replica (RECONFIGURE 2). The replica is
+ * admitted with the incarnation that one process reported, but another process, or the same one
  * after a restart, may receive its identity.
  */
 export async function assignIncarnation(ctx: Context): Promise<void> {

@@ -156,7 +156,7 @@ async function unlessBusy(
   walk: () => Promise<unknown>,
 ): Promise<void> {
   const { from, hedges } = fetching;
-  // Step 73: behind a cut link one hedge follows another, which would starve the catch-up.
+  // Behind a cut link one hedge follows another, which would starve the catch-up (PROPOSAL 73).
   if (hedges.has(peer)) await hedges.get(peer);
   if (from.has(peer)) return;
   from.set(peer, null);
@@ -215,8 +215,8 @@ async function fetchFrom(
 }
 
 /**
- * Step 73: fetches one page of instances, of which the peer may have committed only a few. Never
- * rejects.
+ * Fetches one page of instances, of which the peer may have committed only a few. Never rejects
+ * (PROPOSAL 73).
  * @returns how many of them were not committed here before
  */
 async function fetchCommitted(
@@ -284,7 +284,7 @@ function seenIn(
  */
 export function isCommittedHere({ executed, blocked, identity }: Context, id: InstanceId): boolean {
   // Once its epoch has begun, only the store knows: a resync may have deleted the Commit
-  // (TRUNCATION step 6a).
+  // (TRUNCATION 6a).
   const awaitsEpoch = (blocked.later.get(id) ?? 0) > (identity.replica?.epoch ?? 0);
   return executed.has(id) || (blocked.by.get(id) ?? id) !== id || awaitsEpoch;
 }
@@ -410,7 +410,7 @@ export async function commitPage(
 
 /**
  * A full store takes the last instances of a closed epoch if the next one has no quorum without
- * this voter (TRUNCATION step 8a).
+ * this voter (TRUNCATION 8a).
  */
 function priorityOfFetch(ctx: Context, ids: readonly InstanceId[]): SpacePriority {
   const { chain, replica } = ctx.identity;

@@ -1,6 +1,6 @@
 /**
  * The slots that a snapshot covered, and that have no record here. Scans of the log skip them,
- * however many they are (TRUNCATION step 9).
+ * however many they are (TRUNCATION 9).
  */
 import { frontierSlot } from "../../protocol/frontier.ts";
 import { instanceId, ownerOf, slotOf } from "../../protocol/ids.ts";

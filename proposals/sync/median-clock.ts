@@ -18,10 +18,7 @@ export type MedianClock = {
    * `roundTripMs`.
    */
   record(peer: ReplicaId, wallMs: number, roundTripMs: number): void;
-  /**
-   * A whole number of milliseconds, below the `seq` that is reserved for purges
-   * (TOMBSTONES step 8).
-   */
+  /** A whole number of milliseconds, below the `seq` that is reserved for purges (TOMBSTONES 8). */
   nowMs(): number;
 };
 

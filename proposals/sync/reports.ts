@@ -1,6 +1,6 @@
 /**
  * Exchanges what heartbeats lack: the capacity of each voter's store, and the last known progress
- * of members that are unreachable now (TRUNCATION step 10).
+ * of members that are unreachable now (TRUNCATION 10).
  */
 
 import { EpoxyError } from "../../protocol/errors.ts";

@@ -1,6 +1,6 @@
 /**
- * Measures the log that is retained for lagging members (TRUNCATION step 1). An instance is read
- * once, and only if the global floor has not passed it in time, so a healthy cluster reads none.
+ * Measures the log that is retained for lagging members (TRUNCATION 1). An instance is read once,
+ * and only if the global floor has not passed it in time, so a healthy cluster reads none.
  */
 import { footprints } from "../../protocol/conflict.ts";
 import { frontierSlot } from "../../protocol/frontier.ts";

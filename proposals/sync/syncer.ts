@@ -199,9 +199,9 @@ function syncState(ctx: Context, state: State, peer: ReplicaId): SyncState {
 }
 
 /**
- * The floor that this replica advertises for the global floor (step 57): the lesser of its executed
- * prefix and of the floor of each own instance that is not committed here. The prefix is read
- * before the list, because an instance submitted later has at least that floor.
+ * The floor that this replica advertises for the global floor (PROPOSAL 57): the lesser of its
+ * executed prefix and of the floor of each own instance that is not committed here. The prefix is
+ * read before the list, because an instance submitted later has at least that floor.
  */
 async function ownFloor(ctx: Context): Promise<Frontier> {
   const [progress] = await ctx.store.read("progress", [""]);

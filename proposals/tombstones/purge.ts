@@ -1,4 +1,4 @@
-/** Purges tombstones, one purge day at a time (spec/TOMBSTONES.md steps 7 and 8). */
+/** Purges tombstones, one purge day at a time (TOMBSTONES 7 and 8). */
 
 import { timestampHour } from "../../protocol/conflict.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
@@ -53,7 +53,11 @@ async function purgeTombstones(ctx: Context, parts: Dependencies, begun: Begun):
   begun.day = await beginDay(ctx, parts, present, Math.max(timestampHour(nowMs), closedHour));
 }
 
-/** Step 7. null: another voter has begun it. */
+/**
+ * Proposes the next purge day. Its floor covers the versions of older tombstones, but rises by at
+ * most `floorRiseMax`, since it raises all first versions (TOMBSTONES 7). Null if another voter has
+ * begun the day.
+ */
 async function beginDay(ctx: Context, parts: Dependencies, present: PurgeState, hour: number) {
   const highest = present.floor + ctx.limits.floorRiseMax;
   let { floor } = present;
@@ -82,7 +86,10 @@ async function beginDay(ctx: Context, parts: Dependencies, present: PurgeState, 
   return isBegun ? { number: next.forgetting.day, instance } : null;
 }
 
-/** Step 8. */
+/**
+ * Purges the tombstones from before the previous day. Those above the version floor stay, because a
+ * later write of their key could repeat a version (TOMBSTONES 8).
+ */
 export async function purgeOld(
   ctx: Context,
   parts: Dependencies,

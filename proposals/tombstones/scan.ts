@@ -2,9 +2,7 @@ import type { Key } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
 import type { Page } from "../ports.ts";
 
-/**
- * `day` is the purge day of the deletion, or 0 if it preceded the first one (TOMBSTONES step 6).
- */
+/** `day` is the purge day of the deletion, or 0 if it preceded the first one (TOMBSTONES 6). */
 export type Tombstone = { readonly key: Key; readonly version: number; readonly day: number };
 
 /**

@@ -97,8 +97,8 @@ export function createWriteBatcher(parts: Dependencies): WriteBatcher {
   }
 
   /**
-   * Submits the batch as one instance. Requests on contended keys get separate instances (step 68).
-   * Never rejects.
+   * Submits the batch as one instance. Requests on contended keys get separate instances
+   * (PROPOSAL 68). Never rejects.
    */
   async function sendBatch(
     batch: readonly Queued[],
@@ -123,7 +123,10 @@ export function createWriteBatcher(parts: Dependencies): WriteBatcher {
     }
   }
 
-  /** Step 53c. The requests leave the queue meanwhile, so those on other keys pass them. */
+  /**
+   * Backpressure: holds requests back while an overdue dependency is not executed, so that its
+   * chain ends. They leave the queue meanwhile, so those on other keys pass them (PROPOSAL 53c).
+   */
   async function holdBack(batch: readonly Queued[], heldBy: InstanceId): Promise<void> {
     for (const { request } of batch) request.client.heldBy = heldBy;
     await parts.awaitExecution(heldBy, lastDeadlineMs(batch));

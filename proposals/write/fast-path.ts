@@ -1,6 +1,6 @@
 /**
  * Whether to keep waiting for a fast quorum after a slow quorum has replied with differing
- * dependencies (PROPOSAL step 18).
+ * dependencies (PROPOSAL 18).
  */
 
 export type Outlook = {

@@ -1,6 +1,4 @@
-/**
- * Keeps a command out of epochs whose replicas may be too old to decode it (RECONFIGURE step 18).
- */
+/** Keeps a command out of epochs whose replicas may be too old to decode it (RECONFIGURE 18). */
 import { FIRST_FORMAT } from "../../protocol/format.ts";
 import type { Command, Expectation } from "../../protocol/types.ts";
 import { assertFormat, type Context } from "../core/context.ts";

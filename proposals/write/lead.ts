@@ -1,6 +1,6 @@
 /**
- * What the owner does for one instance, from its durable pre-accept to its commit. PROPOSAL 16 to
- * 24.
+ * What the owner does for one instance, from its durable pre-accept to its commit (PROPOSAL 16 to
+ * 24).
  */
 
 import { fastCommit, selfAccept } from "../../protocol/acceptor.ts";
@@ -29,7 +29,10 @@ export type Submitted = {
   readonly epoch: Epoch;
   readonly payload: Payload;
   readonly deps: Deps;
-  /** What step 10a added to `deps`. */
+  /**
+   * The part of `deps` that orders the instance after those that this process has acknowledged
+   * (PROPOSAL 10a).
+   */
   readonly predecessors: Deps;
 };
 
@@ -57,7 +60,7 @@ export async function leadOrLeave(
     );
   } finally {
     ctx.inFlight.stopLeading(own.id);
-    // A recovery has taken over, and its Commit may not reach this replica (step 72).
+    // A recovery has taken over, and its Commit may not reach this replica (PROPOSAL 72).
     if (!isCommittedHere(ctx, own.id)) ctx.blocked.markUrgent(own.id);
   }
 }
@@ -112,7 +115,7 @@ async function preAccept(ctx: Context, own: Submitted): Promise<Conclusion | nul
     });
     if (result.kind !== "wait") return result;
     // A frozen voter gives no more OKs in this epoch. One that refuses for another reason is
-    // retried, since usually it just has not activated the epoch yet (step 16a).
+    // retried, since usually it just has not activated the epoch yet (PROPOSAL 16a).
     return frozen > need.n - need.slow ? { kind: "lost" } : null;
   };
   /** Whether enough matching replies can still arrive in time. */
@@ -176,8 +179,8 @@ async function slowPath(ctx: Context, own: Submitted, deps: Deps): Promise<void>
     await commitValue(ctx, own, own.payload, deps, "slow");
   }
   if (result?.kind !== "known") return;
-  // A voter that has committed by step 24a replies to a retry with this owner's own proposal. No
-  // recovery took place then.
+  // A voter that has committed on its own accept replies to a retry with this owner's own proposal.
+  // No recovery took place then (PROPOSAL 24a).
   await commitReported(
     ctx,
     own,

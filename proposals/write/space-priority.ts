@@ -40,7 +40,7 @@ export function priorityOfMessage(ctx: Context, request: AcceptorRequest): Space
 
 /**
  * A recovery begins with a record of its ballot, also for an instance that the store has refused
- * (TRUNCATION step 8a).
+ * (TRUNCATION 8a).
  */
 export function priorityOfRecovery(ctx: Context): SpacePriority {
   return hasStatus(ctx, "frozen") ? "essential" : "replication";

@@ -97,8 +97,8 @@ export async function submitBatch(
       await loadIdentity(ctx).catch(stopOrLog(ctx, "the active epoch could not be read"));
       continue;
     }
-    // Step 72a: this replica's replies would name the instance, and block the others until they
-    // have recovered it.
+    // Nothing is submitted without a quorum: this replica's replies would name the instance, and
+    // block the others until they have recovered it (PROPOSAL 72a).
     if (status !== null && hasStatus(ctx, "noQuorum")) {
       await ctx.clock.sleep(Math.min(20, left), ctx.stop.signal);
       continue;
@@ -268,7 +268,7 @@ function sort(
 
 /**
  * Narrows the chosen requests to those that depend on the overdue instance. The rest become a group
- * of their own (step 53c).
+ * of their own (PROPOSAL 53c).
  */
 function keepDependents(tx: Transaction, { chosen, others }: Sorted, heldBy: InstanceId): Sorted {
   const passing = chosen.filter((request) => !conflictsWith(tx, payloadOf([request]), heldBy));

@@ -152,7 +152,7 @@ function readIndex(bc: bare.ByteCursor): IndexRecord {
 
 /**
  * Only the chain of a cluster of format 2 or later has record format 2. No older build reads it, so
- * none takes part there: RECONFIGURE step 19.
+ * none takes part there (RECONFIGURE 19).
  */
 function writeChain(bc: bare.ByteCursor, { links }: ChainRecord): void {
   const isFirst = links.every((link) => numberOf(link) === 1);
