@@ -149,7 +149,7 @@ export type ReplicaReport = {
   /** The format of the cluster in the current epoch. */
   readonly format: number;
   /** Whether tombstones are purged in the current epoch. */
-  readonly forgetting: boolean;
+  readonly purgesTombstones: boolean;
   /** The tombstone count. Null until this process has finished its first scan. */
   readonly deletedKeys: TombstoneCount | null;
   /**
@@ -495,14 +495,14 @@ export type Replica = {
    * Starts an epoch with the current voters and the newest format that this build knows, if the
    * cluster has an older one. `check` throws if some process does not support it yet. It runs
    * before each attempt, since members may have joined meanwhile (RECONFIGURE 20). With
-   * `forgetting`, this epoch and all later ones purge tombstones (spec/TOMBSTONES.md).
+   * `enablePurging`, this epoch and all later ones purge tombstones (spec/TOMBSTONES.md).
    *
    * @throws EpoxyError noQuorum when it cannot continue now
    */
   upgradeFormat(options: {
     readonly timeoutMs: number;
     readonly check: () => Promise<void>;
-    readonly forgetting?: true | undefined;
+    readonly enablePurging?: true | undefined;
     readonly onPhase?: () => void;
   }): Promise<Epoch>;
   /** Identifies the cluster and the replica that listen at an address. @throws PeerUnreachable */

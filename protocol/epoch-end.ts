@@ -12,7 +12,7 @@ import type { EndsRecord, Epoch, ReplicaId } from "./types.ts";
  * The default for a replica that founded the cluster, or that finished its snapshot transfer before
  * these records existed.
  */
-const NOTHING_KEPT: EndsRecord = { copiedIn: 0, differed: null, ends: [] };
+const NOTHING_KEPT: EndsRecord = { snapshotEpoch: 0, resyncCause: null, ends: [] };
 /**
  * The prefix of a resync's learnId. Its text must not change, because coordinators of other builds
  * match it.
@@ -90,7 +90,7 @@ export function snapshotDiffers(
  */
 export function withEnd(record: EndsRecord | null, epoch: Epoch, digest: string): EndsRecord {
   const kept = record ?? NOTHING_KEPT;
-  if (epoch < kept.copiedIn) return kept;
+  if (epoch < kept.snapshotEpoch) return kept;
   const others = kept.ends.filter((end) => end.epoch !== epoch);
   return {
     ...kept,
@@ -108,7 +108,7 @@ export function digestAtEnd(record: EndsRecord | null, epoch: Epoch): string | n
  * Whether this replica's data is exactly that of the epoch's end, once all of K is executed here.
  */
 export function standsAtEnd(record: EndsRecord | null, epoch: number): boolean {
-  return epoch !== RECEIVING_SNAPSHOT && epoch >= (record?.copiedIn ?? 0);
+  return epoch !== RECEIVING_SNAPSHOT && epoch >= (record?.snapshotEpoch ?? 0);
 }
 
 export type DigestComparison =

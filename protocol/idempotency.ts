@@ -52,7 +52,7 @@ export function lookUpIdempotency(
 ): IdempotencyLookup {
   const hour = timestampHour(stampMs);
   if (view.get("bucket", bucketName(hour, bucket)) !== null) return { kind: "expired" };
-  const record = view.get("row", key);
+  const record = view.get("idempotency", key);
   if (record === null || hour > lastHour(key, record)) return { kind: "first" };
   return record.fingerprint === fingerprint ? { kind: "repeat", record } : { kind: "reused" };
 }

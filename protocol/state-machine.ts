@@ -103,7 +103,11 @@ function applyEntry(
       const { outcome, fits } = run(state, entry.commands, budget, limits);
       const { key, fingerprint, stampMs } = idempotency;
       if (fits)
-        state.put({ kind: "row", id: key, record: { fingerprint, stampMs, instance, outcome } });
+        state.put({
+          kind: "idempotency",
+          id: key,
+          record: { fingerprint, stampMs, instance, outcome },
+        });
       return outcome;
     }
     default:

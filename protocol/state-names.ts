@@ -2,11 +2,12 @@
  * The names of replicated records in the state index. Members exchange them as cursors and when
  * they compare their records.
  */
+import type { RecordKind } from "./types.ts";
 
 /** The kinds of records that are the same at every replica, and that a snapshot transfers. */
 export type ReplicatedKind = keyof typeof STATE_PREFIXES;
 
-const STATE_PREFIXES = { value: "k", row: "i", bucket: "b", lease: "l" } as const;
+const STATE_PREFIXES = { value: "k", idempotency: "i", bucket: "b", lease: "l" } as const;
 const STATE_KINDS = new Map(
   Object.entries(STATE_PREFIXES).map(([kind, prefix]) => [
     prefix as string,
@@ -28,6 +29,11 @@ export function parseStateName(
 ): { readonly kind: ReplicatedKind; readonly id: string } | null {
   const kind = STATE_KINDS.get(name.charAt(0));
   return kind === undefined ? null : { kind, id: name.slice(1) };
+}
+
+/** The name of a kind in metrics, logs and errors. It is fixed, because operators query it. */
+export function kindLabel(kind: RecordKind): string {
+  return kind === "idempotency" ? "row" : kind;
 }
 
 export const ATTACHMENT_PREFIX = "x";

@@ -28,7 +28,8 @@ export function truncate(view: View, epochOf: (peer: ReplicaId) => number): Step
     : linkOf(chain, epoch);
   if (link === null || !boundsLog(link)) return { reply: false, writes: [] };
   // A snapshot may have instances of a later epoch, in which this learner votes.
-  if (!votes && (view.get("ends", "")?.copiedIn ?? 0) > epoch) return { reply: false, writes: [] };
+  if (!votes && (view.get("ends", "")?.snapshotEpoch ?? 0) > epoch)
+    return { reply: false, writes: [] };
   const floor = votes ? link.settled.frontier : progress.executed;
   if (frontierWithin(floor, progress.globalFloor)) return { reply: false, writes: [] };
   const record = { ...progress, globalFloor: maxFrontier([progress.globalFloor, floor]) };

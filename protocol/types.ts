@@ -139,7 +139,7 @@ export type PurgeCommand =
    * it submitted the instance.
    */
   | Above
-  /** Purges the key's tombstone, if it still has this version. */
+  /** Purges the key's tombstone, if it still has this version. The wire schema fixes its name. */
   | { readonly kind: "forget"; readonly key: Key; readonly version: number };
 export type Above = { readonly kind: "above"; readonly version: number; readonly day: number };
 
@@ -394,7 +394,7 @@ export type Members = {
   readonly term?: number;
   /**
    * The purge state. Only the members key has this field, and only once the first purge day has
-   * begun.
+   * begun. The members key and the payloads in Temporal store the name of this field.
    */
   readonly forgetting?: PurgeState;
 };
@@ -483,12 +483,12 @@ export type EndsRecord = {
    * This state began as a snapshot that may include instances of epochs up to this one. So it never
    * was the end state of an earlier epoch. 0 if it did not begin as a snapshot.
    */
-  readonly copiedIn: Epoch | 0;
+  readonly snapshotEpoch: Epoch | 0;
   /**
    * Why the data was discarded: at the end of this epoch it differed from that of these voters, or
    * it could not be completed. Null again once the resync is complete.
    */
-  readonly differed: { readonly epoch: Epoch; readonly from: readonly ReplicaId[] } | null;
+  readonly resyncCause: { readonly epoch: Epoch; readonly from: readonly ReplicaId[] } | null;
   /** The newest ends, ascending. */
   readonly ends: readonly EpochEnd[];
 };
@@ -535,15 +535,18 @@ export type LeaseCount = {
   readonly renewals: number;
   readonly countedMs: number;
 };
-/** One shard of the counts. They are void unless `copiedIn` is that of the `EndsRecord`. */
-export type CountsRecord = { readonly copiedIn: Epoch | 0; readonly counts: readonly LeaseCount[] };
+/** One shard of the counts. They are void unless `snapshotEpoch` is that of the `EndsRecord`. */
+export type CountsRecord = {
+  readonly snapshotEpoch: Epoch | 0;
+  readonly counts: readonly LeaseCount[];
+};
 
 /** Every record of a replica by kind. `Write` says what each kind has as its id. */
 export type Records = {
   instance: InstanceRecord;
   index: IndexRecord;
   value: KeyState;
-  row: IdempotencyRecord;
+  idempotency: IdempotencyRecord;
   bucket: BucketState;
   lease: LeaseState;
   replica: ReplicaState;
@@ -572,8 +575,8 @@ export type View = {
 };
 /**
  * One record that is written, or dropped where it is null. The id of an instance is `R.SLOT`
- * (`instanceName`), of an index the footprint, of a value the key, of an idempotency record (kind
- * `row`) its key, of a bucket `HOUR.BUCKET`, of a lease its id, of `counts` its shard. Every other
+ * (`instanceName`), of an index the footprint, of a value the key, of an idempotency record
+ * its key, of a bucket `HOUR.BUCKET`, of a lease its id, of `counts` its shard. Every other
  * kind has one record, with id "".
  */
 export type Write = {
@@ -592,8 +595,8 @@ export type Step<Reply> = { readonly reply: Reply; readonly writes: readonly Wri
 export type Change = {
   readonly instance: InstanceId;
   /**
-   * Only replicated records (the kinds `value`, `row`, `bucket` and `lease`), in the order in which
-   * they were written.
+   * Only replicated records (the kinds `value`, `idempotency`, `bucket` and `lease`), in the order
+   * in which they were written.
    */
   readonly writes: readonly Write[];
   /**

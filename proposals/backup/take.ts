@@ -42,8 +42,8 @@ export async function* takeBackup(
   let changesPageSize = FIRST_PAGE_SIZE;
   // Taken before the first page, so that what is executed while a page is read follows as a change.
   let position = await store.lastChange();
-  const copiedIn = await snapshotEpoch(store);
-  if (copiedIn === null) throw resyncing();
+  const snapshotEpoch = await readSnapshotEpoch(store);
+  if (snapshotEpoch === null) throw resyncing();
   for (let after: string | null = null, isLast = false; !isLast; ) {
     const limit = keysPageSize;
     const ids: string[] = await store.recordIds("value", { after, limit });
@@ -67,7 +67,7 @@ export async function* takeBackup(
     for (const newest = await store.lastChange(); position !== newest; ) {
       const changes = await changesAfter(
         store,
-        { position, newest, copiedIn, limit: changesPageSize },
+        { position, newest, snapshotEpoch, limit: changesPageSize },
         limits,
       );
       const writes = changes.flatMap(({ change }) => change.writes);
@@ -93,7 +93,7 @@ export async function* takeBackup(
     throw error;
   });
   const floor = members?.value == null ? 0 : (decodeMembers(members.value).forgetting?.floor ?? 0);
-  if ((await snapshotEpoch(store)) !== copiedIn) throw resyncing();
+  if ((await readSnapshotEpoch(store)) !== snapshotEpoch) throw resyncing();
   if (floor > 0 && !isPurging)
     throw new EpoxyError(
       "notReady",
@@ -106,10 +106,10 @@ export async function* takeBackup(
  * The epoch of the snapshot that this replica's data came from. A resync changes it. Null during a
  * snapshot transfer.
  */
-async function snapshotEpoch(store: Pick<Store, "read">): Promise<number | null> {
+async function readSnapshotEpoch(store: Pick<Store, "read">): Promise<number | null> {
   const [ends] = await store.read("ends", [""]);
   const [replica] = await store.read("replica", [""]);
-  return isReceivingSnapshot(replica) ? null : (ends?.copiedIn ?? 0);
+  return isReceivingSnapshot(replica) ? null : (ends?.snapshotEpoch ?? 0);
 }
 
 function resyncing(): EpoxyError {
@@ -122,18 +122,18 @@ function resyncing(): EpoxyError {
 type Following = {
   readonly position: string;
   readonly newest: string;
-  readonly copiedIn: number;
+  readonly snapshotEpoch: number;
   readonly limit: number;
 };
 
 /** The changes after `position`, at most one page, and none after `newest`. */
 async function changesAfter(
   store: Pick<Store, "changes" | "read">,
-  { position, newest, copiedIn, limit }: Following,
+  { position, newest, snapshotEpoch, limit }: Following,
   limits: Limits,
 ) {
   const page = await store.changes(position, limit, limits.pageBytesMax);
-  if (page === null && (await snapshotEpoch(store)) !== copiedIn) throw resyncing();
+  if (page === null && (await readSnapshotEpoch(store)) !== snapshotEpoch) throw resyncing();
   if (page === null)
     throw new EpoxyError(
       "overloaded",

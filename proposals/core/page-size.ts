@@ -40,7 +40,7 @@ export function changeBytes(change: Change): number {
 export function writeBytes(write: Write): number {
   const bytes = 64 + write.id.length;
   if (write.kind === "value") return bytes + (write.record?.value?.byteLength ?? 0);
-  if (write.kind === "row" && write.record !== null)
+  if (write.kind === "idempotency" && write.record !== null)
     return bytes + outcomeBytes(write.record.outcome);
   return bytes;
 }

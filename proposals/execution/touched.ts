@@ -31,7 +31,7 @@ export function touchedByExecuting(value: Value | null, refs: RecordRef[] = []):
     }
     for (const command of commands)
       if ("lease" in command) refs.push({ kind: "lease", id: command.lease });
-    if (idempotency !== null) refs.push({ kind: "row", id: idempotency.key });
+    if (idempotency !== null) refs.push({ kind: "idempotency", id: idempotency.key });
   }
   for (const hour of hoursOf(value.entries))
     refs.push({ kind: "bucket", id: bucketName(hour, bucketOf(value.entries)) });

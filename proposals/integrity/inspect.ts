@@ -68,8 +68,12 @@ export async function inspectWith(
     readExecuted(ctx),
     ctx.store.integrity.readIntact("loss", [""]),
   ]);
-  const { epoch, copiedIn, suspensions } = await generationOf(ctx);
-  if (epoch !== before.epoch || copiedIn !== before.copiedIn || suspensions !== before.suspensions)
+  const { epoch, snapshotEpoch, suspensions } = await generationOf(ctx);
+  if (
+    epoch !== before.epoch ||
+    snapshotEpoch !== before.snapshotEpoch ||
+    suspensions !== before.suspensions
+  )
     throw new EpoxyError("notReady", CHANGED);
   void repairValues(
     ctx,
@@ -99,7 +103,7 @@ export const CHANGED = "its epoch or the state of its store changed during the c
 
 async function generationOf(
   ctx: Context,
-): Promise<{ epoch: Epoch; copiedIn: number; suspensions: number }> {
+): Promise<{ epoch: Epoch; snapshotEpoch: number; suspensions: number }> {
   const { store, votingGuard } = ctx;
   const [[replica], [ends]] = await Promise.all([
     store.read("replica", [""]),
@@ -109,7 +113,7 @@ async function generationOf(
   assertPermits(ctx, "serveComparison");
   return {
     epoch: replica.epoch,
-    copiedIn: ends?.copiedIn ?? 0,
+    snapshotEpoch: ends?.snapshotEpoch ?? 0,
     suspensions: votingGuard.suspensions,
   };
 }

@@ -22,7 +22,7 @@ export async function endedElsewhere(
 ): Promise<LeaseId[]> {
   const ended = await absentElsewhere(ctx, leases, (lease) => stateName("lease", lease), [probe]);
   await ctx.store.integrity.findLost("lease", leases);
-  // The other voters may have lost the same rows. A count is slow, but the proposer of the
+  // The other voters may have lost the same records. A count is slow, but the proposer of the
   // `endLease` has usually deleted the keys by now.
   const keys = await Promise.all(
     leases.map((lease) => ctx.store.leaseKeys(lease, { after: null, limit: 1 })),

@@ -5,7 +5,7 @@
 
 import { isVoter } from "../../protocol/chain.ts";
 import { thresholds } from "../../protocol/quorum.ts";
-import { stateName } from "../../protocol/state-names.ts";
+import { kindLabel, stateName } from "../../protocol/state-names.ts";
 import type { LossRecord, ReplicaId } from "../../protocol/types.ts";
 import { type Context, currentLink, MEMBERS_KEY } from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
@@ -60,7 +60,8 @@ export function createLossMark(ctx: Context): LossMark {
       return;
     unsaved = loss;
     votingGuard.setLoss(loss);
-    ctx.log.error({ records: refs.slice(0, NAMES_MAX) }, votingGuard.lossProblem() as string);
+    const records = refs.slice(0, NAMES_MAX).map((ref) => ({ ...ref, kind: kindLabel(ref.kind) }));
+    ctx.log.error({ records }, votingGuard.lossProblem() as string);
     void trySave();
   }
   store.integrity.onLoss(record);
@@ -105,7 +106,7 @@ function proofOf(refs: readonly RecordRef[]): LossRecord {
       ({ kind, id }) => kind === "instance" || (kind === "value" && id === MEMBERS_KEY),
     ),
     names: refs.flatMap(({ kind, id }) =>
-      kind === "value" || kind === "lease" || kind === "row" ? stateName(kind, id) : [],
+      kind === "value" || kind === "lease" || kind === "idempotency" ? stateName(kind, id) : [],
     ),
   };
 }

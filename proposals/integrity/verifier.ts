@@ -42,7 +42,7 @@ export function createVerifier(ctx: Context): Verifier {
     members.filter(({ unverified }) => unverified === null).length === memberIds().length;
 
   /**
-   * A difference is forgotten only if all members agree, since an absent one may be the only one
+   * A difference is cleared only if all members agree, since an absent one may be the only one
    * that has the record.
    */
   function remember(compared: Compared, isCompared: (name: string) => boolean): void {

@@ -35,17 +35,18 @@ export function createLeaseCounts(parts: Dependencies): LeaseCounts {
   /**
    * Identifies the snapshot that this process's timers are for. Null until the first checkpoint.
    */
-  let timedCopy: CountsRecord["copiedIn"] | null = null;
+  let timedSnapshotEpoch: CountsRecord["snapshotEpoch"] | null = null;
 
   async function checkpointShard(shard: string): Promise<void> {
     await refreshTimers(parts, shard);
-    const { copiedIn, counts } = await store.transact((tx) =>
-      mergeCounts(parts, tx, shard, timedCopy),
+    const { snapshotEpoch, counts } = await store.transact((tx) =>
+      mergeCounts(parts, tx, shard, timedSnapshotEpoch),
     );
     // Time that was counted for an earlier snapshot is void. A short resync can pass without this
     // process seeing a change of role (LEASES 28).
-    if (timedCopy !== null && timedCopy !== copiedIn) watch.restartLongTimers();
-    timedCopy = copiedIn;
+    if (timedSnapshotEpoch !== null && timedSnapshotEpoch !== snapshotEpoch)
+      watch.restartLongTimers();
+    timedSnapshotEpoch = snapshotEpoch;
     for (const count of counts) watch.advanceTimer(count);
     if (counts.length === 0) dueMs.delete(shard);
     else dueMs.set(shard, clock.monotonicMs() + limits.leaseCheckpointMs);
@@ -93,15 +94,17 @@ function mergeCounts(
   { expiryClock, watch }: Dependencies,
   tx: Transaction,
   shard: string,
-  timedCopy: number | null,
+  timedSnapshotEpoch: number | null,
 ): CountsRecord {
-  const copiedIn = tx.get("ends", "")?.copiedIn ?? 0;
+  const snapshotEpoch = tx.get("ends", "")?.snapshotEpoch ?? 0;
   const isReceiving = isReceivingSnapshot(tx.get("replica", ""));
-  if (isReceiving || (timedCopy !== null && timedCopy !== copiedIn))
-    return { copiedIn, counts: [] };
+  if (isReceiving || (timedSnapshotEpoch !== null && timedSnapshotEpoch !== snapshotEpoch))
+    return { snapshotEpoch, counts: [] };
   const record = tx.get("counts", shard);
   const stored = new Map(
-    record?.copiedIn === copiedIn ? record.counts.map((count) => [count.lease, count]) : [],
+    record?.snapshotEpoch === snapshotEpoch
+      ? record.counts.map((count) => [count.lease, count])
+      : [],
   );
   const counts: LeaseCount[] = [];
   for (const lease of watch.longByShard.get(shard) ?? []) {
@@ -114,8 +117,12 @@ function mergeCounts(
     };
     counts.push(furtherOf(own, stored.get(lease) ?? own));
   }
-  tx.put({ kind: "counts", id: shard, record: counts.length === 0 ? null : { copiedIn, counts } });
-  return { copiedIn, counts };
+  tx.put({
+    kind: "counts",
+    id: shard,
+    record: counts.length === 0 ? null : { snapshotEpoch, counts },
+  });
+  return { snapshotEpoch, counts };
 }
 
 /**

@@ -35,7 +35,7 @@ export async function releaseIfUnused(
   if (!cluster.supportsRelease()) return 0;
   const deadlineMs = clock.monotonicMs() + timeoutMs;
   const snapshotEpoch = async (): Promise<number | undefined> =>
-    (await store.read("ends", [""]))[0]?.copiedIn;
+    (await store.read("ends", [""]))[0]?.snapshotEpoch;
   const before = await snapshotEpoch();
   const leases = candidates.map(({ lease }) => lease);
   // After the probes this replica has every earlier attachment, and the leases count all later

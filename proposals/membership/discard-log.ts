@@ -25,8 +25,8 @@ export async function discardLog(
     ctx.store.read("ends", [""]),
     ctx.store.read("resync", [""]),
   ]);
-  if (ends?.differed == null || resync?.transfer == null) return;
-  const { epoch } = ends.differed;
+  if (ends?.resyncCause == null || resync?.transfer == null) return;
+  const { epoch } = ends.resyncCause;
   await fetchReports(ctx, source);
   const { executed, globalFloor: floor } = await ctx.store.transact((tx) => {
     assertCurrentTransfer(tx, transferId);

@@ -146,10 +146,10 @@ async function enterNextEpoch(
     // From here on nothing is executed until the next epoch is activated, by this process or
     // another one.
     const digest = digestText(await ctx.store.digest());
-    const copiedIn = ends?.copiedIn ?? 0;
+    const snapshotEpoch = ends?.snapshotEpoch ?? 0;
     if (
       digestCall !== null &&
-      !(await mayEnter(ctx, parts, { epoch, copiedIn, digest, digestCall }))
+      !(await mayEnter(ctx, parts, { epoch, snapshotEpoch, digest, digestCall }))
     )
       return false;
     ctx.failpoint?.("after drain");
@@ -253,7 +253,7 @@ function createStallTimer({ clock, limits }: Context): (left: string | null) => 
 
 type Comparison = {
   readonly epoch: Epoch;
-  readonly copiedIn: Epoch | 0;
+  readonly snapshotEpoch: Epoch | 0;
   readonly digest: string;
   readonly digestCall: EndDigestCall;
 };
@@ -265,13 +265,13 @@ type Comparison = {
 async function mayEnter(
   ctx: Context,
   parts: Dependencies,
-  { epoch, copiedIn, digest, digestCall }: Comparison,
+  { epoch, snapshotEpoch, digest, digestCall }: Comparison,
 ): Promise<boolean> {
   const comparison = await digestCall.compareWith(digest);
   if (ctx.stop.signal.aborted) return false;
   ctx.meter.count("epoxy_digests_compared_total", { with: "old voters", outcome: comparison.kind });
   if (comparison.kind === "differs") {
-    await parts.resync.discardDiverged({ epoch, copiedIn, from: comparison.from });
+    await parts.resync.discardDiverged({ epoch, snapshotEpoch, from: comparison.from });
     return false;
   }
   if (comparison.kind === "unknown")

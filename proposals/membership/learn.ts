@@ -271,7 +271,7 @@ async function transferChanges(
   await dropEndedLeases(ctx, transferId);
   const problem = await problemOf(ctx, source, page.position);
   if (problem !== null) return { cursor: "", copied: 0, done: false, problem };
-  await completeTransfer(ctx, { transferId, stored, prefix, above, copiedIn: header.epoch });
+  await completeTransfer(ctx, { transferId, stored, prefix, above, snapshotEpoch: header.epoch });
   return { cursor: "", copied: writes.length, done: true };
 }
 
@@ -288,7 +288,7 @@ async function refuseOlder(
   { prefix, listed }: Executed,
 ): Promise<void> {
   const [ends] = await ctx.store.read("ends", [""]);
-  const discarded = ends?.differed ?? null;
+  const discarded = ends?.resyncCause ?? null;
   if (discarded === null) return;
   const [chain] = await ctx.store.read("chain", [""]);
   const link = linkOf(chain?.links ?? [], discarded.epoch + 1);
@@ -338,7 +338,8 @@ function isNewer(write: Write, tx: Transaction): boolean {
     return write.record.version > (tx.get("value", write.id)?.version ?? 0);
   // An idempotency key may be reused after its hour was closed. The new record has a later
   // timestamp.
-  if (write.kind === "row") return write.record.stampMs > (tx.get("row", write.id)?.stampMs ?? -1);
+  if (write.kind === "idempotency")
+    return write.record.stampMs > (tx.get("idempotency", write.id)?.stampMs ?? -1);
   if (write.kind === "lease") {
     const known = tx.get("lease", write.id);
     return known === null || (!isEnded(known) && isLaterLease(write.record, known));
@@ -401,7 +402,7 @@ type SnapshotEnd = {
   readonly stored: number;
   readonly prefix: Frontier;
   readonly above: readonly InstanceId[];
-  readonly copiedIn: Epoch | 0;
+  readonly snapshotEpoch: Epoch | 0;
 };
 
 /**
@@ -409,7 +410,7 @@ type SnapshotEnd = {
  */
 async function completeTransfer(
   ctx: Context,
-  { transferId, stored, prefix, above, copiedIn }: SnapshotEnd,
+  { transferId, stored, prefix, above, snapshotEpoch }: SnapshotEnd,
 ): Promise<void> {
   const open = boundsLog(ctx.identity.chain.at(-1)) ? await allOpen(ctx) : null;
   await ctx.store.transact((tx) => {
@@ -426,13 +427,13 @@ async function completeTransfer(
     const resync = tx.get("resync", "");
     const globalFloor = minFrontier([resync?.discarded.globalFloor ?? [], prefix]);
     tx.put({ kind: "progress", id: "", record: { executed: prefix, globalFloor } });
-    tx.put({ kind: "ends", id: "", record: { copiedIn, differed: null, ends: [] } });
+    tx.put({ kind: "ends", id: "", record: { snapshotEpoch, resyncCause: null, ends: [] } });
     tx.put({ kind: "copied", id: "", record: null });
     if (open !== null) {
       const gaps = gapsAfter(resync, prefix, open, ctx.limits);
       tx.put({ kind: "resync", id: "", record: { transfer: null, discarded: NO_PROGRESS, gaps } });
     }
-    skipEpochs(tx, prefix, copiedIn);
+    skipEpochs(tx, prefix, snapshotEpoch);
     tx.append(null);
   });
   await refreshProgress(ctx);
@@ -444,11 +445,11 @@ async function completeTransfer(
  * Enters the newest closed epoch that began within the snapshot, instead of activating each one
  * before it (RECONFIGURE 3c).
  */
-function skipEpochs(tx: Transaction, prefix: Frontier, copiedIn: number): void {
+function skipEpochs(tx: Transaction, prefix: Frontier, snapshotEpoch: number): void {
   const replica = tx.get("replica", "");
   const closed = (tx.get("chain", "")?.links ?? []).slice(0, -1);
   const link = closed.findLast(
-    ({ epoch, settled }) => epoch < copiedIn && frontierWithin(boundary(settled), prefix),
+    ({ epoch, settled }) => epoch < snapshotEpoch && frontierWithin(boundary(settled), prefix),
   );
   if (replica !== null && link !== undefined)
     tx.put({ kind: "replica", id: "", record: { ...replica, epoch: link.epoch, frozen: true } });

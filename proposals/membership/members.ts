@@ -170,7 +170,7 @@ export async function handleBeginLearning(
   if (statusOf(replica, chain, members) === "active") return { kind: "ok" };
   // A resync is in progress, and must not be interrupted. The coordinator will retry.
   const [ends] = await ctx.store.read("ends", [""]);
-  if (ends?.differed != null) return { kind: "ok" };
+  if (ends?.resyncCause != null) return { kind: "ok" };
   // If the snapshot is complete, the workflow only repeats its report.
   if (isReceivingSnapshot(replica))
     ctx.log.info(

@@ -74,7 +74,7 @@ export async function changeVoters(
 type UpgradeOptions = Options & {
   readonly check: () => Promise<void>;
   /** Enables tombstone purging in the next epoch and every later one (TOMBSTONES 1). */
-  readonly forgetting?: true | undefined;
+  readonly enablePurging?: true | undefined;
 };
 
 /**
@@ -83,7 +83,7 @@ type UpgradeOptions = Options & {
  */
 export function upgradeFormat(ctx: Context, options: UpgradeOptions): Promise<Epoch> {
   return beginEpochs(ctx, options, async (newest) => {
-    const format = newestAfter(newest, ctx.formats, options.forgetting);
+    const format = newestAfter(newest, ctx.formats, options.enablePurging);
     if (numberOf(newest) >= format) return null;
     await options.check();
     return { voters: newest.voters, format };

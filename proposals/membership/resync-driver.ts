@@ -53,7 +53,7 @@ export function createResyncStep(
   };
   return async () => {
     if (!hasStatus(ctx, "receivingSnapshot")) return;
-    const discarded = (await ctx.store.read("ends", [""]))[0]?.differed ?? null;
+    const discarded = (await ctx.store.read("ends", [""]))[0]?.resyncCause ?? null;
     const [best] = discarded === null ? [] : sourcesOf(ctx, driver, discarded.epoch);
     if (discarded === null || best === undefined) return;
     const claimed = await update(ctx, (stored) => ({

@@ -31,7 +31,7 @@ export type Resync = {
   isRunning(): boolean;
 };
 
-type Discarded = NonNullable<EndsRecord["differed"]>;
+type Discarded = NonNullable<EndsRecord["resyncCause"]>;
 
 /** When this process last requested a resync. */
 type Requested = { atMs: number | null };
@@ -48,12 +48,12 @@ export function createResync(ctx: Context): Resync {
 }
 
 /**
- * A snapshot taken in epoch `copiedIn` that differs from what the replicas `from` held at the end
- * of `epoch`.
+ * A snapshot taken in epoch `snapshotEpoch` that differs from what the replicas `from` held at the
+ * end of `epoch`.
  */
 type Differing = {
   readonly epoch: Epoch;
-  readonly copiedIn: Epoch | 0;
+  readonly snapshotEpoch: Epoch | 0;
   readonly from: readonly ReplicaId[];
 };
 
@@ -104,7 +104,7 @@ async function discardLeftBehind(
     !(await discardData(
       ctx,
       requested,
-      { epoch, copiedIn: ends?.copiedIn ?? 0, from, runsInServer },
+      { epoch, snapshotEpoch: ends?.snapshotEpoch ?? 0, from, runsInServer },
       isNeeded,
     ))
   )
@@ -123,7 +123,12 @@ async function discardLeftBehind(
 async function discardData(
   ctx: Context,
   requested: Requested,
-  { epoch, copiedIn, from, runsInServer = false }: Differing & { readonly runsInServer?: boolean },
+  {
+    epoch,
+    snapshotEpoch,
+    from,
+    runsInServer = false,
+  }: Differing & { readonly runsInServer?: boolean },
   isNeeded: (tx: Transaction) => boolean = () => true,
 ): Promise<boolean> {
   await checkCount(ctx);
@@ -135,7 +140,7 @@ async function discardData(
     // The index and the digest of such a store cannot be cleared, so it must rejoin (INTEGRITY 5).
     if (hasStatus(ctx, "recordsLost")) return false;
     // Another process has already done this, and the new snapshot is complete.
-    if ((tx.get("ends", "")?.copiedIn ?? 0) !== copiedIn || !isNeeded(tx)) return false;
+    if ((tx.get("ends", "")?.snapshotEpoch ?? 0) !== snapshotEpoch || !isNeeded(tx)) return false;
     allocateTransferId(tx);
     if (boundsLog(links.at(-1))) {
       const discarded = progressOf(tx);
@@ -155,7 +160,11 @@ async function discardData(
     tx.put({
       kind: "ends",
       id: "",
-      record: { copiedIn: 0, differed: { epoch, from: [...from].sort((a, b) => a - b) }, ends: [] },
+      record: {
+        snapshotEpoch: 0,
+        resyncCause: { epoch, from: [...from].sort((a, b) => a - b) },
+        ends: [],
+      },
     });
     return true;
   });
@@ -171,12 +180,12 @@ async function discardData(
 async function requestSnapshot(ctx: Context, requested: Requested): Promise<void> {
   if (!hasStatus(ctx, "receivingSnapshot")) return;
   const [ends] = await ctx.store.read("ends", [""]);
-  const differed = ends?.differed ?? null;
+  const resyncCause = ends?.resyncCause ?? null;
   // The store may have been emptied since an earlier resync.
-  if (differed === null) requested.atMs = null;
+  if (resyncCause === null) requested.atMs = null;
   const now = ctx.clock.monotonicMs();
   if (
-    differed === null ||
+    resyncCause === null ||
     (requested.atMs !== null && now - requested.atMs < ctx.limits.resyncEveryMs)
   )
     return;
@@ -184,10 +193,10 @@ async function requestSnapshot(ctx: Context, requested: Requested): Promise<void
   const [resync] = await ctx.store.read("resync", [""]);
   if (resync?.transfer == null)
     await ctx.workflows.beginLearning({
-      learnId: learnIdOf(differed),
-      sources: sourcesOf(ctx, differed.from),
+      learnId: learnIdOf(resyncCause),
+      sources: sourcesOf(ctx, resyncCause.from),
     });
-  report(ctx, differed);
+  report(ctx, resyncCause);
 }
 
 /**

@@ -127,7 +127,7 @@ async function readEntries(
 ): Promise<(Write | null)[]> {
   const parsed = entries.map(({ ref }) => ref);
   const found: (Write | null)[] = entries.map(() => null);
-  for (const kind of ["bucket", "row", "value", "lease"] as const) {
+  for (const kind of ["bucket", "idempotency", "value", "lease"] as const) {
     const places = parsed.flatMap((one, i) => (one?.kind === kind ? [i] : []));
     if (places.length === 0) continue;
     const records = await store.read(

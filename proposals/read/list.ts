@@ -146,18 +146,20 @@ async function readLevel(
   { prefix, delimiter }: Pick<ListInput, "prefix" | "delimiter">,
   isListed: (state: KeyState | null) => boolean,
 ): Promise<(KeyState | null)[]> {
-  const rowOf = (key: Key): Key => folderOf(key, prefix, delimiter) ?? key;
+  const folderOrKey = (key: Key): Key => folderOf(key, prefix, delimiter) ?? key;
   const states = new Map<Key, KeyState | null>();
   const found = new Set<Key>();
   const read = async (some: readonly Key[]): Promise<void> => {
     if (some.length === 0) return;
     for (const [i, state] of (await store.read("value", some)).entries()) {
       states.set(some[i] as Key, state);
-      if (isListed(state)) found.add(rowOf(some[i] as Key));
+      if (isListed(state)) found.add(folderOrKey(some[i] as Key));
     }
   };
-  await read(keys.filter((key, i) => i === 0 || rowOf(key) !== rowOf(keys[i - 1] as Key)));
-  await read(keys.filter((key) => !states.has(key) && !found.has(rowOf(key))));
+  await read(
+    keys.filter((key, i) => i === 0 || folderOrKey(key) !== folderOrKey(keys[i - 1] as Key)),
+  );
+  await read(keys.filter((key) => !states.has(key) && !found.has(folderOrKey(key))));
   return keys.map((key) => states.get(key) ?? null);
 }
 

@@ -5,7 +5,7 @@
  */
 
 import { EpoxyError, NewerFormat } from "../../protocol/errors.ts";
-import { parseStateName } from "../../protocol/state-names.ts";
+import { kindLabel, parseStateName } from "../../protocol/state-names.ts";
 import type { Key } from "../../protocol/types.ts";
 import { type Context, replicationPeers } from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
@@ -68,7 +68,7 @@ export function recordCorruption(ctx: Context, found: CorruptRecord | NewerForma
   const { record, ref } = found;
   if (ctx.votingGuard.corruptRecords.has(record)) return;
   ctx.votingGuard.markCorrupt(record, ref);
-  ctx.meter.count("epoxy_damaged_records_total", { kind: ref?.kind ?? "" });
+  ctx.meter.count("epoxy_damaged_records_total", { kind: ref === null ? "" : kindLabel(ref.kind) });
   ctx.log.error(
     { record },
     `a record in this replica's ${ctx.store.database} is corrupt: its checksum is wrong. This replica does not vote until the record is repaired`,

@@ -11,6 +11,8 @@ import type {
   BucketState,
   ChainRecord,
   Change,
+  CountsRecord,
+  EndsRecord,
   IndexRecord,
   InstanceRecord,
   KeyState,
@@ -56,7 +58,7 @@ const codecs: { readonly [K in RecordKind]: StoredCodec<Records[K]> } = {
   }),
   index: { write: writeIndex, read: readIndex },
   value: { write: writeValue, read: readValue },
-  row: withFirstByte({ write: v1.writeIdempotencyRow, read: v1.readIdempotencyRow }),
+  idempotency: withFirstByte({ write: v1.writeIdempotencyRow, read: v1.readIdempotencyRow }),
   lease: { write: writeLease, read: readLease },
   bucket: withFirstByte({ write: v1.writeBucketState, read: readBucket }),
   replica: withFirstByte({
@@ -72,7 +74,7 @@ const codecs: { readonly [K in RecordKind]: StoredCodec<Records[K]> } = {
   }),
   peers: withFirstByte({ write: v1.writePeersRecord, read: v1.readPeersRecord }),
   disk: withFirstByte({ write: v1.writeDiskRecord, read: v1.readDiskRecord }),
-  ends: withFirstByte({ write: v1.writeEndsRecord, read: v1.readEndsRecord }),
+  ends: withFirstByte({ write: writeEnds, read: readEnds }),
   copied: withFirstByte({ write: copied.writeCopiedRecord, read: copied.readCopiedRecord }),
   processes: withFirstByte({
     write: format.writeProcessesRecord,
@@ -82,7 +84,7 @@ const codecs: { readonly [K in RecordKind]: StoredCodec<Records[K]> } = {
     write: previous.writePreviousRecord,
     read: previous.readPreviousRecord,
   }),
-  counts: withFirstByte({ write: counts.writeCountsRecord, read: counts.readCountsRecord }),
+  counts: withFirstByte({ write: writeCounts, read: readCounts }),
   reports: withFirstByte({ write: reports.writeReportsRecord, read: reports.readReportsRecord }),
   resync: withFirstByte({ write: resync.writeResyncRecord, read: resync.readResyncRecord }),
   loss: withFirstByte({ write: loss.writeLossRecord, read: loss.readLossRecord }),
@@ -232,6 +234,24 @@ function readLease(bc: bare.ByteCursor): LeaseState {
   const first = bare.readU8(bc);
   if (first !== 1 && first !== 2) bare.malformed(bc, "unknown record format");
   return first === 1 ? v1.readLeaseState(bc) : v1.readCountingLeaseState(bc);
+}
+
+function writeEnds(bc: bare.ByteCursor, { snapshotEpoch, resyncCause, ends }: EndsRecord): void {
+  v1.writeEndsRecord(bc, { copiedIn: snapshotEpoch, differed: resyncCause, ends });
+}
+
+function readEnds(bc: bare.ByteCursor): EndsRecord {
+  const stored = v1.readEndsRecord(bc);
+  return { snapshotEpoch: stored.copiedIn, resyncCause: stored.differed, ends: stored.ends };
+}
+
+function writeCounts(bc: bare.ByteCursor, record: CountsRecord): void {
+  counts.writeCountsRecord(bc, { copiedIn: record.snapshotEpoch, counts: record.counts });
+}
+
+function readCounts(bc: bare.ByteCursor): CountsRecord {
+  const stored = counts.readCountsRecord(bc);
+  return { snapshotEpoch: stored.copiedIn, counts: stored.counts };
 }
 
 function readBucket(bc: bare.ByteCursor): BucketState {

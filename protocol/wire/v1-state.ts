@@ -35,7 +35,7 @@ export function writeFromWire(write: v1.StateWrite): Write {
     case "ValueWrite":
       return { kind: "value", id: write.val.key, record: write.val.state };
     case "RowWrite":
-      return { kind: "row", id: write.val.key, record: write.val.row };
+      return { kind: "idempotency", id: write.val.key, record: write.val.row };
     case "BucketWrite": {
       const { hour, bucket, closed } = write.val;
       if (!isBucket(bucket)) throw new MalformedError("bucket out of range");
@@ -71,7 +71,7 @@ export function writeToWire(write: Write): v1.StateWrite {
           val: { lease: write.id as LeaseId, state: write.record },
         };
       return { tag: "LeaseWrite", val: { lease: write.id as LeaseId, state: write.record } };
-    case "row":
+    case "idempotency":
       return { tag: "RowWrite", val: { key: write.id, row: write.record } };
     case "bucket": {
       const [hour, bucket] = write.id.split(".").map(Number) as [number, number];

@@ -104,7 +104,7 @@ function writeWeight(write: Write): number {
   if (write.kind === "value") return bytes + (write.record?.value?.length ?? 0);
   // A result with a lease id takes up to twice the bytes that `outcomeBytes` counts for it besides
   // its value.
-  if (write.kind === "row" && write.record !== null)
+  if (write.kind === "idempotency" && write.record !== null)
     return bytes + 2 * outcomeBytes(write.record.outcome);
   return bytes;
 }
