@@ -95,7 +95,7 @@ try {
       instance: instanceOf(i),
       outcome,
     };
-    tx.put({ kind: "row", id: requests.make(), record });
+    tx.put({ kind: "idempotency", id: requests.make(), record });
   });
   await fill(store, url, "changes for watchers and learners", changesKept, (tx, i) =>
     tx.append({ instance: instanceOf(i), writes: [put(i % keys, 2, value)] }),

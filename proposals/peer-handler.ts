@@ -250,7 +250,7 @@ async function dispatch(
     case "snapshotPage":
       assertPermits(ctx, "serveSnapshot");
       assertPermits(ctx, "readStore");
-      // A source that lacks rows would give snapshots that are discarded again and again.
+      // A source that lacks records would give snapshots that are discarded again and again.
       if (request.cursor === "") void checkCount(ctx);
       return handleSnapshotPage(ctx, request.cursor);
     case "snapshotChanges":

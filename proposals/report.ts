@@ -69,7 +69,7 @@ export function report(parts: Parts): ReplicaReport {
     members: membersOf(ctx),
     restores: restoresOf(ctx.identity.membersVersion),
     format: clusterFormat(ctx),
-    forgetting: purgesTombstones(currentLink(ctx)),
+    purgesTombstones: purgesTombstones(currentLink(ctx)),
     deletedKeys: parts.tombstoneCounter.latest(),
     keys: parts.tombstoneCounter.keys(),
     leases: parts.leases.watch.count(false),

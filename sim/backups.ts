@@ -57,7 +57,7 @@ async function take(
   rng: Rng,
   { process, mirror }: { process: Process; mirror: Mirror },
 ): Promise<Backup | null> {
-  const { forgetting: purges } = process.replica.report();
+  const { purgesTombstones: purges } = process.replica.report();
   const versions = new Map(mirror.versions);
   for (const [key, { version }] of mirror.keys) versions.set(key, version);
   const moments = new Set([describe(mirror.keys)]);

@@ -243,7 +243,8 @@ export function createCoverage(): Coverage {
         roundOf(reply.id, reply.ballot).foundAccepted = true;
     },
     wrote(datacenter, kind, record) {
-      if (kind === "row") count("idempotency key", record === null ? "record dropped" : "record");
+      if (kind === "idempotency")
+        count("idempotency key", record === null ? "record dropped" : "record");
       const what = written.get(datacenter);
       if (what === undefined || record === null) return;
       if (kind !== "instance") what.add(kind);

@@ -52,7 +52,7 @@ const fixed = {
   bounded: values.bounded || undefined,
   outage: values.outage || undefined,
   load: values.load || undefined,
-  forgetting: values.forgetting || undefined,
+  purgesTombstones: values.forgetting || undefined,
 };
 
 const startMs = performance.now();

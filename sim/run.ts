@@ -39,7 +39,7 @@ export type RunOptions = {
   readonly operations?: number | undefined;
   readonly narrow?: boolean | undefined;
   readonly leases?: boolean | undefined;
-  readonly forgetting?: boolean | undefined;
+  readonly purgesTombstones?: boolean | undefined;
   readonly bounded?: boolean | undefined;
   readonly load?: boolean | undefined;
   readonly outage?: boolean | undefined;
@@ -198,7 +198,7 @@ function drawPlan(all: Rng, { operations = 200, narrow, ...given }: RunOptions):
   const clients = rng.between(4, 24);
   const dayRng = all.fork("plan of days");
   const drawnPurges = dayRng.chance(0.3);
-  const purges = given.forgetting ?? drawnPurges;
+  const purges = given.purgesTombstones ?? drawnPurges;
   const outageRng = all.fork("plan of outage");
   const drawnOutage = outageRng.chance(0.25) && !hasLoad;
   const outage = (given.outage ?? drawnOutage) ? drawOutage(outageRng) : null;

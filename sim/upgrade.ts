@@ -39,7 +39,7 @@ export function planUpgrade(world: World, purges: boolean): Upgrade {
         const begun = process.replica.upgradeFormat({
           timeoutMs: ATTEMPT_MS,
           check: async () => {},
-          forgetting: purges || undefined,
+          enablePurging: purges || undefined,
         });
         isDone = (await within(world, ATTEMPT_MS + 1_000, begun)) !== null;
       } catch (error) {

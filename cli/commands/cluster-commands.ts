@@ -265,5 +265,5 @@ function registerMembers(program: Command): void {
       "after",
       "\nExamples:\n  epoxy members purge-tombstones        changes nothing\n  epoxy members purge-tombstones --yes",
     )
-    .action(async (...all) => (await import("./members.ts")).forgetDeleted(...all));
+    .action(async (...all) => (await import("./members.ts")).purgeTombstones(...all));
 }

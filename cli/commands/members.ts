@@ -152,7 +152,7 @@ All datacenters must be up, and run this build. This cannot be undone, and all w
 
 const ALREADY = "This cluster already purges tombstones.";
 
-export const forgetDeleted = withClient<{ readonly yes?: boolean }>(
+export const purgeTombstones = withClient<{ readonly yes?: boolean }>(
   async ({ client, timeoutOption, options, json: asJson }) => {
     const { forgetsDeletedKeys = false } = await client.cluster(timeoutOption);
     if (options.yes !== true) {

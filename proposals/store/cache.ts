@@ -98,7 +98,8 @@ export function heldBytes(
   const bytes = name.length + ENTRY_BYTES + encodedBytes;
   if (record === null) return bytes;
   if (kind === "index") return bytes + INDEXED_BYTES * (record as Records["index"]).entries.length;
-  if (kind === "row") return bytes + ELEMENT_BYTES * resultsOf((record as Records["row"]).outcome);
+  if (kind === "idempotency")
+    return bytes + ELEMENT_BYTES * resultsOf((record as Records["idempotency"]).outcome);
   return kind === "instance" ? bytes + ELEMENT_BYTES * elementsOf(record as InstanceRecord) : bytes;
 }
 

@@ -14,7 +14,7 @@ const PREFIXES = {
   instance: "i:",
   index: "x:",
   value: "v:",
-  row: "r:",
+  idempotency: "r:",
   bucket: "b:",
   lease: "l:",
   replica: "m:replica",
@@ -102,7 +102,7 @@ export const TOMBSTONE_PREFIX = "z";
 const LEASE_DIGITS = 32;
 
 export function isReplicated(kind: RecordKind): kind is ReplicatedKind {
-  return kind === "value" || kind === "row" || kind === "bucket" || kind === "lease";
+  return kind === "value" || kind === "idempotency" || kind === "bucket" || kind === "lease";
 }
 
 /** The inverse of `attachmentName`. Null for a record. */

@@ -14,7 +14,7 @@ import type { RecordCodec } from "./record-codec.ts";
 const NAMES_MAX = 1_000;
 const MEGABYTES_MAX = 128;
 /** The largest size of one record, in megabytes. */
-const MEGABYTES: Partial<Record<RecordKind, number>> = { value: 1, row: 4, instance: 4 };
+const MEGABYTES: Partial<Record<RecordKind, number>> = { value: 1, idempotency: 4, instance: 4 };
 const ABSENT = { tag: null, record: null };
 
 type Wanted = {

@@ -17,7 +17,12 @@ export type MissPredictor = {
 /** After this many consecutive misses, the next record is predicted absent. */
 const MISS_STREAK = 32;
 /** The kinds with many records. The few records of the other kinds are in the cache. */
-const KINDS = ["instance", "index", "value", "row"] as const satisfies readonly RecordKind[];
+const KINDS = [
+  "instance",
+  "index",
+  "value",
+  "idempotency",
+] as const satisfies readonly RecordKind[];
 
 export function createMissPredictor(): MissPredictor {
   const streaks = new Map<RecordKind, number>(KINDS.map((kind) => [kind, 0]));

@@ -129,7 +129,7 @@ export function sourceOf({ replica }: Pick<Deps, "replica">, change: Change): So
 function timestampOf({ writes, details }: Change): Pick<Source, "atMs" | "isHourOnly"> {
   if (details !== undefined) return { atMs: details.atMs, isHourOnly: false };
   for (const { kind, id, record } of writes)
-    if (kind === "row" && record !== null)
+    if (kind === "idempotency" && record !== null)
       return { atMs: record.stampMs, isHourOnly: hourOfKey(id) !== null };
   return { atMs: null, isHourOnly: false };
 }

@@ -303,7 +303,7 @@ export function clusterView(report: ReplicaReport, view: ReconfigurationView | n
     name: report.clusterName,
     epoch: report.epoch,
     format: report.format,
-    forgetsDeletedKeys: report.forgetting,
+    forgetsDeletedKeys: report.purgesTombstones,
     deletedKeys: report.deletedKeys,
     coordinator: report.members?.coordinator ?? null,
     replica: { id: report.self, status: report.status },

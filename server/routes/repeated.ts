@@ -18,9 +18,9 @@ export async function firstInstance(
 ): Promise<InstanceId> {
   try {
     // Usually this process has just written the idempotency record, and still has it cached.
-    const [known] = await store.readCached("row", [key]);
+    const [known] = await store.readCached("idempotency", [key]);
     if (known?.instance === instance) return instance;
-    const [record] = await store.read("row", [key]);
+    const [record] = await store.read("idempotency", [key]);
     return record?.instance ?? instance;
   } catch (cause) {
     // The request was executed, so the client must not get an error that says that nothing

@@ -16,7 +16,7 @@ export async function upgradeFormat(
   { replica, clock, limits, formats }: Deps,
   others: Others,
   timeoutMs: number,
-  forgetting?: true,
+  enablePurging?: true,
 ) {
   const endMs = clock.monotonicMs() + timeoutMs;
   let isBegun = false;
@@ -37,11 +37,11 @@ export async function upgradeFormat(
     if (isBegun) return;
     throw new EpoxyError(
       "notReady",
-      `${forgetting ? "no tombstone is purged" : "the cluster keeps its format"} until every process knows format ${formats.newest}. Not so: ${without.join("; ")}. Start the newer build there, or remove the datacenter. A process that was killed counts for another ${limits.processGoneMs / 1_000} s`,
+      `${enablePurging ? "no tombstone is purged" : "the cluster keeps its format"} until every process knows format ${formats.newest}. Not so: ${without.join("; ")}. Start the newer build there, or remove the datacenter. A process that was killed counts for another ${limits.processGoneMs / 1_000} s`,
     );
   };
   try {
-    const epoch = await replica.upgradeFormat({ timeoutMs, check, forgetting, onPhase });
+    const epoch = await replica.upgradeFormat({ timeoutMs, check, enablePurging, onPhase });
     return { format: replica.report().format, epoch };
   } catch (error) {
     // `away`: too few voters were reachable to begin. Before the first phase, notReady means that

@@ -18,7 +18,7 @@ import { AcceptLossResponse, VerifyResponse } from "./schemas/verify.ts";
 const RECORD_NAMES = {
   value: "key",
   lease: "lease",
-  row: "idempotency",
+  idempotency: "idempotency",
   bucket: "bucket",
 } as const;
 

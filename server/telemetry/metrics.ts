@@ -7,6 +7,7 @@ import { Gauge, Registry } from "prom-client";
 import type { ReplicaReport } from "../../proposals/api.ts";
 import type { Meter } from "../../proposals/ports.ts";
 import type { DatabaseStore } from "../../proposals/store/database.ts";
+import { kindLabel } from "../../protocol/state-names.ts";
 import { RECORD_KINDS } from "../../protocol/wire/records.ts";
 import { clockSkewSeconds } from "./clock-skew.ts";
 import { differenceGauges } from "./differences.ts";
@@ -128,7 +129,7 @@ export const METRICS = {
     type: "counter",
     help: "Records found with a wrong checksum, by kind.",
     labels: ["kind"],
-    known: RECORD_KINDS.map((kind) => ({ kind })),
+    known: RECORD_KINDS.map((kind) => ({ kind: kindLabel(kind) })),
   },
   epoxy_verified_records_total: {
     type: "counter",

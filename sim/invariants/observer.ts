@@ -66,7 +66,7 @@ const KINDS: Readonly<Record<string, RecordKind>> = {
   i: "instance",
   x: "index",
   v: "value",
-  r: "row",
+  r: "idempotency",
   b: "bucket",
   l: "lease",
 };
@@ -162,7 +162,7 @@ function readTransaction(
       hasSnapshot = takeProgress(ledger, mirror, record as Progress | null) || hasSnapshot;
     else if (kind === "resync") takeResync(ledger, mirror, record as Records["resync"]);
     else if (kind === "ends") takeEnds(ledger, mirror, record as EndsRecord);
-    else if (kind === "row")
+    else if (kind === "idempotency")
       takeIdempotencyRecord(ledger, mirror, name.slice(2), record as IdempotencyRecord | null);
     else if (kind === "value") takeKey(ledger, mirror, name.slice(2), record as KeyState | null);
   };

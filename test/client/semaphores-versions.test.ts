@@ -41,7 +41,7 @@ async function purging(t: TestContext) {
   });
   await cluster
     .replica(1)
-    .upgradeFormat({ timeoutMs: 10_000, check: async () => {}, forgetting: true });
+    .upgradeFormat({ timeoutMs: 10_000, check: async () => {}, enablePurging: true });
   const { client } = await serve(t, cluster, { ...virtualClock, wallMs });
   async function untilPurged(key: string): Promise<void> {
     const version = async () => (await cluster.replica(1).read(key as Key, "local", 1_000)).version;

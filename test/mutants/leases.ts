@@ -117,7 +117,7 @@ export const leases: readonly Mutant[] = [
   mutant(
     "long leases: a stored count is kept across a resync",
     "proposals/leases/counts.ts",
-    "record?.copiedIn === copiedIn ?",
+    "record?.snapshotEpoch === snapshotEpoch ?",
     "record !== null ?",
     "proposals/long-leases: step 28",
   ),

@@ -52,7 +52,7 @@ test(`every kind of record with one bit flipped in Redis is detected, and repair
   t.after(() => store.close());
   const writes = Object.entries(recordExamples).flatMap(([kind, records]) => {
     const id =
-      { instance: "1.7", value: "key", row: "row", bucket: "4.2", index: "k:key" }[
+      { instance: "1.7", value: "key", idempotency: "idempotency", bucket: "4.2", index: "k:key" }[
         kind as string
       ] ?? "";
     return [{ kind, id, record: records[0] } as Write];

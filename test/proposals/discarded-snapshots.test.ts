@@ -90,7 +90,7 @@ test("3: two calls that complete one snapshot at two positions do not execute tw
 
 test("10b: a mismatch in one snapshot does not discard the next", async (t) => {
   const throws = (write: Write) =>
-    write.kind === "ends" && (write.record?.differed ?? null) !== null;
+    write.kind === "ends" && (write.record?.resyncCause ?? null) !== null;
   const soon = holding(throws);
   const late = holding(throws);
   const on = holding((write) => write.kind === "replica" && write.record?.epoch === 2);

@@ -56,7 +56,7 @@ for (const [name, instead] of [
 }
 
 test("3b: a lost idempotency record is detected too, though no digest has it", async (t) => {
-  const fault = faulty((write) => write.kind === "row", lost);
+  const fault = faulty((write) => write.kind === "idempotency", lost);
   const { cluster, newcomer: learner } = await withLearner(t, { voters: 1, fault, learns: false });
   await cluster
     .replica(1)
@@ -65,7 +65,7 @@ test("3b: a lost idempotency record is detected too, though no digest has it", a
   fault.state.isArmed = true;
   const [problem = ""] = await transferSnapshot(learner);
   assert.match(problem, /1 of \d+ records/);
-  assert.notEqual((await learner.store.read("row", ["once"]))[0], null);
+  assert.notEqual((await learner.store.read("idempotency", ["once"]))[0], null);
 });
 
 test("10b: a joining replica that executed something wrong resyncs before it votes, and the change of voters waits for it", async (t) => {

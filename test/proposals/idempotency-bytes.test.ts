@@ -31,9 +31,9 @@ test("the idempotency records of 100 client writes a second take less than 300 M
         const id = make();
         const outcome = { kind: "results", results: [{ kind: "written", version: 1 }] } as const;
         const instance = instanceId(1 as ReplicaId, ++slot as Slot);
-        tx.get("row", id);
+        tx.get("idempotency", id);
         tx.put({
-          kind: "row",
+          kind: "idempotency",
           id,
           record: {
             fingerprint: randomBytes(32).toString("hex"),

@@ -151,7 +151,7 @@ test("the weight of a change is at least its stored size", async (t) => {
   await cluster.replica(1).endLease({ lease, timeoutMs: 30_000 });
   const { changes } =
     (await cluster.process(1).store.changes("", 1_000)) ?? assert.fail("the changes are kept");
-  assert.ok(changes.some(({ change }) => change.writes.some(({ kind }) => kind === "row")));
+  assert.ok(changes.some(({ change }) => change.writes.some(({ kind }) => kind === "idempotency")));
   for (const { change } of changes)
     assert.ok(changeWeight(change) >= createChecksumCodec(cluster).encodeChange(change).length);
 });

@@ -311,12 +311,12 @@ test("RECONFIGURE 3: a page that is stored late puts no older value or idempoten
   const { cursor: transferred } = await sibling.learnPage({ source: one, cursor: begun });
   const { cursor: followed } = await sibling.learnPage({ source: one, cursor: transferred });
   // As if its hour had been closed and the key used again.
-  const localRecord = () => cluster.process(2).store.read("row", ["0"]);
+  const localRecord = () => cluster.process(2).store.read("idempotency", ["0"]);
   const [record] = await localRecord();
   assert.ok(record !== null && record !== undefined);
   const stampMs = record.stampMs + 1;
   await cluster.process(2).store.transact((tx) => {
-    tx.put({ kind: "row", id: "0", record: { ...record, stampMs } });
+    tx.put({ kind: "idempotency", id: "0", record: { ...record, stampMs } });
   });
   resolve();
   await late;
@@ -356,7 +356,7 @@ test("RECONFIGURE 3: pages of large idempotency records fit into a message, and 
   for (let cursor: string | null = ""; cursor !== null; ) {
     const page = await send({ kind: "snapshotPage", cursor });
     assert.ok(page?.kind === "snapshotRecords" && page.cursor !== cursor);
-    recordCount += page.writes.filter(({ kind }) => kind === "row").length;
+    recordCount += page.writes.filter(({ kind }) => kind === "idempotency").length;
     cursor = page.cursor;
   }
   assert.equal(recordCount, 12);
@@ -480,7 +480,7 @@ test("a prefetched page is fetched again after later changes were applied, which
   const source = cluster.replica(1);
   const learner = cluster.replica(2);
   await until("datacenter 1 serves", () => source.report().problems.length === 0);
-  await source.upgradeFormat({ timeoutMs: 10_000, check: async () => {}, forgetting: true });
+  await source.upgradeFormat({ timeoutMs: 10_000, check: async () => {}, enablePurging: true });
   await cluster.propose(1, { kind: "delete", key: "k5" as Key });
   cluster.limits.snapshotPageEntries = 2;
   const isTransferred = (name: string) => cluster.datacenter(2).disk.records.has(`v:${name}`);

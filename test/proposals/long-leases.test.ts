@@ -146,7 +146,7 @@ for (const isRestarted of [false, true])
       "3 has resynced",
       async () => (await cluster.local(3, "k").catch(() => null)) === "1",
     );
-    assert.equal((await cluster.process(3).store.read("ends", [""]))[0].copiedIn, 3);
+    assert.equal((await cluster.process(3).store.read("ends", [""]))[0].snapshotEpoch, 3);
     await sleep(6_000);
     const counted = await countedMs(cluster.replica(3), lease);
     assert.ok(counted > 0 && counted < monotonicMs() - healedMs, `it has counted ${counted} ms`);
@@ -160,7 +160,7 @@ test("step 28: a server that sees nothing of a resync but its result counts from
   await cluster
     .process(1)
     .store.transact((tx) =>
-      tx.put({ kind: "ends", id: "", record: { copiedIn: 1, differed: null, ends: [] } }),
+      tx.put({ kind: "ends", id: "", record: { snapshotEpoch: 1, resyncCause: null, ends: [] } }),
     );
   await assertEnds(cluster, lease, copiedMs, 6_000);
 });

@@ -13,7 +13,7 @@ test("a cluster that begins with a backup purges from its first epoch on, above 
   });
   await cluster.begin();
   const replica = cluster.replica(1);
-  assert.equal(replica.report().forgetting, true);
+  assert.equal(replica.report().purgesTombstones, true);
   for (const [key, version] of [
     ["forgotten", 13],
     ["deleted", 5],

@@ -147,7 +147,7 @@ describe("idempotency keys", () => {
     const counting = (store: Store): Store => ({
       ...store,
       readCached(kind, ids) {
-        if (kind === "row") most = Math.max(most, ids.length);
+        if (kind === "idempotency") most = Math.max(most, ids.length);
         return store.readCached(kind, ids);
       },
     });

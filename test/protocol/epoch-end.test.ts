@@ -151,7 +151,7 @@ test("summaries and end-of-epoch positions round-trip, and plain positions parse
 
 test("digests are kept for late requests, and none of an epoch before the snapshot", () => {
   assert.equal(digestAtEnd(withEnd(null, epoch(1), a), epoch(1)), a);
-  const copied: EndsRecord = { copiedIn: epoch(5), differed: null, ends: [] };
+  const copied: EndsRecord = { snapshotEpoch: epoch(5), resyncCause: null, ends: [] };
   assert.equal(withEnd(copied, epoch(4), a), copied);
   assert.deepEqual(
     [0, 4, 5, 6].map((each) => standsAtEnd(copied, each)),

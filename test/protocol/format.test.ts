@@ -73,10 +73,10 @@ describe("the stored chain", () => {
   });
 
   test("of a format that this build does not know is refused in one line", () => {
-    const forgetting = { links: newer.links.map((link) => withFormat(link, 1_006)) };
+    const purging = { links: newer.links.map((link) => withFormat(link, 1_006)) };
     for (const [chain, format] of [
       [newer, 2],
-      [forgetting, 6],
+      [purging, 6],
     ] as const) {
       const bytes = encodeRecord("chain", chain);
       const says = new RegExp(

@@ -5,7 +5,7 @@ import { fc } from "../support/fast-check.ts";
 
 test("after a rollback, an overlay equals one that got only the writes before the savepoint", () => {
   const below = { get: (kind, id) => `${kind} ${id} below` };
-  const kinds = ["value", "row"];
+  const kinds = ["value", "idempotency"];
   const ids = ["a", "b", "c"];
   const write = fc.record({
     kind: fc.constantFrom(...kinds),

@@ -80,7 +80,7 @@ test("a retry of an entry with oversized results is refused too, even if they wo
   runAll(view, [entryOf([{ kind: "delete", key: k }])]);
   assert.deepEqual(runAll(view, [entry], id(2, 9)).outcomes[0], refused);
   assert.equal(view.get("value", "n"), null);
-  assert.equal(view.get("row", "once")?.instance, here);
+  assert.equal(view.get("idempotency", "once")?.instance, here);
 });
 
 test("an entry that fits alone, but not with the earlier ones of its instance, has no effect", () => {
@@ -93,7 +93,7 @@ test("an entry that fits alone, but not with the earlier ones of its instance, h
     [3, 0, 0],
   );
   assert.deepEqual(
-    [view.get("value", "n"), view.get("row", "b")],
+    [view.get("value", "n"), view.get("idempotency", "b")],
     [{ value: bytes("1"), version: 1 }, null],
   );
   assert.notDeepEqual(runAll(view, entries.slice(1, 2), id(1, 2)).outcomes[0], refused);

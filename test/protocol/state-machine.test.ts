@@ -455,7 +455,7 @@ describe("idempotency keys (spec/KEYS.md)", () => {
     const first = send(view, { stampMs: 0 }, add(5n), get());
     assert.deepEqual(send(view, { stampMs: 1, instance: id(2, 9) }, add(5n), get()), first);
     assert.deepEqual(view.get("value", k), state("5", 1));
-    assert.equal(view.get("row", "once")?.instance, here);
+    assert.equal(view.get("idempotency", "once")?.instance, here);
   });
 
   test("a failed condition is a result like any other: a retry has it too", () => {
@@ -475,7 +475,7 @@ describe("idempotency keys (spec/KEYS.md)", () => {
       kind: "idempotencyKeyReused",
     });
     assert.deepEqual(view.get("value", k), state("a", 1));
-    assert.equal(view.get("row", "once")?.fingerprint, "f");
+    assert.equal(view.get("idempotency", "once")?.fingerprint, "f");
   });
 
   test("an idempotency record of hour H applies up to hour H+25 and not one millisecond longer", () => {
@@ -487,7 +487,7 @@ describe("idempotency keys (spec/KEYS.md)", () => {
       send(view, { stampMs: hourMs - 1 }, add(1n));
       send(view, { stampMs }, add(1n));
       assert.deepEqual(view.get("value", k), repeated ? state("1", 1) : state("2", 2));
-      assert.equal(view.get("row", "once")?.stampMs, repeated ? hourMs - 1 : stampMs);
+      assert.equal(view.get("idempotency", "once")?.stampMs, repeated ? hourMs - 1 : stampMs);
     }
   });
 
@@ -542,7 +542,7 @@ describe("idempotency keys (spec/KEYS.md)", () => {
           const view = testView();
           send(view, { stampMs: recordHour * hourMs }, add(1n));
           for (const hour of closed) closeHour(view, hour);
-          const record = view.get("row", "once");
+          const record = view.get("idempotency", "once");
           assert.ok(record !== null);
           const mayGo = mayDropRecord(view, "once", { record, firstHour: 0 });
           assert.equal(
@@ -553,7 +553,7 @@ describe("idempotency keys (spec/KEYS.md)", () => {
           );
           if (!mayGo) return;
           const kept = send(view, { stampMs: late * hourMs }, add(1n));
-          view.apply([{ kind: "row", id: "once", record: null }]);
+          view.apply([{ kind: "idempotency", id: "once", record: null }]);
           assert.deepEqual(send(view, { stampMs: late * hourMs }, add(1n)), kept);
         },
       ),

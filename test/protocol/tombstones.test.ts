@@ -25,7 +25,7 @@ const k = key("k");
 const set: Command = { kind: "set", key: k, value: bytes("x") };
 const add: Command = { kind: "add", key: k, delta: 1n };
 const remove: Command = { kind: "delete", key: k };
-const forget = (version: number): Command => ({ kind: "forget", key: k, version });
+const purge = (version: number): Command => ({ kind: "forget", key: k, version });
 const payloadOf = (command: Command, above: number | null, { day = 1, seq = 1 } = {}): Payload => ({
   seq,
   entries: [
@@ -66,32 +66,27 @@ describe("the epoch", () => {
   const sent = ({ format: _, ...link }: ChainLink): ChainLink => link;
 
   test("step 1: says in its link whether it purges, and all later ones do too", () => {
-    const forgetting = begin();
-    assert.deepEqual([first, forgetting, next(forgetting)].map(purgesTombstones), [
-      false,
-      true,
-      true,
-    ]);
-    assert.deepEqual([forgetting, next(forgetting)].map(formatOf), [
-      formats.newest,
-      formats.newest,
-    ]);
-    assert.throws(() => next(forgetting, newestAfter(first, formats)), {
+    const purging = begin();
+    assert.deepEqual([first, purging, next(purging)].map(purgesTombstones), [false, true, true]);
+    assert.deepEqual([purging, next(purging)].map(formatOf), [formats.newest, formats.newest]);
+    assert.throws(() => next(purging, newestAfter(first, formats)), {
       name: "InvariantViolation",
     });
-    assert.deepEqual(verifyLinks([first], [sent(forgetting)], hash, formats), {
+    assert.deepEqual(verifyLinks([first], [sent(purging)], hash, formats), {
       kind: "ok",
-      chain: [first, forgetting],
+      chain: [first, purging],
     });
   });
 
   test("step 3: an instance names the floor and the day of the transaction that writes it, read again each time", () => {
-    const forgetting = begin();
-    const members = (forgetting?: PurgeState): Write => ({
+    const purging = begin();
+    const members = (purging?: PurgeState): Write => ({
       kind: "value",
       id: "",
       record: {
-        value: encodeMembers(forgetting === undefined ? noMembers : { ...noMembers, forgetting }),
+        value: encodeMembers(
+          purging === undefined ? noMembers : { ...noMembers, forgetting: purging },
+        ),
         version: 1,
       },
     });
@@ -107,9 +102,9 @@ describe("the epoch", () => {
       named(chain(first, next(first)), members({ day: 3, hour: 9, floor: 7 })),
       payloadOf(set, null),
     );
-    assert.deepEqual(named(chain(first, forgetting), members()), payloadOf(set, 0, { day: 0 }));
+    assert.deepEqual(named(chain(first, purging), members()), payloadOf(set, 0, { day: 0 }));
     assert.deepEqual(
-      named(chain(first, forgetting), members({ day: 3, hour: 9, floor: 7 })),
+      named(chain(first, purging), members({ day: 3, hour: 9, floor: 7 })),
       payloadOf(set, 7, { day: 3 }),
     );
   });
@@ -142,13 +137,13 @@ describe("versions", () => {
 
   test("step 8: only the tombstone of that version is purged", () => {
     const deleted: KeyState = { value: null, version: 3, note: 1 };
-    assert.equal(keyAfter(deleted, [forget(3), 7]), null);
-    assert.deepEqual(keyAfter(deleted, [forget(2), 7]), deleted);
-    assert.deepEqual(keyAfter(deleted, [set, 7], [forget(4), 7]), {
+    assert.equal(keyAfter(deleted, [purge(3), 7]), null);
+    assert.deepEqual(keyAfter(deleted, [purge(2), 7]), deleted);
+    assert.deepEqual(keyAfter(deleted, [set, 7], [purge(4), 7]), {
       value: bytes("x"),
       version: 4,
     });
-    assert.deepEqual(keyAfter(deleted, [forget(3), 7], [set, 7]), {
+    assert.deepEqual(keyAfter(deleted, [purge(3), 7], [set, 7]), {
       value: bytes("x"),
       version: 8,
     });
@@ -178,7 +173,7 @@ test("step 5: adds with different floors commute", () => {
 test("step 8: in a cycle the tombstone is purged after a write that names no floor yet", () => {
   const old = id(1, 1);
   const between = id(2, 1);
-  const forgets = id(3, 1);
+  const purges = id(3, 1);
   const committed = (one: typeof old, value: Payload, ...deps: readonly (typeof old)[]) =>
     instance(one, { phase: "committed", value, deps: { floor: [], explicit: deps } });
   const view = testView([
@@ -186,12 +181,12 @@ test("step 8: in a cycle the tombstone is purged after a write that names no flo
     chain(first),
     { kind: "value", id: k, record: { value: null, version: 5 } },
     committed(old, payloadOf(set, 0, { seq: 30 }), between),
-    committed(between, payloadOf(set, 0, { seq: 20 }), forgets),
-    committed(forgets, payloadOf(forget(5), 5, { seq: Number.MAX_SAFE_INTEGER }), old),
+    committed(between, payloadOf(set, 0, { seq: 20 }), purges),
+    committed(purges, payloadOf(purge(5), 5, { seq: Number.MAX_SAFE_INTEGER }), old),
   ]);
-  const plan = planExecution(view, forgets, { executedHint: () => false, visitMax: 100 });
+  const plan = planExecution(view, purges, { executedHint: () => false, visitMax: 100 });
   assert.ok(plan.kind === "ready");
-  assert.deepEqual(plan.components, [[between, old, forgets]]);
+  assert.deepEqual(plan.components, [[between, old, purges]]);
   const { writes } = executeComponents(view, plan.components, limits);
   view.apply(writes);
   assert.equal(view.get("value", k)?.version, 7);

@@ -4,12 +4,12 @@ import { test } from "node:test";
 import { truncate } from "../../protocol/truncation.ts";
 
 test("a learner does not truncate a snapshot from an epoch that it has not activated", () => {
-  const truncates = (copiedIn: number): boolean => {
+  const truncates = (snapshotEpoch: number): boolean => {
     const records = {
       replica: { self: 2, epoch: 1 },
       chain: { links: [{ epoch: 1, voters: [1], format: 9 }] },
       progress: { executed: [[1, 50]], globalFloor: [] },
-      ends: { copiedIn },
+      ends: { snapshotEpoch },
     };
     return truncate({ get: (kind) => records[kind] }, () => 2).reply;
   };

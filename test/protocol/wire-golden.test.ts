@@ -7,6 +7,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { describe, test } from "node:test";
 import { defaultFormats } from "../../protocol/format.ts";
 import type { PeerReply, PeerRequest } from "../../protocol/messages.ts";
+import { kindLabel } from "../../protocol/state-names.ts";
 import type { RecordKind } from "../../protocol/types.ts";
 import {
   decodeChange,
@@ -66,7 +67,7 @@ const replyOf = (name: string, replies: readonly PeerReply[]): Example => ({
 });
 const recordsOf = <K extends RecordKind>(kind: K): Example[] =>
   recordExamples[kind].map((value, i) => ({
-    name: `record ${kind} ${i}`,
+    name: `record ${kindLabel(kind)} ${i}`,
     value,
     encode: () => encodeRecord(kind, value),
     decode: (bytes) => decodeRecord(kind, bytes, defaultFormats),

@@ -272,16 +272,16 @@ describe("a backup", () => {
       await setFloor(9);
       await store.transact((tx) => tx.put({ kind: "value", id: "gone", record: null }));
     }
-    const forgetting = join(folder, "forgetting");
-    writeFileSync(forgetting, text);
-    assert.equal((await checkBackup(forgetting)).floor, 9);
-    assert.equal((await statesOf(forgetting)).has("gone" as Key), false);
-    await restore(forgetting, redis.url, () => {});
+    const purging = join(folder, "purging");
+    writeFileSync(purging, text);
+    assert.equal((await checkBackup(purging)).floor, 9);
+    assert.equal((await statesOf(purging)).has("gone" as Key), false);
+    await restore(purging, redis.url, () => {});
     const restored = await openRedisStore({ url: redis.url, processId: "server", log: silentLog });
     t.after(() => restored.close());
     assert.equal((await restored.read("value", [""]))[0]?.note, 9);
-    writeFileSync(forgetting, text.replace('"floor":9', '"floor":8'));
-    await assert.rejects(checkBackup(forgetting), /checksum/);
+    writeFileSync(purging, text.replace('"floor":9', '"floor":8'));
+    await assert.rejects(checkBackup(purging), /checksum/);
   });
 
   test("TOMBSTONES 10: a backup that began without a floor is not completed once tombstones may have been purged", async () => {

@@ -52,7 +52,7 @@ test("the pages have every kept version once, also if one change has many", asyn
   assert.deepEqual(await versions(), downFrom(100, 1));
   assert.ok((await pages()).every((page) => page.versions.length <= 20));
   for (const oldest of [2, 13, 38, 50]) {
-    store.forgetBefore(oldest);
+    store.trimBefore(oldest);
     assert.deepEqual(await versions(), downFrom(100, oldest));
   }
 });
@@ -114,12 +114,12 @@ test("a whole value comes from its change, or from the change that replaced it",
 test("the timestamp of an idempotency key that names its hour is marked as only that hour", async (t) => {
   const store = fakeChanges();
   for (const [i, id] of ["plain", "2\tgenerated"].entries()) {
-    const row = {
-      kind: "row",
+    const idempotencyWrite = {
+      kind: "idempotency",
       id,
       record: { stampMs: 7_200_000, outcome: { kind: "results", results: [] } },
     } as unknown as Write;
-    store.push({ instance: anInstance, writes: [write("k", i + 1), row] });
+    store.push({ instance: anInstance, writes: [write("k", i + 1), idempotencyWrite] });
   }
   const [page] = await historyOver(t, store).pages();
   assert.deepEqual(
@@ -135,7 +135,7 @@ test("the key's view reaches the oldest kept change, as in a datacenter that has
   const { app } = fakeApp({ store });
   t.after(() => app.close());
   for (const oldest of [12, 14, 20]) {
-    store.forgetBefore(oldest);
+    store.trimBefore(oldest);
     const { versions } = (await app.inject({ url: "/console/key?key=k" })).json<KeyView>();
     assert.deepEqual(
       versions.map(({ version }) => version),

@@ -66,7 +66,7 @@ export function fakeReport(change: Partial<ReplicaReport> = {}): ReplicaReport {
       removed: [],
     },
     format: 1,
-    forgetting: false,
+    purgesTombstones: false,
     deletedKeys: null,
     keys: null,
     leases: 0,
@@ -180,14 +180,14 @@ function execute(state: Map<Key, KeyState>, commands: readonly Command[]): Entry
  */
 export function fakeChanges(): AppDeps["store"] & {
   push(change: Change): void;
-  forgetBefore(position: number): void;
+  trimBefore(position: number): void;
 } {
   const all: Change[] = [];
   let kept = 1;
   return {
     database: "Redis",
     push: (change) => void all.push(change),
-    forgetBefore: (position) => {
+    trimBefore: (position) => {
       kept = position;
     },
     lastChange: async () => `0-${all.length}`,

@@ -109,7 +109,7 @@ test("a retry gets the first attempt's instance, or an unknown outcome if the st
   const read = (kind: string, [id]: readonly string[]) =>
     isUnreachable
       ? Promise.reject(new Error("away"))
-      : Promise.resolve([kind === "row" && id === "again" ? first : null]);
+      : Promise.resolve([kind === "idempotency" && id === "again" ? first : null]);
   const { app } = fakeApp({
     store: { ...fakeChanges(), read: read as unknown as AppDeps["store"]["read"] },
   });

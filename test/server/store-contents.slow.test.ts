@@ -27,8 +27,8 @@ const { instance } = changeExample;
 const value = "v".repeat(200);
 const nameOf = (i: number) => createHash("md5").update(`${i}`).digest("hex").slice(0, 20);
 const outcome = { kind: "results", results: [{ kind: "written", version: 1 }] };
-const row = (i: number) => ({
-  kind: "row",
+const idempotencyWrite = (i: number) => ({
+  kind: "idempotency",
   id: nameOf(i),
   record: { fingerprint: "f".repeat(64), stampMs: 1e12, instance, outcome },
 });
@@ -126,7 +126,7 @@ async function assertEstimates(
         compact,
       ),
     tombstones: () => write(store, 4_000, (i) => put(nameOf(-1 - i), null, 2)).then(compact),
-    idempotency: () => write(store, 12_000, row).then(() => compact(1 / 8)),
+    idempotency: () => write(store, 12_000, idempotencyWrite).then(() => compact(1 / 8)),
     log: () => write(store, log.length, (i) => log[i]),
     async changeStream() {
       for (let batch = 0; batch < 24; batch++)

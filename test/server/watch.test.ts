@@ -210,7 +210,7 @@ test("changes are read once for all watchers, in small pages", async (t) => {
 test("an expired position gives a gap, and the stream continues from the present", async (t) => {
   const { store, watch } = await serve(t);
   for (const key of ["a", "b", "c"]) store.push(change(value(key, "1", 1)));
-  store.forgetBefore(3);
+  store.trimBefore(3);
   const watcher = await watch("?after=i:0-1");
   assert.deepEqual(await watcher.take(1), [{ id: "i:0-3", event: "gap", data: {} }]);
   store.push(change(value("d", "1", 1)));

@@ -67,7 +67,7 @@ const play = (name: string, story: (stage: Stage) => Promise<void>) =>
       await replica(1).upgradeFormat({
         timeoutMs: 10_000,
         check: async () => {},
-        forgetting: true,
+        enablePurging: true,
       });
       await pass(2_000);
       await stage.days(1);

@@ -44,7 +44,7 @@ test("no clock is skewed while a server still takes its datacenter for the only 
     replicas: 3,
     operations: 30,
     leases: true,
-    forgetting: true,
+    purgesTombstones: true,
     bounded: false,
   });
   assert.equal(violation, null);

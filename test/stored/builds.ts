@@ -18,11 +18,11 @@ import { until } from "../support/wait.ts";
 import {
   type Database,
   DELETED,
-  FORGOTTEN,
   keysOf,
   look,
   ONCE,
   openDatacenters,
+  PURGED,
   type SimDatacenter,
   type Stored,
 } from "./datacenters.ts";
@@ -87,7 +87,7 @@ function testBuild(name: string, startDatabase: () => Promise<Database>): void {
     if (cluster.replica(1).report().format >= 9)
       assert.equal((await two.store.read("resync", [""]))[0].transfer, null);
     if (name === "ed0627d") assert.notEqual((await one.store.read("backup", [""]))[0], null);
-    await writeForgotten(two, stored);
+    await writePurged(two, stored);
     if (tokenBase !== undefined) assert.equal(await tokenBaseAt(two), tokenBase);
     await three.client.put("text", "new", { ifVersion: 1 });
     assert.equal((await one.client.get("text"))?.value, "new");
@@ -132,7 +132,7 @@ function testBuild(name: string, startDatabase: () => Promise<Database>): void {
       asThen(await keysOf(datacenters[0] as SimDatacenter), stored.seen.keys),
       stored.seen.keys,
     );
-    await writeForgotten(datacenters[0] as SimDatacenter, stored);
+    await writePurged(datacenters[0] as SimDatacenter, stored);
     assert.ok((await tokenBaseAt(datacenters[0] as SimDatacenter)) > (tokenBase ?? 0));
   });
 }
@@ -168,13 +168,13 @@ async function tokenBaseAt({ client }: SimDatacenter): Promise<number> {
 }
 
 /** No version comes again: spec/TOMBSTONES.md. */
-async function writeForgotten(
+async function writePurged(
   { client }: SimDatacenter,
   { floor }: Pick<Stored, "floor">,
 ): Promise<void> {
   if (floor === undefined) return;
-  await client.put(FORGOTTEN, "again");
-  assert.equal((await client.get(FORGOTTEN))?.version, floor + 1);
+  await client.put(PURGED, "again");
+  assert.equal((await client.get(PURGED))?.version, floor + 1);
 }
 
 /** In the newest format names of records are elsewhere. */

@@ -31,7 +31,7 @@ export type SimDatacenter = {
 export const LAST = "last";
 export const DELETED = "deleted";
 /** Written twice, and then purged. Only builds since format 5 purge tombstones. */
-export const FORGOTTEN = "forgotten";
+export const PURGED = "forgotten";
 export const ONCE = "asked twice";
 
 /** Puts data into the database of a datacenter before its server starts. */
@@ -93,7 +93,7 @@ export type Stored = {
   readonly once: unknown;
   /** The progress of the last datacenter's snapshot transfer. */
   readonly cursor: string;
-  /** The next version of FORGOTTEN is the one after this. Older builds have none. */
+  /** The next version of PURGED is the one after this. Older builds have none. */
   readonly floor?: number | undefined;
   /** Of the parts of the file. */
   readonly lengths: readonly number[];

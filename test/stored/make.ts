@@ -11,11 +11,11 @@ import type { Key, ReplicaId } from "../../protocol/types.ts";
 import { restore } from "../../server/backup/restore.ts";
 import {
   DELETED,
-  FORGOTTEN,
   LAST,
   look,
   ONCE,
   openDatacenters,
+  PURGED,
   type SimDatacenter,
   type Stored,
 } from "./datacenters.ts";
@@ -132,14 +132,20 @@ if ("keepPrevious" in replica) {
 // In a build of format 5 or later: a cluster that has purged a tombstone, with a counter above the
 // floor and a key that was deleted since.
 let floor: number | undefined;
-if ("forgetting" in replica.report()) {
-  await client.put(FORGOTTEN, "1");
-  await client.delete(FORGOTTEN);
-  await replica.upgradeFormat({ timeoutMs: 15_000, check: empty, forgetting: true });
+// Older builds call both the field of the report and the option `forgetting`.
+if ("purgesTombstones" in replica.report() || "forgetting" in replica.report()) {
+  await client.put(PURGED, "1");
+  await client.delete(PURGED);
+  await replica.upgradeFormat({
+    timeoutMs: 15_000,
+    check: empty,
+    enablePurging: true,
+    forgetting: true,
+  });
   floor = 7;
   const forgetting = { day: 2, hour: Math.floor(takenMs / 3_600_000) - 2, floor };
   await replica.changeMembers((members) => ({ ...members, forgetting }), 5_000);
-  await cluster.propose(1, { kind: "forget", key: FORGOTTEN as Key, version: 2 });
+  await cluster.propose(1, { kind: "forget", key: PURGED as Key, version: 2 });
   await client.add("above", 1);
   await client.put("deleted since", "1");
   await client.delete("deleted since");

@@ -210,7 +210,7 @@ const anyIdempotencyRecord = struct<IdempotencyRecord>({
 /** Of the replicated kinds. */
 export const anyStateWrite: fc.Arbitrary<Write> = fc.oneof(
   variant("value", { id: anyKey, record: orNull(anyKeyState) }),
-  variant("row", { id: anyIdempotencyKey, record: orNull(anyIdempotencyRecord) }),
+  variant("idempotency", { id: anyIdempotencyKey, record: orNull(anyIdempotencyRecord) }),
   variant("bucket", {
     id: fc.tuple(anyUint, anyBucket).map(([hour, bucket]) => `${hour}.${bucket}`),
     record: orNull(fc.constant({ closed: true } as const)),
@@ -467,7 +467,7 @@ export const anyRecord: { readonly [K in keyof Records]: fc.Arbitrary<Records[K]
     ),
   }),
   value: anyKeyState,
-  row: anyIdempotencyRecord,
+  idempotency: anyIdempotencyRecord,
   bucket: fc.constant({ closed: true } as const),
   lease: anyLease,
   replica: struct<Records["replica"]>({
@@ -490,8 +490,8 @@ export const anyRecord: { readonly [K in keyof Records]: fc.Arbitrary<Records[K]
   peers: struct({ seen: few(struct({ replica: anyReplicaId, counter: anyUint })) }),
   disk: struct({ incarnation: hex32 }),
   ends: struct({
-    copiedIn: maybeEpoch,
-    differed: orNull(struct({ epoch: anyEpoch, from: anyVoters })),
+    snapshotEpoch: maybeEpoch,
+    resyncCause: orNull(struct({ epoch: anyEpoch, from: anyVoters })),
     ends: few(struct({ epoch: anyEpoch, digest: hex32 })),
   }),
   copied: struct({ copy: anyUint, upTo: anyText }),
@@ -509,7 +509,7 @@ export const anyRecord: { readonly [K in keyof Records]: fc.Arbitrary<Records[K]
   loss: struct({ suspendsVoting: fc.boolean(), names: few(anyKey) }),
   backup: struct({ takenAtMs: anyUint }),
   counts: struct({
-    copiedIn: maybeEpoch,
+    snapshotEpoch: maybeEpoch,
     counts: few(struct({ lease: anyLeaseId, renewals: anyUint, countedMs: anyUint })),
   }),
   processes: struct({

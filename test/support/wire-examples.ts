@@ -206,7 +206,7 @@ const outcomes: EntryOutcome[] = [
   { kind: "idempotencyKeyReused" },
   { kind: "idempotencyKeyExpired" },
 ];
-const idempotencyRecord: Records["row"] = {
+const idempotencyRecord: Records["idempotency"] = {
   fingerprint: digits32,
   stampMs: 1_790_000_000_123,
   instance: id(2, 5),
@@ -216,8 +216,8 @@ const writes: Write[] = [
   { kind: "value", id: key, record: { value: bytes(1), version: 4 } },
   { kind: "value", id: key, record: { value: null, version: 5 } },
   { kind: "value", id: key, record: null },
-  { kind: "row", id: "order-17", record: idempotencyRecord },
-  { kind: "row", id: "order-17", record: null },
+  { kind: "idempotency", id: "order-17", record: idempotencyRecord },
+  { kind: "idempotency", id: "order-17", record: null },
   { kind: "bucket", id: "497222.17", record: { closed: true } },
   { kind: "bucket", id: "497222.0", record: null },
 ];
@@ -472,7 +472,11 @@ export const leaseReplies: readonly PeerReply[] = [
       { kind: "value", id: key, record: { value: bytes(1), version: 4, lease } },
       { kind: "lease", id: lease, record: { ttlMs: 15_000, renewals: 3 } },
       { kind: "lease", id: lease, record: null },
-      { kind: "row", id: "order-18", record: { ...idempotencyRecord, outcome: leaseResults } },
+      {
+        kind: "idempotency",
+        id: "order-18",
+        record: { ...idempotencyRecord, outcome: leaseResults },
+      },
     ],
     cursor: null,
   },
@@ -543,7 +547,7 @@ export const recordExamples: { readonly [K in keyof Records]: readonly Records[K
     { value: null, version: 1_002, note: 20 },
   ],
   lease: [{ ttlMs: 15_000, renewals: 300 }, countingLease],
-  row: [idempotencyRecord],
+  idempotency: [idempotencyRecord],
   bucket: [{ closed: true }],
   replica: [
     {
@@ -575,10 +579,10 @@ export const recordExamples: { readonly [K in keyof Records]: readonly Records[K
   peers: [{ seen: [{ replica: r(2), counter: 99 }] }],
   disk: [{ incarnation: digits16 }],
   ends: [
-    { copiedIn: 0, differed: null, ends: [] },
+    { snapshotEpoch: 0, resyncCause: null, ends: [] },
     {
-      copiedIn: 3 as Epoch,
-      differed: { epoch: 3 as Epoch, from: [r(1), r(2)] },
+      snapshotEpoch: 3 as Epoch,
+      resyncCause: { epoch: 3 as Epoch, from: [r(1), r(2)] },
       ends: [{ epoch: 3 as Epoch, digest: digits16 }],
     },
   ],
@@ -596,7 +600,7 @@ export const recordExamples: { readonly [K in keyof Records]: readonly Records[K
   previous: [{ untilMs: 1_790_000_000_000 }],
   loss: [{ suspendsVoting: false, names: ["kcolor"] }],
   backup: [{ takenAtMs: 1_790_000_000_000 }],
-  counts: [{ copiedIn: 3 as Epoch, counts: [{ lease, renewals: 2, countedMs: 604_800_000 }] }],
+  counts: [{ snapshotEpoch: 3 as Epoch, counts: [{ lease, renewals: 2, countedMs: 604_800_000 }] }],
   processes: [
     { processes: [{ name: "server 4711 on paris-1", build: "0.1.0", format: 1, beat: 12 }] },
   ],

@@ -49,8 +49,12 @@ testWindows("the purge of tombstones", {
   inServer,
   async prepare({ cluster, client, key }) {
     const replica = cluster.replica(1);
-    if (!replica.report().forgetting)
-      await replica.upgradeFormat({ timeoutMs: 10_000, check: async () => {}, forgetting: true });
+    if (!replica.report().purgesTombstones)
+      await replica.upgradeFormat({
+        timeoutMs: 10_000,
+        check: async () => {},
+        enablePurging: true,
+      });
     await client.delete(key);
   },
   operate({ cluster }) {

@@ -32,7 +32,7 @@ export function hedgedAttempt<T>(
 
     const end = (): void => {
       cancelTimer();
-      hedging.forget(first.url, hedge);
+      hedging.cancelRetry(first.url, hedge);
       for (const loser of running.splice(0)) cancel(loser);
     };
     const onOutcome = (target: AttemptTarget, outcome: Outcome<T> | null): void => {

@@ -21,10 +21,10 @@ export type Hedging = {
   delayMs(url: string, kind: HedgeKind): number;
   /**
    * Takes one hedge from the budget. Without one, `retry` is called if the endpoint is found silent
-   * before `forget`.
+   * before `cancelRetry`.
    */
   admit(url: string, retry: () => void): boolean;
-  forget(url: string, retry: () => void): void;
+  cancelRetry(url: string, retry: () => void): void;
   /** These three take the endpoint and the start of the first attempt. */
   onFirstWon(url: string, startMs: number, kind: HedgeKind): void;
   onHedgeWon(url: string, startMs: number): void;
@@ -119,7 +119,7 @@ export function createHedging(
       else stateOf(url).overBudget.add(retry);
       return hasToken;
     },
-    forget: (url, retry) => void stateOf(url).overBudget.delete(retry),
+    cancelRetry: (url, retry) => void stateOf(url).overBudget.delete(retry),
     onFirstWon(url, startMs, kind) {
       const state = stateOf(url);
       state.wonAtMs = nowMs();

@@ -26,7 +26,7 @@ export async function sampleContents(
   );
   const [log = 0, changeStream = 0, overhead = 0, heapBytes = 0] = sizes.map(Number);
   const share = Math.min(1, SAMPLE_BYTES / heapBytes);
-  const prefix = stateName("row", "");
+  const prefix = stateName("idempotency", "");
   // `octet_length` does not load a TOASTed value. A fixed seed reads the same pages each time, so
   // they stay cached.
   const [[sampledBytes] = []] = await query(

@@ -14,7 +14,7 @@ export const DATA = 1;
 export type Table = typeof LOG | typeof DATA;
 
 const STATE_PREFIX_OF = new Map(
-  (["value", "row", "bucket", "lease"] as const).map((kind) => [
+  (["value", "idempotency", "bucket", "lease"] as const).map((kind) => [
     recordName(kind, ""),
     stateName(kind, ""),
   ]),

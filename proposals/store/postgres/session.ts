@@ -121,14 +121,14 @@ function onDemand(
   opened: Set<Connection>,
 ): Query {
   let current: Promise<Connection> | null = null;
-  const forget = () => {
+  const dropConnection = () => {
     // A connection that did not open has given its error to the query.
     void current?.then((connection) => opened.delete(connection)).catch(() => undefined);
     current = null;
   };
   return async (text, values) => {
-    current ??= open(forget).catch((error: unknown) => {
-      forget();
+    current ??= open(dropConnection).catch((error: unknown) => {
+      dropConnection();
       throw error;
     });
     return (await current).query(text, values);

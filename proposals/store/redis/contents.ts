@@ -77,9 +77,9 @@ export async function sampleContents(deps: Deps): Promise<SampledContents> {
 async function sampleIdempotency(deps: Deps): Promise<number> {
   let bytes = 0;
   for (const set of ["large", "leaves"] as const) {
-    const samples = await sampleNames(deps, set, stateName("row", ""));
+    const samples = await sampleNames(deps, set, stateName("idempotency", ""));
     const records = samples.map(({ name, weight }) => ({
-      name: recordName("row", name.slice(1)),
+      name: recordName("idempotency", name.slice(1)),
       weight,
     }));
     bytes += (await totalOf(deps, records)).bytes;

@@ -29,6 +29,10 @@ export async function startPurging(world: World, cluster: () => Cluster): Promis
       world.limits.purgeDayHours = usual;
     }
   };
-  await replicas()[0].upgradeFormat({ timeoutMs: 60_000, check: async () => {}, forgetting: true });
+  await replicas()[0].upgradeFormat({
+    timeoutMs: 60_000,
+    check: async () => {},
+    enablePurging: true,
+  });
   void passDays();
 }

@@ -37,7 +37,7 @@ test("a cluster purges tombstones only after the operator has confirmed the effe
   const begun = await run("members", "purge-tombstones", "--yes");
   assert.equal(begun.code, 0, begun.stderr);
   assert.deepEqual(
-    [cluster.replica(1).report().forgetting, cluster.replica(1).report().epoch],
+    [cluster.replica(1).report().purgesTombstones, cluster.replica(1).report().epoch],
     [true, epoch + 1],
   );
   assert.match(
@@ -67,7 +67,7 @@ for (const name of ["purge-tombstones", "forget-deleted"]) {
       fetch(`${places[0].apiUrl}/v1/cluster/${name}`, { method: "POST", headers });
     assert.equal((await post({})).status, 401);
     assert.equal((await post({ authorization: `Bearer ${adminToken}` })).status, 200);
-    assert.equal(cluster.replica(1).report().forgetting, true);
+    assert.equal(cluster.replica(1).report().purgesTombstones, true);
   });
 
   test(`members ${name} works with a server that has only the older route`, async (t) => {
