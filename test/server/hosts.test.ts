@@ -52,7 +52,8 @@ describe("a server without tokens", () => {
     assert.equal(await from("http://127.0.0.1:7110"), 200);
     assert.equal(await from("https://epoxy.example"), 200); // a proxy before it, which changes Host
     assert.equal(await from("http://epoxy.lan:8080", "epoxy.example"), 403);
-    assert.equal(await from("http://epoxy.example:8080", "epoxy.example"), 200); // a proxy that passes Host on without its port
+    // A proxy that passes Host on without its port.
+    assert.equal(await from("http://epoxy.example:8080", "epoxy.example"), 200);
     assert.equal(await from("http://127.0.0.1:3000"), 403);
     assert.equal(await from("http://evil.example"), 403);
     assert.equal(await from("null"), 403);

@@ -49,7 +49,7 @@ function Consequences({ lease: { keys, cursor } }: { readonly lease: LeasePage }
         This deletes {cursor === null ? "" : "more than "}
         <strong>{plural(keys.length, "key")}</strong>, and any that its holder attaches meanwhile:
       </p>
-      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: keyboard users must be able to scroll the list */}
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: keyboard users must scroll it */}
       <ul class="revoked-keys" aria-label="Keys that will be deleted" tabIndex={0}>
         {keys.map((key) => (
           <li key={binaryOf(key)} class="bytes">
