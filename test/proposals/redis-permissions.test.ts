@@ -42,7 +42,7 @@ test("the shipped user may run every command that the Lua scripts name", () => {
     name.endsWith(".lua") ? [readFileSync(new URL(name, folder), "utf8")] : [],
   );
   const commands = new Set(
-    [...scripts.join("").matchAll(/call(?:Many)?\('([A-Z]+)'/g)].map(([, name = ""]) =>
+    [...scripts.join("").matchAll(/call(?:Many)?\(\s*'([A-Z]+)'/g)].map(([, name = ""]) =>
       name.toLowerCase(),
     ),
   );

@@ -53,7 +53,8 @@ local function callMany(command, key, list, from, to)
   local sum = 0
   for first = from, to - 1, 4000 do
     local last = first + 4000 < to and first + 3999 or to - 1
-    sum = sum + (key and redis.call(command, key, unpack(list, first, last)) or redis.call(command, unpack(list, first, last)))
+    sum = sum + (key and redis.call(command, key, unpack(list, first, last))
+      or redis.call(command, unpack(list, first, last)))
   end
   return sum
 end
@@ -77,7 +78,9 @@ local function staleChecks(list, names, large, absent, tags, found, lastUsed)
     local tag
     if i < large then
       lastUsed = lastUsed + 1
-      if found[lastUsed] == nil then found, lastUsed = call('MGET', unpack(list, i, math.min(i + 3999, large - 1))), 1 end
+      if found[lastUsed] == nil then
+        found, lastUsed = call('MGET', unpack(list, i, math.min(i + 3999, large - 1))), 1
+      end
       tag = sub(found[lastUsed] or '', 1, 12)
     else
       tag = call('GETRANGE', list[i], '0', '11')
@@ -113,7 +116,10 @@ if lost then call('SET', lossKey, FIRST_MARK, 'NX') end
 local lastSmall = batch[at + 2] <= 4000 and batch[at + 2] - 1 or 4000
 local found, lastUsed, digest, keptCount, keptBytes
 if changesState then
-  found, lastUsed = call('MGET', earlyClaimKey, claimKey, lateClaimKey, digestKey, keptKey, unpack(batch, at + 7, lastSmall)), 5
+  found, lastUsed = call(
+    'MGET', earlyClaimKey, claimKey, lateClaimKey, digestKey, keptKey,
+    unpack(batch, at + 7, lastSmall)
+  ), 5
   -- The number and the bytes of the changes that are kept. Either can be negative if `keptKey` was
   -- deleted while the stream had changes.
   digest, keptCount, keptBytes = found[4], string.match(found[5] or '0 0', '(%S+) (%S+)')
@@ -121,7 +127,8 @@ if changesState then
   keptBytesMax = keptBytesMax or CHANGES_BYTES_MAX
   if keptBytesMax < keptBytes - TRIM_STEP_BYTES then keptBytesMax = keptBytes - TRIM_STEP_BYTES end
 else
-  found, lastUsed = call('MGET', earlyClaimKey, claimKey, lateClaimKey, unpack(batch, at + 7, lastSmall)), 3
+  found, lastUsed =
+    call('MGET', earlyClaimKey, claimKey, lateClaimKey, unpack(batch, at + 7, lastSmall)), 3
 end
 -- The record that a process has claimed after it lost several races: "PROCESS\nRECORD". Once there
 -- are leaves, `earlyClaimKey` has a set, which counts as absent here. From format 9, `claimKey` has
@@ -143,7 +150,8 @@ local newDigest, isKeptStale, lastId
 local failures, applied
 while batch[at] do
   -- Where each list begins, which is also where the one before it ends.
-  local transactions, claims, large, absent, tags, puts, firstTransaction = unpack(batch, at, at + 6)
+  local transactions, claims, large, absent, tags, puts, firstTransaction =
+    unpack(batch, at, at + 6)
   local names = at + 7
 
   -- 1. Validate the checks of all its transactions. The first group uses up the records in `found`.
@@ -181,7 +189,9 @@ while batch[at] do
       -- `pcall`, because this may fail when memory is short. A claim is only a hint.
       if stale and not claim then
         for _, key in ipairs({ earlyClaimKey, claimKey }) do
-          claim = redis.pcall('SET', key, outcomes .. '\n' .. batch[names + failed[1]], 'PX', CLAIM_MS, 'NX')
+          claim = redis.pcall(
+            'SET', key, outcomes .. '\n' .. batch[names + failed[1]], 'PX', CLAIM_MS, 'NX'
+          )
           if claim then break end
         end
       end
@@ -200,9 +210,16 @@ while batch[at] do
         for i = 0, putValues - 1 do batch[putsEnd + i] = batch[ownPuts + i] end
       end
       putsEnd, applied = putsEnd + putValues, applied or putValues > 0 or following > at + 7
-      for i = appends, delta - 1 do nextCount, nextBytes, isKeptStale = nextCount + 1, nextBytes + #batch[i], true end
+      for i = appends, delta - 1 do
+        nextCount = nextCount + 1
+        nextBytes = nextBytes + #batch[i]
+        isKeptStale = true
+      end
       if delta < following then
-        sumA, sumB, sumC, sumD = sumA + batch[delta], sumB + batch[delta + 1], sumC + batch[delta + 2], sumD + batch[delta + 3]
+        sumA = sumA + batch[delta]
+        sumB = sumB + batch[delta + 1]
+        sumC = sumC + batch[delta + 2]
+        sumD = sumD + batch[delta + 3]
       end
     end
     at, ownPuts = following, ownPuts + putValues
@@ -229,7 +246,9 @@ while batch[at] do
     if isLast and isKeptStale then
       puts, isKeptStale = puts - 2, false
       -- '%d' is much faster than '%.0f', but has only 32 bits on some platforms.
-      batch[puts], batch[puts + 1] = keptKey, string.format(nextBytes < 2 ^ 31 and '%d %d' or '%.0f %.0f', nextCount, nextBytes)
+      batch[puts] = keptKey
+      batch[puts + 1] =
+        string.format(nextBytes < 2 ^ 31 and '%d %d' or '%.0f %.0f', nextCount, nextBytes)
     end
     putMany(batch, puts, putsEnd)
   end
@@ -237,18 +256,24 @@ while batch[at] do
   -- 4. Apply the rest of each transaction that has passed.
   at = firstTransaction
   for _ = 1, transactions do
-    local openAdds, stateAdds, removals, appends, delta, following = at + 7, unpack(batch, at + 2, at + 6)
+    local openAdds, stateAdds, removals, appends, delta, following =
+      at + 7, unpack(batch, at + 2, at + 6)
     if not (rejected and rejected[at]) then
       if openAdds < stateAdds then callMany('ZADD', openKey, batch, openAdds, stateAdds) end
       if stateAdds < removals then callMany('ZADD', stateKey, batch, stateAdds, removals) end
       if removals < appends then
-        local drops, openDrops, openRanges, tombstoneAdds, tombstoneDrops, stateDrops = removals + 6, unpack(batch, removals, removals + 4)
+        local drops, openDrops, openRanges, tombstoneAdds, tombstoneDrops, stateDrops =
+          removals + 6, unpack(batch, removals, removals + 4)
         callMany('DEL', nil, batch, drops, openDrops)
         callMany('ZREM', openKey, batch, openDrops, openRanges)
-        for i = openRanges, tombstoneAdds - 1, 2 do call('ZREMRANGEBYLEX', openKey, batch[i], batch[i + 1]) end
+        for i = openRanges, tombstoneAdds - 1, 2 do
+          call('ZREMRANGEBYLEX', openKey, batch[i], batch[i + 1])
+        end
         -- Between the adds and the drops of the state index, since both have the names that live
         -- keys would have.
-        if tombstoneAdds < stateDrops then openNames().moveTombstones(batch, tombstoneAdds, tombstoneDrops, stateDrops) end
+        if tombstoneAdds < stateDrops then
+          openNames().moveTombstones(batch, tombstoneAdds, tombstoneDrops, stateDrops)
+        end
         if callMany('ZREM', stateKey, batch, stateDrops, appends) < appends - stateDrops then
           openNames().dropFromLeaves(batch, stateDrops, appends)
         end
@@ -262,12 +287,15 @@ while batch[at] do
         local lastDeleted
         while keptCount > CHANGES_MAX or keptBytes > keptBytesMax do
           isKeptStale = true
-          local oldest = call('XRANGE', changesKey, lastDeleted and '(' .. lastDeleted or '-', '+', 'COUNT', '8')
+          local oldest =
+            call('XRANGE', changesKey, lastDeleted and '(' .. lastDeleted or '-', '+', 'COUNT', '8')
           if #oldest == 0 then
             keptCount, keptBytes = 1, #change
             break
           end
-          for j = 1, #oldest do keptCount, keptBytes = keptCount - 1, keptBytes - #oldest[j][2][2] end
+          for j = 1, #oldest do
+            keptCount, keptBytes = keptCount - 1, keptBytes - #oldest[j][2][2]
+          end
           lastDeleted = oldest[#oldest][1]
         end
         -- The positions are 0-1, 0-2 and so on without gaps, so that a reader notices what was
@@ -277,7 +305,10 @@ while batch[at] do
           lastId = call('XADD', changesKey, 'MAXLEN', '=', '1', '0-*', 'c', change)
           keptCount, keptBytes, isKeptStale = 1, 0, true
         elseif lastDeleted then
-          lastId = call('XADD', changesKey, 'MINID', '=', string.format('0-%.0f', string.sub(lastDeleted, 3) + 1), '0-*', 'c', change)
+          lastId = call(
+            'XADD', changesKey, 'MINID', '=',
+            string.format('0-%.0f', string.sub(lastDeleted, 3) + 1), '0-*', 'c', change
+          )
         else
           lastId = call('XADD', changesKey, '0-*', 'c', change)
         end
@@ -292,8 +323,11 @@ if newDigest then call('SET', digestKey, newDigest) end
 if isKeptStale then call('SET', keptKey, string.format('%.0f %.0f', keptCount, keptBytes)) end
 if lastId then call('SET', lastChangeKey, lastId) end
 local counter = applied and call('INCR', counterKey)
-counter = counter and string.format(counter < 2 ^ 31 and '%d' or '%.0f', counter) or call('GET', counterKey) or '0'
+counter = counter and string.format(counter < 2 ^ 31 and '%d' or '%.0f', counter)
+  or call('GET', counterKey) or '0'
 local reply = counter .. '|' .. failures
 if lost then reply = reply .. '|' .. table.concat(lost, ',') end
-if canWrite and (call('HSET', outcomes, place, number .. ':' .. reply) == 1 or place == '0') then call('EXPIRE', outcomes, REMEMBERED_S) end
+if canWrite and (call('HSET', outcomes, place, number .. ':' .. reply) == 1 or place == '0') then
+  call('EXPIRE', outcomes, REMEMBERED_S)
+end
 return reply

@@ -27,7 +27,8 @@ for i = from, to - 1, 2 do
       break
     end
     -- A key may also be among the tombstones.
-    name = totals and totals ~= '0 0' and string.sub(name, 1, 1) == LIVE and DELETED .. string.sub(name, 2)
+    name = totals and totals ~= '0 0' and string.sub(name, 1, 1) == LIVE
+      and DELETED .. string.sub(name, 2)
   end
 end
 return lost

@@ -29,7 +29,9 @@ call('SET', cursorKey, ARGV[2])
 local names = {}
 for i = 3, #ARGV, 2 do
   -- If the record has been written since, that transaction has put its name in the right range.
-  if call('GETRANGE', recordPrefix .. string.sub(ARGV[i], 2), '0', '11') == ARGV[i + 1] then names[#names + 1] = ARGV[i] end
+  if call('GETRANGE', recordPrefix .. string.sub(ARGV[i], 2), '0', '11') == ARGV[i + 1] then
+    names[#names + 1] = ARGV[i]
+  end
 end
 moveTombstones(names, 1, #names + 1, #names + 1)
 return ARGV[2]

@@ -6,7 +6,9 @@ local LEAF_MAX, FILLED = 128, 96
 local left, moved = tonumber(ARGV[1]), 0
 local large = redis.pcall('ZCARD', stateKey)
 -- A Redis user that was set up for an older build may not count. It keeps the large set.
-if type(large) == 'table' or large < left or large < ARGV[2] * (call('GET', countKey) or 0) then return nil end
+if type(large) == 'table' or large < left or large < ARGV[2] * (call('GET', countKey) or 0) then
+  return nil
+end
 if not memberAt(boundsKey, '0') then
   call('ZADD', boundsKey, '0', '\255')
   -- An older build reads this record before it writes anything. Now that fails: it would look for

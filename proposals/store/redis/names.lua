@@ -12,7 +12,9 @@ local totals = call('GET', tombstonesKey)
 local boundsKey = totals and lateBoundsKey or leavesKey
 
 -- The member at this place, counted from 0, of those from `min` on; nil if there are fewer.
-local function memberAt(key, place, min) return call('ZRANGEBYLEX', key, min or '-', '+', 'LIMIT', place, '1')[1] end
+local function memberAt(key, place, min)
+  return call('ZRANGEBYLEX', key, min or '-', '+', 'LIMIT', place, '1')[1]
+end
 local function boundAbove(name) return memberAt(boundsKey, '0', '(' .. name) end
 local function leafOf(bound) return leavesKey .. ':' .. bound end
 local function addAll(key, names)

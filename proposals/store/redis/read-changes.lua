@@ -2,7 +2,8 @@
 -- consecutive entries. Redis tells the size of an entry only by loading it, so they are loaded one
 -- at a time.
 -- ARGV: the fields of `EntryRange` in ../backend.ts
-local from, step, limit, bytesLeft = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
+local from, step, limit, bytesLeft =
+  tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
 local entries = {}
 for position = from, step > 0 and last or 1, step do
   if #entries >= limit or bytesLeft <= 0 then break end
