@@ -173,8 +173,11 @@ export function createCache({
       remove(old, kind, id, getFrom(old.entries, kind, id));
       put(young, kind, id, entry, getFrom(young.entries, kind, id));
     }
-    if (young.count * 2 > entriesMax || young.bytes * 2 > bytesMax)
-      [young, old] = [next(old), young];
+    if (young.count * 2 > entriesMax || young.bytes * 2 > bytesMax) {
+      const evicted = old;
+      old = young;
+      young = next(evicted);
+    }
   };
   return {
     get(kind, id) {
@@ -195,7 +198,8 @@ export function createCache({
         remove(entry.generation === young.number ? young : old, kind, id, entry);
     },
     dropConfirmed() {
-      [young, old] = [next(old, young), next()];
+      young = next(old, young);
+      old = next();
     },
     count: () => young.count + old.count,
   };

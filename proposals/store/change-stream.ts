@@ -86,7 +86,9 @@ async function findFirst(
   changeAt: (position: number) => Promise<Change | undefined>,
 ): Promise<Change | null> {
   let found: Change | null = null;
-  for (let [low, high] = [first, last]; low <= high; ) {
+  let low = first;
+  let high = last;
+  while (low <= high) {
     const at: number =
       found === null
         ? Math.min(high, low + Math.max(0, low - first - 1))
@@ -121,8 +123,11 @@ function createBackwardReader(
     { limit, bytesMax, needsValues }: BackwardPage,
   ): Promise<Change[]> {
     // The database of another session may have been rolled back, and have reused positions.
-    if (cachedIn === null || cachedIn !== session())
-      [cache, cachedIn, shared] = [createKeysOnlyCache(), session(), null];
+    if (cachedIn === null || cachedIn !== session()) {
+      cache = createKeysOnlyCache();
+      cachedIn = session();
+      shared = null;
+    }
     const keysOnly = cache.get(from);
     if (keysOnly !== undefined && from >= (await backend.firstPosition())) {
       if (!needsValues(keysOnly)) return [keysOnly];

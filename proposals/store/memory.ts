@@ -130,18 +130,22 @@ export type MemoryBackend = Backend & {
   kill(): void;
 };
 
-export function memoryBackend(
-  disk: MemoryDisk,
-  hooks: MemoryHooks & { readonly processId: string },
-): MemoryBackend {
-  const processId = `${hooks.processId}#${++disk.opens}`;
+/** The simulated connection between a process and its disk, which injects latency and faults. */
+type Link = {
+  operate<T>(operation: "read" | "commit", act: () => T): Promise<T>;
+  isDead(): boolean;
+  kill(): void;
+};
+
+const never = () => new Promise<never>(() => {});
+
+function createLink(hooks: MemoryHooks): Link {
   let isDead = false;
   /** For each direction, the arrival of the last operation. Null when none is in flight. */
   const last: { request: Promise<unknown> | null; reply: Promise<unknown> | null } = {
     request: null,
     reply: null,
   };
-  const never = () => new Promise<never>(() => {});
 
   async function travel(direction: "request" | "reply"): Promise<void> {
     const before = last[direction];
@@ -178,10 +182,25 @@ export function memoryBackend(
   }
 
   return {
+    operate,
+    isDead: () => isDead,
+    kill() {
+      isDead = true;
+    },
+  };
+}
+
+export function memoryBackend(
+  disk: MemoryDisk,
+  hooks: MemoryHooks & { readonly processId: string },
+): MemoryBackend {
+  const processId = `${hooks.processId}#${++disk.opens}`;
+  const { operate, isDead, kill } = createLink(hooks);
+  return {
     // It behaves as the Redis backend does.
     database: "Redis",
     processId,
-    session: () => (isDead ? null : 1),
+    session: () => (isDead() ? null : 1),
     read: (names) => operate("read", () => names.map((name) => disk.records.get(name) ?? null)),
     readShort: (names) =>
       operate("read", () =>
@@ -219,19 +238,15 @@ export function memoryBackend(
     // Not an operation, so that measuring draws no latency or fault and leaves a seed's schedule as
     // it is.
     space: async () =>
-      isDead ? never() : { usedBytes: usedBytes(disk), capacityBytes: disk.capacityBytes },
+      isDead() ? never() : { usedBytes: usedBytes(disk), capacityBytes: disk.capacityBytes },
     quota: () =>
       operate("read", () => ({
         usedBytes: usedBytes(disk),
         limitBytes: disk.capacityBytes ?? Infinity,
         reserveBytesMin: RESERVE_BYTES_MIN,
       })),
-    close: async () => {
-      isDead = true;
-    },
-    kill() {
-      isDead = true;
-    },
+    close: async () => kill(),
+    kill,
   };
 }
 

@@ -45,40 +45,9 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
   } = options;
   const prefix = options.prefix ?? "";
   const processId = `${options.processId}:${randomBytes(8).toString("hex")}`;
-  const redis = createRedis({
-    ...parseRedisUrl(options.url),
-    // By default ioredis repeats a write whose reply was lost, though it may have happened. Here
-    // the sender repeats it, by batch number.
-    autoResendUnfulfilledCommands: false,
-    maxRetriesPerRequest: 0,
-    enableOfflineQueue: false,
-    lazyConnect: true,
-    commandTimeout: options.commandTimeoutMs ?? 5_000,
-    connectTimeout: 5_000,
-    retryStrategy: (times) => Math.min(20 * 2 ** Math.min(times, 5), 500),
-    // The sender waits while Redis reads its data. It checks each new connection, so ioredis must
-    // not move one to another Redis.
-    enableReadyCheck: false,
-    maintNotifications: "disabled",
-    // The shipped user may not run CLIENT SETINFO, and each refusal would be an entry in ACL LOG.
-    disableClientInfo: true,
-  });
   const { currentUrl = () => options.url } = options;
-  redis.on("reconnecting", () => {
-    const { username, password } = parseRedisUrl(currentUrl());
-    Object.assign(redis.options, { username, password });
-  });
-  const asDefaultUser: AsDefaultUser = (commands) =>
-    queryAsDefaultUser(currentUrl(), commands).catch((cause: Error) => {
-      const fix =
-        "check its maxclients and any proxy, or allow ACL DRYRUN, which needs no second connection";
-      throw new EpoxyError(
-        "notReady",
-        `Redis does not serve a second connection (${cause.message}): ${fix}`,
-        {},
-        { cause },
-      );
-    });
+  const redis = createClient(options, currentUrl);
+  const asDefaultUser = defaultUserOf(currentUrl);
   let evictions: Evictions = { count: 0, isEnabled: false };
   const checkDurability = createDurabilityCheck(asDefaultUser, (found) => {
     evictions = found;
@@ -142,6 +111,47 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
   };
 }
 
+/** @param currentUrl has the credentials for each reconnect, since they may have been rotated */
+function createClient(options: RedisStoreOptions, currentUrl: () => string): Redis {
+  const redis = createRedis({
+    ...parseRedisUrl(options.url),
+    // By default ioredis repeats a write whose reply was lost, though it may have happened. Here
+    // the sender repeats it, by batch number.
+    autoResendUnfulfilledCommands: false,
+    maxRetriesPerRequest: 0,
+    enableOfflineQueue: false,
+    lazyConnect: true,
+    commandTimeout: options.commandTimeoutMs ?? 5_000,
+    connectTimeout: 5_000,
+    retryStrategy: (times) => Math.min(20 * 2 ** Math.min(times, 5), 500),
+    // The sender waits while Redis reads its data. It checks each new connection, so ioredis must
+    // not move one to another Redis.
+    enableReadyCheck: false,
+    maintNotifications: "disabled",
+    // The shipped user may not run CLIENT SETINFO, and each refusal would be an entry in ACL LOG.
+    disableClientInfo: true,
+  });
+  redis.on("reconnecting", () => {
+    const { username, password } = parseRedisUrl(currentUrl());
+    Object.assign(redis.options, { username, password });
+  });
+  return redis;
+}
+
+function defaultUserOf(currentUrl: () => string): AsDefaultUser {
+  return (commands) =>
+    queryAsDefaultUser(currentUrl(), commands).catch((cause: Error) => {
+      const fix =
+        "check its maxclients and any proxy, or allow ACL DRYRUN, which needs no second connection";
+      throw new EpoxyError(
+        "notReady",
+        `Redis does not serve a second connection (${cause.message}): ${fix}`,
+        {},
+        { cause },
+      );
+    });
+}
+
 type BackendParts = {
   readonly codec: RecordCodec;
   readonly sender: Sender;
@@ -153,16 +163,8 @@ type BackendParts = {
   readonly changesBytesMax: number;
 };
 
-function redisBackend({
-  codec,
-  sender,
-  scripts,
-  redis,
-  prefix,
-  processId,
-  capacityBytes,
-  changesBytesMax,
-}: BackendParts): Backend {
+function redisBackend(parts: BackendParts): Backend {
+  const { codec, sender, scripts, redis, prefix, processId } = parts;
   const key = (name: string) => Buffer.from(prefix + name, "latin1");
   const open = key(SETS.open);
   const digest = key(SETS.digest);
@@ -196,19 +198,14 @@ function redisBackend({
    * collected for its leaves.
    */
   let nextToMove: Buffer = Buffer.alloc(0);
-  const configuredBound = changesBoundBytes(changesBytesMax, capacityBytes);
-  /**
-   * maxmemory can change at any time, so the bound follows the measurements that the log's bound
-   * and the reserve take.
-   */
-  let changesBound = configuredBound;
+  const { space, quota, changesBound } = createSpaceMeter(parts);
   return {
     database: "Redis",
     processId,
     session: sender.session,
     ...reads,
     ...createNameIndex({ ...reads, run, scripts, codec }),
-    commit: (batch) => sender.commit({ ...batch, changesBytesMax: changesBound }),
+    commit: (batch) => sender.commit({ ...batch, changesBytesMax: changesBound() }),
     async openMembers(after, limit) {
       const found = await sender.call([
         "ZRANGEBYLEX",
@@ -245,6 +242,27 @@ function redisBackend({
       nextToMove = next ?? nextToMove;
       return next !== null;
     },
+    space,
+    quota,
+    async close() {
+      sender.close();
+      redis.disconnect();
+    },
+  };
+}
+
+type SpaceMeter = Required<Pick<Backend, "space" | "quota">> & { changesBound(): number };
+
+/** Measures the memory of Redis, and derives the bound of the change stream from it. */
+function createSpaceMeter({ sender, capacityBytes, changesBytesMax }: BackendParts): SpaceMeter {
+  const configuredBound = changesBoundBytes(changesBytesMax, capacityBytes);
+  /**
+   * maxmemory can change at any time, so the bound follows the measurements that the log's bound
+   * and the reserve take.
+   */
+  let changesBound = configuredBound;
+  return {
+    changesBound: () => changesBound,
     async space() {
       const space = await readSpace((...command) => sender.call(command), capacityBytes);
       changesBound = changesBoundBytes(configuredBound, space.capacityBytes);
@@ -254,10 +272,6 @@ function redisBackend({
       const quota = await readQuota((...command) => sender.call(command));
       changesBound = changesBoundBytes(configuredBound, quota.limitBytes);
       return quota;
-    },
-    async close() {
-      sender.close();
-      redis.disconnect();
     },
   };
 }
