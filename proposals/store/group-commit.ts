@@ -9,7 +9,6 @@
  * it was made. Resolving a lost reply is up to the backend.
  */
 import { EpoxyError, isStorageFull } from "../../protocol/errors.ts";
-import type { RecordKind } from "../../protocol/types.ts";
 import type { Attempt } from "./attempt.ts";
 import {
   type Backend,
@@ -17,8 +16,10 @@ import {
   type BatchTransaction,
   transactionWrites,
 } from "./backend.ts";
-import { type Cache, type CacheEntry, GUESSED_ABSENT } from "./cache.ts";
+import type { Cache } from "./cache.ts";
 import type { Touched } from "./derive.ts";
+import { confirm, evictWrites, type Failures, rollBack, type Speculation } from "./speculation.ts";
+import { assertTransition, type Transitions } from "./transitions.ts";
 
 const QUEUE_MAX = 50_000;
 const BATCH_TRANSACTIONS_MAX = 128;
@@ -44,7 +45,40 @@ export type CommitterOptions = {
   readonly batchTransactionsMax?: number;
 };
 
-type Queued = {
+export type AttemptState =
+  /** Its writes are in the cache, unconfirmed. */
+  | "cached"
+  /** It waits for an urgent attempt or a timer, so that it needs no fsync of its own. */
+  | "heldBack"
+  /** It waits for a place in a batch. */
+  | "queued"
+  /** The backend has its batch. */
+  | "sent"
+  /** Its reads were current, and its writes are durable. */
+  | "applied"
+  /** It wrote nothing, and its step may run again. */
+  | "aborted"
+  /** Its caller gets an error. After `StoreInDoubt`, it may have been applied. */
+  | "failed";
+
+/** An attempt is sent at most once, has one outcome, and is never acknowledged unsent. */
+const TRANSITIONS: Transitions<AttemptState> = {
+  cached: ["heldBack", "queued"],
+  heldBack: ["queued", "aborted"],
+  queued: ["sent", "aborted", "failed"],
+  sent: ["applied", "aborted", "failed"],
+  applied: [],
+  aborted: [],
+  failed: [],
+};
+
+export function advance(one: { state: AttemptState }, next: AttemptState): void {
+  assertTransition("an attempt", TRANSITIONS, one.state, next);
+  one.state = next;
+}
+
+type Pending = {
+  state: AttemptState;
   readonly attempt: Attempt;
   /** The only session that it may be sent in. */
   readonly session: number | null;
@@ -80,178 +114,46 @@ export type Committer = {
   stats(): { readonly transactions: number; readonly batches: number };
 };
 
-export function createCommitter({
-  backend,
-  cache,
-  options,
-  onLost,
-}: {
+type CommitterParts = {
   readonly backend: Backend;
   readonly cache: Cache;
   readonly options: CommitterOptions;
   readonly onLost: (names: readonly string[]) => void;
-}): Committer {
-  const {
-    defer = queueMicrotask,
-    later,
-    batchesInFlightMax = IN_FLIGHT_MAX,
-    batchTransactionsMax = BATCH_TRANSACTIONS_MAX,
-  } = options;
-  let queue: Queued[] = [];
-  /** Batches that were sent and have no outcome yet, in order. */
-  const sentBatches = new Set<readonly Queued[]>();
-  /**
-   * Entries that the backend does not have: they were replaced by another process, or their attempt
-   * failed or will fail.
-   */
-  const outdated = new WeakSet<CacheEntry>();
-  /**
-   * Attempts that may wait. They are sent with the next urgent one, and before it, as it may build
-   * on them.
-   */
-  const heldBack: Queued[] = [];
-  let counter = options.counter;
-  let batches = 0;
-  let transactions = 0;
-  let inFlight = 0;
-  let isDeferred = false;
+};
 
-  function pump(): void {
-    isDeferred = false;
-    const current = backend.session();
-    // The queue is in order, so the attempts of ended sessions are at its front.
-    const firstValid =
-      current === null ? -1 : queue.findIndex(({ session }) => session === current);
-    for (const one of queue.splice(0, firstValid < 0 ? queue.length : firstValid))
-      refuse(one, sessionEnded());
-    while (queue.length > 0 && inFlight < batchesInFlightMax) {
-      const taken = queue.splice(0, batchLength(queue, batchTransactionsMax));
-      inFlight++;
-      batches++;
-      // `send` handles its own failures.
-      void send(taken, batches);
-    }
-  }
+/** The attempts without an outcome. From oldest to newest, they are sent, queued or held back. */
+type Pipeline = CommitterParts &
+  Speculation & {
+    /** Batches that were sent and have no outcome yet, in order. */
+    readonly sent: Set<readonly Pending[]>;
+    queue: Pending[];
+    /**
+     * Attempts that may wait. They are sent with the next urgent one, and before it, as it may
+     * build on them.
+     */
+    heldBack: Pending[];
+    isPumpScheduled: boolean;
+    /** The highest batch counter that the backend has reported. */
+    counter: number;
+    /** How many batches were sent, which is also the number of the last one. */
+    batches: number;
+    transactions: number;
+  };
 
-  async function send(taken: readonly Queued[], number: number): Promise<void> {
-    sentBatches.add(taken);
-    try {
-      const usesReserve = taken.some((one) => one.usesReserve);
-      const outcome = await backend.commit({
-        number,
-        usesReserve,
-        transactions: taken.map(({ attempt }) => attempt.transaction),
-      });
-      sentBatches.delete(taken);
-      applyOutcome(taken, outcome);
-    } catch (error) {
-      sentBatches.delete(taken);
-      fail(taken, error);
-    }
-    inFlight--;
-    pump();
-  }
-
-  function applyOutcome(taken: readonly Queued[], outcome: BatchOutcome): void {
-    counter = Math.max(counter, outcome.counter);
-    transactions += taken.length;
-    if (outcome.lost !== undefined) onLost(outcome.lost);
-    /** The failed attempts, each with its reads that were out of date. */
-    const failures = new Map<Queued, readonly Touched[]>();
-    for (const [i, one] of taken.entries()) {
-      const failed = outcome.failed[i] ?? [];
-      if (failed.length === 0) {
-        confirm(cache, one.attempt);
-        continue;
-      }
-      const lost = failed.flatMap((at) => one.attempt.reads[at] ?? []);
-      failures.set(one, lost);
-    }
-    if (failures.size > 0) undo(failures);
-    for (const one of taken) one.resolve(failures.get(one) ?? null);
-  }
-
-  /**
-   * Cascading abort: removes failed attempts from the cache, with all attempts that built on them
-   * and so will fail too. Otherwise new attempts would keep building on doomed writes, and with
-   * hundreds in flight that would never end. Unsent attempts rerun at once.
-   */
-  function undo(failures: ReadonlyMap<Queued, readonly Touched[]>): void {
-    const touched: Touched[] = [];
-    const invalidate = (one: Touched, entry: CacheEntry | null) => {
-      if (entry === null || entry === GUESSED_ABSENT) return;
-      outdated.add(entry);
-      touched.push(one);
-    };
-    const isLost = ({ before }: Touched) => before !== null && outdated.has(before);
-    for (const [{ attempt }, lost] of failures) {
-      for (const read of lost) invalidate(read, read.before);
-      for (const write of attempt.writes) invalidate(write, write.after);
-    }
-    const builtOnThem = ({ attempt }: Queued): boolean => {
-      if (!attempt.reads.some(isLost)) return false;
-      for (const write of attempt.writes) invalidate(write, write.after);
-      return true;
-    };
-    for (const batch of sentBatches) for (const one of batch) builtOnThem(one);
-    const again = new Set([...queue, ...heldBack].filter(builtOnThem));
-    queue = queue.filter((one) => !again.has(one));
-    heldBack.splice(0, heldBack.length, ...heldBack.filter((one) => !again.has(one)));
-    for (const { kind, id } of touched) restore(kind, id);
-    for (const { attempt, resolve } of again) resolve(attempt.reads.filter(isLost));
-  }
-
-  /** Replaces an outdated entry by the last one before it that is not, as far as that is known. */
-  function restore(kind: RecordKind, id: string): void {
-    const now = cache.get(kind, id);
-    if (now === undefined || !outdated.has(now)) return;
-    let last = now.builtOn;
-    while (last !== null && outdated.has(last)) last = last.builtOn;
-    if (last === null || last === GUESSED_ABSENT) cache.drop(kind, id, now);
-    else cache.set(kind, id, last);
-  }
-
-  /**
-   * If the database has no space left, attempts that need none (they only read or delete) run again
-   * without those that do.
-   */
-  function fail(taken: readonly Queued[], error: unknown): void {
-    const isFull = isStorageFull(error);
-    const anyGrows = taken.some(({ attempt }) => grows(attempt.transaction));
-    for (const one of taken) {
-      if (!isFull || !anyGrows || grows(one.attempt.transaction)) {
-        refuse(one, error);
-        continue;
-      }
-      evictWrites(one.attempt);
-      one.resolve([]);
-    }
-  }
-
-  function refuse({ attempt, reject }: Queued, error: unknown): void {
-    evictWrites(attempt);
-    reject(error);
-  }
-
-  /**
-   * Removes what the attempt wrote from the cache, and later writes of the same records: whether
-   * they were built on it is not known here.
-   */
-  function evictWrites({ writes }: Attempt): void {
-    for (const { kind, id, after } of writes) {
-      const now = after === null ? undefined : cache.get(kind, id);
-      if (now !== undefined && (now === after || !now.confirmed)) cache.drop(kind, id, now);
-    }
-  }
-
-  function enqueue(...more: readonly Queued[]): void {
-    if (heldBack.length > 0) queue.push(...heldBack.splice(0));
-    queue.push(...more);
-    if (isDeferred) return;
-    isDeferred = true;
-    defer(pump);
-  }
-
+export function createCommitter(parts: CommitterParts): Committer {
+  const { backend, cache } = parts;
+  const { later, counter } = parts.options;
+  const pipeline: Pipeline = {
+    ...parts,
+    outdated: new WeakSet(),
+    sent: new Set(),
+    queue: [],
+    heldBack: [],
+    isPumpScheduled: false,
+    counter,
+    batches: 0,
+    transactions: 0,
+  };
   return {
     commit(attempt, mayWaitMs, usesReserve) {
       const { checks } = attempt.transaction;
@@ -260,44 +162,148 @@ export function createCommitter({
       for (const { kind, id, before, after } of attempt.writes)
         if (after !== null) cache.set(kind, id, after, before);
       return new Promise((resolve, reject) => {
-        const one = { attempt, session: backend.session(), usesReserve, resolve, reject };
-        if (mayWaitMs === 0 || later === undefined) return enqueue(one);
-        heldBack.push(one);
-        if (heldBack.length === 1) later(mayWaitMs, enqueue);
+        const session = backend.session();
+        const one: Pending = { state: "cached", attempt, session, usesReserve, resolve, reject };
+        if (mayWaitMs === 0 || later === undefined) return enqueue(pipeline, one);
+        advance(one, "heldBack");
+        pipeline.heldBack.push(one);
+        if (pipeline.heldBack.length === 1) later(mayWaitMs, () => enqueue(pipeline));
       });
     },
     begin() {
       const session = backend.session();
       if (session === null) throw new EpoxyError("notReady", "the store cannot be reached");
-      if (queue.length >= QUEUE_MAX)
+      if (pipeline.queue.length >= QUEUE_MAX)
         throw new EpoxyError(
           "overloaded",
-          `${queue.length} transactions wait for the store already`,
+          `${pipeline.queue.length} transactions wait for the store already`,
         );
       return session;
     },
     assertSession(session) {
       if (backend.session() !== session) throw sessionEnded();
     },
-    counter: () => counter,
-    stats: () => ({ transactions, batches }),
+    counter: () => pipeline.counter,
+    stats: () => ({ transactions: pipeline.transactions, batches: pipeline.batches }),
   };
 }
 
-function confirm(cache: Cache, { writes }: Attempt): void {
-  for (const { kind, id, after } of writes) {
-    if (after === null) continue;
-    after.confirmed = true;
-    after.builtOn = null;
-    // Pruning deletes one of these for each key and instance. They would fill half of the cache,
-    // and the miss predictor covers them.
-    if (after.record === null && (kind === "index" || kind === "instance"))
-      cache.drop(kind, id, after);
+/** Queues all attempts that are held back, and then the urgent one. */
+function enqueue(pipeline: Pipeline, urgent?: Pending): void {
+  const { queue, heldBack } = pipeline;
+  if (heldBack.length > 0) {
+    for (const one of heldBack) advance(one, "queued");
+    queue.push(...heldBack.splice(0));
+  }
+  if (urgent !== undefined) {
+    advance(urgent, "queued");
+    queue.push(urgent);
+  }
+  if (pipeline.isPumpScheduled) return;
+  pipeline.isPumpScheduled = true;
+  const { defer = queueMicrotask } = pipeline.options;
+  defer(() => pump(pipeline));
+}
+
+/** Sends as many batches as may be in flight. */
+function pump(pipeline: Pipeline): void {
+  const { backend, queue, sent, options } = pipeline;
+  const { batchesInFlightMax = IN_FLIGHT_MAX, batchTransactionsMax = BATCH_TRANSACTIONS_MAX } =
+    options;
+  pipeline.isPumpScheduled = false;
+  const current = backend.session();
+  // The queue is in order, so the attempts of ended sessions are at its front.
+  const firstValid = current === null ? -1 : queue.findIndex(({ session }) => session === current);
+  for (const one of queue.splice(0, firstValid < 0 ? queue.length : firstValid))
+    refuse(pipeline, one, sessionEnded());
+  while (queue.length > 0 && sent.size < batchesInFlightMax) {
+    // `send` handles its own failures.
+    void send(pipeline, queue.splice(0, batchLength(queue, batchTransactionsMax)));
   }
 }
 
+async function send(pipeline: Pipeline, taken: readonly Pending[]): Promise<void> {
+  const { backend, sent } = pipeline;
+  const number = ++pipeline.batches;
+  for (const one of taken) advance(one, "sent");
+  sent.add(taken);
+  try {
+    const usesReserve = taken.some((one) => one.usesReserve);
+    const outcome = await backend.commit({
+      number,
+      usesReserve,
+      transactions: taken.map(({ attempt }) => attempt.transaction),
+    });
+    sent.delete(taken);
+    applyOutcome(pipeline, taken, outcome);
+  } catch (error) {
+    sent.delete(taken);
+    fail(pipeline, taken, error);
+  }
+  pump(pipeline);
+}
+
+function applyOutcome(pipeline: Pipeline, taken: readonly Pending[], outcome: BatchOutcome): void {
+  pipeline.counter = Math.max(pipeline.counter, outcome.counter);
+  pipeline.transactions += taken.length;
+  if (outcome.lost !== undefined) pipeline.onLost(outcome.lost);
+  const failures: Failures = new Map();
+  for (const [i, one] of taken.entries()) {
+    const failed = outcome.failed[i] ?? [];
+    if (failed.length === 0) {
+      confirm(pipeline.cache, one.attempt);
+      continue;
+    }
+    const lost = failed.flatMap((at) => one.attempt.reads[at] ?? []);
+    failures.set(one.attempt, lost);
+  }
+  if (failures.size > 0) abortDependents(pipeline, failures);
+  for (const one of taken) settle(one, failures.get(one.attempt) ?? null);
+}
+
+/** Unsent attempts that built on failed ones rerun at once. Sent ones wait for their outcome. */
+function abortDependents(pipeline: Pipeline, failures: Failures): void {
+  const unsent = [...pipeline.queue, ...pipeline.heldBack];
+  const pending = [...pipeline.sent, unsent].flat().map(({ attempt }) => attempt);
+  const dependents = rollBack(pipeline, failures, pending);
+  for (const one of unsent) {
+    const lost = dependents.get(one.attempt);
+    if (lost !== undefined) settle(one, lost);
+  }
+  pipeline.queue = pipeline.queue.filter(({ state }) => state !== "aborted");
+  pipeline.heldBack = pipeline.heldBack.filter(({ state }) => state !== "aborted");
+}
+
+/**
+ * If the database has no space left, attempts that need none (they only read or delete) run again
+ * without those that do.
+ */
+function fail(pipeline: Pipeline, taken: readonly Pending[], error: unknown): void {
+  const isFull = isStorageFull(error);
+  const anyGrows = taken.some(({ attempt }) => grows(attempt.transaction));
+  for (const one of taken) {
+    if (!isFull || !anyGrows || grows(one.attempt.transaction)) {
+      refuse(pipeline, one, error);
+      continue;
+    }
+    evictWrites(pipeline.cache, one.attempt);
+    settle(one, []);
+  }
+}
+
+function settle(one: Pending, lost: readonly Touched[] | null): void {
+  advance(one, lost === null ? "applied" : "aborted");
+  one.resolve(lost);
+}
+
+function refuse({ cache }: Pipeline, one: Pending, error: unknown): void {
+  advance(one, "failed");
+  evictWrites(cache, one.attempt);
+  one.reject(error);
+}
+
 /** How many attempts from the front of the queue form the next batch. */
-function batchLength(queue: readonly Queued[], transactionsMax: number): number {
+function batchLength(queue: readonly Pending[], transactionsMax: number): number {
   let bytes = 0;
   for (const [i, { attempt }] of queue.entries()) {
     for (const put of attempt.transaction.puts) bytes += put.bytes.length;
