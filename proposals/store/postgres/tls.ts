@@ -92,8 +92,6 @@ async function systemCas(): Promise<string[]> {
     (file) => file || [],
   );
   // OpenSSL and Node.js also skip a file that they cannot read.
-  return [
-    ...rootCertificates,
-    ...(await Promise.all(files.map((file) => readFile(file, "utf8").catch(() => [])))).flat(),
-  ];
+  const bundles = await Promise.all(files.map((file) => readFile(file, "utf8").catch(() => [])));
+  return [...rootCertificates, ...bundles.flat()];
 }
