@@ -3,8 +3,10 @@
  * one stops the process before the write is durable, and before any peer can rely on it.
  * spec/INVARIANTS.md, "What a replica asserts", argues why no input can break them.
  */
+
 import { assert, InvariantViolation } from "../../protocol/assert.ts";
 import { compareBallots } from "../../protocol/ballot.ts";
+import { isReceivingSnapshot } from "../../protocol/chain.ts";
 import { sameDeps } from "../../protocol/deps.ts";
 import { frontierWithin } from "../../protocol/frontier.ts";
 import type {
@@ -64,7 +66,7 @@ function assertReplica(before: ReplicaState, after: ReplicaState): void {
     "the replica's identity changed",
   );
   // A resync returns to epoch 0, in which no replica votes (RECONFIGURE 10b).
-  if (after.epoch === 0) return;
+  if (isReceivingSnapshot(after)) return;
   assert(
     after.epoch >= before.epoch,
     `the replica's epoch fell from ${before.epoch} to ${after.epoch} (I16)`,
