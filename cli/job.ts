@@ -13,6 +13,7 @@ import { closeSync, constants as files, openSync } from "node:fs";
 import { constants } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isatty } from "node:tty";
+import { type Backoff, backoffMs } from "../retry/backoff.ts";
 import { CommandError } from "./exit.ts";
 import { startGuard } from "./job-guard.ts";
 import { listProcesses, type ProcessEntry } from "./process-table.ts";
@@ -37,7 +38,7 @@ export type JobOptions = {
   readonly onLeftovers: ((pids: readonly number[]) => void) | null;
 };
 
-const pollMs = { first: 10, cap: 250 };
+const pollBackoff: Backoff = { firstMs: 10, maxMs: 250 };
 const leftoversAfterMs = 2_000;
 /** Its name has our pid, so that nested locks do not overwrite each other's. */
 const marker = `_EPOXY_LOCK_${process.pid}`;
@@ -126,7 +127,7 @@ async function untilEmpty(
 ): Promise<void> {
   const beganMs = performance.now();
   let isReported = false;
-  for (let waitMs = pollMs.first; ; waitMs = Math.min(pollMs.cap, waitMs * 2)) {
+  for (let polls = 0; ; polls++) {
     const left = members();
     // A scan is not atomic: it misses both processes if one forks and exits meanwhile. So an empty
     // one is repeated.
@@ -135,7 +136,7 @@ async function untilEmpty(
       isReported = true;
       onLeftovers(left.map(({ pid }) => pid));
     }
-    await sleep(waitMs);
+    await sleep(backoffMs(pollBackoff, polls));
   }
 }
 

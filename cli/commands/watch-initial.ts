@@ -13,7 +13,8 @@ import {
   type WatchEvent,
 } from "../../epoxy-client/src/client.ts";
 import { type Runtime, systemRuntime } from "../../epoxy-client/src/core/runtime.ts";
-import { backoffAfter, isOutage } from "../../epoxy-client/src/locks/outages.ts";
+import { isOutage, outageBackoff } from "../../epoxy-client/src/locks/outages.ts";
+import { backoffMs } from "../../retry/backoff.ts";
 import { messageOf } from "../exit.ts";
 import { note } from "../output.ts";
 import type { HandlerEvent } from "./watch-handler.ts";
@@ -94,7 +95,8 @@ async function retryOutages(
       if (error.status !== null) respondedMs = runtime.nowMs();
       if (runtime.nowMs() - respondedMs > UNREACHABLE_MS) throw error;
       if (failures === 0) note(`epoxy: waiting to read the key after a gap: ${messageOf(error)}`);
-      await runtime.sleep(backoffAfter(failures, runtime), [signal]);
+      const delayMs = backoffMs(outageBackoff, failures, runtime.random());
+      await runtime.sleep(delayMs, [signal]);
     }
   }
 }

@@ -3,10 +3,10 @@
  * they stop. It does no I/O itself.
  */
 import type { Clock, Logger } from "../../proposals/ports.ts";
+import { type Backoff, backoffMs } from "../../retry/backoff.ts";
 import { type FromChild, ROLES, type Role, type ToChild } from "./messages.ts";
 
-const BACKOFF_MIN_MS = 500;
-const BACKOFF_MAX_MS = 10_000;
+const RESTART_BACKOFF: Backoff = { firstMs: 500, maxMs: 10_000 };
 /** A child that has run this long after its start is restarted with the shortest backoff again. */
 const STABLE_MS = 30_000;
 /**
@@ -49,7 +49,8 @@ type Slot = {
   /** When the current child reported its start; null before that. */
   startedMs: number | null;
   hasEverStarted: boolean;
-  backoffMs: number;
+  /** The restarts since the child last ran for `STABLE_MS`. */
+  restarts: number;
   cancelRestart: () => void;
 };
 type Failure = Extract<FromChild, { kind: "failed" }>;
@@ -132,7 +133,7 @@ function newSlot(role: Role): Slot {
     child: null,
     startedMs: null,
     hasEverStarted: false,
-    backoffMs: BACKOFF_MIN_MS,
+    restarts: 0,
     cancelRestart: () => {},
   };
 }
@@ -171,11 +172,11 @@ function restartLater(
   restart: () => void,
 ): void {
   if (slot.startedMs !== null && clock.monotonicMs() - slot.startedMs >= STABLE_MS)
-    slot.backoffMs = BACKOFF_MIN_MS;
+    slot.restarts = 0;
+  const restartInMs = backoffMs(RESTART_BACKOFF, slot.restarts++);
   log.error(
-    { child: slot.role, error: cause, restartInMs: slot.backoffMs },
+    { child: slot.role, error: cause, restartInMs },
     `the ${slot.role} has exited, and will be restarted`,
   );
-  slot.cancelRestart = clock.after(slot.backoffMs, restart);
-  slot.backoffMs = Math.min(2 * slot.backoffMs, BACKOFF_MAX_MS);
+  slot.cancelRestart = clock.after(restartInMs, restart);
 }

@@ -6,11 +6,15 @@
 import { includesId } from "../../protocol/deps.ts";
 import type { CommittedInstance } from "../../protocol/messages.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
+import { type Backoff, backoffMs } from "../../retry/backoff.ts";
 import { busyMs } from "../core/batch-delay.ts";
 import { type Context, replicationPeers, suspected } from "../core/context.ts";
 import { timeFor } from "../core/quorum-call.ts";
 import type { PeerRequestOptions } from "../ports.ts";
 import { type ShortCommit, shortCommitOf, takesShortCommit } from "./short-commit.ts";
+
+/** It needs no cap, because `commitAttempts` ends the retries. */
+const RESEND_BACKOFF: Backoff = { firstMs: 100, maxMs: Infinity };
 
 export function commitEverywhere(ctx: Context, instance: CommittedInstance): void {
   // Without a conflict in flight, no client is known to wait for this commit. So it may be delayed
@@ -82,6 +86,6 @@ async function commitAt(
       ctx.logFailure("no reply to a Commit", error, { instance: id, peer: to });
     }
     if (suspected(ctx, to)) return;
-    await ctx.clock.sleep(100 * 2 ** attempt, ctx.stop.signal);
+    await ctx.clock.sleep(backoffMs(RESEND_BACKOFF, attempt), ctx.stop.signal);
   }
 }

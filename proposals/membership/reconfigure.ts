@@ -20,6 +20,7 @@ import type {
   ReplicaId,
   Settled,
 } from "../../protocol/types.ts";
+import { type Backoff, backoffMs, type JitteredBackoff } from "../../retry/backoff.ts";
 import { fetchChain, learnChain, takeLinks } from "../core/chain.ts";
 import {
   applyStep,
@@ -41,6 +42,9 @@ import { fullAmong, type StalledAt, watchExecution } from "./stalled-voters.ts";
 
 const QUORUM_POLL_MS = 100;
 const NOTIFY_TIMEOUT_MS = 500;
+const NOTIFY_BACKOFF: Backoff = { firstMs: 20, maxMs: 200 };
+/** Jitter keeps two proposers from preempting each other for ever. */
+const BALLOT_BACKOFF: JitteredBackoff = { firstMs: 50, maxMs: 1_600, jitter: "centered" };
 
 export type Phase = "freezing" | "closing" | "draining" | "activating";
 type Options = {
@@ -390,10 +394,7 @@ async function decide(
     if (round.kind === "decided") return round.link;
     if (round.kind === "closed") return null;
     above = round.above;
-    await ctx.clock.sleep(
-      50 * 2 ** Math.min(attempt, 5) * (0.5 + ctx.random.next()),
-      ctx.stop.signal,
-    );
+    await ctx.clock.sleep(backoffMs(BALLOT_BACKOFF, attempt, ctx.random.next()), ctx.stop.signal);
   }
   throw new EpoxyError("noQuorum", `too few voters of epoch ${epoch} replied to close it`);
 }
@@ -475,7 +476,7 @@ async function reach(
     void ctx.enterNewestEpoch();
     if (round === 0) notifyOwnServers(ctx, link);
     await Promise.all(replicationPeers(ctx).map((peer) => notifyPeer(ctx, peer, link)));
-    if (round > 0) await ctx.clock.sleep(Math.min(20 * 2 ** round, 200), ctx.stop.signal);
+    if (round > 0) await ctx.clock.sleep(backoffMs(NOTIFY_BACKOFF, round), ctx.stop.signal);
   }
   return true;
 }

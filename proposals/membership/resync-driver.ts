@@ -5,6 +5,7 @@
 
 import { isStorageFull } from "../../protocol/errors.ts";
 import type { ReplicaId, ResyncTransfer } from "../../protocol/types.ts";
+import { type Backoff, backoffMs } from "../../retry/backoff.ts";
 import type { Context } from "../core/context.ts";
 import { about } from "../core/log-subject.ts";
 import { roundTripMs } from "../core/round-trips.ts";
@@ -23,7 +24,7 @@ const RETRY_MS = 500;
  * The exponential backoff after a snapshot did not fit, since each attempt deletes and downloads
  * all data.
  */
-const FULL_BACKOFF_MS = { first: 5_000, most: 300_000 };
+const FULL_BACKOFF: Backoff = { firstMs: 5_000, maxMs: 300_000 };
 
 /**
  * `failures` counts the transfers that each source has failed. `startMs` is when this process began
@@ -33,7 +34,8 @@ type Driver = {
   readonly learner: Learner;
   readonly failures: Map<ReplicaId, number>;
   startMs: number | null;
-  backoffMs: number;
+  /** How often the store was full since the last complete snapshot. */
+  timesFull: number;
 };
 
 type Outcome =
@@ -49,7 +51,7 @@ export function createResyncStep(
     learner: createLearner(ctx, ctx.processName),
     failures: new Map(),
     startMs: null,
-    backoffMs: 0,
+    timesFull: 0,
   };
   return async () => {
     if (!hasStatus(ctx, "receivingSnapshot")) return;
@@ -79,7 +81,7 @@ export function createResyncStep(
     driver.startMs = null;
     if (outcome.kind === "complete") {
       driver.failures.clear();
-      driver.backoffMs = 0;
+      driver.timesFull = 0;
       log.info({}, "the snapshot is complete: this datacenter serves once it has caught up");
       return resync.report(discarded);
     }
@@ -103,12 +105,9 @@ async function awaitSpace(
   { store, clock, limits, stop }: Context,
   driver: Driver,
 ): Promise<boolean> {
-  driver.backoffMs = Math.min(
-    FULL_BACKOFF_MS.most,
-    Math.max(FULL_BACKOFF_MS.first, 2 * driver.backoffMs),
-  );
+  const delayMs = backoffMs(FULL_BACKOFF, driver.timesFull++);
   const { capacityBytes } = await store.space();
-  for (const untilMs = clock.monotonicMs() + driver.backoffMs; clock.monotonicMs() < untilMs; ) {
+  for (const untilMs = clock.monotonicMs() + delayMs; clock.monotonicMs() < untilMs; ) {
     await clock.sleep(limits.logCheckMs, stop.signal);
     if (stop.signal.aborted || (await store.space()).capacityBytes !== capacityBytes) return true;
   }

@@ -10,16 +10,18 @@ import type {
   Key,
   Slot,
 } from "../../protocol/types.ts";
+import { type Backoff, backoffMs } from "../../retry/backoff.ts";
 import type { Context } from "../core/context.ts";
 import { readInstances } from "../core/read-instances.ts";
 import { executedPrefix, waitExecuted } from "./executed.ts";
 import { queryOpen } from "./read-index.ts";
 
 /**
- * The backoff steps while waiting for an instance's commands. They come from its owner, while the
+ * The backoff while waiting for an instance's commands. They come from its owner, while the
  * reply that names the instance comes from another voter. Both arrive at about the same time.
  */
-const COMMANDS_BACKOFF_MS = [0, 2, 4, 8, 16];
+const COMMANDS_BACKOFF: Backoff = { firstMs: 2, maxMs: 16 };
+const COMMANDS_ATTEMPTS = 5;
 
 /**
  * Waits until every write to a key with this prefix that any datacenter acknowledged before the
@@ -55,11 +57,12 @@ async function writersAmong(
 ): Promise<InstanceId[]> {
   const writers: InstanceId[] = [];
   let unknown = ids.filter((id) => !ctx.executed.has(id));
-  for (const waitMs of COMMANDS_BACKOFF_MS) {
+  for (let attempt = 0; attempt < COMMANDS_ATTEMPTS; attempt++) {
     if (unknown.length === 0) break;
-    if (waitMs > 0) await ctx.clock.sleep(waitMs, ctx.stop.signal);
+    if (attempt > 0)
+      await ctx.clock.sleep(backoffMs(COMMANDS_BACKOFF, attempt - 1), ctx.stop.signal);
     const records = new Map<InstanceId, InstanceRecord | null>();
-    if (waitMs === 0) {
+    if (attempt === 0) {
       const known = await ctx.store.readCached("instance", unknown.map(instanceName));
       for (const [i, id] of unknown.entries()) records.set(id, known[i] ?? null);
     } else for await (const [id, record] of readInstances(ctx, unknown)) records.set(id, record);

@@ -14,6 +14,7 @@ import type { Clock } from "../../proposals/ports.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { RequestHeader } from "../../protocol/messages.ts";
 import { SUPPORTED_VERSIONS } from "../../protocol/wire/versioned.ts";
+import { type Backoff, backoffMs } from "../../retry/backoff.ts";
 import type { Live } from "../access/live.ts";
 import { signPeerRequest, streamKey } from "../access/peer-signatures.ts";
 import type { Secret } from "../access/secret.ts";
@@ -77,8 +78,7 @@ const OPENING_MS = 3_000;
  * The backoff after a failed upgrade. Older builds and some proxies refuse it, but they may be
  * replaced, so it is retried.
  */
-const BACKOFF_MS = 1_000;
-const BACKOFF_MAX_MS = 30_000;
+const REOPEN_BACKOFF: Backoff = { firstMs: 1_000, maxMs: 30_000 };
 /**
  * A stream's lifetime. Behind a load balancer each new stream may reach another server, so a
  * restarted server regains its share.
@@ -97,7 +97,7 @@ export function createStreams(deps: StreamDeps): Streams {
   const connections = new Set<Duplex>();
   let open: readonly OpenStream[] = [];
   let isOpening = false;
-  let backoffMs = BACKOFF_MS;
+  let failures = 0;
   let notBeforeMs = 0;
 
   const drainOld = () => {
@@ -111,8 +111,7 @@ export function createStreams(deps: StreamDeps): Streams {
     drainOld();
     // Several streams break at once when a peer stops. That is one failure.
     if (clock.monotonicMs() < notBeforeMs) return;
-    notBeforeMs = clock.monotonicMs() + backoffMs;
-    backoffMs = Math.min(2 * backoffMs, BACKOFF_MAX_MS);
+    notBeforeMs = clock.monotonicMs() + backoffMs(REOPEN_BACKOFF, failures++);
   };
 
   async function begin(sender: RequestHeader): Promise<void> {
@@ -146,7 +145,7 @@ export function createStreams(deps: StreamDeps): Streams {
           : streamKey(secret, `${signed["epoxy-signature"]}`, `${headers[NONCE_HEADER]}`, version);
       const onClose = (wasDrained: boolean) => {
         connections.delete(socket);
-        if (wasDrained) backoffMs = BACKOFF_MS;
+        if (wasDrained) failures = 0;
         else backOff();
       };
       connections.add(socket);

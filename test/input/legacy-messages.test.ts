@@ -161,7 +161,7 @@ test("no other module matches a message of Epoxy", () => {
     /^(console\/ui\/notice\.tsx|health\/finding\.ts|server\/store\/open\.ts|server\/settings\/store\.ts)$/,
   ];
   const found =
-    "activities cli console consul dns epoxy-client/src examples health input proposals protocol server workflows"
+    "activities cli console consul dns epoxy-client/src examples health input proposals protocol retry server workflows"
       .split(" ")
       .flatMap((folder) =>
         readdirSync(new URL(folder, root), { recursive: true }).map((name) => `${folder}/${name}`),

@@ -16,6 +16,7 @@ export const root = fileURLToPath(new URL("../..", import.meta.url));
 const freePaths: string[] = [];
 const COPIED = [
   "dns",
+  "retry",
   "input",
   "protocol",
   "proposals",

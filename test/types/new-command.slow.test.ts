@@ -32,6 +32,7 @@ const COPIED = [
   "tsconfig.json",
   "activities",
   "dns",
+  "retry",
   "input",
   "proposals",
   "protocol",

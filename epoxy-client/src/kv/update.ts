@@ -3,6 +3,7 @@
  * since the read, and retries if one has.
  */
 
+import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
 import { areSame, type Bytes, toWire, type WireBytes, wireOf } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import { checkOptions, maxAttemptsOf } from "../core/options.ts";
@@ -110,11 +111,10 @@ export function createUpdate(
         if (attempt >= maxAttempts || left().timeoutMs <= 0)
           throw attemptsExhausted(error, attempt);
         // Most conflicts are between two writers, so the first retry is immediate.
-        if (attempt > 1)
-          await runtime.sleep(
-            runtime.random() * backoffMs(attempt, runtime.nowMs() - sentMs, left().timeoutMs),
-            [signal],
-          );
+        if (attempt > 1) {
+          const policy = conflictBackoff(runtime.nowMs() - sentMs, left().timeoutMs);
+          await runtime.sleep(backoffMs(policy, attempt, runtime.random()), [signal]);
+        }
         const { current, version: now } = error.details as {
           current: WireBytes | null;
           version: number;
@@ -130,8 +130,12 @@ export function createUpdate(
  * N²/2 writes. The backoff is exponential in units of the last write's latency, which suits one
  * datacenter as well as several regions. It leaves time for more attempts.
  */
-function backoffMs(attempts: number, writeMs: number, leftMs: number): number {
-  return Math.min(Math.max(1, writeMs) * 2 ** attempts, backoffMsMax, leftMs / 10);
+function conflictBackoff(writeMs: number, leftMs: number): JitteredBackoff {
+  return {
+    firstMs: Math.max(1, writeMs),
+    maxMs: Math.min(backoffMsMax, leftMs / 10),
+    jitter: "full",
+  };
 }
 
 /**

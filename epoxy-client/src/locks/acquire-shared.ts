@@ -3,6 +3,7 @@
  * 24).
  */
 
+import { backoffMs } from "../../../retry/backoff.ts";
 import type { WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import { callOptionsOf } from "../kv/commands.ts";
@@ -32,7 +33,7 @@ import {
   untilFewerSlots,
   untilUnlocked,
 } from "./lock-waits.ts";
-import { backoffAfter, isOutage } from "./outages.ts";
+import { isOutage, outageBackoff } from "./outages.ts";
 
 /**
  * `limit` is 1 for a lock. `turn` is null for an ordered call, which waits in the cluster's queue
@@ -115,10 +116,8 @@ function createRetry(
       } catch (error) {
         if (leftMs() <= 0 || !(isOutage(error, hasResponded) || isKeyExpired(error))) throw error;
         options.onRetry?.(error);
-        await runtime.sleep(Math.min(leftMs(), backoffAfter(failures, runtime)), [
-          callOptionsOf(options).signal,
-          closed,
-        ]);
+        const delayMs = backoffMs(outageBackoff, failures, runtime.random());
+        await runtime.sleep(Math.min(leftMs(), delayMs), [callOptionsOf(options).signal, closed]);
         if (lease !== undefined && isKeyExpired(error)) throw new PlaceLost();
       }
     }

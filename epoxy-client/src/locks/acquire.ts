@@ -2,6 +2,8 @@
  * Acquires a lock or leadership: writes the key with a new lease if it is absent, and otherwise
  * waits out other holders and outages.
  */
+
+import { backoffMs } from "../../../retry/backoff.ts";
 import { kindOf, type WireBytes } from "../core/bytes.ts";
 import { OutcomeUnknown } from "../core/errors.ts";
 import type { Expect, ProposalResponse, ResultJson } from "../core/types.ts";
@@ -19,7 +21,7 @@ import {
   untilUnlocked,
   type Watcher,
 } from "./lock-waits.ts";
-import { backoffAfter, isOutage, type RetryOption } from "./outages.ts";
+import { isOutage, outageBackoff, type RetryOption } from "./outages.ts";
 
 export type ElectOptions = LeaseOptions &
   RetryOption & {
@@ -82,10 +84,8 @@ export async function acquire(
         if (leftMs() <= 0 || !(isOutage(error, claim.hasResponded()) || isKeyExpired(error)))
           throw error;
         options.onRetry?.(error);
-        await runtime.sleep(Math.min(leftMs(), backoffAfter(failures++, runtime)), [
-          call.signal,
-          closed,
-        ]);
+        const delayMs = backoffMs(outageBackoff, failures++, runtime.random());
+        await runtime.sleep(Math.min(leftMs(), delayMs), [call.signal, closed]);
         continue;
       }
       failures = 0;

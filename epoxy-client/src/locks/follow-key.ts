@@ -2,6 +2,8 @@
  * Follows the state of one key across outages and partitions, for `leader` and for clients that
  * wait for a lock.
  */
+
+import { backoffMs } from "../../../retry/backoff.ts";
 import { areSame, type WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import type { ProgressEvent, WatchEvent } from "../core/types.ts";
@@ -10,7 +12,7 @@ import type { Found, ReadKeyOptions } from "../kv/keys.ts";
 import { pinnedTo } from "../transport/endpoints.ts";
 import type { Transport } from "../transport/transport.ts";
 import { watch } from "../watch/watch.ts";
-import { backoffAfter, isOutage, type RetryOption } from "./outages.ts";
+import { isOutage, outageBackoff, type RetryOption } from "./outages.ts";
 import { startStandby } from "./standby-watch.ts";
 
 export type KeyState = Pick<Found, "value" | "version" | "lease">;
@@ -79,7 +81,8 @@ export async function* followKey(
       if (!isOutage(error, hasResponded)) throw error;
       onRetry?.(error);
       mustRead = !mustRead;
-      await runtime.sleep(backoffAfter(failures, runtime), [signal, closed]);
+      const delayMs = backoffMs(outageBackoff, failures, runtime.random());
+      await runtime.sleep(delayMs, [signal, closed]);
     }
   }
 }

@@ -2,6 +2,8 @@
  * What the waiters of locks and semaphores share: waiting for a key or a slot, and clearing the
  * marker of an unused semaphore.
  */
+
+import { backoffMs } from "../../../retry/backoff.ts";
 import type { WireBytes } from "../core/bytes.ts";
 import { NothingHappened, RequestError } from "../core/errors.ts";
 import type { KeyResponse, ProposalResponse, TxnJson } from "../core/types.ts";
@@ -11,7 +13,7 @@ import type { Transport } from "../transport/transport.ts";
 import { eventsAt, followKey, type KeyState } from "./follow-key.ts";
 import { limitIn, markerOf, numberedKey, prefixOf, recordOf, slotOf } from "./lock-keys.ts";
 import { type LockReader, listSlots } from "./lock-status.ts";
-import { backoffAfter, isOutage, latestOf, type RetryOption } from "./outages.ts";
+import { isOutage, latestOf, outageBackoff, type RetryOption } from "./outages.ts";
 
 export type Txn = (
   txn: Omit<TxnJson, "kind">,
@@ -108,7 +110,8 @@ export function untilFewerSlots(
       if (signal.aborted || closed.aborted) return;
       if (!isOutage(error, true)) throw error;
       wait.onRetry?.(error);
-      await runtime.sleep(backoffAfter(pollFailures, runtime), [signal, closed]);
+      const delayMs = backoffMs(outageBackoff, pollFailures, runtime.random());
+      await runtime.sleep(delayMs, [signal, closed]);
     }
   };
   return withJitter(transport, wait, jitter, (wait, isDue) =>

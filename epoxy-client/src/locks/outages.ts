@@ -4,8 +4,8 @@
  */
 
 import { reasonOf } from "../../../input/legacy-messages.ts";
+import type { JitteredBackoff } from "../../../retry/backoff.ts";
 import { RequestError } from "../core/errors.ts";
-import type { Runtime } from "../core/runtime.ts";
 import { isNotEpoxy } from "../transport/outcome.ts";
 
 export type RetryOption = {
@@ -16,7 +16,7 @@ export type RetryOption = {
   readonly onRetry?: ((error: RequestError) => void) | undefined;
 };
 
-const backoffMs = { first: 100, cap: 2_000 };
+export const outageBackoff: JitteredBackoff = { firstMs: 100, maxMs: 2_000, jitter: "equal" };
 const retryableStatuses: ReadonlySet<number> = new Set([408, 429]);
 const finalCodes: ReadonlySet<string> = new Set(["aborted", "closed", "badRequest"]);
 /** Node's codes for a failed TLS handshake. */
@@ -50,9 +50,4 @@ export function isOutage(error: unknown, hasResponded: boolean): error is Reques
   // keeps waiting for the repair.
   if (code === "notReady" && reasonOf(latest) === "redisPermissions") return hasResponded;
   return status === null || status >= 500 || retryableStatuses.has(status);
-}
-
-/** Exponential backoff with jitter. */
-export function backoffAfter(failures: number, runtime: Runtime): number {
-  return Math.min(backoffMs.cap, backoffMs.first * 2 ** failures) * (0.5 + runtime.random() / 2);
 }

@@ -2,6 +2,8 @@
  * Finds out whether a waiter's server has gone silent, by watching the same keys at a second one
  * (spec/CLIENT.md step 10).
  */
+
+import { type Backoff, backoffMs } from "../../../retry/backoff.ts";
 import type { WireBytes } from "../core/bytes.ts";
 import type { Found, ReadKeyOptions } from "../kv/keys.ts";
 import { pinnedTo } from "../transport/endpoints.ts";
@@ -30,7 +32,7 @@ type Waiter = {
 const standbysMax = 32;
 /** A prefix can have any number of keys. An evicted version costs at most one more read. */
 const versionsMax = 1_000;
-const retryMs = { first: 500, cap: 10_000 };
+const reconnectBackoff: Backoff = { firstMs: 500, maxMs: 10_000 };
 
 export function startStandby(
   transport: Transport,
@@ -79,11 +81,7 @@ export function startStandby(
         await watchAt(other).catch(() => failures++);
         hedging.standbys.delete(signal);
       }
-      await runtime.sleep(
-        Math.min(retryMs.cap, retryMs.first * 2 ** round),
-        [signal, closed],
-        "mayEnd",
-      );
+      await runtime.sleep(backoffMs(reconnectBackoff, round), [signal, closed], "mayEnd");
     }
   }
 

@@ -9,6 +9,8 @@
  * A client can also move away from an endpoint that is slow but passes its probes (spec/CLIENT.md
  * steps 7 and 8).
  */
+
+import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
 import type { OwnCluster } from "./cluster-id.ts";
 import { exchange, type Ports } from "./http.ts";
 
@@ -53,7 +55,8 @@ export type Endpoints = {
   close(): void;
 };
 
-const probeMs = { timeout: 3_000, first: 500, cap: 10_000 };
+const probeTimeoutMs = 3_000;
+const probeBackoff: JitteredBackoff = { firstMs: 500, maxMs: 10_000, jitter: "centered" };
 /** How often the round-trip times are measured. */
 const measuredMs = 60_000;
 
@@ -88,7 +91,7 @@ export function createEndpoints(
    * The backoff before the next probe of a failed endpoint. Only a successful call resets it, and
    * not a probe, because a gateway may respond to probes before the servers behind it are up.
    */
-  const waitsMs = new Map<string, number>();
+  const probeCounts = new Map<string, number>();
   /** The results of `order`, until a health or a round-trip time changes. */
   const orders = new Map<Health, readonly string[]>();
   const closing = new AbortController();
@@ -109,7 +112,7 @@ export function createEndpoints(
       } as const;
       const { status, headers } = await exchange(ports, {
         ...sent,
-        timeoutMs: probeMs.timeout,
+        timeoutMs: probeTimeoutMs,
         graceMs: 0,
         signal: closing.signal,
       });
@@ -133,16 +136,17 @@ export function createEndpoints(
   }
   async function waitUntilReady(url: string): Promise<void> {
     while (healths.get(url) !== "ready") {
-      const waitMs = waitsMs.get(url) ?? probeMs.first;
-      waitsMs.set(url, Math.min(probeMs.cap, waitMs * 2));
-      await runtime.sleep(waitMs * (0.5 + runtime.random()), [closing.signal], "mayEnd");
+      const probes = probeCounts.get(url) ?? 0;
+      probeCounts.set(url, probes + 1);
+      const waitMs = backoffMs(probeBackoff, probes, runtime.random());
+      await runtime.sleep(waitMs, [closing.signal], "mayEnd");
       if (closing.signal.aborted) return;
       healths.set(url, await probe(url));
       orders.clear();
     }
   }
   function report(url: string, health: Health): void {
-    if (health === "ready") waitsMs.delete(url);
+    if (health === "ready") probeCounts.delete(url);
     if (health === "ready" || urls.length === 1) return;
     if (moved?.url === url) moveTo(null);
     const wasReady = healths.get(url) === "ready";

@@ -1,4 +1,6 @@
 /** The retry order of one call: every endpoint once per round, with a backoff between rounds. */
+
+import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
 import type { Runtime } from "../core/runtime.ts";
 
 export type AttemptTarget = { readonly url: string; readonly timeoutMs: number };
@@ -26,7 +28,7 @@ export type RetryOrderInput = {
   readonly closed: AbortSignal;
 };
 
-const backoffMs = { first: 50, cap: 1_000 };
+const roundBackoff: JitteredBackoff = { firstMs: 50, maxMs: 1_000, jitter: "full" };
 /** Each endpoint gets an equal share of the time left, but at least this much. */
 const shareMsMin = 3_000;
 /**
@@ -53,8 +55,7 @@ export function createRetryOrder(
     const retryAfterMs =
       Math.min(...urls.map((url) => sparedUntilMs.get(url) ?? 0)) - runtime.nowMs();
     // Full jitter, so that clients that failed together do not retry together.
-    const spreadMs =
-      Math.min(backoffMs.cap, backoffMs.first * 2 ** (rounds - 2)) * runtime.random();
+    const spreadMs = backoffMs(roundBackoff, rounds - 2, runtime.random());
     await runtime.sleep(Math.min(leftMs, Math.max(0, retryAfterMs) + spreadMs), [signal, closed]);
     const due = order().filter(isDue);
     return due.length > 0 ? due : [...order()];

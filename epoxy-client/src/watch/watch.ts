@@ -3,6 +3,7 @@
  * event.
  */
 
+import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
 import { type Bytes, queryOf, toBytes, type WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import type { Names } from "../core/options.ts";
@@ -67,7 +68,7 @@ export const watchNames: Names<WatchOptions> = {
 /** A position that no datacenter knows, so that each responds with a gap. */
 const unknownPosition = "0:0-0";
 
-const backoffMs = { first: 50, cap: 1_000 };
+const reconnectBackoff: JitteredBackoff = { firstMs: 50, maxMs: 1_000, jitter: "equal" };
 const headersMs = { least: 1_000, most: 5_000 };
 /**
  * How long the watch keeps reconnecting. `same`: before it fails over to another datacenter, where
@@ -339,7 +340,5 @@ function asFailure(error: unknown, endpoint: string): NothingHappened {
 }
 
 async function backOff(runtime: Runtime, failures: number, signal: AbortSignal): Promise<void> {
-  const spreadMs =
-    Math.min(backoffMs.cap, backoffMs.first * 2 ** failures) * (0.5 + runtime.random() / 2);
-  await runtime.sleep(spreadMs, [signal]);
+  await runtime.sleep(backoffMs(reconnectBackoff, failures, runtime.random()), [signal]);
 }

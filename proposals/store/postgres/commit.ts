@@ -6,6 +6,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { assert } from "../../../protocol/assert.ts";
 import { EpoxyError, isStorageFull } from "../../../protocol/errors.ts";
+import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
 import { StoreInDoubt } from "../../ports.ts";
 import {
   type Batch,
@@ -32,7 +33,7 @@ import type { Verdict } from "./write-functions.ts";
  */
 const RETRYABLE = new Set(["40001", "40P01", "55P03"]);
 const DISK_FULL = "53100";
-const BACKOFF_MS_MAX = 50;
+const CONFLICT_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 50, jitter: "full" };
 const POLL_MS = 10;
 /** Only the last part of a batch records its number, outcome and claim. */
 const OF_EARLIER_PART = [null, null, null, false];
@@ -197,7 +198,7 @@ async function call(
       if (code === DISK_FULL && (cause as { severity?: string }).severity === "ERROR")
         throw new EpoxyError("storageFull", FULL, {}, { cause });
       if (RETRYABLE.has(code) && performance.now() < deadlineMs) {
-        await sleep(Math.random() * Math.min(2 ** attempt, BACKOFF_MS_MAX));
+        await sleep(backoffMs(CONFLICT_BACKOFF, attempt, Math.random()));
         continue;
       }
       session.end(cause);

@@ -7,6 +7,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { EpoxyError } from "../../../protocol/errors.ts";
 import type { Limits } from "../../../protocol/limits.ts";
+import { type Backoff, backoffMs } from "../../../retry/backoff.ts";
 import type { DatabaseStoreOptions } from "../database.ts";
 import { checkDurability, checkTimelines, readHead } from "./checks.ts";
 import { connect, type Query } from "./connection.ts";
@@ -15,7 +16,7 @@ import type { History } from "./handshake.ts";
 import { openSession, type Session } from "./session.ts";
 import type { PostgresAddress } from "./url.ts";
 
-const RECONNECT_MS_MAX = 500;
+const RECONNECT_BACKOFF: Backoff = { firstMs: 20, maxMs: 500 };
 /** PostgreSQL refuses connections with this SQLSTATE while it replays its WAL. */
 const STARTING_UP = "57P03";
 
@@ -99,7 +100,7 @@ export async function openLink(
         return true;
       }
       if (performance.now() > deadlineMs) break;
-      await sleep(Math.min(20 * 2 ** attempt, RECONNECT_MS_MAX));
+      await sleep(backoffMs(RECONNECT_BACKOFF, attempt));
     }
     return false;
   }

@@ -2,6 +2,8 @@
  * Adds the index of live keys to a schema that an older build has created (decision 33). Writes
  * continue meanwhile.
  */
+
+import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
 import type { Logger } from "../../ports.ts";
 import { type Connection, connect, type Query } from "./connection.ts";
 import type { Dialect } from "./dialect.ts";
@@ -15,7 +17,7 @@ import type { PostgresAddress } from "./url.ts";
 /** The build sends nothing until it is complete. */
 const BUILD_TIMEOUT_MS = 24 * 3_600_000;
 /** A failed build may have scanned the whole table, so the delay doubles with each failure. */
-const RETRY_MS = { first: 5_000, max: 3_600_000 };
+const BUILD_BACKOFF: JitteredBackoff = { firstMs: 5_000, maxMs: 3_600_000, jitter: "centered" };
 
 export type LiveIndexBuilder = {
   /**
@@ -33,7 +35,7 @@ export function createLiveIndexBuilder(
 ): LiveIndexBuilder {
   let connection: Connection | null = null;
   let dueMs = 0;
-  let retryMs = RETRY_MS.first;
+  let failures = 0;
 
   async function attempt(session: Session): Promise<void> {
     dueMs = Number.POSITIVE_INFINITY;
@@ -42,7 +44,7 @@ export function createLiveIndexBuilder(
       if (!link.isClosed())
         session.hasLiveIndex = await build(connection.query, address.schema, log);
     } catch (error) {
-      retryMs = Math.min(2 * retryMs, RETRY_MS.max);
+      failures++;
       const fix =
         "check the free disk space, that the role owns the schema, and its statement_timeout and lock_timeout";
       if (!link.isClosed())
@@ -55,7 +57,7 @@ export function createLiveIndexBuilder(
       connection = null;
       // Two builds that start at the same moment deadlock, and PostgreSQL cancels one. The jitter
       // separates their retries.
-      dueMs = performance.now() + retryMs * (0.5 + Math.random());
+      dueMs = performance.now() + backoffMs(BUILD_BACKOFF, failures, Math.random());
     }
   }
   return {

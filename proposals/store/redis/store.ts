@@ -8,6 +8,7 @@ import type { Redis } from "ioredis";
 import { EpoxyError } from "../../../protocol/errors.ts";
 import { defaultFormats } from "../../../protocol/format.ts";
 import { defaultLimits, fixedLimits } from "../../../protocol/limits.ts";
+import { type Backoff, backoffMs } from "../../../retry/backoff.ts";
 import { type Backend, type EntryRange, NO_ENTRIES, SHORT_BYTES } from "../backend.ts";
 import type { DatabaseStore, Evictions } from "../database.ts";
 import { recordName, SETS } from "../keys.ts";
@@ -29,6 +30,8 @@ import { queryAsDefaultUser } from "./probe.ts";
 import { readShort, type Script, type Scripts, scriptsFor } from "./scripts.ts";
 import { createSender, type Sender } from "./sender.ts";
 import { parseRedisUrl } from "./url.ts";
+
+const RECONNECT_BACKOFF: Backoff = { firstMs: 20, maxMs: 500 };
 
 export type { RedisStoreOptions };
 
@@ -123,7 +126,7 @@ function createClient(options: RedisStoreOptions, currentUrl: () => string): Red
     lazyConnect: true,
     commandTimeout: options.commandTimeoutMs ?? 5_000,
     connectTimeout: 5_000,
-    retryStrategy: (times) => Math.min(20 * 2 ** Math.min(times, 5), 500),
+    retryStrategy: (times) => backoffMs(RECONNECT_BACKOFF, times),
     // The sender waits while Redis reads its data. It checks each new connection, so ioredis must
     // not move one to another Redis.
     enableReadyCheck: false,
