@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { type Cache, type KeyAnswer, NothingHappened } from "../../epoxy-client/src/client.ts";
 import type { Key } from "../../protocol/types.ts";
-import { virtualClient } from "../support/clients.ts";
+import { virtualClient, virtualRuntime } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { formed, set, until } from "../support/virtual-cluster.ts";
 import { virtualDatacenters, virtualServer, virtualStub } from "../support/virtual-servers.ts";
@@ -144,4 +144,19 @@ test("a running cache that is rejected reports that once, keeps its keys, and re
   await until("both are up to date", () =>
     caches.every((cache) => cache.get("a/1")?.value === "new"),
   );
+});
+
+test("caches that fail together do not reconnect together", async (t) => {
+  const endpoints = [1, 2].map(() => virtualStub(t, () => ({ status: 503 })).url);
+  async function longestDelayMs(random: number): Promise<number> {
+    const runtime = { ...virtualRuntime(t), random: () => random };
+    const sleep = t.mock.method(runtime, "sleep");
+    const client = virtualClient(t, { endpoints }, { runtime });
+    await assert.rejects(client.cache("a/", { timeoutMs: 30_000 }));
+    // The probes of failed endpoints run in the background, with a backoff of their own.
+    const foreground = sleep.mock.calls.filter((call) => call.arguments[2] !== "mayEnd");
+    return Math.max(...foreground.map((call) => call.arguments[0]));
+  }
+  assert.equal(await longestDelayMs(0), 2_500);
+  assert.equal(await longestDelayMs(0.5), 3_750);
 });

@@ -88,7 +88,7 @@ export function createEndpoints(
   const roundTripMs = new Map<string, number>();
   const healths = new Map<string, Health>(urls.map((url) => [url, "ready"]));
   /**
-   * The backoff before the next probe of a failed endpoint. Only a successful call resets it, and
+   * The probes of each failed endpoint, for its backoff. Only a successful call resets them, and
    * not a probe, because a gateway may respond to probes before the servers behind it are up.
    */
   const probeCounts = new Map<string, number>();

@@ -4,7 +4,7 @@
  * contents until then.
  */
 
-import { type Backoff, backoffMs } from "../../../retry/backoff.ts";
+import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
 import { areSame, type Bytes, toBytes, toWire, type WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import { checkOptions, type Names } from "../core/options.ts";
@@ -51,7 +51,7 @@ const cacheNames: Names<CacheOptions> = { ...callNames, change: true, error: tru
  * over. `open` is the timeout for opening the stream. Both apply only if there is another endpoint.
  */
 const timeoutsMs = { open: 2_000, progress: 5_000 };
-const reconnectBackoff: Backoff = { firstMs: 200, maxMs: 5_000 };
+const reconnectBackoff: JitteredBackoff = { firstMs: 200, maxMs: 5_000, jitter: "equal" };
 const pageEntries = 1_000;
 
 export function createCaches(transport: Transport) {
@@ -205,7 +205,7 @@ async function keepUp(transport: Transport, keeping: Keeping): Promise<void> {
     if (over.aborted) return;
     if (contents.ageMs() < timeoutsMs.progress * 2) failures = 0;
     transport.endpoints.report(url, "localOnly");
-    await runtime.sleep(backoffMs(reconnectBackoff, failures), [over]);
+    await runtime.sleep(backoffMs(reconnectBackoff, failures, runtime.random()), [over]);
   }
 }
 
