@@ -8,6 +8,8 @@ export type Semaphore = {
    * two holders could deadlock.
    */
   acquire(needs: number): Promise<() => void>;
+  /** Holds one permit while `work` runs. If one is free, `work` starts synchronously. */
+  withPermit<T>(work: () => Promise<T>): Promise<T>;
 };
 
 /** @param size the total number of permits. A request for more gets all of them */
@@ -21,17 +23,30 @@ export function createSemaphore(size: number): Semaphore {
       next.enter();
     }
   }
+  function enqueue(needs: number): Promise<void> {
+    return new Promise((enter) => {
+      waiting.push({ needs, enter });
+      admit();
+    });
+  }
+  function release(permits: number): void {
+    free += permits;
+    admit();
+  }
   return {
     async acquire(wanted) {
       const needs = Math.min(wanted, size);
-      await new Promise<void>((enter) => {
-        waiting.push({ needs, enter });
-        admit();
-      });
-      return () => {
-        free += needs;
-        admit();
-      };
+      await enqueue(needs);
+      return () => release(needs);
+    },
+    async withPermit(work) {
+      if (free > 0 && waiting.length === 0) free--;
+      else await enqueue(1);
+      try {
+        return await work();
+      } finally {
+        release(1);
+      }
     },
   };
 }

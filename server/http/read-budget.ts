@@ -4,6 +4,7 @@
  */
 import type { Throttle } from "../../proposals/api.ts";
 import { READ_TOGETHER } from "../../proposals/core/page-size.ts";
+import { createSemaphore } from "../../proposals/semaphore.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 
 /**
@@ -29,28 +30,19 @@ export type ReadBudget = {
 };
 
 export function createReadBudget(responseBytesMax: number): ReadBudget {
-  const waiting: (() => void)[] = [];
-  let loading = 0;
+  const loads = createSemaphore(READ_TOGETHER.least);
   let keysLeft = KEYS_MAX;
   let bytesLeft = BYTES_MAX;
   /** Shared by all reads that fail, since capturing a stack costs more than a read. */
   let refusal: EpoxyError | undefined;
   const refuse = () => (refusal ??= responseTooLarge(responseBytesMax));
-  const throttle: Throttle = async (load) => {
-    if (loading < READ_TOGETHER.least) loading++;
-    else await new Promise<void>((resume) => waiting.push(resume));
-    try {
+  const throttle: Throttle = (load) =>
+    loads.withPermit(async () => {
       if (bytesLeft < 0) throw refuse();
       const state = await load();
       bytesLeft -= state.value?.length ?? 0;
       return state;
-    } finally {
-      // The next in line takes over this slot.
-      const resume = waiting.shift();
-      if (resume === undefined) loading--;
-      else resume();
-    }
-  };
+    });
   return {
     responseBytesMax,
     spendKeys(count) {

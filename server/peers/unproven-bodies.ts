@@ -8,7 +8,8 @@ const WAIT_MS = 1_000;
 
 /**
  * Bounds the memory that unauthenticated senders can fill. Version 0.1.0 sends no body hash, so its
- * signature can be verified only after the whole body is read.
+ * signature can be verified only after the whole body is read. A FIFO semaphore would not do,
+ * because a heartbeat must not queue behind a large body, and a waiter must be able to give up.
  *
  * @returns a function that waits until there is capacity for a request's body.
  * @throws EpoxyError notReady if there is none within WAIT_MS, after which peers retry

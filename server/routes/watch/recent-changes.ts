@@ -10,6 +10,7 @@
 
 import { setImmediate as othersTurn } from "node:timers/promises";
 import { changeBytes, sumOf } from "../../../proposals/core/page-size.ts";
+import { createSemaphore } from "../../../proposals/semaphore.ts";
 import { instanceName } from "../../../protocol/ids.ts";
 import type { Limits } from "../../../protocol/limits.ts";
 import type { Change, Key } from "../../../protocol/types.ts";
@@ -66,7 +67,7 @@ export function createRecentChanges(
   const { store, clock, limits } = deps;
   const kept = createChangeCache(limits);
   const readings = new Map<string, Promise<readonly WatchedChange[] | null>>();
-  const withPermit = createSemaphore(PAGES_AT_ONCE);
+  const { withPermit } = createSemaphore(PAGES_AT_ONCE);
   let newest = "";
   let readMs = 0;
 
@@ -220,22 +221,5 @@ function toWatched(
     position,
     events,
     bytes: sizes.reduce((sum, size) => sum + ENTRY_BYTES + size, ENTRY_BYTES),
-  };
-}
-
-/** A FIFO semaphore: runs at most `most` functions concurrently. */
-function createSemaphore(most: number): <T>(run: () => Promise<T>) => Promise<T> {
-  const waiting: (() => void)[] = [];
-  let running = 0;
-  return async (run) => {
-    if (running >= most) await new Promise<void>((resolve) => waiting.push(resolve));
-    else running++;
-    try {
-      return await run();
-    } finally {
-      const next = waiting.shift();
-      if (next === undefined) running--;
-      else next();
-    }
   };
 }
