@@ -1,6 +1,8 @@
 /**
  * The cluster time, as agreed by the voters' clocks. Timestamps and the closing of hours use it
- * (spec/KEYS.md, "The time").
+ * (spec/KEYS.md, "The time"). It reads the same heartbeats as the median clock, but takes each time
+ * as the peer reported it. An offset from our own clock would follow a jump of that clock, so that
+ * all voters would seem to agree with the wrong time.
  */
 
 import { EpoxyError } from "../../protocol/errors.ts";

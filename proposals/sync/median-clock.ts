@@ -1,7 +1,8 @@
 /**
  * The median of the voters' wall clocks, as estimated from heartbeats (PROPOSAL 53b). Owners take
  * `seq` from it, so that `seq` follows real time whatever the offsets between their own clocks are.
- * A wrong estimate costs latency, never safety.
+ * A wrong estimate costs latency, never safety. It needs a precision of milliseconds, so unlike
+ * the cluster time (idempotency/clocks.ts), it filters several samples and extrapolates from them.
  */
 import type { ReplicaId } from "../../protocol/types.ts";
 import { type Context, currentLink, suspected } from "../core/context.ts";
