@@ -2,10 +2,15 @@ import type { Limits } from "../../protocol/limits.ts";
 import type { PeerReply, PeerRequest } from "../../protocol/messages.ts";
 import type { ReplicaId, Value } from "../../protocol/types.ts";
 import { valueWeight } from "../../protocol/wire/weight.ts";
+import { type Backoff, backoffMs } from "../../retry/backoff.ts";
 import { createStop, type StopSignal } from "../stop.ts";
 import { takeLinks } from "./chain.ts";
 import { type Context, respondedSince, suspected } from "./context.ts";
 import { instanceOf } from "./log-subject.ts";
+
+const RESEND_BACKOFF: Backoff = { firstMs: 50, maxMs: 1_000 };
+/** A voter that is frozen or not voting yet will soon be ready, so the backoff is shorter. */
+const NOT_YET_BACKOFF: Backoff = { ...RESEND_BACKOFF, maxMs: 200 };
 
 export type Replies = Map<ReplicaId, PeerReply>;
 
@@ -37,6 +42,26 @@ export type QuorumCallInput<T> = {
   readonly shouldRetry?: (reply: PeerReply) => boolean;
 };
 
+/** A call in progress. */
+type Call<T> = {
+  readonly input: QuorumCallInput<T>;
+  readonly replies: Replies;
+  readonly beganMs: number;
+  readonly deadlineMs: number;
+  /** The timeout of one attempt, given the size of the value. */
+  readonly payloadMs: number;
+  /** Aborted by `stop`, which ends all requests and retries. */
+  readonly signal: StopSignal;
+  readonly stop: () => void;
+  /** Settles the result. Null once it is settled. */
+  pending: { resolve(value: T | null): void; reject(error: unknown): void } | null;
+  /** Counts only requests to peers, since a local one has no timeout. */
+  requestsInFlight: number;
+  isPastSoftDeadline: boolean;
+  cancelDeadline: (() => void) | null;
+  cancelSoftDeadline: (() => void) | null;
+};
+
 /**
  * These replies are transient, so the request is resent. A frozen voter accepts the value once it
  * knows that the closed epoch includes the instance (RECONFIGURE 4, 10).
@@ -59,120 +84,123 @@ export function startQuorumCall<T>(ctx: Context, input: QuorumCallInput<T>): Quo
   // deadline.
   if (ctx.stop.signal.aborted) return { result: Promise.resolve(null), replies, stop: () => {} };
   const sending = createStop();
-  const self = ctx.identity.replica?.self;
-  const beganMs = ctx.clock.monotonicMs();
-  const deadlineMs = beganMs + input.timeoutMs;
-  const timerAt = (dueMs: number, run: () => void) =>
-    ctx.clock.after(Math.max(0, dueMs - ctx.clock.monotonicMs()), run);
-  let cancelDeadline: (() => void) | null = null;
-  let cancelSoftDeadline: (() => void) | null = null;
-  let requestsInFlight = 0;
-  const { shouldRetry = isRetryable, softDeadlineMs = null } = input;
-
-  let isPastSoftDeadline = false;
-  let finish: (value: T | null) => void = () => {};
-  let fail: (error: unknown) => void = () => {};
-  let isFinished = false;
-  const result = new Promise<T | null>((resolve, reject) => {
-    finish = (value) => {
-      isFinished = true;
-      resolve(value);
-    };
-    fail = (error) => {
-      isFinished = true;
-      reject(error);
-    };
-  });
-  const evaluate = () => {
-    if (isFinished) return;
-    try {
-      const concluded = input.conclude(replies, isPastSoftDeadline);
-      if (concluded !== null) finish(concluded);
-    } catch (error) {
-      // `conclude` is our own code: the caller gets the error, and an InvariantViolation stops the
-      // process.
-      ctx.stopIfInvariantViolated(error);
-      fail(error);
-    }
-  };
-
-  const { request } = input;
-  const payloadMs = timeFor(
-    "payload" in request
-      ? request.payload
-      : "value" in request
-        ? request.value
-        : (input.awaits ?? "nop"),
-    ctx.limits,
-  );
-  // The reply to a recovery may be large, and its size is unknown. A small message that is late can
-  // be assumed lost.
-  const isLarge = request.kind === "recover" || payloadMs >= 1.5 * ctx.limits.peerTimeoutMs;
-  const sendWithRetries = async (to: ReplicaId) => {
-    let replyTimeoutMs: number = ctx.limits.peerTimeoutMs;
-    for (let attempt = 0; !sending.signal.aborted; attempt++) {
-      const timeoutMs = suspected(ctx, to)
-        ? ctx.limits.peerTimeoutMs
-        : Math.max(replyTimeoutMs, payloadMs);
-      const startMs = ctx.clock.monotonicMs();
-      // After a process pause, the deadline may have passed before its timer fires.
-      if (startMs >= deadlineMs) return stop();
-      if (to !== self) requestsInFlight++;
-      const reply = await sendOnce(ctx, to, to === self, request, {
-        startMs,
-        timeoutMs: Math.min(timeoutMs, deadlineMs - startMs),
-        signal: sending.signal,
-      });
-      if (to !== self) requestsInFlight--;
-      if (sending.signal.aborted) return;
-      // Double the timeout for a peer that is reachable but slow. The 1 ms of slack allows for
-      // timer rounding.
-      const isLate =
-        isLarge && reply === null && ctx.clock.monotonicMs() - startMs >= timeoutMs - 1;
-      if (isLate && respondedSince(ctx, to, startMs))
-        replyTimeoutMs = Math.min(2 * timeoutMs, ctx.limits.largePeerTimeoutMs);
-      // A voter that is frozen or not voting yet will soon be ready, so the backoff is shorter.
-      const backoffMsMax =
-        reply?.kind === "notVoting" || reply?.kind === "frozen"
-          ? ctx.limits.notYetMsMax
-          : ctx.limits.retryBackoffMsMax;
-      if (reply !== null) {
-        replies.set(to, reply);
-        // The first reply may be later than the soft deadline, which has no timer until then.
-        if (replies.size === 1 && softDeadlineMs !== null)
-          isPastSoftDeadline ||= ctx.clock.monotonicMs() >= beganMs + softDeadlineMs;
-        evaluate();
-      }
-      const isRetried = reply === null || shouldRetry(reply);
-      // After the result, only retries still have to end at the deadline.
-      if (isRetried || !isFinished) setTimers();
-      if (!isRetried) return;
-      await ctx.clock.sleep(Math.min(50 * 2 ** attempt, backoffMsMax), sending.signal);
-    }
-  };
-
-  const passSoftDeadline = () => {
-    isPastSoftDeadline = true;
-    evaluate();
-  };
-  const setTimers = () => {
-    if (sending.signal.aborted) return;
-    if (requestsInFlight === 0) cancelDeadline ??= timerAt(deadlineMs, stop);
-    if (softDeadlineMs !== null && replies.size > 0)
-      cancelSoftDeadline ??= timerAt(beganMs + softDeadlineMs, passSoftDeadline);
-  };
   const stop = () => {
-    cancelSoftDeadline?.();
-    cancelDeadline?.();
+    call.cancelSoftDeadline?.();
+    call.cancelDeadline?.();
     ctx.stop.signal.removeEventListener("abort", stop);
-    if (!isFinished) finish(null);
+    call.pending?.resolve(null);
+    call.pending = null;
     sending.abort();
   };
+  const beganMs = ctx.clock.monotonicMs();
+  const call: Call<T> = {
+    input,
+    replies,
+    beganMs,
+    deadlineMs: beganMs + input.timeoutMs,
+    payloadMs: timeFor(carriedValue(input), ctx.limits),
+    signal: sending.signal,
+    stop,
+    pending: null,
+    requestsInFlight: 0,
+    isPastSoftDeadline: false,
+    cancelDeadline: null,
+    cancelSoftDeadline: null,
+  };
+  const result = new Promise<T | null>((resolve, reject) => {
+    call.pending = { resolve, reject };
+  });
   ctx.stop.signal.addEventListener("abort", stop);
-  for (const to of input.to) void sendWithRetries(to);
-  setTimers();
-  ctx.failpoint?.(`${request.kind} sent`);
+  for (const to of input.to) void sendWithRetries(ctx, call, to);
+  setTimers(ctx, call);
+  ctx.failpoint?.(`${input.request.kind} sent`);
   return { result, replies, stop };
+}
+
+/** The value in the request, or else the one that is expected in the replies. */
+function carriedValue({ request, awaits }: QuorumCallInput<unknown>): Value {
+  if ("payload" in request) return request.payload;
+  return "value" in request ? request.value : (awaits ?? "nop");
+}
+
+async function sendWithRetries<T>(ctx: Context, call: Call<T>, to: ReplicaId): Promise<void> {
+  const { clock, limits } = ctx;
+  const { deadlineMs, payloadMs, signal } = call;
+  const { request, shouldRetry = isRetryable } = call.input;
+  const isLocal = to === ctx.identity.replica?.self;
+  // The reply to a recovery may be large, and its size is unknown. A small message that is late can
+  // be assumed lost.
+  const isLarge = request.kind === "recover" || payloadMs >= 1.5 * limits.peerTimeoutMs;
+  let replyTimeoutMs = limits.peerTimeoutMs;
+  for (let attempt = 0; !signal.aborted; attempt++) {
+    const timeoutMs = suspected(ctx, to)
+      ? limits.peerTimeoutMs
+      : Math.max(replyTimeoutMs, payloadMs);
+    const startMs = clock.monotonicMs();
+    // After a process pause, the deadline may have passed before its timer fires.
+    if (startMs >= deadlineMs) return call.stop();
+    if (!isLocal) call.requestsInFlight++;
+    const reply = await sendOnce(ctx, to, isLocal, request, {
+      startMs,
+      timeoutMs: Math.min(timeoutMs, deadlineMs - startMs),
+      signal,
+    });
+    if (!isLocal) call.requestsInFlight--;
+    if (signal.aborted) return;
+    // Double the timeout for a peer that is reachable but slow. The 1 ms of slack allows for timer
+    // rounding.
+    const isLate = isLarge && reply === null && clock.monotonicMs() - startMs >= timeoutMs - 1;
+    if (isLate && respondedSince(ctx, to, startMs))
+      replyTimeoutMs = Math.min(2 * timeoutMs, limits.largePeerTimeoutMs);
+    if (reply !== null) addReply(ctx, call, to, reply);
+    const isRetried = reply === null || shouldRetry(reply);
+    // After the result, only retries still have to end at the deadline.
+    if (isRetried || call.pending !== null) setTimers(ctx, call);
+    if (!isRetried) return;
+    const isReadySoon = reply?.kind === "notVoting" || reply?.kind === "frozen";
+    await clock.sleep(backoffMs(isReadySoon ? NOT_YET_BACKOFF : RESEND_BACKOFF, attempt), signal);
+  }
+}
+
+function addReply<T>(ctx: Context, call: Call<T>, from: ReplicaId, reply: PeerReply): void {
+  const { softDeadlineMs = null } = call.input;
+  call.replies.set(from, reply);
+  // The first reply may be later than the soft deadline, which has no timer until then.
+  if (call.replies.size === 1 && softDeadlineMs !== null)
+    call.isPastSoftDeadline ||= ctx.clock.monotonicMs() >= call.beganMs + softDeadlineMs;
+  evaluate(ctx, call);
+}
+
+/** Settles the result if the replies so far suffice. */
+function evaluate<T>(ctx: Context, call: Call<T>): void {
+  const { pending } = call;
+  if (pending === null) return;
+  try {
+    const concluded = call.input.conclude(call.replies, call.isPastSoftDeadline);
+    if (concluded === null) return;
+    pending.resolve(concluded);
+  } catch (error) {
+    // `conclude` is our own code: the caller gets the error, and an InvariantViolation stops the
+    // process.
+    ctx.stopIfInvariantViolated(error);
+    pending.reject(error);
+  }
+  call.pending = null;
+}
+
+function setTimers<T>(ctx: Context, call: Call<T>): void {
+  if (call.signal.aborted) return;
+  const { softDeadlineMs = null } = call.input;
+  if (call.requestsInFlight === 0) call.cancelDeadline ??= timerAt(ctx, call.deadlineMs, call.stop);
+  if (softDeadlineMs !== null && call.replies.size > 0)
+    call.cancelSoftDeadline ??= timerAt(ctx, call.beganMs + softDeadlineMs, () => {
+      call.isPastSoftDeadline = true;
+      evaluate(ctx, call);
+    });
+}
+
+function timerAt({ clock }: Context, dueMs: number, run: () => void): () => void {
+  return clock.after(Math.max(0, dueMs - clock.monotonicMs()), run);
 }
 
 /**
