@@ -63,8 +63,8 @@ async function drainStep(ctx: Context, state: State, ids: readonly InstanceId[])
 }
 
 /**
- * PROPOSAL 70c: each step of a drain scans all open instances, so it pauses while a catch-up works
- * through a long backlog of K.
+ * Each step of a drain scans all open instances, so it pauses while a catch-up works through a long
+ * backlog of K (PROPOSAL 70c).
  */
 async function leaveToCatchUp(ctx: Context, start: Frontier): Promise<void> {
   const settled =

@@ -8,17 +8,16 @@ import { frontierSlot } from "../../protocol/frontier.ts";
 import { instanceId, ownerOf, slotOf } from "../../protocol/ids.ts";
 import type { InstanceId, InstanceRecord, ReplicaId, Slot } from "../../protocol/types.ts";
 import { valueWeight } from "../../protocol/wire/weight.ts";
-import { busyMs } from "../core/batch-delay.ts";
 import { type Context, respondedSince, suspected } from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
 import { beyondMs } from "../core/quorum-call.ts";
 import { readInstances } from "../core/read-instances.ts";
-import { healthyRoundTripMs, otherVoters, roundTripMs, slowQuorumMs } from "../core/round-trips.ts";
+import { otherVoters, roundTripMs } from "../core/round-trips.ts";
 import { permits } from "../core/status.ts";
 import { executeBlockedOn } from "../execution/execute.ts";
 import { type Fetcher, isCommittedHere } from "../sync/fetch.ts";
 import { within } from "../timers.ts";
-import { recoveryMs, type Stuck } from "./recovery-schedule.ts";
+import { hedgeDelayMs } from "./hedge-delay.ts";
 import { isTooLargeToRelay } from "./relay.ts";
 import type { Recovery } from "./sweep.ts";
 
@@ -69,7 +68,7 @@ export function createHedger(ctx: Context, parts: Dependencies): Hedger {
           ctx.blocked.onUrgent(resolve);
         });
       const leftMs = [...blockers(ctx)].map(
-        ([owner, [oldest]]) => delayMs(ctx, owner) - waitedMs(ctx, oldest),
+        ([owner, [oldest]]) => hedgeDelayMs(ctx, owner) - waitedMs(ctx, oldest),
       );
       // An instance that begins to block during the sleep must not be overslept.
       const isDegraded = otherVoters(ctx).some((id) => isBypassed(ctx, state, id));
@@ -106,41 +105,22 @@ function waitedMs({ clock, blocked }: Context, id: InstanceId): number {
   return clock.monotonicMs() - (blocked.urgent.get(id) ?? Infinity);
 }
 
-/** Step 72. */
-function delayMs(ctx: Context, owner: ReplicaId): number {
-  const { clock, limits } = ctx;
-  return (
-    Math.max(limits.hedgeAfterMs, decisionMs(ctx, owner)) +
-    busyMs(clock, limits.hedgeBusyMs, limits)
-  );
-}
-
-/**
- * The time in which a healthy owner's decision arrives. With up to three voters, step 24a saves one
- * round.
- */
-function decisionMs(ctx: Context, owner: ReplicaId): number {
-  const quorumMs = slowQuorumMs(ctx);
-  if (owner === ctx.identity.replica?.self) return 3 * quorumMs;
-  const ownerMs = healthyRoundTripMs(ctx, owner);
-  return otherVoters(ctx).length <= 2
-    ? ownerMs + Math.max(ownerMs / 2, quorumMs)
-    : 2.25 * (ownerMs + quorumMs);
-}
-
 function sinceRequestMs({ clock, health }: Context, owner: ReplicaId): number {
   return clock.monotonicMs() - (health.get(owner)?.lastRequestMs ?? -Infinity);
 }
 
 function heartbeatOverdueMs(ctx: Context, owner: ReplicaId): number {
-  return ctx.limits.syncEveryMs + delayMs(ctx, owner);
+  return ctx.limits.syncEveryMs + hedgeDelayMs(ctx, owner);
 }
 
 function isResponding(ctx: Context, owner: ReplicaId): boolean {
   return respondedSince(ctx, owner, ctx.clock.monotonicMs() - heartbeatOverdueMs(ctx, owner));
 }
 
-/** Step 72a: a heartbeat is overdue in either direction. */
+/**
+ * Whether a heartbeat is overdue in either direction, since a link may fail in only one. That tells
+ * a faulty owner from a slow one sooner than the failure detector does (PROPOSAL 72a).
+ */
 function isSilent(ctx: Context, owner: ReplicaId): boolean {
   return isReplyOverdue(ctx, owner) || isRequestOverdue(ctx, owner);
 }
@@ -150,7 +130,9 @@ function isSilent(ctx: Context, owner: ReplicaId): boolean {
  */
 function isReplyOverdue(ctx: Context, owner: ReplicaId): boolean {
   const awaitedMs = ctx.clock.monotonicMs() - (ctx.health.get(owner)?.awaitedSinceMs ?? Infinity);
-  return !isResponding(ctx, owner) && (awaitedMs >= delayMs(ctx, owner) || suspected(ctx, owner));
+  return (
+    !isResponding(ctx, owner) && (awaitedMs >= hedgeDelayMs(ctx, owner) || suspected(ctx, owner))
+  );
 }
 
 /**
@@ -180,15 +162,15 @@ async function hedgeOwner(
   owner: ReplicaId,
   ids: readonly InstanceId[],
 ): Promise<void> {
-  const afterMs = delayMs(ctx, owner);
+  const afterMs = hedgeDelayMs(ctx, owner);
   const silent = isSilent(ctx, owner);
-  // Step 74a leaves these to their owner, so each step would load megabytes in vain.
+  // Large values are left to their owner, so loading them would be in vain (PROPOSAL 74a).
   const isLarge = (id: InstanceId): boolean =>
     isTooLargeToRelay(state.recovery.schedule.stuck.get(id)?.bytes ?? 0);
   const late = ids.filter((id) => waitedMs(ctx, id) >= afterMs && (silent || !isLarge(id)));
   const bypassed = isBypassed(ctx, state, owner);
   if ((late.length === 0 && !bypassed) || !permits(ctx, "hedge")) return;
-  // Step 76: under overload every instance is late, and hedges would only add work.
+  // Under overload every instance is late, and hedges would only add work (PROPOSAL 76).
   if (!silent && ctx.clock.busyShare() >= ctx.limits.overloadFromShare) return;
   if (bypassed) void fetchAround(ctx, state, owner, ids);
 
@@ -213,8 +195,8 @@ async function hedgeOwner(
 }
 
 /**
- * Step 74a: how much longer a late instance is left to its owner, because its payload may still be
- * in transit.
+ * How much longer a late instance is left to its owner. Its payload may still be in transit, and a
+ * Recover that overtook it would make the write a Nop (PROPOSAL 74a).
  */
 function graceMs(ctx: Context, owner: ReplicaId, record: InstanceRecord | null): number {
   const value = record?.value ?? record?.initPayload ?? null;
@@ -222,7 +204,7 @@ function graceMs(ctx: Context, owner: ReplicaId, record: InstanceRecord | null):
   if (value === null && owner === ctx.identity.replica?.self) return 0;
   // Behind a cut link, the owner commits with other voters.
   if (isSilent(ctx, owner))
-    return value === null && !isResponding(ctx, owner) ? 3 * delayMs(ctx, owner) : 0;
+    return value === null && !isResponding(ctx, owner) ? 3 * hedgeDelayMs(ctx, owner) : 0;
   return value === null || isTooLargeToRelay(valueWeight(value))
     ? Infinity
     : beyondMs(valueWeight(value), ctx.limits);
@@ -261,9 +243,7 @@ function recoverAll(
   );
   for (const [id, record] of records) recovery.schedule.recordLate(id, record);
   recovery.recoverDue(
-    records
-      .map(([id]) => id)
-      .filter((id) => needsNoTurn(ctx, recovery.schedule.stuck.get(id) as Stuck)),
+    records.map(([id]) => id),
     "hedge",
   );
   return isNew;
@@ -274,25 +254,8 @@ function isPreempted(id: InstanceId, record: InstanceRecord | null): boolean {
 }
 
 /**
- * Steps 74 and 74c. Voters that hedge together all take the same counter, and nothing preempts the
- * highest of them.
- */
-function needsNoTurn(
-  ctx: Context,
-  { ballot, attempts, bytes, turnStartMs }: Readonly<Stuck>,
-): boolean {
-  if (ballot === null) return attempts === 0;
-  if (ballot.counter > 1 || attempts > 1 || ballot.replica === ctx.identity.replica?.self)
-    return false;
-  return (
-    ctx.clock.monotonicMs() - turnStartMs >=
-    2 * delayMs(ctx, ballot.replica) + recoveryMs(bytes, ctx.limits)
-  );
-}
-
-/**
- * Step 74b. Execution names only a few blockers at a time, and each further group would cost
- * another delay.
+ * The owner's other instances that are hedged together with a late one. Execution names only a few
+ * blockers at a time, and each further group would cost another delay (PROPOSAL 74b).
  */
 async function furtherBlockers(
   ctx: Context,
@@ -313,7 +276,8 @@ async function furtherBlockers(
 }
 
 /**
- * Step 73. The page reaches beyond the blockers, since each commit would reveal the next missing
+ * Fetches the blockers from the nearest third voter, since no Commit arrives across a cut link
+ * (PROPOSAL 73). The page reaches beyond them, because each commit would reveal the next missing
  * one. Never rejects.
  * @returns how many instances it committed
  */
@@ -340,7 +304,7 @@ async function fetchAround(
   // If the peer does not reply, it stays busy, so the next fetch goes to another one.
   const count = await within(
     ctx.clock,
-    delayMs(ctx, peer),
+    hedgeDelayMs(ctx, peer),
     fetcher.fetchCommitted(
       peer,
       [...new Set([...ids, ...column])].sort((a, b) => a - b),

@@ -36,17 +36,12 @@ import {
 import { healthyRoundTripMs, quorumRoundTripMs } from "../core/round-trips.ts";
 import { commitReported, commitValue } from "../execution/commit.ts";
 import { priorityOfRecovery } from "../write/space-priority.ts";
-import { type RecoverySchedule, recoveryMs } from "./recovery-schedule.ts";
+import { recoveryMs } from "./recovery-due.ts";
+import type { RecoveryKind, RecoverySchedule } from "./recovery-schedule.ts";
 import type { Relay } from "./relay.ts";
 
 /** How often a waiting recovery sends its Waiting notice again. */
 const WAITING_RESEND_MS = 200;
-
-/**
- * A hedge is a recovery that starts early, while the owner may still work on the instance
- * (PROPOSAL 74).
- */
-export type RecoveryKind = "recovery" | "hedge";
 
 type Round = {
   readonly isHedge: boolean;
@@ -132,8 +127,9 @@ async function recoverOnce(
   if (started === null) return;
   if (started.kind === "committed") {
     const { value, deps } = started;
-    // Step 28: if only the chain says that the instance is a Nop, that is not written yet, and
-    // execution needs a committed record. A record with a promise of an earlier epoch is not one.
+    // If only the chain says that the instance is a Nop, that is not written yet, and
+    // execution needs a committed record. A record with a promise of an earlier epoch is not one
+    // (PROPOSAL 28).
     if (record?.phase !== "committed" && replica !== null)
       await commitValue(ctx, { id, epoch: replica.epoch }, value, deps, "recovered");
     return;
@@ -166,8 +162,8 @@ async function recoverOnce(
 }
 
 /**
- * Step 76: spares an owner that may be overloaded. Null if the others are too few or too slow, so
- * the fault may be theirs.
+ * Runs a first hedge without the owner, which may be overloaded (PROPOSAL 76). Null if the others
+ * are too few or too slow, so the fault may be theirs.
  */
 async function runWithoutOwner(ctx: Context, state: State, round: Round): Promise<Ended | null> {
   const self = ctx.identity.replica?.self as ReplicaId;
@@ -317,9 +313,9 @@ async function validate(
 }
 
 /**
- * Rule i: waits until the conflicting instances decide what this one must be, and recovers them.
+ * Waits until the conflicting instances decide what this one must be, and recovers them.
  * The Waiting notice is repeated all the time: if one were lost, two recoveries could wait for each
- * other for ever.
+ * other for ever (rule i).
  */
 async function waitForConflicts(
   ctx: Context,

@@ -1,38 +1,29 @@
 /**
- * Decides when it is this process's turn to recover an undecided instance (PROPOSAL 63 to 65). An
+ * Tracks undecided instances, and gathers what `isRecoveryDue` needs to know about them. An
  * instance is tracked from when it is first seen undecided until a sweep no longer finds it so. All
- * times are of this process's monotonic clock, and are reset by a restart. Turns only keep
- * recoveries from preempting each other: ballots make them safe at any time.
+ * times are of this process's monotonic clock, and are reset by a restart.
  */
 import { compareBallots } from "../../protocol/ballot.ts";
 import { linkOf } from "../../protocol/chain.ts";
 import { ownerOf } from "../../protocol/ids.ts";
-import type { Limits } from "../../protocol/limits.ts";
-import type { Ballot, InstanceId, InstanceRecord, ReplicaId } from "../../protocol/types.ts";
+import type { InstanceId, InstanceRecord, ReplicaId } from "../../protocol/types.ts";
 import { valueWeight } from "../../protocol/wire/weight.ts";
 import { type Context, currentLink, suspected } from "../core/context.ts";
-import { beyondMs } from "../core/quorum-call.ts";
 import { baseTimeoutMs, slowQuorumMs } from "../core/round-trips.ts";
+import { hedgeDelayMs } from "./hedge-delay.ts";
+import {
+  isRecoveryDue,
+  type Situation,
+  type Stuck,
+  type TurnTiming,
+  turnLeftMs,
+} from "./recovery-due.ts";
 
-/** What this process remembers about an instance that is not decided here. */
-export type Stuck = {
-  readonly firstSeenMs: number;
-  attempts: number;
-  lastAttemptMs: number;
-  /** The size of its value; 0 if the value is not known. */
-  bytes: number;
-  /** The ballot of the last recovery that is seen in its record. */
-  ballot: Ballot | null;
-  /** Whether the value was accepted here at that ballot. */
-  isAccepted: boolean;
-  /**
-   * When the turn of that recovery began: when this process saw the ballot, or that the value was
-   * accepted at it.
-   */
-  turnStartMs: number;
-  /** Whether it has qualified for a hedge, so that it is no longer left to its owner (step 74). */
-  isLate: boolean;
-};
+/**
+ * A hedge is a recovery that starts early, while the owner may still work on the instance
+ * (PROPOSAL 74).
+ */
+export type RecoveryKind = "recovery" | "hedge";
 
 /** Methods without a comment are documented at the functions that implement them. */
 export type RecoverySchedule = {
@@ -45,7 +36,7 @@ export type RecoverySchedule = {
   /** Drops all instances but these. */
   retain(undecided: ReadonlySet<InstanceId>): void;
   turnLeftMs(id: InstanceId): number;
-  isDue(id: InstanceId): boolean;
+  isDue(id: InstanceId, kind: RecoveryKind): boolean;
 };
 
 export function createRecoverySchedule(ctx: Context): RecoverySchedule {
@@ -65,8 +56,16 @@ export function createRecoverySchedule(ctx: Context): RecoverySchedule {
     retain(undecided) {
       for (const id of all.keys()) if (!undecided.has(id)) all.delete(id);
     },
-    turnLeftMs: (id) => turnLeftMs(ctx, all.get(id)),
-    isDue: (id) => isDue(ctx, id, all.get(id)),
+    turnLeftMs(id) {
+      const stuck = all.get(id);
+      if (stuck === undefined) return -Infinity;
+      return turnLeftMs(stuck, turnTiming(ctx, stuck), ctx.limits);
+    },
+    isDue(id, kind) {
+      const stuck = all.get(id);
+      if (stuck === undefined || (kind === "recovery" && willFinishHere(ctx, id))) return false;
+      return isRecoveryDue(stuck, situationOf(ctx, id, stuck, kind), ctx.limits);
+    },
   };
 }
 
@@ -105,62 +104,38 @@ function recordUndecided(
     Object.assign(stuck, { ballot, isAccepted, turnStartMs: now });
 }
 
-/**
- * The extra time that recovering a large value may take. The replies to Recover, Validate and
- * Accept each carry the value.
- */
-export function recoveryMs(bytes: number, limits: Limits): number {
-  return 3 * beyondMs(bytes, limits);
+function turnTiming(ctx: Context, { ballot }: Stuck): TurnTiming {
+  return {
+    nowMs: ctx.clock.monotonicMs(),
+    baseMs: baseMs(ctx),
+    isCoordinatorSuspected: ballot !== null && suspected(ctx, ballot.replica),
+  };
+}
+
+function situationOf(ctx: Context, id: InstanceId, stuck: Stuck, kind: RecoveryKind): Situation {
+  if (kind === "hedge")
+    return {
+      policy: "hedge",
+      nowMs: ctx.clock.monotonicMs(),
+      self: ctx.identity.replica?.self as ReplicaId,
+      coordinatorDelayMs: stuck.ballot === null ? 0 : hedgeDelayMs(ctx, stuck.ballot.replica),
+    };
+  return {
+    policy: hasSuccessor(ctx) ? "drain" : "sweep",
+    isOwnerSuspected: suspected(ctx, ownerOf(id)),
+    isBlocking: ctx.blocked.urgent.has(id),
+    rank: rank(ctx, id, stuck),
+    random: stuck.attempts === 0 ? 0 : ctx.random.next(),
+    ...turnTiming(ctx, stuck),
+  };
 }
 
 /**
- * The time left in the turn of the recovery seen in the record. 0 or less if there is none
- * (step 65b).
+ * This process finishes the instances that it leads, and a recovery would only preempt it. In an
+ * epoch that is over it cannot (PROPOSAL 64).
  */
-function turnLeftMs(ctx: Context, stuck: Stuck | undefined): number {
-  if (stuck === undefined || stuck.ballot === null) return -Infinity;
-  const { replica, counter } = stuck.ballot;
-  const smallMs = Math.min(baseMs(ctx) * 2 ** (counter - 1), ctx.limits.recoverBackoffMsMax);
-  // Most links are faster than the message timeouts assume, so the full time is granted only after
-  // two ballots have failed.
-  const valueMs = suspected(ctx, replica)
-    ? 0
-    : recoveryMs(stuck.bytes, ctx.limits) * Math.min(1, 2 ** (counter - 3));
-  return stuck.turnStartMs + smallMs + valueMs - ctx.clock.monotonicMs();
-}
-
-/**
- * Whether this process should recover the instance now. The owner goes first, for seconds if it is
- * reachable: a recovery preempts a working owner, and may make its instance a Nop (rule c). That
- * wait ends once a hedge has preempted it. Then the voters take turns, so that recoveries rarely
- * duel. There is no wait if the instance blocks execution and its owner cannot finish it. Retries
- * back off exponentially.
- */
-function isDue(ctx: Context, id: InstanceId, stuck: Stuck | undefined): boolean {
-  const isOver = hasSuccessor(ctx);
-  // This process finishes the instances that it leads: a recovery would only preempt it. In an
-  // epoch that is over it cannot.
-  if (ctx.inFlight.leading.has(id) && !isOver) return false;
-  if (stuck === undefined) return false;
-  const base = baseMs(ctx);
-  const liveOwnerMs = Math.max(base, ctx.limits.ownerTimeoutMs);
-  const leftMs =
-    isLeftToOwner(ctx, id) && !(stuck.isLate && stuck.ballot !== null) ? liveOwnerMs : 0;
-  // An unknown payload of a suspected owner may be behind a cut link, so its commit gets time to be
-  // fetched (step 73).
-  const isUrgent = ctx.blocked.urgent.has(id) && (leftMs > 0 || stuck.bytes > 0);
-  const graceMs = isUrgent || isOver ? leftMs : leftMs === 0 ? base : 2 * leftMs;
-  const backoff =
-    stuck.attempts === 0
-      ? 0
-      : Math.min(base * 2 ** stuck.attempts, ctx.limits.recoverBackoffMsMax) *
-        (0.5 + ctx.random.next());
-  const turn = rank(ctx, id, stuck) * (isOver ? base : base / 2);
-  const sinceMs = stuck.attempts === 0 ? stuck.firstSeenMs : stuck.lastAttemptMs;
-  return (
-    ctx.clock.monotonicMs() - sinceMs >= graceMs + backoff + turn &&
-    turnLeftMs(ctx, stuck) + turn <= 0
-  );
+function willFinishHere(ctx: Context, id: InstanceId): boolean {
+  return ctx.inFlight.leading.has(id) && !hasSuccessor(ctx);
 }
 
 /**
@@ -203,7 +178,10 @@ function rank(ctx: Context, id: InstanceId, stuck: Stuck): number {
   return suspected(ctx, owner) || failed === owner ? turn : turn + 1;
 }
 
-/** The base of steps 63 and 65a. */
+/**
+ * The unit of the waits. It is shorter in a drain, because all writes wait for its last instance
+ * (PROPOSAL 63 and 65a).
+ */
 function baseMs(ctx: Context): number {
   return hasSuccessor(ctx) ? drainTurnMs(ctx) : baseTimeoutMs(ctx);
 }

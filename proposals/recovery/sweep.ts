@@ -13,12 +13,13 @@ import { permits } from "../core/status.ts";
 import { execute, executeBlockedOn } from "../execution/execute.ts";
 import { isBacklogShrinking } from "../sync/catch-up.ts";
 import type { Fetcher } from "../sync/fetch.ts";
-import { createRecoverer, type Recoverer, type RecoveryKind } from "./recover.ts";
+import { createRecoverer, type Recoverer } from "./recover.ts";
+import type { Stuck } from "./recovery-due.ts";
 import {
   createRecoverySchedule,
   isLeftToOwner,
+  type RecoveryKind,
   type RecoverySchedule,
-  type Stuck,
 } from "./recovery-schedule.ts";
 import type { Relay } from "./relay.ts";
 
@@ -156,8 +157,8 @@ async function sweep(ctx: Context, state: State): Promise<void> {
 }
 
 /**
- * Step 70c: new commits pile up behind a backlog. While it shrinks, one sweep is skipped for each
- * page of open instances.
+ * New commits pile up behind a backlog, and each sweep would scan them all. So while it shrinks,
+ * one sweep is skipped for each page of open instances (PROPOSAL 70c).
  */
 function skipsSweep(ctx: Context, state: State): boolean {
   const skips =
@@ -179,10 +180,7 @@ function stuckFor(ctx: Context, state: State, atLeastMs: number): StuckInstance[
   return all.filter(({ sinceMs }) => sinceMs >= atLeastMs).sort((a, b) => b.sinceMs - a.sinceMs);
 }
 
-/**
- * Starts a recovery for each of these undecided instances that it is this process's turn to
- * recover. A hedge needs no turn.
- */
+/** Starts the recoveries that are due among these instances, as far as their bounds allow. */
 function recoverDue(
   ctx: Context,
   state: State,
@@ -193,12 +191,11 @@ function recoverDue(
   const { stuck } = schedule;
   const firstSeen = (id: InstanceId) => stuck.get(id)?.firstSeenMs ?? 0;
   for (const id of undecided) if (!stuck.has(id)) schedule.recordUndecided(id, null);
-  const isDue = (id: InstanceId): boolean => kind === "hedge" || schedule.isDue(id);
   const due = undecided
     .filter(
       (id) =>
         !recoverer.running.has(id) &&
-        isDue(id) &&
+        schedule.isDue(id, kind) &&
         !fetcher.canBeFetched(id, kind === "hedge" ? ownerOf(id) : undefined),
     )
     .sort((a, b) => firstSeen(a) - firstSeen(b) || a - b);
@@ -236,9 +233,9 @@ function largeBytes(stuck: Stuck | undefined, limits: Limits): number {
 }
 
 /**
- * Step 63a: nothing is recovered until a slow quorum has reported its progress. After an outage
+ * Nothing is recovered until a slow quorum has reported its progress. After an outage
  * this replica learns of the newest instances first. The others executed their dependencies long
- * ago, so it must fetch those instead of recovering them.
+ * ago, so it must fetch those instead of recovering them (PROPOSAL 63a).
  */
 function mayRecover(ctx: Context): boolean {
   if (!permits(ctx, "takeBallot")) return false;

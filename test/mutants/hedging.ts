@@ -8,7 +8,7 @@ const RECOVER = "proposals/recovery/recover.ts";
 export const hedging: readonly Mutant[] = [
   mutant(
     "72: the delay ignores a distant owner",
-    HEDGE,
+    "proposals/recovery/hedge-delay.ts",
     "2.25 * (ownerMs + quorumMs)",
     "3 * quorumMs",
     "proposals/hedge: contended writes without a fault",
@@ -50,7 +50,7 @@ export const hedging: readonly Mutant[] = [
   ),
   mutant(
     "74c: no hedge follows a failed recovery",
-    HEDGE,
+    "proposals/recovery/recovery-due.ts",
     "ballot.counter > 1",
     "true",
     "proposals/hedge: a hedge takes over",
