@@ -1,7 +1,8 @@
-/** docs/limits.md has the figures of protocol/limits.ts. */
+/** docs/limits.md has the figures of protocol/public-limits.ts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { defaultLimits, fixedLimits } from "../../protocol/limits.ts";
+import { capacities, fixedPublicLimits, timeouts } from "../../protocol/public-limits.ts";
 import { textOf } from "../support/doc-blocks.ts";
 
 const limits = { ...fixedLimits, ...defaultLimits };
@@ -26,4 +27,11 @@ test("every figure in docs/limits.md matches the code", () => {
     documented,
     documented.map(([field]) => [field, limits[field as keyof typeof limits]]),
   );
+});
+
+test("docs/limits.md names every public limit, and no tuning constant", () => {
+  const page = textOf("docs/limits.md");
+  const named = Object.keys(limits).filter((name) => page.includes(`\`${name}\``));
+  const publicLimits = { ...fixedPublicLimits, ...capacities, ...timeouts };
+  assert.deepEqual(named.sort(), Object.keys(publicLimits).sort());
 });
