@@ -210,7 +210,7 @@ async function requestLearning(
   await renewAddresses(ctx);
   const reply = await sendChain(
     async (request) =>
-      (await ctx.peers.requestUrl(url, id, request, { timeoutMs: ctx.limits.downloadTimeoutMs }))
+      (await ctx.peers.requestUrl(url, id, request, { timeoutMs: ctx.limits.slowPeerTimeoutMs }))
         .reply,
     { kind: "beginLearning", learnId, clusterName, links: ctx.identity.chain, sources },
   );

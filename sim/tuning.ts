@@ -28,6 +28,7 @@ const LIMITS = {
   leftBehindMs: 200,
   logLagMs: 1_000,
   logCheckMs: 500,
+  resyncCheckMs: 500,
   logTurnMs: 1_000,
   /** A run has only a few hundred operations to lag behind. */
   lagMax: 30,
@@ -46,22 +47,23 @@ const LIMITS = {
  * the newest closed hour too.
  */
 const HOURLY = { bucketsEveryMs: 1_000 } as const;
-const DAILY = { ...HOURLY, purgeDayHours: 2, purgeEveryMs: 300 } as const;
+const DAILY = { ...HOURLY, purgeDayHours: 2, purgeEveryMs: 300, countCheckMs: 300 } as const;
 
 /** An open-loop load has many more instances in flight, and its snapshots have more records. */
 const UNDER_LOAD = { lagMax: 10_000, snapshotPageEntries: 32, snapshotChangesEntries: 64 } as const;
 
 /** Page sizes. Some runs make them small, so that there are several pages. */
 const PAGES = [
-  ...([
-    "openScanMax",
-    "pageEntriesMax",
-    "catchUpBatch",
-    "executeRootsMax",
-    "executeBatchMax",
-  ] as const),
-  ...(["progressPageMax", "neverUsedMax", "planAheadMax", "batchEntriesMax"] as const),
-];
+  "openScanMax",
+  "pageEntriesMax",
+  "catchUpBatch",
+  "executeRootsMax",
+  "executeBatchMax",
+  "progressPageMax",
+  "neverUsedMax",
+  "planAheadMax",
+  "batchEntriesMax",
+] as const;
 const PAGE_CHANCE = 0.1;
 
 /** In some runs the smallest payloads keep the whole Commit, so that both forms occur together. */
@@ -135,6 +137,8 @@ export function tune(
     Object.fromEntries(pages),
     Object.fromEntries(sizes),
   );
+  // Runs with small pages also reach the rules for a backlog, which few runs would otherwise.
+  limits.backlogMax = limits.pageEntriesMax;
   if (rng?.chance(MIXED_COMMITS_CHANCE)) Object.assign(limits, MIXED_COMMITS);
   if (hasLoad) Object.assign(limits, UNDER_LOAD);
   else if (servers > 1 && rng?.chance(EAGER_BACKOFF_CHANCE)) Object.assign(limits, EAGER_BACKOFF);

@@ -74,7 +74,7 @@ export function createPauseDetector(
         const nowMs = clock.monotonicMs();
         const lateMs = nowMs - operation.dueMs;
         // The backlog of messages grows with the length of the stall.
-        const backlogMs = Math.min(2 * lateMs, limits.ownerTimeoutMs);
+        const backlogMs = Math.min(2 * lateMs, limits.hedgeSuspendedMsMax);
         if (isStall(lateMs)) stalledUntilMs = Math.max(stalledUntilMs, nowMs + backlogMs);
       }
     },

@@ -109,7 +109,7 @@ export async function throwIfStoreFails({
   limits,
   store,
 }: Context): Promise<void> {
-  if (clock.monotonicMs() - identity.loadedMs <= limits.suspectMs) return;
+  if (clock.monotonicMs() - identity.loadedMs <= limits.storeUnreachableMs) return;
   await within(clock, STORE_PROBE_MS, store.read("replica", [""])).catch((error: unknown) => {
     // The request itself has sent nothing, so its outcome is not in doubt.
     if (!(error instanceof StoreInDoubt)) throw error;

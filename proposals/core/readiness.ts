@@ -112,7 +112,7 @@ function nextRound(ctx: Context, state: State, catchUp: CatchUp): number {
   const { size } = catchUp;
   catchUp.targets.clear();
   catchUp.size = backlogOf(ctx, state, catchUp);
-  return catchUp.size > ctx.limits.pageEntriesMax && 2 * catchUp.size <= size ? catchUp.size : 0;
+  return catchUp.size > ctx.limits.backlogMax && 2 * catchUp.size <= size ? catchUp.size : 0;
 }
 
 /**

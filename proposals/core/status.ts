@@ -148,8 +148,8 @@ export const STATUSES: Readonly<Record<Status, Definition>> = {
     holds: (ctx) => ctx.readiness.backlog() !== 0,
     message: (ctx) => backlogMessage(ctx.readiness.backlog()),
   },
-  /** A peer is more than a page of instances ahead of it. */
-  lagging: { holds: (ctx) => lagBehind(ctx) > ctx.limits.pageEntriesMax },
+  /** A peer is more than `backlogMax` instances ahead of it. */
+  lagging: { holds: (ctx) => lagBehind(ctx) > ctx.limits.backlogMax },
   /** One of its timers or store operations is overdue, or just was. */
   stalled: { holds: (ctx) => ctx.pauses.isStalled() },
 };
@@ -350,7 +350,7 @@ function longBacklog(ctx: Context): number {
   const lag = lagBehind(ctx);
   if (lag > ctx.limits.lagMax) return lag;
   const missed = ctx.readiness.knownBacklog();
-  return missed > ctx.limits.pageEntriesMax ? missed : 0;
+  return missed > ctx.limits.backlogMax ? missed : 0;
 }
 
 function backlogMessage(instances: number | null): string {

@@ -69,12 +69,12 @@ async function assertLastResort(ctx: Context): Promise<void> {
   for (const id of otherVoters(ctx)) {
     const name =
       membersOf(ctx)?.members.find((member) => member.id === id)?.name ?? `replica ${id}`;
-    await inspectAt(ctx, id, TOTALS, ctx.limits.downloadTimeoutMs);
+    await inspectAt(ctx, id, TOTALS, ctx.limits.slowPeerTimeoutMs);
     const reply = await inspectAt(
       ctx,
       id,
       { names: loss?.names ?? [] },
-      ctx.limits.downloadTimeoutMs,
+      ctx.limits.slowPeerTimeoutMs,
     );
     if (reply.kind === "unverified" && reply.isEmpty === true) continue;
     if (reply.kind === "unverified")

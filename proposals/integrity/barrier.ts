@@ -50,7 +50,7 @@ export async function awaitExecuted(
   ctx: Context,
   { prefix, listed }: ExecutedInstances,
 ): Promise<void> {
-  const deadlineMs = ctx.clock.monotonicMs() + ctx.limits.peerTimeoutMs;
+  const deadlineMs = ctx.clock.monotonicMs() + ctx.limits.compareWaitMs;
   for (let waiting = listed; ; ) {
     const executed = await executedPrefix(ctx);
     if (frontierWithin(prefix, executed)) {

@@ -50,7 +50,7 @@ export async function comparePage(
   const replies = [
     own,
     ...(await Promise.all(
-      peers.map((id) => inspectAt(ctx, id, query, ctx.limits.downloadTimeoutMs)),
+      peers.map((id) => inspectAt(ctx, id, query, ctx.limits.slowPeerTimeoutMs)),
     )),
   ];
   const sides = sidesOf(ctx, peers);
@@ -142,7 +142,7 @@ async function runRound(
 ): Promise<void> {
   const query: Query = { after: unionOf(verifiable(sides).map(({ executed }) => executed)), names };
   const inspect = async (side: Side) =>
-    addRound(side, await inspectAt(ctx, side.replica, query, ctx.limits.downloadTimeoutMs));
+    addRound(side, await inspectAt(ctx, side.replica, query, ctx.limits.slowPeerTimeoutMs));
   await Promise.all(verifiable(sides).map(inspect));
 }
 

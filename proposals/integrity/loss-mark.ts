@@ -138,7 +138,7 @@ async function surveyVoters(ctx: Context, counted: Set<ReplicaId>): Promise<void
   for (const id of otherVoters(ctx))
     if (
       !counted.has(id) &&
-      (await inspectAt(ctx, id, TOTALS, limits.downloadTimeoutMs)).kind === "inspected"
+      (await inspectAt(ctx, id, TOTALS, limits.slowPeerTimeoutMs)).kind === "inspected"
     )
       counted.add(id);
   const replies = await Promise.all(

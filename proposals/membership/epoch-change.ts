@@ -41,6 +41,9 @@ import { compareWithVoters, type EndDigestCall, requestEndDigests } from "./epoc
 import type { Resync } from "./resync.ts";
 import { peersAhead } from "./resync-sources.ts";
 
+/** How long a drain pauses while corrupt or lost records keep it from storing instances. */
+const DAMAGED_RETRY_MS = 8_000;
+
 /**
  * Freezes the epoch here, then fixes this voter's report (Rep in the spec): every instance with a
  * record here. Both are durable before the reply is sent.
@@ -214,7 +217,7 @@ async function drain(ctx: Context, parts: Dependencies, epoch: Epoch): Promise<b
     else await parts.drainStep(state.ids);
     // Fetched instances cannot be stored while records are corrupt. Back off, since a retry would
     // fetch them all again.
-    const untilMs = ctx.clock.monotonicMs() + ctx.limits.recoverBackoffMsMax;
+    const untilMs = ctx.clock.monotonicMs() + DAMAGED_RETRY_MS;
     while (
       (isLeftBehind ? isDamaged() : hasStatus(ctx, "corrupt")) &&
       ctx.clock.monotonicMs() < untilMs &&

@@ -108,7 +108,7 @@ async function awaitSpace(
   const delayMs = backoffMs(FULL_BACKOFF, driver.timesFull++);
   const { capacityBytes } = await store.space();
   for (const untilMs = clock.monotonicMs() + delayMs; clock.monotonicMs() < untilMs; ) {
-    await clock.sleep(limits.logCheckMs, stop.signal);
+    await clock.sleep(limits.resyncCheckMs, stop.signal);
     if (stop.signal.aborted || (await store.space()).capacityBytes !== capacityBytes) return true;
   }
   return false;

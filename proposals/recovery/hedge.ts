@@ -182,7 +182,7 @@ async function hedgeOwner(
   if (!bypassed && (hedged.length > 0 || mayBeLost))
     void fetchAround(ctx, state, owner, ids).then((count) => {
       if (count > 0)
-        state.bypassedUntilMs.set(owner, ctx.clock.monotonicMs() + ctx.limits.suspectMs);
+        state.bypassedUntilMs.set(owner, ctx.clock.monotonicMs() + ctx.limits.hedgeBypassMs);
     });
 
   if (!recoverAll(ctx, state, hedged)) return;

@@ -40,6 +40,9 @@ import { recoveryMs } from "./recovery-due.ts";
 import type { RecoveryKind, RecoverySchedule } from "./recovery-schedule.ts";
 import type { Relay } from "./relay.ts";
 
+/** What a hedge without the owner allows beyond the round trips, for the voters' stores. */
+const HEDGE_ROUND_SLACK_MS = 100;
+
 /** How often a waiting recovery sends its Waiting notice again. */
 const WAITING_RESEND_MS = 200;
 
@@ -174,7 +177,7 @@ async function runWithoutOwner(ctx: Context, state: State, round: Round): Promis
   const transferMs = beyondMs(valueWeight(round.value ?? "nop"), ctx.limits);
   const timeoutMs =
     2 * quorumRoundTripMs(ctx, others, round.need.slow, healthyRoundTripMs) +
-    ctx.limits.hedgeAfterMs +
+    HEDGE_ROUND_SLACK_MS +
     transferMs;
   return runRound(ctx, state, { ...round, voters: [self, ...others] }, timeoutMs);
 }
@@ -338,7 +341,7 @@ async function waitForConflicts(
     if (round.isHedge) for (const id of ids) ctx.blocked.markUrgent(id);
     else for (const id of ids) if (state.schedule.turnLeftMs(id) <= 0) void state.recover(id);
     await ctx.clock.sleep(
-      round.isHedge ? ctx.limits.outcomePollMs : WAITING_RESEND_MS,
+      round.isHedge ? ctx.limits.hedgeConflictPollMs : WAITING_RESEND_MS,
       ctx.stop.signal,
     );
 

@@ -210,7 +210,7 @@ async function openAmong(
 }
 
 /**
- * Whether more than a page is left to catch up on, and execution has advanced beyond `before`
+ * Whether a backlog is left to catch up on, and execution has advanced beyond `before`
  * (PROPOSAL 70c).
  */
 export function isBacklogShrinking(ctx: Context, before: Frontier): boolean {

@@ -303,7 +303,7 @@ function isBeingFetched(ctx: Context, fetching: Fetching, id: InstanceId, to: Re
       continue;
     const lateMs = suspected(ctx, peer) ? 0 : 2 * (fetching.tookMs.get(peer) ?? 0);
     const timeoutMs = respondedSince(ctx, peer, page.sinceMs)
-      ? Math.max(ctx.limits.peerTimeoutMs, lateMs)
+      ? Math.max(ctx.limits.slowPageHedgeMs, lateMs)
       : ctx.limits.pageHedgeMs;
     if (now - page.sinceMs < timeoutMs) return true;
   }
@@ -428,7 +428,7 @@ function priorityOfFetch(ctx: Context, ids: readonly InstanceId[]): SpacePriorit
   );
   const isNeeded =
     ahead.length < thresholds(next.voters.length).slow && ids.every((id) => covers(end, id));
-  return isNeeded && left <= ctx.limits.pageEntriesMax ? "essential" : "replication";
+  return isNeeded && left <= ctx.limits.backlogMax ? "essential" : "replication";
 }
 
 /**

@@ -44,7 +44,7 @@ export function createReportExchange(ctx: Context): (isLogRetained: boolean) => 
     const nowMs = ctx.clock.monotonicMs();
     const isDue =
       state.storedMs === -Infinity ||
-      (isLogRetained && nowMs - state.storedMs >= ctx.limits.savePeersEveryMs);
+      (isLogRetained && nowMs - state.storedMs >= ctx.limits.saveReportsEveryMs);
     if (!isDue && state.received.size === 0) return;
     await loadReports(ctx);
     if (!permits(ctx, "writeStore")) return;
@@ -77,7 +77,7 @@ function requestDue(ctx: Context, state: State): void {
  * @returns its capacity, or 0 if that is unknown
  */
 export async function fetchReports(ctx: Context, peer: ReplicaId): Promise<number> {
-  const options = { timeoutMs: ctx.limits.downloadTimeoutMs, signal: ctx.stop.signal };
+  const options = { timeoutMs: ctx.limits.slowPeerTimeoutMs, signal: ctx.stop.signal };
   const response = await ctx.peers.request(
     peer,
     { kind: "snapshotChanges", after: REPORTS_POSITION },

@@ -9,6 +9,9 @@ import { hasStatus } from "../core/status.ts";
 import { refreshProgress } from "../execution/progress.ts";
 import type { Retrying } from "../ports.ts";
 
+/** In a process that is busier than this, a slow read says nothing about the store. */
+const BUSY_SHARE_MAX = 0.3;
+
 /** The times are those since the transaction's first conflict. */
 type Observed = {
   readonly conflicts: number;
@@ -31,7 +34,7 @@ export function createStarvationCheck(ctx: Context, probeFromMs = -Infinity): ()
     await refreshProgress(ctx).catch(
       stopOrLog(ctx, "the read that measures the store's latency failed"),
     );
-    return clock.monotonicMs() >= dueMs && clock.busyShare() <= limits.pauseFromShare;
+    return clock.monotonicMs() >= dueMs && clock.busyShare() <= BUSY_SHARE_MAX;
   }
 
   async function probeStore(): Promise<void> {

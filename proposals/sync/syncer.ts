@@ -178,7 +178,8 @@ async function handleSync(
   from: ReplicaId,
 ): Promise<PeerReply> {
   ctx.health.recordSync(from, request);
-  const isStoreUnreachable = ctx.clock.monotonicMs() - ctx.identity.loadedMs > ctx.limits.suspectMs;
+  const isStoreUnreachable =
+    ctx.clock.monotonicMs() - ctx.identity.loadedMs > ctx.limits.storeUnreachableMs;
   const refusal = isStoreUnreachable ? "the store cannot be reached" : whyRefused(ctx, "vote");
   return refusal === null
     ? { kind: "syncOk", ...syncState(ctx, state, from) }

@@ -184,7 +184,7 @@ function serveStream({
         return frames.abort("a frame came twice or not at all, or has an unknown kind");
       // Backpressure, at the limit that separate connections would have. A response that the peer
       // has not read counts too.
-      if (++inFlight >= fixedLimits.peerConnectionsMax) socket.pause();
+      if (++inFlight >= fixedLimits.streamMessagesMax) socket.pause();
       void handleFrame(frame);
     },
     onProtocolError(why) {
@@ -203,7 +203,7 @@ function serveStream({
 
   async function handleFrame({ number, content }: Frame): Promise<void> {
     const end = () => {
-      if (--inFlight < fixedLimits.peerConnectionsMax) socket.resume();
+      if (--inFlight < fixedLimits.streamMessagesMax) socket.resume();
     };
     try {
       const start = content[0] === NEWLINE ? 1 : content.indexOf(NEWLINE) + 1;

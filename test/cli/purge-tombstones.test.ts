@@ -11,7 +11,7 @@ test("a cluster purges tombstones only after the operator has confirmed the effe
   const { cluster, places } = await servedCluster(
     t,
     {},
-    { limits: { purgeEveryMs: 50, countEveryMs: 50 } },
+    { limits: { purgeEveryMs: 50, countCheckMs: 50, countEveryMs: 50 } },
   );
   // The commands report the state of the queried datacenter, so the test waits at the same one:
   // replica 1.

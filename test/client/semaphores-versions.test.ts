@@ -37,7 +37,7 @@ async function purging(t: TestContext) {
   const cluster = await formed(t, {
     datacenters: 1,
     wallMs,
-    limits: { bucketsEveryMs: 300, purgeEveryMs: 300, purgeDayHours: 4 },
+    limits: { bucketsEveryMs: 300, purgeEveryMs: 300, countCheckMs: 300, purgeDayHours: 4 },
   });
   await cluster
     .replica(1)

@@ -16,7 +16,7 @@ for (const [what, workload] of [
       share: 0.75,
       isHot: false,
       perSecond: 25,
-      limits: { pageEntriesMax: 25 },
+      limits: { pageEntriesMax: 25, backlogMax: 25 },
       ...workload,
     };
     const short = await measureCatchUp({ ...backlog, instances: 400 });

@@ -145,7 +145,13 @@ test("a replica that is far behind takes no proposals until it has caught up", a
 for (const silence of ["to everything", "to pages alone"])
   test(`a peer that stops responding ${silence} is not sent a request for every page when others have it all`, async (t) => {
     const cluster = await formed(t, {
-      limits: { pageEntriesMax: 8, downloadTimeoutMs: 60_000, lagMax: 5 },
+      limits: {
+        pageEntriesMax: 8,
+        backlogMax: 8,
+        downloadTimeoutMs: 60_000,
+        slowPeerTimeoutMs: 60_000,
+        lagMax: 5,
+      },
     });
     cluster.isolate(3);
     for (let i = 0; i < 60; i++) await cluster.propose(1, set(`k${i}`, "1"));

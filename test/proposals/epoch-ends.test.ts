@@ -204,7 +204,13 @@ test("10b: instances that all had executed are known to be pruned after a resync
   const fault = faulty(isKey("late"), altered);
   const cluster = await createMemoryCluster({
     datacenters: 3,
-    limits: { keepDecidedMs: 100, pruneEveryMs: 50, peerTimeoutMs: 300 },
+    limits: {
+      keepDecidedMs: 100,
+      pruneEveryMs: 50,
+      peerTimeoutMs: 300,
+      slowPageHedgeMs: 300,
+      compareWaitMs: 300,
+    },
   });
   t.after(() => cluster.stop());
   await cluster.begin();

@@ -254,7 +254,7 @@ test("74: two servers of a datacenter take one ballot between them", async (t) =
 
 test("72: a Commit that arrives at the other server causes no hedge", async (t) => {
   const { cluster, faults, count, hedgesAfterRead } = await observed(t, {
-    limits: { outcomePollMs: 400, sweepEveryMs: 5_000 },
+    limits: { outcomePollMs: 400, hedgeConflictPollMs: 400, sweepEveryMs: 5_000 },
   });
   await cluster.start(2);
   await sleep(1_200);
@@ -416,7 +416,7 @@ for (const state of ["is more than a page behind", "catches up after a restart"]
     for (let i = 0; i < 4; i++) await cluster.propose(1, set(`other/${i}`, "v"));
     await sleep(700);
     if (state.includes("restart")) await restart();
-    else cluster.limits.pageEntriesMax = 3;
+    else Object.assign(cluster.limits, { pageEntriesMax: 3, backlogMax: 3 });
     await stall();
     assert.equal(await hedgesAfterRead(500), 0);
   });

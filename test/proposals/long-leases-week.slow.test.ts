@@ -21,6 +21,8 @@ const SLOWED = [
   "loopTickMs",
   "syncEveryMs",
   "suspectMs",
+  "storeUnreachableMs",
+  "hedgeBypassMs",
   "quorumLostMs",
   "leaseTimeMs",
   "leaseAbsenceMs",
@@ -33,9 +35,11 @@ const RARE = [
   "frozenCheckMs",
   "pruneEveryMs",
   "logCheckMs",
+  "resyncCheckMs",
   "moveNamesEveryMs",
   "bucketsEveryMs",
   "purgeEveryMs",
+  "countCheckMs",
 ] as const;
 
 test("a lease of seven days ends within an hour of its TTL, and not before, although every server crashes daily", async (t) => {

@@ -60,7 +60,7 @@ describe("failure detection", () => {
 
   test("the oldest open instance holds back the global floor, even if the open instances span several pages", async (t) => {
     const cluster = await formed(t);
-    cluster.limits.pageEntriesMax = 2;
+    Object.assign(cluster.limits, { pageEntriesMax: 2, backlogMax: 2 });
     // Nothing of datacenter 1 can be decided, and the first of its instances holds the floor back.
     cluster.intercept(({ from, request }) =>
       from === 1 && request.kind === "preAccept" ? "lost" : "deliver",
@@ -177,7 +177,7 @@ describe("the storage check", () => {
   });
 
   test("storage that was restored from a backup is detected, also when the peers were restarted meanwhile", async (t) => {
-    const cluster = await formed(t, { limits: { savePeersEveryMs: 100 } });
+    const cluster = await formed(t, { limits: { savePeersEveryMs: 100, saveReportsEveryMs: 100 } });
     const old = copyMemoryDisk(cluster.datacenter(3).disk);
     for (let i = 0; i < 5; i++) await cluster.propose(3, set("a", `${i}`));
     await virtualClock.sleep(1_500);

@@ -59,7 +59,7 @@ function tracedContext(store: Store) {
     ...standaloneContext({
       store: both,
       clock: systemClock,
-      limits: createLimits({ pageEntriesMax: 4 }),
+      limits: createLimits({ pageEntriesMax: 4, backlogMax: 4 }),
     }),
   };
 }
@@ -88,7 +88,7 @@ test("a learner discards its data in one pass, and then counts tombstones withou
   const cluster = await createMemoryCluster({
     datacenters: 2,
     learns: false,
-    limits: { pageEntriesMax: 4, purgeEveryMs: 20 },
+    limits: { pageEntriesMax: 4, backlogMax: 4, purgeEveryMs: 20, countCheckMs: 20 },
   });
   try {
     await store.transact((tx) =>

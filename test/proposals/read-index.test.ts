@@ -155,7 +155,12 @@ test("a sum includes every add that completed before its newest add began", asyn
 
 test("a sum is complete if the newest add has left the newest page of the index before the read", async (t) => {
   const cluster = await formed(t);
-  Object.assign(cluster.limits, { indexEntriesMax: 2, indexLatest: 1, ownerTimeoutMs: 100 });
+  Object.assign(cluster.limits, {
+    indexEntriesMax: 2,
+    indexLatest: 1,
+    ownerTimeoutMs: 100,
+    hedgeSuspendedMsMax: 100,
+  });
   await executeAllBefore(cluster);
   const gets: Promise<unknown>[] = [];
   beforeTheLook(cluster, async (look) => {

@@ -85,7 +85,11 @@ describe("51b: the sender", () => {
     await cluster.replica(1).upgradeFormat({ timeoutMs: 10_000, check: async () => {} });
     await virtualClock.sleep(2_000);
     // Its heartbeats stall on the missing link, and suspicion alone would explain a whole Commit.
-    cluster.limits.suspectMs = 60_000;
+    Object.assign(cluster.limits, {
+      suspectMs: 60_000,
+      storeUnreachableMs: 60_000,
+      hedgeBypassMs: 60_000,
+    });
     const sent = await commitsOf(cluster, LARGE, withoutLinks);
     assert.equal(cluster.replica(3).report().format, 5);
     assert.deepEqual([kindsTo(sent, 2), kindsTo(sent, 3)], [["shortCommit"], ["commit"]]);

@@ -90,7 +90,11 @@ describe("a voter that was removed", () => {
     const cluster = await formed(t, { datacenters: 4, voters: 3 });
     const learner = await cluster.join(4);
     // The next voters are waited for twice as long.
-    cluster.limits.suspectMs = 5_000;
+    Object.assign(cluster.limits, {
+      suspectMs: 5_000,
+      storeUnreachableMs: 5_000,
+      hedgeBypassMs: 5_000,
+    });
     for (const datacenter of [3, 4]) cluster.isolate(datacenter);
     const pending = codeOf(
       cluster.replica(1).changeVoters([1, 2, 3, 4] as never, { timeoutMs: 20_000 }),
@@ -114,7 +118,7 @@ describe("idempotency keys", () => {
     let hours = 0;
     const cluster = await formed(t, {
       wallMs: () => virtualClock.wallMs() + hours * BUCKET_MS,
-      limits: { bucketsEveryMs: 30, pruneEveryMs: 50, pageEntriesMax: 4 },
+      limits: { bucketsEveryMs: 30, pruneEveryMs: 50, pageEntriesMax: 4, backlogMax: 4 },
     });
     for (let i = 0; i < 10; i++) await once(cluster, 1, `key ${i}`);
     await until(

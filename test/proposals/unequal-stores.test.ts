@@ -17,6 +17,7 @@ const LIMITS = {
   logLagMs: 1_500,
   logTurnMs: 1_000,
   savePeersEveryMs: 1_000,
+  saveReportsEveryMs: 1_000,
   catchUpBatch: 2,
   executeRootsMax: 2,
   snapshotPageEntries: 2,

@@ -76,7 +76,13 @@ function untilIs(
 test("keys are counted over several pages, without deleted keys and the members", async (t) => {
   const cluster = await formed(t, {
     datacenters: 1,
-    limits: { purgeEveryMs: 50, countEveryMs: 50, pageEntriesMax: 4 },
+    limits: {
+      purgeEveryMs: 50,
+      countCheckMs: 50,
+      countEveryMs: 50,
+      pageEntriesMax: 4,
+      backlogMax: 4,
+    },
   });
   const scrape = scraper(() => cluster.replica(1).report());
   await untilIs(scrape, "epoxy_keys", 0);

@@ -98,7 +98,9 @@ test("under load no member lags, and for an absent one the time until the log's 
 });
 
 test("a stalled catch-up is reported, and the end of a slow one is predicted", async (t) => {
-  const { cluster, lag, write, scrape } = await observed(t, { limits: { pageEntriesMax: 2 } });
+  const { cluster, lag, write, scrape } = await observed(t, {
+    limits: { pageEntriesMax: 2, backlogMax: 2 },
+  });
   cluster.isolate(3);
   for (let i = 0; i < 160; i++) await write();
   await until("it is away", () => lag(3)?.state === "away");

@@ -214,10 +214,10 @@ test("backpressure stops a sender that never stops", async (t) => {
   >;
   const long = Buffer.concat([Buffer.alloc(60_000, ","), message]);
   for (let i = 1; i <= 500; i++) send(REQUEST, i, [long]);
-  await until("as many as may be in flight", () => handled >= fixedLimits.peerConnectionsMax);
+  await until("as many as may be in flight", () => handled >= fixedLimits.streamMessagesMax);
   await steadyClock.sleep(100);
   // What had been read already comes too.
-  assert.ok(handled < fixedLimits.peerConnectionsMax + 10, `${handled}`);
+  assert.ok(handled < fixedLimits.streamMessagesMax + 10, `${handled}`);
   await until("all get responses in the end", () => {
     for (const end of ends.splice(0)) end();
     return frames.length === 500;

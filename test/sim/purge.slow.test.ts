@@ -8,7 +8,7 @@ import { type Stage as Base, play as playAny } from "./stage.ts";
 
 const HOUR_MS = 3_600_000;
 const KEY = "k" as Key;
-const LIMITS = { bucketsEveryMs: 300, purgeEveryMs: 300, purgeDayHours: 4 };
+const LIMITS = { bucketsEveryMs: 300, purgeEveryMs: 300, countCheckMs: 300, purgeDayHours: 4 };
 
 type Stage = Base & {
   /** The version after the write. */

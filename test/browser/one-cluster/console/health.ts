@@ -148,7 +148,12 @@ describe("the console's diagnostic actions", { skip: noBrowser }, () => {
   const NEVER_MS = 3_600_000;
 
   test("the button recovers a stuck instance, and a read token only sees it", async (t) => {
-    const limits = { recoverAfterMs: NEVER_MS, ownerTimeoutMs: NEVER_MS, hedgeAfterMs: NEVER_MS };
+    const limits = {
+      recoverAfterMs: NEVER_MS,
+      ownerTimeoutMs: NEVER_MS,
+      hedgeSuspendedMsMax: NEVER_MS,
+      hedgeAfterMs: NEVER_MS,
+    };
     const { cluster: served, places } = await servedCluster(t, { tokens }, { limits });
     served.intercept(({ from }) => (from === 1 ? "replyLost" : "deliver"));
     void served.propose(1, set("<b>stuck</b>", "v")).catch(() => undefined);
