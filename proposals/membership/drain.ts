@@ -63,14 +63,14 @@ async function drainStep(ctx: Context, state: State, ids: readonly InstanceId[])
 }
 
 /**
- * PROPOSAL 70c: each step of a drain scans all open instances, so it pauses while a catch-up works
- * through a long backlog of K.
+ * Each step of a drain scans all open instances, so it pauses while a catch-up works through a long
+ * backlog of K (PROPOSAL 70c).
  */
 async function leaveToCatchUp(ctx: Context, start: Frontier): Promise<void> {
   const settled =
     linkOf(ctx.identity.chain, (ctx.identity.replica?.epoch ?? 0) + 1)?.settled.frontier ?? [];
   const isLong = (): boolean =>
-    countAbove(ctx.executed.frontier(), settled) > ctx.limits.pageEntriesMax;
+    countAbove(ctx.executed.frontier(), settled) > ctx.limits.backlogMax;
   for (
     let before = start;
     isLong() && isBacklogShrinking(ctx, before) && !ctx.stop.signal.aborted;

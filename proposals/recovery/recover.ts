@@ -36,17 +36,15 @@ import {
 import { healthyRoundTripMs, quorumRoundTripMs } from "../core/round-trips.ts";
 import { commitReported, commitValue } from "../execution/commit.ts";
 import { priorityOfRecovery } from "../write/space-priority.ts";
-import { type RecoverySchedule, recoveryMs } from "./recovery-schedule.ts";
+import { recoveryMs } from "./recovery-due.ts";
+import type { RecoveryKind, RecoverySchedule } from "./recovery-schedule.ts";
 import type { Relay } from "./relay.ts";
+
+/** What a hedge without the owner allows beyond the round trips, for the voters' stores. */
+const HEDGE_ROUND_SLACK_MS = 100;
 
 /** How often a waiting recovery sends its Waiting notice again. */
 const WAITING_RESEND_MS = 200;
-
-/**
- * A hedge is a recovery that starts early, while the owner may still work on the instance
- * (PROPOSAL 74).
- */
-export type RecoveryKind = "recovery" | "hedge";
 
 type Round = {
   readonly isHedge: boolean;
@@ -132,8 +130,9 @@ async function recoverOnce(
   if (started === null) return;
   if (started.kind === "committed") {
     const { value, deps } = started;
-    // Step 28: if only the chain says that the instance is a Nop, that is not written yet, and
-    // execution needs a committed record. A record with a promise of an earlier epoch is not one.
+    // If only the chain says that the instance is a Nop, that is not written yet, and
+    // execution needs a committed record. A record with a promise of an earlier epoch is not one
+    // (PROPOSAL 28).
     if (record?.phase !== "committed" && replica !== null)
       await commitValue(ctx, { id, epoch: replica.epoch }, value, deps, "recovered");
     return;
@@ -166,8 +165,8 @@ async function recoverOnce(
 }
 
 /**
- * Step 76: spares an owner that may be overloaded. Null if the others are too few or too slow, so
- * the fault may be theirs.
+ * Runs a first hedge without the owner, which may be overloaded (PROPOSAL 76). Null if the others
+ * are too few or too slow, so the fault may be theirs.
  */
 async function runWithoutOwner(ctx: Context, state: State, round: Round): Promise<Ended | null> {
   const self = ctx.identity.replica?.self as ReplicaId;
@@ -178,7 +177,7 @@ async function runWithoutOwner(ctx: Context, state: State, round: Round): Promis
   const transferMs = beyondMs(valueWeight(round.value ?? "nop"), ctx.limits);
   const timeoutMs =
     2 * quorumRoundTripMs(ctx, others, round.need.slow, healthyRoundTripMs) +
-    ctx.limits.hedgeAfterMs +
+    HEDGE_ROUND_SLACK_MS +
     transferMs;
   return runRound(ctx, state, { ...round, voters: [self, ...others] }, timeoutMs);
 }
@@ -317,9 +316,9 @@ async function validate(
 }
 
 /**
- * Rule i: waits until the conflicting instances decide what this one must be, and recovers them.
+ * Waits until the conflicting instances decide what this one must be, and recovers them.
  * The Waiting notice is repeated all the time: if one were lost, two recoveries could wait for each
- * other for ever.
+ * other for ever (rule i).
  */
 async function waitForConflicts(
   ctx: Context,
@@ -342,7 +341,7 @@ async function waitForConflicts(
     if (round.isHedge) for (const id of ids) ctx.blocked.markUrgent(id);
     else for (const id of ids) if (state.schedule.turnLeftMs(id) <= 0) void state.recover(id);
     await ctx.clock.sleep(
-      round.isHedge ? ctx.limits.outcomePollMs : WAITING_RESEND_MS,
+      round.isHedge ? ctx.limits.hedgeConflictPollMs : WAITING_RESEND_MS,
       ctx.stop.signal,
     );
 
