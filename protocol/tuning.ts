@@ -467,6 +467,8 @@ const processes = {
   /** How often a process writes its heartbeat, and after how long without one it counts as dead. */
   processHeartbeatMs: PROCESS_HEARTBEAT_MS,
   processGoneMs: 3 * PROCESS_HEARTBEAT_MS,
+  /** How often a process checks whether it was paused. */
+  pauseCheckMs: 250,
   /** The background loops wake at multiples of this time. */
   loopTickMs: 50,
   /** The same once the replica has had nothing to execute for `idleAfterMs`. */

@@ -25,6 +25,7 @@ const SLOWED = [
   "hedgeBypassMs",
   "quorumLostMs",
   "leaseTimeMs",
+  "pauseCheckMs",
   "leaseAbsenceMs",
   "leaseCheckMs",
 ] as const;

@@ -11,7 +11,7 @@ function oneOfThree() {
   ctx.identity.replica = { self: 1, epoch: 1, frozen: false } as never;
   ctx.identity.chain = [{ epoch: 1, voters: [1, 2, 3], members: [] }] as never;
   const pass = (ms: number) => {
-    for (const endMs = at.ms + ms; at.ms < endMs; at.ms += defaultLimits.leaseTimeMs)
+    for (const endMs = at.ms + ms; at.ms < endMs; at.ms += defaultLimits.pauseCheckMs)
       ctx.pauses.tick();
   };
   const markReachable = (id: number) =>
@@ -44,7 +44,7 @@ test("a process pause does not make the peers look unreachable, whether a timer 
 test("a process that had lost the quorum before its pause has not regained it", () => {
   const { ctx, at, pass, hear: markReachable } = oneOfThree();
   markReachable(2);
-  pass(defaultLimits.quorumLostMs + defaultLimits.leaseTimeMs);
+  pass(defaultLimits.quorumLostMs + defaultLimits.pauseCheckMs);
   at.ms += 60_000;
   assert.equal(hasStatus(ctx, "noQuorum"), true);
 });
