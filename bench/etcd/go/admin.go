@@ -10,7 +10,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// An adminRequest waits until all members of an etcd cluster agree on a leader, and returns its index in Endpoints.
+// An adminRequest waits until all members of an etcd cluster agree on a leader, and returns its
+// index in Endpoints.
 type adminRequest struct {
 	Endpoints []string
 	// Leader is the index of the member that must lead. If it is absent, any member may.

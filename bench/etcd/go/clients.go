@@ -13,7 +13,8 @@ import (
 
 var value = strings.Repeat("v", 64)
 
-// A client has one connection to one member, and one request in flight. Both stores get their usual Go library.
+// A client has one connection to one member, and one request in flight. Both stores get their usual
+// Go library.
 type client interface {
 	write(ctx context.Context, key string) error
 	// read takes a readMode of ../load.ts. isLocal is true if a bounded read was served locally.

@@ -169,7 +169,8 @@ func (g *generator) preload(l load, t *tally) (err error) {
 			keys[i] = readKey(g.preloaded + i)
 		}
 		t.untilSuccess(unmeasured, func(ctx context.Context) error { return members[0].batch(ctx, keys) })
-		// A linearizable read waits until the member has applied the batch, which a local read could otherwise miss.
+		// A linearizable read waits until the member has applied the batch, which a local read could
+		// otherwise miss.
 		for _, member := range members {
 			t.untilSuccess(unmeasured, func(ctx context.Context) error {
 				_, err := member.read(ctx, keys[0], "")

@@ -13,11 +13,13 @@ import (
 const (
 	// writesInFlightMax bounds an open loop. It is about ten seconds of writes.
 	writesInFlightMax = 256
-	// shortAttemptsMax is how many attempts have TimeoutMs. Later ones have requestTimeout, so that a run also ends on a slow machine.
+	// shortAttemptsMax is how many attempts have TimeoutMs. Later ones have requestTimeout, so that a
+	// run also ends on a slow machine.
 	shortAttemptsMax = 8
 )
 
-// lossLoad, survivor and outage are LossLoad, Survivor and Outage of ../loss.ts, which explains their fields.
+// lossLoad, survivor and outage are LossLoad, Survivor and Outage of ../loss.ts, which explains
+// their fields.
 type lossLoad struct {
 	Store               string
 	Endpoints           []string
@@ -62,7 +64,8 @@ type openLoop struct {
 	fatal      error
 }
 
-// runLoss emits the event "begin" after the ramp, and "loss" at the moment when its caller must inject the fault.
+// runLoss emits the event "begin" after the ramp, and "loss" at the moment when its caller must
+// inject the fault.
 func (g *generator) runLoss(l lossLoad) ([]survivor, error) {
 	g.runs++
 	contended := func() string { return contendedKey }
@@ -70,7 +73,8 @@ func (g *generator) runLoss(l lossLoad) ([]survivor, error) {
 	var loops []*openLoop
 	for member := range l.Endpoints {
 		if member != l.Lost {
-			// No closed loop has this client number. Those run in another process, which numbers its runs separately.
+			// No closed loop has this client number. Those run in another process, which numbers its runs
+			// separately.
 			fresh := keySequence(g.runs, 0xffff-member)
 			loops = append(loops,
 				&openLoop{member: member, key: fresh, intervalMs: l.IntervalMs},
@@ -84,7 +88,8 @@ func (g *generator) runLoss(l lossLoad) ([]survivor, error) {
 			return nil, err
 		}
 		defer loop.client.close()
-		// This opens the connection, and waits until a member that was lost before has caught up on the contended key.
+		// This opens the connection, and waits until a member that was lost before has caught up on the
+		// contended key.
 		if _, err := writeUntilSuccess(loop.client, loop.key(), requestTimeout); err != nil {
 			return nil, err
 		}
@@ -114,7 +119,8 @@ func (g *generator) runLoss(l lossLoad) ([]survivor, error) {
 	return survivors, nil
 }
 
-// run goes on beyond AfterMs until a write that began after the loss has succeeded, so that a long pause is not cut short.
+// run goes on beyond AfterMs until a write that began after the loss has succeeded, so that a long
+// pause is not cut short.
 func (o *openLoop) run(l lossLoad, loss time.Time) {
 	var inFlight atomic.Int64
 	var mayEnd atomic.Bool

@@ -1,7 +1,9 @@
-// The parts of `npm run bench -- etcd` that need Go: the load generators, the relay and the administration of etcd.
+// The parts of `npm run bench -- etcd` that need Go: the load generators, the relay and the
+// administration of etcd.
 //
-// Each runs as a process of its own, so that its CPU time can be reported apart. It reads one JSON request a line from standard input,
-// and writes any number of {"event":…} lines and then one {"result":…} or {"error":…}. It ends when standard input closes.
+// Each runs as a process of its own, so that its CPU time can be reported apart. It reads one JSON
+// request a line from standard input, and writes any number of {"event":…} lines and then one
+// {"result":…} or {"error":…}. It ends when standard input closes.
 package main
 
 import (

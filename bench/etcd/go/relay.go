@@ -11,7 +11,8 @@ import (
 
 const (
 	chunkBytesMax = 64 * 1024
-	// chunksInFlightMax bounds what one direction of a connection buffers. Beyond it, TCP's flow control slows the sender.
+	// chunksInFlightMax bounds what one direction of a connection buffers. Beyond it, TCP's flow
+	// control slows the sender.
 	chunksInFlightMax = 4096
 	// headerBytesMax is how much of the previous chunks is searched too, since a header may be split.
 	headerBytesMax = 256
@@ -20,12 +21,13 @@ const (
 type member struct {
 	// Target is the address of its peer port.
 	Target string
-	// Header is a line that it sends in its HTTP requests to peers, in lower case. All members connect from one address, so only this
-	// tells the relay where a connection comes from.
+	// Header is a line that it sends in its HTTP requests to peers, in lower case. All members connect
+	// from one address, so only this tells the relay where a connection comes from.
 	Header string
 }
 
-// A relayRequest opens a port for each of Members, sets the delays, or begins or heals a partition. An empty one only returns the state.
+// A relayRequest opens a port for each of Members, sets the delays, or begins or heals a partition.
+// An empty one only returns the state.
 type relayRequest struct {
 	Members []member
 	// OneWayMs is indexed by sender and receiver.
@@ -54,7 +56,8 @@ type relayState struct {
 	Bytes int64 `json:"bytes"`
 }
 
-// A relay forwards the TCP connections between the members of one cluster, and delays their bytes. It neither loses nor throttles any.
+// A relay forwards the TCP connections between the members of one cluster, and delays their bytes.
+// It neither loses nor throttles any.
 type relay struct {
 	members  []member
 	ports    []int
@@ -105,11 +108,13 @@ func (r *relay) connect(inbound *net.TCPConn, receiver int) {
 		return
 	}
 	defer outbound.Close()
-	// A connection is not delayed until it names its sender. etcd's health probes never do, but a later request may reuse their connection.
+	// A connection is not delayed until it names its sender. etcd's health probes never do, but a
+	// later request may reuse their connection.
 	var sender atomic.Int64
 	sender.Store(-1)
 	var recent []byte
-	// A partition holds bytes back until it heals, which is how TCP's retransmissions make packet loss look to both ends.
+	// A partition holds bytes back until it heals, which is how TCP's retransmissions make packet loss
+	// look to both ends.
 	untilConnected := func() {
 		if p := r.partition.Load(); p != nil && p.separates(int(sender.Load()), receiver) {
 			<-p.healed
@@ -147,7 +152,8 @@ func (r *relay) delay(from, to int) time.Duration {
 	return durationOf((*oneWayMs)[from][to] / 1000)
 }
 
-// forward copies one direction in order. It reads on while earlier chunks wait, so that delays do not add up.
+// forward copies one direction in order. It reads on while earlier chunks wait, so that delays do
+// not add up.
 func (r *relay) forward(from, to *net.TCPConn, untilConnected func(), delayOf func(data []byte) time.Duration) {
 	type chunk struct {
 		data []byte

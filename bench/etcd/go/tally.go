@@ -21,7 +21,8 @@ type latencies struct {
 	P99Ms    float64 `json:"p99Ms"`
 }
 
-// A tally has the latency of each request that succeeds in the measured period, and counts the failures of the whole run.
+// A tally has the latency of each request that succeeds in the measured period, and counts the
+// failures of the whole run.
 type tally struct {
 	mutex       sync.Mutex
 	isMeasuring bool
@@ -37,7 +38,8 @@ type tally struct {
 
 func newTally(endpoints int) *tally { return &tally{byEndpoint: make([][]time.Duration, endpoints)} }
 
-// untilSuccess retries a request, and returns false if it gives up. The latency includes the failed attempts.
+// untilSuccess retries a request, and returns false if it gives up. The latency includes the failed
+// attempts.
 func (t *tally) untilSuccess(endpoint int, request func(context.Context) error) bool {
 	for began := time.Now(); ; time.Sleep(failureBackoff) {
 		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)

@@ -7,7 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A preciseTimer is a timerfd of Linux. time.Sleep may be a millisecond late, because Go waits for timers in whole milliseconds.
+// A preciseTimer is a timerfd of Linux. time.Sleep may be a millisecond late, because Go waits for
+// timers in whole milliseconds.
 type preciseTimer struct {
 	descriptor int
 	file       *os.File

@@ -1,4 +1,5 @@
-// Reads histories of one key from standard input, each a JSON array, and prints for each whether Porcupine finds it linearizable.
+// Reads histories of one key from standard input, each a JSON array, and prints for each whether
+// Porcupine finds it linearizable.
 package main
 
 import (
@@ -12,7 +13,8 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// A value is kept as JSON text, which tells an absent key ("null") from a field that was not recorded ("").
+// A value is kept as JSON text, which tells an absent key ("null") from a field that was not
+// recorded ("").
 type value string
 
 const absent value = "null"
