@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { checkBackup } from "../../server/backup/read.ts";
-import { startProxy } from "../support/console-proxy.ts";
+import { startFaultyProxy } from "../support/faulty-proxy.ts";
 import { servedCluster } from "../support/served-cluster.ts";
 import { freeUrl } from "./api-stub.ts";
 import { laggingCluster, runAt } from "./lagging-cluster.ts";
@@ -56,9 +56,12 @@ test("with a partitioned datacenter", async (t) => {
   await t.test(
     "backup runs the barrier itself at servers whose backup route has none",
     async (t) => {
-      const older = await Promise.all([startProxy(t, behind), startProxy(t, healthy)]);
-      for (const { faults } of older)
-        faults.handle = (_, url) => ({ url: url.replace("/v1/backup?read", "/v1/backup?unknown") });
+      const older = await Promise.all([
+        startFaultyProxy(t, behind, { prefix: "/epoxy" }),
+        startFaultyProxy(t, healthy, { prefix: "/epoxy" }),
+      ]);
+      for (const proxy of older)
+        proxy.rewrite = (url) => url.replace("/v1/backup?read", "/v1/backup?unknown");
       const { code, stderr } = await runAt(
         [older[0].url, older[1].url],
         "backup",
@@ -108,9 +111,9 @@ test("with a partitioned datacenter", async (t) => {
   );
 
   await t.test("export works with a server that has no linearizable lists", async (t) => {
-    const { url, faults } = await startProxy(t, healthy);
-    faults.handle = (_, path) => ({ url: path.replace("read=", "unknown=") });
-    const { code, stdout, stderr } = await runAt([url], "export", "late");
+    const proxy = await startFaultyProxy(t, healthy, { prefix: "/epoxy" });
+    proxy.rewrite = (path) => path.replace("read=", "unknown=");
+    const { code, stdout, stderr } = await runAt([proxy.url], "export", "late");
     assert.deepEqual([code, JSON.parse(stdout).key], [0, "late"]);
     assert.match(stderr, /This export is stale/);
   });

@@ -130,7 +130,7 @@ describe("a waiter", () => {
   test("and an observer leave a partitioned datacenter", async (t) => {
     const { cluster, at, connect, urlOf } = await stage(t);
     const leadership = await at(2).elect("primary", "paris", long);
-    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
+    const proxy = await startFaultyProxy(t, urlOf(1), { network: virtualNetwork });
     // Two clients, because each must find out by itself.
     const [standby, observer] = [1, 2].map(() => connect([proxy.url, urlOf(2), urlOf(3)])) as [
       Client,
@@ -158,7 +158,7 @@ describe("a waiter", () => {
   test("outlasts an outage that is longer than the client's timeout, and so does an observer", async (t) => {
     const { at, connect, urlOf } = await stage(t);
     const leadership = await at(2).elect("primary", "paris", long);
-    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
+    const proxy = await startFaultyProxy(t, urlOf(1), { network: virtualNetwork });
     const client = connect([proxy.url], { maxAttempts: 1 });
     const retries: RequestError[] = [];
     proxy.fault = () => 503;
@@ -177,7 +177,7 @@ describe("a waiter", () => {
 
   test("ends with the outage's error after waitMs, and with a refusal at once", async (t) => {
     const { connect, urlOf } = await stage(t);
-    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
+    const proxy = await startFaultyProxy(t, urlOf(1), { network: virtualNetwork });
     const client = connect([proxy.url], { maxAttempts: 1 });
     proxy.fault = () => 429;
     const beganMs = virtualClock.monotonicMs();
@@ -201,7 +201,7 @@ describe("a waiter", () => {
 
   test("does not wait for itself when the response to its write is lost", async (t) => {
     const { connect, urlOf } = await stage(t);
-    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
+    const proxy = await startFaultyProxy(t, urlOf(1), { network: virtualNetwork });
     let writes = 0;
     proxy.fault = (request) =>
       request === "POST /v1/proposals" && ++writes <= 2 ? "loseResponse" : "none";
@@ -229,7 +229,7 @@ describe("a waiter", () => {
   test("has no place in a queue: a later client may pass it, and it gets the lock afterwards", async (t) => {
     const { at, connect, urlOf } = await stage(t);
     const worker = at(1);
-    const proxy = await startFaultyProxy(t, urlOf(2), virtualNetwork);
+    const proxy = await startFaultyProxy(t, urlOf(2), { network: virtualNetwork });
     const first = await worker.elect("job", "first", long);
     const resumed = new AbortController();
     proxy.beforeResponse = (request) =>
@@ -272,7 +272,7 @@ describe("an observer", () => {
 
   test("follows a key at a server that refuses the newer parameters of a watch", async (t) => {
     const { at, connect, urlOf } = await stage(t);
-    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
+    const proxy = await startFaultyProxy(t, urlOf(1), { network: virtualNetwork });
     proxy.fault = (request) => (/[?&](key|progress)=/.test(request) ? 400 : "none");
     const leaders = observe(connect([proxy.url]), "primary");
     await until("it knows that there is none", () => leaders.length > 0);
@@ -331,7 +331,7 @@ describe("close", () => {
 describe("a lease", () => {
   test("whose end or renewal was applied without a response has an unknown outcome", async (t) => {
     const { at, connect, urlOf } = await stage(t);
-    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
+    const proxy = await startFaultyProxy(t, urlOf(1), { network: virtualNetwork });
     const client = connect([proxy.url], { maxAttempts: 2 });
     const one = await client.lease(long);
     const two = await client.lease(long);
@@ -350,7 +350,7 @@ describe("a lease", () => {
 
   test("says why it is lost when renewals fail or find it revoked", async (t) => {
     const { at, connect, urlOf } = await stage(t);
-    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
+    const proxy = await startFaultyProxy(t, urlOf(1), { network: virtualNetwork });
     proxy.fault = (request) => (request.endsWith("/renew") ? 403 : "none");
     const refused = await connect([proxy.url]).lease({ ttlMs: 9_000 });
     const revoked = await at(1).lease({ ttlMs: 20_000 });

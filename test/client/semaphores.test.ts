@@ -110,7 +110,7 @@ describe("ordered waiters", () => {
       const holders = await Promise.all(
         Array.from({ length: limit }, () => hold(client, "job", { limit })),
       );
-      const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
+      const proxy = await startFaultyProxy(t, urlOf(1), { network: virtualNetwork });
       const closing = connect([urlOf(3)]);
       const dying = connect([proxy.url]);
       const abort = new AbortController();
@@ -196,7 +196,7 @@ describe("ordered waiters", () => {
     const { client, connect, urlOf } = await stage(t);
     const options = { ...ordered, limit: 2 };
     const holders = [await hold(client, "job", options), await hold(client, "job", options)];
-    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
+    const proxy = await startFaultyProxy(t, urlOf(1), { network: virtualNetwork });
     proxy.fault = (request) => (request.includes("/v1/watch") ? 429 : "none");
     const first = hold(connect([proxy.url]), "job", { ...options, owner: "a" });
     await queued(client, "job", ["a"]);
@@ -216,7 +216,7 @@ describe("ordered waiters", () => {
 
   test("take one place and one slot when the response to each write is lost once", async (t) => {
     const { client, urlOf } = await stage(t);
-    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
+    const proxy = await startFaultyProxy(t, urlOf(1), { network: virtualNetwork });
     let requests = 0;
     proxy.fault = (request) =>
       request.startsWith("POST") && requests++ % 2 === 0 ? "loseResponse" : "none";
@@ -239,7 +239,7 @@ describe("ordered waiters", () => {
 
   test("cost a bounded number of requests each, do not list the queue, and reuse its keys", async (t) => {
     const { client, connect, urlOf } = await stage(t);
-    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
+    const proxy = await startFaultyProxy(t, urlOf(1), { network: virtualNetwork });
     const holder = await hold(client, "job");
     const own = connect([proxy.url]);
     const count = 40;

@@ -7,21 +7,31 @@ import {
   type IncomingMessage,
   type RequestOptions,
   type Server,
+  type ServerResponse,
 } from "node:http";
 import type { AddressInfo } from "node:net";
 
 /**
- * `loseResponse`: the server handles the request, and then the connection breaks. A number: the
- * proxy itself responds with this status.
+ * `hold`: the request is never forwarded. `loseResponse`: the server handles the request, and then
+ * the connection breaks. A number: the proxy itself responds with this status.
  */
-export type Fault = "none" | "loseResponse" | number;
+export type Fault = "none" | "hold" | "loseResponse" | number;
 export type FaultyProxy = {
+  /** It ends with the prefix. */
   readonly url: string;
-  /** Every request so far, as `METHOD /path?query`. */
+  /** Every request so far, as `METHOD /path?query` without the prefix. */
   readonly seen: string[];
+  /** The requested paths outside the prefix, which got a 404. */
+  readonly strayPaths: string[];
+  readonly idempotencyKeys: Set<unknown>;
   fault: (request: string) => Fault;
+  /** Gives the path and query that the server receives. */
+  rewrite: (path: string) => string;
   /** Runs after the server has responded, and delays the response until it resolves. */
   beforeResponse: (request: string) => unknown;
+  /** The number of open event streams. */
+  streams(): number;
+  cutStreams(): void;
 };
 
 type Ending = { after(run: () => unknown): void };
@@ -44,36 +54,64 @@ const loopback: Network = {
   request: (url, options, respond) => httpRequest(url, { ...options, agent: false }, respond),
 };
 
+type Options = {
+  readonly network?: Network;
+  /** The path below which the proxy serves the API, such as `/epoxy`. */
+  readonly prefix?: string;
+};
+
 export async function startFaultyProxy(
   t: Ending,
   to: string,
-  network: Network = loopback,
+  { network = loopback, prefix = "" }: Options = {},
 ): Promise<FaultyProxy> {
+  const streams = new Set<ServerResponse>();
   const server = createServer((request, response) => {
-    const name = `${request.method} ${request.url}`;
+    const { method, headers, url = "" } = request;
+    if (!url.startsWith(`${prefix}/`)) {
+      proxy.strayPaths.push(url);
+      return void response.writeHead(404).end();
+    }
+    const path = url.slice(prefix.length);
+    const name = `${method} ${path}`;
     proxy.seen.push(name);
+    if ("idempotency-key" in headers) proxy.idempotencyKeys.add(headers["idempotency-key"]);
     const fault = proxy.fault(name);
+    if (fault === "hold") return;
     if (typeof fault === "number")
       return void request.resume().on("end", () => response.writeHead(fault).end());
+    if (path.startsWith("/v1/watch")) streams.add(response);
     const upstream = network.request(
-      `${to}${request.url}`,
-      { method: request.method, headers: request.headers },
+      `${to}${proxy.rewrite(path)}`,
+      { method, headers },
       async (reply) => {
         reply.on("error", () => response.destroy());
         await proxy.beforeResponse(name);
         if (fault === "loseResponse") return void response.destroy();
-        reply.pipe(response.writeHead(reply.statusCode ?? 502, reply.headers));
+        response.writeHead(reply.statusCode ?? 502, reply.headers);
+        // A client must see that its stream is open before the first event.
+        if (streams.has(response)) response.flushHeaders();
+        reply.pipe(response);
       },
     );
     request.pipe(upstream.on("error", () => response.destroy()));
-    response.on("close", () => upstream.destroy());
+    response.on("close", () => {
+      streams.delete(response);
+      upstream.destroy();
+    });
   });
-  const url = await network.listen(t, server);
   const proxy: FaultyProxy = {
-    url,
+    url: `${await network.listen(t, server)}${prefix}`,
     seen: [],
+    strayPaths: [],
+    idempotencyKeys: new Set(),
     fault: () => "none",
+    rewrite: (path) => path,
     beforeResponse: () => undefined,
+    streams: () => streams.size,
+    cutStreams() {
+      for (const stream of streams) stream.destroy();
+    },
   };
   return proxy;
 }

@@ -5,7 +5,7 @@ import { Secret } from "../../../../server/access/secret.ts";
 import { noBrowser } from "../../../support/browser.ts";
 import { clientAt, numbered, putAll } from "../../../support/console-client.ts";
 import { openConsole } from "../../../support/console-page.ts";
-import { startProxy } from "../../../support/console-proxy.ts";
+import { startFaultyProxy } from "../../../support/faulty-proxy.ts";
 import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
 import { eventually, hangTimeoutMs } from "../../../support/wait.ts";
 import { cluster } from "../cluster.ts";
@@ -15,8 +15,8 @@ describe("the console's changes", { skip: noBrowser }, () => {
     const client = clientAt(t, cluster.api(1).url);
     const large = `<b>bold</b>\0${"x".repeat(1_000_000)}`;
     await client.put("feed/large", large);
-    const { url, faults, cutStreams } = await startProxy(t, cluster.api(1).url);
-    const shown = await openConsole(t, url, "#/changes");
+    const proxy = await startFaultyProxy(t, cluster.api(1).url, { prefix: "/epoxy" });
+    const shown = await openConsole(t, proxy.url, "#/changes");
     await shown.fill("Prefix", "feed/");
     await shown.press("Follow");
     await shown.until("the prefix in the URL", 'location.hash === "#/changes?prefix=feed/"');
@@ -49,8 +49,8 @@ describe("the console's changes", { skip: noBrowser }, () => {
     await shown.sees("blue");
 
     // As after a failover behind a load balancer, the server does not know the stream's position.
-    faults.handle = (_, path) => ({ url: path.replace(/after=[^&]+/, "after=0:0-0") });
-    cutStreams();
+    proxy.rewrite = (path) => path.replace(/after=[^&]+/, "after=0:0-0");
+    proxy.cutStreams();
     await shown.sees("Changes may be missing here");
     await shown.checkLooks("changes");
     await putAll(client, numbered("feed/many/", 300));
@@ -61,13 +61,13 @@ describe("the console's changes", { skip: noBrowser }, () => {
 
   test("moving between keys, changes and a key leaves exactly one event stream open", async (t) => {
     await clientAt(t, cluster.api(1).url).put("streams/one", "v");
-    const { url, seen } = await startProxy(t, cluster.api(1).url);
-    const shown = await openConsole(t, url, "#/keys?prefix=streams/");
+    const proxy = await startFaultyProxy(t, cluster.api(1).url, { prefix: "/epoxy" });
+    const shown = await openConsole(t, proxy.url, "#/keys?prefix=streams/");
     const onlyStream = (pattern: RegExp) =>
       eventually(`only the stream ${pattern}`, hangTimeoutMs, () => {
         return (
-          seen.streams === 1 &&
-          pattern.test(seen.requests.findLast((request) => request.includes("/v1/watch")) ?? "")
+          proxy.streams() === 1 &&
+          pattern.test(proxy.seen.findLast((request) => request.includes("/v1/watch")) ?? "")
         );
       });
     for (let round = 0; round < 2; round++) {
@@ -83,12 +83,12 @@ describe("the console's changes", { skip: noBrowser }, () => {
 
   test("hidden tabs and pages that were left hold no stream, so they cannot use up the browser's six connections", async (t) => {
     const client = clientAt(t, cluster.api(1).url);
-    const { url, seen } = await startProxy(t, cluster.api(1).url);
+    const proxy = await startFaultyProxy(t, cluster.api(1).url, { prefix: "/epoxy" });
     const streamsAre = (count: number) =>
-      eventually(`${count} streams`, hangTimeoutMs, () => seen.streams === count);
-    const key = await openConsole(t, url, "#/key?key=hidden/key");
+      eventually(`${count} streams`, hangTimeoutMs, () => proxy.streams() === count);
+    const key = await openConsole(t, proxy.url, "#/key?key=hidden/key");
     await key.sees("Live");
-    const feed = await openConsole(t, url, "#/changes?prefix=hidden/");
+    const feed = await openConsole(t, proxy.url, "#/changes?prefix=hidden/");
     await feed.sees("Live", "main .card");
     await streamsAre(1);
     await client.put("hidden/key", "while the key was hidden");

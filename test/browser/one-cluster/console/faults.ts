@@ -8,27 +8,26 @@ import { fileURLToPath } from "node:url";
 import type { Key } from "../../../../protocol/types.ts";
 import { noBrowser } from "../../../support/browser.ts";
 import { openConsole } from "../../../support/console-page.ts";
-import { startProxy } from "../../../support/console-proxy.ts";
+import { startFaultyProxy } from "../../../support/faulty-proxy.ts";
 import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
 import { set, textOf } from "../../../support/virtual-cluster.ts";
 import { hangTimeoutMs } from "../../../support/wait.ts";
 
 async function openBehindProxy(t, hash: string) {
   const { cluster, places } = await servedCluster(t);
-  const { url, faults } = await startProxy(t, places[0].apiUrl);
-  return { cluster, faults, shown: await openConsole(t, url, hash, { token: adminToken }) };
+  const proxy = await startFaultyProxy(t, places[0].apiUrl, { prefix: "/epoxy" });
+  return { cluster, proxy, shown: await openConsole(t, proxy.url, hash, { token: adminToken }) };
 }
 
 describe("an open console whose server changes", { skip: noBrowser }, () => {
   test("a response of another shape, and a chunk that an upgrade has removed, break only their own part", async (t) => {
-    const { shown, faults } = await openBehindProxy(t, "#/keys");
+    const { shown, proxy } = await openBehindProxy(t, "#/keys");
     const replaced = {
       "/console/leases": "/console/session",
       "/console/read-import": "/console/removed.js",
     };
-    faults.handle = (_, url) => ({
-      url: Object.entries(replaced).find(([start]) => url.startsWith(start))?.[1] ?? url,
-    });
+    proxy.rewrite = (url) =>
+      Object.entries(replaced).find(([start]) => url.startsWith(start))?.[1] ?? url;
     await shown.press("Leases and locks", "link");
     await shown.sees("The console cannot show this view");
     await shown.press("Keys", "link");
@@ -49,12 +48,12 @@ describe("an open console whose server changes", { skip: noBrowser }, () => {
   });
 
   test("a key is read again until that succeeds", async (t) => {
-    const { cluster, shown, faults } = await openBehindProxy(t, "#/leases");
+    const { cluster, shown, proxy } = await openBehindProxy(t, "#/leases");
     await cluster.propose(1, set("key", "the value"));
-    faults.handle = (_, url) => (url.startsWith("/v1/kv/") ? "loseResponse" : "forward");
+    proxy.fault = (request) => (request.includes(" /v1/kv/") ? "loseResponse" : "none");
     await shown.page.evaluate(`location.hash = "#/key?key=key"`);
     await shown.page.waitForSelector(".page-header ~ [role=alert]");
-    faults.handle = () => "forward";
+    proxy.fault = () => "none";
     await shown.sees("the value");
   });
 

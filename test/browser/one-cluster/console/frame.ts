@@ -4,7 +4,7 @@ import { describe, test } from "node:test";
 import { Secret } from "../../../../server/access/secret.ts";
 import { noBrowser } from "../../../support/browser.ts";
 import { openConsole } from "../../../support/console-page.ts";
-import { startProxy } from "../../../support/console-proxy.ts";
+import { startFaultyProxy } from "../../../support/faulty-proxy.ts";
 import { servedCluster } from "../../../support/served-cluster.ts";
 import { cluster } from "../cluster.ts";
 
@@ -12,15 +12,15 @@ const SCREENS = ["Keys", "Changes", "Leases and locks", "Datacenters", "Diagnost
 
 describe("the console's frame", { skip: noBrowser }, () => {
   test("below a path prefix every screen has a URL that survives a reload", async (t) => {
-    const { url, seen } = await startProxy(t, cluster.api(1).url);
-    const shown = await openConsole(t, url);
+    const proxy = await startFaultyProxy(t, cluster.api(1).url, { prefix: "/epoxy" });
+    const shown = await openConsole(t, proxy.url);
     for (const screen of SCREENS) {
       await shown.press(screen, "link");
       await shown.sees(screen, "main h1");
       await shown.page.reload();
       await shown.sees(screen, "main h1");
     }
-    assert.deepEqual(seen.strayPaths, []);
+    assert.deepEqual(proxy.strayPaths, []);
     shown.assertNoComplaints();
   });
 

@@ -9,7 +9,7 @@ import { Secret } from "../../../../server/access/secret.ts";
 import { noBrowser } from "../../../support/browser.ts";
 import { clientAt } from "../../../support/console-client.ts";
 import { type ConsolePage, openConsole } from "../../../support/console-page.ts";
-import { startProxy } from "../../../support/console-proxy.ts";
+import { startFaultyProxy } from "../../../support/faulty-proxy.ts";
 import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
 import { cluster } from "../cluster.ts";
 
@@ -97,9 +97,9 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
     const client = clientOf(t);
     const key = "key-screen/lost";
     await client.put(key, "a");
-    const { url, seen, faults } = await startProxy(t, cluster.api(1).url);
-    faults.handle = (_, path) => (path === "/v1/proposals" ? "loseResponse" : "forward");
-    const shown = await openConsole(t, url, hashOf(key));
+    const proxy = await startFaultyProxy(t, cluster.api(1).url, { prefix: "/epoxy" });
+    proxy.fault = (request) => (request === "POST /v1/proposals" ? "loseResponse" : "none");
+    const shown = await openConsole(t, proxy.url, hashOf(key));
     await shown.press("Edit");
     await append(shown, "b");
     await shown.press("Review and save");
@@ -112,7 +112,7 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
     await shown.press("Save");
     await shown.sees("The outcome is unknown");
     // A retry that is refused must not discard the idempotency key of the attempts before it.
-    faults.handle = () => "forward";
+    proxy.fault = () => "none";
     await shown.page.setExtraHTTPHeaders({ "epoxy-timeout-ms": "not a number" });
     await shown.press("Retry");
     await shown.page.waitForSelector("dialog [role=alert]");
@@ -120,7 +120,7 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
     await shown.confirm("Save");
     await shown.seesNo("Review and save");
     assert.deepEqual(
-      [await client.get(key), seen.idempotencyKeys.size],
+      [await client.get(key), proxy.idempotencyKeys.size],
       [{ key, value: "ab", version: 2 }, 1],
     );
   });

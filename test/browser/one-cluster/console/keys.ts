@@ -9,7 +9,7 @@ import { Secret } from "../../../../server/access/secret.ts";
 import { noBrowser } from "../../../support/browser.ts";
 import { clientAt, numbered, putAll } from "../../../support/console-client.ts";
 import { type ConsolePage, openConsole } from "../../../support/console-page.ts";
-import { startProxy } from "../../../support/console-proxy.ts";
+import { startFaultyProxy } from "../../../support/faulty-proxy.ts";
 import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
 import { eventually, hangTimeoutMs } from "../../../support/wait.ts";
 import { cluster } from "../cluster.ts";
@@ -42,8 +42,8 @@ describe("the console's keys", { skip: noBrowser }, () => {
       "browse/config/Theme",
     ]);
     await client.put("browse/large", "x".repeat(1024 * 1024));
-    const { url, seen } = await startProxy(t, cluster.api(1).url);
-    const shown = await openConsole(t, url, "#/keys?prefix=browse/");
+    const proxy = await startFaultyProxy(t, cluster.api(1).url, { prefix: "/epoxy" });
+    const shown = await openConsole(t, proxy.url, "#/keys?prefix=browse/");
     await shown.sees("3 folders and 2 keys");
     assert.deepEqual(await namesIn(shown), ["<b>bold\\n", "config/", "large", "users/", "\\xff/"]);
     await shown.sees("1 MiB");
@@ -73,7 +73,7 @@ describe("the console's keys", { skip: noBrowser }, () => {
     await shown.sees("users/129");
     await shown.checkLooks("keys-search");
     assert.deepEqual(
-      seen.requests.filter((request) => request.includes("/v1/kv")),
+      proxy.seen.filter((request) => request.includes("/v1/kv")),
       [],
       "no value is loaded, and nothing is counted",
     );
@@ -83,19 +83,19 @@ describe("the console's keys", { skip: noBrowser }, () => {
   test("a key is created only if absent, and a retry after an unknown outcome writes once", async (t) => {
     const client = clientAt(t, cluster.api(1).url);
     await client.put("create/taken", "old");
-    const { url, faults } = await startProxy(t, cluster.api(1).url);
-    const shown = await openConsole(t, url, "#/keys?prefix=create/");
+    const proxy = await startFaultyProxy(t, cluster.api(1).url, { prefix: "/epoxy" });
+    const shown = await openConsole(t, proxy.url, "#/keys?prefix=create/");
     await shown.press("Create key");
     await shown.fill("Key", "create/taken");
     await shown.fill("Value", "new");
     await shown.confirm("Create", "exists already");
     await shown.checkLooks("keys-create");
     assert.equal((await client.get("create/taken")).value, "old");
-    faults.handle = (method) => (method === "GET" ? "forward" : "loseResponse");
+    proxy.fault = (request) => (request.startsWith("GET ") ? "none" : "loseResponse");
     await shown.fill("Key", "create/fresh");
     await shown.press("Create");
     await shown.sees("The outcome is unknown");
-    faults.handle = () => "forward";
+    proxy.fault = () => "none";
     await shown.confirm("Create", "Created create/fresh");
     await shown.sees("fresh", ".key-table");
     assert.equal((await client.get("create/fresh")).value, "new");
@@ -231,21 +231,21 @@ describe("the console's keys", { skip: noBrowser }, () => {
 
   test("under many writes the stream is closed, and the page is loaded at most once a second", async (t) => {
     const client = clientAt(t, cluster.api(1).url);
-    const { url, seen } = await startProxy(t, cluster.api(1).url);
+    const proxy = await startFaultyProxy(t, cluster.api(1).url, { prefix: "/epoxy" });
     const startMs = performance.now();
-    const shown = await openConsole(t, url, "#/keys?prefix=busy/");
+    const shown = await openConsole(t, proxy.url, "#/keys?prefix=busy/");
     await shown.sees("There are no keys here");
     await eventually("polling without a stream", hangTimeoutMs, async () => {
       await putAll(client, numbered("busy/all/", 500));
       return (
         (await shown.page.evaluate(
           'document.querySelector("main").innerText.includes("Polling")',
-        )) && seen.streams === 0
+        )) && proxy.streams() === 0
       );
     });
     await client.put("busy/later", "v");
     await shown.sees("later", ".key-table");
-    const loads = seen.requests.filter((request) => request.startsWith("GET /console/keys")).length;
+    const loads = proxy.seen.filter((request) => request.startsWith("GET /console/keys")).length;
     assert.ok(loads <= 1 + (performance.now() - startMs) / 1_000, `${loads} requests`);
   });
 
@@ -254,9 +254,9 @@ describe("the console's keys", { skip: noBrowser }, () => {
     const client = clientAt(t, places[0].apiUrl, adminToken);
     await putAll(client, [...numbered("deleted/", 40), ...numbered("match/", 70)]);
     await client.deletePrefix("deleted/");
-    const { url, faults } = await startProxy(t, places[0].apiUrl);
-    faults.handle = (_, path) => (/^\/console\/keys.*cursor=\w/.test(path) ? "hold" : "forward");
-    const shown = await openConsole(t, url, "#/keys?search=match", { token: adminToken });
+    const proxy = await startFaultyProxy(t, places[0].apiUrl, { prefix: "/epoxy" });
+    proxy.fault = (request) => (/^GET \/console\/keys.*cursor=\w/.test(request) ? "hold" : "none");
+    const shown = await openConsole(t, proxy.url, "#/keys?search=match", { token: adminToken });
     await eventually(
       "the search is stopped before the held request times out",
       hangTimeoutMs,
@@ -269,7 +269,7 @@ describe("the console's keys", { skip: noBrowser }, () => {
       },
     );
     await shown.sees("Stopped. Found 8 keys");
-    faults.handle = () => "forward";
+    proxy.fault = () => "none";
     await shown.press("Continue");
     await shown.sees("Found 70 keys");
     assert.deepEqual(await namesIn(shown), numbered("match/", 70));
