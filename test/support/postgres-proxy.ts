@@ -2,8 +2,8 @@
  * A TCP proxy in front of a real PostgreSQL, without TLS. It frames the protocol's messages, so
  * that a fault hits one chosen request.
  */
-import { once } from "node:events";
-import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import type { Socket } from "node:net";
+import { startTcpRelay } from "./tcp-relay.ts";
 
 export type PostgresProxy = {
   readonly port: number;
@@ -74,20 +74,14 @@ export async function startPostgresProxy(firstTarget: number): Promise<PostgresP
   let isPartitioned = false;
   let isSilent = false;
   let isTranslating = false;
-  const listener = createServer({ noDelay: true }, (client) => {
-    if (isPartitioned) return void client.destroy();
-    const connection = relay(
-      client,
-      connect({ host: "127.0.0.1", port: target, noDelay: true }),
-      traps,
-      () => isTranslating,
-    );
-    connections.add(connection);
-    if (isSilent) client.pause();
-    connection.server.once("close", () => connections.delete(connection));
+  const { port, stop } = await startTcpRelay(() => (isPartitioned ? null : target), {
+    link(client, server) {
+      const connection = relay(client, server, traps, () => isTranslating);
+      connections.add(connection);
+      if (isSilent) client.pause();
+      server.once("close", () => connections.delete(connection));
+    },
   });
-  await once(listener.listen(0, "127.0.0.1"), "listening");
-  const { port } = listener.address() as AddressInfo;
   const cut = () => {
     for (const { client } of connections) client.destroy();
   };
@@ -127,11 +121,7 @@ export async function startPostgresProxy(firstTarget: number): Promise<PostgresP
     translateErrors() {
       isTranslating = true;
     },
-    async stop() {
-      for (const { client, server } of connections)
-        for (const socket of [client, server]) socket.destroy();
-      await new Promise((resolve) => listener.close(resolve));
-    },
+    stop,
   };
 }
 
@@ -174,7 +164,7 @@ function relay(
     onRequestEnd() {},
     onIdle() {},
   };
-  for (const socket of [client, server]) socket.on("error", () => undefined);
+  for (const socket of [client, server]) socket.setNoDelay();
   client.once("close", () => connection.held === null && server.destroy());
   server.once("close", () => client.destroySoon());
   let hasStarted = false;

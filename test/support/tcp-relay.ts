@@ -9,6 +9,11 @@ export type RelayOptions = {
   readonly onRequest?: (chunk: Buffer, client: Socket) => unknown;
   /** Sees each chunk from the target. Returning false drops the chunk. */
   readonly onResponse?: (chunk: Buffer) => unknown;
+  /**
+   * Replaces the forwarding of chunks, for a proxy that parses the protocol. It must also close
+   * each socket after the other. `onRequest`, `onResponse` and `stall` then have no effect.
+   */
+  readonly link?: (client: Socket, upstream: Socket) => void;
 };
 
 /**
@@ -17,25 +22,25 @@ export type RelayOptions = {
  */
 export async function startTcpRelay(
   target: number | (() => number | null),
-  { path, onRequest, onResponse }: RelayOptions = {},
+  { path, onRequest, onResponse, link }: RelayOptions = {},
 ) {
   const sockets = new Set<Socket>();
   let stalled = new Set<Socket>();
   const forward = (from: Socket, to: Socket, onChunk: RelayOptions["onRequest"]) => {
-    sockets.add(from);
-    from.on("error", () => {});
     from.on("data", (chunk: Buffer) => {
       if (!stalled.has(from) && onChunk?.(chunk, from) !== false) to.write(chunk);
     });
-    from.on("close", () => {
-      sockets.delete(from);
-      to.destroySoon();
-    });
+    from.on("close", () => to.destroySoon());
   };
   const server = createServer((client) => {
     const port = typeof target === "number" ? target : target();
     if (port === null) return void client.destroy();
     const upstream = connect(port, "127.0.0.1");
+    for (const socket of [client, upstream]) {
+      sockets.add(socket);
+      socket.on("error", () => {}).on("close", () => sockets.delete(socket));
+    }
+    if (link !== undefined) return link(client, upstream);
     forward(client, upstream, onRequest);
     forward(upstream, client, onResponse);
   });
@@ -46,8 +51,11 @@ export async function startTcpRelay(
   const cut = () => {
     for (const socket of sockets) socket.destroy();
   };
+  const { port } = server.address() as AddressInfo;
   return {
-    address: path ?? `127.0.0.1:${(server.address() as AddressInfo).port}`,
+    /** A relay on a Unix socket has none. */
+    port,
+    address: path ?? `127.0.0.1:${port}`,
     /** Closes the open connections. */
     cut,
     /** The open connections stay open, but drop all further data. New connections work. */
