@@ -6,9 +6,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { instanceName } from "../../protocol/ids.ts";
-import { set } from "../support/memory-cluster.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { until } from "../support/steady-cluster.ts";
+import { set } from "../support/virtual-cluster.ts";
 import { freeUrl, runCli, startStub } from "./api-stub.ts";
 
 type Overview = {

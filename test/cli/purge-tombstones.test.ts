@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Key } from "../../protocol/types.ts";
-import { set } from "../support/memory-cluster.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { until } from "../support/steady-cluster.ts";
+import { set } from "../support/virtual-cluster.ts";
 import { runCli, startStub } from "./api-stub.ts";
 
 test("a cluster purges tombstones only after the operator has confirmed the effects on programs", async (t) => {

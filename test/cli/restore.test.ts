@@ -9,8 +9,8 @@ import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import { backupLines, FORMAT } from "../../server/backup/write.ts";
 import { silentLog } from "../server/fake-replica.ts";
-import { bytes } from "../support/memory-cluster.ts";
 import { startRedis } from "../support/redis.ts";
+import { bytes } from "../support/virtual-cluster.ts";
 import { runCli } from "./api-stub.ts";
 
 test("--bump-versions raises keys, tombstones and the floor, --tokens-above the token base, and a bad number writes nothing", async (t) => {

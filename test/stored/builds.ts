@@ -13,7 +13,7 @@ import { brotliDecompressSync } from "node:zlib";
 import type { Footprint, ReplicaId } from "../../protocol/types.ts";
 import { restore } from "../../server/backup/restore.ts";
 import { differences } from "../proposals/damage-suite.ts";
-import type { MemoryCluster } from "../support/memory-cluster.ts";
+import type { MemoryCluster } from "../support/virtual-cluster.ts";
 import { until } from "../support/wait.ts";
 import {
   type Database,

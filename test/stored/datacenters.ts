@@ -8,7 +8,8 @@ import { type Client, createClient, type ListAnswer } from "../../epoxy-client/s
 import type { DatabaseStore } from "../../proposals/store/database.ts";
 import { buildApp } from "../../server/app.ts";
 import { fakeDeps } from "../server/fake-replica.ts";
-import { createMemoryCluster, type MemoryCluster } from "../support/memory-cluster.ts";
+import { createMemoryCluster } from "../support/steady-cluster.ts";
+import type { MemoryCluster } from "../support/virtual-cluster.ts";
 
 /** A running database of one datacenter. */
 export type Database = {

@@ -12,6 +12,7 @@ import { type DepsChange, fakeDeps, listenForPeers } from "../server/fake-replic
 import { withSchemaCache } from "../server/schema-cache.ts";
 import { formed } from "./steady-cluster.ts";
 import { useSteadyTimeouts } from "./steady-server.ts";
+import type { MemoryCluster } from "./virtual-cluster.ts";
 
 export const adminToken = "the-administrators-token";
 export const peerSecret = new Secret("the secret of this cluster's datacenters");
@@ -31,7 +32,6 @@ export async function servedCluster(
 ) {
   useSteadyTimeouts(t);
   const cluster = await formed(t, options);
-  const { limits, formats } = cluster;
   const places: Place[] = [];
   /** As the servers have them. A test may replace a method that needs Temporal. */
   const replicas: Replica[] = [];
@@ -53,24 +53,36 @@ export async function servedCluster(
         placedIn(await real.changeMembers(change, timeoutMs)),
     };
     replicas.push(replica);
-    const { store } = cluster.process(datacenter);
-    const deps = fakeDeps({
-      limits,
-      formats,
-      tokens,
-      peerSecrets: [peerSecret],
-      store,
-      ...change,
-      replica,
-    });
-    const app = withSchemaCache(buildApp(deps, apiTls));
-    t.after(() => {
-      // A browser tab may still be open, and `close` would wait for its connections.
-      app.server.on("connection", (socket) => socket.destroy()).closeAllConnections();
-      return app.close();
-    });
-    const apiUrl = await app.listen({ host: "127.0.0.1", port: 0 });
-    places.push({ apiUrl, peerUrl: await listenForPeers(t, deps) });
+    places.push(await serveDatacenter(t, cluster, datacenter, { ...change, replica }, apiTls));
   }
   return { cluster, replicas, places: places as [Place, Place, Place] };
+}
+
+/** Opens the API port and the peer port of a datacenter until the test ends. */
+export async function serveDatacenter(
+  t: TestContext,
+  cluster: MemoryCluster,
+  datacenter: number,
+  change: DepsChange,
+  apiTls?: Parameters<typeof buildApp>[1],
+): Promise<Place> {
+  const { limits, formats } = cluster;
+  const { replica, store } = cluster.process(datacenter);
+  const deps = fakeDeps({
+    limits,
+    formats,
+    tokens,
+    peerSecrets: [peerSecret],
+    replica,
+    store,
+    ...change,
+  });
+  const app = withSchemaCache(buildApp(deps, apiTls));
+  t.after(() => {
+    // A browser tab may still be open, and `close` would wait for its connections.
+    app.server.on("connection", (socket) => socket.destroy()).closeAllConnections();
+    return app.close();
+  });
+  const apiUrl = await app.listen({ host: "127.0.0.1", port: 0 });
+  return { apiUrl, peerUrl: await listenForPeers(t, deps) };
 }

@@ -1,4 +1,7 @@
-/** The in-memory cluster on the steady clock, for tests in which it serves real sockets. */
+/**
+ * The in-memory cluster on the steady clock, for tests in which it serves real I/O: sockets, a
+ * database, Temporal or child processes.
+ */
 import { systemRandom } from "../../server/clock.ts";
 import { steadyClock } from "./steady-clock.ts";
 import * as virtual from "./virtual-cluster.ts";

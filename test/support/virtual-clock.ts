@@ -4,7 +4,7 @@
  * machine.
  *
  * It does not wait for sockets, files or child processes: every timeout would expire before they
- * respond. Tests with real I/O use `systemClock`.
+ * respond. Tests with real I/O use `steadyClock`.
  */
 import type { Clock } from "../../proposals/ports.ts";
 import { sleepBy } from "../../proposals/timers.ts";

@@ -152,7 +152,7 @@ export async function createMemoryCluster({
   newestFormat = defaultFormats.newest,
 }: {
   readonly datacenters: number;
-  /** `systemClock` if the cluster serves real I/O, which the virtual clock does not wait for. */
+  /** `steadyClock` if the cluster serves real I/O, which the virtual clock does not wait for. */
   readonly clock?: Clock;
   readonly random?: Random;
   readonly wallMs?: (datacenter: number) => number;

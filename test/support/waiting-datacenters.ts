@@ -7,13 +7,10 @@ import type { TestContext } from "node:test";
 import { buildConnector } from "undici";
 import { createMemoryDisk } from "../../proposals/store/memory.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
-import { Secret } from "../../server/access/secret.ts";
-import { buildApp } from "../../server/app.ts";
 import type { ConnectPeer } from "../../server/peers/connect.ts";
 import { runCli } from "../cli/api-stub.ts";
-import { type DepsChange, fakeDeps, listenForPeers } from "../server/fake-replica.ts";
-import { withSchemaCache } from "../server/schema-cache.ts";
-import { adminToken, peerSecret } from "./served-cluster.ts";
+import type { DepsChange } from "../server/fake-replica.ts";
+import { adminToken, serveDatacenter } from "./served-cluster.ts";
 import { createMemoryCluster, until } from "./steady-cluster.ts";
 import { useSteadyTimeouts } from "./steady-server.ts";
 
@@ -53,23 +50,15 @@ export async function waitingDatacenters(t: TestContext, count = 3, limits = {})
   /** Starts a server, or a new one with other settings. */
   async function serve(number: number, change: DepsChange = {}): Promise<void> {
     await closePeerPort(number);
-    const { replica, store } = cluster.process(number);
-    const deps = fakeDeps({
-      limits: cluster.limits,
-      formats: cluster.formats,
-      replica,
-      store,
+    const replica = cluster.replica(number);
+    const { apiUrl, peerUrl } = await serveDatacenter(t, cluster, number, {
       connectPeer,
-      tokens: [{ scope: "admin", token: new Secret(adminToken) }],
-      peerSecrets: [peerSecret],
       datacenter: { name: `dc-${number}`, cluster: "test", apiUrl: `http://api-${number}.test` },
       formCluster: (self, others) => replica.bootstrap({ clusterName: "test", ...self, others }),
       ...change,
     });
-    const app = withSchemaCache(buildApp(deps));
-    t.after(() => app.close());
-    apiUrls.set(number, await app.listen({ host: "127.0.0.1", port: 0 }));
-    peerPorts.set(`site-${number}.test`, new URL(await listenForPeers(t, deps)).port);
+    apiUrls.set(number, apiUrl);
+    peerPorts.set(`site-${number}.test`, new URL(peerUrl).port);
   }
   async function startWorker(number: number): Promise<void> {
     const { store } = await cluster.start(number, {

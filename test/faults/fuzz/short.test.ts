@@ -14,9 +14,10 @@ import { Secret } from "../../../server/access/secret.ts";
 import { systemClock, systemRandom } from "../../../server/clock.ts";
 import { buildPeerApp } from "../../../server/peers/port.ts";
 import { noMeter, silentLog } from "../../server/fake-replica.ts";
-import { createMemoryCluster, type MemoryCluster } from "../../support/memory-cluster.ts";
 import { randomOf } from "../../support/mutations.ts";
 import { seed } from "../../support/seed.ts";
+import { createMemoryCluster } from "../../support/steady-cluster.ts";
+import type { MemoryCluster } from "../../support/virtual-cluster.ts";
 import { forged, forgeries, type Message, path, signed, wholeMessages } from "./messages.ts";
 
 const secret = new Secret("the secret of the cluster that is fuzzed");

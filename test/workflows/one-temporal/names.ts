@@ -7,7 +7,8 @@ import { createActivities } from "../../../activities/index.ts";
 import type { ReplicaId } from "../../../protocol/types.ts";
 import { workflowBundle } from "../../../server/temporal/workflow-bundle.ts";
 import * as messages from "../../../workflows/messages.ts";
-import { createMemoryCluster, set } from "../../support/memory-cluster.ts";
+import { createMemoryCluster } from "../../support/steady-cluster.ts";
+import { set } from "../../support/virtual-cluster.ts";
 import { until } from "../../support/wait.ts";
 import { log, temporal } from "../support/coordinator.ts";
 
