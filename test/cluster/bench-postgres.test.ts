@@ -9,9 +9,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
-import { packageRoot } from "../../cli/package-root.ts";
+import { launcher, packageRoot } from "../../cli/package-root.ts";
 import { inspectPostgres } from "../../proposals/store/postgres/inspect.ts";
-import { freeBase, launcher } from "../support/cluster.ts";
+import { freeBase } from "../support/cluster.ts";
 import { startPostgres } from "../support/postgres.ts";
 import { hangTimeoutMs } from "../support/wait.ts";
 

@@ -7,7 +7,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { portIsTaken } from "../../cli/dev/processes.ts";
-import { freeBase, isRunning, launcher } from "../support/cluster.ts";
+import { launcher } from "../../cli/package-root.ts";
+import { freeBase, isRunning } from "../support/cluster.ts";
 import { eventually, hangTimeoutMs, scaled } from "../support/wait.ts";
 
 const cases: { signal: NodeJS.Signals; isUp: boolean; left: number }[] = [

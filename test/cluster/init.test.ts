@@ -9,9 +9,9 @@ import { test } from "node:test";
 import { runCli } from "../cli/api-stub.ts";
 import { bodyOf, untilServing } from "../support/api.ts";
 import { freeBase } from "../support/cluster.ts";
+import { datacenterAt } from "../support/datacenter.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
 import { startTemporal } from "../workflows/support/temporal.ts";
-import { datacenterAt } from "./started-datacenter.ts";
 
 const names = ["lima", "paris", "tokyo"];
 

@@ -8,9 +8,9 @@ import { test } from "node:test";
 import { inspectRedis } from "../../proposals/store/redis/inspect.ts";
 import { runCli } from "../cli/api-stub.ts";
 import { freeBase } from "../support/cluster.ts";
+import { datacenterAt } from "../support/datacenter.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
 import { startTemporal } from "../workflows/support/temporal.ts";
-import { datacenterAt } from "./started-datacenter.ts";
 
 test("every voter loses a record, and the cluster returns from the one that accepts its loss", {
   timeout: 4 * hangTimeoutMs,

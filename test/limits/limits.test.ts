@@ -10,12 +10,13 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { promisify } from "node:util";
+import { launcher } from "../../cli/package-root.ts";
 import { type Client, createClient } from "../../epoxy-client/src/client.ts";
 import { toBytes } from "../../epoxy-client/src/core/bytes.ts";
 import type { CommandJson, KeyResponse } from "../../epoxy-client/src/core/types.ts";
 import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import { defaultLimits, fixedLimits } from "../../protocol/limits.ts";
-import { launcher, startCluster, type TestCluster } from "../support/cluster.ts";
+import { startCluster, type TestCluster } from "../support/cluster.ts";
 import { startRedis } from "../support/redis.ts";
 import { eventually } from "../support/wait.ts";
 

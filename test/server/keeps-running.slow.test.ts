@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { test } from "node:test";
-import { launcher } from "../support/cluster.ts";
+import { launcher } from "../../cli/package-root.ts";
 import { freePorts } from "../support/ports.ts";
 import { startRedis } from "../support/redis.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";

@@ -3,16 +3,13 @@
  * and backups to and from Redis.
  */
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { hash } from "node:crypto";
-import { once } from "node:events";
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, type TestContext, test } from "node:test";
 import pg from "pg";
 import { giveToPostgresUser } from "../../cli/dev/unprivileged.ts";
-import { launcher } from "../../cli/package-root.ts";
 import { createCa, issue } from "../../cli/secrets/x509.ts";
 import { MEMBERS_KEY } from "../../proposals/core/context.ts";
 import { DIGEST_MODULUS } from "../../proposals/store/backend.ts";
@@ -21,7 +18,7 @@ import { inspectPostgres } from "../../proposals/store/postgres/inspect.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { openStore } from "../../server/store/open.ts";
 import { freeUrl, runCli } from "../cli/api-stub.ts";
-import { freePorts } from "../support/ports.ts";
+import { spawnLoneServer } from "../support/datacenter.ts";
 import { startPostgres, type TestPostgres } from "../support/postgres.ts";
 import { alterSystem } from "../support/postgres-admin.ts";
 import { startRedis } from "../support/redis.ts";
@@ -70,38 +67,10 @@ const asAdmin = (sql: string) => inspectPostgres(postgres.adminUrl, hangTimeoutM
 const overTls = (schema: string, ca = "ca.pem") =>
   `${postgres.url}?schema=${schema}&sslmode=verify-full&sslrootcert=${inFolder(ca)}`;
 
-/** Spawns a server. Nothing listens at its Temporal address. */
 async function spawnServer(t: TestContext, store: string, ...flags: string[]) {
-  const [api, peer, temporal] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`) as [
-    string,
-    string,
-    string,
-  ];
-  const args = [
-    launcher,
-    "server",
-    "--api-listen",
-    api,
-    "--peer-listen",
-    peer,
-    "--temporal",
-    temporal,
-    ...flags,
-  ];
-  const child = spawn(process.execPath, args, {
-    env: { ...process.env, ...unset, EPOXY_STORE: store },
-    stdio: ["ignore", "ignore", "pipe"],
-  });
-  let log = "";
-  child.stderr.on("data", (chunk: Buffer) => {
-    log += chunk.toString();
-  });
-  const ended = once(child, "close");
-  const stop = async () => {
-    child.kill("SIGKILL");
-    await ended;
-  };
-  t.after(stop);
+  const server = await spawnLoneServer(t, flags, { ...unset, EPOXY_STORE: store });
+  const api = new URL(server.api.url).host;
+  const stop = () => server.stop("SIGKILL");
   const get = async (path: string) => (await fetch(`http://${api}${path}`)).text();
   const isReady = async () => JSON.parse(await get("/readyz")).ready === true;
   const run = async (args: readonly string[], input = "") => {
@@ -112,7 +81,7 @@ async function spawnServer(t: TestContext, store: string, ...flags: string[]) {
     assert.equal(code, 0, stderr);
     return stdout;
   };
-  return { api, get, isReady, run, stop, ended, log: () => log };
+  return { api, get, isReady, run, stop, ended: server.exited, log: () => server.output.stderr };
 }
 
 /** Starts a cluster of one datacenter. */

@@ -3,21 +3,20 @@
  * datacenters by number.
  */
 
-import { type ChildProcess, spawn } from "node:child_process";
+import type { ChildProcess } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
 import { portIsTaken } from "../../cli/dev/processes.ts";
 import type { ClusterView } from "../../cli/dev/view.ts";
 import { type Api, apiAt, sendOnce } from "./api.ts";
 import { dataRoot } from "./data-root.ts";
-import { deleteAtExit, killAtExit } from "./leftovers.ts";
+import { type EpoxyProcess, spawnEpoxy } from "./epoxy-process.ts";
+import { deleteAtExit } from "./leftovers.ts";
 import { reserve } from "./ports.ts";
 import { hangTimeoutMs, scaled } from "./wait.ts";
 
-export const launcher = fileURLToPath(new URL("../../cli/epoxy.mjs", import.meta.url));
 const firstPort = 17_000;
 const portStep = 200;
 const portsEach = 120;
@@ -104,38 +103,31 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
   if (options.wan !== undefined) args.push("--wan", options.wan);
   if (options.learners !== undefined) args.push("--learners", `${options.learners}`);
   const startMs = performance.now();
-  const env = { ...process.env, ...options.env };
-  const child = spawn(process.execPath, [options.program ?? launcher, ...args], {
-    stdio: ["ignore", "pipe", "pipe"],
-    env,
-  });
-  killAtExit(child);
+  const dev = spawnEpoxy(args, { program: options.program, env: options.env });
+  const { child } = dev;
   const restarted: Restarted[] = [];
-  const view = await firstLine(child, readyMs, (event) => restarted.push(event));
+  const view = await firstLine(dev, readyMs, (event) => restarted.push(event));
   return handleOf({ child, folder, port, view, restarted, startedMs: performance.now() - startMs });
 }
 
 /** Everything that `epoxy dev` writes after its first line is an event. */
 function firstLine(
-  child: ChildProcess,
+  { child, output }: EpoxyProcess,
   readyMs: number,
   onRestarted: (event: Restarted) => void,
 ): Promise<ClusterView> {
-  let said = "";
-  child.stderr?.on("data", (chunk: Buffer) => {
-    said = `${said}${chunk}`.slice(-8_000);
-  });
+  const said = () => output.stderr.slice(-8_000);
   return new Promise((resolve, reject) => {
     const fail = (why: string) => {
       child.kill("SIGTERM");
-      reject(new Error(`epoxy dev ${why}:\n${said}`));
+      reject(new Error(`epoxy dev ${why}:\n${said()}`));
     };
     const timer = setTimeout(() => fail(`is not ready after ${readyMs} ms`), readyMs);
     // The program does not exist.
     child.once("error", reject);
     child.once("exit", (code) => {
       clearTimeout(timer);
-      reject(new Error(`epoxy dev ended with code ${code}:\n${said}`));
+      reject(new Error(`epoxy dev ended with code ${code}:\n${said()}`));
     });
     createInterface({ input: child.stdout as NodeJS.ReadableStream }).on("line", (line) => {
       clearTimeout(timer);

@@ -1,12 +1,12 @@
 /**
- * One more datacenter beside a test cluster: its own store, one server, one worker. It waits as
- * `joining` until somebody adds it.
+ * One datacenter of real processes, outside `epoxy dev`. It waits as `joining` until it is added to
+ * a cluster or forms one.
  */
-import { type ChildProcess, spawn } from "node:child_process";
-import { once } from "node:events";
+import type { TestContext } from "node:test";
 import { asEpoxyUser } from "../../cli/dev/redis-files.ts";
 import { type Api, apiAt } from "./api.ts";
-import { launcher, type TestCluster } from "./cluster.ts";
+import type { TestCluster } from "./cluster.ts";
+import { type EpoxyProcess, spawnEpoxy } from "./epoxy-process.ts";
 import { freePorts } from "./ports.ts";
 import { startShippedRedis, type TestRedis } from "./redis.ts";
 import { eventually, hangTimeoutMs } from "./wait.ts";
@@ -16,7 +16,7 @@ export type TestNodes = {
   readonly api: Api;
   readonly peerUrl: string;
   readonly apiUrl: string;
-  /** What its processes have printed. */
+  /** What its processes have printed, in order of arrival. */
   log(): string;
   /** To its server and its worker, or to one of them. */
   signal(name: NodeJS.Signals, part?: "server" | "worker"): void;
@@ -25,6 +25,13 @@ export type TestNodes = {
   end(): Promise<void>;
 };
 export type TestDatacenter = TestNodes & { readonly redis: TestRedis };
+
+const listenArgs = (apiPort: number, peerPort: number): string[] => [
+  "--api-listen",
+  `127.0.0.1:${apiPort}`,
+  "--peer-listen",
+  `127.0.0.1:${peerPort}`,
+];
 
 /**
  * A datacenter on Redis, which `end` stops too. `redis`: one that is there already; `serverArgs`:
@@ -74,46 +81,28 @@ export async function startNodes(
     ...storeArgs,
     "--temporal",
     address,
+    "--temporal-namespace",
+    namespace,
   ];
-  let said = "";
-  const run = (...args: string[]): ChildProcess => {
-    const child = spawn(
-      process.execPath,
-      [launcher, ...args, ...shared, "--temporal-namespace", namespace],
-      {
-        stdio: ["ignore", "pipe", "pipe"],
-      },
-    );
-    for (const stream of [child.stdout, child.stderr])
-      stream?.on("data", (chunk: Buffer) => (said += chunk));
-    const endWithUs = () => void child.kill("SIGKILL");
-    process.once("exit", endWithUs);
-    child.once("exit", () => process.off("exit", endWithUs));
-    return child;
-  };
-  let children: ChildProcess[] = [];
+  let running: Record<"server" | "worker", EpoxyProcess>;
+  let log = "";
   const end = async () => {
-    for (const child of children) {
-      if (child.exitCode !== null || child.signalCode !== null) continue;
-      const gone = once(child, "exit");
-      child.kill("SIGKILL");
-      await gone;
-    }
+    for (const each of Object.values(running)) await each.stop("SIGKILL");
   };
   const api = apiAt(apiUrl);
   const start = async () => {
-    const logStart = said.length;
-    children = [
-      run(
-        "server",
-        "--api-listen",
-        `127.0.0.1:${apiPort}`,
-        "--peer-listen",
-        `127.0.0.1:${peerPort}`,
-        ...serverArgs,
-      ),
-      run("worker"),
-    ];
+    const server = spawnEpoxy([
+      "server",
+      ...listenArgs(apiPort, peerPort),
+      ...serverArgs,
+      ...shared,
+    ]);
+    const worker = spawnEpoxy(["worker", ...shared]);
+    running = { server, worker };
+    const logStart = log.length;
+    for (const { child } of [server, worker])
+      for (const stream of [child.stdout, child.stderr])
+        stream?.on("data", (text) => (log += text));
     try {
       await eventually(
         `${name} responds`,
@@ -125,27 +114,68 @@ export async function startNodes(
         `${name}'s worker has started`,
         hangTimeoutMs,
         () =>
-          /waiting until the coordinator adds|the worker runs/.test(said.slice(logStart)) ||
-          children[1].exitCode !== null,
+          /waiting until the coordinator adds|the worker runs/.test(log.slice(logStart)) ||
+          worker.child.exitCode !== null,
       );
     } catch (error) {
       await end();
-      throw new Error(`${name} does not start:\n${said}`, { cause: error });
+      throw new Error(`${name} does not start:\n${log}`, { cause: error });
     }
   };
   await start();
   const signal = (name: NodeJS.Signals, part?: "server" | "worker") => {
-    for (const [i, child] of children.entries())
-      if (part === undefined || part === ["server", "worker"][i]) child.kill(name);
+    for (const { child } of part === undefined ? Object.values(running) : [running[part]])
+      child.kill(name);
   };
   return {
     name,
     api,
     peerUrl,
     apiUrl,
-    log: () => said,
+    log: () => log,
     signal,
     restart: (whileStopped) => end().then(whileStopped).then(start),
     end,
   };
+}
+
+/** A datacenter as the guides run it: `epoxy start` on the shipped configuration of Redis. */
+export async function datacenterAt(t: TestContext, name: string, port: number, temporal: string) {
+  let redis = await startShippedRedis();
+  let running: EpoxyProcess | null = null;
+  const store = () => asEpoxyUser(redis.url);
+  const stop = async () => running?.stop("SIGTERM");
+  t.after(() => stop().then(() => redis.stop()));
+  return {
+    api: apiAt(`http://127.0.0.1:${port}`),
+    listed: `${name}=http://127.0.0.1:${port + 1}`,
+    store,
+    adminUrl: () => redis.url,
+    folder: () => redis.folder,
+    start() {
+      const args = ["--name", name, "--store", store(), "--temporal", temporal];
+      running = spawnEpoxy(["start", ...args, ...listenArgs(port, port + 1)]);
+    },
+    stop,
+    async loseDisk() {
+      await stop();
+      await redis.stop();
+      redis = await startShippedRedis();
+    },
+  };
+}
+
+/**
+ * Spawns a server without a worker, until the test ends. Nothing listens at its Temporal address.
+ */
+export async function spawnLoneServer(
+  t: TestContext,
+  flags: readonly string[],
+  env?: NodeJS.ProcessEnv,
+): Promise<EpoxyProcess & { readonly api: Api }> {
+  const [apiPort = 0, peerPort = 0, temporalPort = 0] = await freePorts(3);
+  const addresses = [...listenArgs(apiPort, peerPort), "--temporal", `127.0.0.1:${temporalPort}`];
+  const server = spawnEpoxy(["server", ...addresses, ...flags], { env });
+  t.after(() => server.stop("SIGKILL"));
+  return { ...server, api: apiAt(`http://127.0.0.1:${apiPort}`) };
 }

@@ -2,8 +2,6 @@
  * `epoxy dev` as a user runs it, in its own temporary directory, so that a test can see what it
  * leaves behind.
  */
-import { type ChildProcess, spawn } from "node:child_process";
-import { once } from "node:events";
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,14 +9,10 @@ import type { TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { controlFolders, controlRoots } from "../../cli/dev/control-socket.ts";
 import { packageRoot } from "../../cli/package-root.ts";
-import { launcher } from "./cluster.ts";
-import { deleteAtExit, killAtExit } from "./leftovers.ts";
+import { type EpoxyProcess, spawnEpoxy } from "./epoxy-process.ts";
+import { deleteAtExit } from "./leftovers.ts";
 
-export type DevProcess = {
-  readonly child: ChildProcess;
-  readonly output: { stdout: string; stderr: string };
-  /** Resolves with the exit code. */
-  readonly exited: Promise<number | null>;
+export type DevProcess = EpoxyProcess & {
   /**
    * Has no timeout of its own, because `epoxy dev` exits if it cannot start.
    * @throws Error if it exits without printing this
@@ -43,29 +37,19 @@ export function runDev(
 ): DevProcess {
   const temporary = mkdtempSync(join(tmpdir(), "epoxy-test-"));
   deleteAtExit(temporary);
-  const child = spawn(process.execPath, [launcher, "dev", "--port", `${port}`, ...args], {
+  const dev = spawnEpoxy(["dev", "--port", `${port}`, ...args], {
     cwd: packageRoot,
-    env: { ...process.env, TMPDIR: temporary, ...env },
-    stdio: ["ignore", "pipe", "pipe"],
+    env: { TMPDIR: temporary, ...env },
   });
-  killAtExit(child);
-  const output = { stdout: "", stderr: "" };
-  child.stdout.setEncoding("utf8").on("data", (chunk) => (output.stdout += chunk));
-  child.stderr.setEncoding("utf8").on("data", (chunk) => (output.stderr += chunk));
+  const { output } = dev;
   let hasExited = false;
-  const exited = once(child, "close").then(([code]) => {
-    hasExited = true;
-    return code as number | null;
-  });
+  dev.child.once("close", () => (hasExited = true));
   t.after(async () => {
-    child.kill("SIGTERM");
-    await exited;
+    await dev.stop("SIGTERM");
     rmSync(temporary, { recursive: true, force: true, maxRetries: 10 });
   });
   return {
-    child,
-    output,
-    exited,
+    ...dev,
     async untilPrinted(pattern) {
       while (!pattern.test(output.stdout)) {
         if (hasExited)

@@ -1,53 +1,22 @@
 /** A Redis that cannot keep a promise is not voted on: the server says so in one line. */
 import assert from "node:assert/strict";
-import { type ChildProcess, spawn } from "node:child_process";
-import { after, describe, test } from "node:test";
+import { describe, type TestContext, test } from "node:test";
 import { queryRedis } from "../../../proposals/store/redis/probe.ts";
-import { apiAt, bodyOf, type ErrorResponse } from "../../support/api.ts";
-import { launcher } from "../../support/cluster.ts";
-import { freePort, freePorts } from "../../support/ports.ts";
+import { bodyOf, type ErrorResponse } from "../../support/api.ts";
+import { spawnLoneServer } from "../../support/datacenter.ts";
+import { freePort } from "../../support/ports.ts";
 import { startRedis } from "../../support/redis.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster, second } from "./cluster.ts";
 import { fourth } from "./takeover.ts";
 
-type Started = {
-  readonly child: ChildProcess;
-  readonly api: ReturnType<typeof apiAt>;
-  said(): string;
-  /** Its output for the user who started it; the rest is log. */
-  lines(): string[];
-  readonly ended: Promise<number | null>;
-};
-
-async function startServer(redisUrl: string, ...more: string[]): Promise<Started> {
-  const [api = 0, peer = 0, temporal = 0] = await freePorts(3);
-  const args = [
-    "server",
-    "--name",
-    "dc-1",
-    "--api-listen",
-    `127.0.0.1:${api}`,
-    "--peer-listen",
-    `127.0.0.1:${peer}`,
-    "--temporal",
-    `127.0.0.1:${temporal}`,
-  ];
-  const child = spawn(process.execPath, [launcher, ...args, "--redis", redisUrl, ...more], {
-    stdio: ["ignore", "ignore", "pipe"],
-  });
-  let said = "";
-  child.stderr?.on("data", (chunk: Buffer) => {
-    said += chunk.toString();
-  });
-  // Only when it is closed all of stderr was read.
-  const ended = new Promise<number | null>((resolve) => child.once("close", resolve));
+async function startServer(t: TestContext, redisUrl: string, ...more: string[]) {
+  const server = await spawnLoneServer(t, ["--name", "dc-1", "--redis", redisUrl, ...more]);
   return {
-    child,
-    api: apiAt(`http://127.0.0.1:${api}`),
-    said: () => said,
-    lines: () => linesOf(said, /^epoxy:/),
-    ended,
+    ...server,
+    said: () => server.output.stderr,
+    /** Its output for the user who started it; the rest is log. */
+    lines: () => linesOf(server.output.stderr, /^epoxy:/),
   };
 }
 
@@ -56,14 +25,10 @@ function linesOf(text: string, wanted: RegExp): string[] {
 }
 
 describe("an unusable Redis", () => {
-  const running: ChildProcess[] = [];
-  after(() => running.forEach((child) => void child.kill("SIGKILL")));
-
   test("a server logs once that Redis is not durable, and refuses proposals until it is", async (t) => {
     const redis = await startRedis({ args: ["--appendonly", "no"] });
     t.after(() => redis.stop());
-    const server = await startServer(redis.url, "--bootstrap");
-    running.push(server.child);
+    const server = await startServer(t, redis.url, "--bootstrap");
     await eventually(
       "it responds",
       hangTimeoutMs,
@@ -99,10 +64,9 @@ describe("an unusable Redis", () => {
     bodyOf(await server.api.put("a", "b"), 200);
   });
 
-  test("a server exits with code 1 and one line if Redis is unreachable", async () => {
-    const server = await startServer(`redis://127.0.0.1:${await freePort()}`, "--bootstrap");
-    running.push(server.child);
-    assert.equal(await server.ended, 1);
+  test("a server exits with code 1 and one line if Redis is unreachable", async (t) => {
+    const server = await startServer(t, `redis://127.0.0.1:${await freePort()}`, "--bootstrap");
+    assert.equal(await server.exited, 1);
     assert.equal(server.lines().length, 1, server.said());
     assert.match(server.lines()[0] ?? "", /Redis at redis:\/\/127\.0\.0\.1:\d+ cannot be reached/);
   });
@@ -111,22 +75,21 @@ describe("an unusable Redis", () => {
 describe("in a cluster of three", () => {
   const redisOf = (datacenter: number) => cluster.view.datacenters[datacenter - 1]?.redis ?? "";
 
-  test("a server exits with code 1 and one line on the data of another cluster or datacenter", async () => {
+  test("a server exits with code 1 and one line on the data of another cluster or datacenter", async (t) => {
     for (const more of [
       ["--cluster", "other"],
       ["--cluster", "other", "--bootstrap"],
       ["--name", "dc-3"],
     ]) {
-      const server = await startServer(redisOf(2), ...more);
-      assert.equal(await server.ended, 1);
+      const server = await startServer(t, redisOf(2), ...more);
+      assert.equal(await server.exited, 1);
       assert.match(server.lines().join("\n"), /^epoxy: this Redis holds replica 2.*$/);
     }
     assert.equal(await second(3).isReady(), true);
   });
 
   test("a server with the default name serves its store's datacenter, and logs that datacenter's name", async (t) => {
-    const server = await startServer(redisOf(2));
-    t.after(() => server.child.kill("SIGKILL"));
+    const server = await startServer(t, redisOf(2));
     await eventually("it serves", hangTimeoutMs, () => server.api.isReady());
     const { replica } = bodyOf<{ replica: { id: number } }>(
       await server.api.request("GET", "/v1/cluster"),

@@ -11,9 +11,9 @@ import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
+import { launcher } from "../../../cli/package-root.ts";
 import { apiAt, bodyOf } from "../../support/api.ts";
 import { installPacked } from "../../support/client-package.ts";
-import { launcher } from "../../support/cluster.ts";
 import {
   type Block,
   blocksOf,
