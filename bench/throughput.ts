@@ -3,9 +3,9 @@
  * Closed-loop clients write fresh keys with 64-byte values over HTTP.
  *   --callers N,N       concurrent clients, one run each; default 64,256
  *   --seconds N         for each; default 8
- *   --json              in place of the table
  *   --warmup-seconds N  before the first; default 30
  *   --port N            the first of some hundred; default 17100
+ *   --json              in place of the table
  * `npm run bench -- NAME --help` describes the other benchmarks: etcd, instructions, overload,
  * leases, memory, import, console, stores and capacity.
  */

@@ -2,8 +2,8 @@
  * `npm run sim`: runs simulator seeds one after another. Exits with code 1 if an invariant was
  * violated.
  *   --seeds N       how many; default 100
- *   --replicas N    overrides what the seed draws
  *   --from S        the first seed; default 1
+ *   --replicas N    overrides what the seed draws
  *   --operations N  overrides what the seed draws
  *   --trace         prints each run's trace
  *   --narrow        limits bandwidth in every run, not in a quarter

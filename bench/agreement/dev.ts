@@ -3,7 +3,7 @@
  * virtual time, and prints p50 and p99 of writes by region. It also prints the CPU time per write,
  * which shows how much of the difference is due to the machine.
  *   node --import tsx bench/agreement/dev.ts [--regions CA,VA,EU] [--seconds 8] [--overhead MS]
- *   [--cases CONFLICTS:CLIENTS,…] [--json]
+ *     [--cases CONFLICTS:CLIENTS,…] [--json]
  * Without --overhead, the lab samples its overhead from the first case's write latencies minus the
  * round trip to the nearest majority. The first case is then only the calibration, and the others
  * test it.

@@ -151,7 +151,7 @@ test("spec/ERRORS.md lists every code", () => {
 test("no other module matches a message of Epoxy", () => {
   const text = String.raw`\b(message|messageOf\(\w+\)|problem|reason|detail|stage|What)`;
   const match = new RegExp(
-    String.raw`${text}\??\.(includes|startsWith|endsWith|indexOf|split|match|replace)\(|\.(test|exec)\([\w.]*${text}\b`,
+    String.raw`${text}\s*\??\.(includes|startsWith|endsWith|indexOf|split|match|replace)\(|\.(test|exec)\(\s*[\w.]*${text}\b`,
   );
   const allowed = [
     /^input\/legacy-messages\.ts$/,

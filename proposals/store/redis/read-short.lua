@@ -1,5 +1,6 @@
 -- Returns each of these records that has fewer bytes than this, and nothing for any other, without
--- reading the rest of it. KEYS: the records
+-- reading the rest of it.
+-- KEYS: the records
 -- ARGV: the number of bytes
 local found = {}
 for i, name in ipairs(KEYS) do

@@ -7,8 +7,7 @@ import { parseAllDocuments } from "yaml";
 import { findHelm } from "../../../scripts/tools.mjs";
 import { repository } from "../../support/doc-blocks.ts";
 
-// biome-ignore lint/suspicious/noExplicitAny: the tests read arbitrary fields, and schema.ts checks
-// the types
+// biome-ignore lint/suspicious/noExplicitAny: tests read any field, and schema.ts checks the types
 export type Manifest = Record<string, any>;
 
 export const chart = join(repository, "deploy/helm/epoxy");

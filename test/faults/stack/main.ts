@@ -1,15 +1,15 @@
 /**
  * `npm run faults -- stack`: the whole-stack fault campaign. Exits with code 1 if a run had a
  * violation.
- *   --seeds N    how many runs; default 100
- *   --from S     the first seed; default 1
- *   --processes  on real processes, and not in the simulator; it stops at the first violation
- *   --stores A,B,C with --processes: the store of each datacenter, redis, postgres or citus;
- *   default redis,redis,redis
- *   --servers N  the servers of each datacenter, 1 or 2; by default 1 on real processes, and drawn
- *                by each simulated run
- *   --memory     the simulator's search for collections that grow with finished work
- *   --trace      prints the simulator's trace of each run
+ *   --seeds N       how many runs; default 100
+ *   --from S        the first seed; default 1
+ *   --processes     on real processes, and not in the simulator; it stops at the first violation
+ *   --stores A,B,C  with --processes: the store of each datacenter, redis, postgres or citus;
+ *                   default redis,redis,redis
+ *   --servers N     the servers of each datacenter, 1 or 2; by default 1 on real processes, and
+ *                   drawn by each simulated run
+ *   --memory        the simulator's search for collections that grow with finished work
+ *   --trace         prints the simulator's trace of each run
  */
 import { reportCounts } from "../../../scripts/counts.mjs";
 import { readOptions } from "../../../scripts/options.mjs";
