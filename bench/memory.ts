@@ -70,7 +70,8 @@ async function timeUntil(isReady: () => Promise<boolean>): Promise<number> {
 
 const cluster = await startBenchCluster(1, Number(options.port));
 try {
-  const [[api], [url]] = [cluster.apis, cluster.storeUrls] as [[string], [string]];
+  const api = cluster.apis[0] as string;
+  const url = cluster.storeUrls[0] as string;
   const info = async (section: string, field: string) =>
     Number(
       new RegExp(`^${field}:(\\d+)`, "m").exec(

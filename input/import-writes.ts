@@ -155,7 +155,8 @@ async function withoutExisting(
   count: Count,
 ): Promise<ImportCommand[]> {
   const absent: ImportCommand[] = [];
-  for (let [at, size] = [0, READS.least]; at < commands.length; ) {
+  let size = READS.least;
+  for (let at = 0; at < commands.length; ) {
     const part = commands.slice(at, at + size);
     const found = await target.read(part.map(({ key }) => key));
     let chars = 0;
@@ -181,7 +182,8 @@ async function writeBatch(
   target: ImportTarget,
   count: Count,
 ): Promise<void> {
-  for (let [at, size] = [0, commands.length]; at < commands.length; ) {
+  let size = commands.length;
+  for (let at = 0; at < commands.length; ) {
     const part = commands.slice(at, at + size);
     try {
       for (const [index, result] of (await target.propose(part)).entries())

@@ -20,7 +20,8 @@ export function banner(
   { epoxy }: Invocation,
 ): string {
   const members = view.datacenters.filter(({ status }) => status === "active");
-  const [first = view.datacenters[0], last = first] = [members[0], members.at(-1)];
+  const first = members[0] ?? view.datacenters[0];
+  const last = members.at(-1) ?? first;
   const trust = view.ca === undefined ? "" : `NODE_EXTRA_CA_CERTS=${shellWord(view.ca)} `;
   const rows = view.datacenters.map(({ id, name, status, api, consul, store }, index) => [
     id,

@@ -44,7 +44,8 @@ export function createLockIndex(epoxy: Epoxy, changes: Changes): LockIndex {
   }
 
   function applyLock(key: string, record: Stored): void {
-    const [before = "", session] = [holders.get(key), lockOf(record)?.session];
+    const before = holders.get(key) ?? "";
+    const session = lockOf(record)?.session;
     for (const collection of [held.get(before), holders, delayed]) collection?.delete(key);
     if (held.get(before)?.size === 0) held.delete(before);
     if (session === null && record.lease === undefined) delayed.add(key);

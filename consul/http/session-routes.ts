@@ -16,7 +16,8 @@ const ALL: Range = { name: SESSIONS, isPrefix: true };
 
 export function addSessionRoutes(app: FastifyInstance, deps: RouteDeps): void {
   const { epoxy, sessions, node } = deps;
-  const [read, write] = [{ config: { scope: "read" } }, { config: { scope: "write" } }] as const;
+  const read = { config: { scope: "read" } } as const;
+  const write = { config: { scope: "write" } } as const;
   const findOwn = async (request: FastifyRequest): Promise<Stored | null> => {
     const record = await sessions.find(idOf(request));
     if (record === null || sessionOf(record) === null) return null;

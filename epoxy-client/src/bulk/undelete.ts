@@ -51,7 +51,6 @@ export type DeletedPage = {
   readonly unnamed: number;
 };
 
-type Time = number | null;
 type Reader = Pick<Client, "raw">;
 type Ask = <T>(path: string, query: Record<string, WireBytes>) => Promise<T>;
 type Tombstone = { readonly key: WireBytes; readonly version: number };
@@ -88,7 +87,9 @@ export async function* findDeleted(
   const ask = atOneEndpoint(client, signal);
   let { unfound, unnamed } = await tombstonesOf(ask, selection, bytesMax);
   const hasAllNames = unnamed === 0;
-  let [searchedToMs, oldestMs, reachMs] = [null, null, null] as [Time, Time, Time];
+  let searchedToMs: number | null = null;
+  let oldestMs: number | null = null;
+  let reachMs: number | null = null;
   for (let cursor: string | null = ""; cursor !== null; ) {
     const page: DeletionsResponse = await ask("/v1/deletions", {
       [isPrefix ? "prefix" : "key"]: name,
@@ -212,7 +213,8 @@ export async function restore(
         newValue: short(value ?? ""),
       }) as const,
   );
-  for (let [at, count] = [0, commands.length]; at < commands.length; ) {
+  let count = commands.length;
+  for (let at = 0; at < commands.length; ) {
     const part = commands.slice(at, at + count);
     const response = await proposeUnlessTooLarge(client, part, signal);
     if (response === null) count = Math.ceil(part.length / 2);
