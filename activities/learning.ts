@@ -32,8 +32,15 @@ export type TransferResult = TransferPosition & {
   /** Why the transfer restarts from the beginning, as a message. Absent if it does not. */
   readonly problem?: string;
 };
+type TransferInput = {
+  readonly learnId: string;
+  readonly sources: readonly number[];
+  readonly from: TransferPosition | null;
+  readonly chunkMs: number;
+};
 
-export function createLearningActivities({ replica, failpoint }: ActivityDeps) {
+export function createLearningActivities(deps: ActivityDeps) {
+  const { replica, failpoint } = deps;
   return {
     /**
      * Gives the joining replica its identity, and starts the snapshot transfer in its own Temporal.
@@ -65,75 +72,8 @@ export function createLearningActivities({ replica, failpoint }: ActivityDeps) {
      * Transfers pages for `chunkMs`. After a crash, the next worker continues from the last
      * heartbeat. Storing a page is idempotent.
      */
-    async learn(input: {
-      readonly learnId: string;
-      readonly sources: readonly number[];
-      readonly from: TransferPosition | null;
-      readonly chunkMs: number;
-    }): Promise<TransferResult> {
-      return activity(async (heartbeat) => {
-        const context = Context.current();
-        const [first] = input.sources;
-        if (first === undefined)
-          throw refused("there is no other voter to transfer a snapshot from");
-        const startedMs = performance.now();
-        let at: TransferPosition = (context.info.heartbeatDetails as
-          | TransferPosition
-          | undefined) ??
-          input.from ?? { source: first, cursor: "", copied: 0 };
-        let failed = 0;
-        let failingSinceMs: number | null = null;
-        for (;;) {
-          heartbeat(at);
-          context.cancellationSignal.throwIfAborted();
-          try {
-            failpoint?.("a page is asked for");
-            const page = await replica.learnPage({
-              source: replicaId(at.source),
-              cursor: at.cursor,
-            });
-            at = { source: at.source, cursor: page.cursor, copied: at.copied + page.copied };
-            failed = 0;
-            failingSinceMs = null;
-            if (page.problem !== undefined) {
-              await sleep(RETRY_MS);
-              at = { source: following(input.sources, at.source), cursor: "", copied: 0 };
-              heartbeat(at);
-              return { ...at, done: false, tookMs: msSince(startedMs), problem: page.problem };
-            }
-            const tookMs = msSince(startedMs);
-            if (page.done || tookMs >= input.chunkMs) {
-              heartbeat(at);
-              return { ...at, done: page.done, tookMs };
-            }
-          } catch (error) {
-            // The source may have trimmed the changes that this transfer needs. That is retried
-            // too, until a new transfer starts.
-            if (
-              !(
-                error instanceof PeerUnreachable ||
-                (error instanceof EpoxyError && ERRORS[error.code].retryable)
-              )
-            )
-              throw error;
-            failingSinceMs ??= performance.now();
-            if (msSince(failingSinceMs) >= sourceTimeoutMs(at.copied)) {
-              failed += 1;
-              failingSinceMs = null;
-              at = { source: following(input.sources, at.source), cursor: "", copied: 0 };
-              heartbeat(at);
-            }
-            if (failed >= input.sources.length)
-              throw new PeerUnreachable(
-                `the snapshot could not be transferred from any of replicas ${input.sources.join(", ")}: ${error.message}`,
-                {
-                  cause: error,
-                },
-              );
-            await sleep(RETRY_MS);
-          }
-        }
-      });
+    async learn(input: TransferInput): Promise<TransferResult> {
+      return activity((heartbeat) => transferPages(deps, input, heartbeat));
     },
 
     /**
@@ -164,6 +104,71 @@ export function createLearningActivities({ replica, failpoint }: ActivityDeps) {
       return activity(() => replica.reportStatus(input));
     },
   };
+}
+
+async function transferPages(
+  { replica, failpoint }: ActivityDeps,
+  input: TransferInput,
+  heartbeat: (at: TransferPosition) => void,
+): Promise<TransferResult> {
+  const context = Context.current();
+  const [first] = input.sources;
+  if (first === undefined) throw refused("there is no other voter to transfer a snapshot from");
+  const startedMs = performance.now();
+  const resumed = context.info.heartbeatDetails as TransferPosition | undefined;
+  let at: TransferPosition = resumed ?? input.from ?? { source: first, cursor: "", copied: 0 };
+  let failed = 0;
+  let failingSinceMs: number | null = null;
+  for (;;) {
+    heartbeat(at);
+    context.cancellationSignal.throwIfAborted();
+    try {
+      failpoint?.("a page is asked for");
+      const page = await replica.learnPage({
+        source: replicaId(at.source),
+        cursor: at.cursor,
+      });
+      at = { source: at.source, cursor: page.cursor, copied: at.copied + page.copied };
+      failed = 0;
+      failingSinceMs = null;
+      if (page.problem !== undefined) {
+        await sleep(RETRY_MS);
+        at = { source: following(input.sources, at.source), cursor: "", copied: 0 };
+        heartbeat(at);
+        return { ...at, done: false, tookMs: msSince(startedMs), problem: page.problem };
+      }
+      const tookMs = msSince(startedMs);
+      if (page.done || tookMs >= input.chunkMs) {
+        heartbeat(at);
+        return { ...at, done: page.done, tookMs };
+      }
+    } catch (error) {
+      // The source may have trimmed the changes that this transfer needs. That is retried
+      // too, until a new transfer starts.
+      if (
+        !(
+          error instanceof PeerUnreachable ||
+          (error instanceof EpoxyError && ERRORS[error.code].retryable)
+        )
+      )
+        throw error;
+      failingSinceMs ??= performance.now();
+      if (msSince(failingSinceMs) >= sourceTimeoutMs(at.copied)) {
+        failed += 1;
+        failingSinceMs = null;
+        at = { source: following(input.sources, at.source), cursor: "", copied: 0 };
+        heartbeat(at);
+      }
+      if (failed >= input.sources.length)
+        throw new PeerUnreachable(
+          `the snapshot could not be transferred from any of replicas ${input.sources.join(", ")}: ${error.message}`,
+          {
+            cause: error,
+          },
+        );
+      await sleep(RETRY_MS);
+    }
+  }
 }
 
 function sourceTimeoutMs(records: number): number {

@@ -57,6 +57,14 @@ function isOrWasVoter(replica: Replica, chain: Chain, id: ReplicaId): boolean {
 }
 
 /**
+ * Whether the member may have made promises. If so, its id is bound to its storage for good,
+ * because other storage lacks them.
+ */
+function hasPromised(replica: Replica, chain: Chain, { id, incarnation }: Member): boolean {
+  return incarnation !== null && isOrWasVoter(replica, chain, id);
+}
+
+/**
  * Registers a learner's current incarnation. Its store may have been emptied during the transfer,
  * and peers serve a replica only if it has the registered incarnation. A replica that has ever
  * voted may not change its storage, which would lack its promises.
@@ -90,16 +98,15 @@ export async function registerCurrentStorage(
   throw refused(`the data of replica ${id} has been replaced`, stepRefusals.notCoordinator);
 }
 
-export function createMembershipActivities({ replica, log, failpoint }: ActivityDeps) {
-  const change = (apply: (members: Members) => Members | null) => changeAs(replica, apply);
+export function createMembershipActivities(deps: ActivityDeps) {
+  return {
+    ...createReadActivities(deps),
+    ...createChangeActivities(deps),
+    ...createHandOverActivity(deps),
+  };
+}
 
-  /**
-   * Whether the member may have made promises. If so, its id is bound to its storage for good,
-   * because other storage lacks them.
-   */
-  const hasPromised = (chain: Chain, { id, incarnation }: Member) =>
-    incarnation !== null && isOrWasVoter(replica, chain, id);
-
+function createReadActivities({ replica, failpoint }: ActivityDeps) {
   return {
     /**
      * Reads the cluster: linearizably if `fresh`, so that the result has every earlier decision, or
@@ -152,7 +159,13 @@ export function createMembershipActivities({ replica, log, failpoint }: Activity
         return { incarnation: found.incarnation, build: found.build };
       });
     },
+  };
+}
 
+function createChangeActivities({ replica, log, failpoint }: ActivityDeps) {
+  const change = (apply: (members: Members) => Members | null) => changeAs(replica, apply);
+
+  return {
     /**
      * Gives a joining replica the next id, which is never used again. Idempotent by name and URLs.
      * But a member with the same name and URLs that has voted with another store is a different
@@ -166,30 +179,14 @@ export function createMembershipActivities({ replica, log, failpoint }: Activity
         const chain = await replica.chain();
         const isThisMember = (m: Member) =>
           isSame(m, input.member) &&
-          (m.incarnation === input.incarnation || !hasPromised(chain, m));
+          (m.incarnation === input.incarnation || !hasPromised(replica, chain, m));
         const view = await change((members) => {
           const same = members.members.find(isThisMember);
           if (same !== undefined)
             return same.incarnation === input.incarnation
               ? null
               : withMember(members, { ...same, incarnation: input.incarnation });
-          // A link of the chain can hold only this many. With more members, the next frozen epoch
-          // could not end.
-          if (members.members.length >= fixedLimits.membersMax)
-            throw refused(
-              `the cluster has ${fixedLimits.membersMax} replicas, which is the most it can have: remove one first`,
-            );
-          const member: Member = {
-            ...input.member,
-            id: members.nextId,
-            incarnation: input.incarnation,
-            leaving: false,
-          };
-          return {
-            ...members,
-            nextId: replicaId(members.nextId + 1),
-            members: [...members.members, member],
-          };
+          return withNewMember(members, input.member, input.incarnation);
         });
         const member = view.members.members.find(isThisMember);
         assert(member !== undefined, "an admitted member is in the members key");
@@ -210,7 +207,7 @@ export function createMembershipActivities({ replica, log, failpoint }: Activity
           const member = members.members.find((m) => m.id === input.id);
           if (member === undefined) throw refused(`replica ${input.id} is not a member`);
           if (member.incarnation === input.incarnation) return null;
-          if (hasPromised(chain, member))
+          if (hasPromised(replica, chain, member))
             throw refused(`replica ${input.id} has voted with another store: replace it instead`);
           return withMember(members, { ...member, incarnation: input.incarnation });
         });
@@ -250,7 +247,11 @@ export function createMembershipActivities({ replica, log, failpoint }: Activity
         return view;
       });
     },
+  };
+}
 
+function createHandOverActivity({ replica, log }: ActivityDeps) {
+  return {
     /**
      * Gives the coordinator to another datacenter, with the unfinished requests. Requests about
      * members are written to the members key, where the next coordinator reads them. The others are
@@ -336,4 +337,19 @@ function asWanted(
 
 function withMember(members: Members, member: Member): Members {
   return { ...members, members: members.members.map((m) => (m.id === member.id ? member : m)) };
+}
+
+function withNewMember(members: Members, fields: MemberFields, incarnation: string): Members {
+  // A link of the chain can hold only this many. With more members, the next frozen epoch
+  // could not end.
+  if (members.members.length >= fixedLimits.membersMax)
+    throw refused(
+      `the cluster has ${fixedLimits.membersMax} replicas, which is the most it can have: remove one first`,
+    );
+  const member: Member = { ...fields, id: members.nextId, incarnation, leaving: false };
+  return {
+    ...members,
+    nextId: replicaId(members.nextId + 1),
+    members: [...members.members, member],
+  };
 }

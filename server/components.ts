@@ -5,7 +5,6 @@
 
 import { hostname as machineName } from "node:os";
 import type { Replica } from "../proposals/api.ts";
-import type { Workflows } from "../proposals/ports.ts";
 import { createReplica } from "../proposals/replica.ts";
 import type { DatabaseStore } from "../proposals/store/database.ts";
 import { within } from "../proposals/timers.ts";
@@ -70,10 +69,12 @@ export type Components = {
   readonly wan: ReturnType<typeof createWanDelays> | null;
 };
 
+type Role = "server" | "worker";
+
 /** @param again reloads the settings */
 export async function assemble(
   settings: Settings,
-  role: "server" | "worker",
+  role: Role,
   again = () => settings,
 ): Promise<Components> {
   const limits = defaultLimits;
@@ -97,43 +98,17 @@ export async function assemble(
     settings.wanOneWayMs.size === 0
       ? null
       : createWanDelays(settings.wanOneWayMs, () => replica?.report().members ?? null);
-  const database = databaseOf(settings.storeUrl);
   let checkEvictions: EvictionCheck | null = null;
-  const safetyCheck = createSafetyCheck(log, database, (why) =>
-    checkEvictions?.(why, store.evictions?.()),
-  );
-  const checked = createPermissions({
-    log,
-    database,
-    check: () => safetyCheck.run("configuration", store, store.checkWarnings),
-    report: () => replica?.report() ?? null,
-    leaseProblemAt: async (member) => (await others?.leaseProblemAt(member)) ?? null,
-  });
-  const permissions: Permissions = {
-    ...checked,
-    warnings: () => [...checked.warnings(), ...safetyCheck.failures()],
-  };
-  const store: DatabaseStore = await openStore({
+  const { store, safetyCheck, permissions } = await openCheckedStore({
+    settings,
+    liveSettings,
+    role,
     limits,
     formats,
-    url: settings.storeUrl,
-    capacityBytes: settings.storeCapacity,
-    currentUrl: liveSettings.storeUrl.now,
-    processId: `${role}-${process.pid}`,
-    ...(role === "worker" && { cacheEntriesMax: WORKER_CACHE_ENTRIES_MAX }),
     log,
-    onStateChange(isReachable, problems) {
-      if (!isReachable)
-        return log.warn(
-          storeFields(settings),
-          `${database} cannot be reached: until it is, this replica does not vote`,
-        );
-      safetyCheck.recordDurability(problems);
-      // A restart of Redis undoes an ACL change that was not saved.
-      if (replica !== null) void permissions.checkOwn();
-      replica?.verifyStorage();
-      log.info(storeFields(settings), `${database} can be reached`);
-    },
+    replica: () => replica,
+    others: () => others,
+    checkEvictions: (why) => checkEvictions?.(why, store.evictions?.()),
   });
   addStoreGauges(metrics.registry, store);
   await permissions.checkOwn();
@@ -148,21 +123,7 @@ export async function assemble(
     wan,
   });
   const build = buildName();
-  const self = () => replica?.report().self ?? null;
-  const clusterId = () => replica?.report().clusterId ?? "";
-  const ownTerm = async () => {
-    // A no-op change, which reads the members by consensus.
-    const members = await replica?.changeMembers(() => null, MEMBERS_MS);
-    return members?.coordinator === self() ? (members?.term ?? 0) : null;
-  };
-  const temporal = createTemporal({
-    settings: temporalSettings(settings, liveSettings.temporalApiKey),
-    self,
-    clusterId,
-    ownTerm,
-    log,
-  });
-  const workflows: Workflows = temporal.workflows;
+  const temporal = connectTemporal({ settings, liveSettings, log }, () => replica);
   replica = createReplica(
     {
       limits,
@@ -172,24 +133,12 @@ export async function assemble(
       peers,
       clock: systemClock,
       random: systemRandom,
-      workflows,
+      workflows: temporal.workflows,
       log,
       meter,
       failpoint,
     },
-    {
-      build,
-      // Containers may share the name of their machine, and each has a process 1.
-      processName: `${role} ${process.pid} on ${machineName()} (${systemRandom.id().slice(0, 6)})`,
-      omitPreviousValues: settings.omitPreviousValues,
-      peerOverrides: new Map(settings.peerOverrides.map(({ name, peerUrl }) => [name, peerUrl])),
-      loops: role === "server" ? "all" : "sync",
-      verifyIntervalMs: settings.verifyIntervalMs,
-      onFatal: (error) =>
-        error instanceof Contradiction
-          ? reportContradiction(error, log, meter)
-          : failStop(error, log),
-    },
+    replicaOptions({ build, settings, log, metrics }, role),
   );
   checkEvictions = createEvictionCheck({
     ...replica,
@@ -223,6 +172,96 @@ export async function assemble(
     temporal,
     replica,
     wan,
+  };
+}
+
+/** The functions reach components that need the store, and so are created after it. */
+type StoreDeps = Pick<Components, "settings" | "liveSettings" | "limits" | "formats" | "log"> & {
+  readonly role: Role;
+  readonly replica: () => Replica | null;
+  readonly others: () => Others | null;
+  readonly checkEvictions: (whyUnsafe: string | null) => void;
+};
+
+/** Opens the store, with the checks of its durability and its permissions. */
+async function openCheckedStore(
+  deps: StoreDeps,
+): Promise<Pick<Components, "store" | "safetyCheck" | "permissions">> {
+  const { settings, liveSettings, role, limits, formats, log, replica, others } = deps;
+  const database = databaseOf(settings.storeUrl);
+  const safetyCheck = createSafetyCheck(log, database, deps.checkEvictions);
+  const checked = createPermissions({
+    log,
+    database,
+    check: () => safetyCheck.run("configuration", store, store.checkWarnings),
+    report: () => replica()?.report() ?? null,
+    leaseProblemAt: async (member) => (await others()?.leaseProblemAt(member)) ?? null,
+  });
+  const permissions: Permissions = {
+    ...checked,
+    warnings: () => [...checked.warnings(), ...safetyCheck.failures()],
+  };
+  const store: DatabaseStore = await openStore({
+    limits,
+    formats,
+    url: settings.storeUrl,
+    capacityBytes: settings.storeCapacity,
+    currentUrl: liveSettings.storeUrl.now,
+    processId: `${role}-${process.pid}`,
+    ...(role === "worker" && { cacheEntriesMax: WORKER_CACHE_ENTRIES_MAX }),
+    log,
+    onStateChange(isReachable, problems) {
+      if (!isReachable)
+        return log.warn(
+          storeFields(settings),
+          `${database} cannot be reached: until it is, this replica does not vote`,
+        );
+      safetyCheck.recordDurability(problems);
+      // A restart of Redis undoes an ACL change that was not saved.
+      if (replica() !== null) void permissions.checkOwn();
+      replica()?.verifyStorage();
+      log.info(storeFields(settings), `${database} can be reached`);
+    },
+  });
+  return { store, safetyCheck, permissions };
+}
+
+function connectTemporal(
+  { settings, liveSettings, log }: Pick<Components, "settings" | "liveSettings" | "log">,
+  replica: () => Replica | null,
+): Temporal {
+  const self = () => replica()?.report().self ?? null;
+  const clusterId = () => replica()?.report().clusterId ?? "";
+  const ownTerm = async () => {
+    // A no-op change, which reads the members by consensus.
+    const members = await replica()?.changeMembers(() => null, MEMBERS_MS);
+    return members?.coordinator === self() ? (members?.term ?? 0) : null;
+  };
+  return createTemporal({
+    settings: temporalSettings(settings, liveSettings.temporalApiKey),
+    self,
+    clusterId,
+    ownTerm,
+    log,
+  });
+}
+
+function replicaOptions(
+  { build, settings, log, metrics }: Pick<Components, "build" | "settings" | "log" | "metrics">,
+  role: Role,
+): Parameters<typeof createReplica>[1] {
+  return {
+    build,
+    // Containers may share the name of their machine, and each has a process 1.
+    processName: `${role} ${process.pid} on ${machineName()} (${systemRandom.id().slice(0, 6)})`,
+    omitPreviousValues: settings.omitPreviousValues,
+    peerOverrides: new Map(settings.peerOverrides.map(({ name, peerUrl }) => [name, peerUrl])),
+    loops: role === "server" ? "all" : "sync",
+    verifyIntervalMs: settings.verifyIntervalMs,
+    onFatal: (error) =>
+      error instanceof Contradiction
+        ? reportContradiction(error, log, metrics.meter)
+        : failStop(error, log),
   };
 }
 

@@ -12,7 +12,8 @@ import {
 } from "./datacenter.ts";
 import { type Desired, type Driver, startDriver } from "./driver.ts";
 import { CALM, type FaultProfile } from "./fault-profile.ts";
-import { createNetwork, type Network, type NetworkDeps, REGIONS } from "./network.ts";
+import { REGIONS } from "./links.ts";
+import { createNetwork, type Network, type NetworkDeps } from "./network.ts";
 import { drawRate } from "./rates.ts";
 import { createTemporal, type Temporal } from "./temporal.ts";
 import { pause, type World, within } from "./world.ts";

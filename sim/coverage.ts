@@ -156,18 +156,44 @@ type Round = {
 
 export function createCoverage(): Coverage {
   const counts = new Map<string, number>();
-  const rounds = new Map<string, Round>();
-  const waiting = new Set<InstanceId>();
-  /** D0 of each instance. */
-  const initialDeps = new Map<InstanceId, Deps>();
-  /** The instances for which an Accept has been sent. Rule b can apply only to these. */
-  const offered = new Set<InstanceId>();
   const written = new Map<number, Set<string>>();
 
   const count = (group: Group, what: string) => {
     const name = `${group}: ${what}`;
     counts.set(name, (counts.get(name) ?? 0) + 1);
   };
+  return {
+    count,
+    counts: () => counts,
+    ...createMessageCoverage(count),
+    wrote(datacenter, kind, record) {
+      if (kind === "idempotency")
+        count("idempotency key", record === null ? "record dropped" : "record");
+      const what = written.get(datacenter);
+      if (what === undefined || record === null) return;
+      if (kind !== "instance") what.add(kind);
+      else {
+        const { phase, executed } = record as Records["instance"];
+        what.add(executed ? "executed" : phase);
+      }
+    },
+    lastWrite: (datacenter) => void written.set(datacenter, new Set()),
+    died(datacenter) {
+      for (const what of written.get(datacenter) ?? []) count("died after", what);
+      written.delete(datacenter);
+    },
+  };
+}
+
+/** Counts what the messages between replicas show, above all the rules of recovery. */
+function createMessageCoverage(count: Coverage["count"]): Pick<Coverage, "request" | "reply"> {
+  const rounds = new Map<string, Round>();
+  const waiting = new Set<InstanceId>();
+  /** D0 of each instance. */
+  const initialDeps = new Map<InstanceId, Deps>();
+  /** The instances for which an Accept has been sent. Rule b can apply only to these. */
+  const offered = new Set<InstanceId>();
+
   const roundOf = (id: InstanceId, { epoch, counter, replica }: Ballot): Round => {
     const name = `${id}@${epoch}.${counter}.${replica}`;
     const round = rounds.get(name) ?? {
@@ -202,8 +228,6 @@ export function createCoverage(): Coverage {
     offered.add(accept.id);
   };
   return {
-    count,
-    counts: () => counts,
     request(request, votersIn) {
       if (request.kind === "preAccept" && !initialDeps.has(request.id)) {
         initialDeps.set(request.id, request.deps);
@@ -241,22 +265,6 @@ export function createCoverage(): Coverage {
       }
       if (reply.kind === "recoverOk" && reply.phase === "accepted")
         roundOf(reply.id, reply.ballot).foundAccepted = true;
-    },
-    wrote(datacenter, kind, record) {
-      if (kind === "idempotency")
-        count("idempotency key", record === null ? "record dropped" : "record");
-      const what = written.get(datacenter);
-      if (what === undefined || record === null) return;
-      if (kind !== "instance") what.add(kind);
-      else {
-        const { phase, executed } = record as Records["instance"];
-        what.add(executed ? "executed" : phase);
-      }
-    },
-    lastWrite: (datacenter) => void written.set(datacenter, new Set()),
-    died(datacenter) {
-      for (const what of written.get(datacenter) ?? []) count("died after", what);
-      written.delete(datacenter);
     },
   };
 }

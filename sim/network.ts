@@ -23,123 +23,135 @@ import {
   encodeRequest,
   LATEST_VERSION,
 } from "../protocol/wire/versioned.ts";
-import { createLimitedLink, type LimitedLink } from "./bandwidth.ts";
 import { type Process, running, type SimDatacenter } from "./datacenter.ts";
-import type { FaultProfile } from "./fault-profile.ts";
+import {
+  createLinks,
+  type LinkControls,
+  type LinkDeps,
+  type Links,
+  type Transfers,
+} from "./links.ts";
+import type { Rng } from "./random.ts";
 import type { Event } from "./schedule.ts";
 import { short } from "./trace.ts";
 import { violate, type World } from "./world.ts";
 
-/**
- * Round trips in milliseconds between nine regions (public measurements between clouds' regions,
- * rounded).
- */
-const ROUND_TRIPS: readonly (readonly number[])[] = [
-  [1, 60, 141, 21, 112, 170, 138, 200, 230],
-  [60, 1, 71, 73, 152, 210, 198, 115, 190],
-  [141, 71, 1, 127, 204, 175, 255, 180, 125],
-  [21, 73, 127, 1, 101, 160, 140, 180, 220],
-  [112, 152, 204, 101, 1, 70, 105, 260, 130],
-  [170, 210, 175, 160, 70, 1, 92, 325, 60],
-  [138, 198, 255, 140, 105, 92, 1, 310, 150],
-  [200, 115, 180, 180, 260, 325, 310, 1, 300],
-  [230, 190, 125, 220, 130, 60, 150, 300, 1],
-];
-export const REGIONS = ROUND_TRIPS.length;
-
-export type Network = {
+export type Network = LinkControls & {
   peers(process: () => Process): Peers;
-  /** Blocks messages in this direction only. */
-  partition(from: SimDatacenter, to: SimDatacenter): void;
-  heal(from: SimDatacenter, to: SimDatacenter): void;
-  healAll(): void;
-  /** Adds `ms` to the latency in this direction, for the rest of the run. */
-  slowDown(from: SimDatacenter, to: SimDatacenter, ms: number): void;
-  /** The round trip without jitter and faults. */
-  roundTripMs(a: SimDatacenter, b: SimDatacenter): number;
-  /**
-   * Limits the datacenter's inbound and outbound bandwidth, each to `bytesPerMs`. null removes the
-   * limit.
-   */
-  limitBandwidth(datacenter: SimDatacenter, bytesPerMs: number | null): LimitedLinks | null;
 };
 
-export type LimitedLinks = { readonly into: LimitedLink; readonly outOf: LimitedLink };
-
-export type NetworkDeps = {
-  readonly world: World;
-  readonly faultProfile: () => FaultProfile;
+export type NetworkDeps = LinkDeps & {
   readonly datacenters: () => readonly SimDatacenter[];
   /** Messages are encoded and decoded as between real processes. */
   readonly encodes: boolean;
-  /** Network latencies are divided by this factor. */
-  readonly speedup: number;
   readonly onRequest: (from: Process, request: PeerRequest) => void;
   /** A reply leaves its replica. */
   readonly onReply: (from: Process, request: PeerRequest, reply: PeerReply) => void;
 };
 
 export function createNetwork(deps: NetworkDeps): Network {
+  const rng = deps.world.rng.fork("network");
+  const links = createLinks(deps, rng);
+  const send = createSend(deps, rng, createDelivery(deps, rng, links));
+  return {
+    peers(process) {
+      let addresses: ReadonlyMap<ReplicaId, string> = new Map();
+      return {
+        async request(to, request, options) {
+          const url = addresses.get(to);
+          if (url === undefined) throw new PeerUnreachable(`replica ${to} has no known address`);
+          return send(process(), url, to, request, options);
+        },
+        requestUrl: (url, to, request, options) => send(process(), url, to, request, options),
+        setAddresses(next) {
+          addresses = new Map(next);
+        },
+      };
+    },
+    ...links.controls,
+  };
+}
+
+type Call = Transfers & {
+  readonly from: Process;
+  readonly to: SimDatacenter;
+  readonly request: PeerRequest;
+  readonly succeed: (response: PeerResponse) => void;
+  readonly fail: (why: string) => void;
+};
+
+/** Delivers the request once, to a random server of the destination. */
+type Deliver = (call: Call, envelope: RequestEnvelope) => void;
+
+/** The caller's side of a call: its timeouts, its cancellation, and duplicated requests. */
+function createSend(deps: NetworkDeps, rng: Rng, deliver: Deliver) {
   const { world } = deps;
-  const rng = world.rng.fork("network");
-  const corruptionRng = world.rng.fork("spoilt copies");
-  const corrupted = new Set<SimDatacenter>();
-  const blockedLinks = new Set<number>();
-  const limitedLinks = new Map<SimDatacenter, LimitedLinks>();
-  const linkId = (from: SimDatacenter, to: SimDatacenter) => from.number * 1024 + to.number;
-  const slowLinks = new Map<number, number>();
-  const oneWayMs = (from: SimDatacenter, to: SimDatacenter) =>
-    (ROUND_TRIPS[from.region]?.[to.region] ?? 100) / 2 / deps.speedup +
-    (slowLinks.get(linkId(from, to)) ?? 0);
-
-  function delay(from: SimDatacenter, to: SimDatacenter): number {
-    const { slow, slowMs } = deps.faultProfile();
-    const ordinary = oneWayMs(from, to) * (1 + 0.1 * rng.next()) + 0.05;
-    if (!rng.chance(slow)) return ordinary;
-    world.coverage.count("message", "late");
-    return ordinary + rng.next() * slowMs;
-  }
-  /**
-   * Applies the latency, then the bandwidth limits of both ends. An abandoned call uses no more
-   * bandwidth.
-   */
-  function carry(
-    call: Call,
-    from: SimDatacenter,
-    to: SimDatacenter,
-    bytes: () => number,
-    arrive: () => void,
-  ): void {
-    const bottlenecks = [limitedLinks.get(from)?.outOf, limitedLinks.get(to)?.into].filter(
-      (link) => link !== undefined,
-    );
-    const go = (at: number) => {
-      const link = bottlenecks[at];
-      if (link === undefined) return arrive();
-      const abandon = link.carry(bytes(), () => {
-        call.inFlight.delete(abandon);
-        world.coverage.count("message", "over a limited link");
-        go(at + 1);
-      });
-      call.inFlight.add(abandon);
-    };
-    world.schedule.after(delay(from, to), () => {
-      if (bottlenecks.length === 0) arrive();
-      else if (!call.isOver) go(0);
+  return function send(
+    from: Process,
+    url: string,
+    to: ReplicaId | 0,
+    request: PeerRequest,
+    { timeoutMs, idleTimeoutMs = timeoutMs, signal }: PeerRequestOptions,
+  ): Promise<PeerResponse> {
+    return new Promise((resolve, reject) => {
+      // A dead process sends nothing, and nobody awaits its promise.
+      if (!from.alive) return;
+      if (signal?.aborted === true)
+        return reject(new PeerUnreachable("abandoned before it was sent"));
+      const datacenter = deps.datacenters().find((each) => each.url === url);
+      if (datacenter === undefined)
+        return reject(new PeerUnreachable(`there is nothing at ${url}`));
+      const end = () => {
+        world.schedule.cancel(timer);
+        signal?.removeEventListener("abort", abandon);
+        call.isOver = true;
+        for (const stop of call.inFlight) {
+          world.coverage.count("message", "abandoned on a limited link");
+          stop();
+        }
+      };
+      const fail = (why: string) => {
+        end();
+        if (from.alive) whenResumed(world, from, () => reject(new PeerUnreachable(why)));
+      };
+      const abandon = () => fail("abandoned");
+      // Bytes keep arriving while a message is on a limited link.
+      const expireAfter = (leftMs: number): Event =>
+        world.schedule.after(Math.min(leftMs, idleTimeoutMs), () => {
+          if (leftMs > idleTimeoutMs && call.inFlight.size > 0)
+            timer = expireAfter(leftMs - idleTimeoutMs);
+          else fail(`no reply within ${idleTimeoutMs} ms`);
+        });
+      let timer = expireAfter(timeoutMs);
+      signal?.addEventListener("abort", abandon);
+      const succeed = (response: PeerResponse) => {
+        end();
+        whenResumed(world, from, () => resolve(response));
+      };
+      deps.onRequest(from, request);
+      const call: Call = {
+        from,
+        to: datacenter,
+        request,
+        succeed,
+        fail,
+        inFlight: new Set(),
+        isOver: false,
+      };
+      const envelope: RequestEnvelope = { header: from.replica.header(to), requests: [request] };
+      deliver(call, envelope);
+      if (!rng.chance(deps.faultProfile().duplicate)) return;
+      world.coverage.count("message", "twice");
+      deliver(call, envelope);
     });
-  }
-  const passes = (from: SimDatacenter, to: SimDatacenter, loss: number) =>
-    !blockedLinks.has(linkId(from, to)) && !rng.chance(loss);
+  };
+}
 
-  /** A frozen process handles its messages and timeouts when it resumes. */
-  function whenResumed(process: Process, run: () => void): void {
-    const frozenMs = process.pausedUntilMs - world.schedule.nowMs();
-    if (frozenMs > 0)
-      world.schedule.after(frozenMs, () => void (process.alive && whenResumed(process, run)));
-    else run();
-  }
+/** Carries a request to a server, and its reply back. */
+function createDelivery(deps: NetworkDeps, rng: Rng, { passes, carry }: Links): Deliver {
+  const { world } = deps;
+  const corruptSnapshot = createSnapshotCorruption(deps);
 
-  /** Delivers the request once, to a random server of the destination. */
   function deliver(call: Call, envelope: RequestEnvelope): void {
     const { from, to, request } = call;
     const { loss, preAcceptLoss } = deps.faultProfile();
@@ -156,7 +168,7 @@ export function createNetwork(deps: NetworkDeps): Network {
       const target = rng.pick(servers);
       world.trace.mix(request.kind, from.datacenter.number, to.number, instanceOf(request) ?? 0);
       world.trace.line(idsOf(request), () => `${from.name} -> ${target.name}  ${short(request)}`);
-      whenResumed(target, () => void serve(call, target, envelope));
+      whenResumed(world, target, () => void serve(call, target, envelope));
     });
   }
   async function serve(call: Call, target: Process, envelope: RequestEnvelope): Promise<void> {
@@ -205,8 +217,15 @@ export function createNetwork(deps: NetworkDeps): Network {
       call.succeed({ header, reply });
     });
   }
+  return deliver;
+}
 
-  function corruptSnapshot(learner: SimDatacenter, reply: PeerReply): PeerReply {
+/** Drops a record from a snapshot, at most once for each learner. */
+function createSnapshotCorruption(deps: NetworkDeps) {
+  const { world } = deps;
+  const corruptionRng = world.rng.fork("spoilt copies");
+  const corrupted = new Set<SimDatacenter>();
+  return (learner: SimDatacenter, reply: PeerReply): PeerReply => {
     const { snapshotLoss, omitsDigest } = deps.faultProfile();
     if (reply.kind === "snapshotChangesOk" && reply.executed !== null && omitsDigest)
       return { ...reply, position: reply.position.split(" ")[0] ?? "" };
@@ -226,111 +245,16 @@ export function createNetwork(deps: NetworkDeps): Network {
       () => `datacenter ${learner.number} is not given ${short(reply.writes[gone])}`,
     );
     return { ...reply, writes: reply.writes.filter((_, i) => i !== gone) };
-  }
-
-  function send(
-    from: Process,
-    url: string,
-    to: ReplicaId | 0,
-    request: PeerRequest,
-    { timeoutMs, idleTimeoutMs = timeoutMs, signal }: PeerRequestOptions,
-  ): Promise<PeerResponse> {
-    return new Promise((resolve, reject) => {
-      // A dead process sends nothing, and nobody awaits its promise.
-      if (!from.alive) return;
-      if (signal?.aborted === true)
-        return reject(new PeerUnreachable("abandoned before it was sent"));
-      const datacenter = deps.datacenters().find((each) => each.url === url);
-      if (datacenter === undefined)
-        return reject(new PeerUnreachable(`there is nothing at ${url}`));
-      const end = () => {
-        world.schedule.cancel(timer);
-        signal?.removeEventListener("abort", abandon);
-        call.isOver = true;
-        for (const stop of call.inFlight) {
-          world.coverage.count("message", "abandoned on a limited link");
-          stop();
-        }
-      };
-      const fail = (why: string) => {
-        end();
-        if (from.alive) whenResumed(from, () => reject(new PeerUnreachable(why)));
-      };
-      const abandon = () => fail("abandoned");
-      // Bytes keep arriving while a message is on a limited link.
-      const expireAfter = (leftMs: number): Event =>
-        world.schedule.after(Math.min(leftMs, idleTimeoutMs), () => {
-          if (leftMs > idleTimeoutMs && call.inFlight.size > 0)
-            timer = expireAfter(leftMs - idleTimeoutMs);
-          else fail(`no reply within ${idleTimeoutMs} ms`);
-        });
-      let timer = expireAfter(timeoutMs);
-      signal?.addEventListener("abort", abandon);
-      const succeed = (response: PeerResponse) => {
-        end();
-        whenResumed(from, () => resolve(response));
-      };
-      deps.onRequest(from, request);
-      const call: Call = {
-        from,
-        to: datacenter,
-        request,
-        succeed,
-        fail,
-        inFlight: new Set(),
-        isOver: false,
-      };
-      const envelope: RequestEnvelope = { header: from.replica.header(to), requests: [request] };
-      deliver(call, envelope);
-      if (!rng.chance(deps.faultProfile().duplicate)) return;
-      world.coverage.count("message", "twice");
-      deliver(call, envelope);
-    });
-  }
-
-  return {
-    peers(process) {
-      let addresses: ReadonlyMap<ReplicaId, string> = new Map();
-      return {
-        async request(to, request, options) {
-          const url = addresses.get(to);
-          if (url === undefined) throw new PeerUnreachable(`replica ${to} has no known address`);
-          return send(process(), url, to, request, options);
-        },
-        requestUrl: (url, to, request, options) => send(process(), url, to, request, options),
-        setAddresses(next) {
-          addresses = new Map(next);
-        },
-      };
-    },
-    partition: (from, to) => void blockedLinks.add(linkId(from, to)),
-    heal: (from, to) => void blockedLinks.delete(linkId(from, to)),
-    healAll: () => blockedLinks.clear(),
-    slowDown: (from, to, ms) => void slowLinks.set(linkId(from, to), ms),
-    roundTripMs: (a, b) => oneWayMs(a, b) + oneWayMs(b, a),
-    limitBandwidth(datacenter, bytesPerMs) {
-      limitedLinks.delete(datacenter);
-      if (bytesPerMs === null) return null;
-      const both = {
-        into: createLimitedLink(world.schedule, bytesPerMs),
-        outOf: createLimitedLink(world.schedule, bytesPerMs),
-      };
-      limitedLinks.set(datacenter, both);
-      return both;
-    },
   };
 }
 
-type Call = {
-  readonly from: Process;
-  readonly to: SimDatacenter;
-  readonly request: PeerRequest;
-  readonly succeed: (response: PeerResponse) => void;
-  readonly fail: (why: string) => void;
-  /** Cancels each transfer of this call on a bandwidth-limited link. */
-  readonly inFlight: Set<() => void>;
-  isOver: boolean;
-};
+/** A frozen process handles its messages and timeouts when it resumes. */
+function whenResumed(world: World, process: Process, run: () => void): void {
+  const frozenMs = process.pausedUntilMs - world.schedule.nowMs();
+  if (frozenMs > 0)
+    world.schedule.after(frozenMs, () => void (process.alive && whenResumed(world, process, run)));
+  else run();
+}
 
 function instanceOf(message: PeerRequest | PeerReply): InstanceId | null {
   return "id" in message && typeof message.id === "number" ? (message.id as InstanceId) : null;

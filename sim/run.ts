@@ -352,13 +352,22 @@ async function scenario({
     });
   await settled;
   await awaitLeaseExpiry(world, cluster, observer);
+  // With f voters down, the slow path takes two round trips to the farthest peer. Over slow links,
+  // that exceeds the clients' timeout.
+  const timeoutMs = Math.max(plan.workload.timeoutMs, 3 * (load?.roundTripMs() ?? 0));
+  await verifyAvailability({ world, cluster, plan, history }, timeoutMs);
+  return lastBackup();
+}
+
+/** I19: every voter serves requests, and the remaining ones still do with f voters down. */
+async function verifyAvailability(
+  { world, cluster, plan, history }: Pick<Scenario, "world" | "cluster" | "plan" | "history">,
+  timeoutMs: number,
+): Promise<void> {
   const voting = cluster.datacenters.filter(
     (datacenter) =>
       !datacenter.lost && cluster.desired.wanted.get(datacenter.number)?.voter === true,
   );
-  // With f voters down, the slow path takes two round trips to the farthest peer. Over slow links,
-  // that exceeds the clients' timeout.
-  const timeoutMs = Math.max(plan.workload.timeoutMs, 3 * (load?.roundTripMs() ?? 0));
   const prober = startClients({
     world,
     datacenters: () => voting,
@@ -371,7 +380,6 @@ async function scenario({
     for (const process of running(datacenter, "any")) process.kill("its datacenter is down");
   const left = voting.filter((datacenter) => !stopped.includes(datacenter));
   await probeAll(world, left, prober, plan);
-  return lastBackup();
 }
 
 /**

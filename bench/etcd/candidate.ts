@@ -11,7 +11,7 @@ import { CommandError } from "../../cli/exit.ts";
 import type { Scope } from "../paired/run.ts";
 import { activityBetween } from "./activity.ts";
 import type { Cluster } from "./cluster.ts";
-import { startLineProcess } from "./line-process.ts";
+import { type LineProcess, startLineProcess } from "./line-process.ts";
 import type { Length, Load, LoadEvent, Measured } from "./load.ts";
 import {
   type Fault,
@@ -22,7 +22,7 @@ import {
   type Survivor,
   slowDisk,
 } from "./loss.ts";
-import { startRelay } from "./relay.ts";
+import { type Relay, startRelay } from "./relay.ts";
 import type { CandidateId, CpuMs, Run } from "./results.ts";
 import { delaySyncs } from "./slow-disk.ts";
 import type { Workload } from "./workloads.ts";
@@ -132,50 +132,10 @@ export async function createCandidate(scope: Scope, plan: CandidatePlan): Promis
         );
       pause();
     },
-    async run(
-      {
-        generator: kind,
-        operation,
-        keysPerRequest,
-        conflictShare,
-        readMode,
-        readKeys,
-        intervalMs,
-        writersEach,
-        clients,
-      },
-      length,
-    ) {
-      const generator = generators[kind];
+    async run(workload, length) {
+      const generator = generators[workload.generator];
       if (generator === null) throw new RangeError("the Node service was not started");
-      const { store, endpoints } = cluster;
-      const load = {
-        store,
-        endpoints,
-        clients: clients(endpoints.length),
-        operation,
-        keysPerRequest,
-        conflictShare,
-        ...length,
-      };
-      const pids = { ...cluster.pids(), generator: [generator.pid], relay: [relay.pid] };
-      const readings: CpuMs[] = [];
-      const activityBefore = await cluster.activity();
-      const measured = await generator.call(
-        { ...load, readMode, readKeys, intervalMs, writersEach },
-        () =>
-          readings.push(cpuBy((group) => 1_000 * (cpuSecondsOf(pids[group], []) ?? Number.NaN))),
-      );
-      const [before, after] = readings;
-      const cpuMs = cpuBy((group) =>
-        Math.round((after?.[group] ?? Number.NaN) - (before?.[group] ?? Number.NaN)),
-      );
-      const activity = activityBetween(activityBefore, await cluster.activity());
-      return {
-        ...measured,
-        activity,
-        cpuMs: Object.values(cpuMs).some(Number.isNaN) ? null : cpuMs,
-      };
+      return measure({ cluster, relay, generator }, workload, length);
     },
     async useRelay() {
       if (isRelayed) return;
@@ -210,6 +170,56 @@ export async function createCandidate(scope: Scope, plan: CandidatePlan): Promis
     },
     idleCpuPercent: (seconds) => cpuPercentUntil(cluster, sleep(1_000 * seconds)),
     serverMiB: () => cluster.serverPids().map(rssMiBOf),
+  };
+}
+
+type Processes = {
+  readonly cluster: Cluster;
+  readonly relay: Relay;
+  readonly generator: LineProcess<Load, Measured, LoadEvent>;
+};
+
+/** Runs a workload, and measures the CPU time of each group of processes meanwhile. */
+async function measure(
+  { cluster, relay, generator }: Processes,
+  {
+    operation,
+    keysPerRequest,
+    conflictShare,
+    readMode,
+    readKeys,
+    intervalMs,
+    writersEach,
+    clients,
+  }: Workload,
+  length: Length,
+): ReturnType<Candidate["run"]> {
+  const { store, endpoints } = cluster;
+  const load = {
+    store,
+    endpoints,
+    clients: clients(endpoints.length),
+    operation,
+    keysPerRequest,
+    conflictShare,
+    ...length,
+  };
+  const pids = { ...cluster.pids(), generator: [generator.pid], relay: [relay.pid] };
+  const readings: CpuMs[] = [];
+  const activityBefore = await cluster.activity();
+  const measured = await generator.call(
+    { ...load, readMode, readKeys, intervalMs, writersEach },
+    () => readings.push(cpuBy((group) => 1_000 * (cpuSecondsOf(pids[group], []) ?? Number.NaN))),
+  );
+  const [before, after] = readings;
+  const cpuMs = cpuBy((group) =>
+    Math.round((after?.[group] ?? Number.NaN) - (before?.[group] ?? Number.NaN)),
+  );
+  const activity = activityBetween(activityBefore, await cluster.activity());
+  return {
+    ...measured,
+    activity,
+    cpuMs: Object.values(cpuMs).some(Number.isNaN) ? null : cpuMs,
   };
 }
 

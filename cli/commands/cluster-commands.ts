@@ -11,6 +11,13 @@ const failoverOption =
 export function registerClusterCommands(program: Command): void {
   registerInit(program);
   registerMembers(program);
+  registerHealthCommands(program);
+  registerBackupCommands(program);
+  registerAcceptTimeline(program);
+  registerCompletion(program);
+}
+
+function registerHealthCommands(program: Command): void {
   withClientOptions(program.command("status"))
     .description("show the health of every datacenter, and whether writes work")
     .option(
@@ -66,6 +73,9 @@ export function registerClusterCommands(program: Command): void {
     .action(async (...all) =>
       (await import("./accept-loss.ts")).acceptLoss(...(all as unknown as [object, Command])),
     );
+}
+
+function registerBackupCommands(program: Command): void {
   withClientOptions(program.command("backup <file>"))
     .description(
       "write a consistent snapshot of one datacenter's keys while it serves (- for standard output)",
@@ -113,7 +123,9 @@ export function registerClusterCommands(program: Command): void {
         "\nExamples:\n  epoxy restore epoxy.backup --store redis://127.0.0.1:6379\n  gzip -dc epoxy.backup.gz | epoxy restore - --store postgres://epoxy@127.0.0.1:5432/epoxy",
     )
     .action(async (file, options) => (await import("./restore.ts")).restore(file, options));
-  registerAcceptTimeline(program);
+}
+
+function registerCompletion(program: Command): void {
   program
     .command("completion <shell>")
     .description(

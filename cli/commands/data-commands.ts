@@ -50,10 +50,12 @@ function checkGet(get: Command): void {
 
 export function registerDataCommands(program: Command): void {
   registerSingleKeyCommands(program);
+  registerReadModifyWriteCommands(program);
   registerManyKeyCommands(program);
   registerHistoryCommands(program);
   registerMoveCommands(program);
-  registerStreamCommands(program);
+  registerWatch(program);
+  registerExportAndImport(program);
 }
 
 function registerSingleKeyCommands(program: Command): void {
@@ -128,6 +130,9 @@ function registerSingleKeyCommands(program: Command): void {
       "\nExamples:\n  epoxy del greeting\n  epoxy del greeting --if-version 4\n  epoxy del old/ --prefix",
     )
     .action(async (...all) => (await import("./del.ts")).del(...all));
+}
+
+function registerReadModifyWriteCommands(program: Command): void {
   withKey(program.command("cas <key>"))
     .description("check and set: write only if the key is as expected; exit code 3 if it is not")
     .option(
@@ -309,7 +314,7 @@ function registerMoveCommands(program: Command): void {
       .action(async (...all) => (await import("./move.ts"))[name](...all));
 }
 
-function registerStreamCommands(program: Command): void {
+function registerWatch(program: Command): void {
   const watch = new WatchCommand("watch").copyInheritedSettings(program);
   program.addCommand(watch);
   withClientOptions(watch.argument("[prefix]"))
@@ -347,6 +352,9 @@ function registerStreamCommands(program: Command): void {
       "\nA command runs for one change at a time, and the watch ends if it fails. It gets the value on\nstandard input, or the whole event with --json. Its environment has EPOXY_WATCH_EVENT (put, delete\nor gap), EPOXY_WATCH_KEY, EPOXY_WATCH_VERSION, and EPOXY_WATCH_POSITION for --after.\n\nExamples:\n  epoxy watch\n  epoxy watch config/ --initial -- ./reload.sh\n  epoxy watch user/ --json\n  epoxy watch --key greeting --previous\n  epoxy --api http://127.0.0.1:7120 watch | grep ^delete",
     )
     .action(async (...all) => (await import("./watch.ts")).watch(...all));
+}
+
+function registerExportAndImport(program: Command): void {
   withClientOptions(program.command("export [prefix]"))
     .description("write the keys with this prefix as lines of JSON")
     .option(

@@ -4,6 +4,11 @@ import type { Command } from "commander";
 import { refuseUnknownCommand } from "../unknown-command.ts";
 
 export function registerLabCommands(program: Command): void {
+  registerLab(program);
+  registerPlan(program);
+}
+
+function registerLab(program: Command): void {
   const lab = program
     .command("lab")
     .description(
@@ -80,6 +85,9 @@ export function registerLabCommands(program: Command): void {
     .action(async (_options, command: Command) =>
       (await import("./lab.ts")).thrifty(command.opts()),
     );
+}
+
+function registerPlan(program: Command): void {
   program
     .command("plan")
     .description(

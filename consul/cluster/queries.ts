@@ -38,23 +38,15 @@ export type Queries = {
  */
 type Check = { readonly woken: AbortSignal; readonly refuted: AbortController };
 
-export function createQueries(
-  { runtime, quorum }: Epoxy,
-  changes: Changes,
-  blockedMax: number,
-  log: FailureLog,
-): Queries {
-  const draining = new AbortController();
-  const batches = new Map<string, Promise<Result>>();
-  /** The latest check among equal queries with the same index, while its query is subscribed. */
-  const checks = new Map<string, Check>();
-  let blocked = 0;
+type SharedRead = (query: Query, mode: ReadMode) => Promise<Result>;
 
-  /**
-   * Equal reads of one turn, such as those that one change wakes, share a result. None joins a read
-   * that has begun.
-   */
-  function readShared({ ranges, variant, read }: Query, mode: ReadMode): Promise<Result> {
+/**
+ * Equal reads of one turn, such as those that one change wakes, share a result. None joins a read
+ * that has begun.
+ */
+function createSharedRead({ runtime, quorum }: Epoxy): SharedRead {
+  const batches = new Map<string, Promise<Result>>();
+  return ({ ranges, variant, read }, mode) => {
     const name = JSON.stringify([ranges, variant, mode]);
     const begin = () => {
       batches.delete(name);
@@ -64,7 +56,21 @@ export function createQueries(
       batches.get(name) ?? new Promise<void>((resolve) => runtime.atEndOfTurn(resolve)).then(begin);
     batches.set(name, batch);
     return batch;
-  }
+  };
+}
+
+export function createQueries(
+  epoxy: Epoxy,
+  changes: Changes,
+  blockedMax: number,
+  log: FailureLog,
+): Queries {
+  const { runtime } = epoxy;
+  const readShared = createSharedRead(epoxy);
+  const draining = new AbortController();
+  /** The latest check among equal queries with the same index, while its query is subscribed. */
+  const checks = new Map<string, Check>();
+  let blocked = 0;
 
   /**
    * A lower index is a change too, after a purge or a restore. Only a linearizable read can tell

@@ -26,60 +26,15 @@ import { type Call, type EndpointResponse, jsonWith } from "./transport/outcome.
 const changeMs = 30_000;
 
 export function createAdministration(invoke: Invoke, endpoints: readonly string[]) {
-  const change = async (
-    method: Call<ChangeResponse>["method"],
-    path: string,
-    body: object | null,
-    options: CallOptions = {},
-  ) => {
-    checkOptions("a change of members", options, callNames);
-    const { timeoutMs = changeMs, signal } = callOptionsOf(options);
-    const content = body === null ? {} : jsonBody(body);
-    const take = jsonWith<ChangeResponse>("generation");
-    return invoke({
-      method,
-      path: `/v1/cluster${path}`,
-      ...content,
-      effect: "once",
-      timeoutMs,
-      signal,
-      take,
-    });
+  return {
+    ...createInspection(invoke),
+    ...createMemberChanges(invoke, endpoints),
+    ...createUpgrades(invoke),
   };
-  const begin = (what: string, options: CallOptions): Promise<UpgradeResponse> => {
-    const { timeoutMs = changeMs, signal } = callOptionsOf(options);
-    const take = jsonWith<UpgradeResponse>("format");
-    return invoke({
-      method: "POST",
-      path: `/v1/cluster/${what}`,
-      effect: "once",
-      timeoutMs,
-      signal,
-      take,
-    });
-  };
-  const idempotent = <T>(
-    what: string,
-    body: object,
-    options: CallOptions,
-    take: Call<T>["take"],
-  ): Promise<T> => {
-    const { timeoutMs = changeMs, signal } = callOptionsOf(options);
-    return invoke({
-      method: "POST",
-      path: `/v1/cluster/${what}`,
-      ...jsonBody(body),
-      effect: "idempotent",
-      timeoutMs,
-      signal,
-      take,
-    });
-  };
-  const enablePurging = async (call: string, options: CallOptions): Promise<UpgradeResponse> => {
-    checkOptions(call, options, callNames);
-    // The deprecated route, because older servers have no other.
-    return begin("forget-deleted", options);
-  };
+}
+
+/** The calls with which an operator examines the cluster and its instances. */
+function createInspection(invoke: Invoke) {
   const get = <T>(path: string, options: CallOptions, take: Call<T>["take"]): Call<T> => ({
     method: "GET",
     path,
@@ -124,6 +79,48 @@ export function createAdministration(invoke: Invoke, endpoints: readonly string[
         code === "notFound" && path.startsWith("/v1/history?");
       return invoke({ ...get(path, options, (response) => response), isTooOld });
     },
+  };
+}
+
+function createMemberChanges(invoke: Invoke, endpoints: readonly string[]) {
+  const change = async (
+    method: Call<ChangeResponse>["method"],
+    path: string,
+    body: object | null,
+    options: CallOptions = {},
+  ) => {
+    checkOptions("a change of members", options, callNames);
+    const { timeoutMs = changeMs, signal } = callOptionsOf(options);
+    const content = body === null ? {} : jsonBody(body);
+    const take = jsonWith<ChangeResponse>("generation");
+    return invoke({
+      method,
+      path: `/v1/cluster${path}`,
+      ...content,
+      effect: "once",
+      timeoutMs,
+      signal,
+      take,
+    });
+  };
+  const idempotent = <T>(
+    what: string,
+    body: object,
+    options: CallOptions,
+    take: Call<T>["take"],
+  ): Promise<T> => {
+    const { timeoutMs = changeMs, signal } = callOptionsOf(options);
+    return invoke({
+      method: "POST",
+      path: `/v1/cluster/${what}`,
+      ...jsonBody(body),
+      effect: "idempotent",
+      timeoutMs,
+      signal,
+      take,
+    });
+  };
+  return {
     /**
      * Forms a cluster from datacenters with empty stores. It changes nothing if one of them is in a
      * cluster, so it is safe to retry.
@@ -159,6 +156,41 @@ export function createAdministration(invoke: Invoke, endpoints: readonly string[
     cancelReconfiguration: (generation?: number, options?: CallOptions) =>
       change("POST", "/cancel", { generation }, options),
     /**
+     * Moves the coordinator to the datacenter of this client's endpoint.
+     * @throws TypeError if the client has more than one endpoint, since the request could go to any
+     *   of them
+     */
+    async takeover(options?: CallOptions): Promise<ChangeResponse> {
+      if (endpoints.length > 1)
+        throw new TypeError(
+          "takeover needs a client with exactly one endpoint: create one for the datacenter that takes over the coordinator",
+        );
+      return change("POST", "/takeover", null, options);
+    },
+  };
+}
+
+/** The irreversible changes to what the cluster stores. */
+function createUpgrades(invoke: Invoke) {
+  const begin = (what: string, options: CallOptions): Promise<UpgradeResponse> => {
+    const { timeoutMs = changeMs, signal } = callOptionsOf(options);
+    const take = jsonWith<UpgradeResponse>("format");
+    return invoke({
+      method: "POST",
+      path: `/v1/cluster/${what}`,
+      effect: "once",
+      timeoutMs,
+      signal,
+      take,
+    });
+  };
+  const enablePurging = async (call: string, options: CallOptions): Promise<UpgradeResponse> => {
+    checkOptions(call, options, callNames);
+    // The deprecated route, because older servers have no other.
+    return begin("forget-deleted", options);
+  };
+  return {
+    /**
      * Moves the cluster to the newest format that the server's build supports. After that, no
      * datacenter can be rolled back to a build without that format. The call is idempotent.
      */
@@ -173,17 +205,5 @@ export function createAdministration(invoke: Invoke, endpoints: readonly string[
     purgeTombstones: (options: CallOptions = {}) => enablePurging("purgeTombstones", options),
     /** @deprecated Use `purgeTombstones`. */
     forgetDeletedKeys: (options: CallOptions = {}) => enablePurging("forgetDeletedKeys", options),
-    /**
-     * Moves the coordinator to the datacenter of this client's endpoint.
-     * @throws TypeError if the client has more than one endpoint, since the request could go to any
-     *   of them
-     */
-    async takeover(options?: CallOptions): Promise<ChangeResponse> {
-      if (endpoints.length > 1)
-        throw new TypeError(
-          "takeover needs a client with exactly one endpoint: create one for the datacenter that takes over the coordinator",
-        );
-      return change("POST", "/takeover", null, options);
-    },
   };
 }

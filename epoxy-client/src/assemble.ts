@@ -111,28 +111,8 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
   const { agent, runtime } = ports;
   // No user or password is ever sent, and errors name the endpoint.
   const endpoints = options.endpoints.map((url) => withoutUser(String(url)));
-  const cluster = createOwnCluster();
   const closing = new AbortController();
-  const maxAttempts = maxAttemptsOf("createClient", options) ?? Number.POSITIVE_INFINITY;
-  const hedge = hedgeModeOf(options.hedge);
-  const canHedge = endpoints.length > 1 && maxAttempts === Number.POSITIVE_INFINITY;
-  const transport: Transport = {
-    endpoints: createEndpoints(endpoints, ports, cluster, hedge === "all"),
-    throttles: new Map(endpoints.map((url) => [url, createThrottle(runtime.nowMs)])),
-    token: createToken(options.token),
-    sentTokens: new Map(),
-    timeoutMs: options.timeoutMs ?? defaultTimeoutMs,
-    maxAttempts,
-    hedging: createHedging(canHedge ? hedge : "off", endpoints, runtime.nowMs),
-    ...ports,
-    multiplexers: new Map(endpoints.map((url) => [url, createMultiplexer(ports, url)])),
-    cluster,
-    requestKeys: createRequestKeys(runtime),
-    unsettled: new Map(),
-    unknownPaths: new Map(),
-    snapshotEndpoints: new Map(),
-    closed: closing.signal,
-  };
+  const transport = createTransport(endpoints, options, ports, closing.signal);
   const invoke: Invoke = (what) => callMonotonic(transport, what);
   const commands = createCommands(invoke);
   const releasing = releasingTransport(transport, ports);
@@ -185,6 +165,59 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
     ...administration,
     ...lists,
     snapshot: createSnapshot(transport),
+    ...createWatches(transport),
+    cache: createCaches(transport),
+    /**
+     * Ends every watch, releases locks and leaderships, and waits until the requests in flight
+     * complete or time out. A lock is released only if its work returns within 5 s. Leases from
+     * `lease()` are left to expire. The client cannot be used afterwards.
+     */
+    async close(): Promise<void> {
+      if (closing.signal.aborted) return;
+      closing.abort();
+      transport.endpoints.close();
+      await Promise.all([
+        closeMultiplexers(transport),
+        holdings.close().then(() => closeMultiplexers(releasing)),
+      ]);
+      await agent.close();
+    },
+  };
+  return { client, transport };
+}
+
+function createTransport(
+  endpoints: readonly string[],
+  options: ClientOptions<Credential>,
+  ports: Ports,
+  closed: AbortSignal,
+): Transport {
+  const { runtime } = ports;
+  const cluster = createOwnCluster();
+  const maxAttempts = maxAttemptsOf("createClient", options) ?? Number.POSITIVE_INFINITY;
+  const hedge = hedgeModeOf(options.hedge);
+  const canHedge = endpoints.length > 1 && maxAttempts === Number.POSITIVE_INFINITY;
+  return {
+    endpoints: createEndpoints(endpoints, ports, cluster, hedge === "all"),
+    throttles: new Map(endpoints.map((url) => [url, createThrottle(runtime.nowMs)])),
+    token: createToken(options.token),
+    sentTokens: new Map(),
+    timeoutMs: options.timeoutMs ?? defaultTimeoutMs,
+    maxAttempts,
+    hedging: createHedging(canHedge ? hedge : "off", endpoints, runtime.nowMs),
+    ...ports,
+    multiplexers: new Map(endpoints.map((url) => [url, createMultiplexer(ports, url)])),
+    cluster,
+    requestKeys: createRequestKeys(runtime),
+    unsettled: new Map(),
+    unknownPaths: new Map(),
+    snapshotEndpoints: new Map(),
+    closed,
+  };
+}
+
+function createWatches(transport: Transport) {
+  return {
     /**
      * Streams the changes in the order in which one datacenter executes them. The watch ends only
      * when `signal` is aborted or the client is closed. A broken stream resumes after its last
@@ -217,24 +250,7 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
       );
       return watchBatches(transport, given);
     },
-    cache: createCaches(transport),
-    /**
-     * Ends every watch, releases locks and leaderships, and waits until the requests in flight
-     * complete or time out. A lock is released only if its work returns within 5 s. Leases from
-     * `lease()` are left to expire. The client cannot be used afterwards.
-     */
-    async close(): Promise<void> {
-      if (closing.signal.aborted) return;
-      closing.abort();
-      transport.endpoints.close();
-      await Promise.all([
-        closeMultiplexers(transport),
-        holdings.close().then(() => closeMultiplexers(releasing)),
-      ]);
-      await agent.close();
-    },
   };
-  return { client, transport };
 }
 
 /**

@@ -56,18 +56,12 @@ export const accord: Model<Message> = {
   create: createAccord,
 };
 
-function createAccord(io: Io<Message>): Actor<Message> {
+/** The commands that a replica has seen, from which it derives timestamps and dependencies. */
+function createAcceptor(io: Io<Message>) {
   const known = createKnown(io.isSettled);
   const firsts = new Map<number, Timestamp>();
   /** By key: the latest timestamp of writes, and of everything. */
   const latest = new Map<string, { readonly writes: Timestamp; readonly all: Timestamp }>();
-  const owned = new Map<number, Own>();
-  const committed = new Map<number, Committed>();
-  const done = new Set<number>();
-  const waiting = new Map<number, Set<number>>();
-  const majority = Math.floor(io.n / 2) + 1;
-  const f = io.n - majority;
-  const fastQuorum = Math.ceil((io.n + f + 1) / 2);
 
   function latestOf({ key, isRead }: Command): Timestamp {
     const found = latest.get(key);
@@ -95,37 +89,22 @@ function createAccord(io: Io<Message>): Actor<Message> {
     register(command, t0, t);
     return { t, deps };
   }
-
-  function conclude(own: Own): void {
-    const { command, t0, votes } = own;
-    if (own.t !== null) return;
-    const kept = votes.filter(({ t }) => t.ms === t0.ms).length;
-    if (kept >= fastQuorum) return decide(own, t0, union(votes.map(({ deps }) => deps)), "fast");
-    const isFastOver = votes.length - kept > io.n - fastQuorum;
-    if (votes.length < majority || !isFastOver) return;
-    own.t = votes.map(({ t }) => t).reduce(later);
-    own.accepts = [votes.flatMap(({ deps }) => deps), acceptHere(command, own.t)];
-    for (const to of others(io)) io.send(to, { kind: "accept", command, t: own.t });
-  }
-  function acceptHere(command: Command, t: Timestamp): number[] {
+  function accept(command: Command, t: Timestamp): number[] {
     raise(command, t);
     return before(command, t);
   }
-  function decide(own: Own, t: Timestamp, deps: readonly number[], path: Path): void {
-    owned.delete(own.command.id);
-    for (const to of others(io))
-      io.send(to, { kind: "commit", command: own.command, t, deps, path });
-    commit({ command: own.command, t, deps }, path);
-  }
-  function commit(entry: Committed, path: Path): void {
-    const { command, t, deps } = entry;
+  function registerIfNew(command: Command, t: Timestamp): void {
     if (!firsts.has(command.id)) register(command, t, t);
-    raise(command, t);
-    committed.set(command.id, entry);
-    io.committed(command, { value: `${t.ms} ${deps.join()}`, deps, path });
-    wake(command.id);
-    execute(command.id);
   }
+  return { latestOf, raise, registerIfNew, vote, accept };
+}
+
+/** @returns a function that takes each committed command */
+function createExecutor(io: Io<Message>): (entry: Committed) => void {
+  const committed = new Map<number, Committed>();
+  const done = new Set<number>();
+  const waiting = new Map<number, Set<number>>();
+
   /**
    * Executes a command once all its dependencies are committed, and those with earlier timestamps
    * are executed.
@@ -149,11 +128,51 @@ function createAccord(io: Io<Message>): Actor<Message> {
     waiting.delete(id);
     for (const each of list ?? []) execute(each);
   }
+  return (entry) => {
+    const { id } = entry.command;
+    committed.set(id, entry);
+    wake(id);
+    execute(id);
+  };
+}
+
+function createAccord(io: Io<Message>): Actor<Message> {
+  const acceptor = createAcceptor(io);
+  const executeWhenReady = createExecutor(io);
+  const owned = new Map<number, Own>();
+  const majority = Math.floor(io.n / 2) + 1;
+  const f = io.n - majority;
+  const fastQuorum = Math.ceil((io.n + f + 1) / 2);
+
+  function conclude(own: Own): void {
+    const { command, t0, votes } = own;
+    if (own.t !== null) return;
+    const kept = votes.filter(({ t }) => t.ms === t0.ms).length;
+    if (kept >= fastQuorum) return decide(own, t0, union(votes.map(({ deps }) => deps)), "fast");
+    const isFastOver = votes.length - kept > io.n - fastQuorum;
+    if (votes.length < majority || !isFastOver) return;
+    own.t = votes.map(({ t }) => t).reduce(later);
+    own.accepts = [votes.flatMap(({ deps }) => deps), acceptor.accept(command, own.t)];
+    for (const to of others(io)) io.send(to, { kind: "accept", command, t: own.t });
+  }
+  function decide(own: Own, t: Timestamp, deps: readonly number[], path: Path): void {
+    owned.delete(own.command.id);
+    for (const to of others(io))
+      io.send(to, { kind: "commit", command: own.command, t, deps, path });
+    commit({ command: own.command, t, deps }, path);
+  }
+  function commit(entry: Committed, path: Path): void {
+    const { command, t, deps } = entry;
+    acceptor.registerIfNew(command, t);
+    acceptor.raise(command, t);
+    io.committed(command, { value: `${t.ms} ${deps.join()}`, deps, path });
+    executeWhenReady(entry);
+  }
   return {
     submit(command) {
-      const above = latestOf(command);
+      const above = acceptor.latestOf(command);
       const t0 = { ms: Math.max(command.wallMs, above.ms + TICK_MS), id: command.id };
-      const own: Own = { command, t0, votes: [vote(command, t0)], t: null, accepts: [] };
+      const own: Own = { command, t0, votes: [acceptor.vote(command, t0)], t: null, accepts: [] };
       owned.set(command.id, own);
       for (const to of others(io)) io.send(to, { kind: "preAccept", command, t0 });
     },
@@ -163,7 +182,7 @@ function createAccord(io: Io<Message>): Actor<Message> {
           return io.send(from, {
             kind: "preAccepted",
             id: message.command.id,
-            ...vote(message.command, message.t0),
+            ...acceptor.vote(message.command, message.t0),
           });
         case "preAccepted": {
           const own = owned.get(message.id);
@@ -172,11 +191,11 @@ function createAccord(io: Io<Message>): Actor<Message> {
           return conclude(own);
         }
         case "accept":
-          if (!firsts.has(message.command.id)) register(message.command, message.t, message.t);
+          acceptor.registerIfNew(message.command, message.t);
           return io.send(from, {
             kind: "accepted",
             id: message.command.id,
-            deps: acceptHere(message.command, message.t),
+            deps: acceptor.accept(message.command, message.t),
           });
         case "accepted": {
           const own = owned.get(message.id);

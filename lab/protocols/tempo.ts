@@ -58,12 +58,11 @@ export function tempo(f: number): Model<Message> {
   };
 }
 
-function createTempo(io: Io<Message>, f: number): Actor<Message> {
+/** The clock of each key, and the promises that make its timestamps stable. */
+function createKeyClocks(io: Io<Message>) {
   const keys = new Map<string, KeyState>();
   const committed = new Set<number>();
-  const owned = new Map<number, Own>();
   const majority = Math.floor(io.n / 2) + 1;
-  const fastPeers = io.nearest.slice(0, Math.min(io.n, Math.floor(io.n / 2) + f) - 1);
 
   function stateOf(key: string): KeyState {
     let state = keys.get(key);
@@ -132,6 +131,19 @@ function createTempo(io: Io<Message>, f: number): Actor<Message> {
     }
     advance(state);
   }
+  function addPromises(key: string, promises: readonly Promise_[]): void {
+    const state = stateOf(key);
+    take(state, promises);
+    advance(state);
+  }
+  return { propose, commit, addPromises };
+}
+
+function createTempo(io: Io<Message>, f: number): Actor<Message> {
+  const { propose, commit, addPromises } = createKeyClocks(io);
+  const owned = new Map<number, Own>();
+  const fastPeers = io.nearest.slice(0, Math.min(io.n, Math.floor(io.n / 2) + f) - 1);
+
   function decide(own: Own, path: "fast" | "slow"): void {
     const { command, promises } = own;
     const timestamp = Math.max(...own.timestamps);
@@ -176,11 +188,8 @@ function createTempo(io: Io<Message>, f: number): Actor<Message> {
         }
         case "commit":
           return commit(message.command, message.timestamp, message.path, message.promises);
-        case "promises": {
-          const state = stateOf(message.key);
-          take(state, message.promises);
-          return advance(state);
-        }
+        case "promises":
+          return addPromises(message.key, message.promises);
       }
     },
   };

@@ -59,16 +59,12 @@ type MultiplexDeps = {
 export const advertiseMultiplexing: Guard = (_request, reply) =>
   void reply.header(MULTIPLEX_HEADER, MULTIPLEXED_MAX);
 
-export function addMultiplexedRoute(
-  app: FastifyInstance,
-  deps: AppDeps,
-  { admission, observers }: MultiplexDeps,
-): void {
+/** @returns a function that handles one request and sends its response line. It never rejects */
+function createRequestHandler(deps: AppDeps, { admission, observers }: MultiplexDeps) {
   const handlers = handlersOf(deps, admission);
   const mapError = createErrorMapper(deps);
 
-  /** Handles one request and sends its response line. Never rejects. */
-  async function handleOne(json: unknown, at: number, carrier: Carrier): Promise<void> {
+  return async (json: unknown, at: number, carrier: Carrier): Promise<void> => {
     const { budget, output } = carrier;
     const startMs = deps.clock.monotonicMs();
     let method = "none";
@@ -132,8 +128,15 @@ export function addMultiplexedRoute(
     return isLarge
       ? output.addLarge(start, response.body, "}\n")
       : output.add(`${start}${body}}\n`);
-  }
+  };
+}
 
+export function addMultiplexedRoute(
+  app: FastifyInstance,
+  deps: AppDeps,
+  multiplexDeps: MultiplexDeps,
+): void {
+  const handleOne = createRequestHandler(deps, multiplexDeps);
   const schema = {
     tags: ["kv"],
     operationId: "multiplex",

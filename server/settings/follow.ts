@@ -66,13 +66,7 @@ export function followSettings({ settings, again, log, pollMs = POLL_MS, signal 
 
   const apply = (next: Settings, after: Reloadable, isSignal: boolean) => {
     const changed = RELOADABLE.filter((name) => !isSame(running[name], after[name]));
-    if (running.tokens.length > 0 && after.tokens.length === 0)
-      log.warn({}, "no token is left: the API is now open to every client");
-    if (changesNamespace(running.tokens, after.tokens))
-      log.warn(
-        {},
-        "the idempotencyNamespace of a token has changed: a retry of one of its earlier requests would execute again",
-      );
+    warnOfTokenChanges(log, running, after);
     for (const name of changed) values[name].set(after[name] as never);
     if (changed.length > 0)
       log.info(
@@ -134,22 +128,40 @@ export function followSettings({ settings, again, log, pollMs = POLL_MS, signal 
       signal,
     });
   }
-  let checked:
-    | { readonly of: Reloadable; readonly atMs: number; readonly faults: Promise<string[]> }
-    | undefined;
+  const currentTlsFaults = cacheTlsFaults();
   /**
    * Why the files on disk were refused, and why the certificates in use fail the handshake test
    * now.
    */
   const settingsProblems = async (): Promise<string[]> => {
     await queue;
-    const nowMs = performance.now();
-    if (checked?.of !== running || nowMs - checked.atMs > RECHECK_MS)
-      checked = { of: running, atMs: nowMs, faults: tlsFaults(running) };
     return [
       ...(refusal === null ? [] : [`the last reload was refused: ${refusal}`]),
-      ...(await checked.faults),
+      ...(await currentTlsFaults(running)),
     ];
   };
   return { ...values, settingsProblems };
+}
+
+function warnOfTokenChanges(log: Logger, running: Reloadable, after: Reloadable): void {
+  if (running.tokens.length > 0 && after.tokens.length === 0)
+    log.warn({}, "no token is left: the API is now open to every client");
+  if (changesNamespace(running.tokens, after.tokens))
+    log.warn(
+      {},
+      "the idempotencyNamespace of a token has changed: a retry of one of its earlier requests would execute again",
+    );
+}
+
+/** Repeats the handshake test only after a reload, or after `RECHECK_MS`. */
+function cacheTlsFaults(): (running: Reloadable) => Promise<string[]> {
+  let checked:
+    | { readonly of: Reloadable; readonly atMs: number; readonly faults: Promise<string[]> }
+    | undefined;
+  return (running) => {
+    const nowMs = performance.now();
+    if (checked?.of !== running || nowMs - checked.atMs > RECHECK_MS)
+      checked = { of: running, atMs: nowMs, faults: tlsFaults(running) };
+    return checked.faults;
+  };
 }

@@ -240,7 +240,8 @@ export function createMetrics(
   };
   for (const [name, spec] of Object.entries<MetricSpec>(METRICS))
     recorders[spec.type].set(name, register(registry, name, spec));
-  registerGauges(registry, report, storeTakesWrites, isAuditStalled);
+  registerReplicaGauges(registry, report, storeTakesWrites, isAuditStalled);
+  registerPeerGauges(registry, report);
 
   /**
    * A wrong name or label is a bug of ours, and is only counted: it must not make a proposal fail.
@@ -298,7 +299,7 @@ export function addStoreGauges(
   });
 }
 
-function registerGauges(
+function registerReplicaGauges(
   registry: Registry,
   report: () => ReplicaReport | null,
   storeTakesWrites: () => boolean,
@@ -365,6 +366,9 @@ function registerGauges(
     "Approximate size of the tombstones in the store; NaN until counted. `epoxy members purge-tombstones` frees it.",
     (r) => r.deletedKeys?.bytes ?? Number.NaN,
   );
+}
+
+function registerPeerGauges(registry: Registry, report: () => ReplicaReport | null): void {
   const perPeer = (
     name: string,
     help: string,

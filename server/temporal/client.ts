@@ -15,6 +15,7 @@ import {
   describeTemporalError,
   GRPC,
   grpcCode,
+  type OpenClient,
   openClient,
   type TemporalSettings,
 } from "./connection.ts";
@@ -78,28 +79,20 @@ export type TemporalDeps = {
 };
 
 /** Connects at the first call, and reconnects by itself. */
-export function createTemporal({
-  settings,
-  self,
-  clusterId,
-  ownTerm,
-  log,
-  timeoutMs = CHANGE_MS,
-}: TemporalDeps): Temporal {
-  const open = openClient(settings, log);
-  const { client, address } = open;
-  const { cluster } = settings;
+export function createTemporal(deps: TemporalDeps): Temporal {
+  const open = openClient(deps.settings, deps.log);
+  const coordinatorRun = createCoordinatorRun(open, deps);
+  const ensureWorkflows = createEnsureWorkflows(open, deps, coordinatorRun);
+  return {
+    workflows: createWorkflows(open, deps, coordinatorRun),
+    reconfiguration: createCoordinatorQuery(open, deps.settings),
+    ensureWorkflows: (report) => explained(open, ensureWorkflows(report)),
+    close: open.close,
+  };
+}
 
-  function me(): ReplicaId {
-    const id = self();
-    if (id === null)
-      throw new EpoxyError(
-        "notReady",
-        "this replica has no identity yet: add its datacenter to the cluster first",
-      );
-    return id;
-  }
-  const coordinatorStart = (id: ReplicaId, waiting?: Waiting) => ({
+function coordinatorStart(cluster: string, id: ReplicaId, waiting?: Waiting) {
+  return {
     workflowId: messages.coordinatorWorkflowId(cluster),
     taskQueue: messages.taskQueueName(cluster, id),
     args: [{ cluster, datacenter: id, ...(waiting === undefined ? {} : { waiting }) }] as [
@@ -113,16 +106,32 @@ export function createTemporal({
     staticSummary: `Replicas of the cluster ${cluster}`,
     staticDetails:
       "Changes the replicas to the desired set. Send it addReplica, removeReplica, replaceReplica, setReplicas or cancelReconfiguration, as a signal or an update.",
-  });
-  const replicaStart = (id: ReplicaId) => ({
+  };
+}
+
+function replicaStart(cluster: string, id: ReplicaId) {
+  return {
     workflowId: messages.replicaWorkflowId(cluster, id),
     taskQueue: messages.taskQueueName(cluster, id),
     args: [{ cluster, id }] as [messages.ReplicaInput],
     workflowIdConflictPolicy: "USE_EXISTING" as const,
     workflowTaskTimeout: messages.STEP_MS,
     staticSummary: `Replica ${id} of the cluster ${cluster}`,
-  });
+  };
+}
 
+/** Keeps the coordinator's workflow running in the datacenter that has the coordinator. */
+type CoordinatorRun = {
+  /** @param isGone the run has ended, so an earlier check of it no longer counts */
+  ensure(id: ReplicaId, isGone?: boolean): Promise<void>;
+  notifyFormer(): Promise<void>;
+};
+
+function createCoordinatorRun(
+  { client }: OpenClient,
+  { settings, ownTerm, log }: TemporalDeps,
+): CoordinatorRun {
+  const { cluster } = settings;
   /** Whether this datacenter's run has been signalled that the coordinator has moved elsewhere. */
   let isFormerNotified = false;
   let coordinatorSeenMs: number | null = null;
@@ -133,10 +142,11 @@ export function createTemporal({
    * changes that it had accepted and not begun. The new run gets them from there, since the old one
    * may be unable to pass them on.
    */
-  async function ensureCoordinator(id: ReplicaId): Promise<void> {
+  async function ensure(id: ReplicaId, isGone = false): Promise<void> {
+    if (isGone) coordinatorSeenMs = null;
     if (coordinatorSeenMs !== null && performance.now() - coordinatorSeenMs < CHECK_AGAIN_MS)
       return;
-    const { workflowId, taskQueue } = coordinatorStart(id);
+    const { workflowId, taskQueue } = coordinatorStart(cluster, id);
     const found = await client.workflow.getHandle(workflowId).describe().catch(unlessNotFound);
     const isRunning = found?.status.name === "RUNNING";
     if (isRunning && found.taskQueue !== taskQueue) {
@@ -154,7 +164,10 @@ export function createTemporal({
       const waiting = isOutdated
         ? undefined
         : (found?.memo?.[messages.waitingMemo] as Waiting | undefined);
-      await client.workflow.start<typeof coordinator>("coordinator", coordinatorStart(id, waiting));
+      await client.workflow.start<typeof coordinator>(
+        "coordinator",
+        coordinatorStart(cluster, id, waiting),
+      );
       log.info({ cluster }, "the coordinator workflow runs here");
     }
     coordinatorSeenMs = performance.now();
@@ -177,28 +190,35 @@ export function createTemporal({
     isFormerNotified = true;
   }
 
-  /**
-   * Wraps errors so that they name the Temporal and the cause, since the request may come from
-   * another datacenter.
-   */
-  async function explained(call: Promise<unknown>): Promise<void> {
-    await call.catch((error: unknown) => {
-      if (error instanceof EpoxyError) throw error;
-      throw new EpoxyError("notReady", describeTemporalError(error, address), {}, { cause: error });
-    });
-  }
+  return { ensure, notifyFormer };
+}
 
+/** The signals and updates that the replica sends to workflows. */
+function createWorkflows(
+  open: OpenClient,
+  { settings, self, clusterId, ownTerm, timeoutMs = CHANGE_MS }: TemporalDeps,
+  coordinatorRun: CoordinatorRun,
+): Workflows {
+  const { client } = open;
+  const { cluster } = settings;
+
+  function me(): ReplicaId {
+    const id = self();
+    if (id === null)
+      throw new EpoxyError(
+        "notReady",
+        "this replica has no identity yet: add its datacenter to the cluster first",
+      );
+    return id;
+  }
   const updates = {
     open,
     timeoutMs,
     cluster,
-    startOptions: coordinatorStart,
-    async ensureCoordinator(id: ReplicaId, isGone: boolean) {
-      if (isGone) coordinatorSeenMs = null;
-      await ensureCoordinator(id);
-    },
+    startOptions: (id: ReplicaId) => coordinatorStart(cluster, id),
+    ensureCoordinator: coordinatorRun.ensure,
   };
-  const workflows: Workflows = {
+  return {
     async beginLearning(input) {
       const id = me();
       const signal = {
@@ -206,8 +226,9 @@ export function createTemporal({
         signalArgs: [input] as [messages.BeginLearning],
       };
       await explained(
+        open,
         client.workflow.signalWithStart<typeof replica, [messages.BeginLearning]>("replica", {
-          ...replicaStart(id),
+          ...replicaStart(cluster, id),
           ...signal,
         }),
       );
@@ -217,13 +238,13 @@ export function createTemporal({
         messages.replicaWorkflowId(cluster, me()),
       );
       // Without a workflow nothing was begun here, so there is nothing to stop.
-      await explained(handle.signal(messages.abortLearning, input).catch(unlessNotFound));
+      await explained(open, handle.signal(messages.abortLearning, input).catch(unlessNotFound));
     },
     async replicaStatusChanged(input) {
       // If the workflow has ended, this fails. `ensureWorkflows` restarts it, and the learner
       // repeats its report until it arrives.
       const handle = client.workflow.getHandle(messages.coordinatorWorkflowId(cluster));
-      await explained(handle.signal(messages.replicaStatusChanged, input));
+      await explained(open, handle.signal(messages.replicaStatusChanged, input));
     },
     async coordinatorUpdate(name, argument) {
       const id = me();
@@ -242,7 +263,14 @@ export function createTemporal({
       return updateCoordinator(updates, { id, name, args: [argument, term, clusterId()] });
     },
   };
+}
 
+function createEnsureWorkflows(
+  { client }: OpenClient,
+  { settings }: TemporalDeps,
+  coordinatorRun: CoordinatorRun,
+): Temporal["ensureWorkflows"] {
+  const { cluster } = settings;
   const terminated = new Set<ReplicaId>();
   /**
    * A removed replica may have no worker left to complete its workflow, and retention applies only
@@ -260,22 +288,27 @@ export function createTemporal({
   }
 
   let hasReplicaWorkflow = false;
-  const ensureWorkflows: Temporal["ensureWorkflows"] = async ({ self: id, members, isRemoved }) => {
+  return async ({ self: id, members, isRemoved }) => {
     if (id === null) return;
     const removed = [...(members?.removed ?? []), ...(isRemoved === true ? [id] : [])];
     if (!hasReplicaWorkflow && !removed.includes(id))
-      await client.workflow.start<typeof replica>("replica", replicaStart(id));
+      await client.workflow.start<typeof replica>("replica", replicaStart(cluster, id));
     hasReplicaWorkflow = true;
-    if (members?.coordinator === id) await ensureCoordinator(id);
-    else if (members !== null) await notifyFormer();
+    if (members?.coordinator === id) await coordinatorRun.ensure(id);
+    else if (members !== null) await coordinatorRun.notifyFormer();
     await terminateReplicas(removed);
   };
-  return {
-    workflows,
-    reconfiguration: createCoordinatorQuery(open, settings),
-    ensureWorkflows: (report) => explained(ensureWorkflows(report)),
-    close: open.close,
-  };
+}
+
+/**
+ * Wraps errors so that they name the Temporal and the cause, since the request may come from
+ * another datacenter.
+ */
+async function explained({ address }: OpenClient, call: Promise<unknown>): Promise<void> {
+  await call.catch((error: unknown) => {
+    if (error instanceof EpoxyError) throw error;
+    throw new EpoxyError("notReady", describeTemporalError(error, address), {}, { cause: error });
+  });
 }
 
 /**

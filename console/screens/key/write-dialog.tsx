@@ -63,12 +63,7 @@ export function WriteDialog({
     return value === null ? null : withHeader(value, flags, base.value);
   }, [value, past, flags, base]);
   const baseValue = useMemo(() => withoutHeader(base.value), [base]);
-  const isOpen = useRef(true);
-  useLayoutEffect(() => {
-    return () => {
-      isOpen.current = false;
-    };
-  }, []);
+  const isOpen = useIsMounted();
   const submit = async (): Promise<void> => {
     const current = await live.write(base, stored);
     // The user may have gone back and typed more, which `onWritten` would discard.
@@ -123,11 +118,7 @@ export function WriteDialog({
     >
       {isConflict && (
         <div ref={conflict} class="key-conflict" tabIndex={-1}>
-          <Notice tone="warning">
-            <strong>Conflict.</strong> The key was{" "}
-            {base.value === null ? "deleted" : `changed to version ${base.version}`} in the
-            meantime, so this request wrote nothing.
-          </Notice>
+          <ConflictNotice current={base} />
         </div>
       )}
       {value !== null && base.lease === undefined && (
@@ -143,15 +134,7 @@ export function WriteDialog({
         </Notice>
       )}
       {stored !== null && <Comparison base={base} stored={stored} valueLabel={valueLabel} />}
-      {value === null && baseValue !== null && (
-        <>
-          <p>
-            This deletes version {base.version}. It can be restored only while it is in the history.
-          </p>
-          <ConsulNote header={consulValueOf(base.value)} />
-          <ValueView value={baseValue} format={modeFor(baseValue)} />
-        </>
-      )}
+      {value === null && baseValue !== null && <DeletionPreview base={base} value={baseValue} />}
       <ErrorNotice error={error} />
       {isUnknown && (
         <p>
@@ -162,9 +145,47 @@ export function WriteDialog({
   );
 }
 
+function useIsMounted(): { readonly current: boolean } {
+  const isMounted = useRef(true);
+  useLayoutEffect(() => {
+    return () => {
+      isMounted.current = false;
+    };
+  }, []);
+  return isMounted;
+}
+
 /** The second click of a double click could confirm a conflict that the user has not seen. */
 function ignoreRepeatedClick(event: MouseEvent): void {
   if (event.detail > 1) event.preventDefault();
+}
+
+function ConflictNotice({ current }: { readonly current: KeyState }): JSX.Element {
+  return (
+    <Notice tone="warning">
+      <strong>Conflict.</strong> The key was{" "}
+      {current.value === null ? "deleted" : `changed to version ${current.version}`} in the
+      meantime, so this request wrote nothing.
+    </Notice>
+  );
+}
+
+type DeletionProps = {
+  readonly base: KeyState;
+  /** Without the Consul gateway's header. */
+  readonly value: WireBytes;
+};
+
+function DeletionPreview({ base, value }: DeletionProps): JSX.Element {
+  return (
+    <>
+      <p>
+        This deletes version {base.version}. It can be restored only while it is in the history.
+      </p>
+      <ConsulNote header={consulValueOf(base.value)} />
+      <ValueView value={value} format={modeFor(value)} />
+    </>
+  );
 }
 
 type ComparisonProps = {

@@ -31,7 +31,7 @@ type Fields = ImportOptions & {
 const PREVIEW_KEYS = 5;
 
 export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Element {
-  const { client, may } = useSession();
+  const { client } = useSession();
   const closed = useCloseSignal();
   const [fields, setFields] = useState<Fields>({
     file: undefined,
@@ -41,27 +41,10 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
     prefix: "",
     overwrites: false,
   });
-  const { file, choice, format, allowIncomplete, prefix, overwrites } = fields;
+  const { file, prefix, overwrites } = fields;
   const [done, setDone] = useState(0);
   const { isBusy, error, run } = useAction();
-  const read = async (signal: AbortSignal): Promise<ImportPlan | undefined> => {
-    if (file === undefined) return undefined;
-    const { readImport } = await import("./read-import.ts").catch((cause: unknown) => {
-      // An upgrade of the server renames the chunks.
-      throw new Error(
-        "the code for imports could not be loaded: check the connection, and reload the page",
-        { cause },
-      );
-    });
-    return readImport(file, {
-      format,
-      allowIncomplete,
-      prefix,
-      signal,
-      mayWrite: (key) => may("write", key),
-    });
-  };
-  const plan = useLoad(read, [choice, format, allowIncomplete, prefix]);
+  const plan = useImportPlan(fields);
   const entries = plan.data?.entries ?? [];
   const write = async (): Promise<void> => {
     setDone(0);
@@ -131,6 +114,29 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
       )}
     </Dialog>
   );
+}
+
+/** Reads and checks the chosen file, and again whenever an option changes its entries. */
+function useImportPlan({ file, choice, format, allowIncomplete, prefix }: Fields) {
+  const { may } = useSession();
+  const read = async (signal: AbortSignal): Promise<ImportPlan | undefined> => {
+    if (file === undefined) return undefined;
+    const { readImport } = await import("./read-import.ts").catch((cause: unknown) => {
+      // An upgrade of the server renames the chunks.
+      throw new Error(
+        "the code for imports could not be loaded: check the connection, and reload the page",
+        { cause },
+      );
+    });
+    return readImport(file, {
+      format,
+      allowIncomplete,
+      prefix,
+      signal,
+      mayWrite: (key) => may("write", key),
+    });
+  };
+  return useLoad(read, [choice, format, allowIncomplete, prefix]);
 }
 
 function Different({ count, keys }: ImportCounts["different"]): JSX.Element {

@@ -124,50 +124,53 @@ type Needs = {
   readonly runtime: Runtime;
 };
 
-export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, runtime }: Needs) {
-  /** false: the lease has expired or was revoked. */
-  const renew = async (id: string, options: CallOptions): Promise<boolean> => {
-    const take = jsonWith<{ ttlMs: number }>("ttlMs");
-    try {
-      await invoke({
-        ...callOptionsOf(options),
-        method: "POST",
-        path: `${pathOf(id)}/renew`,
-        effect: "idempotent",
-        needs: "shared",
-        hedge: "renewal",
-        isUrgent: true,
-        take,
-      });
-      return true;
-    } catch (error) {
-      if (error instanceof NothingHappened && error.code === "leaseNotFound") return false;
-      throw error;
-    }
-  };
-  // Lease ids are never reused, so a delayed retry cannot revoke another holder's lease.
-  const end = async (send: Invoke, id: string, options: RevokeOptions): Promise<boolean> => {
-    // A path of its own, because an older server would ignore a parameter and revoke the lease.
-    const route =
-      options?.ifUnused === true
-        ? ({ method: "POST", path: `${pathOf(id)}/release` } as const)
-        : null;
-    const request = {
-      method: "DELETE",
-      path: pathOf(id),
-      ...route,
+/** false: the lease has expired or was revoked. */
+async function sendRenewal(invoke: Invoke, id: string, options: CallOptions): Promise<boolean> {
+  const take = jsonWith<{ ttlMs: number }>("ttlMs");
+  try {
+    await invoke({
+      ...callOptionsOf(options),
+      method: "POST",
+      path: `${pathOf(id)}/renew`,
       effect: "idempotent",
       needs: "shared",
-      hedge: "write",
-    } as const;
-    return (
-      await send({
-        ...callOptionsOf(options),
-        ...request,
-        take: jsonWith<{ ended: boolean }>("ended"),
-      })
-    ).ended;
-  };
+      hedge: "renewal",
+      isUrgent: true,
+      take,
+    });
+    return true;
+  } catch (error) {
+    if (error instanceof NothingHappened && error.code === "leaseNotFound") return false;
+    throw error;
+  }
+}
+
+/** Lease ids are never reused, so a delayed retry cannot revoke another holder's lease. */
+async function sendRevocation(send: Invoke, id: string, options: RevokeOptions): Promise<boolean> {
+  // A path of its own, because an older server would ignore a parameter and revoke the lease.
+  const route =
+    options?.ifUnused === true
+      ? ({ method: "POST", path: `${pathOf(id)}/release` } as const)
+      : null;
+  const request = {
+    method: "DELETE",
+    path: pathOf(id),
+    ...route,
+    effect: "idempotent",
+    needs: "shared",
+    hedge: "write",
+  } as const;
+  return (
+    await send({
+      ...callOptionsOf(options),
+      ...request,
+      take: jsonWith<{ ended: boolean }>("ended"),
+    })
+  ).ended;
+}
+
+export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, runtime }: Needs) {
+  const renew: Request = (id, options) => sendRenewal(invoke, id, options);
   const keepLease = async (options: LeaseOptions): Promise<KeptLease> => {
     const ttlMs = options.ttlMs ?? ttlDefaultMs;
     if (typeof ttlMs !== "number")
@@ -176,7 +179,7 @@ export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, 
     const passedMs = runtime.stopwatch();
     const keeper = {
       renew,
-      end: (id: string, given: CallOptions) => end(invokeRelease, id, given),
+      end: (id: string, given: CallOptions) => sendRevocation(invokeRelease, id, given),
       closed,
       runtime,
     };
@@ -196,7 +199,7 @@ export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, 
     (call: string) =>
     async (id: string, options: RevokeOptions = {}): Promise<boolean> => {
       checkOptions(call, options, { ...callNames, ifUnused: true });
-      return end(invoke, id, options);
+      return sendRevocation(invoke, id, options);
     };
   const lease = async (options: LeaseOptions = {}): Promise<LeaseHandle> => {
     checkOptions("lease", options, leaseNames, "lease({ ttlMs: 15000 })");

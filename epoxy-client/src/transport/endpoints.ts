@@ -77,13 +77,16 @@ export function pinnedTo(endpoints: Endpoints, url: string): Endpoints {
   return { ...endpoints, order: () => [url], moves: () => 0 };
 }
 
-/** @param urls the preferred one first */
-export function createEndpoints(
+/**
+ * Tracks the health and the round-trip time of each endpoint.
+ * @param onChange called when the result of `rank` may have changed
+ */
+function createMonitor(
   urls: readonly string[],
   ports: Ports,
   cluster: OwnCluster,
-  movesLocalReads: boolean,
-): Endpoints {
+  onChange: () => void,
+) {
   const { runtime } = ports;
   const roundTripMs = new Map<string, number>();
   const healths = new Map<string, Health>(urls.map((url) => [url, "ready"]));
@@ -92,14 +95,8 @@ export function createEndpoints(
    * not a probe, because a gateway may respond to probes before the servers behind it are up.
    */
   const probeCounts = new Map<string, number>();
-  /** The results of `order`, until a health or a round-trip time changes. */
-  const orders = new Map<Health, readonly string[]>();
   const closing = new AbortController();
   let measuredAtMs = Number.NEGATIVE_INFINITY;
-  const checkedAtMs = new Map<string, number>();
-  let moved: { readonly url: string; triedAtMs: number; wroteAtMs: number } | null = null;
-  let moves = 0;
-  const lagsUntilMs = new Map<string, number>();
 
   /** Also remembers the round trip time. */
   async function probe(url: string): Promise<Health> {
@@ -117,7 +114,7 @@ export function createEndpoints(
         signal: closing.signal,
       });
       roundTripMs.set(url, runtime.nowMs() - startMs);
-      orders.clear();
+      onChange();
       if (cluster.isOther(headers)) return "unreachable";
       // A gateway that hides /readyz responds with 401 or 404. It is up, and nothing more can be
       // known.
@@ -142,17 +139,64 @@ export function createEndpoints(
       await runtime.sleep(waitMs, [closing.signal], "mayEnd");
       if (closing.signal.aborted) return;
       healths.set(url, await probe(url));
-      orders.clear();
+      onChange();
     }
   }
+  /** Endpoints that were never measured come last, in the order of the list. */
+  function distance(url: string): number {
+    return roundTripMs.get(url) ?? Number.MAX_SAFE_INTEGER;
+  }
+  return {
+    probe,
+    measure,
+    isReady: (url: string): boolean => healths.get(url) === "ready",
+    resetBackoff: (url: string): void => void probeCounts.delete(url),
+    demote(url: string, health: Health): void {
+      const wasReady = healths.get(url) === "ready";
+      healths.set(url, health);
+      onChange();
+      if (wasReady) void waitUntilReady(url);
+    },
+    async recheck(url: string): Promise<void> {
+      if (healths.get(url) === "ready" || (await probe(url)) !== "ready") return;
+      healths.set(url, "ready");
+      onChange();
+    },
+    rank(enough: Health): readonly string[] {
+      const isUp = (url: string) => healths.get(url) === "ready" || healths.get(url) === enough;
+      const others = urls.slice(1).filter(isUp);
+      return [
+        ...urls.slice(0, 1).filter(isUp),
+        ...others.sort((a, b) => distance(a) - distance(b)),
+        ...urls.filter((url) => !isUp(url)),
+      ];
+    },
+    close: () => closing.abort(),
+  };
+}
+
+/** @param urls the preferred one first */
+export function createEndpoints(
+  urls: readonly string[],
+  ports: Ports,
+  cluster: OwnCluster,
+  movesLocalReads: boolean,
+): Endpoints {
+  const { runtime } = ports;
+  /** The results of `order`, until a health or a round-trip time changes. */
+  const orders = new Map<Health, readonly string[]>();
+  const monitor = createMonitor(urls, ports, cluster, () => orders.clear());
+  const { probe, rank, isReady } = monitor;
+  const checkedAtMs = new Map<string, number>();
+  let moved: { readonly url: string; triedAtMs: number; wroteAtMs: number } | null = null;
+  let moves = 0;
+  const lagsUntilMs = new Map<string, number>();
+
   function report(url: string, health: Health): void {
-    if (health === "ready") probeCounts.delete(url);
+    if (health === "ready") monitor.resetBackoff(url);
     if (health === "ready" || urls.length === 1) return;
     if (moved?.url === url) moveTo(null);
-    const wasReady = healths.get(url) === "ready";
-    healths.set(url, health);
-    orders.clear();
-    if (wasReady) void waitUntilReady(url);
+    monitor.demote(url, health);
   }
   function moveTo(url: string | null): void {
     const next =
@@ -170,12 +214,19 @@ export function createEndpoints(
     lagsUntilMs.set(url, runtime.nowMs() + lagMs);
   }
   function order(enough: Health = "ready"): readonly string[] {
-    measure();
+    monitor.measure();
     if (moved !== null && runtime.nowMs() - moved.wroteAtMs > moveMs.idle) moveTo(null);
     const first = enough === "ready" || movesLocalReads ? moved?.url : undefined;
     if (!orders.has(enough))
       orders.set(enough, first === undefined ? rank(enough) : rankFrom(first, enough));
     return orders.get(enough) as readonly string[];
+  }
+  /** The first endpoint of the list has been slow, so the other ready ones precede it. */
+  function rankFrom(first: string, enough: Health): readonly string[] {
+    const ranked = rank(enough);
+    return [
+      ...new Set([first, ...ranked.filter((url) => url !== urls[0] && isReady(url)), ...ranked]),
+    ];
   }
   return {
     order,
@@ -184,7 +235,7 @@ export function createEndpoints(
       const url = order("localOnly")[0] as string;
       const hasMovedAway = moved !== null && moved.url !== url;
       return (
-        healths.get(url) === "ready" &&
+        isReady(url) &&
         (hasMovedAway || runtime.nowMs() < (lagsUntilMs.get(url) ?? Number.NEGATIVE_INFINITY))
       );
     },
@@ -197,50 +248,19 @@ export function createEndpoints(
     },
     check(url) {
       if (
-        healths.get(url) !== "ready" ||
+        !isReady(url) ||
         runtime.nowMs() - (checkedAtMs.get(url) ?? Number.NEGATIVE_INFINITY) < checkApartMs
       )
         return;
       checkedAtMs.set(url, runtime.nowMs());
       void probe(url).then((health) => health === "ready" || report(url, health));
     },
-    isReady: (url) => healths.get(url) === "ready",
+    isReady,
     moves: () => moves,
     moveTo,
     report,
     probe,
-    async recheck(url) {
-      if (healths.get(url) === "ready" || (await probe(url)) !== "ready") return;
-      healths.set(url, "ready");
-      orders.clear();
-    },
-    close: () => closing.abort(),
+    recheck: monitor.recheck,
+    close: monitor.close,
   };
-
-  function rank(enough: Health): readonly string[] {
-    const isUp = (url: string) => healths.get(url) === "ready" || healths.get(url) === enough;
-    const others = urls.slice(1).filter(isUp);
-    return [
-      ...urls.slice(0, 1).filter(isUp),
-      ...others.sort((a, b) => distance(a) - distance(b)),
-      ...urls.filter((url) => !isUp(url)),
-    ];
-  }
-
-  /** The first endpoint of the list has been slow, so the other ready ones precede it. */
-  function rankFrom(first: string, enough: Health): readonly string[] {
-    const ranked = rank(enough);
-    return [
-      ...new Set([
-        first,
-        ...ranked.filter((url) => url !== urls[0] && healths.get(url) === "ready"),
-        ...ranked,
-      ]),
-    ];
-  }
-
-  /** Endpoints that were never measured come last, in the order of the list. */
-  function distance(url: string): number {
-    return roundTripMs.get(url) ?? Number.MAX_SAFE_INTEGER;
-  }
 }

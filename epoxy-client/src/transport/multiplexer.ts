@@ -39,8 +39,7 @@ export function createMultiplexer(ports: Ports, endpoint: string): Multiplexer {
   const { agent, runtime } = ports;
   const base = endpoint.replace(/(?<!\/)\/+$/, "");
   const newGroup = (): Group => ({ members: [], chars: 0, abort: () => undefined });
-  /** Requests whose last response was large. */
-  const large = new Set<string>();
+  const sizes = createSizeEstimates();
   let inFlight = 0;
   let groupMax = 0;
   let aloneUntilMs = 0;
@@ -51,40 +50,20 @@ export function createMultiplexer(ports: Ports, endpoint: string): Multiplexer {
   let isClosed = false;
 
   async function sendAlone(outgoing: EndpointRequest): Promise<Received> {
-    const { method, path, common, body, timeoutMs, graceMs, signal, cancellation } = outgoing;
-    const headers = Object.assign({}, common, outgoing.headers);
-    const request = {
-      method,
-      url: `${base}${path}`,
-      headers,
-      body,
-      timeoutMs,
-      graceMs,
-      signal,
-      cancellation,
-    };
     inFlight++;
     try {
-      const response = await exchange(ports, request);
+      const response = await exchange(ports, httpRequestOf(base, outgoing));
       groupMax = Number(response.headers[multiplexHeader]) || 0;
-      recordSize(outgoing, response);
+      sizes.record(outgoing, response);
       return response;
     } finally {
       inFlight--;
     }
   }
 
-  function recordSize(outgoing: EndpointRequest, { bytes }: Received): void {
-    const isLarge = bytes.length > bytesMax;
-    if (!isSmall(outgoing) || (!isLarge && large.size === 0)) return;
-    if (!isLarge) return void large.delete(nameOf(outgoing));
-    if (large.size >= largeMax) large.clear();
-    large.add(nameOf(outgoing));
-  }
-
   function mayMultiplex(outgoing: EndpointRequest, nowMs: number): boolean {
     if (inFlight === 0 || groupMax < 2 || nowMs < aloneUntilMs) return false;
-    return isSmall(outgoing) && (large.size === 0 || !large.has(nameOf(outgoing)));
+    return sizes.fitsInGroup(outgoing);
   }
 
   function addToGroup(outgoing: EndpointRequest): Promise<Received | null> {
@@ -145,6 +124,30 @@ export function createMultiplexer(ports: Ports, endpoint: string): Multiplexer {
         onDrained = resolve;
         if (multiplexedCalls === 0) resolve();
       });
+    },
+  };
+}
+
+function httpRequestOf(base: string, outgoing: EndpointRequest) {
+  const { method, path, common, body, timeoutMs, graceMs, signal, cancellation } = outgoing;
+  const headers = Object.assign({}, common, outgoing.headers);
+  return { method, url: `${base}${path}`, headers, body, timeoutMs, graceMs, signal, cancellation };
+}
+
+/** Predicts the size of a response from the last response to the same request. */
+function createSizeEstimates() {
+  /** Requests whose last response was large. */
+  const large = new Set<string>();
+  return {
+    record(outgoing: EndpointRequest, { bytes }: Received): void {
+      const isLarge = bytes.length > bytesMax;
+      if (!isSmall(outgoing) || (!isLarge && large.size === 0)) return;
+      if (!isLarge) return void large.delete(nameOf(outgoing));
+      if (large.size >= largeMax) large.clear();
+      large.add(nameOf(outgoing));
+    },
+    fitsInGroup(outgoing: EndpointRequest): boolean {
+      return isSmall(outgoing) && (large.size === 0 || !large.has(nameOf(outgoing)));
     },
   };
 }
