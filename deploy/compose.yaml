@@ -41,13 +41,11 @@ services:
     volumes: ["redis:/data"]
     # While Redis loads its append-only file, it responds, but not with PONG. That can take a long time and is not a failure.
     healthcheck:
-      {
-        test: ["CMD-SHELL", "redis-cli ping | grep -q PONG"],
-        interval: 2s,
-        timeout: 2s,
-        retries: 30,
-        start_period: 1h,
-      }
+      test: ["CMD-SHELL", "redis-cli ping | grep -q PONG"]
+      interval: 2s
+      timeout: 2s
+      retries: 30
+      start_period: 1h
     restart: always
     logging: { driver: local }
   server:

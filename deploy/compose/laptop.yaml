@@ -25,7 +25,10 @@ services:
     stop_signal: SIGKILL
     healthcheck: { disable: true }
     ports:
-      ["127.0.0.1:7110:7110", "127.0.0.1:7120:7120", "127.0.0.1:7130:7130", "127.0.0.1:8233:8233"]
+      - "127.0.0.1:7110:7110"
+      - "127.0.0.1:7120:7120"
+      - "127.0.0.1:7130:7130"
+      - "127.0.0.1:8233:8233"
 
   # It keeps its data in memory. The workflows restart from the state that the members hold.
   temporal:
@@ -33,18 +36,19 @@ services:
     network_mode: service:network
     command: server start-dev --ip 127.0.0.1 --ui-ip 0.0.0.0 --log-level warn
     healthcheck:
-      {
-        test: temporal operator cluster health --address 127.0.0.1:7233,
-        interval: 10s,
-        timeout: 30s,
-        start_period: 5m,
-      }
+      test: temporal operator cluster health --address 127.0.0.1:7233
+      interval: 10s
+      timeout: 30s
+      start_period: 5m
 
   valkey-1:
     <<: *valkey
     command: valkey-server --bind 127.0.0.1 --port 7112 --appendonly yes --appendfsync always --save "" --maxmemory 512mb
     healthcheck:
-      { test: valkey-cli -p 7112 ping | grep -q PONG, interval: 2s, timeout: 5s, start_period: 10m }
+      test: valkey-cli -p 7112 ping | grep -q PONG
+      interval: 2s
+      timeout: 5s
+      start_period: 10m
     volumes: ["valkey-1:/data"]
   dc-1:
     <<: *epoxy
@@ -57,13 +61,17 @@ services:
       EPOXY_METRICS_LISTEN: 127.0.0.1:7119
       EPOXY_TEMPORAL_UI: http://127.0.0.1:8233
     depends_on:
-      { valkey-1: { condition: service_healthy }, temporal: { condition: service_healthy } }
+      valkey-1: { condition: service_healthy }
+      temporal: { condition: service_healthy }
 
   valkey-2:
     <<: *valkey
     command: valkey-server --bind 127.0.0.1 --port 7122 --appendonly yes --appendfsync always --save "" --maxmemory 512mb
     healthcheck:
-      { test: valkey-cli -p 7122 ping | grep -q PONG, interval: 2s, timeout: 5s, start_period: 10m }
+      test: valkey-cli -p 7122 ping | grep -q PONG
+      interval: 2s
+      timeout: 5s
+      start_period: 10m
     volumes: ["valkey-2:/data"]
   dc-2:
     <<: *epoxy
@@ -76,13 +84,17 @@ services:
       EPOXY_METRICS_LISTEN: 127.0.0.1:7129
       EPOXY_TEMPORAL_UI: http://127.0.0.1:8233
     depends_on:
-      { valkey-2: { condition: service_healthy }, temporal: { condition: service_healthy } }
+      valkey-2: { condition: service_healthy }
+      temporal: { condition: service_healthy }
 
   valkey-3:
     <<: *valkey
     command: valkey-server --bind 127.0.0.1 --port 7132 --appendonly yes --appendfsync always --save "" --maxmemory 512mb
     healthcheck:
-      { test: valkey-cli -p 7132 ping | grep -q PONG, interval: 2s, timeout: 5s, start_period: 10m }
+      test: valkey-cli -p 7132 ping | grep -q PONG
+      interval: 2s
+      timeout: 5s
+      start_period: 10m
     volumes: ["valkey-3:/data"]
   dc-3:
     <<: *epoxy
@@ -95,7 +107,8 @@ services:
       EPOXY_METRICS_LISTEN: 127.0.0.1:7139
       EPOXY_TEMPORAL_UI: http://127.0.0.1:8233
     depends_on:
-      { valkey-3: { condition: service_healthy }, temporal: { condition: service_healthy } }
+      valkey-3: { condition: service_healthy }
+      temporal: { condition: service_healthy }
 
   # It runs at every `up`, and changes nothing once the cluster exists.
   init:

@@ -42,13 +42,11 @@ services:
       EPOXY_KEY_FILE: /etc/epoxy/secrets/tls.key
     # The folder is mounted instead of its files, so that Epoxy also reloads a file that was replaced by a rename.
     volumes:
-      - {
-          type: bind,
-          source: ./secrets,
-          target: /etc/epoxy/secrets,
-          read_only: true,
-          bind: { create_host_path: false },
-        }
+      - type: bind
+        source: ./secrets
+        target: /etc/epoxy/secrets
+        read_only: true
+        bind: { create_host_path: false }
     ports:
       - ${LISTEN_ADDRESS:-0.0.0.0}:7110:7110 # clients
       - ${LISTEN_ADDRESS:-0.0.0.0}:7111:7111 # other datacenters
@@ -62,27 +60,21 @@ services:
     image: valkey/valkey:9.0
     entrypoint: [sh, /etc/epoxy/start-valkey.sh]
     command:
-      [
-        --maxmemory,
-        "${VALKEY_MAXMEMORY:?set it in .env to at most two thirds of the memory of this VM, such as 4gb}",
-      ]
+      - --maxmemory
+      - "${VALKEY_MAXMEMORY:?set it in .env to at most two thirds of the memory of this VM, such as 4gb}"
     secrets: [store-password]
     volumes:
       - valkey:/var/lib/redis
-      - {
-          type: bind,
-          source: ../redis,
-          target: /etc/epoxy/redis,
-          read_only: true,
-          bind: { create_host_path: false },
-        }
-      - {
-          type: bind,
-          source: ./start-valkey.sh,
-          target: /etc/epoxy/start-valkey.sh,
-          read_only: true,
-          bind: { create_host_path: false },
-        }
+      - type: bind
+        source: ../redis
+        target: /etc/epoxy/redis
+        read_only: true
+        bind: { create_host_path: false }
+      - type: bind
+        source: ./start-valkey.sh
+        target: /etc/epoxy/start-valkey.sh
+        read_only: true
+        bind: { create_host_path: false }
     # Valkey responds with LOADING while it replays its append-only file. That can take a long time, and is not a failure.
     healthcheck:
       test: REDISCLI_AUTH=$$(cat /tmp/operator-password) valkey-cli --user operator ping | grep -q PONG
@@ -109,13 +101,11 @@ services:
       EPOXY_CERT_FILE: /etc/epoxy/secrets/tls.crt
       EPOXY_KEY_FILE: /etc/epoxy/secrets/tls.key
     volumes:
-      - {
-          type: bind,
-          source: ./secrets,
-          target: /etc/epoxy/secrets,
-          read_only: true,
-          bind: { create_host_path: false },
-        }
+      - type: bind
+        source: ./secrets
+        target: /etc/epoxy/secrets
+        read_only: true
+        bind: { create_host_path: false }
     ports:
       - ${LISTEN_ADDRESS:-0.0.0.0}:8501:8501
     ulimits: { nofile: 65536 } # each blocked query holds a connection
@@ -133,7 +123,9 @@ services:
     profiles: [backup]
     image: ${IMAGE:-}
     entrypoint:
-      [sh, /etc/epoxy/backup/schedule.sh, "/var/lib/epoxy-backup/${EPOXY_CLUSTER:-default}"]
+      - sh
+      - /etc/epoxy/backup/schedule.sh
+      - "/var/lib/epoxy-backup/${EPOXY_CLUSTER:-default}"
     env_file: .env
     environment:
       EPOXY_API: ${EPOXY_API_URL:-}
@@ -142,20 +134,16 @@ services:
       EPOXY_CERT_FILE: /etc/epoxy/secrets/tls.crt
       EPOXY_KEY_FILE: /etc/epoxy/secrets/tls.key
     volumes:
-      - {
-          type: bind,
-          source: ./secrets,
-          target: /etc/epoxy/secrets,
-          read_only: true,
-          bind: { create_host_path: false },
-        }
-      - {
-          type: bind,
-          source: ../backup,
-          target: /etc/epoxy/backup,
-          read_only: true,
-          bind: { create_host_path: false },
-        }
+      - type: bind
+        source: ./secrets
+        target: /etc/epoxy/secrets
+        read_only: true
+        bind: { create_host_path: false }
+      - type: bind
+        source: ../backup
+        target: /etc/epoxy/backup
+        read_only: true
+        bind: { create_host_path: false }
       - type: bind
         source: ${BACKUP_FOLDER:-/var/lib/epoxy-backup}
         target: /var/lib/epoxy-backup
@@ -178,12 +166,10 @@ services:
     volumes: ["temporal:/var/lib/temporal"]
     ports: ["127.0.0.1:8233:8233"]
     healthcheck:
-      {
-        test: temporal operator cluster health --address 127.0.0.1:7233,
-        interval: 10s,
-        timeout: 30s,
-        start_period: 5m,
-      }
+      test: temporal operator cluster health --address 127.0.0.1:7233
+      interval: 10s
+      timeout: 30s
+      start_period: 5m
     depends_on: { chown: { condition: service_completed_successfully } }
 
   # Docker creates volumes for root. This gives them to the user of the other services, and exits.

@@ -28,36 +28,28 @@ groups:
         for: 1m
         labels: { severity: page }
         annotations:
-          {
-            summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has not responded for a minute",
-          }
+          summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has not responded for a minute"
       - alert: EpoxyNotReady
         # Without a quorum, EpoxyNoQuorum fires instead.
         expr: (epoxy_ready == 0 unless on (instance) epoxy_temporal_reachable unless on (instance) (epoxy_quorum == 0 and epoxy_epoch > 0 and epoxy_store_writable == 1)) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         for: 1m
         labels: { severity: page }
         annotations:
-          {
-            summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has served no proposals for a minute",
-          }
+          summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has served no proposals for a minute"
       - alert: EpoxyNoQuorum
         # A server without its store sends no heartbeats, so it has no quorum either. EpoxyNotReady covers that case.
         expr: (epoxy_quorum == 0 and epoxy_epoch > 0 and epoxy_store_writable == 1 unless on (instance) epoxy_temporal_reachable) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         for: 30s
         labels: { severity: page }
         annotations:
-          {
-            summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} reaches too few voters for a quorum",
-          }
+          summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} reaches too few voters for a quorum"
       - alert: EpoxyDatacenterAway
         # A server without a quorum is probably the partitioned one, so its view of its peers is ignored.
         expr: min by (job, cluster, datacenter, peer) ((epoxy_peer_reachable unless on (instance) (epoxy_quorum == 0 or epoxy_temporal_reachable)) * on (job, instance, peer) group_left (cluster, datacenter) instance_peer:epoxy_names) == 0
         for: 5m
         labels: { severity: page }
         annotations:
-          {
-            summary: "datacenter {{ or $labels.datacenter $labels.peer }} has been unreachable for 5 minutes",
-          }
+          summary: "datacenter {{ or $labels.datacenter $labels.peer }} has been unreachable for 5 minutes"
       - alert: EpoxyLogGrows
         # Fires for the members that lag most, at half of the bound. Below format 9 it uses the bound that an upgrade would set. An older
         # release reports no bytes, so its instances are counted.
@@ -71,115 +63,85 @@ groups:
         for: 2m
         labels: { severity: ticket }
         annotations:
-          {
-            summary: "datacenter {{ or $labels.datacenter $labels.peer }} is {{ $value }} instances behind, and the others have to keep these instances",
-          }
+          summary: "datacenter {{ or $labels.datacenter $labels.peer }} is {{ $value }} instances behind, and the others have to keep these instances"
       - alert: EpoxyInstancesStuck
         expr: max by (job, cluster) (epoxy_oldest_undecided_seconds * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 300
         labels: { severity: ticket }
         annotations:
-          {
-            summary: "an instance has been undecided for {{ $value }} seconds, and later instances wait for it",
-          }
+          summary: "an instance has been undecided for {{ $value }} seconds, and later instances wait for it"
       - alert: EpoxyExecutionStalled
         # Without a quorum or a store, EpoxyNoQuorum or EpoxyNotReady fires instead.
         expr: (epoxy_oldest_unexecuted_seconds > 60 and epoxy_quorum == 1 and epoxy_store_writable == 1 unless on (instance) epoxy_temporal_reachable) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         for: 1m
         labels: { severity: page }
         annotations:
-          {
-            summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has not executed a committed instance for {{ $value }} seconds",
-          }
+          summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has not executed a committed instance for {{ $value }} seconds"
       - alert: EpoxyEpochFrozen
         expr: (epoxy_epoch_frozen_seconds > 60 unless on (instance) epoxy_temporal_reachable) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         labels: { severity: page }
         annotations:
-          {
-            summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has accepted no writes for {{ $value }} seconds, because a change of voters does not finish",
-          }
+          summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has accepted no writes for {{ $value }} seconds, because a change of voters does not finish"
       - alert: EpoxyOldSnapshot
         expr: (epoxy_store_oldest_snapshot_age_transactions > 10000 unless on (instance) epoxy_temporal_reachable) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         for: 5m
         labels: { severity: ticket }
         annotations:
-          {
-            summary: "the PostgreSQL of {{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has a snapshot that is {{ $value }} transactions old, which slows commits",
-          }
+          summary: "the PostgreSQL of {{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has a snapshot that is {{ $value }} transactions old, which slows commits"
       - alert: EpoxyRecoveries
         expr: (rate(epoxy_recoveries_total[5m]) > 5) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         for: 10m
         labels: { severity: ticket }
         annotations:
-          {
-            summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} recovers {{ $value }} instances a second that other datacenters left undecided",
-          }
+          summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} recovers {{ $value }} instances a second that other datacenters left undecided"
       - alert: EpoxyDamagedRecords
         expr: (increase(epoxy_damaged_records_total[1h]) > 0) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         labels: { severity: page }
         annotations:
-          {
-            summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has read corrupt records (checksum mismatch)",
-          }
+          summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has read corrupt records (checksum mismatch)"
       - alert: EpoxyRecordsLost
         expr: (epoxy_store_has_lost_records == 1) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         labels: { severity: page }
         annotations:
-          {
-            summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} serves no clients, because its store has lost records",
-          }
+          summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} serves no clients, because its store has lost records"
       - alert: EpoxyRecordsDiffer
         expr: (epoxy_differing_records > 0) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         for: 2m
         labels: { severity: page }
         annotations:
-          {
-            summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has found records that differ between datacenters: run epoxy verify",
-          }
+          summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has found records that differ between datacenters: run epoxy verify"
       - alert: EpoxyVotersDiffer
         expr: (increase(epoxy_digests_compared_total{with="voters",outcome="differs"}[1d]) > 0) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         labels: { severity: page }
         annotations:
-          {
-            summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} and another voter have executed the same instances but have different data",
-          }
+          summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} and another voter have executed the same instances but have different data"
       - alert: EpoxyCopyDiffered
         expr: (increase(epoxy_digests_compared_total{with="old voters",outcome="differs"}[1h]) > 0) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         labels: { severity: ticket }
         annotations:
-          {
-            summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has a snapshot that differs from the voters' data, and resyncs before it votes",
-          }
+          summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has a snapshot that differs from the voters' data, and resyncs before it votes"
       - alert: EpoxyContradiction
         expr: (increase(epoxy_contradictions_total[1h]) > 0) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         labels: { severity: page }
         annotations:
-          {
-            summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} received a decision that contradicts a decision there",
-          }
+          summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} received a decision that contradicts a decision there"
       - alert: EpoxyTemporalAway
         expr: (epoxy_temporal_reachable == 0) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         for: 5m
         labels: { severity: ticket }
         annotations:
-          {
-            summary: "the worker {{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has not reached Temporal for 5 minutes: members cannot be changed",
-          }
+          summary: "the worker {{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has not reached Temporal for 5 minutes: members cannot be changed"
       - alert: EpoxySlowProposals
         expr: (histogram_quantile(0.99, sum by (instance, le) (rate(epoxy_proposal_seconds_bucket[5m]))) > 1) * on (instance) group_left (cluster, datacenter) topk by (instance) (1, instance:epoxy_names)
         for: 10m
         labels: { severity: ticket }
         annotations:
-          {
-            summary: "the p99 proposal latency at {{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} is above one second",
-          }
+          summary: "the p99 proposal latency at {{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} is above one second"
       - alert: EpoxyPeerMessagesRefused
         expr: (rate(epoxy_peer_refused_total[5m]) > 1) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         for: 5m
         labels: { severity: ticket }
         annotations:
-          {
-            summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} rejects messages from peers: {{ $labels.reason }}",
-          }
+          summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} rejects messages from peers: {{ $labels.reason }}"
       - alert: EpoxyNoFailureTolerated
         # Without a quorum, EpoxyNoQuorum fires instead. A cluster of one voter is not meant to tolerate a failure.
         expr: min by (job, cluster) ((epoxy_failures_tolerated and epoxy_quorum == 1 and epoxy_voters > 1) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) == 0
@@ -192,17 +154,13 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations:
-          {
-            summary: "datacenter {{ $labels.datacenter }} has had no worker for 5 minutes: it cannot join or coordinate a membership change",
-          }
+          summary: "datacenter {{ $labels.datacenter }} has had no worker for 5 minutes: it cannot join or coordinate a membership change"
       - alert: EpoxyStoreFilling
         expr: max by (job, cluster, datacenter) (epoxy_store_used_bytes / epoxy_store_capacity_bytes * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 0.8
         for: 10m
         labels: { severity: ticket }
         annotations:
-          {
-            summary: "the store of {{ $labels.datacenter }} is at {{ $value | humanizePercentage }} of its capacity",
-          }
+          summary: "the store of {{ $labels.datacenter }} is at {{ $value | humanizePercentage }} of its capacity"
       - alert: EpoxyStoreFullSoon
         # A bounded log stops growing by itself, so its growth is not extrapolated.
         expr: >-
@@ -214,59 +172,45 @@ groups:
         for: 5m
         labels: { severity: page }
         annotations:
-          {
-            summary: "the store of {{ $labels.datacenter }} is at {{ $value | humanizePercentage }} of its capacity, and will be full within an hour at this rate",
-          }
+          summary: "the store of {{ $labels.datacenter }} is at {{ $value | humanizePercentage }} of its capacity, and will be full within an hour at this rate"
       - alert: EpoxyStoreAlmostFull
         expr: max by (job, cluster, datacenter) (epoxy_store_used_bytes / epoxy_store_capacity_bytes * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 0.95
         for: 1m
         labels: { severity: page }
         annotations:
-          {
-            summary: "the store of {{ $labels.datacenter }} is at {{ $value | humanizePercentage }} of its capacity, and refuses writes when it is full",
-          }
+          summary: "the store of {{ $labels.datacenter }} is at {{ $value | humanizePercentage }} of its capacity, and refuses writes when it is full"
       - alert: EpoxyAofRewriteFailing
         expr: max by (job, cluster, datacenter) (epoxy_redis_aof_rewrite_failures * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 0
         for: 10m
         labels: { severity: ticket }
         annotations:
-          {
-            summary: "the Redis of {{ $labels.datacenter }} fails to rewrite its append-only file, which keeps growing",
-          }
+          summary: "the Redis of {{ $labels.datacenter }} fails to rewrite its append-only file, which keeps growing"
       - alert: EpoxyClockSkew
         # Workers count too, because they may run on other machines.
         expr: max by (job, cluster, datacenter) (epoxy_clock_skew_seconds * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 10
         for: 5m
         labels: { severity: ticket }
         annotations:
-          {
-            summary: "a clock in {{ $labels.datacenter }} is {{ $value | humanizeDuration }} off from its peers",
-          }
+          summary: "a clock in {{ $labels.datacenter }} is {{ $value | humanizeDuration }} off from its peers"
       - alert: EpoxyClockSkewCritical
         expr: max by (job, cluster, datacenter) (epoxy_clock_skew_seconds * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 60
         for: 1m
         labels: { severity: page }
         annotations:
-          {
-            summary: "a clock in {{ $labels.datacenter }} is {{ $value | humanizeDuration }} off, so requests can fail",
-          }
+          summary: "a clock in {{ $labels.datacenter }} is {{ $value | humanizeDuration }} off, so requests can fail"
       - alert: EpoxyCertificateExpiring
         # The share of the lifetime keeps short-lived certificates that are renewed automatically from firing this all the time.
         expr: min by (job, cluster, datacenter, certificate) ((epoxy_certificate_not_after_timestamp_seconds - time() < clamp_max((epoxy_certificate_not_after_timestamp_seconds - epoxy_certificate_not_before_timestamp_seconds) / 4, 21 * 86400)) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names)
         for: 10m
         labels: { severity: ticket }
         annotations:
-          {
-            summary: "the {{ $labels.certificate }} certificate of {{ $labels.datacenter }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}",
-          }
+          summary: "the {{ $labels.certificate }} certificate of {{ $labels.datacenter }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
       - alert: EpoxyCertificateAlmostExpired
         expr: min by (job, cluster, datacenter, certificate) ((epoxy_certificate_not_after_timestamp_seconds - time() < clamp_max((epoxy_certificate_not_after_timestamp_seconds - epoxy_certificate_not_before_timestamp_seconds) / 10, 3 * 86400)) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names)
         for: 1m
         labels: { severity: page }
         annotations:
-          {
-            summary: "the {{ $labels.certificate }} certificate of {{ $labels.datacenter }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}",
-          }
+          summary: "the {{ $labels.certificate }} certificate of {{ $labels.datacenter }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
       # A backup of any datacenter counts. The alerts look back, because that datacenter may be down.
       - record: cluster:epoxy_last_backup_timestamp_seconds
         expr: max by (job, cluster) (epoxy_last_backup_timestamp_seconds * on (job, instance) group_left (cluster) instance:epoxy_names)
@@ -275,36 +219,28 @@ groups:
         for: 10m
         labels: { severity: ticket }
         annotations:
-          {
-            summary: "the last good backup of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} old",
-          }
+          summary: "the last good backup of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} old"
       - alert: EpoxyBackupMissing
         # The offset gives a new cluster time for its first backup. Unlike `for`, it does not start again after a gap in the scrapes.
         expr: max_over_time(cluster:epoxy_last_backup_timestamp_seconds[3d]) == 0 and max_over_time(cluster:epoxy_last_backup_timestamp_seconds[1d] offset 36h) and on (job, cluster) (epoxy_last_backup_timestamp_seconds * on (job, instance) group_left (cluster) instance:epoxy_names)
         labels: { severity: ticket }
         annotations:
-          { summary: "no datacenter of cluster {{ $labels.cluster }} reports a good backup" }
+          summary: "no datacenter of cluster {{ $labels.cluster }} reports a good backup"
       - alert: EpoxyManyLeases
         expr: max by (job, cluster) (epoxy_leases / epoxy_leases_limit * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 0.8
         for: 10m
         labels: { severity: ticket }
         annotations:
-          {
-            summary: "cluster {{ $labels.cluster }} is at {{ $value | humanizePercentage }} of its limit of leases",
-          }
+          summary: "cluster {{ $labels.cluster }} is at {{ $value | humanizePercentage }} of its limit of leases"
       - alert: EpoxyManyLongLeases
         expr: max by (job, cluster) (epoxy_long_leases / epoxy_long_leases_limit * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 0.8
         for: 10m
         labels: { severity: ticket }
         annotations:
-          {
-            summary: "cluster {{ $labels.cluster }} is at {{ $value | humanizePercentage }} of its limit of long leases",
-          }
+          summary: "cluster {{ $labels.cluster }} is at {{ $value | humanizePercentage }} of its limit of long leases"
       - alert: EpoxyManyWatchers
         expr: (epoxy_watchers / epoxy_watchers_limit > 0.8) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         for: 10m
         labels: { severity: ticket }
         annotations:
-          {
-            summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} is at {{ $value | humanizePercentage }} of its limit of watchers",
-          }
+          summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} is at {{ $value | humanizePercentage }} of its limit of watchers"
