@@ -44,8 +44,9 @@ function orUnknown({ log }: AppDeps, query: Promise<View>): Promise<View> {
 
 /** The first result that is not null; null if there is none. */
 function firstKnown(...queries: readonly Promise<View>[]): Promise<View> {
+  const known = queries.map((each) =>
+    each.then((view) => view ?? Promise.reject(new Error("not known"))),
+  );
   // It rejects only with the errors that stand for null here.
-  return Promise.any(
-    queries.map((each) => each.then((view) => view ?? Promise.reject(new Error("not known")))),
-  ).catch(() => null);
+  return Promise.any(known).catch(() => null);
 }

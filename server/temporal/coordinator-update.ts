@@ -202,11 +202,9 @@ async function noResponseError(
       isTransient(error) ? await whyUnresponsive(open, cluster, id) : description,
       error,
     );
+  const isUnavailable = grpcCode(error) === GRPC.unavailable;
   // This only adds a detail to the error that is returned.
-  const why =
-    grpcCode(error) === GRPC.unavailable
-      ? description
-      : await whyTaskFails(open, cluster).catch(() => null);
+  const why = isUnavailable ? description : await whyTaskFails(open, cluster).catch(() => null);
   const message = `the coordinator did not respond, and may still make this change (${name}): check the members before you retry`;
   return new EpoxyError(
     "outcomeUnknown",
