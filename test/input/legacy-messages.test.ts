@@ -158,6 +158,7 @@ test("no other module matches a message of Epoxy", () => {
     // The messages of Redis, PostgreSQL, Commander and Consul's API.
     /^proposals\/store\/(redis|postgres)\/|^cli\/run\.ts$|^consul\/http\/kv-routes\.ts$/,
     // These only lay out a message for display.
+    /^console\/screens\/keys\/read-import\.ts$/,
     /^(console\/ui\/notice\.tsx|health\/finding\.ts|server\/store\/open\.ts|server\/settings\/store\.ts)$/,
   ];
   const found =
