@@ -151,13 +151,14 @@ test("spec/ERRORS.md lists every code", () => {
 test("no other module matches a message of Epoxy", () => {
   const text = String.raw`\b(message|messageOf\(\w+\)|problem|reason|detail|stage|What)`;
   const match = new RegExp(
-    String.raw`${text}\??\.(includes|startsWith|endsWith|indexOf|split|match|replace)\(|\.(test|exec)\([\w.]*${text}\b`,
+    String.raw`${text}\s*\??\.(includes|startsWith|endsWith|indexOf|split|match|replace)\(|\.(test|exec)\(\s*[\w.]*${text}\b`,
   );
   const allowed = [
     /^input\/legacy-messages\.ts$/,
     // The messages of Redis, PostgreSQL, Commander and Consul's API.
     /^proposals\/store\/(redis|postgres)\/|^cli\/run\.ts$|^consul\/http\/kv-routes\.ts$/,
     // These only lay out a message for display.
+    /^console\/screens\/keys\/read-import\.ts$/,
     /^(console\/ui\/notice\.tsx|health\/finding\.ts|server\/store\/open\.ts|server\/settings\/store\.ts)$/,
   ];
   const found =
