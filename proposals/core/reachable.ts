@@ -7,13 +7,8 @@ import { isReceivingSnapshot } from "../../protocol/chain.ts";
 import { frontierWithin } from "../../protocol/frontier.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
-import { StoreInDoubt } from "../ports.ts";
-import { within } from "../timers.ts";
 import { type Context, currentLink, suspected } from "./context.ts";
 import type { Peer } from "./health.ts";
-
-/** After a read times out, the store gets this long to prove that it is responsive. */
-export const STORE_PROBE_MS = 200;
 
 type TimeOf = (peer: Peer, id: ReplicaId) => number | null | undefined;
 
@@ -95,23 +90,4 @@ export function quorumProblem(ctx: Context): string {
   return behind === 0
     ? problem
     : `${problem}, and ${behind} of them must catch up or resync before voting`;
-}
-
-/**
- * A replica whose store fails sends no heartbeats, and so seems to have lost its quorum. Call this
- * before reporting noQuorum.
- *
- * @throws EpoxyError the store's own error, which has the cause and the remedy
- */
-export async function throwIfStoreFails({
-  clock,
-  identity,
-  limits,
-  store,
-}: Context): Promise<void> {
-  if (clock.monotonicMs() - identity.loadedMs <= limits.storeUnreachableMs) return;
-  await within(clock, STORE_PROBE_MS, store.read("replica", [""])).catch((error: unknown) => {
-    // The request itself has sent nothing, so its outcome is not in doubt.
-    if (!(error instanceof StoreInDoubt)) throw error;
-  });
 }

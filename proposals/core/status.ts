@@ -27,7 +27,7 @@ import { slowQuorumMs } from "./round-trips.ts";
 
 type Definition = {
   readonly holds: (ctx: Context) => boolean;
-  /** The cause and the remedy. A status without a message delays work, but fails no request. */
+  /** The cause and the remedy. A status without a message refuses no request at admission. */
   readonly message?: (ctx: Context, activity: Activity) => string | null;
 };
 
@@ -43,6 +43,7 @@ export type Status =
   | "forming"
   | "frozen"
   | "draining"
+  | "storeUnreachable"
   | "storeUnsafe"
   | "corrupt"
   | "storageUnverified"
@@ -67,7 +68,7 @@ export const STATUSES: Readonly<Record<Status, Definition>> = {
     holds: (ctx) => roleOf(ctx) === "receivingSnapshot",
     message: notVoterMessage,
   },
-  /** The replica has all data, but is no voter of its active epoch. */
+  /** The replica has all data, but is no voter of its active epoch. It may have been removed. */
   learner: { holds: (ctx) => roleOf(ctx) === "learner", message: notVoterMessage },
   /** The replica is a voter of its active epoch, but not of the newest one. */
   leaving: { holds: isLeaving, message: notVoterMessage },
@@ -92,9 +93,18 @@ export const STATUSES: Readonly<Record<Status, Definition>> = {
   /** The next epoch is decided, and the replica executes the rest of its active one. */
   draining: { holds: hasNextEpoch },
 
-  // The store. voting-guard.ts records these faults, with their messages.
+  // The store. voting-guard.ts records all of these faults but the first, with their messages.
 
-  /** The database is configured so that it could lose an acknowledged write. */
+  /**
+   * The store has not responded lately. Requests are admitted, and fail with the store's own error.
+   * That error also replaces noQuorum, since such a process sends no heartbeats.
+   */
+  storeUnreachable: {
+    holds: ({ clock, identity, limits }) =>
+      clock.monotonicMs() - identity.loadedMs > limits.storeUnreachableMs,
+    message: () => "the store cannot be reached",
+  },
+  /** The database could lose an acknowledged write, for example because it evicts keys. */
   storeUnsafe: {
     holds: ({ votingGuard }) => votingGuard.unsafeStore !== null,
     message: ({ votingGuard }) => votingGuard.unsafeStore,
@@ -105,8 +115,9 @@ export const STATUSES: Readonly<Record<Status, Definition>> = {
     message: ({ votingGuard }) => votingGuard.corruption(),
   },
   /**
-   * The process or its database "has just started", and the voters have not confirmed that the
-   * store was not rolled back, or have shown that it was (spec/decisions/0019).
+   * The process or its database "has just started", and the voters have yet to confirm that the
+   * store was not rolled back (spec/decisions/0019). It also holds for a store that is known to be
+   * rolled back or cloned, or has a format that this build does not know.
    */
   storageUnverified: {
     holds: ({ votingGuard }) => votingGuard.unverifiedStorage !== null,
@@ -136,7 +147,10 @@ export const STATUSES: Readonly<Record<Status, Definition>> = {
 
   // The progress of this process.
 
-  /** Its transactions conflict with another server's, so it yields the store (PROPOSAL 77). */
+  /**
+   * Its transactions conflict with another server's, or their store is slow under load. It yields
+   * to the first server by name, which never backs off (PROPOSAL 77).
+   */
   backingOff: { holds: (ctx) => ctx.isBackingOff(), message: () => BACKING_OFF },
   /** Its backlog is so long that a client is better served by another datacenter. */
   farBehind: {
@@ -165,24 +179,26 @@ const NO_OWN_VOTE = ["joining", ...SUSPENDED, "receivingSnapshot", "learner"] as
 const NOT_SERVING = ["recordsLost", "backingOff", "farBehind"] as const;
 
 export const REFUSED_IN = {
-  // Requests of clients. The error is 503 noQuorum in the status of that name, else 503 notReady.
+  // Requests of clients. The status `noQuorum` gives 503 noQuorum, and the others 503 notReady.
 
   /**
    * Every read, list, write and lease request passes this check first, and then that of its kind. A
-   * local read needs only a complete snapshot besides. Membership changes bypass the check, since
-   * they form the cluster.
+   * local read then only checks the role in the store, and can fail with "it has no data yet" or
+   * "its snapshot transfer is not complete" (read/local.ts). Membership changes bypass this check,
+   * since they form the cluster.
    */
   serveClients: ["forming", "recordsLost"],
   /** Writes, transactions and lease commands. A short backlog only delays them. */
   propose: [...NO_OWN_VOTE, "noQuorum", ...NOT_SERVING],
   /**
-   * An admitted write waits while this is refused, since a freeze is short. At its timeout it fails
-   * with 503 reconfiguring, or with notReady if only the quorum is missing. It fails at once with
-   * noQuorum if both hold.
+   * An admitted write waits during a freeze, and times out with reconfiguring: "the cluster is
+   * changing its voters". Without a quorum it waits too, and times out with notReady. If both hold,
+   * it fails at once with noQuorum.
    */
   beginInstance: ["frozen", "noQuorum"],
   /**
-   * Linearizable reads and lists, and read barriers. They add no instance, so a freeze is no bar.
+   * Linearizable reads and lists, and read barriers. A frozen voter gives no read index, so during
+   * a freeze they wait for the next epoch, and time out with noQuorum (PROPOSAL 58).
    */
   readLinearizable: [...NO_OWN_VOTE, ...NOT_SERVING, "noQuorum"],
   /** A linearizable read that is already waiting fails early, since it may never get its index. */
@@ -191,15 +207,13 @@ export const REFUSED_IN = {
   readBounded: SUSPENDED,
   /** An optimistic read, and each query for a read index, counts this replica among the voters. */
   queryVoters: ["removed", ...NO_DATA, "learner"],
-  /**
-   * Whatever returns stored data checks this, also afterwards: the read may have found the loss.
-   */
+  /** Checked also after reading the store, because the read itself may detect the loss. */
   readStore: ["recordsLost"],
   /** A watch reads the local change stream, so it needs no quorum. */
   watch: ["recordsLost", ...NOT_ACTIVE, "forming"],
   /** The lookup of an instance, or of the base of fencing tokens. */
   readMetadata: ["recordsLost", ...NOT_ACTIVE, "forming"],
-  /** A backup also needs `readLinearizable`, unless it is stale. */
+  /** If its read barrier fails, a backup is marked as stale, or refused if it must be current. */
   backUp: ["recordsLost", ...NOT_ACTIVE, "forming"],
   /** An incomplete backup saves what is left after a loss. */
   backUpIncomplete: [...NOT_ACTIVE, "forming"],
@@ -207,7 +221,8 @@ export const REFUSED_IN = {
   recoverOnRequest: [...NO_OWN_VOTE, "noQuorum"],
   /**
    * `/readyz` and the reports. It is stricter than `propose`, so that a load balancer prefers a
-   * replica without any backlog, and a rolling restart waits for it.
+   * replica without any backlog, and a rolling restart waits for it. Only a ready replica records
+   * that a backup was saved.
    */
   beReady: [
     "recordsLost",
@@ -222,15 +237,18 @@ export const REFUSED_IN = {
     "catchingUp",
   ],
 
-  // Requests of peers. Commits and fetches are no votes, and do not ask this table.
+  // Requests of peers. The reply is `refused`, with the code notReady. Fetches are served in every
+  // status, and a Commit needs only `writeStore`.
 
   /**
-   * Votes, read indexes and heartbeats. The transaction checks the role, for the request's epoch. A
-   * replica that has lost only values still votes, or an intact voter could lose its quorum. A
-   * server that is `backingOff` refuses votes and Commits too, until a peer proves to need it
-   * (sync/backoff.ts).
+   * Votes and read indexes. The transaction checks the role, for the request's epoch. A replica
+   * that has lost only values still votes, or an intact voter could lose its quorum. A server that
+   * is `backingOff` serves read indexes, but refuses votes and Commits until a peer keeps returning
+   * to it (sync/backoff.ts).
    */
   vote: SUSPENDED,
+  /** A heartbeat reads no record, but its reply tells the peer that this replica can vote. */
+  acknowledgeHeartbeat: ["storeUnreachable", ...SUSPENDED],
   /** The pages of a snapshot also need `readStore`. */
   serveSnapshot: NO_DATA,
   /** A store that may have been rolled back would show differences that are no loss. */
@@ -257,7 +275,8 @@ export const REFUSED_IN = {
   preemptOwner: ["stalled", "quorumOverdue"],
   /**
    * Time counts against a lease only while its holder could renew it, and this process would see
-   * the renewal. So a freeze stops the count, and a pause excuses nothing (spec/LEASES.md).
+   * the renewal. So the lease clock stops during a freeze, and after a pause until a quorum replies
+   * (spec/LEASES.md).
    */
   expireLeases: [...NO_OWN_VOTE, "frozen", "quorumUnconfirmed", ...NOT_SERVING],
   /** Closing the buckets of idempotency keys. A learner only reads which ones are closed. */

@@ -37,7 +37,7 @@ import { loadIdentity } from "../core/identity.ts";
 import { lagBehind, lagOf } from "../core/lag.ts";
 import { about } from "../core/log-subject.ts";
 import { quorumCall, type Replies } from "../core/quorum-call.ts";
-import { assertPermits } from "../core/status.ts";
+import { assertPermits, hasStatus } from "../core/status.ts";
 import { fullAmong, type StalledAt, watchExecution } from "./stalled-voters.ts";
 
 const QUORUM_POLL_MS = 100;
@@ -186,7 +186,7 @@ async function awaitQuorums(
       const unwritable = link.voters.filter((id) => isUnavailable(id) || full?.includes(id));
       if (
         hasQuorumWithout(next, away) ||
-        ctx.identity.replica?.frozen === true ||
+        hasStatus(ctx, "frozen") ||
         !hasQuorumWithout(link.voters, unwritable)
       )
         return;

@@ -12,8 +12,8 @@ import type { Frontier, Key, KeyState, ReplicaId } from "../../protocol/types.ts
 import type { Propose, ReadMode, Throttle } from "../api.ts";
 import { type Context, currentLink, requireIdentity } from "../core/context.ts";
 import { quorumCall } from "../core/quorum-call.ts";
-import { STORE_PROBE_MS, throwIfStoreFails } from "../core/reachable.ts";
 import { assertPermits } from "../core/status.ts";
+import { STORE_PROBE_MS, throwIfStoreFails } from "../core/store-probe.ts";
 import { StoreInDoubt } from "../ports.ts";
 import { within } from "../timers.ts";
 import type { ReadIndexBatcher } from "./batch.ts";

@@ -89,7 +89,8 @@ export function createBackoff(
     // A lost server is listed until its heartbeat has timed out.
     const probeFromMs =
       ctx.clock.monotonicMs() + (reason === RECOVERED ? 0 : 2 * ctx.limits.processGoneMs);
-    [active, isStarving] = [null, createStarvationCheck(ctx, probeFromMs)];
+    active = null;
+    isStarving = createStarvationCheck(ctx, probeFromMs);
     ctx.log.info({ reason }, "this server has ended its backoff");
   }
 

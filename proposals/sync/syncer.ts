@@ -178,9 +178,7 @@ async function handleSync(
   from: ReplicaId,
 ): Promise<PeerReply> {
   ctx.health.recordSync(from, request);
-  const isStoreUnreachable =
-    ctx.clock.monotonicMs() - ctx.identity.loadedMs > ctx.limits.storeUnreachableMs;
-  const refusal = isStoreUnreachable ? "the store cannot be reached" : whyRefused(ctx, "vote");
+  const refusal = whyRefused(ctx, "acknowledgeHeartbeat");
   return refusal === null
     ? { kind: "syncOk", ...syncState(ctx, state, from) }
     : { kind: "refused", code: "notReady", message: refusal };

@@ -47,6 +47,10 @@ const CAUSES = {
     ctx.identity.chain[0].members.members.push(...[1, 2, 3, 4].map((id) => ({ id }))),
   frozen: ({ ctx }) => Object.assign(ctx.identity.replica, { frozen: true }),
   draining: ({ ctx }) => ctx.identity.chain.push(linkOf(2, [1, 2])),
+  storeUnreachable({ run, heartbeat }) {
+    run(1_750);
+    heartbeat();
+  },
   storeUnsafe: ({ ctx }) => ctx.votingGuard.setUnsafeStore("appendonly is off"),
   corrupt: ({ ctx }) => ctx.votingGuard.markCorrupt("v:a", null),
   storageUnverified: ({ ctx }) => ctx.votingGuard.setUnverifiedStorage("restarted"),
@@ -84,6 +88,12 @@ function cellsOf({ ctx, parts }): string[] {
   ];
 }
 
+/** Some cells describe what the store or the server does after the status has permitted it. */
+function atAdmission(cell: string): string {
+  if (cell === "see below") return "ready";
+  return cell === "fails" || cell.endsWith("¹") ? "yes" : cell.replace(/\W$/, "");
+}
+
 const rows = rowsUnder("The status of a replica");
 
 test("the table has every status, and a healthy voter has none", () => {
@@ -104,9 +114,7 @@ for (const [status, , ...cells] of rows) {
     const voter = healthyVoter();
     CAUSES[status](voter);
     assert.ok(hasStatus(voter.ctx, status));
-    // The first footnote marks what passes here, and is refused by a check in the store.
-    const expected = cells.map((cell) => (cell === "no¹" ? "yes" : cell.replace(/\W$/, "")));
-    assert.deepEqual(cellsOf(voter), expected);
+    assert.deepEqual(cellsOf(voter), cells.map(atAdmission));
   });
 }
 
