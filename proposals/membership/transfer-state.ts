@@ -2,6 +2,7 @@
  * The stored state of a learner's snapshot transfer. A learner submits nothing, so the state shares
  * the `slots` record: `next` holds the transfer's id, and `epoch` its page count.
  */
+import { isReceivingSnapshot } from "../../protocol/chain.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { slot } from "../../protocol/ids.ts";
 import type { Epoch } from "../../protocol/types.ts";
@@ -43,7 +44,9 @@ export function countPage(tx: Transaction, transferId: number): number {
 
 /** Fencing: only the newest transfer may write, and none once this replica executes on its own. */
 export function assertCurrentTransfer(tx: Transaction, transferId: number): void {
-  if (tx.get("progress", "") === null && getTransfer(tx)?.id === transferId) return;
+  // The absence of the progress record alone proves nothing, since the store may have lost it.
+  const isReceiving = isReceivingSnapshot(tx.get("replica", ""));
+  if (isReceiving && tx.get("progress", "") === null && getTransfer(tx)?.id === transferId) return;
   throw new EpoxyError(
     "notReady",
     "another snapshot transfer has started or completed, so this one ends",

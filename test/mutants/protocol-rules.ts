@@ -232,7 +232,7 @@ export const protocolRules: readonly Mutant[] = [
   mutant(
     "a late page of an older snapshot is accepted",
     "proposals/membership/transfer-state.ts",
-    'if (tx.get("progress", "") === null && getTransfer(tx)?.id === transferId) return;',
+    'if (isReceiving && tx.get("progress", "") === null && getTransfer(tx)?.id === transferId) return;',
     "if (transferId > 0) return;",
     "proposals/learning",
   ),
