@@ -17,7 +17,7 @@ import { lagOf } from "./core/lag.ts";
 import { isLeftBehind } from "./core/reachable.ts";
 import type { Status } from "./core/status.ts";
 import { hasStatus, messageOf, NOT_ACTIVE, REFUSED_IN, reportedStatus } from "./core/status.ts";
-import { type Parts } from "./parts.ts";
+import type { Parts } from "./parts.ts";
 
 type Unready = (typeof REFUSED_IN.beReady)[number];
 /** `hiddenBy`: the statuses that explain this one, or must be remedied first. */

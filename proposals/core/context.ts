@@ -24,7 +24,7 @@ import type { Blocked } from "./blocked.ts";
 import type { ExecutedSet } from "./executed-set.ts";
 import type { Failures } from "./failures.ts";
 import type { HealthTracker } from "./health.ts";
-import { type Identity } from "./identity-cache.ts";
+import type { Identity } from "./identity-cache.ts";
 import type { InFlight } from "./in-flight.ts";
 import type { PauseDetector } from "./pauses.ts";
 import type { ProgressCache } from "./progress-cache.ts";

@@ -12,7 +12,7 @@ import { maxFrontier } from "../../protocol/frontier.ts";
 import type { ReplicaStatus, SyncState } from "../../protocol/messages.ts";
 import type { MemberReport, ReplicaId } from "../../protocol/types.ts";
 import type { PeerResponse, Ports } from "../ports.ts";
-import { type Identity } from "./identity-cache.ts";
+import type { Identity } from "./identity-cache.ts";
 import { about } from "./log-subject.ts";
 import type { Writable } from "./writable.ts";
 

@@ -10,7 +10,7 @@ import type { UnexecutedInstance } from "../api.ts";
 import type { Ports } from "../ports.ts";
 import type { Blocked } from "./blocked.ts";
 import type { ExecutedSet } from "./executed-set.ts";
-import { type Identity } from "./identity-cache.ts";
+import type { Identity } from "./identity-cache.ts";
 import { about } from "./log-subject.ts";
 
 /** Shorter failures, such as a restart of the database, are not logged. */

@@ -6,7 +6,7 @@ import { instanceName } from "../../protocol/ids.ts";
 import { isTooLarge } from "../../protocol/results.ts";
 import type { Command, Entry } from "../../protocol/types.ts";
 import type { Propose, ProposeInput, ProposeResult } from "../api.ts";
-import { type Context } from "../core/context.ts";
+import type { Context } from "../core/context.ts";
 import { assertPermits } from "../core/status.ts";
 import { throwIfStoreFails } from "../core/store-probe.ts";
 import { fingerprintOf } from "../idempotency/fingerprint.ts";
