@@ -2,11 +2,14 @@
  * The part of the contract about data derived from records: open instances, names, changes, the
  * digest.
  */
+
 import assert from "node:assert/strict";
 import { clearChanges } from "../../proposals/membership/clear-changes.ts";
 import { allocateTransferId } from "../../proposals/membership/transfer-state.ts";
+import { RECEIVING_SNAPSHOT } from "../../protocol/chain.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import type { Change, Key, KeyState, LeaseId, Write } from "../../protocol/types.ts";
+import { recordExamples } from "../support/wire-examples.ts";
 import {
   type CheckFn,
   completeLiveIndex,
@@ -132,6 +135,8 @@ export function derivedTests(check: CheckFn): void {
       const append = (slot: number) =>
         store.transact((tx) => tx.append({ instance: id(1, slot), writes: [] }));
       for (const slot of [1, 2]) await append(slot);
+      const record = { ...recordExamples.replica[0], epoch: RECEIVING_SNAPSHOT };
+      await store.transact((tx) => tx.put({ kind: "replica", id: "", record }));
       const transferId = await store.transact(allocateTransferId);
       await assert.rejects(clearChanges({ store }, transferId - 1), { code: "notReady" });
       assert.equal((await store.oldestChange()).instance, id(1, 1));

@@ -8,13 +8,14 @@ test("a voter that has lost its progress record refuses a late page of its snaps
   t.after(() => cluster.stop());
   await cluster.begin();
   await cluster.join(2);
+  let isArmed = false;
   let resume: (() => void) | undefined;
   const worker = await cluster.start(2, {
     loops: "sync",
     store: (store) => ({
       ...store,
       async transact(step, options) {
-        if (resume === undefined && /countPage|assertCurrentTransfer/.test(`${step}`))
+        if (isArmed && resume === undefined)
           await new Promise((resolve) => {
             resume = resolve;
           });
@@ -24,6 +25,8 @@ test("a voter that has lost its progress record refuses a late page of its snaps
   });
   const server = await cluster.start(2);
   const cursor = await transferAlmostAll(server);
+  await worker.replica.refresh();
+  isArmed = true;
   const late = worker.replica.learnPage({ source: 1, cursor });
   await until("the worker is paused in the last page", () => resume !== undefined);
   await transferSnapshot(server, cursor);
