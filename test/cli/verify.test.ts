@@ -126,3 +126,12 @@ test("verify, doctor, backup and accept-loss, as more and more stores are damage
     await run(2, ["get", "b"], 0, /^1/);
   });
 });
+
+test("verify shows its progress on stderr if the store has several pages", async (t) => {
+  const { cluster, places } = await servedCluster(t, { tokens: [] });
+  // A page ends after 16 MiB.
+  for (let i = 0; i < 18; i++) await writeEverywhere(cluster, set(`${i}`, "v".repeat(2 ** 20)));
+  const { code, stderr } = await runCli(["verify", "--api", places[0].apiUrl]);
+  assert.equal(code, 0);
+  assert.match(stderr, /^compared \d0 % of about \d+ records\n$/);
+});
