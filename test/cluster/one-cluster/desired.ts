@@ -81,6 +81,13 @@ describe("the desired set in a config file", () => {
     } finally {
       process.kill(pid, "SIGCONT");
     }
-    await eventually("paris alone votes", hangTimeoutMs, async () => (await voters()) === "paris");
+    await eventually(
+      "paris alone votes",
+      hangTimeoutMs,
+      async () => (await voters()) === "paris",
+    ).catch(async (error) => {
+      const { text } = await paris.api.request("GET", "/v1/cluster");
+      assert.fail(`${error.message}\n${text}\n${paris.log().slice(before)}`);
+    });
   });
 });
