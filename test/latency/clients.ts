@@ -1,0 +1,52 @@
+/** The routes in front of a scene's replicas, and the clients and gateways of each region. */
+import { assembleClient } from "../../epoxy-client/src/assemble.ts";
+import { Secret } from "../../server/access/secret.ts";
+import { connectConsul } from "../faults/stack/consul/client.ts";
+import { createAccess } from "../faults/stack/sim/access.ts";
+import { createAgent } from "../faults/stack/sim/agent.ts";
+import { startGateways } from "../faults/stack/sim/gateways.ts";
+import { createRuntime } from "../faults/stack/sim/runtime.ts";
+import { createServers } from "../faults/stack/sim/servers.ts";
+import type { Scene } from "./scene.ts";
+
+/** The round trip within a region. */
+const LOCAL_MS = 0.2;
+/** It may write the keys that begin with `app/`. */
+export const PREFIX_TOKEN = "a-token-that-is-limited-to-a-prefix";
+
+export type Clients = Awaited<ReturnType<typeof serve>>;
+
+export async function serve({ world, cluster, routes, tripMs, sleep }: Scene) {
+  const access = createAccess();
+  access.tokens.push({ ...access.tokens[1], prefix: "app/", token: new Secret(PREFIX_TOKEN) });
+  const servers = createServers(world, () => cluster, access);
+  routes.servers = servers;
+  await sleep(10);
+  const rng = world.rng.fork("clients");
+  const runtime = createRuntime(world, rng);
+  const clientTripMs = (home: number, host: string) =>
+    LOCAL_MS + tripMs(home, Number(/\d+/.exec(host)?.[0]));
+  const listeners = (home: number) => ({
+    setup: (host: string) => ({ ms: clientTripMs(home, host), dropsIdle: false }),
+    connect: (host: string) => servers.connect(host, undefined, clientTripMs(home, host) / 2),
+  });
+  const endpointsOf = (home: number) =>
+    cluster.datacenters
+      .map(({ apiUrl }) => apiUrl)
+      .sort((a, b) => clientTripMs(home, a) - clientTripMs(home, b));
+  return {
+    endpointsOf,
+    /** A client in the region of this datacenter, with the nearest endpoints first. */
+    connect: (home: number, options = {}) =>
+      assembleClient(
+        { endpoints: endpointsOf(home), token: access.tokenOf("client"), ...options },
+        { runtime, agent: createAgent(runtime, listeners(home)) },
+      ),
+    /** A client of a new Consul gateway in that region. */
+    async connectConsul(home: number) {
+      const near = { ...servers, ...listeners(home) };
+      const gateways = await startGateways(world, near, [endpointsOf(home)], access);
+      return connectConsul({ runtime }, gateways, rng);
+    },
+  };
+}
