@@ -14,6 +14,7 @@ import type {
 import type { MemberFields } from "../protocol/parse-member.ts";
 import type {
   ChainLink,
+  Change,
   Command,
   CommitPath,
   EntryOutcome,
@@ -321,6 +322,13 @@ export type Replica = {
    * @returns a function that unsubscribes
    */
   onBarrier(listener: (beganMs: number) => void): () => void;
+  /**
+   * Calls the listener with each change that this process has appended to the change stream, once
+   * it is durable. The changes of the replica's other processes are only found by reading it.
+   *
+   * @returns a function that unsubscribes
+   */
+  onChange(listener: (change: Change) => void): () => void;
   /**
    * Makes this replica's change stream include previous values for the next day.
    *

@@ -3,6 +3,7 @@
  * parts that it calls.
  */
 
+import type { Change } from "../protocol/types.ts";
 import type { Propose } from "./api.ts";
 import type { Context } from "./core/context.ts";
 import { createPeerCounters, type PeerCounters } from "./core/peer-counters.ts";
@@ -66,6 +67,7 @@ export type Parts = {
   readonly reader: Reader;
   readonly barriers: PeriodicBarrier;
   readonly boundedReader: BoundedReader;
+  readonly changeListeners: Set<(change: Change) => void>;
   readonly leases: Leases;
   readonly closedHours: ClosedHours;
   readonly timestamps: Timestamps;
@@ -99,8 +101,12 @@ type Leases = {
 };
 
 export function createParts(ports: Ports, options: ProcessOptions): Parts {
+  const changeListeners: Parts["changeListeners"] = new Set();
   const ctx: Context = createContext(ports, options, {
-    onExecuted: (change) => leases.watch.onExecuted(change),
+    onExecuted(change) {
+      leases.watch.onExecuted(change);
+      for (const listener of changeListeners) listener(change);
+    },
     handleLocally: (request) => handleLocally(ctx, { syncer, logBound, relay, backoff }, request),
     enterNewestEpoch: () => enterNewestEpoch(),
     peerLacks: (peer, id) => fetcher.lacks(peer, id),
@@ -147,6 +153,7 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
     reader,
     barriers,
     boundedReader: createBoundedReader(ctx, barriers),
+    changeListeners,
     leases,
     closedHours,
     timestamps,

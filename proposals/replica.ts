@@ -59,6 +59,10 @@ export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
     }),
     awaitAllWrites: (timeoutMs) => awaitAllWrites(ctx, timeoutMs),
     onBarrier: parts.barriers.subscribe,
+    onChange(listener) {
+      parts.changeListeners.add(listener);
+      return () => void parts.changeListeners.delete(listener);
+    },
     time: parts.timestamps.forResponses,
     handle: (envelope) => handleEnvelope(ctx, parts, envelope),
     refusal: (sender) => refusalOf(ctx, sender),

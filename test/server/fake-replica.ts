@@ -118,6 +118,7 @@ export function fakeReplica(change: Partial<Replica> = {}): FakeReplica {
     },
     read: async (key) => state.get(key) ?? { value: null, version: 0 },
     async awaitAllWrites() {},
+    onChange: () => () => {},
     async list({ prefix, after, limit }) {
       const keys = [...state.keys()]
         .filter(

@@ -11,6 +11,7 @@
 import { setImmediate as othersTurn } from "node:timers/promises";
 import { changeBytes, sumOf } from "../../../proposals/core/page-size.ts";
 import { createSemaphore } from "../../../proposals/semaphore.ts";
+import { createStop } from "../../../proposals/stop.ts";
 import { instanceName } from "../../../protocol/ids.ts";
 import type { Limits } from "../../../protocol/limits.ts";
 import type { Change, Key } from "../../../protocol/types.ts";
@@ -19,8 +20,13 @@ import type { AppDeps } from "../../http/app-deps.ts";
 import { entryToJson, valueToJson } from "../../http/json.ts";
 import { unpooled } from "../../http/unpooled.ts";
 
-/** The interval at which the store is polled for changes. Writes do not wait for it. */
+/**
+ * The interval at which the store is polled for changes. Writes do not wait for it. Only the
+ * changes of another process, and those of a busy stream, wait for the whole interval.
+ */
 const POLL_MS = 50;
+/** How many polls in a row a change may trigger at once. Then they average one per interval. */
+const EARLY_POLLS = 8;
 /**
  * After this many polls without a change the watchers get an empty result, so that they can send a
  * heartbeat.
@@ -59,6 +65,11 @@ export type RecentChanges = {
    * keeps that position.
    */
   after(position: string): Promise<readonly WatchedChange[] | null>;
+  /**
+   * Polls as soon as this process has executed a write to such a key.
+   * @returns a function that unsubscribes
+   */
+  subscribe(isWatched: (key: Key) => boolean): () => void;
 };
 
 export function createRecentChanges(
@@ -68,6 +79,7 @@ export function createRecentChanges(
   const kept = createChangeCache(limits);
   const readings = new Map<string, Promise<readonly WatchedChange[] | null>>();
   const { withPermit } = createSemaphore(PAGES_AT_ONCE);
+  const { untilDue, subscribe } = createPollTimer(deps);
   let newest = "";
   let readMs = 0;
 
@@ -97,7 +109,7 @@ export function createRecentChanges(
   };
   const poll = async (position: string) => {
     for (let polls = 0; polls < POLLS; polls++) {
-      if (polls > 0 || position === newest) await clock.sleep(POLL_MS);
+      if (polls > 0 || position === newest) await untilDue();
       // A replica that was removed or is resyncing executes nothing. Its watchers must move to
       // another datacenter.
       deps.replica.assertPermits("watch");
@@ -117,6 +129,7 @@ export function createRecentChanges(
     }
   };
   return {
+    subscribe,
     async after(position) {
       if (clock.monotonicMs() - readMs > TRUSTED_MS) kept.clear();
       const found = kept.after(position);
@@ -127,6 +140,33 @@ export function createRecentChanges(
       const reading = readings.get(position) ?? read(position);
       readings.set(position, reading);
       return reading;
+    },
+  };
+}
+
+/**
+ * Ends the poll interval early for a change that a watcher waits for. A poll for every write would
+ * cost a busy server a store read each, so early polls are rate-limited by a leaky bucket.
+ */
+function createPollTimer({ clock, replica }: Pick<AppDeps, "clock" | "replica">) {
+  let changed = createStop();
+  let nextEarlyMs = Number.NEGATIVE_INFINITY;
+  return {
+    subscribe: (isWatched: (key: Key) => boolean): (() => void) =>
+      replica.onChange(({ writes }) => {
+        if (changed.signal.aborted) return;
+        if (writes.some(({ kind, id }) => kind === "value" && isWatched(id as Key)))
+          changed.abort();
+      }),
+    async untilDue(): Promise<void> {
+      const dueMs = clock.monotonicMs() + POLL_MS;
+      await clock.sleep(POLL_MS, changed.signal);
+      if (!changed.signal.aborted) return;
+      const nowMs = clock.monotonicMs();
+      const earlyMs = Math.min(dueMs, Math.max(nextEarlyMs, nowMs - EARLY_POLLS * POLL_MS));
+      nextEarlyMs = earlyMs + POLL_MS;
+      if (earlyMs > nowMs) await clock.sleep(earlyMs - nowMs);
+      changed = createStop();
     },
   };
 }
