@@ -8,7 +8,8 @@ import { Contradiction, unreachable } from "../protocol/assert.ts";
 import { linksAfter } from "../protocol/chain.ts";
 import { parseEndPosition } from "../protocol/epoch-end.ts";
 import { EpoxyError } from "../protocol/errors.ts";
-import { instanceName, ownerOf } from "../protocol/ids.ts";
+import { frontierSlot } from "../protocol/frontier.ts";
+import { instanceName, ownerOf, slotOf } from "../protocol/ids.ts";
 import type {
   AcceptorReply,
   AcceptorRequest,
@@ -290,13 +291,31 @@ async function handleReadIndex(
     // Read before the transaction: what is executed in between is below the prefix that the
     // transaction reads.
     const open = await ctx.scanOpen();
-    return ctx.store.transact((tx) => readOpen(tx, epoch, open).reply);
+    const unvoted = await probablyUnvoted(ctx, open);
+    return ctx.store.transact((tx) => readOpen(tx, epoch, open, unvoted).reply);
   }
   return ctx.store.transact((tx) => {
     const announce = (ids: readonly InstanceId[]) =>
       tx.need(() => ids.map((id) => ({ kind: "instance", id: instanceName(id) })));
     return readIndex(tx, epoch, footprints, executedBy(ctx, from), announce).reply;
   });
+}
+
+/**
+ * The open instances whose cached records hold only a promise. An interrupted recovery of an unused
+ * slot leaves such a record, which then holds back its column's executed prefix. So only the first
+ * slots of each column are read, and never a whole backlog (PROPOSAL 61b).
+ */
+async function probablyUnvoted(ctx: Context, open: readonly InstanceId[]): Promise<InstanceId[]> {
+  const executed = ctx.executed.frontier();
+  const first = open.filter(
+    (id) =>
+      !ctx.executed.has(id) &&
+      slotOf(id) <= frontierSlot(executed, ownerOf(id)) + ctx.limits.catchUpBatch,
+  );
+  if (first.length === 0) return [];
+  const records = await ctx.store.readCached("instance", first.map(instanceName));
+  return first.filter((_, i) => records[i]?.phase === "initial");
 }
 
 function handleChanges(ctx: Context, after: string): Promise<PeerReply> {

@@ -10,7 +10,7 @@ import {
   voterStateOf,
 } from "./epoch-fence.ts";
 import { covers, maxFrontier } from "./frontier.ts";
-import { getIndexed } from "./instance.ts";
+import { getIndexed, getInstance } from "./instance.ts";
 import type { PeerReplyOf, RefusedByEpoch } from "./messages.ts";
 import type { Epoch, Footprint, Frontier, InstanceId, Step, View } from "./types.ts";
 
@@ -56,16 +56,21 @@ export function readIndex(
 /**
  * The same for a list. `open` has every id above the executed prefix that had a record here at some
  * moment after the request arrived, and before this step runs (PROPOSAL 61b).
+ *
+ * @param unvoted the ids whose records probably hold no vote. Each is left out if that is so, since
+ *   a slow quorum has voted for every committed instance. No other record is read
  */
 export function readOpen(
   view: View,
   epoch: Epoch,
   open: readonly InstanceId[],
+  unvoted: readonly InstanceId[] = [],
 ): Step<PeerReplyOf<"readIndexOk"> | RefusedByEpoch> {
   const state = readerState(view, epoch);
   if ("kind" in state) return { reply: state, writes: [] };
   const { executed } = state.progress;
-  const ids = open.filter((id) => !covers(executed, id));
+  const omitted = new Set(unvoted.filter((id) => getInstance(view, id)?.phase === "initial"));
+  const ids = open.filter((id) => !covers(executed, id) && !omitted.has(id));
   return {
     reply: { kind: "readIndexOk", ids, hasAdders: true, globalFloor: executed },
     writes: [],

@@ -11,7 +11,7 @@ export type PreAcceptConclusion =
   | { readonly kind: "wait" };
 
 /**
- * @param input.oks the deps in each voter's OK, with the owner's own OK
+ * @param input.oks the deps in each voter's OK, in the order of arrival, the owner's own first
  * @param input.refused voters that will give no OK
  */
 export function concludePreAccepts(input: {
@@ -30,9 +30,12 @@ export function concludePreAccepts(input: {
   // (PROPOSAL 17).
   if (agreed >= thresholds.fast) return { kind: "fast" };
   // The slow path costs another round trip, so the owner waits while a fast quorum is possible and
-  // not late. Otherwise it takes the union, which has every reported conflict (PROPOSAL 18).
+  // not late (PROPOSAL 18).
   const outstanding = thresholds.n - oks.size - [...refused].filter((id) => !oks.has(id)).length;
   const fastPossible = agreed + outstanding >= thresholds.fast;
   if (fastPossible && outstanding > 0 && !fastTimedOut) return { kind: "wait" };
-  return { kind: "slow", deps: [...oks.values()].reduce(unionDeps, initDeps) };
+  // Any slow quorum reports every conflict that matters. The later OKs would only add dependencies
+  // on the instances of distant or faulty owners, so they count as lost (PROPOSAL 18).
+  const firstQuorum = [...oks.values()].slice(0, thresholds.slow);
+  return { kind: "slow", deps: firstQuorum.reduce(unionDeps, initDeps) };
 }

@@ -5,9 +5,23 @@ export const lists: readonly Mutant[] = [
   mutant(
     "a list waits for nothing that is open at a voter",
     "protocol/acceptor-read.ts",
-    "open.filter((id) => !covers(executed, id))",
+    "open.filter((id) => !covers(executed, id) && !omitted.has(id))",
     "open.filter(() => false)",
     "proposals/list-ordered: has each write",
+  ),
+  mutant(
+    "a list waits for a slot without a vote",
+    "protocol/acceptor-read.ts",
+    " && !omitted.has(id)",
+    "",
+    "proposals/list-ordered: an unused slot",
+  ),
+  mutant(
+    "a voter trusts its cache that a slot has no vote",
+    "protocol/acceptor-read.ts",
+    'unvoted.filter((id) => getInstance(view, id)?.phase === "initial")',
+    "unvoted",
+    "protocol/acceptor-epoch: holds no vote",
   ),
   mutant(
     "a list waits for nothing that a voter has executed",

@@ -55,6 +55,20 @@ export const protocolRules: readonly Mutant[] = [
     "protocol/owner",
   ),
   mutant(
+    "18: the slow path merges less than a slow quorum",
+    "protocol/owner.ts",
+    "slice(0, thresholds.slow)",
+    "slice(0, thresholds.slow - 1)",
+    "protocol/owner: step 18",
+  ),
+  mutant(
+    "18: the slow path merges the later OKs",
+    "protocol/owner.ts",
+    ".slice(0, thresholds.slow)",
+    "",
+    "protocol/owner: step 18",
+  ),
+  mutant(
     "followers compared with each other only",
     "protocol/owner.ts",
     "filter((deps) => sameDeps(deps, initDeps)).length;",

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import type { ListInput } from "../../proposals/api.ts";
 import { createStop } from "../../proposals/stop.ts";
+import { instanceId, slotOf } from "../../protocol/ids.ts";
 import type { PeerRequest } from "../../protocol/messages.ts";
 import type { Command, Key } from "../../protocol/types.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
@@ -90,6 +91,24 @@ describe("a linearizable list", () => {
     cluster.intercept(null);
     assert.deepEqual(await waiting, { "b/1": "after" });
     await writing;
+  });
+
+  test("does not wait for an unused slot whose recovery was interrupted", async (t) => {
+    const cluster = await formed(t);
+    await cluster.propose(1, set("a/1", "1"));
+    await cluster.propose(3, set("b/1", "1"));
+    const { self, epoch } = cluster.replica(3).report();
+    const { instance } = await cluster.propose(3, set("b/1", "2"));
+    cluster.intercept(({ from, to, request }) =>
+      from !== 3 && to !== 3 && isQuery(request) ? "deliver" : "lost",
+    );
+    const id = instanceId(self, slotOf(instance) + 1);
+    const reply = await cluster.replica(2).handle({
+      header: cluster.replica(3).header(2),
+      requests: [{ kind: "recover", epoch, id, ballot: { epoch, counter: 1, replica: self } }],
+    });
+    assert.equal(reply.replies[0].kind, "recoverOk");
+    assert.deepEqual(await listed(cluster, 1, { timeoutMs: 500 }), { "a/1": "1" });
   });
 
   const add: Command = { kind: "add", key: "a/sum" as Key, delta: 1n };

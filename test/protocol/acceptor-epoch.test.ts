@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import {
   readIndex,
+  readOpen,
   selfAccept,
   startRecovery,
   stepAcceptor,
@@ -456,6 +457,12 @@ describe("steps 58 and 59: the ids that a read waits for", () => {
       hasAdders: true,
       globalFloor: [],
     });
+  });
+
+  test("a list omits a record that holds no vote, but not one that has got a vote since", () => {
+    const writes = [put(w, { ballot: ballot(1, 2) }), put(a, { phase: "preaccepted" })];
+    const { reply } = readOpen(replica({ writes }), epoch(1), [w, a], [w, a]);
+    assert.deepEqual(reply.ids, [a]);
   });
 
   test("instances executed here are named without a read: a replica that was unreachable lacks thousands of values", () => {

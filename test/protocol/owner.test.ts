@@ -122,6 +122,12 @@ describe("the owner's choice of path", () => {
       expected: slow(unionDeps(y, z)),
     },
     {
+      name: "step 18: the slow path ignores the OKs after the first slow quorum",
+      n: 3,
+      answers: [d0, y, z],
+      expected: slow(y),
+    },
+    {
       name: "step 18: takes the slow path once a refusal rules out the fast path",
       n: 5,
       answers: [d0, y, z, "refused"],
@@ -145,7 +151,7 @@ describe("the owner's choice of path", () => {
     test(name, () => assert.deepEqual(conclude(n, replies, timedOut), expected));
   }
 
-  test("never fast with fewer than n-e that agree, never slow with fewer than n-f replies, and slow keeps every reply", () => {
+  test("never fast with fewer than n-e that agree, never slow with fewer than n-f replies, and slow keeps the first n-f", () => {
     const reply = fc.constantFrom<Deps | "refused" | null>(d0, d0, y, z, "refused", null);
     fc.assert(
       fc.property(
@@ -161,7 +167,7 @@ describe("the owner's choice of path", () => {
           assert.equal(result.kind === "fast", agreed >= need.fast);
           if (result.kind !== "slow") return;
           assert(given.length >= need.slow);
-          assert.deepEqual(result.deps, given.reduce(unionDeps));
+          assert.deepEqual(result.deps, given.slice(0, need.slow).reduce(unionDeps));
         },
       ),
     );
