@@ -44,6 +44,45 @@ test("concurrent updates of one key back off, and all finish within the default 
   assert.ok(change.mock.callCount() < 400, `${change.mock.callCount()} writes`);
 });
 
+test("with read: local, a stale value never decides the outcome", async (t) => {
+  const { cluster, urlOf } = await virtualDatacenters(t);
+  const [writer, client] = [1, 3].map((n) => virtualClient(t, { endpoints: [urlOf(n)] }));
+  const refuseOld = (value) => (value === "old" ? assert.fail("refused") : "changed");
+  const changes = {
+    writes: [(value) => `${value}!`, "new!"],
+    "changes nothing": [(value) => value, "new"],
+    throws: [refuseOld, "changed"],
+  };
+  for (const [key, [change, expected]] of Object.entries(changes)) {
+    await client.put(key, "old");
+    cluster.intercept(({ to, request }) =>
+      to === 3 && request.kind === "commit" ? 200 : "deliver",
+    );
+    await writer.put(key, "new");
+    const spy = t.mock.fn(change);
+    assert.equal((await client.update(key, spy, { read: "local" })).value, expected);
+    const seen = spy.mock.calls.map((call) => call.arguments[0]);
+    assert.deepEqual(seen, ["old", "new"], key);
+    await writer.put(key, "newer");
+    await client.update(key, (value) => assert.equal(value, "newer") ?? value);
+    cluster.intercept(null);
+  }
+  await client.put("k", "old");
+  await assert.rejects(client.update("k", refuseOld, { read: "local" }), /refused/);
+  await assert.rejects(client.update("k", plusOne, { read: "optimistic" }), TypeError);
+});
+
+test("with read: local, a key does not keep a lease that it no longer has", async (t) => {
+  const { cluster, urlOf } = await virtualDatacenters(t);
+  const [writer, client] = [1, 3].map((n) => virtualClient(t, { endpoints: [urlOf(n)] }));
+  const lease = await client.lease({ ttlMs: 600_000 });
+  await client.put("k", "1", { lease });
+  cluster.intercept(({ to, request }) => (to === 3 && request.kind === "commit" ? 200 : "deliver"));
+  await writer.delete("k");
+  const updated = await client.update("k", plusOne, { read: "local" });
+  assert.deepEqual(updated, { key: "k", value: "1", version: 3 });
+});
+
 test("update returns the resulting value, whether it is new, deleted or unchanged", async (t) => {
   const { client, replica } = await connect(t);
   assert.deepEqual(await client.update("k", (value) => value), {

@@ -3,8 +3,7 @@
  * since the read, and retries if one has.
  */
 
-import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
-import { areSame, type Bytes, toWire, type WireBytes, wireOf } from "../core/bytes.ts";
+import { areSame, type Bytes, type WireBytes, wireOf } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import { checkOptions, maxAttemptsOf } from "../core/options.ts";
 import type { Runtime } from "../core/runtime.ts";
@@ -18,6 +17,7 @@ import {
   type WriteOptions,
 } from "./commands.ts";
 import type { Condition, Found, ReadKeyOptions } from "./keys.ts";
+import { createUpdateBackoff } from "./update-backoff.ts";
 
 type Operations = {
   readKey(key: Bytes | WireBytes, options: ReadKeyOptions): Promise<Found>;
@@ -35,6 +35,11 @@ export type UpdateOptions = CallOptions & {
   readonly triesMax?: number | undefined;
   /** Attaches the key to this lease. Default: the key keeps the lease that it has. */
   readonly lease?: LeaseOption["lease"];
+  /**
+   * `local` saves a round trip by starting from the nearest datacenter's value. The result is still
+   * linearizable, but the function may first run on a stale value. Default: `linearizable`.
+   */
+  readonly read?: "linearizable" | "local" | undefined;
 };
 /**
  * Computes the new value of a key from its present value, which is null if the key is absent.
@@ -48,16 +53,18 @@ export type UpdateResponse<Next> = Omit<KeyResponse, "value"> & {
   readonly value: WireBytes | Extract<Next, null>;
 };
 
-type State = Pick<Found, "value" | "version" | "lease">;
+/** `isGuess`: the state is from a local read. */
+type State = Pick<Found, "value" | "version" | "lease"> & { readonly isGuess?: boolean };
+type Conflict = { readonly current: WireBytes | null; readonly version: number };
 
 const maxAttemptsDefault = 1_000;
-const backoffMsMax = 1_000;
 
 export function createUpdate(
   { readKey, put, delete: remove }: Operations,
   timeoutDefaultMs: number,
   runtime: Runtime,
 ) {
+  const beginBackoff = createUpdateBackoff(runtime);
   /**
    * Atomically replaces the value of a key with one that `change` computes from it. `change` runs
    * again for each attempt, so it must have no side effects. Returns the key with its new value.
@@ -79,78 +86,104 @@ export function createUpdate(
       maxAttempts: true,
       triesMax: true,
       lease: true,
+      read: true,
     });
     const { timeoutMs = timeoutDefaultMs, signal } = callOptionsOf(options);
     const maxAttempts = maxAttemptsOf("update", options) ?? maxAttemptsDefault;
     const deadlineMs = runtime.nowMs() + timeoutMs;
     const left = () => ({ timeoutMs: deadlineMs - runtime.nowMs(), signal });
     const givenLease = leaseOf(options).lease;
-    let found: State = await readKey(key, { timeoutMs, signal });
+    const read = readModeOf(options);
+    const reads = createReads(readKey, key, left);
+    const wire = wireOf(key, "a key");
+    const backoff = beginBackoff(typeof wire === "string" ? wire : wire.base64);
+    // A delay leaves time for more attempts.
+    const wait = async (ms: number): Promise<void> => {
+      if (ms > 0) await runtime.sleep(Math.min(ms, left().timeoutMs / 10), [signal]);
+    };
+    await wait(backoff.pauseMs);
+    let found = await (read === "local" ? reads.guess() : reads.current());
     let keptLease: string | undefined;
-    for (let attempt = 1; ; attempt++) {
+    for (let attempt = 1; ; ) {
       const { value, version } = found;
       // The key may be absent because its lease has ended. Writing it without that lease would make
       // it permanent.
       if (value !== null) keptLease = found.lease;
-      const given = await change(value);
-      const next = (
-        given === null ? null : wireOf(given, "the result of update's function")
-      ) as UpdateResponse<Next>["value"];
+      let next: UpdateResponse<Next>["value"];
+      try {
+        const given = await change(value);
+        next = (
+          given === null ? null : wireOf(given, "the result of update's function")
+        ) as typeof next;
+      } catch (error) {
+        found = await reads.confirm(found);
+        if (found.version === version) throw error;
+        continue;
+      }
       const lease = next === null ? undefined : (givenLease ?? keptLease);
-      const entry = { key: toWire(key), value: next, ...(lease === undefined ? {} : { lease }) };
-      if (areSame(next, value) && lease === found.lease) return { ...entry, version };
+      const entry = { key: wire, value: next, ...(lease === undefined ? {} : { lease }) };
+      if (areSame(next, value) && lease === found.lease) {
+        found = await reads.confirm(found);
+        if (found.version === version) return { ...entry, version };
+        continue;
+      }
       const condition = { ...left(), ifVersion: value === null ? null : version };
       const sentMs = runtime.nowMs();
       try {
         const written = await (next === null
           ? remove(key, condition)
           : put(key, next, { ...condition, lease }));
+        backoff.won(runtime.nowMs() - sentMs);
         return { ...entry, version: written.version };
       } catch (error) {
         if (!(error instanceof NothingHappened) || error.code !== "preconditionFailed") throw error;
         if (attempt >= maxAttempts || left().timeoutMs <= 0)
           throw attemptsExhausted(error, attempt);
-        // Most conflicts are between two writers, so the first retry is immediate.
-        if (attempt > 1) {
-          const policy = conflictBackoff(runtime.nowMs() - sentMs, left().timeoutMs);
-          await runtime.sleep(backoffMs(policy, attempt, runtime.random()), [signal]);
-        }
-        const { current, version: now } = error.details as {
-          current: WireBytes | null;
-          version: number;
-        };
-        found = await withLease(readKey, key, { value: current, version: now }, left);
+        await wait(backoff.lost(attempt++, runtime.nowMs() - sentMs));
+        found = await reads.afterConflict(error.details as Conflict);
       }
     }
   };
 }
 
-/**
- * Only one of the writers that read the same version succeeds, so without backoff N writers make
- * N²/2 writes. The backoff is exponential in units of the last write's latency, which suits one
- * datacenter as well as several regions. It leaves time for more attempts.
- */
-function conflictBackoff(writeMs: number, leftMs: number): JitteredBackoff {
-  return {
-    firstMs: Math.max(1, writeMs),
-    maxMs: Math.min(backoffMsMax, leftMs / 10),
-    jitter: "full",
-  };
+/** @throws TypeError */
+function readModeOf({ read = "linearizable" }: UpdateOptions): "linearizable" | "local" {
+  if (read === "linearizable" || read === "local") return read;
+  throw new TypeError(`the option read of update must be "linearizable" or "local"`);
 }
 
-/**
- * A failed condition returns the value and version, but not the lease. A local read has it if it
- * finds the same version.
- */
-async function withLease(
+/** The ways in which one call learns the state of its key. */
+function createReads(
   readKey: Operations["readKey"],
   key: Bytes | WireBytes,
-  state: State,
   left: () => CallOptions,
-): Promise<State> {
-  if (state.value === null) return state;
-  const local = await readKey(key, { ...left(), read: "local" });
-  return local.version === state.version ? { ...local, value: state.value } : readKey(key, left());
+) {
+  const current = (): Promise<State> => readKey(key, left());
+  const local = (): Promise<State> => readKey(key, { ...left(), read: "local" });
+  return {
+    current,
+    /** A stale absence or lease would change which lease the key keeps, so neither is guessed. */
+    async guess(): Promise<State> {
+      const found = await local();
+      if (found.value === null || found.lease !== undefined) return current();
+      return { ...found, isGuess: true };
+    },
+    /** An outcome without a write has no condition that checks the guess, so a read must. */
+    confirm: async (state: State): Promise<State> => (state.isGuess === true ? current() : state),
+    /**
+     * A failed condition returns the value and version, but not the lease, which a local read has.
+     * If that finds a newer version, the next attempt starts from it. A linearizable read would
+     * give the rivals another round trip in which to change the key again.
+     */
+    async afterConflict({ current: value, version }: Conflict): Promise<State> {
+      if (value === null) return { value, version };
+      const found = await local();
+      if (found.version === version) return { ...found, value };
+      return found.version > version && found.value !== null
+        ? { ...found, isGuess: true }
+        : current();
+    },
+  };
 }
 
 function attemptsExhausted(
