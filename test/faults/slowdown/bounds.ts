@@ -2,6 +2,8 @@
  * What each cell must keep to. R is the round trip from a request's region to its nearest quorum
  * without the bad region.
  */
+import { builtIn, roundTripMs } from "../../../lab/matrix.ts";
+import { defaultLimits } from "../../../protocol/limits.ts";
 import type { Cell, Result } from "./scene.ts";
 
 const TIGHT_FAULTS = [
@@ -20,13 +22,34 @@ const TIGHT_FAULTS = [
  * the hedge delay of a distant owner is up to 9 R (PROPOSAL 72). A request can wait for more than
  * one such delay if the owner still responds.
  */
-function worstBoundR({ fault, regions }: Cell): number {
+function worstBoundR(cell: Cell, quorumMs: number): number {
+  const { fault, regions } = cell;
+  // The owner still replies, and names instances whose payloads never arrive. Only a missed
+  // heartbeat tells that from a large value in transit. The owner is then silent, as after a crash
+  // (PROPOSAL 72a and 74a).
+  if (regions.length === 3 && fault === "no-outbound") return 8 + heartbeatGapMs(cell) / quorumMs;
   if (regions.length === 3) return TIGHT_FAULTS.includes(fault) || fault === "store-500" ? 8 : 13;
   return TIGHT_FAULTS.includes(fault) ? 13 : 25;
 }
 
-/** The median write to the shared key, with three regions. */
-const MEDIAN_WRITE_R = 3.5;
+/**
+ * The longest time between two heartbeats: the interval with its jitter and its rounding to a tick
+ * (proposals/loop-timers.ts), and the longest round trip, for which each round waits.
+ */
+function heartbeatGapMs({ regions }: Cell): number {
+  const { syncEveryMs, loopTickMs } = defaultLimits;
+  const tripsMs = regions.flatMap((a) => regions.map((b) => roundTripMs(builtIn, a, b)));
+  return 1.1 * syncEveryMs + loopTickMs / 2 + Math.max(...tripsMs);
+}
+
+/**
+ * The median write to the shared key, with three regions. Beside a cut link, it commits on the slow
+ * path (2 R), waits for the fetch in flight (up to 1 R), and fetches its dependencies (1 R,
+ * PROPOSAL 73).
+ */
+function medianWriteBoundR({ fault }: Cell): number {
+  return fault === "cut-link" ? 4 : 3.5;
+}
 const MEDIAN_FAULTS = [
   "none",
   "crash",
@@ -106,9 +129,9 @@ export function exceededBounds({ cell, columns, counts }: Result): string[] {
         " ms",
       );
     if (clientMs !== undefined || isOwn(column) || ALL_SLOW.includes(fault)) continue;
-    check(`worst ${column}`, worstR, worstBoundR(cell), " R");
+    check(`worst ${column}`, worstR, worstBoundR(cell, worstMs / worstR), " R");
     if (column === "write" && hasThree && MEDIAN_FAULTS.includes(fault))
-      check("median write", medianR, MEDIAN_WRITE_R, " R");
+      check("median write", medianR, medianWriteBoundR(cell), " R");
   }
   for (const what of ["lost leases", "lock errors"]) check(what, counted(what), 0);
   // These are the only messages that hedging adds.
