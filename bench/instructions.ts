@@ -9,6 +9,10 @@
  *   --scale X       multiplies the number of requests; default 1
  *   --overwrite     writes existing keys instead of new ones
  *   --omit-previous-values   runs the servers with this setting
+ *   --watch         one watcher of all keys is connected to the first server, which a single client
+ *                   uses. The count includes its events, and fails if any is missing. The cost of
+ *                   waking it depends on the writes a second in virtual time: 400 for `write`, and
+ *                   3,300 for `crowd`
  *   --json          prints the counts as JSON
  *   --profile DIR   runs without valgrind, and writes a CPU profile of each workload to this folder
  */
@@ -37,6 +41,7 @@ const options = readOptions(import.meta.url, {
   scale: { type: "string", default: "1" },
   overwrite: { type: "boolean", default: false },
   "omit-previous-values": { type: "boolean", default: false },
+  watch: { type: "boolean", default: false },
   json: { type: "boolean", default: false },
   profile: { type: "string" },
 });
@@ -89,12 +94,13 @@ async function run(
   const program = compile(scope);
   const redis = await startRedis(scope, folder, redisCounter);
   const relay = await startRelay(scope, folder, redis.path);
-  const { overwrite, "omit-previous-values": omitPreviousValues } = options;
+  const { overwrite, watch, "omit-previous-values": omitPreviousValues } = options;
   const plan: Plan = {
     folder,
     storeUrls: relay.urls,
     workloads: chosen,
     overwrite,
+    watch,
     omitPreviousValues,
     profiles,
   };

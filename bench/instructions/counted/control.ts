@@ -11,6 +11,8 @@ export type Plan = {
   readonly storeUrls: readonly string[];
   readonly workloads: readonly Workload[];
   readonly overwrite: boolean;
+  /** Whether a watcher is connected to the first datacenter. */
+  readonly watch: boolean;
   readonly omitPreviousValues: boolean;
   /** The folder for CPU profiles; null when instructions are counted. */
   readonly profiles: string | null;

@@ -13,6 +13,7 @@ import { DATACENTERS, type Plan, sendControl } from "./control.ts";
 import { type Datacenter, startDatacenter } from "./datacenter.ts";
 import { startLockstep } from "./lockstep.ts";
 import { firstRequest, requestsOf } from "./requests.ts";
+import { startWatcher } from "./watcher.ts";
 import type { Workload } from "./workloads.ts";
 
 /** The default of V8. */
@@ -70,6 +71,9 @@ async function runWorkload(datacenters: readonly Datacenter[], workload: Workloa
   const { warmUp, measured } = requestsOf(workload, plan.overwrite);
   lockstep.setBusyShare(workload.busyShare);
   await send([firstRequest]);
+  const watcher = plan.watch
+    ? await startWatcher(datacenters[0]?.apiPath ?? "", lockstep.clock)
+    : null;
   const lastQuarter = warmUp.splice(0, warmUp.length / 4);
   await send(warmUp);
   // The dead buffers of batches would force a major collection during the count. It discards
@@ -80,6 +84,11 @@ async function runWorkload(datacenters: readonly Datacenter[], workload: Workloa
   await (plan.profiles === null
     ? counted(measure)
     : profiled(join(plan.profiles, `${workload.name}.cpuprofile`), measure));
+  // After the count, because waiting would add idle time to it. The watcher lags as much at the
+  // start of the count as at its end.
+  await watcher?.finish(
+    workload.name === "read" ? 0 : (workload.warmUp + workload.measured) * workload.keys,
+  );
   for (const client of clients) client.close();
   console.error(
     `  ${workload.name} ended at ${lockstep.clock.monotonicMs().toFixed(1)} ms of virtual time`,

@@ -28,6 +28,7 @@ function encode(
 
 /** Writes the key that the reads ask for. */
 export const firstRequest: Buffer = encode("PUT", `/v1/kv/${READ_KEY}`, VALUE);
+export const watchRequest: Buffer = encode("GET", "/v1/watch");
 
 /**
  * @param overwrite repeats the first quarter of the warm-up, so that every later write replaces a
