@@ -10,12 +10,13 @@ import { test } from "node:test";
 import { workloads } from "../../bench/instructions/counted/workloads.ts";
 import { runNode } from "../support/run-node.ts";
 
-test("every workload runs through three datacenters in lockstep, and leaves a profile", async (t) => {
+test("every workload runs through three datacenters in lockstep, reaches a watcher, and leaves a profile", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-profiles-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const { code, output } = await runNode([
     "bench/instructions.ts",
     "--scale=0.02",
+    "--watch",
     `--profile=${folder}`,
   ]);
   assert.equal(code, 0, output);
