@@ -11,6 +11,7 @@
 import { EpoxyError, isStorageFull } from "../../protocol/errors.ts";
 import type { Attempt } from "./attempt.ts";
 import {
+  BATCHES_REMEMBERED,
   type Backend,
   type BatchOutcome,
   type BatchTransaction,
@@ -24,8 +25,12 @@ import { assertTransition, type Transitions } from "./transitions.ts";
 const QUEUE_MAX = 50_000;
 const BATCH_TRANSACTIONS_MAX = 128;
 const BATCH_BYTES_MAX = 1024 * 1024;
-/** Well below BATCHES_REMEMBERED, so that the backend can still deduplicate a resent batch. */
-const IN_FLIGHT_MAX = 4;
+/**
+ * Redis runs all batches that have arrived, and syncs once. A batch that waits here for a reply
+ * misses the next sync. The limit is below BATCHES_REMEMBERED, so that the backend can deduplicate
+ * any batch that is resent.
+ */
+const IN_FLIGHT_MAX = BATCHES_REMEMBERED - 4;
 
 export type CommitterOptions = {
   /** The backend's counter as it is now. */
@@ -124,8 +129,8 @@ type CommitterParts = {
 /** The attempts without an outcome. From oldest to newest, they are sent, queued or held back. */
 type Pipeline = CommitterParts &
   Speculation & {
-    /** Batches that were sent and have no outcome yet, in order. */
-    readonly sent: Set<readonly Pending[]>;
+    /** Batches that were sent and have no outcome yet, by number and in order. */
+    readonly sent: Map<number, readonly Pending[]>;
     queue: Pending[];
     /**
      * Attempts that may wait. They are sent with the next urgent one, and before it, as it may
@@ -146,7 +151,7 @@ export function createCommitter(parts: CommitterParts): Committer {
   const pipeline: Pipeline = {
     ...parts,
     outdated: new WeakSet(),
-    sent: new Set(),
+    sent: new Map(),
     queue: [],
     heldBack: [],
     isPumpScheduled: false,
@@ -207,7 +212,7 @@ function enqueue(pipeline: Pipeline, urgent?: Pending): void {
 
 /** Sends as many batches as may be in flight. */
 function pump(pipeline: Pipeline): void {
-  const { backend, queue, sent, options } = pipeline;
+  const { backend, queue, options } = pipeline;
   const { batchesInFlightMax = IN_FLIGHT_MAX, batchTransactionsMax = BATCH_TRANSACTIONS_MAX } =
     options;
   pipeline.isPumpScheduled = false;
@@ -216,17 +221,27 @@ function pump(pipeline: Pipeline): void {
   const firstValid = current === null ? -1 : queue.findIndex(({ session }) => session === current);
   for (const one of queue.splice(0, firstValid < 0 ? queue.length : firstValid))
     refuse(pipeline, one, sessionEnded());
-  while (queue.length > 0 && sent.size < batchesInFlightMax) {
+  while (queue.length > 0 && windowOf(pipeline) < batchesInFlightMax) {
     // `send` handles its own failures.
     void send(pipeline, queue.splice(0, batchLength(queue, batchTransactionsMax)));
   }
+}
+
+/**
+ * How many batches were sent since the oldest one without an outcome, including it. Outcomes can
+ * arrive out of order, as when Redis asks for the script again. A mere count of the batches in
+ * flight would then let later ones overwrite the backend's record of the oldest.
+ */
+function windowOf({ sent, batches }: Pipeline): number {
+  for (const oldest of sent.keys()) return batches - oldest + 1;
+  return 0;
 }
 
 async function send(pipeline: Pipeline, taken: readonly Pending[]): Promise<void> {
   const { backend, sent } = pipeline;
   const number = ++pipeline.batches;
   for (const one of taken) advance(one, "sent");
-  sent.add(taken);
+  sent.set(number, taken);
   try {
     const usesReserve = taken.some((one) => one.usesReserve);
     const outcome = await backend.commit({
@@ -234,10 +249,10 @@ async function send(pipeline: Pipeline, taken: readonly Pending[]): Promise<void
       usesReserve,
       transactions: taken.map(({ attempt }) => attempt.transaction),
     });
-    sent.delete(taken);
+    sent.delete(number);
     applyOutcome(pipeline, taken, outcome);
   } catch (error) {
-    sent.delete(taken);
+    sent.delete(number);
     fail(pipeline, taken, error);
   }
   pump(pipeline);
@@ -264,7 +279,7 @@ function applyOutcome(pipeline: Pipeline, taken: readonly Pending[], outcome: Ba
 /** Unsent attempts that built on failed ones rerun at once. Sent ones wait for their outcome. */
 function abortDependents(pipeline: Pipeline, failures: Failures): void {
   const unsent = [...pipeline.queue, ...pipeline.heldBack];
-  const pending = [...pipeline.sent, unsent].flat().map(({ attempt }) => attempt);
+  const pending = [...pipeline.sent.values(), unsent].flat().map(({ attempt }) => attempt);
   const dependents = rollBack(pipeline, failures, pending);
   for (const one of unsent) {
     const lost = dependents.get(one.attempt);
