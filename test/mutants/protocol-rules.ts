@@ -139,6 +139,13 @@ export const protocolRules: readonly Mutant[] = [
     "proposals/store-redis-rollback",
   ),
   mutant(
+    "later batches overwrite the remembered reply of one in flight",
+    "proposals/store/group-commit.ts",
+    "windowOf(pipeline) < batchesInFlightMax",
+    "pipeline.sent.size < batchesInFlightMax",
+    "proposals/group-commit",
+  ),
+  mutant(
     "thresholds of another epoch",
     "proposals/core/context.ts",
     "const link = linkOf(ctx.identity.chain, epoch);\n  if (link === null) throw",
