@@ -8,19 +8,22 @@
  *                         machine       writes and each read mode without delays, idle CPU time and
  *                                       memory
  *                         three, five   latency in that many regions
+ *                         locks         a lock's cycle, and its hand-over between three regions
  *                         loss          writes while one of three regions has a cut link or a slow
  *                                       disk, or is partitioned or killed. The slow disk needs
  *                                       strace and the right to attach it. When this part runs
  *                                       alone, the defaults are --warmup-writes 5000 and
  *                                       --warmup-single 3000
+ *                         disks         writes in three regions with syncs of 3 and 8 ms. It needs
+ *                                       Linux 5.19
  *   --only reads        only the reads under a write load, across regions. The defaults are then
  *                       --pairs 3 and --warmup-writes 5000
  *   --only tail         only the writes of 16 clients a region, with and without conflicts. Each
  *                       cluster has its rounds in a row, and the default is --pairs 3
  *   --baseline COMMIT   also measure the build of this commit, in the same rounds
  *   --pairs N           the rounds; default 5
- *   --seconds N         of each run on one machine; 1.5 times as long across regions, and 2.5 times
- *                       after a loss; default 2
+ *   --seconds N         of each run on one machine; 1.5 times as long across regions, 2.5 times
+ *                       after a loss, and 4 times for a lock's hand-over; default 2
  *   --warmup-writes N   from 64 clients; default 100000. The other workloads are warmed up with a
  *                       share of this count
  *   --warmup-single N   writes from one client; default 20000

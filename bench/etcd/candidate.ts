@@ -190,6 +190,8 @@ async function measure(
     readKeys,
     intervalMs,
     writersEach,
+    holdMs,
+    ordered,
     clients,
   }: Workload,
   length: Length,
@@ -208,7 +210,7 @@ async function measure(
   const readings: CpuMs[] = [];
   const activityBefore = await cluster.activity();
   const measured = await generator.call(
-    { ...load, readMode, readKeys, intervalMs, writersEach },
+    { ...load, readMode, readKeys, intervalMs, writersEach, holdMs, ordered },
     () => readings.push(cpuBy((group) => 1_000 * (cpuSecondsOf(pids[group], []) ?? Number.NaN))),
   );
   const [before, after] = readings;

@@ -6,12 +6,20 @@ import { distIsCurrent } from "../../scripts/build.mjs";
 import { describeHardware, describeLoadAverage } from "../paired/report.ts";
 import { type Scope, withScope } from "../paired/run.ts";
 import { type Candidate, createCandidate } from "./candidate.ts";
+import { startEmulatedDisk } from "./emulated-disk.ts";
 import { startEpoxy } from "./epoxy-cluster.ts";
 import { startEtcd } from "./etcd-cluster.ts";
 import { writeResults } from "./files.ts";
 import { type Fault, faults } from "./loss.ts";
 import { regionParts, regionsOf } from "./network.ts";
-import { measureLoss, measureMachine, measureRegions, type Sitting } from "./parts.ts";
+import {
+  measureDisks,
+  measureLocks,
+  measureLoss,
+  measureMachine,
+  measureRegions,
+  type Sitting,
+} from "./parts.ts";
 import {
   type Build,
   buildCommit,
@@ -58,22 +66,25 @@ export async function compare(settings: Settings, signal: AbortSignal): Promise<
     `etcd ${programs.etcd.version} (${programs.etcd.path}); the raw figures go to ${settings.out}`,
   );
 
-  const widest = regionParts.findLast(has) ?? (has("loss") ? "three" : undefined);
-  if (widest !== undefined)
+  const widest = regionParts.findLast(has) ?? "three";
+  if (settings.parts.some((part) => part !== "machine"))
     results.roundTrips.push(
       ...(await withScope(signal, (scope) =>
         measureRoundTrips(scope, programs.goTool, regionsOf[widest]),
       )),
     );
-  if (has("machine") || has("three") || has("loss")) {
+  if (has("machine") || has("three") || has("locks") || has("loss")) {
     await withScope(signal, async (scope) => {
       const injected = has("loss") ? await possibleFaults(scope, base) : [];
       const sitting = { ...base, candidates: await startCandidates(scope, base, programs, 3) };
       if (has("machine")) await measureMachine(sitting);
       if (has("three")) await measureRegions(sitting, "three", has("machine"));
-      if (has("loss")) await measureLoss(sitting, injected, has("machine") || has("three"));
+      const isWarm = has("machine") || has("three");
+      if (has("locks")) await measureLocks(sitting, isWarm);
+      if (has("loss")) await measureLoss(sitting, injected, isWarm || has("locks"));
     });
   }
+  if (has("disks")) await withScope(signal, (scope) => compareOnDisks(scope, base, programs));
   if (has("five")) {
     await withScope(signal, async (scope) => {
       await measureRegions(
@@ -91,15 +102,24 @@ export async function compare(settings: Settings, signal: AbortSignal): Promise<
   return results;
 }
 
-async function possibleFaults(
-  scope: Scope,
-  { results, progress }: Base,
-): Promise<readonly Fault[]> {
-  const problem = await whyNoSlowDisk(scope);
-  if (problem === null) return faults;
-  const incident = `the slow disk is skipped: ${problem}`;
+/** It has clusters of its own, so that the syncs of the other parts go straight to the disk. */
+async function compareOnDisks(scope: Scope, base: Base, programs: Programs): Promise<void> {
+  const disk = await startEmulatedDisk(scope, programs.goTool, programs.etcd);
+  const problem = await disk.whyUnusable();
+  if (problem !== null) return addIncident(base, `the part disks is skipped: ${problem}`);
+  const onDisk = { ...programs, etcd: disk.etcd, etcd3: null };
+  await measureDisks({ ...base, candidates: await startCandidates(scope, base, onDisk, 3) }, disk);
+}
+
+function addIncident({ results, progress }: Base, incident: string): void {
   results.incidents.push(incident);
   progress(incident);
+}
+
+async function possibleFaults(scope: Scope, base: Base): Promise<readonly Fault[]> {
+  const problem = await whyNoSlowDisk(scope);
+  if (problem === null) return faults;
+  addIncident(base, `the slow disk is skipped: ${problem}`);
   return faults.filter((fault) => fault !== "slow disk");
 }
 
@@ -179,7 +199,8 @@ async function startCandidates(
       : startEpoxy(scope, build, plan));
     results.versions[id] ??=
       `${cluster.version}${build === null && etcd3 !== null ? ` (etcd3 ${etcd3Version} for Node.js)` : ""}`;
-    const library = etcd3 === null ? null : (build?.root ?? etcd3);
+    const hasService = etcd3 !== null || settings.parts.includes("locks");
+    const library = hasService ? (build?.root ?? etcd3) : null;
     const idleTimeoutMs = idleTimeoutMsPerSecond * settings.seconds;
     candidates.push(
       await createCandidate(scope, { id, cluster, goTool, library, idleTimeoutMs, onIncident }),

@@ -11,7 +11,14 @@ import {
   type Run,
   runsOf,
 } from "./results.ts";
-import { batchKeys, countedBatches, onMachine, underWrites, type Workload } from "./workloads.ts";
+import {
+  batchKeys,
+  countedBatches,
+  onMachine,
+  type Part,
+  underWrites,
+  type Workload,
+} from "./workloads.ts";
 
 /** A figure of the part on one machine. `of` is NaN for a run that lacks it. */
 export type Figure = {
@@ -125,11 +132,17 @@ export function multipleOfLimit(
 }
 
 /** Epoxy's builds, and then etcd with its leader in each region. */
-export function seriesOf(results: Results, part: RegionPart, workload: Workload): Series[] {
+export function seriesOf(results: Results, part: Part, workload: Workload): Series[] {
   const builds = candidatesOf(results).flatMap((candidate) =>
     candidate === "etcd" ? [] : [{ candidate, leader: null }],
   );
-  return [...builds, ...regionsOf[part].map((leader) => ({ candidate: "etcd" as const, leader }))]
+  return [
+    ...builds,
+    ...regionsOf[part === "five" ? "five" : "three"].map((leader) => ({
+      candidate: "etcd" as const,
+      leader,
+    })),
+  ]
     .map((each) => ({
       ...each,
       runs: runsOf(results, part, workload, each.candidate).filter(

@@ -11,8 +11,12 @@ export type Load = {
   readonly clients: number;
   /**
    * Writes and batches have new keys. Reads are of preloaded keys, and fail if they find no value.
+   *
+   * `lock` acquires and releases a lock that no other client wants. In a `hand-over`, the client
+   * waits for a holder at the previous endpoint, and the latency is from the start of the release
+   * until it has the lock. These two have no ramp, and a failure ends the run.
    */
-  readonly operation: "write" | "read" | "batch";
+  readonly operation: "write" | "read" | "batch" | "lock" | "hand-over";
   readonly keysPerRequest: number;
   /** The share of writes that go to one common key. */
   readonly conflictShare: number;
@@ -33,6 +37,10 @@ export type Load = {
    * measured.
    */
   readonly writersEach?: number | undefined;
+  /** Before a hand-over, the lock is held for this time and up to a quarter more. */
+  readonly holdMs?: number | undefined;
+  /** The option of Epoxy's `lock`. etcd's locks are always ordered. */
+  readonly ordered?: boolean | undefined;
 } & Length;
 
 /**

@@ -4,6 +4,7 @@ import { CommandError } from "../../cli/exit.ts";
 import { formatNumber } from "../paired/report.ts";
 import { inTurn } from "../paired/rounds.ts";
 import type { Candidate } from "./candidate.ts";
+import type { EmulatedDisk } from "./emulated-disk.ts";
 import type { Length } from "./load.ts";
 import { type Fault, keyClasses, keyTitles, lossTimingOf, peersOf, worstMs } from "./loss.ts";
 import {
@@ -19,10 +20,13 @@ import {
   acrossRegions,
   beforeLoss,
   countedBatches,
+  onDisks,
   onMachine,
   type Part,
+  syncTimesMs,
   underWrites,
   type Workload,
+  withLocks,
 } from "./workloads.ts";
 
 export type Sitting = {
@@ -39,6 +43,8 @@ type Turn = Pick<Run, "part" | "round" | "leader"> & { readonly candidate: Candi
 
 /** A request across regions takes long, so a run needs more time for its percentiles. */
 const regionsTimeFactor = 1.5;
+/** Each hand-over takes more than a second to set up. */
+const handOverTimeFactor = 4;
 /** A server's first bounded reads are linearizable, until its first barrier has completed. */
 const boundedRampSeconds = 1;
 /** The batches of one count of bytes, for each second of `--seconds`. */
@@ -47,6 +53,8 @@ const countedBatchesPerSecond = 6;
 const idleTimeFactor = 5;
 /** The writes that warm up a restarted member, for each second of `--seconds`. */
 const rewarmWritesPerSecond = 250;
+/** The warm-up has no delays, so a waiter begins its watch sooner. */
+const warmUpHoldMs = 50;
 
 /** etcd's leader is the first member, to which a single client and the Node service connect. */
 export async function measureMachine(sitting: Sitting): Promise<void> {
@@ -128,7 +136,6 @@ export async function measureRegions(
 async function regionRounds(sitting: Sitting, part: RegionPart, isWarm: boolean): Promise<void> {
   const { candidates, settings } = sitting;
   const regions: readonly Region[] = regionsOf[part];
-  const seconds = regionsTimeFactor * settings.seconds;
   const subsets = {
     reads: Object.values(underWrites),
     tail: [acrossRegions.many, acrossRegions.conflicts],
@@ -148,6 +155,60 @@ async function regionRounds(sitting: Sitting, part: RegionPart, isWarm: boolean)
       await candidate.useRelay();
     });
   }
+  await takeTurns(sitting, part, regions, async (turn) => {
+    for (const workload of workloadsOf(turn.candidate))
+      sitting.record(await runAcross(sitting, turn, regions, workload));
+  });
+}
+
+/** @param isWarm whether an earlier part has run on the clusters */
+export async function measureLocks(sitting: Sitting, isWarm: boolean): Promise<void> {
+  const etcdWorkloads = new Set(withLocks.flatMap(({ etcdCounterpart }) => etcdCounterpart ?? []));
+  const workloadsOf = ({ id }: Candidate) => (id === "etcd" ? [...etcdWorkloads] : withLocks);
+  for (const candidate of sitting.candidates) {
+    await candidate.takeTurn(0, async () => {
+      await warmUp(sitting, "locks", candidate, [
+        ...(isWarm ? [] : [onMachine.writes64]),
+        ...workloadsOf(candidate).map((workload) => ({ ...workload, holdMs: warmUpHoldMs })),
+      ]);
+      await candidate.useRelay();
+    });
+  }
+  await takeTurns(sitting, "locks", regionsOf.three, async (turn) => {
+    for (const workload of workloadsOf(turn.candidate))
+      sitting.record(await runAcross(sitting, turn, regionsOf.three, workload));
+  });
+}
+
+/** @param disk the one on which the clusters were started */
+export async function measureDisks(sitting: Sitting, disk: EmulatedDisk): Promise<void> {
+  for (const candidate of sitting.candidates) {
+    await candidate.takeTurn(0, async () => {
+      await warmUp(sitting, "disks", candidate, [onMachine.writes64, ...onDisks]);
+      await candidate.useRelay();
+    });
+  }
+  await takeTurns(sitting, "disks", regionsOf.three, async (turn) => {
+    for (const workload of onDisks) {
+      for (const configuredMs of syncTimesMs) {
+        await disk.setSyncMs(configuredMs);
+        const measured = await runAcross(sitting, turn, regionsOf.three, workload);
+        const syncs = await disk.setSyncMs(0);
+        if (syncs.requests === 0)
+          throw new CommandError(`${turn.candidate.id} made no sync on the emulated disk`);
+        sitting.record({ ...measured, syncs: { ...syncs, configuredMs } });
+      }
+    }
+  });
+}
+
+/** The rounds across regions, with the delays on. etcd's leader moves on in each round. */
+async function takeTurns(
+  { candidates, settings }: Sitting,
+  part: Part,
+  regions: readonly Region[],
+  act: (turn: Turn) => Promise<void>,
+): Promise<void> {
   for (let round = 0; round < settings.pairs; round++) {
     for (const candidate of inTurn(candidates, round)) {
       for (const leader of candidate.id === "etcd"
@@ -155,20 +216,26 @@ async function regionRounds(sitting: Sitting, part: RegionPart, isWarm: boolean)
         : [null]) {
         await candidate.takeTurn(leader === null ? 0 : regions.indexOf(leader), async () => {
           await candidate.delay(regions);
-          for (const workload of workloadsOf(candidate)) {
-            const rampSeconds = rampSecondsOf(workload, seconds / 10);
-            const measured = await run(sitting, { part, candidate, round, leader }, workload, {
-              rampSeconds,
-              seconds,
-            });
-            // Local and bounded reads need no quorum.
-            if (workload.readMode === undefined) checkDelayed(measured, regions);
-            sitting.record(measured);
-          }
+          await act({ part, candidate, round, leader });
         });
       }
     }
   }
+}
+
+async function runAcross(
+  sitting: Sitting,
+  turn: Turn,
+  regions: readonly Region[],
+  workload: Workload,
+): Promise<Run> {
+  const timeFactor = workload.operation === "hand-over" ? handOverTimeFactor : regionsTimeFactor;
+  const seconds = timeFactor * sitting.settings.seconds;
+  const rampSeconds = rampSecondsOf(workload, seconds / 10);
+  const measured = await run(sitting, turn, workload, { rampSeconds, seconds });
+  // Local and bounded reads need no quorum.
+  if (workload.readMode === undefined) checkDelayed(measured, regions);
+  return measured;
 }
 
 /**

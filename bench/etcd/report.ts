@@ -3,10 +3,10 @@ import { roundTripMs } from "../../cli/dev/wan.ts";
 import { formatNumber } from "../paired/report.ts";
 import { median } from "../paired/rounds.ts";
 import { totalOf } from "./activity.ts";
+import { diskSections } from "./disk-report.ts";
 import {
   bytesPerKey,
   cpuMsPerKey,
-  latencyMs,
   multipleOfLimit,
   multiplesOfLocal,
   type Percentile,
@@ -19,11 +19,12 @@ import {
   titleOf,
   valuesOf,
 } from "./figures.ts";
+import { lockSection } from "./lock-report.ts";
 import { lossSections } from "./loss-report.ts";
 import { limitMs, type RegionPart, regionNames, regionParts, regionsOf } from "./network.ts";
 import { type CandidateId, candidatesOf, nameOf, type Results, runsOf } from "./results.ts";
 import { summaryRows } from "./summary.ts";
-import { buildsOf, namesOf, number, section, spread } from "./tables.ts";
+import { buildsOf, latencyCells, namesOf, number, section, spread } from "./tables.ts";
 import {
   acrossRegions,
   onMachine,
@@ -47,6 +48,8 @@ export function reportOf(results: Results): string {
       activity(results, part),
       reads(results, part),
     ]),
+    lockSection(results),
+    ...diskSections(results),
     ...lossSections(results),
     roundTrips(results),
     failures(results),
@@ -185,9 +188,7 @@ function regions(results: Results, part: RegionPart): string | null {
     seriesOf(results, part, workload).map((series, index) => [
       index === 0 ? workload.title : "",
       titleOf(results, series),
-      ...all.map((_, region) =>
-        percentiles.map((each) => formatNumber(latencyMs(series, region, each))).join("/"),
-      ),
+      ...latencyCells(series, all),
       ...percentiles.map((each) =>
         spread(
           series.runs.map((run) => multipleOfLimit(run, part, each)),
@@ -265,9 +266,7 @@ function reads(results: Results, part: RegionPart): string | null {
       return [
         index === 0 ? workload.title : "",
         titleOf(results, series),
-        ...all.map((_, region) =>
-          percentiles.map((each) => formatNumber(latencyMs(series, region, each), 1)).join("/"),
-        ),
+        ...latencyCells(series, all, 1),
         spread(multiplesOfLocal(results, series.runs), 2),
         percents.length === 0 ? "" : spread(percents, 1),
       ];

@@ -1,7 +1,7 @@
 /** The raw figures of a comparison, from which the tables and the chart are computed. */
 import type { Region } from "../../cli/dev/wan.ts";
 import type { Activity } from "./activity.ts";
-import type { Measured } from "./load.ts";
+import type { Latencies, Measured } from "./load.ts";
 import type { Fault, Loss, LossTiming } from "./loss.ts";
 import type { Part, WarmUpCounts, Workload } from "./workloads.ts";
 
@@ -28,6 +28,8 @@ export type Run = Measured & {
   readonly activity?: Activity | null;
   /** What the members sent to each other. Only runs that count it have it. */
   readonly peerBytes?: number;
+  /** In the part `disks`: the configured time of a sync, and the times of all members' syncs. */
+  readonly syncs?: Latencies & { readonly configuredMs: number };
 };
 export type LossRun = Loss & {
   readonly candidate: CandidateId;

@@ -1,7 +1,7 @@
 /**
- * A Node.js service that writes through a client library, with many calls in flight. It stays up
- * between runs, so that its compiled code stays warm. Its argument is the folder from which it
- * resolves the library, and it speaks the protocol of go/main.go.
+ * A Node.js service that writes through a client library, with many calls in flight, or takes
+ * locks. It stays up between runs, so that its compiled code stays warm. Its argument is the folder
+ * from which it resolves the library, and it speaks the protocol of go/main.go.
  */
 import { createRequire } from "node:module";
 import { join } from "node:path";
@@ -11,6 +11,7 @@ import { pathToFileURL } from "node:url";
 import type { createClient } from "../../epoxy-client/src/client.ts";
 import { quantile } from "../../lab/quantile.ts";
 import type { Load, Measured } from "./load.ts";
+import { runLocks } from "./service-locks.ts";
 
 type Writer = { write(key: string): PromiseLike<unknown>; close(): unknown };
 type Etcd3 = new (options: {
@@ -34,14 +35,26 @@ async function connect({ store, endpoints }: Load): Promise<Writer> {
     });
     return { write: (key) => client.put(key).value(value), close: () => client.close() };
   }
-  const library: { createClient: typeof createClient } = await import(
-    pathToFileURL(requireLibrary.resolve("epoxy/client")).href
-  );
+  const library = await importEpoxy();
   const client = library.createClient({ endpoints: endpoints.slice(0, 1) });
   return { write: (key) => client.put(key, value), close: () => client.close() };
 }
 
+function importEpoxy(): Promise<{ createClient: typeof createClient }> {
+  return import(pathToFileURL(requireLibrary.resolve("epoxy/client")).href);
+}
+
 async function run(load: Load): Promise<Measured> {
+  if (load.operation === "write") return runWrites(load);
+  const library = await importEpoxy();
+  return runLocks(
+    load,
+    (endpoint) => library.createClient({ endpoints: [endpoint] }),
+    (event) => emit({ event }),
+  );
+}
+
+async function runWrites(load: Load): Promise<Measured> {
   const writer = await connect(load);
   const latenciesMs: number[] = [];
   const failures = { failed: 0, firstError: "" };

@@ -1,5 +1,7 @@
 /** The columns, cells and sections of the report's Markdown tables. */
+import type { Region } from "../../cli/dev/wan.ts";
 import { formatNumber, formatSpread } from "../paired/report.ts";
+import { latencyMs, type Series } from "./figures.ts";
 import { type CandidateId, nameOf, type Results } from "./results.ts";
 
 type Row = readonly string[];
@@ -21,6 +23,15 @@ export function spread(values: readonly number[], digits: number): string {
 
 export function number(value: number, digits: number): string {
   return Number.isFinite(value) ? formatNumber(value, digits) : absent;
+}
+
+/** "p50/p99" in ms for each region. */
+export function latencyCells(series: Series, regions: readonly Region[], digits = 0): string[] {
+  return regions.map((_, region) =>
+    (["p50Ms", "p99Ms"] as const)
+      .map((each) => formatNumber(latencyMs(series, region, each), digits))
+      .join("/"),
+  );
 }
 
 /** @param textColumns the leading columns, which are aligned left  @returns null without rows */

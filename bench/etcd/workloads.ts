@@ -3,7 +3,7 @@
  */
 import type { Load } from "./load.ts";
 
-export const parts = ["machine", "three", "loss", "five"] as const;
+export const parts = ["machine", "three", "locks", "loss", "disks", "five"] as const;
 export type Part = (typeof parts)[number];
 export type WarmUpCounts = { readonly writes: number; readonly single: number };
 
@@ -16,6 +16,8 @@ type Requests = Pick<
   | "readKeys"
   | "intervalMs"
   | "writersEach"
+  | "holdMs"
+  | "ordered"
 >;
 export type Workload = Requests & {
   /** Identifies its runs in the JSON file. */
@@ -152,6 +154,43 @@ export const acrossRegions = {
     warmUp: shareOfWrites(0.05),
   },
 } as const satisfies Record<string, Workload>;
+
+/** The times of a sync in the part `disks`, in ms, and its workloads. */
+export const syncTimesMs: readonly number[] = [3, 8];
+export const onDisks: readonly Workload[] = [acrossRegions.single, acrossRegions.many];
+
+const cycles: Workload = {
+  ...writes,
+  id: "lock-cycle",
+  title: "acquire and release",
+  operation: "lock",
+  clients: (n) => n,
+  warmUp: (counts) => Math.ceil(counts.single / 4),
+};
+const handOvers: Workload = {
+  ...writes,
+  id: "lock-hand-over",
+  title: "hand-over",
+  operation: "hand-over",
+  // Longer than a waiter of either store takes to begin its watch.
+  holdMs: 700,
+  // More waiters at one member would wait for each other's linearizable reads.
+  clients: (n) => n,
+  warmUp: (counts) => Math.ceil(counts.single / 20),
+};
+
+/** etcd's recipe is in its Go client, and Epoxy's in its client for Node.js. */
+export const withLocks: readonly Workload[] = [cycles, handOvers].flatMap((etcd): Workload[] => [
+  { ...etcd, generator: "node", etcdCounterpart: etcd },
+  {
+    ...etcd,
+    id: `${etcd.id}-ordered`,
+    title: `${etcd.title}, ordered`,
+    generator: "node",
+    ordered: true,
+    etcdCounterpart: etcd,
+  },
+]);
 
 /**
  * The warm-up for the loss of a region. Few clients, so that each write has its own instance, as it

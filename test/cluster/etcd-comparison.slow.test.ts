@@ -43,7 +43,7 @@ test("the comparison measures each ratio of the summary, draws the charts, and l
   const out = join(folder, "results.json");
   const port = await freeBase();
   const tiny = [
-    "--parts=machine,three,loss",
+    "--parts=machine,three,locks,loss,disks",
     "--pairs=1",
     "--seconds=0.1",
     "--warmup-writes=100",
@@ -73,7 +73,7 @@ test("the comparison measures each ratio of the summary, draws the charts, and l
     const workloads = new Set(
       runs.filter(({ round }) => round === 0).map(({ workload }) => workload),
     );
-    assert.equal(workloads.size, candidate === "etcd" ? 18 : 21);
+    assert.equal(workloads.size, candidate === "etcd" ? 20 : 25);
     assert.equal(
       runs.find(({ round, workload }) => round === "warm-up" && workload === "write-64")?.requests,
       100,
@@ -96,6 +96,11 @@ test("the comparison measures each ratio of the summary, draws the charts, and l
     assert.ok(existsSync(join(folder, chart)), chart);
   assert.equal(results.losses?.length, hasSlowDisk ? 12 : 9);
   assert.ok(results.runs.some(({ activity }) => (activity?.fastCommits ?? 0) > 0));
+  const syncs = results.runs.flatMap((run) => run.syncs ?? []);
+  const hasDisks = !results.incidents.some((text) => text.startsWith("the part disks is skipped"));
+  // Two workloads and two times of a sync, for Epoxy and for each place of etcd's leader.
+  assert.equal(syncs.length, hasDisks ? 16 : 0);
+  assert.ok(syncs.every(({ p50Ms, configuredMs }) => p50Ms >= configuredMs));
   assert.doesNotMatch(results.incidents.join(), /SIGKILL/);
   assert.deepEqual(
     results.usage?.map(({ serverMiB }) => serverMiB.filter((each) => each > 0).length),

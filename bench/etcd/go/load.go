@@ -30,6 +30,7 @@ type load struct {
 	ReadKeys       int
 	IntervalMs     int
 	WritersEach    int
+	HoldMs         int
 	Count          int
 	RampSeconds    float64
 	Seconds        float64
@@ -86,6 +87,9 @@ func (g *generator) run(l load) (loadResult, error) {
 	g.runs++
 	if l.Count > 0 {
 		l.IntervalMs, l.WritersEach = 0, 0
+	}
+	if l.Operation == "lock" || l.Operation == "hand-over" {
+		return g.runLocks(l)
 	}
 	l.ReadKeys = max(1, l.ReadKeys)
 	t := newTally(min(l.Clients, len(l.Endpoints)))

@@ -1,9 +1,11 @@
-// The parts of `npm run bench -- etcd` that need Go: the load generators, the relay and the
-// administration of etcd.
+// The parts of `npm run bench -- etcd` that need Go: the load generators, the relay, the
+// emulated disk and the administration of etcd.
 //
 // Each runs as a process of its own, so that its CPU time can be reported apart. It reads one JSON
 // request a line from standard input, and writes any number of {"event":…} lines and then one
 // {"result":…} or {"error":…}. It ends when standard input closes.
+//
+// `on-disk SOCKET PROGRAM ARGUMENTS…` is the exception: it becomes that program, on the emulated disk.
 package main
 
 import (
@@ -13,6 +15,10 @@ import (
 )
 
 func main() {
+	if len(os.Args) > 3 && os.Args[1] == "on-disk" {
+		fmt.Fprintln(os.Stderr, execOnDisk(os.Args[2], os.Args[3:]))
+		os.Exit(1)
+	}
 	role := ""
 	if len(os.Args) == 2 {
 		role = os.Args[1]
@@ -24,10 +30,12 @@ func main() {
 		serve(new(generator).runLoss)
 	case "relay":
 		serve(new(relay).handle)
+	case "disk":
+		serve(new(disk).handle)
 	case "admin":
 		serve(administer)
 	default:
-		fmt.Fprintln(os.Stderr, "give one of load, loss, relay and admin")
+		fmt.Fprintln(os.Stderr, "give one of load, loss, relay, disk, on-disk and admin")
 		os.Exit(2)
 	}
 }

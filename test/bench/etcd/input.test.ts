@@ -22,7 +22,11 @@ test("by default all parts run five times after the full warm-up, and parts alwa
   const { parts, pairs, warmUp } = settingsOf({});
   assert.deepEqual(
     [parts, pairs, warmUp],
-    [["machine", "three", "loss", "five"], 5, { writes: 100_000, single: 20_000 }],
+    [
+      ["machine", "three", "locks", "loss", "disks", "five"],
+      5,
+      { writes: 100_000, single: 20_000 },
+    ],
   );
   assert.deepEqual(settingsOf({ parts: "five,machine" }).parts, ["machine", "five"]);
 });
@@ -56,9 +60,10 @@ test("a wrong option is refused by name", () => {
   for (const [options, message] of [
     [
       { parts: "machine,four" },
-      /--parts has no part "four": choose from machine, three, loss, five/,
+      /--parts has no part "four": choose from machine, three, locks, loss, disks, five/,
     ],
     [{ only: "reads", parts: "loss" }, /leave loss out of --parts/],
+    [{ only: "tail", parts: "three,disks" }, /leave disks out of --parts/],
     [{ parts: "" }, /--parts has no part ""/],
     [{ only: "writes" }, /--only takes reads or tail/],
     [{ only: "tail", parts: "loss" }, /--only tail loses no region/],

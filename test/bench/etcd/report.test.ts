@@ -204,6 +204,54 @@ describe("the report", () => {
     assertHasRows(resultsOf(runs), "served locally | all such reads | 0.90 |\n");
   });
 
+  test("has each kind of lock, with etcd's recipe beside the plain one", () => {
+    const lockOf = (leader: "VA" | null, workload: string, multiple: number) => ({
+      ...regionRunOf(leader, workload, 0, [59.9 * multiple, 59.9 * multiple, 70.5 * multiple]),
+      part: "locks" as const,
+    });
+    assertHasRows(
+      resultsOf([
+        lockOf(null, "lock-cycle", 2),
+        lockOf("VA", "lock-cycle", 4),
+        lockOf(null, "lock-hand-over-ordered", 3),
+      ]),
+      [
+        "| acquire and release | Epoxy | 120/240 | 120/240 | 141/282 | 2.00 |",
+        "|  | etcd, leader in Virginia | 240/479 | 240/479 | 282/564 | 4.00 |",
+        "| hand-over, ordered | Epoxy | 180/359 | 180/359 | 212/423 | 3.00 |",
+      ].join("\n"),
+    );
+  });
+
+  test("keeps the times of a sync apart, and subtracts the baseline within a round", () => {
+    const diskOf = (
+      candidate: "epoxy" | "baseline",
+      round: number,
+      syncMs: number,
+      ms: number,
+    ) => ({
+      ...regionRunOf(null, "region-write-16", round, [59.9 + ms, 59.9 + ms, 70.5 + ms]),
+      part: "disks" as const,
+      candidate,
+      syncs: { configuredMs: syncMs, requests: 100, p50Ms: syncMs + 0.1, p99Ms: syncMs + 1 },
+    });
+    const runs = [
+      diskOf("epoxy", 0, 3, 20),
+      diskOf("epoxy", 0, 8, 40),
+      diskOf("epoxy", 1, 8, 60),
+      diskOf("baseline", 0, 8, 50),
+      diskOf("baseline", 1, 8, 62),
+    ];
+    assertHasRows(
+      resultsOf(runs, { baseline: "1234567" }),
+      "syncs of 3 ms | Epoxy | 80/160 | 80/160 | 91/181 | 20 | 3.1/4.0 |",
+      "syncs of 8 ms | Epoxy | 110/220 | 110/220 | 121/241 | 50 (40 to 60) | 8.1/9.0 |",
+      "syncs of 3 ms | not measured | not measured |",
+      "syncs of 8 ms | -6.0 (-10.0 to -2.0) | -12.0 (-20.0 to -4.0) |",
+    );
+    assert.doesNotMatch(reportOf(resultsOf(runs.slice(0, 3))), /baseline|Three regions/);
+  });
+
   test("shows failed requests, also those of a warm-up, and incidents", () => {
     const results = resultsOf(
       [runOf("epoxy", "batch", "warm-up", { failed: 7, firstError: "429 a|b\nc" })],
