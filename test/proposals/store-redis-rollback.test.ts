@@ -82,7 +82,7 @@ test("a batch without a reply is not applied to a restarted Redis, so the voters
   assert.equal(second.store.counter(), 2);
 });
 
-testSessions(4, async (t, options) => {
+testSessions(12, async (t, options) => {
   const redis = await startRedis();
   t.after(() => redis.stop());
   const wire = await startWire(redis.port);
