@@ -3,7 +3,7 @@
  * `createReplica` in replica.ts implements it.
  */
 
-import type { ProblemCode } from "../protocol/codes.ts";
+import type { Problem, ProblemCode } from "../protocol/codes.ts";
 import type { Difference } from "../protocol/comparison.ts";
 import type {
   ReplicaStatus,
@@ -169,6 +169,11 @@ export type ReplicaReport = {
   readonly problems: readonly string[];
   /** The code of each problem. */
   readonly problemCodes: readonly ProblemCode[];
+  /**
+   * Why this learner is not ready for linearizable reads: empty if it is healthy. Null unless
+   * `Replica.isLearner`.
+   */
+  readonly learnerProblems: readonly Problem[] | null;
   /** The permissions that its store lacks. The replica is ready despite them. */
   readonly warnings?: readonly string[];
   /** Why its store cannot hold leases; null if it can. */
@@ -286,7 +291,10 @@ export type Replica = {
    * must use plain keys. Does no I/O.
    */
   time(): number | null;
-  /** An absent key has the value null. @throws EpoxyError noQuorum, notReady */
+  /**
+   * An absent key has the value null.
+   * @throws EpoxyError noQuorum; notReady, at a learner also with the reason `needsVoter`
+   */
   read(key: Key, mode: ReadMode, timeoutMs: number, throttle?: Throttle): Promise<KeyState>;
   /**
    * A page of the keys that exist, in byte order. The first one begins after `after`: null.
@@ -397,6 +405,8 @@ export type Replica = {
   refusal(sender: Sender): string | null;
   /** Whether peers should reconnect, to reach another server of this datacenter (PROPOSAL 77b). */
   isBackingOff(): boolean;
+  /** Whether this is a member with a complete snapshot that does not vote. Does no I/O. */
+  isLearner(): boolean;
   /**
    * The admission check of a route that reads the store itself (core/status.ts).
    * @throws EpoxyError notReady

@@ -10,7 +10,7 @@ import { allOpen, type Context, clusterFormat, requireIdentity } from "./core/co
 import { stopOrLog } from "./core/failures.ts";
 import { loadIdentity, requestHeader } from "./core/identity.ts";
 import { highestKnown, lagBehind } from "./core/lag.ts";
-import { assertPermits, errorOf, refusingStatus, reportedStatus } from "./core/status.ts";
+import { assertPermits, errorOf, isLearner, refusingStatus, reportedStatus } from "./core/status.ts";
 import type { ProcessOptions } from "./create-context.ts";
 import { keepPrevious } from "./execution/previous.ts";
 import { acceptLoss } from "./integrity/accept-loss.ts";
@@ -63,6 +63,7 @@ export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
     handle: (envelope) => handleEnvelope(ctx, parts, envelope),
     refusal: (sender) => refusalOf(ctx, sender),
     isBackingOff: ctx.isBackingOff,
+    isLearner: () => isLearner(ctx),
     assertPermits: (activity) => assertPermits(ctx, activity),
     instance: async (id) => (await ctx.store.read("instance", [instanceName(id)]))[0] ?? null,
     recover: (id, timeoutMs) => recoverNow(parts, id, timeoutMs),

@@ -16,7 +16,14 @@ import {
 import { lagOf } from "./core/lag.ts";
 import { isLeftBehind } from "./core/reachable.ts";
 import type { Status } from "./core/status.ts";
-import { hasStatus, messageOf, NOT_ACTIVE, REFUSED_IN, reportedStatus } from "./core/status.ts";
+import {
+  hasStatus,
+  isLearner,
+  messageOf,
+  NOT_ACTIVE,
+  REFUSED_IN,
+  reportedStatus,
+} from "./core/status.ts";
 import type { Parts } from "./parts.ts";
 
 type Unready = (typeof REFUSED_IN.beReady)[number];
@@ -51,7 +58,7 @@ export function report(parts: Parts): ReplicaReport {
   const { replica, chain } = ctx.identity;
   const status = reportedStatus(ctx);
   const quorum = !hasStatus(ctx, "noQuorum");
-  const problems = problemsOf(ctx);
+  const problems = problemsOf(ctx, REFUSED_IN.beReady);
   const now = ctx.clock.monotonicMs();
   const open = parts.recovery.openInstances();
   return {
@@ -92,6 +99,7 @@ export function report(parts: Parts): ReplicaReport {
     quorum,
     problems: problems.map(({ message }) => message),
     problemCodes: problems.map(({ code }) => code),
+    learnerProblems: isLearner(ctx) ? problemsOf(ctx, REFUSED_IN.beReadyAsLearner) : null,
     warnings: ctx.permissions?.warnings() ?? [],
     leaseProblem: ctx.permissions?.ownLeaseProblem() ?? null,
     executed: ctx.progress.executed.reduce((sum, [, slot]) => sum + slot, 0),
@@ -111,9 +119,9 @@ function addressedOf({ identity, clock }: Context): Addressed | null {
   return { ...addressed, agoMs: clock.monotonicMs() - atMs };
 }
 
-function problemsOf(ctx: Context): Problem[] {
+function problemsOf(ctx: Context, statuses: readonly Unready[]): Problem[] {
   const found: Unready[] = [];
-  for (const status of REFUSED_IN.beReady) {
+  for (const status of statuses) {
     const isHidden = found.some((earlier) => REASONS[status].hiddenBy?.includes(earlier));
     if (!isHidden && hasStatus(ctx, status)) found.push(status);
   }

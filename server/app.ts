@@ -21,6 +21,7 @@ import { addJsonParser, ignoreTypeOfEmptyBody } from "./http/json-body.ts";
 import { addBodyDrain } from "./http/leftover-bodies.ts";
 import { boundPipelining } from "./http/pipelining.ts";
 import { type RequestObserver, reportRequestEnds } from "./http/request-end.ts";
+import { roleHeader } from "./http/role-header.ts";
 import { slowRequestLog } from "./http/slow-requests.ts";
 import { timeHeader } from "./http/time-header.ts";
 import { requireWholeBody } from "./http/whole-bodies.ts";
@@ -111,13 +112,14 @@ function guardRequests(
   { admission, observers }: Shared,
 ): void {
   // The headers that every response has, including a refusal.
-  addGuards(app, [forbidCaching, clusterHeader(deps.replica), timeHeader(deps.replica)]);
+  const { replica } = deps;
+  addGuards(app, [forbidCaching, clusterHeader(replica), timeHeader(replica), roleHeader(replica)]);
   addOrigins(app, deps.allowedOrigins);
   addGuards(app, [
     acceptPreflights(deps.allowedOrigins),
     requireOneHost,
     boundPipelining(),
-    refuseOtherClusters(deps.replica),
+    refuseOtherClusters(replica),
     refuseUnknownRoutes(app),
     ignoreTypeOfEmptyBody,
     requireToken(app, deps.tokens),

@@ -16,6 +16,7 @@ import { json, line } from "../output.ts";
 type Options = {
   readonly live?: boolean;
   readonly allowJoining?: boolean;
+  readonly forReads?: boolean;
   readonly config?: string;
   readonly apiListen?: string;
 };
@@ -52,12 +53,7 @@ function probeAll(options: Options, command: Command): Promise<Probe[]> {
   // The local server's certificate need not name the loopback address. The probe sends no secret,
   // so it skips verification there.
   const tls = isLocal ? { rejectUnauthorized: false } : tlsOf(shared);
-  const path =
-    options.live === true
-      ? "/healthz"
-      : options.allowJoining === true
-        ? "/readyz?exclude=joining"
-        : "/readyz";
+  const path = pathOf(options);
   const probes = (isLocal ? [localApiUrl(options, io().env)] : endpoints).map(async (url) => {
     try {
       return { url, ...verdictOf(await get(`${url}${path}`, timeoutMs, tls), options) };
@@ -70,6 +66,15 @@ function probeAll(options: Options, command: Command): Promise<Probe[]> {
     }
   });
   return Promise.all(probes);
+}
+
+function pathOf({ live, allowJoining, forReads }: Options): string {
+  if (live === true) return "/healthz";
+  const query = [
+    ...(allowJoining === true ? ["exclude=joining"] : []),
+    ...(forReads === true ? ["for=reads"] : []),
+  ];
+  return query.length === 0 ? "/readyz" : `/readyz?${query.join("&")}`;
 }
 
 function verdictOf({ status, body }: Response, { live }: Options): Omit<Probe, "url"> {

@@ -42,6 +42,7 @@ export function registerProcessCommands(program: Command): void {
     )
     .option("--live", "check only that the process responds (/healthz)")
     .option("--allow-joining", "also succeed while the datacenter has not become a voter yet")
+    .option("--for-reads", "also succeed at a learner that can serve linearizable reads")
     .option("--config <file>", "the server's config file (or EPOXY_CONFIG)")
     .option("--api-listen <host:port>", "the server's listen address (or EPOXY_API_LISTEN)")
     .addHelpText(

@@ -38,6 +38,8 @@ export type Status =
   | "joining"
   | "receivingSnapshot"
   | "learner"
+  | "suspendedLearner"
+  | "departed"
   | "leaving"
   | "removed"
   | "forming"
@@ -68,8 +70,27 @@ export const STATUSES: Readonly<Record<Status, Definition>> = {
     holds: (ctx) => roleOf(ctx) === "receivingSnapshot",
     message: notVoterMessage,
   },
-  /** The replica has all data, but is no voter of its active epoch. It may have been removed. */
+  /**
+   * The replica has all data, but is no voter of its active epoch. It serves reads, unless it is
+   * known to be removed (RECONFIGURE 3d).
+   */
   learner: { holds: (ctx) => roleOf(ctx) === "learner", message: notVoterMessage },
+  /**
+   * A learner whose store cannot be trusted. Its clients have voters among their endpoints, so it
+   * also refuses the watches and optimistic reads that a suspended voter serves.
+   */
+  suspendedLearner: {
+    holds: (ctx) => roleOf(ctx) === "learner" && !permits(ctx, "vote"),
+    message: (ctx) => whyRefused(ctx, "vote"),
+  },
+  /**
+   * A learner whose own records list it as removed. Unlike a `removed` replica, it still responds
+   * about the instances of the epochs in which it voted (RECONFIGURE 16).
+   */
+  departed: {
+    holds: (ctx) => roleOf(ctx) === "learner" && reportedStatus(ctx) === "removed",
+    message: notVoterMessage,
+  },
   /** The replica is a voter of its active epoch, but not of the newest one. */
   leaving: { holds: isLeaving, message: notVoterMessage },
   /**
@@ -173,10 +194,23 @@ const NO_DATA = ["joining", "receivingSnapshot"] as const;
 export const NOT_ACTIVE = ["removed", ...NO_DATA, "learner", "leaving"] as const;
 /** The replica may have lost a vote, may lose the next one, or has no right to cast it. */
 const SUSPENDED = ["removed", "storeUnsafe", "corrupt", "storageUnverified", "votesLost"] as const;
-/** A ballot or a read index needs this replica's own vote in its active epoch. */
+/** A ballot needs this replica's own vote in its active epoch. */
 const NO_OWN_VOTE = ["joining", ...SUSPENDED, "receivingSnapshot", "learner"] as const;
 /** The replica votes, but a command would miss lost records, starve, or wait for a backlog. */
 const NOT_SERVING = ["recordsLost", "backingOff", "farBehind"] as const;
+/** The replica is neither a voter nor a learner that serves reads (RECONFIGURE 3d). */
+const NO_READER = ["removed", ...NO_DATA, "departed", "suspendedLearner"] as const;
+/** The faults and backlogs for which a load balancer should prefer another datacenter. */
+const UNHEALTHY = [
+  "storeUnsafe",
+  "corrupt",
+  "storageUnverified",
+  "noQuorum",
+  "backingOff",
+  "farBehind",
+  "forming",
+  "catchingUp",
+] as const;
 
 export const REFUSED_IN = {
   // Requests of clients. The status `noQuorum` gives 503 noQuorum, and the others 503 notReady.
@@ -200,19 +234,26 @@ export const REFUSED_IN = {
    * Linearizable reads and lists, and read barriers. A frozen voter gives no read index, so during
    * a freeze they wait for the next epoch, and time out with noQuorum (PROPOSAL 58).
    */
-  readLinearizable: [...NO_OWN_VOTE, ...NOT_SERVING, "noQuorum"],
+  readLinearizable: [
+    "joining",
+    ...SUSPENDED,
+    "receivingSnapshot",
+    "departed",
+    ...NOT_SERVING,
+    "noQuorum",
+  ],
   /** A linearizable read that is already waiting fails early, since it may never get its index. */
   continueRead: ["backingOff", "noQuorum"],
   /** A bounded read that is refused here, or has no recent barrier, runs as a linearizable one. */
   readBounded: SUSPENDED,
-  /** An optimistic read, and each query for a read index, counts this replica among the voters. */
-  queryVoters: ["removed", ...NO_DATA, "learner"],
+  /** An optimistic read, and each query for a read index. */
+  queryVoters: NO_READER,
   /** Checked also after reading the store, because the read itself may detect the loss. */
   readStore: ["recordsLost"],
   /** A watch reads the local change stream, so it needs no quorum. */
-  watch: ["recordsLost", ...NOT_ACTIVE, "forming"],
+  watch: ["recordsLost", ...NO_READER, "leaving", "forming"],
   /** The lookup of an instance, or of the base of fencing tokens. */
-  readMetadata: ["recordsLost", ...NOT_ACTIVE, "forming"],
+  readMetadata: ["recordsLost", ...NO_READER, "leaving", "forming"],
   /** If its read barrier fails, a backup is marked as stale, or refused if it must be current. */
   backUp: ["recordsLost", ...NOT_ACTIVE, "forming"],
   /** An incomplete backup saves what is left after a loss. */
@@ -224,18 +265,9 @@ export const REFUSED_IN = {
    * replica without any backlog, and a rolling restart waits for it. Only a ready replica records
    * that a backup was saved.
    */
-  beReady: [
-    "recordsLost",
-    ...NOT_ACTIVE,
-    "storeUnsafe",
-    "corrupt",
-    "storageUnverified",
-    "noQuorum",
-    "backingOff",
-    "farBehind",
-    "forming",
-    "catchingUp",
-  ],
+  beReady: ["recordsLost", ...NOT_ACTIVE, ...UNHEALTHY],
+  /** `/readyz?for=reads` at a learner. Any other replica needs `beReady` for that too. */
+  beReadyAsLearner: ["recordsLost", ...UNHEALTHY],
 
   // Requests of peers. The reply is `refused`, with the code notReady. Fetches are served in every
   // status, and a Commit needs only `writeStore`.
@@ -335,6 +367,11 @@ export function roleOf({ identity: { replica, chain } }: Context): Role {
   if (replica === null) return "joining";
   if (isReceivingSnapshot(replica)) return "receivingSnapshot";
   return isVoter(chain, replica.epoch, replica.self) ? "voter" : "learner";
+}
+
+/** Whether the replica is a learner with a complete snapshot, and is not known to be removed. */
+export function isLearner(ctx: Context): boolean {
+  return roleOf(ctx) === "learner" && reportedStatus(ctx) !== "removed";
 }
 
 /** The `status` field of the API and of peer messages, which describes only the membership. */

@@ -2,12 +2,13 @@
 
 import { keyFootprint } from "../../protocol/conflict.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
-import { maxFrontier } from "../../protocol/frontier.ts";
+import { frontierWithin, maxFrontier } from "../../protocol/frontier.ts";
 import type { PeerReplyOf } from "../../protocol/messages.ts";
 import type { Epoch, Frontier, InstanceId, Key } from "../../protocol/types.ts";
 import { type Context, requireIdentity, votersOf } from "../core/context.ts";
 import { quorumCall } from "../core/quorum-call.ts";
 import { assertPermits } from "../core/status.ts";
+import { executedPrefix } from "./executed.ts";
 
 export type Index = {
   readonly epoch: Epoch;
@@ -28,9 +29,9 @@ export function queryOpen(ctx: Context, deadlineMs: number): Promise<Index> {
 
 /**
  * The union of the conflict indexes of these keys at a slow quorum of voters. All of them are in
- * one epoch, and this replica is one of them.
+ * this replica's epoch. A voter is one of them itself.
  *
- * @throws EpoxyError noQuorum if too few replied in time
+ * @throws EpoxyError noQuorum if too few replied in time, notReady
  */
 export async function queryReadIndex(
   ctx: Context,
@@ -40,8 +41,9 @@ export async function queryReadIndex(
   for (;;) {
     // Checked in each round, since the epoch may have ended meanwhile.
     assertPermits(ctx, "queryVoters");
-    const { epoch } = requireIdentity(ctx);
+    const { epoch, self } = requireIdentity(ctx);
     const { voters, need } = votersOf(ctx, epoch);
+    const isVoter = voters.includes(self);
     const left = deadlineMs - ctx.clock.monotonicMs();
     if (left <= 0 || ctx.stop.signal.aborted)
       throw new EpoxyError("noQuorum", "too few datacenters responded to the read in time");
@@ -59,10 +61,7 @@ export async function queryReadIndex(
           else oks.push(reply);
         }
         if (voters.length - older < need.slow) return "olderBuilds";
-        if (
-          oks.length < need.slow ||
-          replies.get(requireIdentity(ctx).self)?.kind !== "readIndexOk"
-        )
+        if (oks.length < need.slow || (isVoter && replies.get(self)?.kind !== "readIndexOk"))
           return null;
         return {
           epoch,
@@ -78,8 +77,26 @@ export async function queryReadIndex(
         "notReady",
         "too many datacenters run an older build, which knows no linearizable lists: upgrade them, or list locally",
       );
-    if (index !== null && index !== "epochMoved") return index;
+    if (index !== null && index !== "epochMoved") {
+      // A list waits for the instances below the floor instead, which is the voters' own prefix.
+      if (!isVoter && keys.length > 0) await assertExecuted(ctx, index.globalFloor);
+      return index;
+    }
     if (index === "epochMoved")
       await ctx.clock.sleep(Math.min(50, Math.max(1, left)), ctx.stop.signal);
   }
+}
+
+/**
+ * The voters name no write below their floor. The floor stops waiting for a learner that is
+ * removed, and no epoch ends for that, so the learner may lack such a write (PROPOSAL 60a).
+ */
+async function assertExecuted(ctx: Context, floor: Frontier): Promise<void> {
+  if (frontierWithin(floor, ctx.executed.frontier())) return;
+  // Another process of this replica may have executed the rest.
+  if (frontierWithin(floor, await executedPrefix(ctx))) return;
+  throw new EpoxyError(
+    "notReady",
+    "this learner lacks writes that the voters no longer track for it, so it may have been removed: use another datacenter",
+  );
 }

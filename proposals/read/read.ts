@@ -12,7 +12,7 @@ import type { Frontier, Key, KeyState, ReplicaId } from "../../protocol/types.ts
 import type { Propose, ReadMode, Throttle } from "../api.ts";
 import { type Context, currentLink, requireIdentity } from "../core/context.ts";
 import { quorumCall } from "../core/quorum-call.ts";
-import { assertPermits } from "../core/status.ts";
+import { assertPermits, hasStatus } from "../core/status.ts";
 import { STORE_PROBE_MS, throwIfStoreFails } from "../core/store-probe.ts";
 import { StoreInDoubt } from "../ports.ts";
 import { within } from "../timers.ts";
@@ -180,6 +180,13 @@ async function readInTime(
       second.ids.every((id) => seen.has(id) || covers(executed, id)) &&
       frontierWithin(second.globalFloor, executed);
     if (complete && second.epoch === first.epoch) return state;
+    // Further rounds would probably end in a proposal, which only a voter can make (PROPOSAL 61).
+    if (hasStatus(ctx, "learner"))
+      throw new EpoxyError(
+        "notReady",
+        "this datacenter is a learner, and cannot order a read among the concurrent writes to this counter: read it at a voter",
+        { reason: "needsVoter" },
+      );
   }
   // New `add` commands keep coming: propose a `get`, which is ordered among them.
   const { outcome } = await parts.propose({
@@ -279,14 +286,18 @@ async function readOptimistic(
 /**
  * The first value that is newer than `local`, `local` if no peer has one, or null after the
  * timeout.
+ *
+ * @throws EpoxyError notReady at a learner that no voter replied to, since only a voter's "absent"
+ *   counts
  */
-function queryPeers(
+async function queryPeers(
   ctx: Context,
   others: readonly ReplicaId[],
   key: Key,
   local: KeyState,
 ): Promise<KeyState | null> {
-  return quorumCall<KeyState>(ctx, {
+  let absent = 0;
+  const found = await quorumCall<KeyState>(ctx, {
     to: others,
     request: { kind: "kvGet", key },
     timeoutMs: ctx.limits.optimisticReadMs,
@@ -295,8 +306,15 @@ function queryPeers(
         if (reply.kind === "kvValue" && reply.value !== null && reply.version > local.version)
           return stateOf(reply);
       }
-      const absent = [...replies.values()].filter((reply) => reply.kind === "kvValue").length;
+      absent = [...replies.values()].filter((reply) => reply.kind === "kvValue").length;
       return absent === others.length ? local : null;
     },
   });
+  if (found !== null || absent > 0 || !hasStatus(ctx, "learner")) return found;
+  // The voters may have replied that this replica was removed.
+  assertPermits(ctx, "queryVoters");
+  throw new EpoxyError(
+    "notReady",
+    "this learner does not have the key, and no voter responded in time: use another datacenter",
+  );
 }

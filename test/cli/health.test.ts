@@ -89,6 +89,16 @@ for (const [name, report, problems, codes] of states) {
   });
 }
 
+test("--for-reads passes at a learner only while it can serve linearizable reads", async (t) => {
+  const learnerProblems = [];
+  const report = { status: "learning", voters: [], problems: ["it is learning"], learnerProblems };
+  const { url } = await serve(t, report);
+  const codeWith = async (...flags) => (await runCli(["health", "--api", url, ...flags])).code;
+  assert.deepEqual([await codeWith(), await codeWith("--for-reads")], [1, 0]);
+  learnerProblems.push({ code: "noQuorum", message: "only 1 of 3 voters can be reached" });
+  assert.equal(await codeWith("--for-reads", "--allow-joining"), 1);
+});
+
 test("/readyz names the store first, lists what it has excluded, and refuses only an unknown exclusion", async (t) => {
   let problems = ["Redis cannot be reached"];
   const { app } = await serve(t, joining, {

@@ -41,6 +41,14 @@ const CAUSES = {
     ctx.identity.chain = [linkOf(1, [2, 3])];
     heartbeat(0, 3);
   },
+  suspendedLearner(replica) {
+    CAUSES.learner(replica);
+    CAUSES.storeUnsafe(replica);
+  },
+  departed(replica) {
+    CAUSES.learner(replica);
+    replica.ctx.identity.chain[0].members.removed.push(1);
+  },
   leaving: ({ ctx }) => ctx.identity.chain.push(linkOf(2, [2, 3])),
   removed: ({ ctx }) => ctx.identity.markRemoved(),
   forming: ({ ctx }) =>

@@ -145,6 +145,7 @@ export function fakeReplica(change: Partial<Replica> = {}): FakeReplica {
         throw new EpoxyError("notReady", problems[0] ?? `this replica is ${status}`);
     },
     isBackingOff: () => false,
+    isLearner: () => report().learnerProblems != null,
     instance: async () => null,
     recover: missing,
     report,

@@ -31,6 +31,10 @@ const EVERY_RESPONSE = {
   "Epoxy-Time": Type.Integer({
     description: "The cluster's time in seconds since 1970, if the server knows it.",
   }),
+  "Epoxy-Role": Type.String({
+    description:
+      "`learner` if the datacenter has all data but does not vote, so that it refuses writes. Others omit it.",
+  }),
   "Epoxy-Joins": Type.Integer({
     description: "How many requests the server accepts in one multiplexed request.",
   }),
