@@ -1,7 +1,7 @@
 /** Builds a client from its parts, over a given transport and clock. */
 import { withoutUser } from "../../input/without-user.ts";
 import { createAdministration } from "./administration.ts";
-import type { Bytes, WireBytes } from "./core/bytes.ts";
+import { type Bytes, kindOf, type WireBytes } from "./core/bytes.ts";
 import { checkOptions, maxAttemptsOf, type Names } from "./core/options.ts";
 import { type HistoryOptions, readHistory } from "./history/history.ts";
 import { type RollbackOptions, rollBack } from "./history/rollback.ts";
@@ -18,6 +18,7 @@ import { createOwnCluster } from "./transport/cluster-id.ts";
 import { createEndpoints } from "./transport/endpoints.ts";
 import { createHedging, type HedgeMode, hedgeModeOf } from "./transport/hedging.ts";
 import type { Ports } from "./transport/http.ts";
+import { keepVoterConnection } from "./transport/keep-alive.ts";
 import { callMonotonic } from "./transport/monotonic-reads.ts";
 import { createMultiplexer } from "./transport/multiplexer.ts";
 import { createRequestKeys } from "./transport/request-keys.ts";
@@ -71,6 +72,16 @@ export type ClientOptions<Given extends Credential = string> = {
    */
   readonly hedge?: HedgeMode | undefined;
   /**
+   * Lets a learner serve optimistic reads and reads with `maxAgeMs`, including the lookups of
+   * reservations. They may then miss this client's own writes. Default: they go to a voter.
+   */
+  readonly readFromLearners?: boolean | undefined;
+  /**
+   * Keeps a connection open to the voter that takes this client's writes, with a small request
+   * every 2.5 s. Default: an idle connection is closed after 4 s.
+   */
+  readonly keepAlive?: boolean | undefined;
+  /**
    * Ends a call after this many attempts, even if there is time left. A client with this limit does
    * not hedge.
    */
@@ -89,6 +100,8 @@ const clientNames: Names<ClientOptions> = {
   maxAttempts: true,
   triesMax: true,
   hedge: true,
+  readFromLearners: true,
+  keepAlive: true,
 };
 const createExample = 'createClient({ endpoints: ["http://127.0.0.1:7110"] })';
 
@@ -97,6 +110,16 @@ export function checkClientOptions(options: ClientOptions<Credential>): void {
   checkOptions("createClient", options, clientNames, createExample);
   if (!Array.isArray(options.endpoints) || options.endpoints.length === 0)
     throw new TypeError(`createClient needs a list with at least one endpoint: ${createExample}`);
+}
+
+/** @throws TypeError, since a text such as "false" from a variable must not turn an option on */
+function flagOf(
+  options: ClientOptions<Credential>,
+  name: "readFromLearners" | "keepAlive",
+): boolean {
+  const given = options[name] ?? false;
+  if (typeof given === "boolean") return given;
+  throw new TypeError(`${name} must be true or false, not ${kindOf(given)}`);
 }
 
 export function assembleClient(options: ClientOptions<Credential>, ports: Ports) {
@@ -113,6 +136,7 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
   const endpoints = options.endpoints.map((url) => withoutUser(String(url)));
   const closing = new AbortController();
   const transport = createTransport(endpoints, options, ports, closing.signal);
+  if (flagOf(options, "keepAlive")) void keepVoterConnection(transport);
   const invoke: Invoke = (what) => callMonotonic(transport, what);
   const commands = createCommands(invoke);
   const releasing = releasingTransport(transport, ports);
@@ -205,6 +229,7 @@ function createTransport(
     timeoutMs: options.timeoutMs ?? defaultTimeoutMs,
     maxAttempts,
     hedging: createHedging(canHedge ? hedge : "off", endpoints, runtime.nowMs),
+    readFromLearners: flagOf(options, "readFromLearners"),
     ...ports,
     multiplexers: new Map(endpoints.map((url) => [url, createMultiplexer(ports, url)])),
     cluster,
@@ -216,7 +241,7 @@ function createTransport(
   };
 }
 
-function createWatches(transport: Transport) {
+export function createWatches(transport: Transport) {
   return {
     /**
      * Streams the changes in the order in which one datacenter executes them. The watch ends only

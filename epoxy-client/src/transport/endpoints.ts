@@ -7,22 +7,29 @@
  * ever left out, so a call can succeed even if all are thought to be down.
  *
  * A client can also move away from an endpoint that is slow but passes its probes (spec/CLIENT.md
- * steps 7 and 8).
+ * steps 7 and 8). A healthy learner is ready too, but comes last for calls that need a voter (steps
+ * 12 and 13).
  */
 
 import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
-import type { OwnCluster } from "./cluster-id.ts";
-import { exchange, type Ports } from "./http.ts";
+import { clusterIdOf, type OwnCluster } from "./cluster-id.ts";
+import { exchange, type Ports, type Received } from "./http.ts";
+import { isFromLearner } from "./learners.ts";
 
-/** `localOnly`: the endpoint takes no proposals, but may serve reads from its own store. */
+/** `localOnly`: the endpoint serves nothing that needs a quorum, but may serve local reads. */
 export type Health = "ready" | "localOnly" | "unreachable";
+/** What a call needs of an endpoint. */
+export type Need = "voter" | "ready" | "localOnly";
 
 export type Endpoints = {
   /**
    * All endpoints, in the order in which to try them. With `localOnly`, endpoints with that health
-   * count as healthy, for local reads.
+   * count as healthy, for local reads. With `voter`, the learners come last.
    */
-  order(enough?: Health): readonly string[];
+  order(enough?: Need): readonly string[];
+  /** Records the role that a response names. */
+  observe(url: string, response: Pick<Received, "headers">): void;
+  isLearner(url: string): boolean;
   /**
    * Records an endpoint's health after a response or a failure. An unhealthy one is tried last,
    * until a probe finds it ready.
@@ -52,6 +59,8 @@ export type Endpoints = {
    *   return
    */
   beginWrite(): string | null;
+  /** Call it when the endpoint from `beginWrite` has decided the write. */
+  onTrialWon(url: string): void;
   close(): void;
 };
 
@@ -95,9 +104,18 @@ function createMonitor(
    * not a probe, because a gateway may respond to probes before the servers behind it are up.
    */
   const probeCounts = new Map<string, number>();
+  const learners = new Set<string>();
   const closing = new AbortController();
   let measuredAtMs = Number.NEGATIVE_INFINITY;
 
+  function observe(url: string, response: Pick<Received, "headers">): void {
+    const isLearner = isFromLearner(response);
+    if (isLearner === learners.has(url) || cluster.isOther(response.headers)) return;
+    if (isLearner) learners.add(url);
+    // A proxy's own response has neither header.
+    else if (clusterIdOf(response) !== undefined) learners.delete(url);
+    onChange();
+  }
   /** Also remembers the round trip time. */
   async function probe(url: string): Promise<Health> {
     const startMs = runtime.nowMs();
@@ -116,6 +134,8 @@ function createMonitor(
       roundTripMs.set(url, runtime.nowMs() - startMs);
       onChange();
       if (cluster.isOther(headers)) return "unreachable";
+      observe(url, { headers });
+      if (headers["epoxy-serves"] === "reads") return "ready";
       // A gateway that hides /readyz responds with 401 or 404. It is up, and nothing more can be
       // known.
       return status < 500 ? "ready" : "localOnly";
@@ -123,9 +143,13 @@ function createMonitor(
       return "unreachable";
     }
   }
-  /** Measures the round-trip times, if there is more than one endpoint to fail over to. */
+  /**
+   * Measures the round-trip times, if there is more than one endpoint to fail over to. The probes
+   * also find a promoted learner, to which a client that only writes sends nothing else.
+   */
   function measure(): void {
-    if (urls.length < 3 || runtime.nowMs() - measuredAtMs < measuredMs) return;
+    const urlsMin = learners.size > 0 ? 2 : 3;
+    if (urls.length < urlsMin || runtime.nowMs() - measuredAtMs < measuredMs) return;
     measuredAtMs = runtime.nowMs();
     // The second probe uses the open connection, so it measures only the round trip.
     for (const url of urls)
@@ -149,6 +173,8 @@ function createMonitor(
   return {
     probe,
     measure,
+    observe,
+    isLearner: (url: string): boolean => learners.has(url),
     isReady: (url: string): boolean => healths.get(url) === "ready",
     resetBackoff: (url: string): void => void probeCounts.delete(url),
     demote(url: string, health: Health): void {
@@ -183,10 +209,10 @@ export function createEndpoints(
   movesLocalReads: boolean,
 ): Endpoints {
   const { runtime } = ports;
-  /** The results of `order`, until a health or a round-trip time changes. */
-  const orders = new Map<Health, readonly string[]>();
+  /** The results of `order`, until a health, a role or a round-trip time changes. */
+  const orders = new Map<Need, readonly string[]>();
   const monitor = createMonitor(urls, ports, cluster, () => orders.clear());
-  const { probe, rank, isReady } = monitor;
+  const { probe, rank, isReady, isLearner } = monitor;
   const checkedAtMs = new Map<string, number>();
   let moved: { readonly url: string; triedAtMs: number; wroteAtMs: number } | null = null;
   let moves = 0;
@@ -213,13 +239,19 @@ export function createEndpoints(
   function reportLag(url: string): void {
     lagsUntilMs.set(url, runtime.nowMs() + lagMs);
   }
-  function order(enough: Health = "ready"): readonly string[] {
+  function order(enough: Need = "ready"): readonly string[] {
     monitor.measure();
     if (moved !== null && runtime.nowMs() - moved.wroteAtMs > moveMs.idle) moveTo(null);
-    const first = enough === "ready" || movesLocalReads ? moved?.url : undefined;
-    if (!orders.has(enough))
-      orders.set(enough, first === undefined ? rank(enough) : rankFrom(first, enough));
+    if (!orders.has(enough)) orders.set(enough, rankFor(enough));
     return orders.get(enough) as readonly string[];
+  }
+  function rankFor(enough: Need): readonly string[] {
+    if (enough === "voter") return votersFirst(rankFor("ready"));
+    const first = enough === "ready" || movesLocalReads ? moved?.url : undefined;
+    return first === undefined ? rank(enough) : rankFrom(first, enough);
+  }
+  function votersFirst(ranked: readonly string[]): readonly string[] {
+    return [...ranked.filter((url) => !isLearner(url)), ...ranked.filter(isLearner)];
   }
   /** The first endpoint of the list has been slow, so the other ready ones precede it. */
   function rankFrom(first: string, enough: Health): readonly string[] {
@@ -244,8 +276,9 @@ export function createEndpoints(
       moved.wroteAtMs = runtime.nowMs();
       if (moved.wroteAtMs - moved.triedAtMs < moveMs.trial) return null;
       moved.triedAtMs = moved.wroteAtMs;
-      return rank("ready")[0] ?? null;
+      return votersFirst(rank("ready"))[0] ?? null;
     },
+    onTrialWon: (url) => moveTo(isLearner(urls[0] as string) ? null : url),
     check(url) {
       if (
         !isReady(url) ||
@@ -256,6 +289,8 @@ export function createEndpoints(
       void probe(url).then((health) => health === "ready" || report(url, health));
     },
     isReady,
+    isLearner,
+    observe: monitor.observe,
     moves: () => moves,
     moveTo,
     report,

@@ -19,7 +19,7 @@ const leftMsMin = 100;
 
 export function hedgedAttempt<T>(
   transport: HedgeContext,
-  kind: HedgeKind,
+  { kind, forVoter }: { readonly kind: HedgeKind; readonly forVoter: boolean },
   first: AttemptTarget,
   send: Send<T>,
 ): Promise<Raced<T>> {
@@ -77,7 +77,7 @@ export function hedgedAttempt<T>(
     const hedge = (): void => {
       const timeoutMs = Math.round(first.timeoutMs - (runtime.nowMs() - startMs));
       if (running.length === 0 || closed.aborted || timeoutMs < leftMsMin) return;
-      const [url] = hedgeTargets(transport, first.url);
+      const [url] = hedgeTargets(transport, first.url, forVoter);
       if (url !== undefined && hedging.admit(first.url, hedge)) start({ url, timeoutMs });
     };
 

@@ -76,9 +76,14 @@ export function hedgeKindOf<T>(
 }
 
 /** The endpoints that may get the hedge of a request to `url`, the best one first. */
-export function hedgeTargets({ endpoints, hedging }: HedgeContext, url: string): string[] {
+export function hedgeTargets(
+  { endpoints, hedging }: HedgeContext,
+  url: string,
+  forVoter = false,
+): string[] {
   return endpoints
     .order()
+    .filter((other) => !(forVoter && endpoints.isLearner(other)))
     .filter((other) => other !== url && endpoints.isReady(other) && !hedging.isShedding(other));
 }
 

@@ -30,9 +30,10 @@ export type Call<T> = {
    * What a read needs. `local`: only the endpoint's own store, so an endpoint that takes no
    * proposals can serve it. `shared`: other datacenters too, and an overloaded server refuses it
    * like a write. `bounded`: usually only the endpoint's own store, but that must be fresh, which
-   * takes a quorum.
+   * takes a quorum. `optimistic`: as `shared`, but the result may be stale. `proposal`: as
+   * `shared`, but only a voter can serve it.
    */
-  readonly needs?: "local" | "shared" | "bounded";
+  readonly needs?: "local" | "shared" | "bounded" | "optimistic" | "proposal";
   /** Set if two datacenters may serve the request concurrently (spec/CLIENT.md step 1). */
   readonly hedge?: HedgeKind | undefined;
   /** The linearizable form of a local read (spec/CLIENT.md step 7a). */

@@ -17,6 +17,8 @@ export type RetryOrder = {
    * since.
    */
   tryLast(url: string): void;
+  /** Sorts the rest of this round again, after the order has changed. */
+  reorder(): void;
 };
 export type RetryOrderInput = {
   readonly order: () => readonly string[];
@@ -71,6 +73,9 @@ export function createRetryOrder(
     },
     tryLast(url) {
       round = [...round.filter((other) => other !== url), url];
+    },
+    reorder() {
+      round = [...new Set([...order().filter((url) => round.includes(url)), ...round])];
     },
     postpone: (url, ms) => void sparedUntilMs.set(url, runtime.nowMs() + ms),
   };

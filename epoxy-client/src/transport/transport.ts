@@ -10,6 +10,7 @@ import type { Endpoints, Health } from "./endpoints.ts";
 import { hedgedAttempt, type Raced } from "./hedged-attempt.ts";
 import { type Hedging, hedgeKindOf } from "./hedging.ts";
 import type { Ports } from "./http.ts";
+import { isForVoter, isFromLearner, isRoleRefusal, outcomeAtLearner } from "./learners.ts";
 import type { Multiplexer } from "./multiplexer.ts";
 import {
   type Call,
@@ -33,6 +34,7 @@ export type Transport = Ports & {
   /** By endpoint. */
   readonly throttles: ReadonlyMap<string, Throttle>;
   readonly hedging: Hedging;
+  readonly readFromLearners: boolean;
   readonly token: Token;
   /** By endpoint: the token of the latest request. */
   readonly sentTokens: Map<string, string | null>;
@@ -75,6 +77,7 @@ const commitMsMax = 400;
 const unsettledMax = 10_000;
 const unknownPathMs = 60_000;
 const refusedThere = new Set([408, 421, 429, 503, 507]);
+const shedLikeWrites = new Set<Call<unknown>["needs"]>(["shared", "optimistic", "proposal"]);
 
 /**
  * `key`: the idempotency key, the same for all attempts and paths of a call. null: it needs none.
@@ -91,7 +94,9 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
   const maxAttempts = Math.min(transport.maxAttempts, what.maxAttempts ?? Number.POSITIVE_INFINITY);
   if (!Number.isFinite(timeoutMs)) throw badTimeout(timeoutMs);
   const trial = what.effect === "keyed" || what.hedge === "write" ? endpoints.beginWrite() : null;
-  const usualOrder = () => endpoints.order(what.needs === "local" ? "localOnly" : "ready");
+  let forVoter = isForVoter(what, transport.readFromLearners);
+  const usualOrder = () =>
+    endpoints.order(forVoter ? "voter" : what.needs === "local" ? "localOnly" : "ready");
   const order = trial === null ? usualOrder : () => [...new Set([trial, ...usualOrder()])];
   const retryOrder = createRetryOrder(transport.runtime, {
     order,
@@ -116,6 +121,9 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
   const onFailure = (url: string, error: RequestError): void => {
     reasons.set(url, error);
     retryOrder.postpone(url, Number(error.details["retryAfterMs"] ?? 0));
+    if (!isRoleRefusal(error)) return;
+    forVoter = true;
+    retryOrder.reorder();
   };
   for (let attempts = 0; attempts < maxAttempts; ) {
     const target = await retryOrder.next();
@@ -124,7 +132,7 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
     const { outcome, hedgeError }: Raced<T> =
       kind === null
         ? { outcome: await sendTo(target) }
-        : await hedgedAttempt(transport, kind, target, sendTo);
+        : await hedgedAttempt(transport, { kind, forVoter }, target, sendTo);
     if (hedgeError instanceof OutcomeUnknown) unknown ??= hedgeError;
     if (hedgeError !== undefined && isRetryable(hedgeError, what)) {
       onFailure(hedgeError.endpoint, hedgeError);
@@ -163,21 +171,30 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
     last = outcome;
     break;
   }
+  last ??= whyExhausted([...reasons.values()], signal);
+  if (unknown !== null && what.key !== undefined) remember(unsettled, what.key, unknown);
+  const earlier = last.code === "badRequest" ? undefined : unsettled.get(what.key);
+  throw unknown ?? (earlier === undefined ? last : stillUnknown(earlier, last));
+}
+
+/** The error of a call that was aborted, or has no time or no attempt left. */
+function whyExhausted(
+  reasons: readonly RequestError[],
+  signal: AbortSignal | undefined,
+): RequestError {
   if (signal?.aborted === true)
-    last ??= unsent(
+    return unsent(
       "aborted",
       "the signal of this call was aborted: nothing was sent",
       signal.reason,
     );
-  last ??=
-    mostInformative([...reasons.values()]) ??
+  return (
+    mostInformative(reasons) ??
     unsent(
       "timeout",
       "the time of this call was over before a request was sent: give a larger timeoutMs",
-    );
-  if (unknown !== null && what.key !== undefined) remember(unsettled, what.key, unknown);
-  const earlier = last.code === "badRequest" ? undefined : unsettled.get(what.key);
-  throw unknown ?? (earlier === undefined ? last : stillUnknown(earlier, last));
+    )
+  );
 }
 
 /**
@@ -201,11 +218,12 @@ export function remember(
 
 /** The health of the endpoint after an error: whether the next request should go elsewhere. */
 function healthAfter<T>(
-  { status, code, endpoint }: RequestError,
+  error: RequestError,
   { needs, effect }: Call<T>,
   target: AttemptTarget,
 ): Health {
-  if (code === "aborted" || code === "unauthenticated") return "ready";
+  const { status, code, endpoint } = error;
+  if (code === "aborted" || code === "unauthenticated" || isRoleRefusal(error)) return "ready";
   // The request itself is not valid, and not the address. It could not be sent to another endpoint
   // either.
   if (code === "badRequest" && /^https?:/i.test(endpoint) && URL.canParse(endpoint)) return "ready";
@@ -233,7 +251,9 @@ async function attemptUnlessBusy<T>(
   // A server that sheds writes still serves bounded reads from its store, so only their retries are
   // throttled.
   const mayBeRefused =
-    what.effect === "keyed" || what.needs === "shared" || (what.needs === "bounded" && isRetry);
+    what.effect === "keyed" ||
+    shedLikeWrites.has(what.needs) ||
+    (what.needs === "bounded" && isRetry);
   const sent =
     mayBeRefused && what.isUrgent !== true
       ? transport.throttles.get(target.url)?.begin()
@@ -251,7 +271,7 @@ async function attemptUnlessBusy<T>(
     "result" in outcome ? "ready" : healthAfter(outcome, what, target),
   );
   if (isTrial && ("result" in outcome || isVerdict(outcome)))
-    transport.endpoints.moveTo(target.url);
+    transport.endpoints.onTrialWon(target.url);
   return outcome;
 }
 
@@ -377,9 +397,12 @@ async function sendWithToken<T>(
   };
   cluster.served(response);
   requestKeys.syncTime(response.headers);
-  return cluster.isOther(response.headers)
-    ? otherCluster(response, what)
-    : outcomeOf(response, what);
+  if (cluster.isOther(response.headers)) return otherCluster(response, what);
+  transport.endpoints.observe(url, response);
+  const outcome = outcomeOf(response, what);
+  return isFromLearner(response)
+    ? outcomeAtLearner(outcome, response, what, transport.readFromLearners)
+    : outcome;
 }
 
 export const defaultTimeoutMs = 10_000;

@@ -267,6 +267,7 @@ async function* open(
     transport.cluster.served(head);
     if (transport.cluster.isOther(head.headers))
       throw otherCluster({ ...head, endpoint: url }, { effect: "read" });
+    transport.endpoints.observe(url, head);
     const isStream = head.headers["content-type"]?.startsWith("text/event-stream") === true;
     if (head.status !== 200 || !isStream) {
       const response = { ...head, endpoint: url, bytes: await body.bytes() };
