@@ -183,7 +183,7 @@ function proposal(commands: readonly CommandJson[], options: WriteOptions): Call
   if (needsKey) return keyedCall(request, options);
   return {
     effect: "read",
-    needs: "shared",
+    needs: "proposal",
     hedge: "read",
     canMultiplex: true,
     ...request,

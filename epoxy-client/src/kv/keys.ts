@@ -186,7 +186,7 @@ function readCall(
   const path = plainPath(key);
   const wire = toWire(key);
   const { timeoutMs, signal } = callOptionsOf(options);
-  const needs = read === "local" ? "local" : "shared";
+  const needs = read === "local" || read === "optimistic" ? read : "shared";
   const call = ({
     method,
     path,
