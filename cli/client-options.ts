@@ -28,6 +28,7 @@ export function withClientOptions(command: Command): Command {
   add("--cert-file <file>", "present this client certificate (or EPOXY_CERT_FILE)");
   add("--key-file <file>", "and its key (or EPOXY_KEY_FILE)");
   add("--timeout <duration>", "how long to wait for a response, retries included (default 10s)");
+  add("--read-from-learners", "let a learner serve stale reads, which may miss your own writes");
   add("--json", "print the API's response as JSON");
   return command;
 }

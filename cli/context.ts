@@ -34,6 +34,7 @@ export type GlobalOptions = CredentialOptions & {
   readonly api?: readonly string[];
   readonly json?: boolean;
   readonly timeout?: string;
+  readonly readFromLearners?: boolean;
 };
 export type Context<Options = Record<string, unknown>> = {
   readonly client: FullClient;
@@ -142,13 +143,23 @@ export function refuseGarbled(args: readonly string[]): void {
   );
 }
 
+const sharedNames = [
+  "json",
+  "tokenFile",
+  "caFile",
+  "certFile",
+  "keyFile",
+  "timeout",
+  "readFromLearners",
+] as const;
+
 /** The shared options. Those nearest to the command count. */
 export function globalOptions(command: Command): GlobalOptions {
   let found: GlobalOptions = {};
   for (let each: Command | null = command; each !== null; each = each.parent) {
-    const { json, tokenFile, caFile, certFile, keyFile, timeout } = each.opts() as GlobalOptions;
-    const given = Object.entries({ json, tokenFile, caFile, certFile, keyFile, timeout }).filter(
-      ([, value]) => value !== undefined,
+    const own = each.opts() as GlobalOptions;
+    const given = sharedNames.flatMap((name) =>
+      own[name] === undefined ? [] : [[name, own[name]]],
     );
     const api = endpointsOf(each);
     found = { ...(api.length > 0 ? { api } : {}), ...Object.fromEntries(given), ...found };
@@ -191,6 +202,7 @@ export function clientOptions(
 export function endpointOptions(options: GlobalOptions): {
   endpoints: readonly string[];
   timeoutMs: number;
+  readFromLearners?: true;
 } {
   const env = io().env as Environment;
   const given = options.api ?? splitAddresses(unwrapped(env.EPOXY_API ?? ""));
@@ -201,7 +213,11 @@ export function endpointOptions(options: GlobalOptions): {
     options.timeout === undefined
       ? 10_000
       : millisecondsOf("--timeout", options.timeout, 0.001, 60);
-  return { endpoints, timeoutMs };
+  return {
+    endpoints,
+    timeoutMs,
+    ...(options.readFromLearners === true ? { readFromLearners: true } : {}),
+  };
 }
 
 /** @throws UsageError if the text is not a whole number in the range */

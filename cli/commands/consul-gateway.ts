@@ -35,7 +35,9 @@ export async function consulGateway(flags: Flags, command: Command): Promise<voi
     throw new UsageError(
       "the gateway's timeouts are fixed, because locks rely on them: leave --timeout out",
     );
-  const client = { ...endpointOptions(shared), ...followCredentials(shared) };
+  // A gateway that reads from a learner sends only its writes to a voter, which is far away.
+  const keepAlive = shared.readFromLearners;
+  const client = { ...endpointOptions(shared), ...followCredentials(shared), keepAlive };
   const problems: string[] = [];
   const at = parseListen("--listen", flags.listen, problems);
   if (problems.length > 0)

@@ -43,7 +43,7 @@ export type Changes = {
 };
 
 export function createChanges(epoxy: Epoxy, log: Pick<Logger, "warn">): Changes {
-  const { client, runtime, closed, quorum } = epoxy;
+  const { runtime, closed, quorum } = epoxy;
   const subscriptions = createSubscriptions<(change: Change) => void>();
   let progress = { ageMs: 0, sinceMs: runtime.stopwatch(), isReceived: false };
   const ageMs = () => Math.ceil(progress.ageMs + progress.sinceMs());
@@ -66,7 +66,7 @@ export function createChanges(epoxy: Epoxy, log: Pick<Logger, "warn">): Changes 
     while (!closed.aborted) {
       stream = newStream();
       try {
-        for await (const { id, event, data } of client.watch({
+        for await (const { id, event, data } of epoxy.watch({
           gapFirst: true,
           progress: true,
           signal: stream.ending.signal,

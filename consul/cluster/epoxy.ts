@@ -7,11 +7,13 @@ import {
   assembleWithTransport,
   type ClientOptions,
   type Credential,
+  createWatches,
 } from "../../epoxy-client/src/assemble.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
 import type { Runtime } from "../../epoxy-client/src/core/runtime.ts";
 import { jsonBody } from "../../epoxy-client/src/kv/commands.ts";
 import { grantCall } from "../../epoxy-client/src/kv/leases.ts";
+import type { Endpoints } from "../../epoxy-client/src/transport/endpoints.ts";
 import type { Ports } from "../../epoxy-client/src/transport/http.ts";
 import { type Call, jsonWith } from "../../epoxy-client/src/transport/outcome.ts";
 import { call, type Transport } from "../../epoxy-client/src/transport/transport.ts";
@@ -32,6 +34,8 @@ const SESSIONS_PER_READ = 64;
 const CONNECTIONS_PER_READ = 8;
 
 export type ReadMode = "local" | "linearizable";
+/** `atVoter`: a local read at the endpoint that takes the writes (spec/CONSUL.md step 10c). */
+export type ReadSource = ReadMode | "atVoter";
 /** `olderPath` is for a server that does not know `path`. */
 type Paths = { readonly path: string; readonly olderPath: string };
 
@@ -42,15 +46,16 @@ export type Epoxy = {
   readonly closed: AbortSignal;
   readonly quorum: Quorum;
   reserve(): Reservation;
-  /** The endpoint that the next call goes to. */
+  /** The endpoint that the next linearizable read or watch goes to. */
   preferred(): string | undefined;
+  readonly watch: Client["watch"];
   /**
    * Each key is read on its own. `servedBy` gets the id of each replica that responds, or null for
    * an older server.
    */
   read(
     keys: readonly string[],
-    read: ReadMode,
+    source: ReadSource,
     timeoutMs?: number,
     servedBy?: Set<string | null>,
   ): Promise<Stored[]>;
@@ -79,7 +84,7 @@ export function connect(options: ClientOptions<Credential>, ports: Ports, log: F
     return { method: "GET", path, effect: "read", timeoutMs, take: jsonWith<T>(field) };
   };
   const quorum = createQuorum(transport, log);
-  const transports = { linearizable: transport, local: localTransport(transport, quorum) };
+  const transports = transportsOf(transport, quorum);
   const needsOf = (read: ReadMode) => (read === "local" ? "bounded" : "shared");
   /** It is constant in a cluster, and the client refuses any other cluster. */
   let tokenBase: number | undefined;
@@ -92,8 +97,10 @@ export function connect(options: ClientOptions<Credential>, ports: Ports, log: F
     reserve,
     runtime: ports.runtime,
     closed: transport.closed,
-    preferred: () => transport.endpoints.order()[0],
-    async read(keys, read, timeoutMs, servedBy) {
+    preferred: () => transports.linearizable.endpoints.order()[0],
+    watch: createWatches(transports.linearizable).watch,
+    async read(keys, source, timeoutMs, servedBy) {
+      const read = source === "atVoter" ? "local" : source;
       const common = get<{ entries: Stored[] }>("/v1/reads", "entries", timeoutMs);
       const take: typeof common.take = (response) => {
         servedBy?.add(response.headers["epoxy-replica"] ?? null);
@@ -114,7 +121,7 @@ export function connect(options: ClientOptions<Credential>, ports: Ports, log: F
       const readPart = async (i: number) => {
         if (!canMultiplex) await parts[i - CONNECTIONS_PER_READ];
         const body = jsonBody({ keys: keys.slice(i * size, (i + 1) * size), read });
-        const { entries } = await call(transports[read], {
+        const { entries } = await call(transports[source], {
           ...common,
           ...body,
           ...routing,
@@ -165,9 +172,27 @@ export function connect(options: ClientOptions<Credential>, ports: Ports, log: F
 }
 
 /**
- * For calls that need no quorum (spec/CONSUL.md step 10b). They go where writes go, since reads
- * from a partitioned datacenter would fail every check of a transaction. But the gateway may be
- * partitioned too, so the nearest datacenter that responds is next.
+ * The watch and all reads go to one datacenter, which the prefix reads rely on. That is a learner
+ * only on request, since its stale reads may miss the gateway's own writes (spec/CONSUL.md step
+ * 10c).
+ */
+function transportsOf(transport: Transport, quorum: Quorum): Record<ReadSource, Transport> {
+  const { endpoints } = transport;
+  const order: Endpoints["order"] = (need = "ready") =>
+    endpoints.order(need === "ready" ? "voter" : need);
+  const atVoter = { ...transport, endpoints: { ...endpoints, order } };
+  const reading = transport.readFromLearners ? transport : atVoter;
+  return {
+    linearizable: reading,
+    local: localTransport(reading, quorum),
+    atVoter: localTransport(atVoter, quorum),
+  };
+}
+
+/**
+ * For calls that need no quorum (spec/CONSUL.md step 10b). They go to the preferred endpoint, since
+ * reads from a partitioned datacenter would fail every check of a transaction. But the gateway may
+ * be partitioned too, so the nearest datacenter that responds is next, even if it is a learner.
  */
 function localTransport(transport: Transport, quorum: Quorum): Transport {
   const { endpoints } = transport;
@@ -177,5 +202,5 @@ function localTransport(transport: Transport, quorum: Quorum): Transport {
       ? nearest
       : [...new Set([...endpoints.order().slice(0, 1), ...nearest])];
   };
-  return { ...transport, endpoints: { ...endpoints, order } };
+  return { ...transport, readFromLearners: true, endpoints: { ...endpoints, order } };
 }

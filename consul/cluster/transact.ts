@@ -20,7 +20,7 @@ import {
   sizeOf,
 } from "../rules/records.ts";
 import { Refusal } from "../rules/refusal.ts";
-import { type Epoxy, type ReadMode, TIMEOUT_MS } from "./epoxy.ts";
+import { type Epoxy, type ReadSource, TIMEOUT_MS } from "./epoxy.ts";
 
 /** Well below the limit on the results of a proposal. */
 const REREAD_BYTES_MAX = 2 ** 20;
@@ -49,7 +49,7 @@ export type Committed<P> = {
 type Transaction<P> = {
   readonly keys: readonly string[];
   /** Adds the records that the plan also depends on. null starts the transaction again. */
-  complete(states: Stored[], mode: ReadMode): Promise<Stored[] | null>;
+  complete(states: Stored[], mode: ReadSource): Promise<Stored[] | null>;
   decide(view: View): P;
 };
 
@@ -119,7 +119,7 @@ export async function releaseLock(
 async function withLiveHolders(
   epoxy: Epoxy,
   states: Stored[],
-  mode: ReadMode,
+  mode: ReadSource,
   passedMs: () => number,
 ): Promise<Stored[] | null> {
   const holdings = holdingsOf(states);
@@ -146,7 +146,9 @@ async function commit<P extends Plan>(
   const { client, runtime } = epoxy;
   const limit = () => ({ timeoutMs: timeoutAfter(passedMs()) });
   for (let attempt = 0; passedMs() < TIMEOUT_MS; attempt++) {
-    let states = await complete(await epoxy.read(keys, "local", limit().timeoutMs), "local");
+    // A lagging learner would fail the checks again, but the voter has executed what failed them.
+    const source = attempt === 0 ? "local" : "atVoter";
+    let states = await complete(await epoxy.read(keys, source, limit().timeoutMs), source);
     if (states === null) continue;
     let plan = decide(viewOf(states));
     // A refusal may rest on a stale read. An atomic read confirms it, and unlike a check cannot
