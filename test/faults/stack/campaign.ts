@@ -8,6 +8,7 @@ import { SMALL_PAGES_FOLDER } from "./clients.ts";
 import { type ConsulPlan, consulActors } from "./consul/actors.ts";
 import { prepareRestores } from "./consul/restores.ts";
 import { injectFaults, injectGatewayFaults } from "./faults.ts";
+import { disturbLearner, type LearnerPlan } from "./learners.ts";
 import { injectOutage } from "./outage.ts";
 import type { Gateways, Stack } from "./stack.ts";
 import { audited } from "./workload/audited.ts";
@@ -42,6 +43,8 @@ export type Plan = ConsulPlan & {
    * original voters.
    */
   readonly outage: boolean;
+  /** Set if a last round has clients at a learner. It needs the three original voters too. */
+  readonly learner?: LearnerPlan | undefined;
   /** Actors that only one implementation of the stack can run. */
   readonly extraActors?: Readonly<Record<string, Actor>>;
 };
@@ -68,12 +71,47 @@ const RESTORED_ROUND_MS = 1_500;
  * to check.
  */
 const OUTAGE_SLOWDOWN = 5;
+const LEARNER_SLOWDOWN = 2;
 /** Time for a resumed server to process the requests that queued up, before the final checks. */
 const DRAIN_MS = 500;
 
 export async function runCampaign(stack: Stack, rng: Rng, plan: Plan): Promise<void> {
   const gateways = await stack.startGateways(rng.fork("gateways").shuffle([1, 2, 3]).slice(0, 2));
   await runRounds(stack, gateways, rng, plan).finally(gateways.stop);
+  if (plan.learner !== undefined)
+    await runLearnerRound(stack, rng.fork("learner"), plan.learner, {
+      prefix: `${plan.prefix}learner/`,
+    });
+}
+
+/**
+ * Two of the three clients and both gateways prefer the learner. One of each may send it reads that
+ * are not linearizable.
+ */
+export async function runLearnerRound(
+  stack: Stack,
+  rng: Rng,
+  plan: LearnerPlan,
+  { prefix, only }: Pick<Round, "prefix" | "only">,
+): Promise<void> {
+  const { datacenter } = stack.learner;
+  await stack.learner.create();
+  const edge = { readFromLearners: true, keepAlive: true };
+  const gateways = await stack.startGateways([datacenter, datacenter], [edge]);
+  const clients = [stack.connect(datacenter, edge), stack.connect(datacenter), stack.connect(1)];
+  await runRound(stack, rng.fork("round"), {
+    prefix,
+    only,
+    clients,
+    holdings: createHoldings(stack),
+    lock: `${prefix}lock`,
+    keepBackup() {},
+    during: () => disturbLearner(stack, rng.fork("faults"), plan, prefix),
+    slowdown: plan.resyncs ? OUTAGE_SLOWDOWN : LEARNER_SLOWDOWN,
+    extraActors: consulActors(gateways, {}),
+  }).finally(gateways.stop);
+  await Promise.all(clients.map((client) => client.close()));
+  await stack.learner.reset?.();
 }
 
 async function runRounds(stack: Stack, gateways: Gateways, rng: Rng, plan: Plan): Promise<void> {

@@ -3,25 +3,37 @@ import { assembleWithTransport } from "../../../epoxy-client/src/assemble.ts";
 import type { Client } from "../../../epoxy-client/src/client.ts";
 import type { Agent, Ports } from "../../../epoxy-client/src/transport/http.ts";
 import type { Rng } from "../../../sim/random.ts";
-import type { Stack } from "./stack.ts";
+import type { EdgeOptions, Stack } from "./stack.ts";
 
 /** Snapshots of a folder with this name are read in small pages. */
 export const SMALL_PAGES_FOLDER = "states";
 const SMALL_PAGE_KEYS = 3;
+/** The first pattern that matches a request's URL and body names its kind. */
+const READ_KINDS = [
+  ["multiplexed reads", /\/v1\/joined/],
+  ["watch", /\/v1\/watch/],
+  ["history", /\/v1\/history/],
+  ["snapshot", /snapshot=true/],
+  ["bounded read", /maxAgeMs/],
+  ["optimistic read", /optimistic/],
+  ["linearizable list", /\/v1\/kv\?.*read=linearizable/],
+  ["local read", /\/v1\/kv\?|read(=|":")local/],
+  ["linearizable read", /\/v1\/(kv\/|reads)/],
+] as const;
 
 /** Any three consecutive clients have all three modes. */
 export function clientFactory(
   rng: Rng,
   count: Stack["count"],
   token?: string,
-): (endpoints: readonly string[], ports: Ports) => Client {
+): (endpoints: readonly string[], ports: Ports, options?: EdgeOptions) => Client {
   const modes = rng.shuffle(["off", "reads", "all"] as const);
   let made = 0;
-  return (endpoints, ports) => {
+  return (endpoints, ports, options = {}) => {
     const hedge = modes[made++ % modes.length];
     const { client, transport } = assembleWithTransport(
-      { endpoints, hedge, token },
-      { ...ports, agent: withSmallPages(ports.agent, count) },
+      { endpoints, hedge, token, ...options },
+      { ...ports, agent: withSmallPages(countingLearners(ports.agent, count, options), count) },
     );
     const counted =
       <Args extends unknown[]>(what: string, method: (...args: Args) => void) =>
@@ -34,6 +46,37 @@ export function clientFactory(
     transport.hedging.onHedgeFailed = counted("failed", transport.hedging.onHedgeFailed);
     transport.endpoints.moveTo = counted("followed the winner", transport.endpoints.moveTo);
     return client;
+  };
+}
+
+/** Counts the results from learners. Those of a multiplexed request count as one. */
+function countingLearners(agent: Agent, count: Stack["count"], options: EdgeOptions): Agent {
+  const onResponse = (request: string, status: number, headers: Record<string, string>) => {
+    if (headers["epoxy-role"] !== "learner" || (status !== 200 && status !== 404)) return;
+    const [kind] = READ_KINDS.find(([, pattern]) => pattern.test(request)) ?? [];
+    const isDiscarded = /bounded|optimistic/.test(kind) && options.readFromLearners !== true;
+    if (kind !== undefined)
+      count(`learner ${isDiscarded ? "result discarded" : "served"}: ${kind}`);
+  };
+  return {
+    ...agent,
+    dispatch: (request, progress) =>
+      agent.dispatch(request, {
+        ...progress,
+        onResponse(status, headers) {
+          onResponse(
+            `${request.url} ${typeof request.body === "string" ? request.body : ""}`,
+            status,
+            headers,
+          );
+          progress.onResponse(status, headers);
+        },
+      }),
+    async openStream(request) {
+      const stream = await agent.openStream(request);
+      onResponse(request.url, stream.status, stream.headers);
+      return stream;
+    },
   };
 }
 

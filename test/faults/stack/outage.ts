@@ -11,9 +11,17 @@ const DATACENTERS = [1, 2, 3];
 /** The free space of each store, in the values with which the log is filled. */
 const FREE_VALUES = 256;
 
-export async function injectOutage(stack: Stack, rng: Rng, prefix: string): Promise<void> {
+/** @param learner the member that is absent. Default: a random voter */
+export async function injectOutage(
+  stack: Stack,
+  rng: Rng,
+  prefix: string,
+  learner?: number,
+): Promise<void> {
   const { storage } = stack;
-  const [absent, ...survivors] = rng.shuffle([...DATACENTERS]);
+  const shuffled = rng.shuffle([...DATACENTERS]);
+  const absent = learner ?? shuffled[0];
+  const survivors = shuffled.filter((datacenter) => datacenter !== absent);
   const client = stack.connect(survivors[0]);
   try {
     await storage.limit(FREE_VALUES * storage.fillerBytes);

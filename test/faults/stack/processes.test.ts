@@ -23,6 +23,7 @@ test("the whole stack keeps its promises under faults and across a restore", {
       faultsMs: 3_000,
       longPartition: false,
       outage: false,
+      learner: undefined,
       restores: 1,
       losesDisk: false,
       expiresSession: false,

@@ -2,7 +2,7 @@
  * The system under test, as the whole-stack campaign sees it. The simulator and real processes both
  * implement it.
  */
-import type { Client } from "../../../epoxy-client/src/client.ts";
+import type { Client, ClientOptions } from "../../../epoxy-client/src/client.ts";
 import type { Runtime } from "../../../epoxy-client/src/core/runtime.ts";
 import type { Agent } from "../../../epoxy-client/src/transport/http.ts";
 import type { Link } from "../partial.ts";
@@ -35,12 +35,28 @@ export type Storage = {
   fill(datacenter: number): Promise<boolean>;
   /** Resolves with the function that ends the outage. */
   takeDown(datacenter: number, kind: "partition" | "crash"): Promise<() => void>;
-  /** The epoch is 0 during a snapshot transfer. Rejects while the server is down. */
+  /**
+   * The epoch is 0 during a snapshot transfer. A learner is ready if it serves reads. Rejects while
+   * the server is down.
+   */
   stateOf(datacenter: number): Promise<{ readonly epoch: number; readonly isReady: boolean }>;
   hasPruned(datacenter: number, instance: string): Promise<boolean>;
 };
 
+/** The datacenter that is a learner in the last round of some runs (learners.ts). */
+export type Learner = {
+  readonly datacenter: number;
+  /** Adds it as a learner, or demotes it. */
+  create(): Promise<void>;
+  /** Resolves when the change is complete. */
+  setRole(role: "learner" | "voter" | "removed"): Promise<void>;
+  /** Restores the three voters, if later runs use the same cluster. */
+  reset?(): Promise<void>;
+};
+export type EdgeOptions = Pick<ClientOptions, "readFromLearners" | "keepAlive">;
+
 export type Stack = {
+  readonly learner: Learner;
   readonly storage: Storage;
   readonly runtime: Runtime;
   /**
@@ -56,7 +72,7 @@ export type Stack = {
    */
   isPurgeHeldUp?(): boolean;
   /** A real client with all endpoints, which prefers the datacenter with this number. */
-  connect(first: number): Client;
+  connect(first: number, options?: EdgeOptions): Client;
   /**
    * A client of only one server of the datacenter. `isSameProcess` is false once that server has
    * stopped or restarted.
@@ -70,7 +86,10 @@ export type Stack = {
   /**
    * Starts a gateway for each of these datacenters, which prefers it and fails over to the others.
    */
-  startGateways(datacenters: readonly number[]): Promise<Gateways>;
+  startGateways(
+    datacenters: readonly number[],
+    options?: readonly EdgeOptions[],
+  ): Promise<Gateways>;
   /** Writes the keys as `epoxy import` does. Resolves with whether all were acknowledged. */
   importKeys(
     client: Client,

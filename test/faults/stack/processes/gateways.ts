@@ -11,7 +11,7 @@ import { createAgent } from "../../../../epoxy-client/src/transport/undici-agent
 import { killAtExit } from "../../../support/leftovers.ts";
 import { eventually } from "../../../support/wait.ts";
 import type { TortureCluster } from "../../torture/cluster.ts";
-import type { Gateways, Stack } from "../stack.ts";
+import type { EdgeOptions, Gateways, Stack } from "../stack.ts";
 import { COMMAND_MS, commandEnv } from "./epoxy.ts";
 
 /** @param endpoints those of each gateway */
@@ -19,6 +19,7 @@ export async function startGateways(
   cluster: TortureCluster,
   endpoints: readonly string[][],
   { violation }: Pick<Stack, "violation">,
+  options: readonly EdgeOptions[] = [],
 ): Promise<Gateways> {
   const ports = endpoints.map((_, gateway) => consulPortOf(cluster, gateway + 1));
   const start = async (gateway: number) => {
@@ -30,6 +31,7 @@ export async function startGateways(
       endpoints[gateway].join(),
       "--listen",
       `${host}:${ports[gateway]}`,
+      ...(options[gateway]?.readFromLearners ? ["--read-from-learners"] : []),
     ];
     const child = spawn(process.execPath, [launcher, ...args], {
       env: commandEnv(),

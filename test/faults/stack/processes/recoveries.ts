@@ -100,7 +100,7 @@ function init(cluster: TortureCluster, at: number, ...flags: string[]): ReturnTy
   return epoxy("--api", apiUrl(cluster.place(at)), "init", ...listed, ...flags);
 }
 
-async function clusterAt(cluster: TortureCluster, datacenter: number) {
+export async function clusterAt(cluster: TortureCluster, datacenter: number) {
   return JSON.parse((await cluster.api(datacenter).request("GET", "/v1/cluster")).text);
 }
 

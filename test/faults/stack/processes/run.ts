@@ -7,6 +7,7 @@ import { createRng } from "../../../../sim/random.ts";
 import type { TortureCluster } from "../../torture/cluster.ts";
 import { wrongInLogs } from "../../torture/logs.ts";
 import { type Plan, runCampaign } from "../campaign.ts";
+import { drawLearnerPlan } from "../learners.ts";
 import type { Tally } from "../tally.ts";
 import { consoleViews } from "./console-views.ts";
 import { createProcessStack } from "./stack.ts";
@@ -30,6 +31,7 @@ export async function runOnProcesses(
     { count, violation: (what) => void violations.push(what) },
     losesDisk,
   );
+  const learnerRng = createRng(`learner ${seed}`);
   const plan = {
     prefix: `${seed}/`,
     faultsMs: 8_000,
@@ -37,6 +39,7 @@ export async function runOnProcesses(
     restores: rng.chance(0.25) ? rng.between(1, 2) : 0,
     expiresSession: rng.fork("sessions").chance(0.5),
     outage: createRng(`outage ${seed}`).chance(0.4),
+    learner: learnerRng.chance(0.5) ? drawLearnerPlan(learnerRng) : undefined,
     reachesLimits: true,
     extraActors: { consoleViews, watchHandler: watchHandler(cluster) },
   };

@@ -23,6 +23,7 @@ import { attempt, insist } from "../workload/work.ts";
 import { type Injection, injectDatabaseFaults, killDatabase } from "./database-faults.ts";
 import { startGateways } from "./gateways.ts";
 import { importer } from "./imports.ts";
+import { createLearner } from "./learner.ts";
 import { loseDiskAndRejoin, restore, untilSettled } from "./recoveries.ts";
 import { createStorage } from "./storage.ts";
 import { checkStores } from "./stores.ts";
@@ -63,11 +64,16 @@ export function createProcessStack(
     runtime: systemRuntime,
     storage: createStorage(cluster),
     bulk: { valueBytes: 64 * 1024, keys: 24 },
-    connect: (first) =>
-      connect(endpointsFrom(first), {
-        runtime: systemRuntime,
-        agent: withSlowConnects(createAgent(), connectsMs),
-      }),
+    learner: createLearner(cluster),
+    connect: (first, options) =>
+      connect(
+        endpointsFrom(first),
+        {
+          runtime: systemRuntime,
+          agent: withSlowConnects(createAgent(), connectsMs),
+        },
+        options,
+      ),
     connectToServer(datacenter) {
       const server = serverRng.between(0, serverUrls(datacenter).length - 1);
       const pid = cluster.pid(datacenter, { server });
@@ -89,7 +95,8 @@ export function createProcessStack(
         return text;
       },
     },
-    startGateways: (datacenters) => startGateways(cluster, datacenters.map(endpointsFrom), report),
+    startGateways: (datacenters, options) =>
+      startGateways(cluster, datacenters.map(endpointsFrom), report, options),
     importKeys: importer(urls, join(cluster.folder, "import"), rng.fork("imports"), report),
     async pause(datacenter, ms) {
       const servers = someServers(datacenter);

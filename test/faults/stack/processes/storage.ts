@@ -2,6 +2,7 @@
 import { redisUrl } from "../../../../cli/dev/layout.ts";
 import { inspectRedis } from "../../../../proposals/store/redis/inspect.ts";
 import { inspectStore } from "../../../../server/store/open.ts";
+import type { Api } from "../../../support/api.ts";
 import { eventually, hangTimeoutMs } from "../../../support/wait.ts";
 import type { TortureCluster } from "../../torture/cluster.ts";
 import type { Storage } from "../stack.ts";
@@ -17,12 +18,19 @@ export function createStorage(cluster: TortureCluster): Storage {
     await eventually("Redis is up", hangTimeoutMs, redis.isReady);
     await redis.call("CONFIG", "SET", "maxmemory", `${bytes}`);
   };
+  const servesReads = async (api: Api) =>
+    (await api.request("GET", "/readyz?for=reads")).status === 200;
+  /** One of them may be a learner. */
+  const untilReady = (datacenters: readonly number[]) =>
+    eventually(`datacenters ${datacenters} serve reads`, COMMAND_MS, async () =>
+      (await Promise.all(datacenters.flatMap(cluster.apis).map(servesReads))).every(Boolean),
+    );
   /** A server reads `storeCapacity` only when it starts. */
   const restartWith = async (datacenter: number, capacityBytes: number | null) => {
     cluster.stores.setCapacity(datacenter, capacityBytes);
     await cluster.stop(datacenter, "server");
     cluster.start(datacenter, "server");
-    await cluster.untilReady(COMMAND_MS, [datacenter]);
+    await untilReady([datacenter]);
   };
   return {
     fillerBytes: 256 * 1024,
@@ -34,7 +42,7 @@ export function createStorage(cluster: TortureCluster): Storage {
         if (hasRedis(each)) await setMaxmemory(each, (await capacityOf(each)) ?? 0);
       for (const each of cluster.datacenters)
         if (!hasRedis(each)) await restartWith(each, await capacityOf(each));
-      await cluster.untilReady(COMMAND_MS);
+      await untilReady(cluster.datacenters);
     },
     async fill(datacenter) {
       if (hasRedis(datacenter)) await setMaxmemory(datacenter, 1);
@@ -57,7 +65,7 @@ export function createStorage(cluster: TortureCluster): Storage {
         .request("GET", "/metrics", { timeoutMs: hangTimeoutMs });
       return {
         epoch: Number(/^epoxy_epoch (\d+)$/m.exec(text)?.[1]),
-        isReady: /^epoxy_ready 1$/m.test(text),
+        isReady: await servesReads(cluster.api(datacenter)),
       };
     },
     hasPruned: async (datacenter, instance) =>

@@ -3,7 +3,7 @@ import type { Duplex } from "node:stream";
 import { buildGateway } from "../../../../consul/gateway.ts";
 import type { Rng } from "../../../../sim/random.ts";
 import { pause, type World } from "../../../../sim/world.ts";
-import type { Gateways } from "../stack.ts";
+import type { EdgeOptions, Gateways } from "../stack.ts";
 import type { Access } from "./access.ts";
 import { createAgent } from "./agent.ts";
 import { createRuntime } from "./runtime.ts";
@@ -16,11 +16,18 @@ export async function startGateways(
   servers: Servers,
   endpoints: readonly string[][],
   access?: Access,
+  options: readonly EdgeOptions[] = [],
 ): Promise<Gateways> {
   const rng = world.rng.fork("gateways");
   const start = (gateway: number) =>
     servers.inRealTime(() =>
-      startProcess(world, servers, endpoints[gateway], rng.fork(rng.id()), access),
+      startProcess(
+        world,
+        servers,
+        { endpoints: endpoints[gateway], ...options[gateway] },
+        rng.fork(rng.id()),
+        access,
+      ),
     );
   const hosts = endpoints.map((_, gateway) => `gateway-${gateway}`);
   const processes = await Promise.all(hosts.map((_, gateway) => start(gateway)));
@@ -51,7 +58,7 @@ export async function startGateways(
 async function startProcess(
   world: World,
   servers: Servers,
-  endpoints: string[],
+  client: EdgeOptions & { readonly endpoints: string[] },
   rng: Rng,
   access?: Access,
 ) {
@@ -70,7 +77,7 @@ async function startProcess(
   });
   const { app } = buildGateway(
     {
-      client: { endpoints, token: access?.tokenOf("gateway") },
+      client: { ...client, token: access?.tokenOf("gateway") },
       auditLog: access?.auditLog,
       log: createLog(world, "a gateway"),
       datacenter: "dc1",

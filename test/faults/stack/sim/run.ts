@@ -4,6 +4,7 @@ import { fixedLimits } from "../../../../protocol/limits.ts";
 import { EAGER_BACKOFF, EAGER_BACKOFF_CHANCE, tune } from "../../../../sim/tuning.ts";
 import { createWorld, pause, violate, type World } from "../../../../sim/world.ts";
 import { runCampaign } from "../campaign.ts";
+import { drawLearnerPlan } from "../learners.ts";
 import type { Tally } from "../tally.ts";
 import { startPurging } from "./purges.ts";
 import { createSimStack, type Shape, type SimStack } from "./stack.ts";
@@ -49,6 +50,8 @@ export async function runStackSeed(
   };
   const restores = rng.chance(0.1) ? rng.between(1, 2) : 0;
   const expiresSession = world.rng.fork("sessions").chance(0.25);
+  const learnerRng = world.rng.fork("learner");
+  const hasLearner = learnerRng.chance(0.3) && changes === 0 && !isLarge && !outage;
   const plan = {
     prefix: "",
     faultsMs: rng.pick([1_000, 2_000, 5_000]),
@@ -56,6 +59,7 @@ export async function runStackSeed(
     restores,
     expiresSession,
     outage,
+    learner: hasLearner ? drawLearnerPlan(learnerRng) : undefined,
   };
   world.trace.line([], () => JSON.stringify({ shape, plan }));
   const untune = tune(world, {

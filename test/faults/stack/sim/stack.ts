@@ -13,14 +13,14 @@ import { createObserver } from "../../../../sim/invariants/observer.ts";
 import { settle } from "../../../../sim/run.ts";
 import { pause, violate, type World } from "../../../../sim/world.ts";
 import { clientFactory } from "../clients.ts";
-import type { Stack } from "../stack.ts";
+import type { Learner, Stack } from "../stack.ts";
 import { attempt } from "../workload/work.ts";
 import { createAccess } from "./access.ts";
 import { createAgent } from "./agent.ts";
 import { startGateways } from "./gateways.ts";
 import { createRuntime } from "./runtime.ts";
 import { createServers, type Servers } from "./servers.ts";
-import { createStorage } from "./storage.ts";
+import { createStorage, PAGES } from "./storage.ts";
 
 export type Shape = Pick<ClusterOptions, "servers" | "encodes" | "cacheEntriesMax"> &
   Pick<Stack, "bulk" | "count" | "purgesTombstones"> & {
@@ -73,7 +73,8 @@ export function createSimStack(world: World, shape: Shape): SimStack {
     (_, i) => `http://dc-${i + 1}.api`,
   );
   const endpointsFrom = (first: number) => [
-    ...endpoints.slice(first - 1),
+    `http://dc-${first}.api`,
+    ...endpoints.slice(first),
     ...endpoints.slice(0, first - 1),
   ];
   const connect = clientFactory(rng.fork("hedging"), shape.count, token);
@@ -95,8 +96,9 @@ export function createSimStack(world: World, shape: Shape): SimStack {
         ({ datacenter: { number, lost }, replica }) =>
           cluster.desired.wanted.has(number) && (lost || replica?.epoch === 0),
       ),
-    connect: (first) =>
-      connect(endpointsFrom(first), { runtime, agent: createAgent(runtime, servers) }),
+    learner: createLearner(world, () => cluster),
+    connect: (first, options) =>
+      connect(endpointsFrom(first), { runtime, agent: createAgent(runtime, servers) }, options),
     connectToServer(datacenter) {
       const [server] = rng.shuffle(running(datacenterAt(datacenter)));
       const agent = createAgent(runtime, {
@@ -110,8 +112,8 @@ export function createSimStack(world: World, shape: Shape): SimStack {
       return { client, isSameProcess: () => server?.alive === true };
     },
     audit: access?.audit ?? null,
-    startGateways: (datacenters) =>
-      startGateways(world, servers, datacenters.map(endpointsFrom), access),
+    startGateways: (datacenters, options) =>
+      startGateways(world, servers, datacenters.map(endpointsFrom), access, options),
     async importKeys(client, entries) {
       const size = Math.max(
         1,
@@ -183,6 +185,36 @@ export function createSimStack(world: World, shape: Shape): SimStack {
     },
     violation: (what) => violate(world, "stack", what),
     count: shape.count,
+  };
+}
+
+/** A fourth datacenter, beside the three original voters. */
+function createLearner(world: World, cluster: () => Cluster): Learner {
+  const datacenter = 4;
+  const setRole: Learner["setRole"] = async (role) => {
+    const { desired, datacenters, boot, drive, drivers } = cluster();
+    if (role === "removed") desired.wanted.delete(datacenter);
+    else desired.wanted.set(datacenter, { voter: role === "voter" });
+    for (const old of drivers) old.stopped = true;
+    const driver = drive(datacenters[0]);
+    do {
+      // An earlier fault may have killed a process that was starting.
+      for (const each of datacenters) boot(each);
+      await pause(world, 200);
+    } while (!driver.settled);
+    driver.stopped = true;
+  };
+  return {
+    datacenter,
+    setRole,
+    create() {
+      Object.assign(world.limits, PAGES);
+      // One wrong clock makes a voter refuse idempotency keys while another one is down.
+      for (const each of cluster().datacenters)
+        if (Math.abs(each.wallSkewMs) > fixedLimits.clocksAgreeMs) each.wallSkewMs = 0;
+      cluster().addDatacenter();
+      return setRole("learner");
+    },
   };
 }
 

@@ -10,7 +10,7 @@ import type { Storage } from "../stack.ts";
  * The workload runs on during a resync, so its pages are larger than those of sim/tuning.ts. It
  * still takes dozens.
  */
-const PAGES = { snapshotPageEntries: 64, snapshotChangesEntries: 128 };
+export const PAGES = { snapshotPageEntries: 64, snapshotChangesEntries: 128 };
 
 export function createStorage(world: World, cluster: () => Cluster): Storage {
   const at = (datacenter: number) => cluster().datacenters[datacenter - 1];
@@ -57,7 +57,8 @@ export function createStorage(world: World, cluster: () => Cluster): Storage {
     async stateOf(datacenter) {
       const report = running(at(datacenter))[0]?.replica.report();
       if (report?.self == null) throw new Error(`dc-${datacenter} has not started`);
-      return { epoch: report.epoch, isReady: report.problems.length === 0 };
+      const problems = report.learnerProblems ?? report.problems;
+      return { epoch: report.epoch, isReady: problems.length === 0 };
     },
     hasPruned: async (datacenter, instance) =>
       !at(datacenter).disk.records.has(recordName("instance", instance)),
