@@ -43,9 +43,9 @@ export async function serve({ world, cluster, routes, tripMs, sleep }: Scene) {
         { runtime, agent: createAgent(runtime, listeners(home)) },
       ),
     /** A client of a new Consul gateway in that region. */
-    async connectConsul(home: number) {
+    async connectConsul(home: number, options = {}) {
       const near = { ...servers, ...listeners(home) };
-      const gateways = await startGateways(world, near, [endpointsOf(home)], access);
+      const gateways = await startGateways(world, near, [endpointsOf(home)], access, [options]);
       return connectConsul({ runtime }, gateways, rng);
     },
   };

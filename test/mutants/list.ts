@@ -1,6 +1,7 @@
 import { BACKOFF_MUTANTS } from "./backoff.ts";
 import { boundedReads } from "./bounded-reads.ts";
 import { clientHedging } from "./client-hedging.ts";
+import { clientLearners } from "./client-learners.ts";
 import { consul } from "./consul.ts";
 import { finishedWrites } from "./finished-writes.ts";
 import { hedging } from "./hedging.ts";
@@ -39,6 +40,7 @@ export const mutants: readonly Mutant[] = [
   ...tombstones,
   ...undelete,
   ...clientHedging,
+  ...clientLearners,
   ...consul,
   ...stack,
 ];
