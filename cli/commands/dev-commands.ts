@@ -19,7 +19,7 @@ export function registerDevCommands(program: Command): void {
     .option("--servers <k>", "server processes in each datacenter, at most 3 (default 1)")
     .option(
       "--learners <l>",
-      "additional datacenters that have all data but do not vote (default 0)",
+      "edge regions: additional datacenters that serve reads but do not vote (default 0)",
     )
     .option(
       "--port <p>",

@@ -118,7 +118,7 @@ export async function untilSettled(
         missing.length === 0 ? status : `${status}, waits for ${missing.join(", ")}`,
       );
       if (!there || missing.length > 0) return false;
-      if (goal === "active") await client.raw("/readyz");
+      await client.raw(goal === "active" ? "/readyz" : "/readyz?for=reads");
       return true;
     });
   });

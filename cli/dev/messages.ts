@@ -14,7 +14,7 @@ export type Running = {
   readonly regions: readonly string[] | null;
 };
 
-/** The console's URL, two commands to try, and the datacenters. */
+/** The console's URL, commands to try, and the datacenters. */
 export function banner(
   { view, port, folder, isTemporary, regions }: Running,
   { epoxy }: Invocation,
@@ -38,6 +38,7 @@ export function banner(
   const gateway = first?.consul;
   const consulHeading = gateway === undefined ? [] : ["consul"];
   const consulTrust = view.ca === undefined ? "" : ` CONSUL_CACERT=${shellWord(view.ca)}`;
+  const edge = view.datacenters.find(({ status }) => status === "learning");
   const isSlow = epoxy === "npx epoxy";
   return [
     `Console: ${view.console}`,
@@ -45,6 +46,11 @@ export function banner(
     `Try in another terminal${isSlow ? ", in this directory" : ""}:`,
     `  ${trust}${epoxy} --api ${first?.api} put greeting hello`,
     `  ${trust}${epoxy} --api ${last?.api} get greeting`,
+    ...(edge === undefined
+      ? []
+      : [
+          `  ${trust}${epoxy} --api ${edge.api},${first?.api} get greeting --max-age 1s --read-from-learners`,
+        ]),
     ...(isSlow
       ? [`npx is slow to start. An alias is faster: alias epoxy=${shellWord(directCommand)}`]
       : []),

@@ -8,6 +8,7 @@ name: ""
 #   - name: paris
 #     peerUrl: https://peer.paris.example.com:7111 # leads to that release's peer Service
 #     apiUrl: https://api.paris.example.com:7110 # leads to its client Service
+#     voter: true # false: an edge region, which serves reads. It does not form the cluster: add it with `epoxy members add --learner`
 datacenters: []
 
 # Required: the name of a Secret with the files that `epoxy secrets generate` writes for this datacenter: peer-secret, admin-token,

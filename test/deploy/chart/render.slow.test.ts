@@ -156,6 +156,21 @@ describe("the chart", { skip: noHelm }, () => {
     ]);
   });
 
+  test("an edge region, as the guide lists it, is Ready for reads and does not form the cluster", async () => {
+    const [, entry] = /^ {2}- (\{ name: sydney.*)$/m.exec(textOf("docs/operating/kubernetes.md"));
+    const values = { datacenters: [...datacenters, parse(entry)] };
+    assert.deepEqual(await render(values), rendered.defaults, "a voter's release does not change");
+    const edge = await render({ ...values, name: "sydney" });
+    assert.deepEqual([ofKind(edge, "Job"), schemaErrors(edge)], [[], []]);
+    assert.equal(
+      epoxyOf(edge).readinessProbe.httpGet.path,
+      "/readyz?exclude=joining&tolerate=storeFull&for=reads",
+    );
+    await assert.rejects(render({ datacenters: [parse(entry)], name: "sydney" }), {
+      stderr: /only edge regions/,
+    });
+  });
+
   test("the init Job can be turned off", () =>
     assert.deepEqual(ofKind(rendered.formed, "Job"), []));
 

@@ -45,3 +45,22 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{- end -}}
 {{- get $byName .Values.name | toJson -}}
 {{- end }}
+
+{{/* The entries of `datacenters` that form the cluster, as JSON. */}}
+{{- define "epoxy.voters" -}}
+{{- $voters := list -}}
+{{- range .Values.datacenters -}}
+  {{- if dig "voter" true . -}}
+    {{- $voters = append $voters . -}}
+  {{- end -}}
+{{- end -}}
+{{- if not $voters -}}
+  {{- fail "datacenters has only edge regions (voter: false): list the voters too" -}}
+{{- end -}}
+{{- toJson $voters -}}
+{{- end }}
+
+{{/* Not empty if this datacenter is an edge region. */}}
+{{- define "epoxy.isEdge" -}}
+{{- if not (dig "voter" true (include "epoxy.self" . | fromJson)) }}true{{ end -}}
+{{- end }}

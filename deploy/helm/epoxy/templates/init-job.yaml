@@ -1,10 +1,11 @@
 {{- /*
-Forms the cluster once all datacenters respond, and changes nothing if any of them is in a cluster already. It is no hook, because Helm
+Forms the cluster once all voters respond, and changes nothing if any of them is in a cluster already. It is no hook, because Helm
 waits for a hook, and this Job waits for the other releases. A list of one gets no Job: with an emptied volume, it would form a new cluster.
 */ -}}
-{{- if and (gt (len .Values.datacenters) 1) (not .Values.restoreMode) (dig "initJob" "enabled" true .Values.AsMap) -}}
+{{- $voters := include "epoxy.voters" . | fromJsonArray -}}
+{{- if and (gt (len $voters) 1) (not (include "epoxy.isEdge" .)) (not .Values.restoreMode) (dig "initJob" "enabled" true .Values.AsMap) -}}
 {{- $command := list "epoxy" "init" "--wait" "--if-new" -}}
-{{- range .Values.datacenters -}}
+{{- range $voters -}}
   {{- $command = append $command (printf "%s=%s" .name .peerUrl) -}}
 {{- end -}}
 {{- $pod := include "epoxy.clientPod" (dict "root" . "component" "init" "restartPolicy" "OnFailure" "command" $command) -}}
