@@ -4,6 +4,7 @@
  * `node --import tsx --test test/cluster/one-cluster/keys.ts`.
  */
 import "./one-cluster/input.ts";
+import "./one-cluster/edge-guide.ts";
 import "./one-cluster/learner.ts";
 import "./one-cluster/metrics.ts";
 import "./one-cluster/docs.ts";
