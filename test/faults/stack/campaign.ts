@@ -67,11 +67,10 @@ type Round = Pick<Plan, "extraActors"> & {
 
 const RESTORED_ROUND_MS = 1_500;
 /**
- * The round of an outage is much longer than the others, and its histories must stay small enough
- * to check.
+ * The rounds of an outage and of a learner are much longer than the others, and their histories
+ * must stay small enough to check.
  */
-const OUTAGE_SLOWDOWN = 5;
-const LEARNER_SLOWDOWN = 2;
+const LONG_ROUND_SLOWDOWN = 5;
 /** Time for a resumed server to process the requests that queued up, before the final checks. */
 const DRAIN_MS = 500;
 
@@ -107,7 +106,7 @@ export async function runLearnerRound(
     lock: `${prefix}lock`,
     keepBackup() {},
     during: () => disturbLearner(stack, rng.fork("faults"), plan, prefix),
-    slowdown: plan.resyncs ? OUTAGE_SLOWDOWN : LEARNER_SLOWDOWN,
+    slowdown: LONG_ROUND_SLOWDOWN,
     extraActors: consulActors(gateways, {}),
   }).finally(gateways.stop);
   await Promise.all(clients.map((client) => client.close()));
@@ -172,7 +171,7 @@ async function runRounds(stack: Stack, gateways: Gateways, rng: Rng, plan: Plan)
     lock,
     keepBackup() {},
     during,
-    slowdown: OUTAGE_SLOWDOWN,
+    slowdown: LONG_ROUND_SLOWDOWN,
     extraActors,
   });
   await Promise.all(clients.map((client) => client.close()));
