@@ -4,8 +4,9 @@
  * joins a query that was already sent, which could miss a write that was acknowledged before the
  * read began.
  */
+import { keyFootprint } from "../../protocol/conflict.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
-import type { InstanceId, Key } from "../../protocol/types.ts";
+import type { Footprint, InstanceId, Key } from "../../protocol/types.ts";
 import {
   batchDelay,
   endDelayIfComplete,
@@ -16,6 +17,7 @@ import {
 import { evictOldest } from "../core/expiry.ts";
 import type { Ports } from "../ports.ts";
 import type { Stop } from "../stop.ts";
+import type { Writes } from "./footprints.ts";
 import type { Index } from "./read-index.ts";
 
 /** A contended key shares queries again after this many in a row that found no unexecuted write. */
@@ -39,6 +41,10 @@ type Dependencies = Pick<Ports, "clock" | "limits"> & {
   readonly stop: Stop;
   readonly queryReadIndex: (keys: readonly Key[], deadlineMs: number) => Promise<Index>;
   readonly isExecuted: (id: InstanceId) => boolean;
+  readonly writesOf: (
+    index: Pick<Index, "ids" | "epoch">,
+    isWanted: (footprint: Footprint) => boolean,
+  ) => Promise<Writes>;
 };
 
 type Queued = {
@@ -122,23 +128,42 @@ function inBatches(reads: readonly Queued[], keysMax: number): Batch[] {
 }
 
 /**
- * Sends one query for all keys of the batch. If everything in the result is executed already, no
- * read has to wait, whichever key it was for. Otherwise each key is queried again alone, so that
- * its reads do not wait for writes to other keys.
+ * Sends one query for all keys of the batch. No read waits for the writes to other keys: it skips
+ * them if their commands are known, and otherwise its key is queried again alone.
  */
 function sendBatch(
-  { queryReadIndex, isExecuted }: Dependencies,
+  parts: Dependencies,
   batch: Batch,
   queryAlone: (key: Key, deadlineMs: number) => Promise<Index>,
 ): void {
   let deadlineMs = Number.NEGATIVE_INFINITY;
   for (const reads of batch.values())
     for (const read of reads) deadlineMs = Math.max(deadlineMs, read.deadlineMs);
-  const shared = batch.size === 1 ? null : queryReadIndex([...batch.keys()], deadlineMs);
+  const shared = batch.size === 1 ? null : queryShared(parts, [...batch.keys()], deadlineMs);
   for (const [key, reads] of batch) {
     const index =
-      shared?.then((all) => (all.ids.every(isExecuted) ? all : queryAlone(key, deadlineMs))) ??
+      shared?.then((indexOf) => indexOf?.(key) ?? queryAlone(key, deadlineMs)) ??
       queryAlone(key, deadlineMs);
     for (const { resolve } of reads) resolve(index);
   }
+}
+
+/** @returns the index of each of the keys, or null if it is not known which writes are whose */
+async function queryShared(
+  { queryReadIndex, isExecuted, writesOf }: Dependencies,
+  keys: readonly Key[],
+  deadlineMs: number,
+): Promise<((key: Key) => Index) | null> {
+  const all = await queryReadIndex(keys, deadlineMs);
+  const open = all.ids.filter((id) => !isExecuted(id));
+  if (open.length === 0) return () => all;
+  // Loading a backlog would cost more than a query for each key.
+  if (open.length > keys.length) return null;
+  const wanted = new Set(keys.map(keyFootprint));
+  const writes = await writesOf({ ids: open, epoch: all.epoch }, (one) => wanted.has(one));
+  if ([...writes.values()].includes(null)) return null;
+  return (key) => {
+    const own = keyFootprint(key);
+    return { ...all, ids: all.ids.filter((id) => writes.get(id)?.includes(own) ?? true) };
+  };
 }

@@ -40,6 +40,27 @@ export const progress: readonly Mutant[] = [
     "proposals/unrelated-keys: 60",
   ),
   mutant(
+    "60: a shared read skips the writes to its own key",
+    "proposals/read/batch.ts",
+    "writes.get(id)?.includes(own) ?? true",
+    "!writes.has(id)",
+    "proposals/unrelated-keys: payload is known",
+  ),
+  mutant(
+    "60: a shared read skips a write whose commands are unknown",
+    "proposals/read/footprints.ts",
+    "if (record === null || record.epoch !== epoch) return null;",
+    "if (record === null || record.epoch !== epoch) return [];",
+    "proposals/unrelated-keys: payload is unknown",
+  ),
+  mutant(
+    "60: a learner waits for a PreAccept",
+    "proposals/read/footprints.ts",
+    '"learner") ? 1 :',
+    '"learner") ? COMMANDS_ATTEMPTS :',
+    "proposals/learner-reads: without waiting for a PreAccept",
+  ),
+  mutant(
     "68: all footprints of a slow instance are contended",
     "proposals/write/contention.ts",
     "isMarked && mark.contendedUntilMs > nowMs",

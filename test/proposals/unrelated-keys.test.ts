@@ -146,7 +146,7 @@ test("53c: of the requests on one contended key, only those that conflict with t
 
 test("60: reads beside a stalled key take one round trip, and share queries with it again once it is quiet", async (t) => {
   const { cluster, stall } = await contending(t);
-  await stall(set("hot", "v"));
+  await stall(set("hot", "v"), [2]);
   await codeOf(cluster.read(1, "hot", 100));
   const startMs = nowMs();
   const hot = cluster.read(1, "hot");
@@ -162,3 +162,22 @@ test("60: reads beside a stalled key take one round trip, and share queries with
   for (let i = 0; i < 5; i++) await Promise.all([cluster.read(1, "hot"), cluster.read(1, "cold")]);
   assert.equal(queried.length, 2);
 });
+
+for (const [payload, voters, queries] of [
+  ["known", [1, 2], [2]],
+  ["unknown", [2], [2, 1, 1]],
+]) {
+  test(`60: of two reads that share a query, only one waits for a write whose payload is ${payload}`, async (t) => {
+    const { cluster, stall } = await contending(t);
+    await stall(set("hot", "v"), voters);
+    await sleep(ROUND_TRIP_MS);
+    const keysQueried = [];
+    cluster.intercept(({ to, request }) => {
+      if (request.kind === "readIndex" && to === 2) keysQueried.push(request.footprints.length);
+      return request.kind === "readIndex" ? ROUND_TRIP_MS : "lost";
+    });
+    const codes = ["hot", "cold"].map((key) => codeOf(cluster.read(1, key, 10 * ROUND_TRIP_MS)));
+    assert.deepEqual(await Promise.all(codes), ["noQuorum", "none"]);
+    assert.deepEqual(keysQueried, queries);
+  });
+}
