@@ -85,6 +85,8 @@ async function readOnce(
       "bounded read",
       `${request.kind === "read" ? "key" : "list"} ${served.isLocal ? "local" : "linearizable"}`,
     );
+    if (served.isLocal && replica.isLearner())
+      world.coverage.count("learner", "bounded read from its store");
     world.trace.mix(served.isLocal ? "local" : "linearizable", client, reads.length);
     world.trace.line(
       [],

@@ -196,6 +196,8 @@ async function call(
         operation.acknowledged = { server: process.name, instance: response.instance };
     }
   } catch (error) {
+    if (error instanceof EpoxyError && error.details["reason"] === "needsVoter")
+      world.coverage.count("learner", "sent to a voter");
     if (!(error instanceof EpoxyError))
       violate(world, "crash", `a client got ${error instanceof Error ? error.stack : error}`);
     else if (error.code === "idempotencyKeyExpired") refuseOld([]);

@@ -117,6 +117,17 @@ const GROUPS = {
     "refused",
     "history checked",
   ],
+  /** Linearizable reads and lists at a learner. */
+  learner: [
+    "served at rest",
+    "served during its promotion",
+    "served during its removal",
+    "refused during its removal",
+    "refused during a resync",
+    "served after a resync",
+    "sent to a voter",
+    "bounded read from its store",
+  ],
   /** Of the requests that I26 checks. */
   "round trips": ["1", "2", "3"],
   reply: [

@@ -17,6 +17,7 @@ export function replayCommand({
   bounded,
   load,
   outage,
+  learners,
 }: RunOptions): string {
   const more = [
     replicas === undefined ? "" : ` --replicas ${replicas}`,
@@ -28,6 +29,7 @@ export function replayCommand({
     bounded === true ? " --bounded" : "",
     load === true ? " --load" : "",
     outage === true ? " --outage" : "",
+    learners === true ? " --learners" : "",
   ];
   return `npm run sim -- --seeds 1 --from ${seed}${more.join("")} --trace`;
 }

@@ -14,6 +14,7 @@
  *   --bounded       adds reads with a bounded age to every run, not to two in five
  *   --outage        adds an outage that outlasts the bound of the log to every run, not to a
  *                   quarter
+ *   --learners      adds learners with readers of their own to every run, not to a quarter
  *   --load          adds an open-loop load on hot keys to every run, not to a few, and checks that
  *                   its requests finish in time
  */
@@ -34,6 +35,7 @@ const values = readOptions(import.meta.url, {
   leases: { type: "boolean", default: false },
   bounded: { type: "boolean", default: false },
   outage: { type: "boolean", default: false },
+  learners: { type: "boolean", default: false },
   load: { type: "boolean", default: false },
   forgetting: { type: "boolean", default: false },
 });
@@ -51,6 +53,7 @@ const fixed = {
   leases: values.leases || undefined,
   bounded: values.bounded || undefined,
   outage: values.outage || undefined,
+  learners: values.learners || undefined,
   load: values.load || undefined,
   purgesTombstones: values.forgetting || undefined,
 };

@@ -43,8 +43,14 @@ type Deps = Omit<FaultDeps, "faults">;
 
 /**
  * Resolves when the outage is over. The stores keep their unequal capacities until the run ends.
+ *
+ * @param candidates one of them is the absent datacenter
  */
-export async function runOutage(deps: Deps, { freeBytes, boundBytes }: Outage): Promise<void> {
+export async function runOutage(
+  deps: Deps,
+  { freeBytes, boundBytes }: Outage,
+  candidates = deps.cluster.datacenters,
+): Promise<void> {
   const { world, cluster, ledger } = deps;
   const rng = world.rng.fork("outage");
   const { logBytesMax } = world.limits;
@@ -53,7 +59,7 @@ export async function runOutage(deps: Deps, { freeBytes, boundBytes }: Outage): 
   if (cluster.datacenters.some(({ disk }) => disk.capacityBytes !== null))
     world.coverage.count("outage", "limited capacity");
   await pause(world, rng.next() * 1_000);
-  const absent = rng.pick(cluster.datacenters);
+  const absent = rng.pick(candidates);
   const mirror = ledger.mirrors.get(absent.number) as Mirror;
   if (await stayAway(deps, mirror)) {
     world.coverage.count("outage", "outlasts the bound");

@@ -21,6 +21,7 @@ import { createObserver, type Observer } from "./invariants/observer.ts";
 import { checkConsecutive } from "./invariants/order-rules.ts";
 import { verifyProgress } from "./invariants/progress-rules.ts";
 import { verifyVersions } from "./invariants/version-rules.ts";
+import { addLearners, drawLearners, type LearnerPlan, startLearners } from "./learners.ts";
 import { verifyHistory } from "./linearizable.ts";
 import { drawLoad, type Load, startOpenLoop } from "./open-loop.ts";
 import { drawOutage, type Outage, runOutage } from "./outages.ts";
@@ -43,6 +44,7 @@ export type RunOptions = {
   readonly bounded?: boolean | undefined;
   readonly load?: boolean | undefined;
   readonly outage?: boolean | undefined;
+  readonly learners?: boolean | undefined;
   /** The trace is kept as text. */
   readonly keepsLines?: boolean;
 };
@@ -81,6 +83,8 @@ export type Plan = {
   /** The open-loop workload, if there is one. */
   readonly load: Load | null;
   readonly outage: Outage | null;
+  /** The learners that join before the faults begin. Others join with the membership changes. */
+  readonly learners: readonly LearnerPlan[];
 };
 
 /** Longest time under faults. */
@@ -211,7 +215,10 @@ function drawPlan(all: Rng, { operations = 200, narrow, ...given }: RunOptions):
   const losses = rng.chance(0.25) ? rng.between(1, 2) : 0;
   const holderRng = all.fork("plan of holders");
   const drawnServers = rng.chance(0.25) ? 2 : 1;
+  const learnerRng = all.fork("plan of learners");
+  const drawnLearners = learnerRng.chance(0.25) && !hasLoad;
   return {
+    learners: (given.learners ?? drawnLearners) ? drawLearners(learnerRng, workMs) : [],
     holders: holderRng.chance(0.8) || given.leases === true ? holderRng.between(2, 6) : 0,
     hasBoundedReads: given.bounded ?? all.fork("plan of bounded reads").chance(0.4),
     load: hasLoad ? drawLoad(loadRng) : null,
@@ -270,9 +277,11 @@ async function scenario({
     violate(world, "I19", "the cluster did not form");
     return null;
   }
+  // Only the end of an epoch finds the faults of `drawForming`, and none need follow a learner.
+  cluster.faultProfile = CALM;
+  const learners = await addLearners({ world, cluster }, plan.learners);
   upgrade.begin(cluster);
   const faulty = plan.faults.everyMs > 0;
-  cluster.faultProfile = CALM;
   if (faulty) cluster.faultProfile = drawFaultProfile(world.rng.fork("weather"));
   const injector = startFaults({ world, cluster, ledger: observer.ledger, faults: plan.faults });
   const clients = startClients({
@@ -281,6 +290,10 @@ async function scenario({
     workload: plan.workload,
     history,
   });
+  const stopLearners = startLearners(
+    { world, cluster, clients, workload: plan.workload },
+    learners,
+  );
   const killHolders = startHolders({
     world,
     datacenters: () => cluster.datacenters,
@@ -305,8 +318,9 @@ async function scenario({
   const lastBackup = startBackups(world, observer.ledger);
   const endMs = world.schedule.nowMs() + (load === null ? FAULTY_MS : FAULTY_UNDER_LOAD_MS);
   let isOutageOver = plan.outage === null;
+  const absentees = learners.length > 0 ? learners.map(({ datacenter }) => datacenter) : undefined;
   if (plan.outage !== null)
-    void runOutage({ world, cluster, ledger: observer.ledger }, plan.outage).then(() => {
+    void runOutage({ world, cluster, ledger: observer.ledger }, plan.outage, absentees).then(() => {
       isOutageOver = true;
     });
   while (
@@ -322,6 +336,7 @@ async function scenario({
   clients.stop();
   days?.stop();
   stopReaders?.();
+  stopLearners();
   killHolders();
   cluster.faultProfile = CALM;
   injector.stop();
@@ -359,27 +374,31 @@ async function scenario({
   return lastBackup();
 }
 
-/** I19: every voter serves requests, and the remaining ones still do with f voters down. */
+/**
+ * I19: every voter serves requests and every learner reads, and the remaining ones still do with f
+ * voters down.
+ */
 async function verifyAvailability(
   { world, cluster, plan, history }: Pick<Scenario, "world" | "cluster" | "plan" | "history">,
   timeoutMs: number,
 ): Promise<void> {
-  const voting = cluster.datacenters.filter(
-    (datacenter) =>
-      !datacenter.lost && cluster.desired.wanted.get(datacenter.number)?.voter === true,
-  );
+  const wantedAs = (voter: boolean) =>
+    cluster.datacenters.filter(
+      ({ lost, number }) => !lost && cluster.desired.wanted.get(number)?.voter === voter,
+    );
+  const voting = wantedAs(true);
   const prober = startClients({
     world,
     datacenters: () => voting,
     history,
     workload: { ...plan.workload, clients: 0, timeoutMs },
   });
-  await probeAll(world, voting, prober, plan);
+  await probeAll(world, voting, wantedAs(false), prober, plan);
   const stopped = world.rng.fork("away").shuffle(voting).slice(0, thresholds(voting.length).f);
   for (const datacenter of stopped)
     for (const process of running(datacenter, "any")) process.kill("its datacenter is down");
   const left = voting.filter((datacenter) => !stopped.includes(datacenter));
-  await probeAll(world, left, prober, plan);
+  await probeAll(world, left, wantedAs(false), prober, plan);
 }
 
 /**
@@ -465,12 +484,13 @@ function members(cluster: Cluster, { ledger }: Observer): Mirror[] {
 }
 
 /**
- * Reads every key and writes once at each of these datacenters. It retries, because one may just
- * have restarted or lost peers.
+ * Reads every key at each of these datacenters, and writes once at each voter. It retries, because
+ * one may just have restarted or lost peers.
  */
 async function probeAll(
   world: World,
   voting: readonly SimDatacenter[],
+  learners: readonly SimDatacenter[],
   clients: Clients,
   plan: Plan,
 ): Promise<void> {
@@ -497,10 +517,10 @@ async function probeAll(
     idempotencyKey: null,
   });
   await Promise.all(
-    voting.flatMap((datacenter, i) =>
+    [...voting, ...learners].flatMap((datacenter, i) =>
       Array.from({ length: READERS }, async (_, lane) => {
         const client = 1_000 + i * READERS + lane;
-        if (lane === 0) await probe(client, datacenter, write(datacenter));
+        if (lane === 0 && i < voting.length) await probe(client, datacenter, write(datacenter));
         for (let at = lane; at < keys.length; at += READERS)
           await probe(client, datacenter, { kind: "read", key: keys[at] as Key });
       }),

@@ -41,6 +41,7 @@ test("no clock is skewed while a server still takes its datacenter for the only 
   const { violation } = await runSeed({
     seed: 66_000_148,
     outage: false,
+    learners: false,
     replicas: 3,
     operations: 30,
     leases: true,
@@ -54,6 +55,7 @@ test("a dead holder does not retry its lease grant", async () => {
   const { violation } = await runSeed({
     seed: 68_003_746,
     outage: false,
+    learners: false,
     replicas: 3,
     operations: 30,
     leases: true,
@@ -70,12 +72,16 @@ test("a request that is timestamped by the heartbeats from before a jump of all 
 });
 
 test("progress resumes after the backoff of a recovery that the faults interrupted repeatedly", async () => {
-  assert.equal((await runSeed({ seed: 1, outage: false, operations: 60 })).violation, null);
+  assert.equal(
+    (await runSeed({ seed: 1, outage: false, learners: false, operations: 60 })).violation,
+    null,
+  );
 });
 
 test("counters that are read together over slow links are served before the timeout", async () => {
   assert.equal(
-    (await runSeed({ seed: 981_992_910, outage: false, operations: 60 })).violation,
+    (await runSeed({ seed: 981_992_910, outage: false, learners: false, operations: 60 }))
+      .violation,
     null,
   );
 });
@@ -88,11 +94,11 @@ test("progress is not checked while a machine is still suspended", async () => {
 });
 
 test("voters can be removed while the members have more than nine, old and new", async () => {
-  assert.equal((await runSeed({ seed: 740_130, outage: false })).violation, null);
+  assert.equal((await runSeed({ seed: 740_130, outage: false, learners: false })).violation, null);
 });
 
 test("the final write has time for the slow path to the farthest voter, while four of nine are down", async () => {
-  assert.equal((await runSeed({ seed: 301_052, outage: false })).violation, null);
+  assert.equal((await runSeed({ seed: 301_052, outage: false, learners: false })).violation, null);
 });
 
 test(`npm run sim -- --seeds 3 --from ${slowSeed} --replicas 3 --operations 20 --load`, async (t) => {
