@@ -240,22 +240,24 @@ function checkRunning(name: string, member: Health, { members }: Survey): Findin
   const voters = members.filter(({ votes }) => votes);
   // Without a majority no voter is ready. The findings are the voters that are gone, not those that
   // wait for them.
+  const condition = conditionOf(member, members);
   const waitsForOthers =
-    conditionOf(member, members) === "no quorum" &&
-    voters.filter(isOut).length * 2 >= voters.length;
+    condition === "no quorum" && voters.filter(isOut).length * 2 >= voters.length;
   const secondsAhead = Math.round((member.clockAheadMs ?? 0) / 1_000);
-  // A learner need not be ready. A voter must be, even while it resyncs and reports that it is
-  // learning.
+  // A learner need not be ready for writes. A voter must be, even while it resyncs and reports that
+  // it is learning.
+  const isLearner = member.status === "learning" && !member.votes && member.epoch !== 0;
+  const hasFault = isLearner && (condition === "no quorum" || condition === "not ready");
   const isAsExpected =
     member.ready ||
     waitsForOthers ||
-    (member.status !== "active" && !member.votes && !hasLostRecords(member));
+    (member.status !== "active" && !member.votes && !hasLostRecords(member) && !hasFault);
   return [
     finding(
       name,
       isAsExpected,
-      member.ready
-        ? `${member.status}, ready, ${(member.roundTripMs ?? 0).toFixed(0)} ms`
+      member.ready || (isLearner && condition === "ready")
+        ? `${member.status}, ${member.ready ? "ready" : "does not vote"}, ${(member.roundTripMs ?? 0).toFixed(0)} ms`
         : `${member.status}, not ready: ${member.problems.join("; ")}`,
       `${hasStoreFault(member) ? `start or repair its ${member.store}: ` : ""}see the reasons above, and its server's log`,
     ),

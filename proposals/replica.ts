@@ -10,7 +10,13 @@ import { allOpen, type Context, clusterFormat, requireIdentity } from "./core/co
 import { stopOrLog } from "./core/failures.ts";
 import { loadIdentity, requestHeader } from "./core/identity.ts";
 import { highestKnown, lagBehind } from "./core/lag.ts";
-import { assertPermits, errorOf, isLearner, refusingStatus, reportedStatus } from "./core/status.ts";
+import {
+  assertPermits,
+  errorOf,
+  isLearner,
+  refusingStatus,
+  reportedStatus,
+} from "./core/status.ts";
 import type { ProcessOptions } from "./create-context.ts";
 import { keepPrevious } from "./execution/previous.ts";
 import { acceptLoss } from "./integrity/accept-loss.ts";

@@ -32,21 +32,27 @@ type Reason = { readonly code: ProblemCode; readonly hiddenBy?: readonly Status[
 
 const NOT_VOTER: Reason = { code: "notVoter", hiddenBy: NOT_ACTIVE };
 
+/** A learner serves reads, so its faults are reported beside its role. */
+function exceptLearner(statuses: readonly Status[]): Status[] {
+  return statuses.filter((status) => status !== "learner");
+}
+
 /** How `/readyz` reports each status in which a replica is not ready. */
 const REASONS: Readonly<Record<Unready, Reason>> = {
   recordsLost: { code: "recordsLost" },
   removed: NOT_VOTER,
   joining: NOT_VOTER,
   receivingSnapshot: NOT_VOTER,
+  departed: NOT_VOTER,
   learner: NOT_VOTER,
   leaving: NOT_VOTER,
-  storeUnsafe: { code: "storeUnsafe", hiddenBy: NOT_ACTIVE },
+  storeUnsafe: { code: "storeUnsafe", hiddenBy: exceptLearner(NOT_ACTIVE) },
   corrupt: { code: "corrupt", hiddenBy: ["storeUnsafe"] },
   storageUnverified: {
     code: "storageUnverified",
-    hiddenBy: [...NOT_ACTIVE, "storeUnsafe", "corrupt"],
+    hiddenBy: [...exceptLearner(NOT_ACTIVE), "storeUnsafe", "corrupt"],
   },
-  noQuorum: { code: "noQuorum", hiddenBy: REFUSED_IN.beReady },
+  noQuorum: { code: "noQuorum", hiddenBy: exceptLearner(REFUSED_IN.beReady) },
   backingOff: { code: "backingOff", hiddenBy: ["recordsLost"] },
   farBehind: { code: "catchingUp", hiddenBy: ["recordsLost", "backingOff"] },
   forming: { code: "forming", hiddenBy: NOT_ACTIVE },

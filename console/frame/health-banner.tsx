@@ -45,13 +45,12 @@ export function HealthBanner({ isOverview }: { readonly isOverview: boolean }): 
   );
 }
 
-/** A learner is healthy, but refuses writes and watches. */
+/** A learner is healthy, but refuses writes. */
 export function LearnerBanner(): JSX.Element | null {
   if (useCluster().data?.cluster.replica.status !== "learning") return null;
   return (
     <Notice tone="neutral">
-      This datacenter is a learner. To write keys or follow their changes, open the console of a
-      voter.
+      This datacenter is a learner. To write keys, open the console of a voter.
     </Notice>
   );
 }

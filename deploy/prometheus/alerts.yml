@@ -30,8 +30,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has not responded for a minute"
       - alert: EpoxyNotReady
-        # Without a quorum, EpoxyNoQuorum fires instead.
-        expr: (epoxy_ready == 0 unless on (instance) epoxy_temporal_reachable unless on (instance) (epoxy_quorum == 0 and epoxy_epoch > 0 and epoxy_store_writable == 1)) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
+        # A healthy learner is ready for reads. Without a quorum, EpoxyNoQuorum fires instead.
+        expr: (epoxy_ready == 0 unless on (instance) epoxy_ready_for_reads == 1 unless on (instance) epoxy_temporal_reachable unless on (instance) (epoxy_quorum == 0 and epoxy_epoch > 0 and epoxy_store_writable == 1)) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         for: 1m
         labels: { severity: page }
         annotations:

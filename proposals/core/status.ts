@@ -191,7 +191,7 @@ export const STATUSES: Readonly<Record<Status, Definition>> = {
 
 const NO_DATA = ["joining", "receivingSnapshot"] as const;
 /** The statuses in which `reportedStatus` is not "active". */
-export const NOT_ACTIVE = ["removed", ...NO_DATA, "learner", "leaving"] as const;
+export const NOT_ACTIVE = ["removed", ...NO_DATA, "departed", "learner", "leaving"] as const;
 /** The replica may have lost a vote, may lose the next one, or has no right to cast it. */
 const SUSPENDED = ["removed", "storeUnsafe", "corrupt", "storageUnverified", "votesLost"] as const;
 /** A ballot needs this replica's own vote in its active epoch. */
@@ -258,6 +258,8 @@ export const REFUSED_IN = {
   backUp: ["recordsLost", ...NOT_ACTIVE, "forming"],
   /** An incomplete backup saves what is left after a loss. */
   backUpIncomplete: [...NOT_ACTIVE, "forming"],
+  /** Only a voter coordinates, so a learner does not even read the members for a change. */
+  changeMembers: ["removed", "learner"],
   /** An operator's request to recover an instance, which may be what the backlog waits for. */
   recoverOnRequest: [...NO_OWN_VOTE, "noQuorum"],
   /**
@@ -434,6 +436,7 @@ function notVoterMessage(ctx: Context, activity: Activity): string {
   const cause = `replica ${replica.self} does not vote (it is learning or was removed)`;
   switch (activity) {
     case "propose":
+    case "changeMembers":
     case "recoverOnRequest":
       return `${cause}: use another datacenter`;
     case "readLinearizable":

@@ -26,7 +26,7 @@ import type { BootstrapInput, Propose } from "../api.ts";
 import { type Context, MEMBERS_KEY } from "../core/context.ts";
 import { sha256 } from "../core/hash.ts";
 import { loadIdentity } from "../core/identity.ts";
-import { permits } from "../core/status.ts";
+import { assertPermits, permits } from "../core/status.ts";
 import { firstClosedHour } from "../idempotency/closed-hours.ts";
 import { CorruptRecord, LostRecord } from "../ports.ts";
 import type { Reader } from "../read/read.ts";
@@ -216,6 +216,7 @@ export async function changeMembers(
   for (;;) {
     const left = deadlineMs - ctx.clock.monotonicMs();
     if (left <= 0) throw new EpoxyError("noQuorum", "the members could not be changed in time");
+    assertPermits(ctx, "changeMembers");
     const { value, version } = await reader.readLinearizable(MEMBERS_KEY, left);
     if (value === null)
       throw new EpoxyError("notReady", "this replica does not have the list of members");

@@ -325,6 +325,12 @@ function registerReplicaGauges(
   gauge("epoxy_ready", "1 while this replica takes proposals.", (r) =>
     r.problems.length === 0 && storeTakesWrites() && !isAuditStalled() ? 1 : 0,
   );
+  gauge(
+    "epoxy_ready_for_reads",
+    "1 while this replica takes proposals, or is a learner that serves linearizable reads.",
+    ({ learnerProblems, problems }) =>
+      (learnerProblems ?? problems).length === 0 && storeTakesWrites() && !isAuditStalled() ? 1 : 0,
+  );
   const writable = () => (storeTakesWrites() ? 1 : 0);
   gauge(
     "epoxy_store_writable",

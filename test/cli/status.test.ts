@@ -292,6 +292,17 @@ test("doctor does not blame the voter that waits for a majority", async (t) => {
   assert.match(stdout, /^ok\tdatacenter 1 \(dc-1\) peers\tdoes not reach 2$/m);
 });
 
+test("status and doctor fail for a learner only if it has a fault", async (t) => {
+  const healthy = await serve(t, [up, up, up, learner]);
+  const { code, stdout } = await healthy("doctor");
+  assert.equal(code, 0);
+  assert.match(stdout, /\(dc-4\)\tlearning, does not vote, \d+ ms/);
+  const problems = [...learner.problems, "only 1 of 3 voters can be reached"];
+  const partitioned = await serve(t, [up, up, up, { ...learner, problems }]);
+  assert.match((await partitioned("status")).stderr, /dc-4 \(not a voter\) is partitioned/);
+  assert.match((await partitioned("doctor")).stdout, /^BAD\t.*\(dc-4\).*only 1 of 3 voters/m);
+});
+
 test("status and doctor name a joining datacenter that has no worker", async (t) => {
   const run = await serve(t, [up, up, up, { ...learner, ...noWorker }]);
   const status = await run("status");

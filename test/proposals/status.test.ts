@@ -92,7 +92,7 @@ function cellsOf({ ctx, parts }): string[] {
     cell("maintainLog", "takeBallot"),
     cell("maintainLog", "hedge"),
     cell("expireLeases"),
-    report(parts).problemCodes.join() || "ready",
+    report(parts).problemCodes.join(", ") || "ready",
   ];
 }
 

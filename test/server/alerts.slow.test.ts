@@ -49,6 +49,7 @@ const bounded = { epoxy_log_bound_bytes: stays(200) };
 /** 66% of the capacity at the evaluation, and full 43 minutes later. */
 const fillsFast = { epoxy_store_used_bytes: `500+2x${MINUTES * 4}` };
 
+const learner = { epoxy_learner: stays(1), epoxy_ready: stays(0), epoxy_ready_for_reads: stays(0) };
 const noPeers = {
   'epoxy_peer_reachable{peer="1"}': stays(0),
   'epoxy_peer_reachable{peer="2"}': stays(0),
@@ -77,6 +78,21 @@ const states: readonly State[] = [
     name: "a server may not vote",
     change: (all) => inThree(all, { epoxy_ready: stays(0) }),
     alerts: ["EpoxyNotReady server-3"],
+  },
+  {
+    name: "a learner is healthy",
+    change: (all) => inThree(all, { ...learner, epoxy_ready_for_reads: stays(1) }),
+    alerts: [],
+  },
+  {
+    name: "a learner is suspended, or resyncs",
+    change: (all) => inThree(all, learner),
+    alerts: ["EpoxyNotReady server-3"],
+  },
+  {
+    name: "a learner reaches no quorum",
+    change: (all) => inThree(all, { ...learner, epoxy_quorum: stays(0) }),
+    alerts: ["EpoxyNoQuorum server-3"],
   },
   {
     name: "a store is unreachable",

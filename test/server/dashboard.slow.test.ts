@@ -122,21 +122,33 @@ test(
   },
 );
 
-test("a voter that is not ready degrades the cluster, and a learner does not", options, () => {
-  const all = healthy();
-  set(all, "server-3", { epoxy_ready: stays(0) });
-  check(
-    all,
-    shows("Cluster", DEGRADED),
-    shows("Datacenters", { paris: READY, tokyo: READY, osaka: NOT_READY }),
-  );
-  set(all, "server-3", { epoxy_learner: stays(1) });
-  check(
-    all,
-    shows("Cluster", HEALTHY),
-    shows("Datacenters", { paris: READY, tokyo: READY, osaka: LEARNER }),
-  );
-});
+test(
+  "a voter that is not ready degrades the cluster, and a healthy learner does not",
+  options,
+  () => {
+    const all = healthy();
+    set(all, "server-3", { epoxy_ready: stays(0) });
+    check(
+      all,
+      shows("Cluster", DEGRADED),
+      shows("Datacenters", { paris: READY, tokyo: READY, osaka: NOT_READY }),
+    );
+    set(all, "server-3", { epoxy_learner: stays(1) });
+    check(
+      all,
+      shows("Cluster", HEALTHY),
+      shows("Datacenters", { paris: READY, tokyo: READY, osaka: LEARNER }),
+    );
+    set(all, "server-3", { epoxy_ready_for_reads: stays(1) });
+    check(all, shows("Datacenters", { paris: READY, tokyo: READY, osaka: LEARNER }));
+    set(all, "server-3", { epoxy_ready_for_reads: stays(0) });
+    check(
+      all,
+      shows("Cluster", DEGRADED),
+      shows("Datacenters", { paris: READY, tokyo: READY, osaka: NOT_READY }),
+    );
+  },
+);
 
 test(
   "graphs leave out workers, other clusters, and the datacenters that are not selected",

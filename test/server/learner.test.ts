@@ -68,7 +68,7 @@ test("/readyz?for=reads passes at a voter, and at a learner while it is healthy"
 
   cluster.isolate(3);
   await virtualClock.sleep(4_000);
-  assert.deepEqual(await probe(learner, ""), [503, ["notVoter"], undefined]);
+  assert.deepEqual(await probe(learner, ""), [503, ["notVoter", "noQuorum"], undefined]);
   for (const query of ["for=reads", "for=reads&exclude=joining"])
     assert.deepEqual(await probe(learner, query), [503, ["noQuorum"], undefined]);
   assert.equal((await probe(learner, "exclude=joining"))[0], 200);

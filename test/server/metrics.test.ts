@@ -153,6 +153,20 @@ test("a replica without its store is not ready, whatever it believes", async () 
   assert.deepEqual([await ready(true), await ready(false)], ["1", "0"]);
 });
 
+test("a learner is ready for reads while it has no fault, and never ready for proposals", async () => {
+  const gauges = async (learnerProblems, isReachable = true) => {
+    const { registry } = createMetrics(
+      () => fakeReport({ problems: ["this replica is learning"], learnerProblems }),
+      () => isReachable,
+    );
+    return (await registry.metrics()).match(/(?<=^epoxy_ready(_for_reads)? )\d$/gm).join();
+  };
+  assert.equal(await gauges([]), "0,1");
+  assert.equal(await gauges([], false), "0,0");
+  assert.equal(await gauges([{ code: "catchingUp", message: "it was away" }]), "0,0");
+  assert.equal(await gauges(null), "0,0");
+});
+
 test("no alert uses a raw counter, which would fire until a restart", () => {
   assert.doesNotMatch(
     textOf("deploy/prometheus/alerts.yml"),

@@ -266,7 +266,7 @@ test("a missing static file gets the standard 404 response", async (t) => {
   assert.deepEqual([response.statusCode, response.json().error.code], [404, "notFound"]);
 });
 
-test("a replica that does not vote reports its status to every request except local reads", async (t) => {
+test("a route that the status of the replica forbids responds with its reason", async (t) => {
   const report = {
     ...fakeReport({ status: "learning" }),
     problems: ["this replica is learning: it does not vote yet"],

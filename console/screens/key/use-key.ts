@@ -64,8 +64,8 @@ export function useKey(key: WireBytes): LiveKey {
     advance(data);
     timer.current ??= setTimeout(render, RENDER_EVERY_MS);
   });
-  // A learner refuses watches, and a read that failed after a gap leaves the state stale although
-  // the stream is open.
+  // A removed replica refuses watches, and a read that failed after a gap leaves the state stale
+  // although the stream is open.
   const isPolling = watch.error !== null || error !== null;
   useEffect(() => {
     const poll = isPolling ? setTimeout(reload, POLL_MS) : undefined;

@@ -16,27 +16,28 @@ describe("a learner", () => {
   const view = async (datacenter: number) =>
     bodyOf<ClusterBody>(await cluster.api(datacenter).request("GET", "/v1/cluster"), 200);
 
-  test("serves local reads, lists and /v1/cluster, and refuses other requests with notReady", async () => {
+  test("serves reads, lists and /v1/cluster, and refuses proposals and backups with notReady", async () => {
     const learner = cluster.api(4);
     bodyOf(await cluster.api(1).put("learned", "yes"), 200);
     await eventually(
-      "it has been notified",
+      "it is ready for reads",
       hangTimeoutMs,
-      async () => (await learner.value("learned", "local")) === "yes",
+      async () => (await learner.request("GET", "/readyz?for=reads")).status === 200,
     );
-    bodyOf(await learner.request("GET", "/v1/kv?prefix=learned"), 200);
+    for (const mode of ["linearizable", "optimistic", "local"] as const)
+      assert.equal(await learner.value("learned", mode), "yes");
+    bodyOf(await learner.request("GET", "/v1/kv?prefix=learned&read=linearizable"), 200);
     assert.equal((await view(4)).replica.id, 4);
     for (const response of [
       await learner.put("learned", "no"),
-      await learner.get("learned"),
-      await learner.get("learned", "optimistic"),
       await learner.propose([{ kind: "get", key: "learned" }]),
-      await learner.request("GET", "/v1/watch"),
+      await learner.request("GET", "/v1/backup"),
       await learner.request("GET", "/readyz"),
     ]) {
       const { error } = bodyOf<ErrorResponse>(response, 503);
       assert.equal(error.code, "notReady");
       assert.match(error.message, /learn/);
+      assert.equal(response.headers["epoxy-role"], "learner");
       assert.ok(Number(response.headers["retry-after"]) >= 1);
     }
     bodyOf(await cluster.api(1).request("DELETE", "/v1/kv/learned"), 200);

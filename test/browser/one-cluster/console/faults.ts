@@ -100,13 +100,17 @@ describe("an open console whose server changes", { skip: noBrowser }, () => {
     });
   });
 
-  test("a learner's console says what it cannot do, and follows a key by polling", async (t) => {
+  test("a learner's console says what it cannot do, and polls a key only while it is suspended", async (t) => {
     const { cluster, places } = await servedCluster(t, {}, { voters: 2 });
     await cluster.join(3);
     await cluster.propose(1, set("key", "first"));
     const shown = await openConsole(t, places[2].apiUrl, "#/key?key=key", { token: adminToken });
-    for (const text of ["This datacenter is a learner", "Polling", "first"]) await shown.sees(text);
+    for (const text of ["This datacenter is a learner", "Live", "first"]) await shown.sees(text);
     await cluster.propose(1, set("key", "second"));
     await shown.sees("second");
+    cluster.replica(3).setUnsafeStore("appendonly is off");
+    await shown.sees("Polling");
+    await cluster.propose(1, set("key", "third"));
+    await shown.sees("third");
   });
 });
