@@ -7,6 +7,7 @@ import { hedging } from "./hedging.ts";
 import { integrity } from "./integrity.ts";
 import { keys } from "./keys.ts";
 import { knownPitfalls } from "./known-pitfalls.ts";
+import { learners } from "./learners.ts";
 import { leases } from "./leases.ts";
 import { lists } from "./lists.ts";
 import type { Mutant } from "./mutant.ts";
@@ -30,6 +31,7 @@ export const mutants: readonly Mutant[] = [
   ...BACKOFF_MUTANTS,
   ...knownPitfalls,
   ...lists,
+  ...learners,
   ...truncation,
   ...boundedReads,
   ...shortCommits,

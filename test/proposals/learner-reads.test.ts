@@ -23,10 +23,12 @@ async function withLearner(t, limits = {}) {
         to === 4 && request.kind === "commit" ? "lost" : "deliver",
       ),
     remove: () =>
-      cluster.replica(1).changeMembers(
-        (now) => ({ ...now, members: now.members.filter(({ id }) => id !== 4), removed: [4] }),
-        5_000,
-      ),
+      cluster
+        .replica(1)
+        .changeMembers(
+          (now) => ({ ...now, members: now.members.filter(({ id }) => id !== 4), removed: [4] }),
+          5_000,
+        ),
   };
 }
 
@@ -76,7 +78,10 @@ test("60a: a learner that has missed its removal returns no stale value", async 
     (from === 4 || to === 4) && request.kind !== "readIndex" ? "lost" : "deliver",
   );
   cluster.heal();
-  await assert.rejects(cluster.read(4, "k"), { code: "notReady", message: /may have been removed/ });
+  await assert.rejects(cluster.read(4, "k"), {
+    code: "notReady",
+    message: /may have been removed/,
+  });
   await assert.rejects(learner.awaitAllWrites(1_000), { code: "noQuorum" });
   assert.equal(learner.report().status, "learning");
 });
@@ -191,4 +196,23 @@ test("3d: no read fails or is stale while a learner is promoted and demoted", as
     await virtualClock.sleep(10);
   }
   await changes;
+});
+
+test("60: a learner queries a key again without waiting for a PreAccept", async (t) => {
+  const { cluster } = await withLearner(t);
+  cluster.intercept(({ to, request }) => (to === 4 && request.kind === "commit" ? 100 : "deliver"));
+  await cluster.propose(1, set("other", "new"));
+  const startMs = virtualClock.monotonicMs();
+  const other = cluster.read(4, "other");
+  assert.equal(await cluster.read(4, "k"), "old");
+  assert.ok(virtualClock.monotonicMs() - startMs < 10);
+  assert.equal(await other, "new");
+});
+
+test("a learner does not read the members for a change", async (t) => {
+  const { learner } = await withLearner(t);
+  await assert.rejects(
+    learner.changeMembers(() => null, 1_000),
+    /does not vote/,
+  );
 });

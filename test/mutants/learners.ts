@@ -1,0 +1,58 @@
+import { type Mutant, mutant } from "./mutant.ts";
+
+const READ = "proposals/read/read.ts";
+const READ_INDEX = "proposals/read/read-index.ts";
+const STATUS = "proposals/core/status.ts";
+
+/** Reads at a learner: RECONFIGURE 3d, and PROPOSAL 60a, 61 and 61a. */
+export const learners: readonly Mutant[] = [
+  mutant(
+    "60a: a learner ignores the floor of the replies",
+    READ_INDEX,
+    "await assertExecuted(ctx, index.globalFloor);",
+    "await assertExecuted(ctx, []);",
+    "proposals/learner-reads: missed its removal",
+  ),
+  mutant(
+    "60a: a learner counts itself towards the quorum",
+    READ_INDEX,
+    "oks.length < need.slow ||",
+    "oks.length + (isVoter ? 0 : 1) < need.slow ||",
+    "proposals/learner-reads: does not count itself",
+  ),
+  mutant(
+    "60a: a learner's server knows only what it has executed itself",
+    READ_INDEX,
+    "if (frontierWithin(floor, await executedPrefix(ctx))) return;",
+    "",
+    "proposals/learner-reads: second server",
+  ),
+  mutant(
+    "61: a learner returns a counter after an incomplete round",
+    READ,
+    'if (hasStatus(ctx, "learner")) throw',
+    'if (hasStatus(ctx, "learner")) return state; if (hasStatus(ctx, "learner")) throw',
+    "proposals/learner-reads: quiet counter",
+  ),
+  mutant(
+    "61a: an isolated learner reports a key as absent",
+    READ,
+    "|| absent > 0 ||",
+    "|| absent >= 0 ||",
+    "proposals/learner-reads: isolated learner",
+  ),
+  mutant(
+    "3d: a learner that has executed its removal serves reads",
+    STATUS,
+    '"departed", "suspendedLearner"]',
+    '"suspendedLearner"]',
+    "proposals/learner-reads: executed its removal",
+  ),
+  mutant(
+    "3d: a suspended learner serves optimistic reads and watches",
+    STATUS,
+    '"departed", "suspendedLearner"]',
+    '"departed"]',
+    "proposals/learner-reads: suspended learner",
+  ),
+];
