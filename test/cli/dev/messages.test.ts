@@ -33,7 +33,7 @@ test("messages name the command that the user typed", () => {
     assert.equal(invocationOf(command, launch).withOptions("--port N"), expected);
 });
 
-test("the suggested commands fit the port and TLS, and use only voters", () => {
+test("the suggested commands fit the port and TLS, and write only at voters", () => {
   const datacenters = ["active", "active", "learning"].map((status, i) => ({
     id: i + 1,
     name: `dc-${i + 1}`,
@@ -52,12 +52,13 @@ test("the suggested commands fit the port and TLS, and use only voters", () => {
     { view, port: 8_100, folder: "/my data", isTemporary: false, regions: null },
     invocationOf("dev", installed),
   );
-  assert.deepEqual(text.split("\n").slice(0, 6), [
+  assert.deepEqual(text.split("\n").slice(0, 7), [
     "Console: https://127.0.0.1:8110/",
     "",
     "Try in another terminal:",
     "  NODE_EXTRA_CA_CERTS='/my data/ca.pem' epoxy --api https://127.0.0.1:8110 put greeting hello",
     "  NODE_EXTRA_CA_CERTS='/my data/ca.pem' epoxy --api https://127.0.0.1:8120 get greeting",
+    "  NODE_EXTRA_CA_CERTS='/my data/ca.pem' epoxy --api https://127.0.0.1:8130,https://127.0.0.1:8110 get greeting --max-age 1s --read-from-learners",
     "",
   ]);
   assert.match(text, / epoxy dev stop dc-2 --port 8100\n/);

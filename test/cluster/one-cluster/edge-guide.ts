@@ -1,4 +1,4 @@
-/** Runs the code of docs/guides/edge-regions.md. docs.ts cannot, since the learner is gone by then. */
+/** Runs the code of the guide to edge regions. The learner is removed before docs.ts runs. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { describe, test } from "node:test";

@@ -1,4 +1,4 @@
-/** What happens to a learner while clients use it: faults, a resync, and its promotion or removal. */
+/** Faults of a learner that clients use, its resync, and its promotion or removal. */
 import type { Rng } from "../../../sim/random.ts";
 import { injectPartial, PARTIAL_FAULTS } from "../partial.ts";
 import { injectOutage } from "./outage.ts";
