@@ -127,7 +127,8 @@ test("CLIENT 12: a learner is ready again after an outage, and a proxy's error d
   assert.equal(await routeOf(() => client.get("k")), "edge,core");
   roles.core = "proxy";
   const failing = () => client.put("k", "v", { timeoutMs: 100 }).catch(() => {});
-  assert.match(await routeOf(failing), /^core,edge/);
+  await failing();
+  assert.match(await routeOf(failing), /^core,edge/, "with both demoted, the voter is still first");
   Object.assign(roles, { edge: "learner", core: "voter" });
   await sleep(15_000);
   assert.equal(await routeOf(() => client.get("k")), "edge");
