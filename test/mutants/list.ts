@@ -1,12 +1,14 @@
 import { BACKOFF_MUTANTS } from "./backoff.ts";
 import { boundedReads } from "./bounded-reads.ts";
 import { clientHedging } from "./client-hedging.ts";
+import { clientLearners } from "./client-learners.ts";
 import { consul } from "./consul.ts";
 import { finishedWrites } from "./finished-writes.ts";
 import { hedging } from "./hedging.ts";
 import { integrity } from "./integrity.ts";
 import { keys } from "./keys.ts";
 import { knownPitfalls } from "./known-pitfalls.ts";
+import { learners } from "./learners.ts";
 import { leases } from "./leases.ts";
 import { lists } from "./lists.ts";
 import type { Mutant } from "./mutant.ts";
@@ -30,6 +32,7 @@ export const mutants: readonly Mutant[] = [
   ...BACKOFF_MUTANTS,
   ...knownPitfalls,
   ...lists,
+  ...learners,
   ...truncation,
   ...boundedReads,
   ...shortCommits,
@@ -39,6 +42,7 @@ export const mutants: readonly Mutant[] = [
   ...tombstones,
   ...undelete,
   ...clientHedging,
+  ...clientLearners,
   ...consul,
   ...stack,
 ];
