@@ -1,6 +1,9 @@
 /** The routes in front of a scene's replicas, and the clients and gateways of each region. */
+import assert from "node:assert/strict";
 import { assembleClient } from "../../epoxy-client/src/assemble.ts";
+import type { Agent } from "../../epoxy-client/src/transport/http.ts";
 import { Secret } from "../../server/access/secret.ts";
+import { runCli } from "../cli/api-stub.ts";
 import { connectConsul } from "../faults/stack/consul/client.ts";
 import { createAccess } from "../faults/stack/sim/access.ts";
 import { createAgent } from "../faults/stack/sim/agent.ts";
@@ -42,6 +45,19 @@ export async function serve({ world, cluster, routes, tripMs, sleep }: Scene) {
         { endpoints: endpointsOf(home), token: access.tokenOf("client"), ...options },
         { runtime, agent: createAgent(runtime, listeners(home)) },
       ),
+    /**
+     * Runs a command in that region, and returns for how long it waited for responses. Virtual time
+     * passes while a command loads modules or reads files, so only its requests are timed.
+     */
+    async timeCommand(home: number, args: readonly string[], input = "", adapt = (c) => c) {
+      const connected = { ...listeners(home), setup: () => ({ ms: 0, dropsIdle: false }) };
+      const agent = timing(createAgent(runtime, connected), runtime.nowMs);
+      const env = { EPOXY_API: endpointsOf(home).join(), EPOXY_TOKEN: access.tokenOf("client") };
+      const createClient = (options) => adapt(assembleClient(options, { runtime, agent }));
+      const { code, stderr } = await runCli(args, { env, input, createClient });
+      assert.equal(code, 0, `epoxy ${args.join(" ")}: ${stderr}`);
+      return agent.waitedMs();
+    },
     /** A client of a new Consul gateway in that region. */
     async connectConsul(home: number, options = {}) {
       const near = { ...servers, ...listeners(home) };
@@ -49,4 +65,21 @@ export async function serve({ world, cluster, routes, tripMs, sleep }: Scene) {
       return connectConsul({ runtime }, gateways, rng);
     },
   };
+}
+
+/** Adds up the time during which a request is in flight. Nothing waits for a probe. */
+function timing(agent: Agent, nowMs: () => number) {
+  let inFlight = 0;
+  let sinceMs = 0;
+  let waitedMs = 0;
+  const dispatch: Agent["dispatch"] = (request, progress) => {
+    if (request.url.includes("/readyz")) return agent.dispatch(request, progress);
+    if (inFlight++ === 0) sinceMs = nowMs();
+    const onEnd = () => {
+      if (--inFlight === 0) waitedMs += nowMs() - sinceMs;
+      progress.onEnd();
+    };
+    return agent.dispatch(request, { ...progress, onEnd });
+  };
+  return { ...agent, dispatch, waitedMs: () => waitedMs };
 }
