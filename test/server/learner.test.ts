@@ -26,6 +26,7 @@ const READS = [
   "/v1/history?key=k&read=linearizable",
   "/v1/deletions",
   "/v1/leases",
+  "/console/token-base",
   "/gateway/collect?read=linearizable&summary=true",
   { method: "POST", url: "/v1/reads", payload: { keys: ["k"] } },
 ];
@@ -44,6 +45,18 @@ test("a learner serves every read, refuses writes, and names its role in each re
     assert.deepEqual([request, statusCode, headers["epoxy-role"]], [request, status, "learner"]);
     assert.equal((await voter.inject(request)).headers["epoxy-role"], undefined);
   }
+});
+
+test("a watch at a learner has a voter's write, and ends when the learner is suspended", async (t) => {
+  const { cluster, learner } = await withLearner(t);
+  const response = await learner.inject({ url: "/v1/watch?progress=true", payloadAsStream: true });
+  assert.equal(response.headers["epoxy-role"], "learner");
+  let text = "";
+  const stream = response.stream().on("data", (chunk) => (text += chunk));
+  await cluster.propose(1, set("watched", "1"));
+  await until("both events arrive", () => /"watched"/.test(text) && /event: progress/.test(text));
+  cluster.replica(3).setUnsafeStore("appendonly is off");
+  await until("the stream ends", () => stream.readableEnded);
 });
 
 test("/readyz?for=reads passes at a voter, and at a learner while it is healthy", async (t) => {

@@ -111,6 +111,13 @@ test(`npm run sim -- --seeds 3 --from ${slowSeed} --replicas 3 --operations 20 -
   assert.match(output, /round trips: .*\d [1-9]/);
 });
 
+test("reads at learners are linearizable while these are promoted or removed", async () => {
+  const options = { seed: 920_009, replicas: 3, operations: 40, learners: true };
+  const { violation, coverage } = await runSeed(options);
+  assert.equal(violation, null);
+  assert.ok([...coverage.keys()].some((name) => name.startsWith("learner: served during")));
+});
+
 describe("a seed determines its run", () => {
   for (const seed of [3, 8]) {
     test(`seed ${seed}`, async () => {
