@@ -434,7 +434,7 @@ const leases = {
   leaseShardsTogether: 8,
   /** From this age on, a long or scarce lease for one key is released once it has no key. */
   unusedLeaseMs: 600_000,
-  /** Renewals that come to a process within this time go into one proposal. */
+  /** The shortest interval between the batches of renewals that a process proposes. */
   renewTogetherMs: 50,
   /**
    * How often a voter advances its lease expiry clock. A longer gap counts as a process pause, in

@@ -6,7 +6,7 @@ import { assert } from "../../protocol/assert.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { isEnded, isLongTtl } from "../../protocol/leases.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
-import type { Key, LeaseId, LeaseState } from "../../protocol/types.ts";
+import type { Command, Key, LeaseId, LeaseState } from "../../protocol/types.ts";
 import type { Lease, Propose, Replica } from "../api.ts";
 import type { Ports } from "../ports.ts";
 import { within } from "../timers.ts";
@@ -152,13 +152,28 @@ async function renewLease(
 }
 
 async function endLease(
-  { clock, cluster, expiry, propose }: Dependencies,
+  { store, clock, limits, cluster, expiry, propose }: Dependencies,
   { lease, timeoutMs }: Parameters<Replica["endLease"]>[0],
 ): Promise<boolean> {
   cluster.assertSupportsLeases();
   const deadlineMs = clock.monotonicMs() + timeoutMs;
-  const command = { kind: "endLease", lease, renewals: null } as const;
-  const { outcome } = await propose({ commands: [command], idempotencyKey: null, timeoutMs });
+  const page = { after: null, limit: limits.leaseCommandsTogether };
+  const known = await within(clock, timeoutMs, store.leaseKeys(lease, page));
+  if (known === null)
+    throw new EpoxyError(
+      "notReady",
+      "this replica's store did not respond in time; nothing was proposed",
+    );
+  // The end is unconditional and comes first, and each delete checks the lease of its key. So the
+  // known keys can share its entry, however stale the index is (LEASES 12).
+  const { outcome } = await propose({
+    commands: [
+      { kind: "endLease", lease, renewals: null },
+      ...known.map((key): Command => ({ kind: "deleteLeased", lease, key })),
+    ],
+    idempotencyKey: null,
+    timeoutMs: Math.max(1, deadlineMs - clock.monotonicMs()),
+  });
   // Everything that was attached before the revocation is executed here, and nothing can be
   // attached after it.
   const isDone = await within(

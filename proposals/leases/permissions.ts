@@ -35,15 +35,16 @@ async function maintainsExistingLeases(
   store: Ports["store"],
   commands: readonly Command[],
 ): Promise<boolean> {
-  if (commands.every(({ kind }) => kind === "deleteLeased")) return true;
-  const leases = commands.flatMap((command) =>
+  const others = commands.filter(({ kind }) => kind !== "deleteLeased");
+  if (others.length === 0) return true;
+  const leases = others.flatMap((command) =>
     command.kind === "renewLease" || command.kind === "endLease" || command.kind === "releaseLease"
       ? [command.lease]
       : [],
   );
   // Renewals of several clients share a proposal, so one expired lease must not fail the others.
   return (
-    leases.length === commands.length &&
+    leases.length === others.length &&
     (await store.read("lease", leases)).some((lease) => lease !== null)
   );
 }

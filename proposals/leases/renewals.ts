@@ -4,8 +4,8 @@ import type { Propose } from "../api.ts";
 import type { Ports } from "../ports.ts";
 
 /**
- * Batches the renewals that arrive close together. They commute, so the instance commits in one
- * round trip.
+ * Batches renewals, so that a process proposes them at most once in `renewTogetherMs`. A renewal
+ * after a quiet period does not wait. Renewals commute, so the instance commits in one round trip.
  */
 export type Renewals = {
   /** The result of the `renewLease` command. @throws what `propose` throws */
@@ -29,8 +29,10 @@ export function createRenewals({
   stopIfInvariantViolated,
 }: Dependencies): Renewals {
   const queued = new Map<LeaseId, Request[]>();
+  let nextFlushMs = Number.NEGATIVE_INFINITY;
 
   function flush(): void {
+    nextFlushMs = clock.monotonicMs() + limits.renewTogetherMs;
     const all = [...queued];
     queued.clear();
     for (let at = 0; at < all.length; at += fixedLimits.commandsMax)
@@ -60,7 +62,7 @@ export function createRenewals({
   return {
     renew: (lease) =>
       new Promise((resolve, reject) => {
-        if (queued.size === 0) clock.after(limits.renewTogetherMs, flush);
+        if (queued.size === 0) clock.after(Math.max(0, nextFlushMs - clock.monotonicMs()), flush);
         queued.set(lease, [...(queued.get(lease) ?? []), { resolve, reject }]);
       }),
   };

@@ -23,7 +23,10 @@ export type Turn = {
    * slot at a time.
    */
   admit(freeSlots: number): void;
-  /** How long to wait before writing a key that has become free. */
+  /**
+   * How long to wait before writing a key that has become free. It is 0 the first time: only a call
+   * that has lost a race knows that it has rivals.
+   */
   jitterMs(): number;
   /** Passes an error that this call waits out to the `onRetry` of the calls behind it. */
   report(error: RequestError): void;
@@ -57,6 +60,7 @@ export function createTurns(transport: Transport): TurnOf {
     group.calls++;
     const { contenders, queue } = group;
     const call = Symbol();
+    let races = 0;
     return {
       async take(wait) {
         group.contendersMax = 1;
@@ -71,7 +75,8 @@ export function createTurns(transport: Transport): TurnOf {
       },
       // One call contends for all, so its jitter is about the shortest that they would have drawn
       // separately.
-      jitterMs: () => (transport.runtime.random() * spreadMs) / (1 + queue.length),
+      jitterMs: () =>
+        races++ === 0 ? 0 : (transport.runtime.random() * spreadMs) / (1 + queue.length),
       report(error) {
         if (contenders.has(call)) for (const queued of [...queue]) queued.report(error);
       },
