@@ -29,6 +29,8 @@ export function reasonOf({ status, message, details }: Refused): unknown {
  */
 export function isUnknownField({ status, message, details }: Refused, name: string): boolean {
   if (details["unknownField"] !== undefined) return details["unknownField"] === name;
+  // A server that refuses a part of the field knows the field.
+  if (message.startsWith(`${name}.`)) return false;
   // A server of 0.1.0 does not say which parameter it is.
   return (
     status === 400 &&

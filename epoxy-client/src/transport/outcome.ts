@@ -60,8 +60,13 @@ export type Call<T> = {
   readonly canMultiplex?: boolean;
   /** The same request by another path, for servers and gateways that do not know this path. */
   readonly older?: (() => Call<T>) | undefined;
-  /** An equivalent request for servers that refuse an option of this one. */
+  /** The request for servers that refuse an option of this one. It has the same idempotency key. */
   readonly without?: { readonly option: string; readonly call: () => Call<T> } | undefined;
+  /**
+   * What `idempotencyKeyReused` means, if `without` is another request to the cluster and only one
+   * of the two can be executed.
+   */
+  readonly ifKeyReused?: ((error: RequestError) => Outcome<T>) | undefined;
   /**
    * Recognizes the refusal of a server that is too old for this read, which then goes to the other
    * endpoints.
@@ -93,7 +98,10 @@ export function outcomeOf<T>(response: EndpointResponse, what: Call<T>): Outcome
   const isResult =
     response.status < 300 ||
     (response.status === 404 && what.mayBeAbsent === true && isAbsence(response));
-  if (!isResult) return refusal(response, what);
+  if (!isResult) {
+    const error = refusal(response, what);
+    return error.code === "idempotencyKeyReused" ? (what.ifKeyReused?.(error) ?? error) : error;
+  }
   const result = what.take(response);
   if (result === undefined) return failed(notEpoxyFailure(response), what);
   return result instanceof RequestError ? result : { result };

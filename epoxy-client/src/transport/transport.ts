@@ -272,11 +272,11 @@ async function sendKnownOptions<T>(
   const place = `${target.url} ${without.option}`;
   const startMs = runtime.nowMs();
   if (startMs < (unknownPaths.get(place) ?? 0))
-    return sendByKnownPath(transport, without.call(), target);
+    return attempt(transport, without.call(), target);
   const outcome = await sendByKnownPath(transport, what, target);
   if ("result" in outcome || !isUnknownField(outcome, without.option)) return outcome;
   const timeoutMs = Math.max(1, Math.round(target.timeoutMs - (runtime.nowMs() - startMs)));
-  const second = await sendByKnownPath(transport, without.call(), { ...target, timeoutMs });
+  const second = await attempt(transport, without.call(), { ...target, timeoutMs });
   if ("result" in second) unknownPaths.set(place, startMs + unknownPathMs);
   return second;
 }
