@@ -6,13 +6,17 @@
 import { backoffMs } from "../../../retry/backoff.ts";
 import type { WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
+import type { KeyResponse, TxnJson } from "../core/types.ts";
 import { callOptionsOf } from "../kv/commands.ts";
 import type { LeaseHandle } from "../kv/leases.ts";
 import { type Acquirer, type ElectOptions, type Wanted, waitOf } from "./acquire.ts";
 import type { Held, LockHandle } from "./holdings.ts";
 import { limitIn, markerOf, numberedKey, recordOf, slotOf } from "./lock-keys.ts";
 import {
+  type Check,
+  checkOfEmptyQueue,
   enqueue,
+  guessTimeoutMs,
   type Place,
   PlaceLost,
   type Session,
@@ -60,6 +64,11 @@ export async function acquireShared(
   const deadlineMs = transport.runtime.nowMs() + waitMs;
   const leftMs = () => deadlineMs - transport.runtime.nowMs();
   const retry = createRetry(acquirer, options, leftMs);
+  // This runs beside the grant. Any failure shows again in the queue, where it is handled.
+  let emptyQueue =
+    mode.turn === null && waitMs > 0
+      ? checkOfEmptyQueue(acquirer, key, mode.limit, call).catch(() => null)
+      : null;
   for (;;) {
     const own = await retry(() => acquirer.keepLease({ ...call, ttlMs: options.ttlMs }));
     const { lease } = own;
@@ -83,8 +92,11 @@ export async function acquireShared(
       },
     };
     try {
-      const place = mode.turn === null ? await waitInQueue(session, waitMs) : null;
-      const { version, slot } = await contend(session, acquirer.txn, mode, place);
+      const check = await emptyQueue;
+      emptyQueue = null;
+      const { version, slot } =
+        (check && (await trySkipQueue(session, mode, check))) ??
+        (await contend(session, acquirer.txn, mode, await waitInQueue(session, mode, waitMs)));
       if (lease.signal.aborted) throw new PlaceLost();
       const clear = (given = {}) =>
         clearMarker(acquirer.txnOnRelease, key, mode.limit, callOptionsOf(given));
@@ -125,7 +137,8 @@ function createRetry(
 }
 
 /** Returns when no waiter is ahead. A call that does not wait takes no place (step 23). */
-async function waitInQueue(session: Session, waitMs: number): Promise<Place | null> {
+async function waitInQueue(session: Session, mode: Mode, waitMs: number): Promise<Place | null> {
+  if (mode.turn !== null) return null;
   if (waitMs <= 0) {
     const waiting = await session.read((call) => listWaiting(session, session.name, call));
     if (waiting.length > 0) throw heldError(session.name, null, false);
@@ -136,6 +149,14 @@ async function waitInQueue(session: Session, waitMs: number): Promise<Place | nu
   return place;
 }
 
+/** One attempt without a place, which succeeds only if the queue is still empty (step 21a). */
+async function trySkipQueue(session: Session, mode: Mode, check: Check): Promise<Acquired | null> {
+  const index = mode.limit === 1 ? undefined : await guessFreeSlot(session, mode);
+  if (index === null) return null;
+  const tried = await write(session, mode.limit, index, { checks: [check], commands: [] });
+  return typeof tried === "string" || "current" in tried ? null : tried;
+}
+
 async function contend(
   session: Session,
   txn: Txn,
@@ -144,8 +165,8 @@ async function contend(
 ): Promise<Acquired> {
   const { name } = session;
   const { limit, turn } = mode;
-  for (;;) {
-    const tried = await tryAcquire(session, mode, place);
+  for (let isFirst = true; ; isFirst = false) {
+    const tried = await tryAcquire(session, mode, place, isFirst);
     if (!("current" in tried)) return tried;
     const theirs = limitIn(tried.current);
     if (theirs !== null && theirs !== limit) {
@@ -168,48 +189,87 @@ async function tryAcquire(
   session: Session,
   mode: Mode,
   place: Place | null,
+  isFirst: boolean,
 ): Promise<Acquired | Blocked> {
   const { limit } = mode;
   const { name, owner, lease } = session;
-  const marker = markerOf(limit);
-  for (;;) {
-    const index = limit === 1 ? undefined : await findFreeSlot(session, mode);
-    if (index === null) return { current: marker };
-    const slot = index === undefined ? null : { index, key: numberedKey(name, "slot", index) };
-    const checks = [
-      { key: name, expectOneOf: slot === null ? [null] : [null, marker] },
-      ...(slot === null ? [] : [{ key: slot.key, expectOneOf: [null] }]),
-      ...(place === null ? [] : [{ key: place.key, expectVersion: place.version }]),
-    ];
-    const commands = [
-      {
-        kind: "set",
-        key: name,
-        ...(slot === null ? { value: owner, lease: lease.id } : { value: marker }),
-      } as const,
-      ...(slot === null ? [] : [setRecord(slot.key, { owner, limit }, lease)]),
-      ...(place === null
+  const serve = {
+    checks: place === null ? [] : [{ key: place.key, expectVersion: place.version }],
+    commands:
+      place === null
         ? []
-        : [setRecord(place.key, { owner, ticket: place.ticket, served: true }, lease)]),
-    ];
-    const result = await session.write({ checks, commands });
-    if (result.ok)
-      return {
-        version: versionAt(result, 0),
-        ...(slot && { slot: { ...slot, marker, version: versionAt(result, 1) } }),
-      };
-    if (result.error === "checkFailed" && result.failed === 0)
-      return { current: result.current, version: result.version };
-    if (result.error !== "checkFailed" || checks[result.failed]?.key !== slot?.key)
-      throw new PlaceLost();
+        : [setRecord(place.key, { owner, ticket: place.ticket, served: true }, lease)],
+  };
+  const listed = async () =>
+    freeSlotAmong(session, mode, await session.read((call) => listSlots(session, name, call)));
+  for (let mayGuess = isFirst; ; mayGuess = false) {
+    const guess = limit > 1 && mayGuess ? await guessFreeSlot(session, mode) : null;
+    const index = limit === 1 ? undefined : (guess ?? (await listed()));
+    if (index === null) return { current: markerOf(limit) };
+    const tried = await write(session, limit, index, serve);
+    if (tried === "queueChanged") throw new PlaceLost();
+    if (tried !== "slotTaken") return tried;
   }
 }
 
 /**
- * Chooses at random, so that concurrent clients rarely collide. Returns null if all slots are held.
+ * The transaction of step 19. `index` is the slot, or undefined for a lock, and `queue` is what the
+ * transaction checks and writes in the queue.
  */
-async function findFreeSlot(session: Session, { limit, turn }: Mode): Promise<number | null> {
-  const slots = await session.read((call) => listSlots(session, session.name, call));
+async function write(
+  session: Session,
+  limit: number,
+  index: number | undefined,
+  queue: Omit<TxnJson, "kind">,
+): Promise<Acquired | Blocked | "slotTaken" | "queueChanged"> {
+  const { name, owner, lease } = session;
+  const marker = markerOf(limit);
+  const slot = index === undefined ? null : { index, key: numberedKey(name, "slot", index) };
+  const checks = [
+    { key: name, expectOneOf: slot === null ? [null] : [null, marker] },
+    ...(slot === null ? [] : [{ key: slot.key, expectOneOf: [null] }]),
+    ...queue.checks,
+  ];
+  const commands = [
+    {
+      kind: "set",
+      key: name,
+      ...(slot === null ? { value: owner, lease: lease.id } : { value: marker }),
+    } as const,
+    ...(slot === null ? [] : [setRecord(slot.key, { owner, limit }, lease)]),
+    ...queue.commands,
+  ];
+  const result = await session.write({ checks, commands });
+  if (result.ok)
+    return {
+      version: versionAt(result, 0),
+      ...(slot && { slot: { ...slot, marker, version: versionAt(result, 1) } }),
+    };
+  if (result.error !== "checkFailed") throw new PlaceLost();
+  if (result.failed === 0) return { current: result.current, version: result.version };
+  return checks[result.failed]?.key === slot?.key ? "slotTaken" : "queueChanged";
+}
+
+/**
+ * The transaction checks its slot, so a local list may choose it. Such a list may be stale, so it
+ * refuses nothing: null only means that a linearizable one must decide (step 19a).
+ */
+function guessFreeSlot(session: Session, mode: Mode): Promise<number | null> {
+  const [signal] = session.wait().signals;
+  return listSlots(session, session.name, { read: "local", timeoutMs: guessTimeoutMs, signal })
+    .then((slots) => freeSlotAmong(session, mode, slots))
+    .catch(() => null);
+}
+
+/**
+ * Chooses at random, so that concurrent clients rarely collide. Returns null if all slots are held.
+ * @throws NothingHappened `limitMismatch`
+ */
+function freeSlotAmong(
+  session: Session,
+  { limit, turn }: Mode,
+  slots: readonly KeyResponse[],
+): number | null {
   for (const { value, lease } of slots) {
     const theirs = recordOf(value)?.limit ?? limit;
     if (theirs !== limit) throw mismatchError(session.name, limit, theirs, lease === undefined);

@@ -4,7 +4,7 @@ import type { ResultJson, TxnJson } from "../core/types.ts";
 import type { CallOptions } from "../kv/commands.ts";
 import type { LeaseHandle } from "../kv/leases.ts";
 import type { KeyState } from "./follow-key.ts";
-import { cellsMax, type LockRecord, numberedKey, recordOf, tailOf } from "./lock-keys.ts";
+import { cellsMax, type LockRecord, limitIn, numberedKey, recordOf, tailOf } from "./lock-keys.ts";
 import { listWaiting, type QueueEntry } from "./lock-status.ts";
 import { heldError, untilKey, type Wait, type Watcher } from "./lock-waits.ts";
 
@@ -30,12 +30,39 @@ export type Place = {
   readonly ticket: number;
   readonly predecessor: Link | null;
 };
+export type Check = TxnJson["checks"][number];
 type Link = Pick<QueueEntry, "key" | "lease">;
 
 /** The lease or the queue entry is gone, so the call starts again (step 24). */
 export class PlaceLost extends Error {}
 
 const firstCells = 16;
+/** A local read that only saves a round trip is not worth a longer wait. */
+export const guessTimeoutMs = 1_000;
+
+/**
+ * Finds out whether a call can skip the queue (step 21a). If no waiter is in it, the result is a
+ * check that fails once one has joined. Local reads come first, so that the waiters for a busy name
+ * do not list its queue.
+ *
+ * @throws NothingHappened
+ */
+export async function checkOfEmptyQueue(
+  watcher: Watcher,
+  name: WireBytes,
+  limit: number,
+  call: CallOptions,
+): Promise<Check | null> {
+  const readHere = (key: WireBytes) =>
+    watcher.readKey(key, { ...call, timeoutMs: guessTimeoutMs, read: "local", maxAttempts: 1 });
+  const key = tailOf(name);
+  const [holder, tail] = await Promise.all([readHere(name), readHere(key)]);
+  if (holder.value !== null && limitIn(holder.value) !== limit) return null;
+  const last = linkOf(name, tail.value);
+  if (last !== null && recordOf((await readHere(last.key)).value)?.served !== true) return null;
+  const waiting = await listWaiting(watcher, name, call);
+  return waiting.length === 0 ? { key, expectVersion: tail.version } : null;
+}
 
 export async function enqueue(session: Session): Promise<Place> {
   const { name, owner, lease, transport } = session;
@@ -59,11 +86,12 @@ export async function enqueue(session: Session): Promise<Place> {
       commands: [setRecord(key, { owner, ticket }, lease)],
     });
     if (!numbered.ok) throw new PlaceLost();
+    const [before] = result.results ?? [];
     return {
       key,
       version: versionAt(numbered, 0),
       ticket,
-      predecessor: linkOf(name, result.results?.[0]),
+      predecessor: linkOf(name, before?.ok === true ? before.value : null),
     };
   }
 }
@@ -89,10 +117,8 @@ export function versionAt(result: ResultJson & { readonly ok: true }, command: n
   return Number((result.results?.[command] as { readonly version?: number } | undefined)?.version);
 }
 
-function linkOf(name: WireBytes, tail: ResultJson | undefined): Link | null {
-  const [, cell, lease] =
-    (tail?.ok === true && typeof tail.value === "string" && /^(\d{1,8}) (\w+)$/.exec(tail.value)) ||
-    [];
+function linkOf(name: WireBytes, tail: WireBytes | null | undefined): Link | null {
+  const [, cell, lease] = (typeof tail === "string" && /^(\d{1,8}) (\w+)$/.exec(tail)) || [];
   return lease === undefined ? null : { key: numberedKey(name, "queue", Number(cell)), lease };
 }
 

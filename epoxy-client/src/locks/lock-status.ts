@@ -35,6 +35,8 @@ export type LockReader = {
   readonly readKey: Reader;
   listAll(options: ListAllOptions): AsyncIterable<KeyResponse>;
 };
+/** These lists are linearizable by default. */
+type ListCall = CallOptions & { readonly read?: "local" };
 export type QueueEntry = LockRecord & { readonly key: WireBytes; readonly lease: string };
 
 export async function readStatus(
@@ -68,7 +70,7 @@ export async function readStatus(
 export function listSlots(
   reader: LockReader,
   name: WireBytes,
-  call: CallOptions,
+  call: ListCall,
 ): Promise<KeyResponse[]> {
   return listKeys(reader, name, "slot", call);
 }
@@ -94,13 +96,13 @@ async function listKeys(
   reader: LockReader,
   name: WireBytes,
   kind: "slot" | "queue",
-  call: CallOptions,
+  call: ListCall,
 ): Promise<KeyResponse[]> {
   const found: KeyResponse[] = [];
   for await (const entry of reader.listAll({
+    read: "linearizable",
     ...call,
     prefix: prefixOf(name, kind),
-    read: "linearizable",
   }))
     if (areSame(parseLockKey(entry.key)?.name ?? null, name)) found.push(entry);
   return found;
