@@ -15,6 +15,7 @@ import type { MemberFields } from "../protocol/parse-member.ts";
 import type {
   ChainLink,
   Command,
+  CommandResult,
   CommitPath,
   EntryOutcome,
   Epoch,
@@ -38,6 +39,8 @@ export type ProposeInput = {
    */
   readonly trace?: string | null;
 };
+/** The write that a grant executes with its new lease. */
+export type FirstWrite = Omit<Extract<Command, { kind: "attach" }>, "kind" | "lease">;
 export type ProposeResult = {
   readonly instance: InstanceId;
   readonly path: CommitPath;
@@ -330,7 +333,8 @@ export type Replica = {
   /**
    * Grants a lease with a unique id. The `attach` command binds a key to it, and the key is deleted
    * when the lease expires or is revoked. The holder counts the TTL from its first attempt, because
-   * a retry returns the original lease, which may have expired.
+   * a retry returns the original lease, which may have expired. `firstWrite` is executed in the
+   * same entry, and `written` is its result. The lease is granted even if its condition fails.
    *
    * @throws EpoxyError as `propose`; badRequest for a TTL out of bounds; notReady if the cluster's
    *   format is too old for it
@@ -340,8 +344,14 @@ export type Replica = {
       readonly ttlMs: number;
       readonly forKey?: boolean;
       readonly replaces?: LeaseId | undefined;
+      readonly firstWrite?: FirstWrite | undefined;
     },
-  ): Promise<{ readonly lease: LeaseId; readonly ttlMs: number }>;
+  ): Promise<{
+    readonly lease: LeaseId;
+    readonly ttlMs: number;
+    readonly instance: InstanceId;
+    readonly written: CommandResult | undefined;
+  }>;
   /**
    * Restarts the lease's TTL. Returns null if the lease has expired, was revoked, was never
    * granted, or predates a restore. Waits up to limits.renewTogetherMs to batch with other

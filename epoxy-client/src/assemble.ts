@@ -118,7 +118,7 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
   const releasing = releasingTransport(transport, ports);
   const invokeRelease: Invoke = (what) =>
     call(closing.signal.aborted ? releasing : transport, what);
-  const { keepLease, ...leases } = createLeases({
+  const { grants, ...leases } = createLeases({
     invoke,
     invokeRelease,
     closed: closing.signal,
@@ -157,7 +157,7 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
     ...createElections({
       transport,
       holdings,
-      keepLease,
+      ...grants,
       readKey,
       listAll: lists.listAll,
       ...writes,

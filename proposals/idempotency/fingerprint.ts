@@ -1,16 +1,20 @@
 import { createHash } from "node:crypto";
 import { unreachable } from "../../protocol/assert.ts";
-import type { Command, Expectation } from "../../protocol/types.ts";
+import type { Command, Expectation, LeaseId } from "../../protocol/types.ts";
 
-/** SHA-256 of a request's commands, in hex. Only equal commands have equal fingerprints. */
+/**
+ * SHA-256 of a request's commands, in hex. Only equal commands have equal fingerprints, except for
+ * the id of a lease that the request grants: each attempt draws a new one, and a retry must return
+ * the first attempt's result (LEASES 31).
+ */
 export function fingerprintOf(commands: readonly Command[]): string {
-  const hash: Hash = { sum: createHash("sha256"), text: "" };
+  const hash: Hash = { sum: createHash("sha256"), text: "", granted: null };
   for (const command of commands) addCommand(hash, command);
   return hash.sum.update(hash.text, "latin1").digest("hex");
 }
 
 /** `text` buffers short parts, because each `update` of `sum` costs more than concatenation. */
-type Hash = { readonly sum: ReturnType<typeof createHash>; text: string };
+type Hash = { readonly sum: ReturnType<typeof createHash>; text: string; granted: LeaseId | null };
 
 function add(hash: Hash, part: string | Uint8Array | null): void {
   if (part === null) hash.text += "n;";
@@ -49,9 +53,8 @@ function addCommand(hash: Hash, command: Command): void {
       return;
     case "above":
       return add(hash, `${command.version}.${command.day}`);
-    // The lease id is left out: each attempt generates a new one, and a retry must return the first
-    // attempt's result.
     case "grantLease":
+      hash.granted = command.lease;
       return add(hash, String(command.ttlMs));
     case "renewLease":
       return add(hash, command.lease);
@@ -80,7 +83,7 @@ function addCommand(hash: Hash, command: Command): void {
       return add(hash, `${command.delta}.${command.min}.${command.max}`);
     case "attach":
       add(hash, command.key);
-      add(hash, command.lease);
+      add(hash, command.lease === hash.granted ? null : command.lease);
       if (command.expect === null) add(hash, null);
       else addExpectation(hash, command.expect);
       return add(hash, command.value);

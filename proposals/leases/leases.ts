@@ -68,7 +68,7 @@ async function grantLease(
   input: Parameters<Replica["grantLease"]>[0],
 ): ReturnType<Replica["grantLease"]> {
   const { limits, cluster, propose } = parts;
-  const { ttlMs, forKey = false, replaces, ...rest } = input;
+  const { ttlMs, forKey = false, replaces, firstWrite, ...rest } = input;
   cluster.assertSupportsLeases();
   const min = limits.leaseTtlMsMin;
   const max = fixedLimits.leaseTtlMsMax;
@@ -81,16 +81,20 @@ async function grantLease(
   if (isLong) cluster.assertSupportsLongLeases();
   await checkQuota(parts, isLong, forKey ? replaces : undefined);
   const lease = drawId(parts, forKey);
-  const { outcome } = await propose({ ...rest, commands: [{ kind: "grantLease", lease, ttlMs }] });
+  // One entry has one idempotency record, so the grant and the write are executed together or not
+  // at all, however many attempts race (LEASES 31).
+  const commands: Command[] = [{ kind: "grantLease", lease, ttlMs }];
+  if (firstWrite !== undefined) commands.push({ kind: "attach", lease, ...firstWrite });
+  const { instance, outcome } = await propose({ ...rest, commands });
   if (outcome.kind !== "results")
     throw new EpoxyError(
       outcome.kind,
       "this Idempotency-Key was used for another request, or is too old",
     );
-  const [result] = outcome.results;
+  const [result, written] = outcome.results;
   // A retry gets the lease of the first attempt.
   assert(result?.kind === "leaseGranted", "a grant of a lease has another result");
-  return { lease: result.lease, ttlMs: result.ttlMs };
+  return { lease: result.lease, ttlMs: result.ttlMs, instance, written };
 }
 
 /**

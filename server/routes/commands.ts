@@ -3,6 +3,7 @@
  * validator's time, and gives better errors.
  */
 
+import type { FirstWrite } from "../../proposals/api.ts";
 import { unreachable } from "../../protocol/assert.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits, type Limits } from "../../protocol/limits.ts";
@@ -24,6 +25,7 @@ import {
   type JsonBytes,
   keyFromJson,
   leaseFromJson,
+  presentValueFromJson,
   valueFromJson,
   valueToJson,
 } from "../http/json.ts";
@@ -194,6 +196,21 @@ export function writeOf(
   if (value === null)
     throw new EpoxyError("badRequest", "a key is deleted without a lease: leave the lease out");
   return { kind: "attach", key, lease, expect, value };
+}
+
+/**
+ * The field `firstWrite` of `POST /v1/leases`.
+ * @throws EpoxyError badRequest, tooLarge
+ */
+export function parseFirstWrite(json: unknown): FirstWrite {
+  const where = "firstWrite";
+  const fields = onlyFields(asObject(json, where), ["key", "value", ...EXPECTATIONS], where);
+  const hasCondition = EXPECTATIONS.some((name) => fields[name] !== undefined);
+  return {
+    key: keyFromJson(fields["key"], `${where}.key`),
+    expect: hasCondition ? parseExpectation(fields, where) : null,
+    value: presentValueFromJson(fields["value"], `${where}.value`),
+  };
 }
 
 function parseCheck(json: unknown, where: string): Check {

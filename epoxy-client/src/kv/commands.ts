@@ -9,7 +9,7 @@ import {
 } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import { checkOptions, type Names } from "../core/options.ts";
-import type { CommandJson, Expect, ProposalResponse, TxnJson } from "../core/types.ts";
+import type { CommandJson, Expect, ProposalResponse, ResultJson, TxnJson, WriteResponse } from "../core/types.ts";
 import { type Call, type EndpointResponse, jsonWith } from "../transport/outcome.ts";
 
 /**
@@ -133,6 +133,19 @@ export function leaseOf({ lease }: LeaseOption = {}): { readonly lease?: string 
   if (typeof id !== "string")
     throw new TypeError("lease must be what client.lease() gave, or its id");
   return { lease: id };
+}
+
+/** What `put` or `delete` makes of the result of its command. undefined: it is not Epoxy's. */
+export function writtenAs(
+  result: ResultJson | undefined,
+  instance: string,
+  endpoint: string,
+): WriteResponse | NothingHappened | undefined {
+  if (result === undefined) return undefined;
+  if (result.ok) return { version: result.version ?? 0, instance };
+  if (result.error === "leaseNotFound") return notApplied(result, endpoint);
+  if (result.error !== "expectedValueDoesNotMatch") return undefined;
+  return notApplied({ current: result.current, version: result.version }, endpoint);
 }
 
 /** The error for a condition that was not met. `why` says what the key holds instead. */

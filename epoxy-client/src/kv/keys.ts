@@ -19,6 +19,7 @@ import { NothingHappened } from "../core/errors.ts";
 import { checkOptions, type Names, reportNoCondition } from "../core/options.ts";
 import type {
   CommandJson,
+  Expect,
   KeyResponse,
   ProposalResponse,
   ReadMode,
@@ -36,10 +37,10 @@ import {
   keyedCall,
   type LeaseOption,
   leaseOf,
-  notApplied,
   proposalOf,
   type WriteOptions,
   writeNames,
+  writtenAs,
 } from "./commands.ts";
 import { type MaxAgeOption, markedLinearizable, maxAgeOf, withFallback } from "./max-age.ts";
 import { type PutWithTtl, type TtlOption, ttlOf } from "./ttl.ts";
@@ -102,10 +103,12 @@ export function createKeys(invoke: Invoke, putWithTtl: PutWithTtl) {
     const wire = toWire(key);
     const bytes = Uint8Array.from(value);
     const { ifAbsent, ifExists, ifVersion } = options;
+    const condition = conditionOf(options);
     return putWithTtl(
       {
         ttlMs,
-        content: [fromWire(wire), bytes, fromWire(String(conditionOf(options)))],
+        content: [fromWire(wire), bytes, fromWire(String(condition))],
+        firstWrite: () => ({ key: wire, value: toShortWire(bytes), ...expectOf(condition) }),
         write: (given) => invoke(writing(wire, bytes, { ...given, ifAbsent, ifExists, ifVersion })),
         currentLease: async (given) =>
           (await readKey(wire, { ...given, read: "local", maxAttempts: 1 })).lease,
@@ -375,23 +378,18 @@ function headerOf(wanted: Wanted): Record<string, string> {
  * both then count as one request.
  */
 function commandOf(key: WireBytes, value: WireBytes | null, wanted: Wanted): CommandJson {
-  if (wanted === undefined)
-    return value === null ? { kind: "delete", key } : { kind: "set", key, value };
-  const expect =
-    wanted === null
-      ? { expectOneOf: [null] }
-      : wanted === "exists"
-        ? { expectNoneOf: [null] }
-        : { expectVersion: wanted };
-  return { kind: "checkAndSet", key, ...expect, newValue: value };
+  const expect = expectOf(wanted);
+  if (expect !== undefined) return { kind: "checkAndSet", key, ...expect, newValue: value };
+  return value === null ? { kind: "delete", key } : { kind: "set", key, value };
+}
+
+function expectOf(wanted: Wanted): Expect | undefined {
+  if (wanted === undefined) return undefined;
+  if (wanted === null) return { expectOneOf: [null] };
+  return wanted === "exists" ? { expectNoneOf: [null] } : { expectVersion: wanted };
 }
 
 function writtenBy(response: EndpointResponse): WriteResponse | NothingHappened | undefined {
   const parsed = proposalOf(response);
-  const result = parsed?.results?.[0];
-  if (parsed === undefined || result === undefined) return undefined;
-  if (result.ok) return { version: result.version ?? 0, instance: parsed.instance };
-  if (result.error === "leaseNotFound") return notApplied(result, response.endpoint);
-  if (result.error !== "expectedValueDoesNotMatch") return undefined;
-  return notApplied({ current: result.current, version: result.version }, response.endpoint);
+  return parsed && writtenAs(parsed.results?.[0], parsed.instance, response.endpoint);
 }

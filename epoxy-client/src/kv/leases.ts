@@ -101,7 +101,23 @@ export type KeptLease = {
   /** Revokes the lease. `call` is the public method that messages name. */
   revokeAs(call: string, options?: CallOptions): Promise<void>;
 };
-type Granted = Pick<Lease, "id" | "ttlMs" | "tokenBase">;
+export type Granted = Pick<Lease, "id" | "ttlMs" | "tokenBase">;
+/** What locks need of leases. */
+export type Grants = Pick<Needs, "invokeRelease"> & {
+  /** Grants a lease, and starts to renew it. */
+  keepLease(options: LeaseOptions): Promise<KeptLease>;
+  /**
+   * Starts to renew a lease that was granted. null: it has expired already.
+   * @param sinceGrantMs the time since the first attempt of the grant was sent
+   */
+  keepGranted(
+    granted: Granted,
+    sinceGrantMs: () => number,
+    options: CallOptions,
+  ): Promise<KeptLease | null>;
+  /** Revokes a lease that is not kept. It still works while the client closes. */
+  revoke(id: string, options: CallOptions): Promise<boolean>;
+};
 
 export const leaseNames: Names<LeaseOptions> = { ...callNames, ttlMs: true };
 const ttlDefaultMs = 15_000;
@@ -123,6 +139,14 @@ type Needs = {
   readonly timeoutDefaultMs: number;
   readonly runtime: Runtime;
 };
+
+/** @throws TypeError */
+export function leaseTtlOf(options: LeaseOptions): number {
+  const ttlMs = options.ttlMs ?? ttlDefaultMs;
+  if (typeof ttlMs !== "number")
+    throw new TypeError(`ttlMs must be a number of milliseconds, not ${kindOf(ttlMs)}`);
+  return ttlMs;
+}
 
 /** false: the lease has expired or was revoked. */
 async function sendRenewal(invoke: Invoke, id: string, options: CallOptions): Promise<boolean> {
@@ -171,30 +195,31 @@ async function sendRevocation(send: Invoke, id: string, options: RevokeOptions):
 
 export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, runtime }: Needs) {
   const renew: Request = (id, options) => sendRenewal(invoke, id, options);
-  const keepLease = async (options: LeaseOptions): Promise<KeptLease> => {
-    const ttlMs = options.ttlMs ?? ttlDefaultMs;
-    if (typeof ttlMs !== "number")
-      throw new TypeError(`ttlMs must be a number of milliseconds, not ${kindOf(ttlMs)}`);
+  const keeper = {
+    renew,
+    end: (id: string, given: CallOptions) => sendRevocation(invokeRelease, id, given),
+    closed,
+    runtime,
+  };
+  const keepGranted: Grants["keepGranted"] = async (granted, sinceGrantMs, options) => {
+    if (sinceGrantMs() < granted.ttlMs / 3) return keep(granted, sinceGrantMs, keeper);
+    // The response was slow, so the lease may have expired meanwhile.
+    const sinceRenewalMs = runtime.stopwatch();
+    return (await renew(granted.id, options)) ? keep(granted, sinceRenewalMs, keeper) : null;
+  };
+  const keepLease: Grants["keepLease"] = async (options) => {
+    const ttlMs = leaseTtlOf(options);
     const { timeoutMs = timeoutDefaultMs, signal } = callOptionsOf(options);
     const passedMs = runtime.stopwatch();
-    const keeper = {
-      renew,
-      end: (id: string, given: CallOptions) => sendRevocation(invokeRelease, id, given),
-      closed,
-      runtime,
-    };
+    const left = () => ({ timeoutMs: timeoutMs - passedMs(), signal });
     for (;;) {
       const sinceGrantMs = runtime.stopwatch();
-      const granted = await invoke(
-        grantCall<Granted>({ ttlMs }, { timeoutMs: timeoutMs - passedMs(), signal }),
-      );
-      if (sinceGrantMs() < ttlMs / 3) return keep(granted, sinceGrantMs, keeper);
-      // The response was slow, so the lease may have expired meanwhile.
-      const sinceRenewalMs = runtime.stopwatch();
-      if (await renew(granted.id, { timeoutMs: timeoutMs - passedMs(), signal }))
-        return keep(granted, sinceRenewalMs, keeper);
+      const granted = await invoke(grantCall<Granted>({ ttlMs }, left()));
+      const kept = await keepGranted(granted, sinceGrantMs, left());
+      if (kept !== null) return kept;
     }
   };
+  const grants: Grants = { keepLease, keepGranted, invokeRelease, revoke: keeper.end };
   const revokeById =
     (call: string) =>
     async (id: string, options: RevokeOptions = {}): Promise<boolean> => {
@@ -206,7 +231,7 @@ export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, 
     return (await keepLease(options)).lease;
   };
   return {
-    keepLease,
+    grants,
     /**
      * Renews a lease once, by its id. false: it has expired or was revoked.
      * @throws NothingHappened, OutcomeUnknown

@@ -1,12 +1,13 @@
 /**
  * `put` with `ttlMs`: grants a lease that is never renewed in the background, and writes the key
- * with it.
+ * with it. Both are usually one request (first-write.ts).
  *
- * The lease id is part of the write, so a retry with the same idempotency key must use the same
- * lease. The grant therefore has an idempotency key too, derived from the whole request. If the
- * lease expires before the write is executed, the write is recorded as `leaseNotFound` and can
- * never be applied. It then starts over as the next generation, whose idempotency keys are derived
- * in the same way. Every retry passes through the same generations, so at most one of them writes.
+ * A call with the caller's idempotency key takes two steps, because a client of any release may
+ * retry it. The lease id is part of the write, so a retry must use the same lease. The grant
+ * therefore has an idempotency key too, derived from the whole request. If the lease expires before
+ * the write is executed, the write is recorded as `leaseNotFound` and can never be applied. It then
+ * starts over as the next generation, whose idempotency keys are derived in the same way. Every
+ * retry passes through the same generations, so at most one of them writes.
  *
  * Afterwards the key's previous lease is offered for release, or a key whose TTL is set often would
  * pile up leases (LEASES 29a).
@@ -21,7 +22,9 @@ import {
   callOptionsOf,
   type LeaseOption,
   type WriteOptions,
+  writtenAs,
 } from "./commands.ts";
+import { type FirstWrite, type FirstWritten, withFirstWrite } from "./first-write.ts";
 import { grantCall, type RevokeOptions } from "./leases.ts";
 
 export type TtlOption = {
@@ -36,6 +39,8 @@ export type TtlWrite = {
   readonly ttlMs: number;
   /** The key, value and condition, which tell this request from any other. */
   readonly content: readonly Uint8Array[];
+  /** The write as a part of the grant. */
+  firstWrite(): FirstWrite;
   write(options: WriteOptions & { readonly lease: string }): Promise<WriteResponse>;
   /** The lease that the key has in the nearest datacenter. */
   currentLease(options: CallOptions): Promise<string | undefined>;
@@ -49,7 +54,7 @@ type Leases = Record<
 /**
  * Servers up to 0.3.0 lack `canRelease`. Their release can delete a key that is attached meanwhile.
  */
-type Granted = { readonly id: string; readonly canRelease?: boolean };
+type Granted = FirstWritten & { readonly id: string; readonly canRelease?: boolean; readonly endpoint: string };
 
 /**
  * The cluster has recorded another outcome for the idempotency key, so no call has written the key
@@ -148,19 +153,22 @@ async function writeGenerations(
     () => undefined,
   );
   for (let generation = 0; ; generation++) {
-    const grant = (replaces?: string): Call<Granted> =>
-      grantForKeyCall(what.ttlMs, replaces, {
-        ...left(),
-        idempotencyKey: derived?.(`lease-${generation}`),
-      });
+    const grant = (replaces?: string): Call<Granted | null> => {
+      const given = { ...left(), idempotencyKey: derived?.(`lease-${generation}`) };
+      const grantWith = (fields: object) => grantForKeyCall(fields, what.ttlMs, replaces, given);
+      return derived === undefined ? withFirstWrite(grantWith, what.firstWrite()) : grantWith({});
+    };
     // LEASES 29b. Only a server that gives such a reason for a refusal knows `replaces`.
-    const atLimit = async (error: unknown): Promise<Granted> => {
+    const atLimit = async (error: unknown): Promise<Granted | null> => {
       if (!(error instanceof NothingHappened) || !leaseLimits.includes(error.details["reason"]))
         throw error;
       return call(transport, grant(await readPrevious));
     };
-    const first = call(transport, { ...grant(), finalReasons: leaseLimits });
-    const { id: lease, canRelease = false } = await first.catch(atLimit).catch(notWritten);
+    const granting = call(transport, { ...grant(), finalReasons: leaseLimits }).catch(atLimit);
+    // The unknown outcome of a grant that carries the write is that of the write too.
+    const granted = await (derived === undefined ? granting : granting.catch(notWritten));
+    if (granted === null) continue;
+    const { id: lease, canRelease = false, firstWrite, instance = "", endpoint } = granted;
     try {
       // An earlier call may have granted the lease long ago. Its TTL is restarted, unless that call
       // has written the key too.
@@ -170,7 +178,10 @@ async function writeGenerations(
       )
         await leases.renewLease(lease, left()).catch(notWritten);
       const writeKey = generation === 0 ? idempotencyKey : derived?.(`put-${generation}`);
-      const written = await what.write({ ...left(), lease, idempotencyKey: writeKey });
+      const written =
+        writtenAs(firstWrite, instance, endpoint) ??
+        (await what.write({ ...left(), lease, idempotencyKey: writeKey }));
+      if (written instanceof NothingHappened) throw written;
       // The write has succeeded, so the caller neither waits for this nor learns of its failure.
       if (canRelease && previous !== undefined && previous !== lease)
         call(transport, releaseCall(previous)).catch(() => false);
@@ -189,13 +200,21 @@ async function writeGenerations(
 }
 
 function grantForKeyCall(
+  fields: object,
   ttlMs: number,
   replaces: string | undefined,
   options: WriteOptions,
 ): Call<Granted> {
-  const withBody = (body: object) => grantCall<Granted>(body, options);
+  const withBody = (body: object): Call<Granted> => {
+    const grant = grantCall<Granted>(body, options);
+    const take: Call<Granted>["take"] = (response) => {
+      const granted = grant.take(response);
+      return granted && Object.assign(granted, { endpoint: response.endpoint });
+    };
+    return { ...grant, take };
+  };
   return {
-    ...withBody({ ttlMs, forKey: true, replaces }),
+    ...withBody({ ...fields, ttlMs, forKey: true, replaces }),
     without: { option: "forKey", call: () => withBody({ ttlMs }) },
   };
 }

@@ -5,11 +5,10 @@
 
 import { backoffMs } from "../../../retry/backoff.ts";
 import { kindOf, type WireBytes } from "../core/bytes.ts";
-import { OutcomeUnknown } from "../core/errors.ts";
-import type { Expect, ProposalResponse, ResultJson } from "../core/types.ts";
-import { type CommandOptions, callOptionsOf, type LeaseOption } from "../kv/commands.ts";
-import type { KeptLease, LeaseOptions } from "../kv/leases.ts";
-import type { Held, Holdings, LockHandle } from "./holdings.ts";
+import { callOptionsOf } from "../kv/commands.ts";
+import type { LeaseOptions } from "../kv/leases.ts";
+import { type Attempt, type Claimant, createClaim } from "./claim.ts";
+import type { Held, LockHandle } from "./holdings.ts";
 import { limitIn } from "./lock-keys.ts";
 import type { Turn } from "./lock-turns.ts";
 import {
@@ -36,19 +35,12 @@ export type ElectOptions = LeaseOptions &
      */
     readonly ordered?: boolean | undefined;
   };
-export type Acquirer = Watcher & {
-  readonly holdings: Holdings;
-  readonly txn: Txn;
-  /** Like `txn`, but it still works while the client closes. */
-  readonly txnOnRelease: Txn;
-  keepLease(options: LeaseOptions): Promise<KeptLease>;
-  checkAndSet(
-    key: WireBytes,
-    expect: Expect,
-    newValue: WireBytes,
-    options: CommandOptions & LeaseOption,
-  ): Promise<ProposalResponse>;
-};
+export type Acquirer = Watcher &
+  Claimant & {
+    readonly txn: Txn;
+    /** Like `txn`, but it still works while the client closes. */
+    readonly txnOnRelease: Txn;
+  };
 export type Wanted = Pick<Held, "key" | "kind"> & { readonly value: WireBytes };
 
 /** @throws NothingHappened, OutcomeUnknown, TypeError */
@@ -123,48 +115,4 @@ export function waitOf({ waitMs = Number.POSITIVE_INFINITY }: ElectOptions): num
   throw new TypeError(
     `waitMs must be a number of milliseconds, not ${given}: to wait without a limit, leave it out`,
   );
-}
-
-type Attempt = { readonly own: KeptLease; readonly result: ResultJson | undefined };
-
-/** The lease of a waiter, and its conditional write. */
-function createClaim(
-  { transport, holdings, keepLease, checkAndSet }: Acquirer,
-  { key, value }: Wanted,
-  options: LeaseOptions,
-) {
-  let own: KeptLease | null = null;
-  let hasResponded = false;
-  /**
-   * The idempotency key of a write with an unknown outcome. That write is repeated until its result
-   * is known. A new write could fail against our own earlier one, and we would wait for ourselves.
-   */
-  let unresolved: string | null = null;
-  const abandon = async (): Promise<void> => {
-    const old = own;
-    own = null;
-    await old?.lease.revoke().catch(() => undefined);
-  };
-  return {
-    abandon,
-    hasResponded: () => hasResponded,
-    async attempt(): Promise<Attempt> {
-      if (unresolved === null && own?.lease.signal.aborted === true) void holdings.track(abandon());
-      own ??= await keepLease(options);
-      hasResponded = true;
-      const idempotencyKey = unresolved ?? transport.requestKeys.make();
-      const write = { ...callOptionsOf(options), lease: own.lease, idempotencyKey };
-      unresolved = null;
-      try {
-        return {
-          own,
-          result: (await checkAndSet(key, { expectOneOf: [null] }, value, write)).results[0],
-        };
-      } catch (error) {
-        if (isKeyExpired(error)) await abandon();
-        else if (error instanceof OutcomeUnknown) unresolved = idempotencyKey;
-        throw error;
-      }
-    },
-  };
 }

@@ -3,7 +3,8 @@
 import { Type } from "typebox";
 import { FIRST_FORMAT } from "../../../protocol/format.ts";
 import { defaultLimits, fixedLimits } from "../../../protocol/limits.ts";
-import { Cursor, closed, JsonBytes, LeaseId, open } from "./primitives.ts";
+import { Cursor, closed, InstanceName, JsonBytes, LeaseId, open } from "./primitives.ts";
+import { expectations, Result } from "./proposals.ts";
 
 const description = "How long the lease lasts without a renewal.";
 const Ttl = Type.Integer({ description });
@@ -20,6 +21,16 @@ export const GrantBody = closed("GrantRequest", {
     }),
   ),
   replaces: Type.Optional(LeaseId),
+  firstWrite: Type.Optional(
+    closed(
+      "FirstWrite",
+      { key: JsonBytes, value: JsonBytes, ...expectations },
+      {
+        description:
+          "Writes a key with the new lease, in the same round trip. It has at most one condition, and the lease is granted even if that fails.",
+      },
+    ),
+  ),
 });
 export const GrantResponse = open("GrantResponse", {
   id: LeaseId,
@@ -32,6 +43,8 @@ export const GrantResponse = open("GrantResponse", {
       description: "With forKey: whether the format of the cluster allows a release.",
     }),
   ),
+  firstWrite: Type.Optional(Result),
+  instance: Type.Optional(InstanceName),
 });
 export const RenewResponse = open("RenewResponse", { ttlMs: Ttl });
 export const RevokeResponse = open("RevokeResponse", {
