@@ -357,13 +357,12 @@ export type Replica = {
   ): Promise<{
     readonly lease: LeaseId;
     readonly ttlMs: number;
-    readonly instance: InstanceId;
-    readonly written: CommandResult | undefined;
+    readonly written?: { readonly instance: InstanceId; readonly result: CommandResult };
   }>;
   /**
    * Restarts the lease's TTL. Returns null if the lease has expired, was revoked, was never
-   * granted, or predates a restore. Waits up to limits.renewTogetherMs to batch with other
-   * renewals.
+   * granted, or predates a restore. After a recent renewal, it waits up to limits.renewTogetherMs to
+   * share a proposal with others.
    *
    * @throws EpoxyError as `propose`. The holder must treat an unknown outcome as a failed renewal
    *   and retry

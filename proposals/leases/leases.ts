@@ -94,7 +94,8 @@ async function grantLease(
   const [result, written] = outcome.results;
   // A retry gets the lease of the first attempt.
   assert(result?.kind === "leaseGranted", "a grant of a lease has another result");
-  return { lease: result.lease, ttlMs: result.ttlMs, instance, written };
+  const granted = { lease: result.lease, ttlMs: result.ttlMs };
+  return written === undefined ? granted : { ...granted, written: { instance, result: written } };
 }
 
 /**
@@ -161,13 +162,9 @@ async function endLease(
 ): Promise<boolean> {
   cluster.assertSupportsLeases();
   const deadlineMs = clock.monotonicMs() + timeoutMs;
-  const page = { after: null, limit: limits.leaseCommandsTogether };
-  const known = await within(clock, timeoutMs, store.leaseKeys(lease, page));
-  if (known === null)
-    throw new EpoxyError(
-      "notReady",
-      "this replica's store did not respond in time; nothing was proposed",
-    );
+  const listing = store.leaseKeys(lease, { after: null, limit: limits.leaseCommandsTogether });
+  // The lease must end even if its keys cannot be listed.
+  const known = (await within(clock, timeoutMs / 2, listing).catch(nullIfRefused)) ?? [];
   // The end is unconditional and comes first, and each delete checks the lease of its key. So the
   // known keys can share its entry, however stale the index is (LEASES 12).
   const { outcome } = await propose({
@@ -180,22 +177,21 @@ async function endLease(
   });
   // Everything that was attached before the revocation is executed here, and nothing can be
   // attached after it.
-  const isDone = await within(
-    clock,
-    deadlineMs - clock.monotonicMs(),
-    expiry.deleteAllKeys(lease),
-  ).catch((error: unknown) => {
-    // The revocation is committed, so the client must not get an error that says that nothing was
-    // proposed.
-    if (error instanceof EpoxyError) return null;
-    throw error;
-  });
+  const deleting = expiry.deleteAllKeys(lease);
+  // The revocation is committed, so the client must not get an error that says that nothing was
+  // proposed.
+  const isDone = await within(clock, deadlineMs - clock.monotonicMs(), deleting).catch(nullIfRefused);
   if (isDone === null)
     throw new EpoxyError(
       "outcomeUnknown",
       "the lease has ended, and its last keys are still being deleted",
     );
   return outcome.kind === "results" && outcome.results[0]?.kind === "leaseEnded";
+}
+
+function nullIfRefused(error: unknown): null {
+  if (error instanceof EpoxyError) return null;
+  throw error;
 }
 
 /**

@@ -21,7 +21,7 @@ import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { until } from "../support/virtual-cluster.ts";
 import { virtualNetwork } from "../support/virtual-network.ts";
-import { virtualDatacenters } from "../support/virtual-servers.ts";
+import { virtualDatacenters, withoutFirstWrite } from "../support/virtual-servers.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
 /** No lease expires or is renewed within a test, so neither can explain what the test sees. */
@@ -32,8 +32,8 @@ const tokens = [
   { scope: "write" as const, token: new Secret(teamToken), prefix: "team/" },
 ];
 
-async function stage(t: TestContext) {
-  const { cluster, urlOf } = await virtualDatacenters(t, { tokens });
+async function stage(t: TestContext, prepare?: typeof withoutFirstWrite) {
+  const { cluster, urlOf } = await virtualDatacenters(t, { tokens }, prepare);
   const connect = (endpoints: readonly string[], options: Partial<ClientOptions> = {}): Client =>
     virtualClient(t, { endpoints, token: adminToken, ...options });
   return {
@@ -200,7 +200,8 @@ describe("a waiter", () => {
   });
 
   test("does not wait for itself when the response to its write is lost", async (t) => {
-    const { connect, urlOf } = await stage(t);
+    // first-write.test.ts has the write that is sent with the grant.
+    const { connect, urlOf } = await stage(t, withoutFirstWrite);
     const proxy = await startFaultyProxy(t, urlOf(1), { network: virtualNetwork });
     let writes = 0;
     proxy.fault = (request) =>

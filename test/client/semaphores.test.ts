@@ -88,6 +88,22 @@ describe("a semaphore", () => {
     assert.equal(await client.get("job"), null);
   });
 
+  test("step 19a: is not refused because of a stale local list", async (t) => {
+    let stale: unknown;
+    const { urlOf } = await virtualDatacenters(t, {}, (app) =>
+      app.addHook("preHandler", async ({ url }, reply) =>
+        stale !== undefined && url.includes("read=local") ? reply.send(stale) : undefined,
+      ),
+    );
+    const client = virtualClient(t, { endpoints: [urlOf(1)] });
+    const options = { limit: 2, waitMs: 0 };
+    const first = await hold(client, "job", options);
+    await hold(client, "job", options);
+    stale = await client.list({ prefix: "job/.lock/slot/" });
+    await first.release();
+    assert.equal((await hold(client, "job", options)).slot, first.slot);
+  });
+
   test("notifies a holder whose slot or marker is deleted, and deletes the keys of its lease on release", async (t) => {
     const { client } = await stage(t);
     const a = await hold(client, "job", { limit: 2 });
@@ -222,11 +238,15 @@ describe("ordered waiters", () => {
       request.startsWith("POST") && requests++ % 2 === 0 ? "loseResponse" : "none";
     const own = virtualClient(t, { endpoints: [proxy.url], token: adminToken, maxAttempts: 1 });
     const retries: string[] = [];
-    const held = await hold(own, "job", {
+    const lock = await hold(client, "job");
+    const holding = hold(own, "job", {
       ...ordered,
       limit: 2,
       onRetry: (error) => retries.push(error.name),
     });
+    await queued(client, "job", ["locked"]);
+    await lock.release();
+    const held = await holding;
     proxy.fault = () => "none";
     assert.ok(retries.filter((name) => name === "OutcomeUnknown").length >= 3, retries.join());
     assert.deepEqual(await client.lockStatus("job"), {
@@ -234,8 +254,29 @@ describe("ordered waiters", () => {
       holders: [{ owner: "locked", lease: held.lease.id, slot: held.slot }],
       waiters: [],
     });
-    assert.equal(held.token, held.lease.tokenBase + 1);
+    assert.equal(held.token, lock.token + 2, "the release and one acquisition wrote the key");
   });
+
+  for (const when of ["before", "after"])
+    test(`step 21a: do not skip a waiter that joined ${when} they found the queue empty`, async (t) => {
+      const { client, connect, urlOf } = await stage(t);
+      const lease = await client.lease({ ttlMs: 3_600_000 });
+      const entry = JSON.stringify({ owner: "first", ticket: 0 });
+      const join = () => client.put("job/.lock/queue/00000099", entry, { lease });
+      const proxy = await startFaultyProxy(t, urlOf(1), { network: virtualNetwork });
+      // The tail is gone once the latest waiter has left, even if an earlier one still waits.
+      if (when === "before") await join();
+      else
+        proxy.beforeResponse = async (request) => {
+          if (!request.includes("queue")) return;
+          proxy.beforeResponse = () => undefined;
+          await join();
+          await client.put("job/.lock/tail", `99 ${lease.id}`, { lease });
+        };
+      await assert.rejects(hold(connect([proxy.url]), "job", { ...ordered, waitMs: 1_000 }), {
+        code: "held",
+      });
+    });
 
   test("cost a bounded number of requests each, do not list the queue, and reuse its keys", async (t) => {
     const { client, connect, urlOf } = await stage(t);
@@ -260,10 +301,11 @@ describe("ordered waiters", () => {
       requests.filter((request) => request.includes("/v1/kv?")),
       [],
     );
-    await own.lock("job", ordered, async () => {
-      const { entries } = await own.list({ prefix: "job/.lock/queue/", read: "linearizable" });
-      assert.match(entries.map(({ key }) => key).join(), /^job\/\.lock\/queue\/000000[01]\d$/);
-    });
+    await hold(client, "job");
+    void hold(own, "job", { ...ordered, owner: "next" }).catch(() => undefined);
+    await queued(client, "job", ["next"]);
+    const { entries } = await own.list({ prefix: "job/.lock/queue/", read: "linearizable" });
+    assert.match(entries.map(({ key }) => key).join(), /^job\/\.lock\/queue\/000000[01]\d$/);
   });
 });
 
@@ -285,8 +327,13 @@ describe("names", () => {
       await hold(team, name, { ...ordered, limit: 2 });
       assert.equal((await team.lockStatus(name)).holders.length, 2);
     }
+    // Only a call that has to wait takes a place in the queue.
+    for (const name of [binary, names[5]]) {
+      void hold(team, name, { ...ordered, limit: 2, owner: "next" }).catch(() => undefined);
+      await queued(team, name, ["next"]);
+    }
     const { entries } = await team.list({ prefix: binary, read: "linearizable" });
-    const kinds = ["queue", "queue", "slot", "slot", "tail"];
+    const kinds = ["queue", "slot", "slot", "tail"];
     assert.deepEqual(
       entries.map(({ key }) => parseLockKey(key)),
       [null, ...kinds.map((kind) => ({ name: toWire(binary), kind }))],

@@ -7,7 +7,7 @@ import { onlyFields } from "../../server/http/fields.ts";
 import type { DepsChange } from "../server/fake-replica.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { virtualDatacenters } from "../support/virtual-servers.ts";
+import { virtualDatacenters, withoutFirstWrite } from "../support/virtual-servers.ts";
 
 const ttlMs = 10_000;
 /** LEASES L3. */
@@ -16,24 +16,26 @@ const sleep = (ms: number) => new Promise<void>((resolve) => void virtualClock.a
 
 /**
  * A request for a path in `faults` gets that status without being executed: 429 is a refusal, and
- * 502 an unknown outcome.
+ * 502 an unknown outcome. Once `servers.areOld`, every put takes two requests.
  */
 async function start(t: TestContext, deps: DepsChange = {}) {
   const faults = new Map<string, number>();
   const delaysMs: number[] = [];
   const paths: string[] = [];
-  const { cluster, urlOf } = await virtualDatacenters(t, deps, (app) =>
+  const servers = { areOld: false };
+  const { cluster, urlOf } = await virtualDatacenters(t, deps, (app) => {
+    withoutFirstWrite(app, () => servers.areOld);
     app.addHook("preHandler", async ({ url }, reply) => {
       paths.push(url);
       if (url === "/v1/proposals") await sleep(delaysMs.shift() ?? 0);
       const status = faults.get(url);
       return status === undefined ? undefined : reply.code(status).send({});
-    }),
-  );
+    });
+  });
   const connect = (datacenter: number, token?: string) =>
     virtualClient(t, { endpoints: [urlOf(datacenter)], maxAttempts: 1, token });
   const leases = async () => (await cluster.replica(1).leases(null, 100)).entries.length;
-  return { client: connect(1), connect, leases, faults, delaysMs, paths };
+  return { client: connect(1), connect, leases, faults, delaysMs, paths, servers };
 }
 
 test("the key outlives its TTL and then expires, unless a later put replaces the TTL", async (t) => {
@@ -56,7 +58,7 @@ test("the key outlives its TTL and then expires, unless a later put replaces the
 });
 
 test("a refused write leaves no lease, and invalid options grant none", async (t) => {
-  const { client, leases, faults, paths } = await start(t);
+  const { client, leases, faults, paths, servers } = await start(t);
   await client.put("k", "old", { idempotencyKey: "used" });
   for (const idempotencyKey of [undefined, "once", "once"])
     await assert.rejects(client.put("k", "v", { ttlMs, ifAbsent: true, idempotencyKey }), {
@@ -72,11 +74,15 @@ test("a refused write leaves no lease, and invalid options grant none", async (t
   );
   for (const wrong of [0, 1_999, 604_800_001])
     await assert.rejects(client.put("k", "v", { ttlMs: wrong }), /from 2000 to 604800000/);
+  faults.set("/v1/leases", 502);
+  await assert.rejects(client.put("k", "v", { ttlMs }), OutcomeUnknown, "the grant has the write");
+  faults.clear();
+  servers.areOld = true;
   faults.set("/v1/proposals", 429);
   await assert.rejects(client.put("k", "v", { ttlMs }), NothingHappened);
   faults.set("/v1/leases", 502);
   await assert.rejects(
-    client.put("k", "v", { ttlMs }),
+    client.put("k", "v", { ttlMs, idempotencyKey: "two steps" }),
     NothingHappened,
     "an unknown grant is no unknown write",
   );
@@ -135,7 +141,8 @@ for (const pauseMs of [ttlMs - 1_000, goneMs]) {
 }
 
 test("a write that is slower than its TTL gets another lease", async (t) => {
-  const { client, delaysMs, paths } = await start(t);
+  const { client, delaysMs, paths, servers } = await start(t);
+  servers.areOld = true;
   delaysMs.push(goneMs);
   assert.equal((await client.put("k", "v", { ttlMs, timeoutMs: 60_000 })).version, 1);
   assert.equal(paths.filter((path) => path === "/v1/leases").length, 2);

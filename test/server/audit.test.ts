@@ -145,6 +145,20 @@ test("a line says which keys changed, and a read has one only if it is denied", 
     assertFields(await lineOf("DELETE", `/v1/leases/${target}`), { target, outcome });
 });
 
+test("the line of a grant has its first write", async (t) => {
+  const { lineOf } = await audited(t);
+  const grant = (key, headers) => {
+    const firstWrite = { key, value: "secret", expectOneOf: [null] };
+    return lineOf("POST", "/v1/leases", { ttlMs: 60_000, firstWrite }, headers);
+  };
+  const once = { "idempotency-key": "once" };
+  const { target, instance, keys } = await grant("app/a", once);
+  assert.deepEqual(keys, [{ key: "app/a", action: "set", lease: target, version: 1 }]);
+  assertFields(await grant("app/a", once), { outcome: "ok", target, instance, keys, replayed: true });
+  assert.equal(brief(await grant("app/a")), "failed, set app/a failed");
+  assert.equal(brief(await grant("other")), "denied, set other");
+});
+
 test("multiplexed requests are logged one by one", async (t) => {
   const { send, take } = await audited(t);
   const requests = [

@@ -16,6 +16,10 @@ testWindows("put that replaces a TTL", {
   clean: { ttlMs: 3_600_000 },
   operate: putWithTtl(() => ({})),
 });
+testWindows("put with a TTL that creates its key", {
+  prepare: ({ client, key }) => client.delete(key),
+  operate: putWithTtl(() => ({ ifAbsent: true })),
+});
 testWindows("put with a TTL that is refused", { operate: putWithTtl(() => ({ ifAbsent: true })) });
 testWindows("put with a TTL and an idempotency key that is refused", {
   operate: putWithTtl((key) => ({ ifAbsent: true, idempotencyKey: key })),

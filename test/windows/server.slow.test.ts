@@ -27,6 +27,13 @@ testWindows("the revocation of a lease", {
   operate: async ({ client, lease }) => void (await client.revokeLease(lease)),
 });
 
+testWindows("the revocation of a lease with more keys than its entry takes", {
+  inServer,
+  limits: { leaseCommandsTogether: 1 },
+  prepare: ({ client, prefix, lease }) => client.put(`${prefix}from/0`, "1", { lease }),
+  operate: async ({ client, lease }) => void (await client.revokeLease(lease)),
+});
+
 testWindows("the expiry of a lease", {
   inServer,
   ttlMs: 200,
