@@ -180,7 +180,9 @@ async function endLease(
   const deleting = expiry.deleteAllKeys(lease);
   // The revocation is committed, so the client must not get an error that says that nothing was
   // proposed.
-  const isDone = await within(clock, deadlineMs - clock.monotonicMs(), deleting).catch(nullIfRefused);
+  const isDone = await within(clock, deadlineMs - clock.monotonicMs(), deleting).catch(
+    nullIfRefused,
+  );
   if (isDone === null)
     throw new EpoxyError(
       "outcomeUnknown",

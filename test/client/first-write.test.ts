@@ -176,20 +176,31 @@ for (const fault of ["loseResponse", 502])
 async function withRivals(t, ttlMs) {
   const cluster = await formed(t, { datacenters: 1 });
   const rivals = {};
-  const pausing = (store, method) => async (...args) => {
-    const found = await store[method](...args);
-    const rival = method === "leaseKeys" || args[0] === "lease" ? rivals[method] : undefined;
-    if (rival !== undefined) delete rivals[method];
-    await rival?.();
-    return found;
-  };
+  const pausing =
+    (store, method) =>
+    async (...args) => {
+      const found = await store[method](...args);
+      const rival = method === "leaseKeys" || args[0] === "lease" ? rivals[method] : undefined;
+      if (rival !== undefined) delete rivals[method];
+      await rival?.();
+      return found;
+    };
   await cluster.process(1).stop();
   const { replica } = await cluster.start(1, {
-    store: (store) => ({ ...store, read: pausing(store, "read"), leaseKeys: pausing(store, "leaseKeys") }),
+    store: (store) => ({
+      ...store,
+      read: pausing(store, "read"),
+      leaseKeys: pausing(store, "leaseKeys"),
+    }),
   });
   await until("it serves", () => replica.report().problems.length === 0);
   const firstWrite = { key, value: bytes("leased"), expect: null };
-  const { lease } = await replica.grantLease({ ttlMs, firstWrite, idempotencyKey: null, timeoutMs });
+  const { lease } = await replica.grantLease({
+    ttlMs,
+    firstWrite,
+    idempotencyKey: null,
+    timeoutMs,
+  });
   await sleep(1_500);
   return { cluster, replica, rivals, lease, firstWrite };
 }
@@ -201,7 +212,10 @@ test("step 12: a revocation spares a key that has left the lease, and deletes on
     await cluster.propose(1, { kind: "attach", ...firstWrite, key: "new", lease });
   };
   await replica.endLease({ lease, timeoutMs });
-  assert.deepEqual([await cluster.local(1, key), await cluster.local(1, "new")], ["permanent", null]);
+  assert.deepEqual(
+    [await cluster.local(1, key), await cluster.local(1, "new")],
+    ["permanent", null],
+  );
 });
 
 test("step 9: an expiry that loses to a renewal deletes no key", async (t) => {

@@ -166,8 +166,8 @@ export const leases: readonly Mutant[] = [
   mutant(
     "one round trip: a revocation deletes its known keys whatever their lease is",
     "proposals/leases/leases.ts",
-    "({ kind: \"deleteLeased\", lease, key })",
-    "({ kind: \"delete\", key })",
+    '({ kind: "deleteLeased", lease, key })',
+    '({ kind: "delete", key })',
     "client/first-write: step 12",
   ),
   mutant(
@@ -194,7 +194,7 @@ export const leases: readonly Mutant[] = [
   mutant(
     "one round trip: the first write is not authorized",
     "server/routes/leases.ts",
-    "checkPermission(permissions, \"write\", key);",
+    'checkPermission(permissions, "write", key);',
     "",
     "client/first-write: step 31: a refused",
   ),

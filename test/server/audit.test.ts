@@ -154,7 +154,13 @@ test("the line of a grant has its first write", async (t) => {
   const once = { "idempotency-key": "once" };
   const { target, instance, keys } = await grant("app/a", once);
   assert.deepEqual(keys, [{ key: "app/a", action: "set", lease: target, version: 1 }]);
-  assertFields(await grant("app/a", once), { outcome: "ok", target, instance, keys, replayed: true });
+  assertFields(await grant("app/a", once), {
+    outcome: "ok",
+    target,
+    instance,
+    keys,
+    replayed: true,
+  });
   assert.equal(brief(await grant("app/a")), "failed, set app/a failed");
   assert.equal(brief(await grant("other")), "denied, set other");
 });

@@ -9,7 +9,14 @@ import {
 } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import { checkOptions, type Names } from "../core/options.ts";
-import type { CommandJson, Expect, ProposalResponse, ResultJson, TxnJson, WriteResponse } from "../core/types.ts";
+import type {
+  CommandJson,
+  Expect,
+  ProposalResponse,
+  ResultJson,
+  TxnJson,
+  WriteResponse,
+} from "../core/types.ts";
 import { type Call, type EndpointResponse, jsonWith } from "../transport/outcome.ts";
 
 /**

@@ -54,7 +54,11 @@ type Leases = Record<
 /**
  * Servers up to 0.3.0 lack `canRelease`. Their release can delete a key that is attached meanwhile.
  */
-type Granted = FirstWritten & { readonly id: string; readonly canRelease?: boolean; readonly endpoint: string };
+type Granted = FirstWritten & {
+  readonly id: string;
+  readonly canRelease?: boolean;
+  readonly endpoint: string;
+};
 
 /**
  * The cluster has recorded another outcome for the idempotency key, so no call has written the key

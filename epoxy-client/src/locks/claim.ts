@@ -171,7 +171,10 @@ function createGrant(claimant: Claimant, write: FirstWrite, options: LeaseOption
       const plain = grantCall<Granted>({ ttlMs }, { idempotencyKey: grant.idempotencyKey });
       const granted =
         grant.response ??
-        (await invokeRelease<Granted | null>({ ...plain, ifKeyReused: () => ({ result: null }) })) ??
+        (await invokeRelease<Granted | null>({
+          ...plain,
+          ifKeyReused: () => ({ result: null }),
+        })) ??
         (await invokeRelease(callOf(grant, {})));
       if (granted !== null) await claimant.revoke(granted.id, {});
     },

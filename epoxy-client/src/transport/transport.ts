@@ -271,8 +271,7 @@ async function sendKnownOptions<T>(
   const { unknownPaths, runtime } = transport;
   const place = `${target.url} ${without.option}`;
   const startMs = runtime.nowMs();
-  if (startMs < (unknownPaths.get(place) ?? 0))
-    return attempt(transport, without.call(), target);
+  if (startMs < (unknownPaths.get(place) ?? 0)) return attempt(transport, without.call(), target);
   const outcome = await sendByKnownPath(transport, what, target);
   if ("result" in outcome || !isUnknownField(outcome, without.option)) return outcome;
   const timeoutMs = Math.max(1, Math.round(target.timeoutMs - (runtime.nowMs() - startMs)));
