@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { steadyClient } from "../support/clients.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { eventually, hangTimeoutMs } from "../support/wait.ts";
 import { runCli } from "./api-stub.ts";
 
 test("import leaves out the marker of a semaphore, like its slots and its queue", async (t) => {
@@ -16,9 +17,13 @@ test("import leaves out the marker of a semaphore, like its slots and its queue"
   t.after(() => client.close());
   const ttlMs = 3_600_000;
   await client.put("note", "epoxy-semaphore:2 is a marker");
-  const { stdout: exported } = await client.lock("job", { limit: 2, ordered: true, ttlMs }, () =>
-    run(["export"]),
-  );
+  // Only a holder that had to wait has keys in the queue.
+  const first = await client.elect("job", "first", { ttlMs });
+  const exporting = client.lock("job", { limit: 2, ordered: true, ttlMs }, () => run(["export"]));
+  const isWaiting = async () => (await client.lockStatus("job")).waiters.length > 0;
+  await eventually("it waits", hangTimeoutMs, isWaiting);
+  await first.release();
+  const { stdout: exported } = await exporting;
   await client.lock("job", { ttlMs, owner: "paris" }, async ({ lease }) => {
     const { code, stdout, stderr } = await run(["import", "-"], exported);
     assert.deepEqual((await client.lockStatus("job")).holders, [

@@ -30,7 +30,7 @@ describe("the console's leases and locks", { skip: noBrowser }, () => {
     await shown.sees("Holder\tparis");
     await shown.checkLooks("lease");
     await shown.press("Revoke");
-    await shown.sees(`${name}/.lock/queue/`, "dialog");
+    await shown.sees(name, "dialog");
     await shown.checkLooks("lease-revoke");
     await shown.confirm("Revoke the lease", "The lease was revoked");
     const next = await waiting;
