@@ -361,8 +361,8 @@ export type Replica = {
   }>;
   /**
    * Restarts the lease's TTL. Returns null if the lease has expired, was revoked, was never
-   * granted, or predates a restore. After a recent renewal, it waits up to limits.renewTogetherMs to
-   * share a proposal with others.
+   * granted, or predates a restore. After a recent renewal, it waits up to
+   * limits.renewTogetherMs to share a proposal with others.
    *
    * @throws EpoxyError as `propose`. The holder must treat an unknown outcome as a failed renewal
    *   and retry

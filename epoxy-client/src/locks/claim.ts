@@ -97,7 +97,7 @@ export function createClaim(
   };
 }
 
-/** The grants of one claim. The result of `send` is undefined if an older server has not written. */
+/** The grants of one claim. An older server only grants, and then `send` has no `result`. */
 function createGrant(claimant: Claimant, write: FirstWrite, options: LeaseOptions) {
   const { transport, invokeRelease } = claimant;
   const { runtime, requestKeys } = transport;
