@@ -16,6 +16,7 @@ import type {
   ChainLink,
   Change,
   Command,
+  CommandResult,
   CommitPath,
   EntryOutcome,
   Epoch,
@@ -39,6 +40,8 @@ export type ProposeInput = {
    */
   readonly trace?: string | null;
 };
+/** The write that a grant executes with its new lease. */
+export type FirstWrite = Omit<Extract<Command, { kind: "attach" }>, "kind" | "lease">;
 export type ProposeResult = {
   readonly instance: InstanceId;
   readonly path: CommitPath;
@@ -346,7 +349,8 @@ export type Replica = {
   /**
    * Grants a lease with a unique id. The `attach` command binds a key to it, and the key is deleted
    * when the lease expires or is revoked. The holder counts the TTL from its first attempt, because
-   * a retry returns the original lease, which may have expired.
+   * a retry returns the original lease, which may have expired. `firstWrite` is executed in the
+   * same entry, and `written` is its result. The lease is granted even if its condition fails.
    *
    * @throws EpoxyError as `propose`; badRequest for a TTL out of bounds; notReady if the cluster's
    *   format is too old for it
@@ -356,12 +360,17 @@ export type Replica = {
       readonly ttlMs: number;
       readonly forKey?: boolean;
       readonly replaces?: LeaseId | undefined;
+      readonly firstWrite?: FirstWrite | undefined;
     },
-  ): Promise<{ readonly lease: LeaseId; readonly ttlMs: number }>;
+  ): Promise<{
+    readonly lease: LeaseId;
+    readonly ttlMs: number;
+    readonly written?: { readonly instance: InstanceId; readonly result: CommandResult };
+  }>;
   /**
    * Restarts the lease's TTL. Returns null if the lease has expired, was revoked, was never
-   * granted, or predates a restore. Waits up to limits.renewTogetherMs to batch with other
-   * renewals.
+   * granted, or predates a restore. After a recent renewal, it waits up to
+   * limits.renewTogetherMs to share a proposal with others.
    *
    * @throws EpoxyError as `propose`. The holder must treat an unknown outcome as a failed renewal
    *   and retry

@@ -6,7 +6,7 @@ import { assert } from "../../protocol/assert.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { isEnded, isLongTtl } from "../../protocol/leases.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
-import type { Key, LeaseId, LeaseState } from "../../protocol/types.ts";
+import type { Command, Key, LeaseId, LeaseState } from "../../protocol/types.ts";
 import type { Lease, Propose, Replica } from "../api.ts";
 import type { Ports } from "../ports.ts";
 import { within } from "../timers.ts";
@@ -68,7 +68,7 @@ async function grantLease(
   input: Parameters<Replica["grantLease"]>[0],
 ): ReturnType<Replica["grantLease"]> {
   const { limits, cluster, propose } = parts;
-  const { ttlMs, forKey = false, replaces, ...rest } = input;
+  const { ttlMs, forKey = false, replaces, firstWrite, ...rest } = input;
   cluster.assertSupportsLeases();
   const min = limits.leaseTtlMsMin;
   const max = fixedLimits.leaseTtlMsMax;
@@ -81,16 +81,21 @@ async function grantLease(
   if (isLong) cluster.assertSupportsLongLeases();
   await checkQuota(parts, isLong, forKey ? replaces : undefined);
   const lease = drawId(parts, forKey);
-  const { outcome } = await propose({ ...rest, commands: [{ kind: "grantLease", lease, ttlMs }] });
+  // One entry has one idempotency record, so the grant and the write are executed together or not
+  // at all, however many attempts race (LEASES 31).
+  const commands: Command[] = [{ kind: "grantLease", lease, ttlMs }];
+  if (firstWrite !== undefined) commands.push({ kind: "attach", lease, ...firstWrite });
+  const { instance, outcome } = await propose({ ...rest, commands });
   if (outcome.kind !== "results")
     throw new EpoxyError(
       outcome.kind,
       "this Idempotency-Key was used for another request, or is too old",
     );
-  const [result] = outcome.results;
+  const [result, written] = outcome.results;
   // A retry gets the lease of the first attempt.
   assert(result?.kind === "leaseGranted", "a grant of a lease has another result");
-  return { lease: result.lease, ttlMs: result.ttlMs };
+  const granted = { lease: result.lease, ttlMs: result.ttlMs };
+  return written === undefined ? granted : { ...granted, written: { instance, result: written } };
 }
 
 /**
@@ -152,31 +157,43 @@ async function renewLease(
 }
 
 async function endLease(
-  { clock, cluster, expiry, propose }: Dependencies,
+  { store, clock, limits, cluster, expiry, propose }: Dependencies,
   { lease, timeoutMs }: Parameters<Replica["endLease"]>[0],
 ): Promise<boolean> {
   cluster.assertSupportsLeases();
   const deadlineMs = clock.monotonicMs() + timeoutMs;
-  const command = { kind: "endLease", lease, renewals: null } as const;
-  const { outcome } = await propose({ commands: [command], idempotencyKey: null, timeoutMs });
+  const listing = store.leaseKeys(lease, { after: null, limit: limits.leaseCommandsTogether });
+  // The lease must end even if its keys cannot be listed.
+  const known = (await within(clock, timeoutMs / 2, listing).catch(nullIfRefused)) ?? [];
+  // The end is unconditional and comes first, and each delete checks the lease of its key. So the
+  // known keys can share its entry, however stale the index is (LEASES 12).
+  const { outcome } = await propose({
+    commands: [
+      { kind: "endLease", lease, renewals: null },
+      ...known.map((key): Command => ({ kind: "deleteLeased", lease, key })),
+    ],
+    idempotencyKey: null,
+    timeoutMs: Math.max(1, deadlineMs - clock.monotonicMs()),
+  });
   // Everything that was attached before the revocation is executed here, and nothing can be
   // attached after it.
-  const isDone = await within(
-    clock,
-    deadlineMs - clock.monotonicMs(),
-    expiry.deleteAllKeys(lease),
-  ).catch((error: unknown) => {
-    // The revocation is committed, so the client must not get an error that says that nothing was
-    // proposed.
-    if (error instanceof EpoxyError) return null;
-    throw error;
-  });
+  const deleting = expiry.deleteAllKeys(lease);
+  // The revocation is committed, so the client must not get an error that says that nothing was
+  // proposed.
+  const isDone = await within(clock, deadlineMs - clock.monotonicMs(), deleting).catch(
+    nullIfRefused,
+  );
   if (isDone === null)
     throw new EpoxyError(
       "outcomeUnknown",
       "the lease has ended, and its last keys are still being deleted",
     );
   return outcome.kind === "results" && outcome.results[0]?.kind === "leaseEnded";
+}
+
+function nullIfRefused(error: unknown): null {
+  if (error instanceof EpoxyError) return null;
+  throw error;
 }
 
 /**
