@@ -185,6 +185,8 @@ export type ReplicaReport = {
   readonly frozenEpoch: FrozenEpoch | null;
   readonly log: LogReport;
   readonly verification?: VerificationReport;
+  /** Whether this server's transactions are often aborted by those of another server. */
+  readonly serversConflict?: boolean;
   /** The number of own instances that clients of this process are waiting for. */
   readonly inFlight: number;
 };

@@ -45,9 +45,11 @@ import { createHedger, type Hedger } from "./recovery/hedge.ts";
 import { createRelay, type Relay } from "./recovery/relay.ts";
 import { createRecovery, type Recovery } from "./recovery/sweep.ts";
 import { type Backoff, createBackoff } from "./sync/backoff.ts";
+import { type ConflictRate, createConflictRate } from "./sync/conflict-rate.ts";
 import { createFetcher, type Fetcher } from "./sync/fetch.ts";
 import { createMedianClock } from "./sync/median-clock.ts";
 import { createPruneStep } from "./sync/prune.ts";
+import { createStandby, type Standby } from "./sync/standby.ts";
 import { createSyncer, type Syncer } from "./sync/syncer.ts";
 import { createTombstoneCounter, type TombstoneCounter } from "./tombstones/count.ts";
 import { createPurgeStep } from "./tombstones/purge.ts";
@@ -82,6 +84,8 @@ export type Parts = {
   readonly peerCounters: PeerCounters;
   readonly heartbeats: ProcessHeartbeats;
   readonly backoff: Backoff;
+  readonly standby: Standby;
+  readonly conflictRate: ConflictRate;
   readonly lossMark: LossMark;
   readonly verifier: Verifier;
   readonly tombstoneCounter: TombstoneCounter;
@@ -101,7 +105,8 @@ type Leases = {
 export function createParts(ports: Ports, options: ProcessOptions): Parts {
   const ctx: Context = createContext(ports, options, {
     onExecuted: (change) => leases.watch.onExecuted(change),
-    handleLocally: (request) => handleLocally(ctx, { syncer, logBound, relay, backoff }, request),
+    handleLocally: (request) =>
+      handleLocally(ctx, { syncer, logBound, relay, backoff, standby }, request),
     enterNewestEpoch: () => enterNewestEpoch(),
     peerLacks: (peer, id) => fetcher.lacks(peer, id),
     isBackingOff: () => backoff.current() !== null,
@@ -110,6 +115,7 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
 
   const heartbeats = createProcessHeartbeats(ctx);
   const backoff = createBackoff(ctx, heartbeats);
+  const standby = createStandby(ctx, heartbeats);
   const medianClock = createMedianClock(ctx);
   const syncer = createSyncer(ctx, medianClock);
   const fetcher = createFetcher(ctx);
@@ -129,7 +135,7 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
   const keyCounts = createKeyCounts(ctx);
   const leaseAdmission = createLeaseAdmission(ctx, { cluster, keyCounts });
   const propose = createProposer(ctx, {
-    batcher: buildWriteBatcher(ctx),
+    batcher: buildWriteBatcher(ctx, standby),
     timestamps,
     leaseAdmission,
     medianClock,
@@ -163,6 +169,8 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
     peerCounters: createPeerCounters(ctx),
     heartbeats,
     backoff,
+    standby,
+    conflictRate: createConflictRate(ctx, standby),
     lossMark: createLossMark(ctx),
     verifier: createVerifier(ctx),
     tombstoneCounter: createTombstoneCounter(ctx),
@@ -170,12 +178,13 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
     advanceProgress: createProgressStep(ctx, {
       openColumns: recovery.openColumns,
       advertisedFloor: syncer.advertisedFloor,
+      defers: standby.defersProgress,
     }),
-    prune: createPruneStep(ctx, closedHours.newest),
+    prune: createPruneStep(ctx, closedHours.newest, standby),
   };
 }
 
-function buildWriteBatcher(ctx: Context): WriteBatcher {
+function buildWriteBatcher(ctx: Context, standby: Standby): WriteBatcher {
   const { clock, limits, meter, stop } = ctx;
   const predecessors = createPredecessors(ctx);
   const owner = {
@@ -190,7 +199,10 @@ function buildWriteBatcher(ctx: Context): WriteBatcher {
     meter,
     stop,
     submitBatch: (requests, contended) => submitBatch(ctx, owner, requests, contended),
-    lead: (own) => leadOrLeave(ctx, owner.contention, own),
+    lead(own) {
+      standby.recordProposal();
+      return leadOrLeave(ctx, owner.contention, own);
+    },
     awaitExecution: (id, deadlineMs) => ctx.waiters.wait(id, deadlineMs - clock.monotonicMs()),
     async awaitOutcome(own, traces, deadlineMs) {
       const outcome = await awaitOutcome(ctx, own, traces, deadlineMs);

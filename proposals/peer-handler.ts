@@ -44,6 +44,7 @@ import { assignIncarnation } from "./recovery/storage-check.ts";
 import type { Backoff } from "./sync/backoff.ts";
 import { committedIn } from "./sync/catch-up.ts";
 import { handleReports, REPORTS_POSITION } from "./sync/reports.ts";
+import type { Standby } from "./sync/standby.ts";
 import type { Syncer } from "./sync/syncer.ts";
 import { priorityOfMessage } from "./write/space-priority.ts";
 
@@ -52,6 +53,7 @@ type Dependencies = {
   readonly logBound: Pick<LogBound, "dropsCommit">;
   readonly relay: Relay;
   readonly backoff: Pick<Backoff, "refuses">;
+  readonly standby: Pick<Standby, "recordRequest">;
 };
 
 export async function handleEnvelope(
@@ -150,6 +152,7 @@ async function dispatchSafely(
 ): Promise<PeerReply> {
   if (parts.backoff.refuses(request))
     return { kind: "refused", code: "notReady", message: BACKING_OFF };
+  parts.standby.recordRequest(request);
   try {
     return await dispatch(ctx, parts, request, header);
   } catch (error) {

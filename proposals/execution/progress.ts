@@ -13,6 +13,8 @@ type Dependencies = {
   readonly openColumns: ReadonlySet<ReplicaId>;
   /** The floor that this replica advertised in its last sync. */
   readonly advertisedFloor: () => Frontier;
+  /** Whether this server is a standby, and leaves the write to another (PROPOSAL 77e). */
+  readonly defers: (due: Progress) => Promise<boolean>;
 };
 
 /** `gapsSeen` has the executed prefix of each open column at the previous step. */
@@ -36,6 +38,7 @@ async function advanceProgress(ctx: Context, tracker: Tracker): Promise<void> {
   const globalFloor = everywhere(ctx, tracker.advertisedFloor());
   if (frontierWithin(executed, before.executed) && frontierWithin(globalFloor, before.globalFloor))
     return;
+  if (await tracker.defers({ executed, globalFloor })) return;
   const stored = await ctx.store.transact(
     (tx) => {
       const current = tx.get("progress", "");
@@ -62,6 +65,13 @@ async function advanceProgress(ctx: Context, tracker: Tracker): Promise<void> {
     { mayWaitMs: ctx.limits.mayWaitMs },
   );
   ctx.progress.update(stored);
+}
+
+/** Whether the record covered this progress when this process last read or wrote it. */
+export function isStored({ progress }: Context, { executed, globalFloor }: Progress): boolean {
+  return (
+    frontierWithin(executed, progress.executed) && frontierWithin(globalFloor, progress.globalFloor)
+  );
 }
 
 /** Reads the progress from the store: another process may have advanced it. */

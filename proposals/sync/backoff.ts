@@ -32,7 +32,7 @@ const VOTES: ReadonlySet<PeerRequest["kind"]> = new Set([
   "recover",
   "validate",
 ]);
-const CONTENDED: ReadonlySet<PeerRequest["kind"]> = new Set([
+export const CONTENDED: ReadonlySet<PeerRequest["kind"]> = new Set([
   ...VOTES,
   "commit",
   "shortCommit",

@@ -15,6 +15,7 @@ import { progress } from "./progress.ts";
 import { protocolRules } from "./protocol-rules.ts";
 import { shortCommits } from "./short-commits.ts";
 import { stack } from "./stack.ts";
+import { standby } from "./standby.ts";
 import { tombstones } from "./tombstones.ts";
 import { truncation } from "./truncation.ts";
 import { undelete } from "./undelete.ts";
@@ -28,6 +29,7 @@ export const mutants: readonly Mutant[] = [
   ...progress,
   ...hedging,
   ...BACKOFF_MUTANTS,
+  ...standby,
   ...knownPitfalls,
   ...lists,
   ...truncation,
