@@ -27,6 +27,11 @@ export type FromServers = { readonly store: boolean; readonly temporal: boolean 
 type Options = { readonly certificates: readonly Finding[]; readonly fromServers: FromServers };
 
 const clockAheadSecondsMax = 2;
+/** The names of the checks for those advisories that are not about the store. */
+const SUBJECTS: ReadonlyMap<string, string> = new Map([
+  ["clockSkew", "clock skew"],
+  ["serversConflict", "servers"],
+]);
 
 export function clusterFindings(
   cluster: ClusterResponse,
@@ -97,7 +102,7 @@ function isGone({ reachable, refuses, tlsHint, ownProblems }: Health): boolean {
 function storesByServers(members: readonly Health[]): Finding[] {
   const healthy = members.filter(
     ({ ready, warnings = [], advisories = [] }) =>
-      ready && warnings.length === 0 && advisories.every(isAboutClock),
+      ready && warnings.length === 0 && advisories.every(({ code }) => SUBJECTS.has(code)),
   );
   return namesByStore(healthy).map(([store, names]) =>
     finding(store, true, `no problem reported by ${names.join(", ")}`, ""),
@@ -286,16 +291,12 @@ function checkSettings(member: Health): Finding[] {
   );
 }
 
-function isAboutClock({ code }: Advisory): boolean {
-  return code === "clockSkew";
-}
-
 function checkAdvisories(member: Health): Finding[] {
   const { advisories = [], store } = member;
   return advisories
     .filter((each) => !isDifference(each))
     .map((each) =>
-      warning(`${checkNameOf(member)} ${isAboutClock(each) ? "clock skew" : store}`, each.message),
+      warning(`${checkNameOf(member)} ${SUBJECTS.get(each.code) ?? store}`, each.message),
     );
 }
 

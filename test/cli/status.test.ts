@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { problemCodesOf } from "../../input/legacy-messages.ts";
+import { conflictAdvisories } from "../../server/telemetry/server-conflicts.ts";
 import { runCli, startStub } from "./api-stub.ts";
 
 type Datacenter = {
@@ -451,6 +452,16 @@ test("status and doctor print advisories, and only doctor --strict fails for the
   assert.match(stdout, /^datacenter 2 \(dc-2\) Redis: detach it\nno problems found, 2 warnings;/m);
   assert.ok(JSON.parse((await run("doctor", "--json")).stdout).findings.every(({ ok }) => ok));
   assert.equal((await run("doctor", "--strict")).code, 1);
+});
+
+test("doctor names the standby when servers abort each other, and does not blame the store", async (t) => {
+  const advisories = conflictAdvisories({ serversConflict: true });
+  const run = await serve(t, [up, { own: { advisories } }, up]);
+  const { code, stdout } = await run("doctor");
+  assert.equal(code, 0);
+  assert.match(stdout, /^warn\tdatacenter 2 \(dc-2\) servers\t.* abort each other's transactions/m);
+  assert.match(stdout, /^datacenter 2 \(dc-2\) servers: send peers and writes to one server/m);
+  assert.match(stdout, /^ok\tRedis\tno problem reported by dc-1, dc-2, dc-3$/m);
 });
 
 const MiB = 2 ** 20;
