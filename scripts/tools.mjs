@@ -318,7 +318,7 @@ export function findProxies() {
     names
       .flatMap((name) => onPath(name) ?? onPath(name, "/usr/sbin:/usr/local/sbin") ?? [])
       .at(0) ?? null;
-  return { nginx: find("nginx"), apache: find("apache2", "httpd") };
+  return { nginx: find("nginx"), apache: find("apache2", "httpd"), haproxy: find("haproxy") };
 }
 
 /**

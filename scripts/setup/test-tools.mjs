@@ -7,11 +7,12 @@ import { installWithApt } from "./system.mjs";
  * no service.
  */
 function missingTestTools() {
-  const { nginx, apache } = findProxies();
+  const { nginx, apache, haproxy } = findProxies();
   const found = {
     chromium: findChromium(),
     nginx,
     "apache2-bin": apache,
+    haproxy,
     prometheus: onPath("promtool"),
     zsh: onPath("zsh"),
     curl: onPath("curl"),

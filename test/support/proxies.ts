@@ -1,23 +1,24 @@
 /**
- * nginx and Apache as ordinary processes on the loopback, each with a configuration of the test's
- * own.
+ * nginx, Apache and HAProxy as ordinary processes on the loopback, each with the configuration that
+ * the test gives it.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
-import { tmpdir } from "node:os";
+import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
 import { findProxies } from "../../scripts/tools.mjs";
 import { until } from "./wait.ts";
 
-const { nginx, apache } = findProxies();
+const { nginx, apache, haproxy } = findProxies();
 const missing = (program: string | null, name: string) =>
   program === null && `${name} is missing: npm run setup -- --test-tools installs it`;
 
 /** For `skip`: false where the program is there, else why the test cannot run. */
 export const noNginx: string | false = missing(nginx, "nginx");
 export const noApache: string | false = missing(apache, "Apache");
+export const noHaproxy: string | false = missing(haproxy, "HAProxy");
 
 type Test = { after(end: () => unknown): void };
 
@@ -75,18 +76,36 @@ export async function startApache(t: Test, port: number, lines: string): Promise
   });
 }
 
+/** @returns a function that returns its log */
+export function startHaproxy(
+  t: Test,
+  port: number,
+  file: string,
+  variables: NodeJS.ProcessEnv,
+): Promise<() => string> {
+  return start(t, {
+    program: haproxy as string,
+    // Without -n, it sizes its tables by the limit on open files, which can be huge in a container.
+    words: (folder) => ["-db", "-n", "200", "-f", join(folder, "proxy.conf")],
+    file,
+    port,
+    env: { ...variables, PROXY_USER: userInfo().username },
+  });
+}
+
 type Start = {
   readonly program: string;
   readonly words: (folder: string) => string[];
   /** The configuration. */
   readonly file: string;
   readonly port: number;
+  readonly env?: NodeJS.ProcessEnv;
 };
 
-async function start(t: Test, { program, words, file, port }: Start): Promise<void> {
+async function start(t: Test, { program, words, file, port, env }: Start): Promise<() => string> {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-proxy-"));
   writeFileSync(join(folder, "proxy.conf"), file);
-  const child = spawn(program, words(folder), { stdio: ["ignore", "ignore", "pipe"] });
+  const child = spawn(program, words(folder), { env, stdio: ["ignore", "ignore", "pipe"] });
   const ended = once(child, "close");
   let said = "";
   child.stderr.on("data", (chunk) => {
@@ -105,6 +124,7 @@ async function start(t: Test, { program, words, file, port }: Start): Promise<vo
       );
     return isOpen(port);
   });
+  return () => said;
 }
 
 function hasEnded({ exitCode, signalCode }: ChildProcess): boolean {
