@@ -124,6 +124,9 @@ test("77f: after a takeover, a server deletes at once, and skips what the other 
   const limits = { pruneGapMax: 32 };
   const { servers, writeFor, isKept } = await withServers(t, { limits });
   const [active, standby] = servers;
+  // Both prune while the cluster is idle, so the standby has cursors.
+  await writeFor(0);
+  await virtualClock.sleep(2 * KEEP_MS);
   const prunedLongAgo = await writeFor(2_000, 50);
   await writeFor(6_000, 50);
   const dueNext = await writeFor(0);
