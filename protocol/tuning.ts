@@ -350,6 +350,8 @@ const store = {
    * reads it, so the timeout is that of the failure detector.
    */
   storeUnreachableMs: timeouts.suspectMs,
+  /** How often a server checks whether a count of the rows in PostgreSQL is due (INTEGRITY 2). */
+  rowCountCheckMs: 30_000,
 } as const;
 
 const redis = {

@@ -16,6 +16,8 @@ import { checkTotals, PAGE } from "./inspect.ts";
 export type Verifier = Pick<Replica, "verifyPage"> & {
   /** One step of the background loop. */
   step(): Promise<void>;
+  /** Looks for lost names and instances, unless the last count is too recent for its cost. */
+  countIfDue(): Promise<void>;
   report(): VerificationReport;
 };
 
@@ -78,7 +80,7 @@ export function createVerifier(ctx: Context): Verifier {
 
   async function countIfDue(): Promise<void> {
     const startMs = ctx.clock.monotonicMs();
-    if (startMs < countDueMs) return;
+    if (startMs < countDueMs || !permits(ctx, "compareRecords")) return;
     await checkTotals(ctx);
     countDueMs =
       startMs + Math.min(COUNT.everyMsMax, (ctx.clock.monotonicMs() - startMs) / COUNT.share);
@@ -110,11 +112,11 @@ export function createVerifier(ctx: Context): Verifier {
       const page = await verify(reachable, keysFrom, BACKGROUND_RECORDS);
       isPassComplete = hasAll(page) && (isPassComplete || keysFrom === FIRST_KEY);
       keysFrom = page.next ?? FIRST_KEY;
-      // PostgreSQL has no other proof of a loss. Redis serves nothing else while it counts, so once
-      // in a pass must do there.
-      if (page.next === null || ctx.store.database === "PostgreSQL") await countIfDue();
+      // Redis serves nothing else while it counts, so it counts only once in a pass.
+      if (page.next === null) await countIfDue();
       if (page.next === null && isPassComplete) completedAtMs = ctx.clock.wallMs();
     },
+    countIfDue,
     report: () => ({
       differences: known.filter(({ replica }) => memberIds().includes(replica)),
       completedAtMs,

@@ -246,7 +246,21 @@ export function damageSuite(
     await until("it has noticed", () => isMarked(cluster.replica(3)));
   });
 
-  if (!keepsNames) return;
+  if (!keepsNames) {
+    test("INTEGRITY 2: the rows are counted although the comparison is off", async (t) => {
+      const { cluster, store, until, remove } = await start(t);
+      await writeEverywhere(cluster, set("name", "first"));
+      cluster.limits.rowCountCheckMs = 50;
+      await remove("v:name");
+      const { replica } = await cluster.start(3, {
+        name: "second",
+        store: () => store,
+        verifyIntervalMs: 0,
+      });
+      await until("the count has found the loss", () => isMarked(replica));
+    });
+    return;
+  }
 
   test("INTEGRITY 4: the batch that replaces a lost record stores the mark itself", async (t) => {
     const { cluster, store, remove } = await start(t);

@@ -126,7 +126,9 @@ test("a peer that receives a snapshot completes no quorum, although it responds"
 });
 
 test("the table of loops has every loop with its interval", () => {
-  const loops = loopsOf(standaloneContext().parts, null, 30_000);
+  const { ctx, parts } = standaloneContext();
+  ctx.store.database = "PostgreSQL";
+  const loops = loopsOf(parts, null, 30_000);
   const documented = rowsUnder("Background loops");
   assert.deepEqual(
     documented.map(([name]) => name),
