@@ -72,10 +72,13 @@ export function createVotingGuard(database: DatabaseName): VotingGuard {
     },
     lossProblem() {
       if (guard.loss === null) return null;
-      const effect = guard.loss.suspendsVoting
-        ? "neither serves clients nor votes"
-        : "serves no clients";
-      return `this replica's ${database} has lost records, so it ${effect}: ${remedy()}`;
+      const { suspendsVoting, names } = guard.loss;
+      const lost = `this replica's ${database} has lost records`;
+      if (!suspendsVoting) return `${lost}, so it serves no clients: ${remedy()}`;
+      const effect = "so it neither serves clients nor votes";
+      if (names.length > 0) return `${lost}, ${effect}: ${remedy()}`;
+      // A lost instance and a foreign payload leave the same mark (PROPOSAL 56a).
+      return `${lost}, or was cloned or rolled back, ${effect}. Stop every other copy of it. Then ${remedy()}`;
     },
     setLoss(loss) {
       guard.loss = loss;

@@ -8,6 +8,8 @@ import { copyMemoryDisk } from "../support/storage-copy.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { codeOf, formed, set, until } from "../support/virtual-cluster.ts";
 
+const CLONED = /cloned or rolled back.*nor votes\. Stop every other copy/;
+
 async function cloned(t) {
   const cluster = await formed(t, { datacenters: 4, voters: 3 });
   for (const each of [3, 4]) await cluster.process(each).stop();
@@ -43,7 +45,7 @@ for (const [when, timeoutMs] of [
     await virtualClock.sleep(2_000);
     await assert.rejects(cluster.propose(4, set("later", "x")), {
       code: "notReady",
-      message: /nor votes/,
+      message: CLONED,
     });
     assert.match(cluster.replica(4).report().problems[1], /cloned or rolled back.*rejoin/);
     assert.deepEqual(cluster.replica(4).report().problemCodes, [
@@ -51,7 +53,7 @@ for (const [when, timeoutMs] of [
       "storageUnverified",
     ]);
     await cluster.process(4).kill();
-    assert.match((await cluster.start(4)).replica.report().problems[0], /nor votes/);
+    assert.match((await cluster.start(4)).replica.report().problems[0], CLONED);
     assert.deepEqual(
       [await cluster.read(1, "original"), await cluster.read(1, "clone")],
       ["x", null],

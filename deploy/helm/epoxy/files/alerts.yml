@@ -102,7 +102,7 @@ groups:
         expr: (epoxy_store_has_lost_records == 1) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} serves no clients, because its store has lost records"
+          summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} serves no clients, because its store has lost records or was cloned"
       - alert: EpoxyRecordsDiffer
         expr: (epoxy_differing_records > 0) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         for: 2m
