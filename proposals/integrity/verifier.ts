@@ -4,7 +4,7 @@
  */
 
 import type { Difference } from "../../protocol/comparison.ts";
-import { stateName } from "../../protocol/state-names.ts";
+import { RECORDS_END, stateName } from "../../protocol/state-names.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import type { ComparedPage, Replica, VerificationReport } from "../api.ts";
 import { type Context, membersOf, suspected } from "../core/context.ts";
@@ -12,6 +12,7 @@ import { about } from "../core/log-subject.ts";
 import { permits } from "../core/status.ts";
 import { type Compared, compareNames, comparePage } from "./compare.ts";
 import { checkTotals, PAGE } from "./inspect.ts";
+import { randomPageStart } from "./random-start.ts";
 
 export type Verifier = Pick<Replica, "verifyPage"> & {
   /** One step of the background loop. */
@@ -29,17 +30,29 @@ const KNOWN_MAX = 100;
 const COUNT = { share: 0.001, everyMsMax: 3_600_000 };
 const FIRST_KEY = stateName("value", "");
 
+/** One comparison of all keys and leases. It wraps around, and ends where it began. */
+type Pass = {
+  /** The start of the next page. */
+  from: string;
+  readonly end: string;
+  /** Whether every member has taken part in every page. */
+  isComplete: boolean;
+};
+
+function passFrom(from: string): Pass {
+  return { from, end: from === FIRST_KEY ? RECORDS_END : from, isComplete: true };
+}
+
 export function createVerifier(ctx: Context): Verifier {
   let known: readonly Difference[] = [];
-  let keysFrom = FIRST_KEY;
+  let pass: Pass | null = null;
   let idempotencyFrom = "";
-  /** Whether every member has taken part in every page of this pass. */
-  let isPassComplete = true;
   let countDueMs = 0;
   let completedAtMs: number | null = null;
 
   const memberIds = (): ReplicaId[] => membersOf(ctx)?.members.map(({ id }) => id) ?? [];
   const peers = (): ReplicaId[] => memberIds().filter((id) => id !== ctx.identity.replica?.self);
+  const reachablePeers = (): ReplicaId[] => peers().filter((id) => !suspected(ctx, id));
   const hasAll = ({ members }: Compared): boolean =>
     members.filter(({ unverified }) => unverified === null).length === memberIds().length;
 
@@ -86,6 +99,20 @@ export function createVerifier(ctx: Context): Verifier {
       startMs + Math.min(COUNT.everyMsMax, (ctx.clock.monotonicMs() - startMs) / COUNT.share);
   }
 
+  async function compareNextPage(): Promise<void> {
+    pass ??= passFrom(await randomPageStart(ctx, FIRST_KEY, BACKGROUND_RECORDS));
+    const { from, end } = pass;
+    const page = await verify(reachablePeers(), from, BACKGROUND_RECORDS);
+    pass.isComplete &&= hasAll(page);
+    pass.from = page.next ?? FIRST_KEY;
+    if (from >= end || (page.next ?? RECORDS_END) < end) return;
+    const { isComplete } = pass;
+    pass = passFrom(pass.from);
+    // Redis serves nothing else while it counts, so it counts only once in a pass.
+    await countIfDue();
+    if (isComplete) completedAtMs = ctx.clock.wallMs();
+  }
+
   return {
     verifyPage: ({ from, skip = [] }) =>
       verify(
@@ -95,7 +122,6 @@ export function createVerifier(ctx: Context): Verifier {
       ),
     async step() {
       if (!permits(ctx, "compareRecords")) return;
-      const reachable = peers().filter((id) => !suspected(ctx, id));
       const own = await ctx.store.integrity.inspect({
         ...PAGE,
         from: idempotencyFrom,
@@ -107,14 +133,9 @@ export function createVerifier(ctx: Context): Verifier {
         ...new Set([...known, ...own.records.slice(0, KNOWN_MAX)].map(({ name }) => name)),
       ];
       if (names.length > 0)
-        remember(await compareNames(ctx, reachable, names), (name) => names.includes(name));
+        remember(await compareNames(ctx, reachablePeers(), names), (name) => names.includes(name));
 
-      const page = await verify(reachable, keysFrom, BACKGROUND_RECORDS);
-      isPassComplete = hasAll(page) && (isPassComplete || keysFrom === FIRST_KEY);
-      keysFrom = page.next ?? FIRST_KEY;
-      // Redis serves nothing else while it counts, so it counts only once in a pass.
-      if (page.next === null) await countIfDue();
-      if (page.next === null && isPassComplete) completedAtMs = ctx.clock.wallMs();
+      await compareNextPage();
     },
     countIfDue,
     report: () => ({

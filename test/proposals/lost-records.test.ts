@@ -181,6 +181,35 @@ test("INTEGRITY 11: the background comparison pages through all keys, and report
   await until("the report has ended", () => replica.report().verification.differences.length === 0);
 });
 
+test("INTEGRITY 11: restarted servers begin at different pages, and a pass covers all keys from each", async (t) => {
+  const cluster = await formed(t, { datacenters: 1 });
+  const keys = Array.from({ length: 2_100 }, (_, i) => `users/${10_000 + i}`);
+  await cluster.process(1).store.transact((tx) => {
+    for (const id of keys) tx.put({ kind: "value", id, record: { value: null, version: 1 } });
+  });
+  const starts = new Set();
+  for (let restarts = 0; starts.size < 3; restarts++) {
+    assert.ok(restarts < 30, `it began only at ${[...starts]}`);
+    const seen = new Set();
+    const spied = (store) => ({
+      ...store,
+      integrity: {
+        ...store.integrity,
+        async inspect(range) {
+          const page = await store.integrity.inspect(range);
+          if (seen.size === 0 && range.from >= "k") starts.add(range.from);
+          for (const { name } of page.records) seen.add(name);
+          return page;
+        },
+      },
+    });
+    await cluster.process(1).stop();
+    const { replica } = await cluster.start(1, { store: spied, verifyIntervalMs: 100 });
+    await until("a pass is complete", () => replica.report().verification.completedAtMs !== null);
+    assert.equal(seen.size, keys.length + 1, "the keys and the members");
+  }
+});
+
 test("INTEGRITY 4: another server's mark is obeyed before the next heartbeat", async (t) => {
   const cluster = await formed(t);
   const { store } = await cluster.start(3, { name: "worker", loops: "sync", hasPeerPort: false });
