@@ -431,6 +431,11 @@ export type Replica = {
     readonly from: string;
     readonly skip?: readonly number[];
   }): Promise<ComparedPage>;
+  /**
+   * The records in which this replica is known to differ, here or at the members that reply within
+   * `timeoutMs` (INTEGRITY 12).
+   */
+  ownDifferences(timeoutMs: number): Promise<readonly Difference[]>;
   /** Searches the whole store for proof of a loss. @throws EpoxyError notReady */
   scanStore(): Promise<void>;
   /**

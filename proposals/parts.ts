@@ -101,7 +101,8 @@ type Leases = {
 export function createParts(ports: Ports, options: ProcessOptions): Parts {
   const ctx: Context = createContext(ports, options, {
     onExecuted: (change) => leases.watch.onExecuted(change),
-    handleLocally: (request) => handleLocally(ctx, { syncer, logBound, relay, backoff }, request),
+    handleLocally: (request) =>
+      handleLocally(ctx, { syncer, logBound, relay, backoff, verifier }, request),
     enterNewestEpoch: () => enterNewestEpoch(),
     peerLacks: (peer, id) => fetcher.lacks(peer, id),
     isBackingOff: () => backoff.current() !== null,
@@ -114,6 +115,7 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
   const syncer = createSyncer(ctx, medianClock);
   const fetcher = createFetcher(ctx);
   const relay = createRelay(ctx, medianClock);
+  const verifier = createVerifier(ctx);
   const recovery = createRecovery(ctx, fetcher, relay);
   const logBound = createLogBound(ctx);
   const resync = createResync(ctx);
@@ -164,7 +166,7 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
     heartbeats,
     backoff,
     lossMark: createLossMark(ctx),
-    verifier: createVerifier(ctx),
+    verifier,
     tombstoneCounter: createTombstoneCounter(ctx),
     purgeTombstones: createPurgeStep(ctx, { propose, reader, closedHours }),
     advanceProgress: createProgressStep(ctx, {

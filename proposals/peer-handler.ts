@@ -31,7 +31,8 @@ import { assertPermits, BACKING_OFF, permits, reportedStatus, whyRefused } from 
 import { afterCommit, type Executed, executeInFewRuns } from "./execution/execute.ts";
 import { payloadOf, type ShortCommit } from "./execution/short-commit.ts";
 import { touchedBy } from "./execution/touched.ts";
-import { checkCount, handleInspect } from "./integrity/inspect.ts";
+import { checkCount } from "./integrity/inspect.ts";
+import type { Verifier } from "./integrity/verifier.ts";
 import { handleClose, handleFreeze } from "./membership/epoch-change.ts";
 import { handleEndDigest } from "./membership/epoch-ends.ts";
 import type { LogBound } from "./membership/log-bound.ts";
@@ -52,6 +53,7 @@ type Dependencies = {
   readonly logBound: Pick<LogBound, "dropsCommit">;
   readonly relay: Relay;
   readonly backoff: Pick<Backoff, "refuses">;
+  readonly verifier: Pick<Verifier, "reply">;
 };
 
 export async function handleEnvelope(
@@ -258,7 +260,7 @@ async function dispatch(
       assertPermits(ctx, "serveSnapshot");
       return handleChanges(ctx, request.after);
     case "inspect":
-      return handleInspect(ctx, request);
+      return parts.verifier.reply(request, header.from);
     default:
       return unreachable(request);
   }

@@ -74,6 +74,7 @@ export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
       return report(parts);
     },
     verifyPage: parts.verifier.verifyPage,
+    ownDifferences: parts.verifier.ownDifferences,
     scanStore: () => scanStore(ctx),
     acceptLoss: () => acceptLoss(ctx, parts.lossMark),
     stuck: parts.recovery.stuckFor,

@@ -6,15 +6,26 @@
 import type { Difference } from "../../protocol/comparison.ts";
 import { RECORDS_END, stateName } from "../../protocol/state-names.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
+import { bounds } from "../../protocol/wire/bounds.ts";
 import type { ComparedPage, Replica, VerificationReport } from "../api.ts";
 import { type Context, membersOf, suspected } from "../core/context.ts";
 import { about } from "../core/log-subject.ts";
 import { permits } from "../core/status.ts";
 import { type Compared, compareNames, comparePage } from "./compare.ts";
-import { checkTotals, PAGE } from "./inspect.ts";
+import {
+  checkTotals,
+  handleInspect,
+  type Inspected,
+  inspectAt,
+  inspectWith,
+  PAGE,
+  type Query,
+} from "./inspect.ts";
 import { randomPageStart } from "./random-start.ts";
 
-export type Verifier = Pick<Replica, "verifyPage"> & {
+export type Verifier = Pick<Replica, "verifyPage" | "ownDifferences"> & {
+  /** Responds to an Inspect of the member `from`. @throws EpoxyError notReady */
+  reply(query: Query, from: ReplicaId | 0): Promise<Inspected>;
   /** One step of the background loop. */
   step(): Promise<void>;
   /** Looks for lost names and instances, unless the last count is too recent for its cost. */
@@ -28,6 +39,11 @@ const BACKGROUND_RECORDS = 1_024;
 const KNOWN_MAX = 100;
 /** A count scans the whole index, so it gets this share of the time. */
 const COUNT = { share: 0.001, everyMsMax: 3_600_000 };
+/**
+ * In place of a record's name, this requests the names on which the sender is known to differ. No
+ * record has this name, so a build that does not know it replies with none (INTEGRITY 12).
+ */
+const DIFFERENCES = "differences";
 const FIRST_KEY = stateName("value", "");
 
 /** One comparison of all keys and leases. It wraps around, and ends where it began. */
@@ -91,6 +107,13 @@ export function createVerifier(ctx: Context): Verifier {
     return page;
   }
 
+  async function confirm(names: readonly string[]): Promise<readonly Difference[]> {
+    if (names.length === 0) return [];
+    const compared = await compareNames(ctx, reachablePeers(), names);
+    remember(compared, (name) => names.includes(name));
+    return compared.differences;
+  }
+
   async function countIfDue(): Promise<void> {
     const startMs = ctx.clock.monotonicMs();
     if (startMs < countDueMs || !permits(ctx, "compareRecords")) return;
@@ -120,6 +143,16 @@ export function createVerifier(ctx: Context): Verifier {
         from,
         PAGE.limit,
       ),
+    async ownDifferences(timeoutMs) {
+      const reported = await reportedNames(ctx, reachablePeers(), timeoutMs);
+      // A peer's report may be outdated, so only this replica's own comparison counts.
+      const confirmed = await confirm(reported);
+      return [...known, ...confirmed].filter(({ replica }) => replica === ctx.identity.replica?.self);
+    },
+    reply: (query, from) =>
+      query.names?.[0] === DIFFERENCES
+        ? replyWithNames(ctx, known.filter(({ replica }) => replica === from))
+        : handleInspect(ctx, query),
     async step() {
       if (!permits(ctx, "compareRecords")) return;
       const own = await ctx.store.integrity.inspect({
@@ -132,9 +165,7 @@ export function createVerifier(ctx: Context): Verifier {
       const names = [
         ...new Set([...known, ...own.records.slice(0, KNOWN_MAX)].map(({ name }) => name)),
       ];
-      if (names.length > 0)
-        remember(await compareNames(ctx, reachablePeers(), names), (name) => names.includes(name));
-
+      await confirm(names);
       await compareNextPage();
     },
     countIfDue,
@@ -143,4 +174,25 @@ export function createVerifier(ctx: Context): Verifier {
       completedAtMs,
     }),
   };
+}
+
+/** The names on which these peers know this replica to differ. */
+async function reportedNames(
+  ctx: Context,
+  peers: readonly ReplicaId[],
+  timeoutMs: number,
+): Promise<string[]> {
+  const replies = await Promise.all(
+    peers.map((id) => inspectAt(ctx, id, { names: [DIFFERENCES] }, timeoutMs)),
+  );
+  const records = replies.flatMap((reply) => (reply.kind === "inspected" && reply.records) || []);
+  return [...new Set(records.map(({ name }) => name))].slice(0, bounds.StateNames);
+}
+
+function replyWithNames(ctx: Context, differences: readonly Difference[]): Promise<Inspected> {
+  return inspectWith(ctx, async () => ({
+    records: differences.map(({ name }) => ({ name, condition: "intact", version: 0, hash: 0 })),
+    count: differences.length,
+    next: null,
+  }));
 }

@@ -51,8 +51,10 @@ test("verify, doctor, backup and accept-loss, as more and more stores are damage
     assert.deepEqual(JSON.parse(stdout).differences, [
       { datacenter: "dc-3", replica: 3, problem: "stale", record: "key", name: "a" },
     ]);
-    await run(3, ["verify"], 3, /dc-3: stale key "a"/);
+    // Only dc-1 has found the difference so far.
     await run(3, ["backup", good], 4, /or their latest versions/);
+    await run(2, ["backup", good], 0, /3 keys/);
+    await run(3, ["verify"], 3, /dc-3: stale key "a"/);
     await run(
       1,
       ["doctor", "--strict"],
@@ -65,6 +67,8 @@ test("verify, doctor, backup and accept-loss, as more and more stores are damage
       /^(?!.*"a").*"ready":true.*recordsDiffer/,
     );
     records(3).set("v:a", right);
+    // The report of dc-1 is outdated now.
+    await run(3, ["backup", good], 0, /3 keys/);
     await run(3, ["verify"], 0, /no differences/);
   });
 

@@ -150,6 +150,7 @@ export function fakeReplica(change: Partial<Replica> = {}): FakeReplica {
     report,
     reportNow: async () => report(),
     stuck: () => [],
+    ownDifferences: async () => [],
     async coordinatorRequest(name, argument) {
       requested.push({ name, argument });
       return { generation: 3, id: name === "addReplica" ? 6 : 0 };
