@@ -80,9 +80,8 @@ export const capacities = {
    */
   lagMax: 10_000,
   /**
-   * A replica that is more instances behind than this has a backlog, and catching up takes
-   * priority. After an outage, it takes no proposals until it is within this bound (PROPOSAL 70c
-   * and 71).
+   * After an outage, a replica takes no proposals until it is at most this many instances behind
+   * (PROPOSAL 71).
    */
   backlogMax: 500,
   /** The watchers of one server process. */

@@ -2,10 +2,12 @@
  * Internal sizes and intervals, grouped by subject. Each has one purpose. A constant that only one
  * module needs, and that no test overrides, can stand at the head of that module instead.
  */
-import { timeouts } from "./public-limits.ts";
+import { capacities, timeouts } from "./public-limits.ts";
 
 const PEER_TIMEOUT_MS = 2_000;
 const PROCESS_HEARTBEAT_MS = 5_000;
+const MAY_WAIT_MS = 20;
+const LEASE_TIME_MS = 250;
 
 /** How requests share messages and connections. These cannot be overridden. */
 export const fixedTuning = {
@@ -124,6 +126,8 @@ const execution = {
   openScanMax: 20_000,
   progressPageMax: 128,
   progressEveryMs: 50,
+  /** How long storing the progress takes without a stall, since that write is deferred. */
+  progressExpectedMs: MAY_WAIT_MS,
   /** All results of one instance. As with `resultsBytesMax`, changing it changes the protocol. */
   sharedResultsBytesMax: 16 * 1024 * 1024,
 } as const;
@@ -166,6 +170,8 @@ const recovery = {
 
 /** The backoff of a server whose transactions conflict with another server's (PROPOSAL 77). */
 const contention = {
+  /** How often a server checks whether it must back off. It shares the lease clock's timer. */
+  backoffCheckMs: LEASE_TIME_MS,
   /**
    * A server backs off once this many transactions still conflict this long after their first
    * conflict.
@@ -232,6 +238,13 @@ const peers = {
 
 /** Fetching missed instances and snapshots. */
 const catchUp = {
+  /** A replica that is more instances behind a peer has the status `lagging`. */
+  laggingAbove: capacities.backlogMax,
+  /**
+   * A full store admits expiry, purges and the end of a needed epoch only while the replica is at
+   * most this many instances behind. Further behind, it could not execute them and free the space.
+   */
+  essentialBacklogMax: capacities.backlogMax,
   /** The entries in one page of instances from a peer, or of a scan of the store. */
   pageEntriesMax: 500,
   /**
@@ -276,6 +289,8 @@ const membership = {
    * leaves undecided.
    */
   drainTurnMs: 100,
+  /** A drain leaves a longer backlog to the catch-up, and pauses meanwhile (PROPOSAL 70c). */
+  drainBacklogMax: capacities.backlogMax,
   /**
    * A replica with more open instances does not freeze, because its report of them must fit into a
    * message.
@@ -344,7 +359,7 @@ const store = {
    * A write that no client waits for is made durable together with one that a client waits for, or
    * after this time.
    */
-  mayWaitMs: 20,
+  mayWaitMs: MAY_WAIT_MS,
   /**
    * A store counts as unreachable after this time without a read of the identity. Each heartbeat
    * reads it, so the timeout is that of the failure detector.
@@ -442,7 +457,7 @@ const leases = {
    * How often a voter advances its lease expiry clock. A longer gap counts as a process pause, in
    * which it may have missed renewals.
    */
-  leaseTimeMs: 250,
+  leaseTimeMs: LEASE_TIME_MS,
   leaseAbsenceMs: 2_000,
   /** How often a voter checks for expired leases, and how many it expires in one batch. */
   leaseCheckMs: 500,
@@ -471,6 +486,8 @@ const processes = {
   processGoneMs: 3 * PROCESS_HEARTBEAT_MS,
   /** How often a process checks whether it was paused. */
   pauseCheckMs: 250,
+  /** A timer or store operation that is this late is a stall, because it could cause a hedge. */
+  stallMsMin: timeouts.hedgeAfterMs,
   /** The background loops wake at multiples of this time. */
   loopTickMs: 50,
   /** The same once the replica has had nothing to execute for `idleAfterMs`. */

@@ -10,3 +10,13 @@ export type MutableLimits = { -readonly [Name in keyof Limits]: number };
 export function createLimits(overrides: Partial<Limits> = {}): MutableLimits {
   return Object.assign(Object.seal<MutableLimits>({ ...defaultLimits }), overrides);
 }
+
+/** `backlogMax`, and the limits whose defaults are derived from it. */
+export function backlogLimits(instances: number): Partial<Limits> {
+  return {
+    backlogMax: instances,
+    laggingAbove: instances,
+    essentialBacklogMax: instances,
+    drainBacklogMax: instances,
+  };
+}

@@ -2,6 +2,7 @@
  * Overrides the server's limits during a run, to skip slow, uninteresting work and to make small
  * amounts of data span several pages.
  */
+import { backlogLimits } from "./limits.ts";
 import type { Rng } from "./random.ts";
 import type { World } from "./world.ts";
 
@@ -138,7 +139,7 @@ export function tune(
     Object.fromEntries(sizes),
   );
   // Runs with small pages also reach the rules for a backlog, which few runs would otherwise.
-  limits.backlogMax = limits.pageEntriesMax;
+  Object.assign(limits, backlogLimits(limits.pageEntriesMax));
   if (rng?.chance(MIXED_COMMITS_CHANCE)) Object.assign(limits, MIXED_COMMITS);
   if (hasLoad) Object.assign(limits, UNDER_LOAD);
   else if (servers > 1 && rng?.chance(EAGER_BACKOFF_CHANCE)) Object.assign(limits, EAGER_BACKOFF);

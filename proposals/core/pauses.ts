@@ -40,8 +40,7 @@ export function createPauseDetector(
   const ticked = { monotonicMs: Infinity, wallMs: -Infinity, suspendedMs: Infinity };
   const inFlight = new Set<{ readonly dueMs: number }>();
   let stalledUntilMs = -Infinity;
-  const isStall = (lateMs: number): boolean =>
-    lateMs > limits.hedgeAfterMs && lateMs > roundTripMs();
+  const isStall = (lateMs: number): boolean => lateMs > limits.stallMsMin && lateMs > roundTripMs();
 
   const detector: Writable<PauseDetector> = {
     fromMs: -Infinity,

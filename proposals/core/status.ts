@@ -162,8 +162,8 @@ export const STATUSES: Readonly<Record<Status, Definition>> = {
     holds: (ctx) => ctx.readiness.backlog() !== 0,
     message: (ctx) => backlogMessage(ctx.readiness.backlog()),
   },
-  /** A peer is more than `backlogMax` instances ahead of it. */
-  lagging: { holds: (ctx) => lagBehind(ctx) > ctx.limits.backlogMax },
+  /** A peer is more than `laggingAbove` instances ahead of it. */
+  lagging: { holds: (ctx) => lagBehind(ctx) > ctx.limits.laggingAbove },
   /** One of its timers or store operations is overdue, or just was. */
   stalled: { holds: (ctx) => ctx.pauses.isStalled() },
 };

@@ -70,7 +70,7 @@ async function leaveToCatchUp(ctx: Context, start: Frontier): Promise<void> {
   const settled =
     linkOf(ctx.identity.chain, (ctx.identity.replica?.epoch ?? 0) + 1)?.settled.frontier ?? [];
   const isLong = (): boolean =>
-    countAbove(ctx.executed.frontier(), settled) > ctx.limits.backlogMax;
+    countAbove(ctx.executed.frontier(), settled) > ctx.limits.drainBacklogMax;
   for (
     let before = start;
     isLong() && isBacklogShrinking(ctx, before) && !ctx.stop.signal.aborted;

@@ -428,7 +428,7 @@ function priorityOfFetch(ctx: Context, ids: readonly InstanceId[]): SpacePriorit
   );
   const isNeeded =
     ahead.length < thresholds(next.voters.length).slow && ids.every((id) => covers(end, id));
-  return isNeeded && left <= ctx.limits.backlogMax ? "essential" : "replication";
+  return isNeeded && left <= ctx.limits.essentialBacklogMax ? "essential" : "replication";
 }
 
 /**

@@ -33,7 +33,7 @@ export function priorityOfMessage(ctx: Context, request: AcceptorRequest): Space
   const commands = value.entries.flatMap((entry) => entry.commands);
   if (commands.some(changesMembers)) return "essential";
   // Expiry and purges free nothing at a replica that lags too far to execute them.
-  return lowestOf(commands) === "essential" && lagBehind(ctx) <= ctx.limits.backlogMax
+  return lowestOf(commands) === "essential" && lagBehind(ctx) <= ctx.limits.essentialBacklogMax
     ? "essential"
     : "replication";
 }

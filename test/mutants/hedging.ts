@@ -72,7 +72,7 @@ export const hedging: readonly Mutant[] = [
   mutant(
     "75: a process hedges with a slow store",
     "proposals/loops.ts",
-    "pauses.timed(parts.advanceProgress, limits.mayWaitMs)",
+    "pauses.timed(parts.advanceProgress, limits.progressExpectedMs)",
     "parts.advanceProgress()",
     "proposals/hedge: the writes of its store are slow",
   ),

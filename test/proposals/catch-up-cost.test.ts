@@ -2,9 +2,11 @@
  * A catch-up costs in proportion to its length (PROPOSAL 52a and 70a to 70c). Small pages let a
  * short backlog stand for a long one.
  */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { measureCatchUp } from "../../bench/catch-up/measure.ts";
+import { backlogLimits } from "../../sim/limits.ts";
 
 for (const [what, workload] of [
   ["with uneven rates", {}],
@@ -16,7 +18,7 @@ for (const [what, workload] of [
       share: 0.75,
       isHot: false,
       perSecond: 25,
-      limits: { pageEntriesMax: 25, backlogMax: 25 },
+      limits: { pageEntriesMax: 25, ...backlogLimits(25) },
       ...workload,
     };
     const short = await measureCatchUp({ ...backlog, instances: 400 });

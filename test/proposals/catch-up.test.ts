@@ -1,4 +1,5 @@
 /** A replica after an outage: what catching up costs, and what it refuses until then. */
+
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { Context } from "../../proposals/core/context.ts";
@@ -9,6 +10,7 @@ import { blankInstance } from "../../protocol/instance.ts";
 import { defaultLimits, fixedLimits } from "../../protocol/limits.ts";
 import type { Epoch, Key, ReplicaId, Slot } from "../../protocol/types.ts";
 import { encodeReply, LATEST_VERSION } from "../../protocol/wire/versioned.ts";
+import { backlogLimits } from "../../sim/limits.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { codeOf, formed, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 
@@ -147,7 +149,7 @@ for (const silence of ["to everything", "to pages alone"])
     const cluster = await formed(t, {
       limits: {
         pageEntriesMax: 8,
-        backlogMax: 8,
+        ...backlogLimits(8),
         downloadTimeoutMs: 60_000,
         slowPeerTimeoutMs: 60_000,
         lagMax: 5,

@@ -2,9 +2,11 @@
  * PROPOSAL 72 to 76: when a process stops waiting for the owner of an instance, and when it must
  * not.
  */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { instanceName } from "../../protocol/ids.ts";
+import { backlogLimits } from "../../sim/limits.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { codeOf, formed, set, textOf, until } from "../support/virtual-cluster.ts";
 
@@ -416,7 +418,7 @@ for (const state of ["is more than a page behind", "catches up after a restart"]
     for (let i = 0; i < 4; i++) await cluster.propose(1, set(`other/${i}`, "v"));
     await sleep(700);
     if (state.includes("restart")) await restart();
-    else Object.assign(cluster.limits, { pageEntriesMax: 3, backlogMax: 3 });
+    else Object.assign(cluster.limits, { pageEntriesMax: 3, ...backlogLimits(3) });
     await stall();
     assert.equal(await hedgesAfterRead(500), 0);
   });

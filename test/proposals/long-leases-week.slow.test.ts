@@ -25,6 +25,7 @@ const SLOWED = [
   "hedgeBypassMs",
   "quorumLostMs",
   "leaseTimeMs",
+  "backoffCheckMs",
   "pauseCheckMs",
   "leaseAbsenceMs",
   "leaseCheckMs",

@@ -2,12 +2,14 @@
  * What replicas believe of each other: which are reachable, whose storage is verified, and which
  * were removed.
  */
+
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { createMemoryDisk } from "../../proposals/store/memory.ts";
 import { instanceId, ownerOf, slotOf } from "../../protocol/ids.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import type { Key, Members, ReplicaId, Slot } from "../../protocol/types.ts";
+import { backlogLimits } from "../../sim/limits.ts";
 import { standaloneContext } from "../support/standalone-context.ts";
 import { copyMemoryDisk } from "../support/storage-copy.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
@@ -60,7 +62,7 @@ describe("failure detection", () => {
 
   test("the oldest open instance holds back the global floor, even if the open instances span several pages", async (t) => {
     const cluster = await formed(t);
-    Object.assign(cluster.limits, { pageEntriesMax: 2, backlogMax: 2 });
+    Object.assign(cluster.limits, { pageEntriesMax: 2, ...backlogLimits(2) });
     // Nothing of datacenter 1 can be decided, and the first of its instances holds the floor back.
     cluster.intercept(({ from, request }) =>
       from === 1 && request.kind === "preAccept" ? "lost" : "deliver",

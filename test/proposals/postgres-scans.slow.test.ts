@@ -9,7 +9,7 @@ import type { ScanStore, Store } from "../../proposals/ports.ts";
 import { scanTombstones } from "../../proposals/tombstones/scan.ts";
 import type { Key, ReplicaId } from "../../protocol/types.ts";
 import { systemClock } from "../../server/clock.ts";
-import { createLimits } from "../../sim/limits.ts";
+import { backlogLimits, createLimits } from "../../sim/limits.ts";
 import { startPostgres, type TestPostgres } from "../support/postgres.ts";
 import { standaloneContext } from "../support/standalone-context.ts";
 import { createMemoryCluster } from "../support/steady-cluster.ts";
@@ -60,7 +60,7 @@ function tracedContext(store: Store) {
     ...standaloneContext({
       store: both,
       clock: systemClock,
-      limits: createLimits({ pageEntriesMax: 4, backlogMax: 4 }),
+      limits: createLimits({ pageEntriesMax: 4, ...backlogLimits(4) }),
     }),
   };
 }
@@ -89,7 +89,7 @@ test("a learner discards its data in one pass, and then counts tombstones withou
   const cluster = await createMemoryCluster({
     datacenters: 2,
     learns: false,
-    limits: { pageEntriesMax: 4, backlogMax: 4, purgeEveryMs: 20, countCheckMs: 20 },
+    limits: { pageEntriesMax: 4, ...backlogLimits(4), purgeEveryMs: 20, countCheckMs: 20 },
   });
   try {
     await store.transact((tx) =>

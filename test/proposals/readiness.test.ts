@@ -1,6 +1,8 @@
 /** When a replica is ready after an absence: PROPOSAL 71. */
+
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import { backlogLimits } from "../../sim/limits.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { codeOf, formed, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 
@@ -120,7 +122,7 @@ test("a step of the wall clock is no absence", async (t) => {
 });
 
 test("a returning replica refuses requests only while more than a page is left, and votes meanwhile", async (t) => {
-  const cluster = await formed(t, { limits: { pageEntriesMax: 4, backlogMax: 4 } });
+  const cluster = await formed(t, { limits: { pageEntriesMax: 4, ...backlogLimits(4) } });
   cluster.isolate(3);
   await write(cluster, 5);
   losePages(cluster);
@@ -132,7 +134,7 @@ test("a returning replica refuses requests only while more than a page is left, 
   );
   await cluster.process(2).kill();
   await cluster.propose(1, set("b", "1"));
-  Object.assign(cluster.limits, { pageEntriesMax: 5, backlogMax: 5 });
+  Object.assign(cluster.limits, { pageEntriesMax: 5, ...backlogLimits(5) });
   assert.equal(await codeOf(cluster.propose(3, set("a", "1"))), "none");
 });
 
@@ -186,7 +188,7 @@ for (const [later, problem] of [
   [7, /^$/],
 ] as const)
   test(`71b: after 12 missed instances, a replica ${later === 5 ? "waits" : "does not wait"} for ${later} later ones`, async (t) => {
-    const cluster = await formed(t, { limits: { pageEntriesMax: 4, backlogMax: 4 } });
+    const cluster = await formed(t, { limits: { pageEntriesMax: 4, ...backlogLimits(4) } });
     cluster.isolate(3);
     await write(cluster, 12);
     const [{ executed }] = await cluster.process(1).store.read("progress", [""]);

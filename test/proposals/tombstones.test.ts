@@ -2,6 +2,7 @@
  * Pruning: what is dropped, when, and the responses afterwards. PROPOSAL step 57, spec/KEYS.md
  * "Idempotency keys".
  */
+
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import type { Store } from "../../proposals/ports.ts";
@@ -9,6 +10,7 @@ import { BUCKET_MS } from "../../protocol/conflict.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import { removeMember } from "../../protocol/members.ts";
 import type { Command, Key } from "../../protocol/types.ts";
+import { backlogLimits } from "../../sim/limits.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { codeOf, formed, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 
@@ -118,7 +120,7 @@ describe("idempotency keys", () => {
     let hours = 0;
     const cluster = await formed(t, {
       wallMs: () => virtualClock.wallMs() + hours * BUCKET_MS,
-      limits: { bucketsEveryMs: 30, pruneEveryMs: 50, pageEntriesMax: 4, backlogMax: 4 },
+      limits: { bucketsEveryMs: 30, pruneEveryMs: 50, pageEntriesMax: 4, ...backlogLimits(4) },
     });
     for (let i = 0; i < 10; i++) await once(cluster, 1, `key ${i}`);
     await until(

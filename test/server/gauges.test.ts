@@ -2,6 +2,7 @@
  * The gauges of server-gauges.ts and identity-gauges.ts on real replicas, and the sampler that
  * measures the store for them.
  */
+
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { describe, test } from "node:test";
@@ -18,6 +19,7 @@ import { loadSettings } from "../../server/settings/settings.ts";
 import { startSampler } from "../../server/store/sampler.ts";
 import { addIdentityGauges, type ProcessIdentity } from "../../server/telemetry/identity-gauges.ts";
 import { addServerGauges, type ServerState } from "../../server/telemetry/server-gauges.ts";
+import { backlogLimits } from "../../sim/limits.ts";
 import { intermediateCa } from "../support/certificates.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { formed, set, until } from "../support/virtual-cluster.ts";
@@ -81,7 +83,7 @@ test("keys are counted over several pages, without deleted keys and the members"
       countCheckMs: 50,
       countEveryMs: 50,
       pageEntriesMax: 4,
-      backlogMax: 4,
+      ...backlogLimits(4),
     },
   });
   const scrape = scraper(() => cluster.replica(1).report());

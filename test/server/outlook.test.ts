@@ -2,6 +2,7 @@
  * The lag, the progress and the time left that real replicas report, compared with what then
  * happens in virtual time.
  */
+
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { Registry } from "prom-client";
@@ -11,6 +12,7 @@ import { createStop } from "../../proposals/stop.ts";
 import { createContentsEstimator } from "../../server/store/contents.ts";
 import { addOutlookGauges } from "../../server/telemetry/outlook.ts";
 import { trackReplication } from "../../server/telemetry/replication.ts";
+import { backlogLimits } from "../../sim/limits.ts";
 import { noLog } from "../support/log.ts";
 import { virtualClock as clock } from "../support/virtual-clock.ts";
 import { formed, set } from "../support/virtual-cluster.ts";
@@ -99,7 +101,7 @@ test("under load no member lags, and for an absent one the time until the log's 
 
 test("a stalled catch-up is reported, and the end of a slow one is predicted", async (t) => {
   const { cluster, lag, write, scrape } = await observed(t, {
-    limits: { pageEntriesMax: 2, backlogMax: 2 },
+    limits: { pageEntriesMax: 2, ...backlogLimits(2) },
   });
   cluster.isolate(3);
   for (let i = 0; i < 160; i++) await write();
