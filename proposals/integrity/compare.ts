@@ -5,7 +5,7 @@ import { RECORDS_END } from "../../protocol/state-names.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import { bounds } from "../../protocol/wire/bounds.ts";
 import type { ComparedPage } from "../api.ts";
-import { type Context, requireIdentity } from "../core/context.ts";
+import { type Context, membersOf, requireIdentity, suspected } from "../core/context.ts";
 import { LAGS, NO_INSTANCES, unionOf } from "./barrier.ts";
 import {
   CHANGED,
@@ -77,6 +77,23 @@ export async function compareNames(
   const sides = sidesOf(ctx, peers);
   await runRound(ctx, sides, names);
   return confirm(ctx, sides, names);
+}
+
+export function memberIds(ctx: Context): ReplicaId[] {
+  return membersOf(ctx)?.members.map(({ id }) => id) ?? [];
+}
+
+export function otherMembers(ctx: Context): ReplicaId[] {
+  return memberIds(ctx).filter((id) => id !== ctx.identity.replica?.self);
+}
+
+export function reachableMembers(ctx: Context): ReplicaId[] {
+  return otherMembers(ctx).filter((id) => !suspected(ctx, id));
+}
+
+/** Whether every member has taken part. */
+export function hasAll(ctx: Context, { members }: Compared): boolean {
+  return members.filter(({ unverified }) => unverified === null).length === memberIds(ctx).length;
 }
 
 function sidesOf(ctx: Context, peers: readonly ReplicaId[]): Side[] {
