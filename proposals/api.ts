@@ -402,7 +402,13 @@ export type Replica = {
    * @throws EpoxyError notReady
    */
   assertPermits(
-    activity: "readStore" | "readMetadata" | "watch" | "backUp" | "backUpIncomplete",
+    activity:
+      | "readStore"
+      | "readMetadata"
+      | "watch"
+      | "backUp"
+      | "backUpIncomplete"
+      | "rejoinMember",
   ): void;
   instance(id: InstanceId): Promise<InstanceRecord | null>;
   /**

@@ -10,7 +10,7 @@ import { allOpen, type Context, clusterFormat, requireIdentity } from "./core/co
 import { stopOrLog } from "./core/failures.ts";
 import { loadIdentity, requestHeader } from "./core/identity.ts";
 import { highestKnown, lagBehind } from "./core/lag.ts";
-import { assertPermits, errorOf, refusingStatus, reportedStatus } from "./core/status.ts";
+import { assertPermits, errorOf, refusingStatus } from "./core/status.ts";
 import type { ProcessOptions } from "./create-context.ts";
 import { keepPrevious } from "./execution/previous.ts";
 import { acceptLoss } from "./integrity/accept-loss.ts";
@@ -228,8 +228,7 @@ async function coordinatorRequest(
   name: string,
   argument: unknown,
 ): Promise<{ readonly generation: number; readonly id: number }> {
-  const status = reportedStatus(ctx);
-  if (status === "joining" || status === "removed") throw errorOf(ctx, status, "beReady");
+  assertPermits(ctx, "changeMembers");
   const coordinator = coordinatorOf(ctx);
   if (coordinator === requireIdentity(ctx).self)
     return ctx.workflows.coordinatorUpdate(name, argument);

@@ -40,6 +40,7 @@ export type Status =
   | "learner"
   | "leaving"
   | "removed"
+  | "unlisted"
   | "forming"
   | "frozen"
   | "draining"
@@ -78,10 +79,12 @@ export const STATUSES: Readonly<Record<Status, Definition>> = {
   removed: {
     holds: ({ identity }) => identity.removed,
     message: (ctx, activity) =>
-      activity === "beReady"
+      activity === "beReady" || activity === "rejoinMember"
         ? notVoterMessage(ctx, activity)
         : "this replica was removed from the cluster; its id is never used again",
   },
+  /** The API reports it as removed: it is `removed`, or its own list of members says so. */
+  unlisted: { holds: (ctx) => reportedStatus(ctx) === "removed", message: notVoterMessage },
   /** Not all founding members vote yet, so a write would have too few copies (RECONFIGURE 0c). */
   forming: {
     holds: ({ identity }) => isForming(identity.chain),
@@ -217,6 +220,12 @@ export const REFUSED_IN = {
   backUp: ["recordsLost", ...NOT_ACTIVE, "forming"],
   /** An incomplete backup saves what is left after a loss. */
   backUpIncomplete: [...NOT_ACTIVE, "forming"],
+  /** A request to change the members is passed on to the coordinator, so it needs no vote. */
+  changeMembers: ["joining", "unlisted"],
+  /** A rejoin reads the members by a proposal, and may move the coordinator here. */
+  rejoinMember: NOT_ACTIVE,
+  /** The other voters rejoin from the replica that accepts a loss. It also needs `vote`. */
+  acceptLoss: NOT_ACTIVE,
   /** An operator's request to recover an instance, which may be what the backlog waits for. */
   recoverOnRequest: [...NO_OWN_VOTE, "noQuorum"],
   /**
@@ -393,6 +402,8 @@ function notVoterMessage(ctx: Context, activity: Activity): string {
   const { replica } = ctx.identity;
   if (activity === "serveSnapshot")
     return "this replica cannot serve a snapshot: its own snapshot transfer is not complete";
+  if (activity === "rejoinMember")
+    return `this datacenter is ${reportedStatus(ctx)}: send the request to one that has its data and votes`;
   if (replica === null) return JOINING;
   const cause = `replica ${replica.self} does not vote (it is learning or was removed)`;
   switch (activity) {

@@ -5,7 +5,7 @@
 
 import { EpoxyError } from "../../protocol/errors.ts";
 import { type Context, membersOf } from "../core/context.ts";
-import { assertPermits, reportedStatus } from "../core/status.ts";
+import { assertPermits, permits } from "../core/status.ts";
 import { CorruptRecord } from "../ports.ts";
 import { ACCEPTING, inspectAt, otherVoters, TOTALS } from "./inspect.ts";
 import type { LossMark } from "./loss-mark.ts";
@@ -63,7 +63,7 @@ const LOST_VOTES =
 async function assertLastResort(ctx: Context): Promise<void> {
   const { loss } = ctx.votingGuard;
   if (loss?.suspendsVoting === true) throw refusal(LOST_VOTES);
-  if (reportedStatus(ctx) !== "active")
+  if (!permits(ctx, "acceptLoss"))
     throw refusal("this datacenter does not vote. Use one that does");
   assertPermits(ctx, "vote");
   for (const id of otherVoters(ctx)) {

@@ -43,6 +43,8 @@ const CAUSES = {
   },
   leaving: ({ ctx }) => ctx.identity.chain.push(linkOf(2, [2, 3])),
   removed: ({ ctx }) => ctx.identity.markRemoved(),
+  unlisted: ({ ctx }) =>
+    ctx.identity.chain.push({ ...linkOf(2, [2, 3]), members: { members: [], removed: [1] } }),
   forming: ({ ctx }) =>
     ctx.identity.chain[0].members.members.push(...[1, 2, 3, 4].map((id) => ({ id }))),
   frozen: ({ ctx }) => Object.assign(ctx.identity.replica, { frozen: true }),

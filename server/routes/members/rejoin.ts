@@ -89,12 +89,9 @@ export async function rejoin(
 }
 
 async function readMembers({ replica }: AppDeps, timeoutMs: number) {
-  const { status } = await replica.reportNow();
-  if (status !== "active")
-    throw new EpoxyError(
-      "notReady",
-      `this datacenter is ${status}: send the request to one that has its data and votes`,
-    );
+  // Another process may have changed the status, and the report loads it from the store.
+  await replica.reportNow();
+  replica.assertPermits("rejoinMember");
   return replica
     .changeMembers(() => null, timeoutMs)
     .catch((error: unknown) => {
