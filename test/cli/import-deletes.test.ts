@@ -56,6 +56,16 @@ for (const prefix of ["/", "$é'/"])
     assert.deepEqual(await stored(), { ...before, [`${prefix}db`]: "1" });
   });
 
+test("an export of staging/ that is pruned into prod/ is refused by --max-deletes, and otherwise warns", async (t) => {
+  const { run, save, fill, stored } = await importStage(t);
+  const prod = { "prod/db": "1", "prod/flag": "2" };
+  await fill({ ...prod, "staging/db": "3" });
+  save({ staging: (await run("export staging/ --verifiable")).stdout });
+  const words = "import ./staging --prefix prod/ --overwrite --prune";
+  assert.deepEqual([(await run(`${words} --max-deletes 1`)).code, await stored("prod/")], [3, prod]);
+  assert.match((await run(words)).stderr, /deletes most of .*2 of 2 keys.*epoxy undelete/s);
+});
+
 test("after a failover, a datacenter that has missed an import's write does not execute its delete first", async (t) => {
   const { cluster, fill, urlOf } = await importStage(t);
   await fill({ old: "1" });

@@ -3,6 +3,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { assess } from "../../health/assess.ts";
 import { createMetrics } from "../../server/telemetry/metrics.ts";
 import { writeEverywhere } from "../proposals/damage-suite.ts";
 import { servedCluster } from "../support/served-cluster.ts";
@@ -61,6 +62,10 @@ test("verify, doctor, backup and accept-loss, as more and more stores are damage
       1,
       /stored records\trecords in the store of dc-3 are corrupt or differ/,
     );
+    const overview = await (await fetch(`${places[1].apiUrl}/console/overview`)).json();
+    const inConsole = assess(overview).problems.filter(({ check }) => check === "stored records");
+    assert.equal(inConsole.length, 1, "two servers report it, and the console lists it once");
+    assert.match(inConsole[0].found, /store of dc-3 are corrupt or differ/);
     assert.match(await metricsAt(1), /^epoxy_differing_records 1$/m);
     assert.match(
       await (await fetch(`${places[0].apiUrl}/readyz`)).text(),
@@ -80,6 +85,11 @@ test("verify, doctor, backup and accept-loss, as more and more stores are damage
       await run(3, ["backup", file, "--strict"], 4, /has lost records/);
       await run(3, ["backup", file], 4, /epoxy backup --incomplete/);
       assert.equal(existsSync(file), false);
+      // The command of 0.4.0 sends one of these, and fails on any status but 200.
+      for (const query of ["", "?read=linearizable"]) {
+        const response = await fetch(`${places[2].apiUrl}/v1/backup${query}`);
+        assert.deepEqual([response.status, (await response.json()).error.code], [503, "notReady"]);
+      }
       await run(3, ["backup", good, "--incomplete"], 3, /an incomplete one never replaces/);
       await run(3, ["backup", file, "--incomplete"], 0, /2 keys.*marked as incomplete/s);
       assert.match(readFileSync(file, "utf8"), /"stale":true,"incomplete":true/);
