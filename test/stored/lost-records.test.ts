@@ -1,6 +1,7 @@
 /**
  * Commit 10fef30, the first to detect lost records, wrote this mark and this backup after the key
- * `lost` was removed from its store.
+ * `lost` was removed from its store. Commit e431c09 wrote the marks of a cloned store, and of one
+ * whose loss of that key was being accepted.
  */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -8,17 +9,30 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { runCli } from "../cli/api-stub.ts";
 import { startRedis } from "../support/redis.ts";
-import { formed } from "../support/virtual-cluster.ts";
+import { formed, until } from "../support/virtual-cluster.ts";
 
-test("a server that starts on a marked store serves nothing", async (t) => {
-  const cluster = await formed(t, { datacenters: 1 });
-  const hex = readFileSync(new URL("loss-10fef30.hex", import.meta.url), "utf8");
-  await cluster.process(1).stop();
-  cluster.datacenter(1).disk.records.set("m:loss", Buffer.from(hex, "hex"));
-  const { store } = await cluster.start(1);
-  assert.deepEqual(await store.read("loss", [""]), [{ suspendsVoting: false, names: ["klost"] }]);
-  await assert.rejects(cluster.local(1, "kept"), /has lost records/);
-});
+for (const [file, record, message] of [
+  ["loss-10fef30.hex", { suspendsVoting: false, names: ["klost"] }, /has lost records/],
+  [
+    "loss-accepting-e431c09.hex",
+    { suspendsVoting: false, names: ["accepting", "klost"] },
+    /has lost records/,
+  ],
+  ["loss-cloned-e431c09.hex", { suspendsVoting: true, names: [] }, /was cloned.*nor votes/],
+])
+  test(`a server that starts on a store with the mark ${file} serves nothing`, async (t) => {
+    const cluster = await formed(t, { datacenters: 1 });
+    const hex = readFileSync(new URL(file, import.meta.url), "utf8");
+    await cluster.process(1).stop();
+    cluster.datacenter(1).disk.records.set("m:loss", Buffer.from(hex, "hex"));
+    const { store, replica } = await cluster.start(1);
+    assert.deepEqual(await store.read("loss", [""]), [record]);
+    await assert.rejects(cluster.local(1, "kept"), message);
+    if (record.suspendsVoting) return;
+    await until("it votes", () => !replica.report().problemCodes.includes("storageUnverified"));
+    assert.equal(await replica.acceptLoss(), true);
+    assert.deepEqual(await store.read("loss", [""]), [null]);
+  });
 
 test("an incomplete backup is restored with a warning", async (t) => {
   const redis = await startRedis();
