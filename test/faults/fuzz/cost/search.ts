@@ -50,6 +50,8 @@ type Sample = Cost & Outcome & { readonly bytes: number };
 const MiB = 2 ** 20;
 /** Shorter times are mostly noise. */
 const NOISE_MS = 40;
+/** The resolution of a thread's CPU time: one scheduler tick at 250 Hz. */
+const TICK_MS = 4;
 /** Work that is faster than this is not examined for its growth. */
 const LINEAR_MS_PER_MIB = 50;
 /**
@@ -214,6 +216,7 @@ function problemOf(found: Sample, smaller: Sample | null): string | null {
   )
     return `${Math.round(allocatedBytes / MiB)} MiB and ${Math.round(cpuMs)} ms for ${bytes} bytes of input and response`;
   if (smaller === null || smaller.kind !== kind || cpuMs <= NOISE_MS) return null;
-  if (cpuMs / smaller.cpuMs <= GROWTH_MAX * Math.max(SHRINK, bytes / smaller.bytes)) return null;
+  const growth = cpuMs / Math.max(TICK_MS, smaller.cpuMs);
+  if (growth <= GROWTH_MAX * Math.max(SHRINK, bytes / smaller.bytes)) return null;
   return `superlinear: ${Math.round(cpuMs)} ms for ${bytes} bytes, but ${smaller.cpuMs.toFixed(1)} ms for ${smaller.bytes}`;
 }
