@@ -62,7 +62,10 @@ test("an export of staging/ that is pruned into prod/ is refused by --max-delete
   await fill({ ...prod, "staging/db": "3" });
   save({ staging: (await run("export staging/ --verifiable")).stdout });
   const words = "import ./staging --prefix prod/ --overwrite --prune";
-  assert.deepEqual([(await run(`${words} --max-deletes 1`)).code, await stored("prod/")], [3, prod]);
+  assert.deepEqual(
+    [(await run(`${words} --max-deletes 1`)).code, await stored("prod/")],
+    [3, prod],
+  );
   assert.match((await run(words)).stderr, /deletes most of .*2 of 2 keys.*epoxy undelete/s);
 });
 
