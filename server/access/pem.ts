@@ -36,15 +36,22 @@ export function pemText(bytes: Uint8Array, content: "certificates" | "key"): str
  * the others.
  */
 export function markerProblem(pem: string): string | null {
-  const lines = pem.split("\n").map((line) => line.trimEnd());
-  const at = lines.findIndex(
-    (line) =>
-      /^[^#]*-----(BEGIN|END) /.test(line) && !/^-----(BEGIN|END) [A-Z0-9 ]+-----$/.test(line),
-  );
-  if (at === -1) return null;
-  return /-----END [A-Z0-9 ]+-----\s*-----BEGIN /.test(lines[at] ?? "")
-    ? `line ${at + 1} joins two PEM blocks, as \`cat\` does when a file lacks its final newline: put a line break before -----BEGIN`
-    : `line ${at + 1} has other characters beside its PEM marker: put each -----BEGIN and -----END marker on its own line, unindented`;
+  // A reload runs on the thread that votes, so only the lines with a marker are examined.
+  const markers = /-----(BEGIN|END) /g;
+  for (let found = markers.exec(pem); found !== null; found = markers.exec(pem)) {
+    const start = pem.lastIndexOf("\n", found.index) + 1;
+    const end = pem.indexOf("\n", found.index);
+    markers.lastIndex = end === -1 ? pem.length : end;
+    const line = pem.slice(start, markers.lastIndex).trimEnd();
+    if (!/^[^#]*-----(BEGIN|END) /.test(line) || /^-----(BEGIN|END) [A-Z0-9 ]+-----$/.test(line))
+      continue;
+    let number = 1;
+    for (let at = 0; at < start; at++) if (pem[at] === "\n") number++;
+    return /-----END [A-Z0-9 ]+-----\s*-----BEGIN /.test(line)
+      ? `line ${number} joins two PEM blocks, as \`cat\` does when a file lacks its final newline: put a line break before -----BEGIN`
+      : `line ${number} has other characters beside its PEM marker: put each -----BEGIN and -----END marker on its own line, unindented`;
+  }
+  return null;
 }
 
 /** @throws Error that says what the file contains instead */

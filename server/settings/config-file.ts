@@ -2,6 +2,7 @@
 import { type Static, type TSchema, Type } from "typebox";
 import { Compile } from "typebox/schema";
 import { decodeText } from "../../input/decode.ts";
+import { InputError } from "../../input/input-error.ts";
 import { parseJson } from "../../input/json.ts";
 import { nearestName } from "../../input/nearest-name.ts";
 import { whyUnreadable } from "../../input/unreadable.ts";
@@ -78,7 +79,9 @@ const LOCATED_LENGTH_MAX = 512 * 1024;
 export function readConfigFile(path: string, readFile: ReadFile, problems: string[]): ConfigFile {
   let json: unknown;
   try {
-    json = parseJson(decodeText(readFile(path)), 1, LOCATED_LENGTH_MAX);
+    const text = decodeText(readFile(path));
+    if (text.length > LOCATED_LENGTH_MAX) assertShallow(text);
+    json = parseJson(text, 1, LOCATED_LENGTH_MAX);
   } catch (error) {
     problems.push(`config file ${path}: ${whyUnreadable(error)}`);
     return {};
@@ -99,6 +102,26 @@ export function readConfigFile(path: string, readFile: ReadFile, problems: strin
     );
   }
   return {};
+}
+
+/** Far deeper than any valid config file. */
+const DEPTH_MAX = 100;
+
+/**
+ * `JSON.parse` is very slow on nested brackets, and a reload runs on the thread that votes.
+ * @throws InputError
+ */
+function assertShallow(text: string): void {
+  let depth = 0;
+  let isInString = false;
+  for (let at = 0; at < text.length; at++) {
+    const char = text[at];
+    if (char === '"') isInString = !isInString;
+    else if (isInString) at += char === "\\" ? 1 : 0;
+    else if (char === "]" || char === "}") depth--;
+    else if ((char === "[" || char === "{") && ++depth > DEPTH_MAX)
+      throw new InputError(`it has more than ${DEPTH_MAX} levels of nesting: check its brackets`);
+  }
 }
 
 /**
