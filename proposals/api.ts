@@ -431,7 +431,13 @@ export type Replica = {
    * @throws EpoxyError notReady
    */
   assertPermits(
-    activity: "readStore" | "readMetadata" | "watch" | "backUp" | "backUpIncomplete",
+    activity:
+      | "readStore"
+      | "readMetadata"
+      | "watch"
+      | "backUp"
+      | "backUpIncomplete"
+      | "rejoinMember",
   ): void;
   instance(id: InstanceId): Promise<InstanceRecord | null>;
   /**
@@ -460,6 +466,11 @@ export type Replica = {
     readonly from: string;
     readonly skip?: readonly number[];
   }): Promise<ComparedPage>;
+  /**
+   * The records in which this replica is known to differ, here or at the members that reply within
+   * `timeoutMs` (INTEGRITY 12).
+   */
+  ownDifferences(timeoutMs: number): Promise<readonly Difference[]>;
   /** Searches the whole store for proof of a loss. @throws EpoxyError notReady */
   scanStore(): Promise<void>;
   /**

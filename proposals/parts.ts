@@ -113,7 +113,7 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
       for (const listener of changeListeners) listener(change);
     },
     handleLocally: (request) =>
-      handleLocally(ctx, { syncer, logBound, relay, backoff, standby }, request),
+      handleLocally(ctx, { syncer, logBound, relay, backoff, standby, verifier }, request),
     enterNewestEpoch: () => enterNewestEpoch(),
     peerLacks: (peer, id) => fetcher.lacks(peer, id),
     isBackingOff: () => backoff.current() !== null,
@@ -127,6 +127,7 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
   const syncer = createSyncer(ctx, medianClock);
   const fetcher = createFetcher(ctx);
   const relay = createRelay(ctx, medianClock);
+  const verifier = createVerifier(ctx);
   const recovery = createRecovery(ctx, fetcher, relay);
   const logBound = createLogBound(ctx);
   const resync = createResync(ctx);
@@ -180,7 +181,7 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
     standby,
     conflictRate: createConflictRate(ctx, standby),
     lossMark: createLossMark(ctx),
-    verifier: createVerifier(ctx),
+    verifier,
     tombstoneCounter: createTombstoneCounter(ctx),
     purgeTombstones: createPurgeStep(ctx, { propose, reader, closedHours }),
     advanceProgress: createProgressStep(ctx, {

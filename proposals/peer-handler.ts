@@ -32,7 +32,8 @@ import { assertPermits, BACKING_OFF, permits, reportedStatus, whyRefused } from 
 import { afterCommit, type Executed, executeInFewRuns } from "./execution/execute.ts";
 import { payloadOf, type ShortCommit } from "./execution/short-commit.ts";
 import { touchedBy } from "./execution/touched.ts";
-import { checkCount, handleInspect } from "./integrity/inspect.ts";
+import { checkCount } from "./integrity/inspect.ts";
+import type { Verifier } from "./integrity/verifier.ts";
 import { handleClose, handleFreeze } from "./membership/epoch-change.ts";
 import { handleEndDigest } from "./membership/epoch-ends.ts";
 import type { LogBound } from "./membership/log-bound.ts";
@@ -55,6 +56,7 @@ type Dependencies = {
   readonly relay: Relay;
   readonly backoff: Pick<Backoff, "refuses">;
   readonly standby: Pick<Standby, "recordRequest">;
+  readonly verifier: Pick<Verifier, "reply">;
 };
 
 export async function handleEnvelope(
@@ -262,7 +264,7 @@ async function dispatch(
       assertPermits(ctx, "serveSnapshot");
       return handleChanges(ctx, request.after);
     case "inspect":
-      return handleInspect(ctx, request);
+      return parts.verifier.reply(request, header.from);
     default:
       return unreachable(request);
   }

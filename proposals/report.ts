@@ -43,7 +43,7 @@ const REASONS: Readonly<Record<Unready, Reason>> = {
   removed: NOT_VOTER,
   joining: NOT_VOTER,
   receivingSnapshot: NOT_VOTER,
-  departed: NOT_VOTER,
+  unlisted: NOT_VOTER,
   learner: NOT_VOTER,
   leaving: NOT_VOTER,
   storeUnsafe: { code: "storeUnsafe", hiddenBy: exceptLearner(NOT_ACTIVE) },

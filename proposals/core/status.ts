@@ -39,9 +39,9 @@ export type Status =
   | "receivingSnapshot"
   | "learner"
   | "suspendedLearner"
-  | "departed"
   | "leaving"
   | "removed"
+  | "unlisted"
   | "forming"
   | "frozen"
   | "draining"
@@ -83,14 +83,6 @@ export const STATUSES: Readonly<Record<Status, Definition>> = {
     holds: (ctx) => roleOf(ctx) === "learner" && !permits(ctx, "vote"),
     message: (ctx) => whyRefused(ctx, "vote"),
   },
-  /**
-   * A learner whose own records list it as removed. Unlike a `removed` replica, it still responds
-   * about the instances of the epochs in which it voted (RECONFIGURE 16).
-   */
-  departed: {
-    holds: (ctx) => roleOf(ctx) === "learner" && reportedStatus(ctx) === "removed",
-    message: notVoterMessage,
-  },
   /** The replica is a voter of its active epoch, but not of the newest one. */
   leaving: { holds: isLeaving, message: notVoterMessage },
   /**
@@ -99,10 +91,15 @@ export const STATUSES: Readonly<Record<Status, Definition>> = {
   removed: {
     holds: ({ identity }) => identity.removed,
     message: (ctx, activity) =>
-      activity === "beReady"
+      activity === "beReady" || activity === "rejoinMember"
         ? notVoterMessage(ctx, activity)
         : "this replica was removed from the cluster; its id is never used again",
   },
+  /**
+   * It is `removed`, or its own list of members says so. In the latter case it still responds about
+   * the instances of the epochs in which it voted (RECONFIGURE 16).
+   */
+  unlisted: { holds: (ctx) => reportedStatus(ctx) === "removed", message: notVoterMessage },
   /** Not all founding members vote yet, so a write would have too few copies (RECONFIGURE 0c). */
   forming: {
     holds: ({ identity }) => isForming(identity.chain),
@@ -183,15 +180,15 @@ export const STATUSES: Readonly<Record<Status, Definition>> = {
     holds: (ctx) => ctx.readiness.backlog() !== 0,
     message: (ctx) => backlogMessage(ctx.readiness.backlog()),
   },
-  /** A peer is more than `backlogMax` instances ahead of it. */
-  lagging: { holds: (ctx) => lagBehind(ctx) > ctx.limits.backlogMax },
+  /** A peer is more than `laggingAbove` instances ahead of it. */
+  lagging: { holds: (ctx) => lagBehind(ctx) > ctx.limits.laggingAbove },
   /** One of its timers or store operations is overdue, or just was. */
   stalled: { holds: (ctx) => ctx.pauses.isStalled() },
 };
 
 const NO_DATA = ["joining", "receivingSnapshot"] as const;
 /** The statuses in which `reportedStatus` is not "active". */
-export const NOT_ACTIVE = ["removed", ...NO_DATA, "departed", "learner", "leaving"] as const;
+export const NOT_ACTIVE = ["removed", ...NO_DATA, "unlisted", "learner", "leaving"] as const;
 /** The replica may have lost a vote, may lose the next one, or has no right to cast it. */
 const SUSPENDED = ["removed", "storeUnsafe", "corrupt", "storageUnverified", "votesLost"] as const;
 /** A ballot needs this replica's own vote in its active epoch. */
@@ -199,7 +196,7 @@ const NO_OWN_VOTE = ["joining", ...SUSPENDED, "receivingSnapshot", "learner"] as
 /** The replica votes, but a command would miss lost records, starve, or wait for a backlog. */
 const NOT_SERVING = ["recordsLost", "backingOff", "farBehind"] as const;
 /** The replica is neither a voter nor a learner that serves reads (RECONFIGURE 3d). */
-const NO_READER = ["removed", ...NO_DATA, "departed", "suspendedLearner"] as const;
+const NO_READER = ["removed", ...NO_DATA, "unlisted", "suspendedLearner"] as const;
 /** The faults and backlogs for which a load balancer should prefer another datacenter. */
 const UNHEALTHY = [
   "storeUnsafe",
@@ -238,7 +235,7 @@ export const REFUSED_IN = {
     "joining",
     ...SUSPENDED,
     "receivingSnapshot",
-    "departed",
+    "unlisted",
     ...NOT_SERVING,
     "noQuorum",
   ],
@@ -259,7 +256,13 @@ export const REFUSED_IN = {
   /** An incomplete backup saves what is left after a loss. */
   backUpIncomplete: [...NOT_ACTIVE, "forming"],
   /** Only a voter coordinates, so a learner does not even read the members for a change. */
-  changeMembers: ["removed", "learner"],
+  readMembers: ["removed", "learner"],
+  /** A request to change the members is passed on to the coordinator, so it needs no vote. */
+  changeMembers: ["joining", "unlisted"],
+  /** A rejoin reads the members by a proposal, and may move the coordinator here. */
+  rejoinMember: NOT_ACTIVE,
+  /** The other voters rejoin from the replica that accepts a loss. It also needs `vote`. */
+  acceptLoss: NOT_ACTIVE,
   /** An operator's request to recover an instance, which may be what the backlog waits for. */
   recoverOnRequest: [...NO_OWN_VOTE, "noQuorum"],
   /**
@@ -432,11 +435,13 @@ function notVoterMessage(ctx: Context, activity: Activity): string {
   const { replica } = ctx.identity;
   if (activity === "serveSnapshot")
     return "this replica cannot serve a snapshot: its own snapshot transfer is not complete";
+  if (activity === "rejoinMember")
+    return `this datacenter is ${reportedStatus(ctx)}: send the request to one that has its data and votes`;
   if (replica === null) return JOINING;
   const cause = `replica ${replica.self} does not vote (it is learning or was removed)`;
   switch (activity) {
     case "propose":
-    case "changeMembers":
+    case "readMembers":
     case "recoverOnRequest":
       return `${cause}: use another datacenter`;
     case "readLinearizable":

@@ -1,69 +1,49 @@
-/**
- * Runs the comparison for `epoxy verify` and in the background, and remembers the differences for
- * reports (INTEGRITY 11).
- */
+/** Runs the comparison for `epoxy verify` and in the background (INTEGRITY 11). */
 
-import type { Difference } from "../../protocol/comparison.ts";
-import { stateName } from "../../protocol/state-names.ts";
+import { RECORDS_END, stateName } from "../../protocol/state-names.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import type { ComparedPage, Replica, VerificationReport } from "../api.ts";
-import { type Context, membersOf, suspected } from "../core/context.ts";
-import { about } from "../core/log-subject.ts";
+import type { Context } from "../core/context.ts";
 import { permits } from "../core/status.ts";
-import { type Compared, compareNames, comparePage } from "./compare.ts";
+import { comparePage, hasAll, otherMembers, reachableMembers } from "./compare.ts";
 import { checkTotals, PAGE } from "./inspect.ts";
+import { createKnownDifferences, KNOWN_MAX, type KnownDifferences } from "./known-differences.ts";
+import { randomPageStart } from "./random-start.ts";
 
-export type Verifier = Pick<Replica, "verifyPage"> & {
+export type Verifier = Pick<Replica, "verifyPage" | "ownDifferences"> & {
+  readonly reply: KnownDifferences["reply"];
   /** One step of the background loop. */
   step(): Promise<void>;
+  /** Looks for lost names and instances, unless the last count is too recent for its cost. */
+  countIfDue(): Promise<void>;
   report(): VerificationReport;
 };
 
 /** At the default interval of 30 s, a day has 2.9 million records. */
 const BACKGROUND_RECORDS = 1_024;
-/** Bounds the memory, the log and the work of each step. `epoxy verify` prints all differences. */
-const KNOWN_MAX = 100;
 /** A count scans the whole index, so it gets this share of the time. */
 const COUNT = { share: 0.001, everyMsMax: 3_600_000 };
 const FIRST_KEY = stateName("value", "");
 
+/** One comparison of all keys and leases. It wraps around, and ends where it began. */
+type Pass = {
+  /** The start of the next page. */
+  from: string;
+  readonly end: string;
+  /** Whether every member has taken part in every page. */
+  isComplete: boolean;
+};
+
+function passFrom(from: string): Pass {
+  return { from, end: from === FIRST_KEY ? RECORDS_END : from, isComplete: true };
+}
+
 export function createVerifier(ctx: Context): Verifier {
-  let known: readonly Difference[] = [];
-  let keysFrom = FIRST_KEY;
+  const known = createKnownDifferences(ctx);
+  let pass: Pass | null = null;
   let idempotencyFrom = "";
-  /** Whether every member has taken part in every page of this pass. */
-  let isPassComplete = true;
   let countDueMs = 0;
   let completedAtMs: number | null = null;
-
-  const memberIds = (): ReplicaId[] => membersOf(ctx)?.members.map(({ id }) => id) ?? [];
-  const peers = (): ReplicaId[] => memberIds().filter((id) => id !== ctx.identity.replica?.self);
-  const hasAll = ({ members }: Compared): boolean =>
-    members.filter(({ unverified }) => unverified === null).length === memberIds().length;
-
-  /**
-   * A difference is cleared only if all members agree, since an absent one may be the only one
-   * that has the record.
-   */
-  function remember(compared: Compared, isCompared: (name: string) => boolean): void {
-    const isSame = (a: Difference) => (b: Difference) =>
-      a.replica === b.replica && a.name === b.name;
-    const isGone = (old: Difference): boolean =>
-      hasAll(compared) &&
-      isCompared(old.name) &&
-      !compared.changing.includes(old.name) &&
-      !compared.differences.some(isSame(old));
-    const kept = known.filter((old) => memberIds().includes(old.replica) && !isGone(old));
-    const added = compared.differences
-      .filter((found) => !kept.some(isSame(found)))
-      .slice(0, KNOWN_MAX - kept.length);
-    for (const { replica, name, kind } of added)
-      about(ctx.log, { peer: replica }).error(
-        { record: name, difference: kind },
-        `a record ${kind === "corrupt" ? "is corrupt" : "differs between datacenters"}: run epoxy verify`,
-      );
-    known = [...kept, ...added];
-  }
 
   async function verify(
     others: readonly ReplicaId[],
@@ -71,29 +51,42 @@ export function createVerifier(ctx: Context): Verifier {
     limit: number,
   ): Promise<ComparedPage> {
     const page = await comparePage(ctx, others, from, limit);
-    remember(page, (name) => name >= from && (page.next === null || name < page.next));
+    known.remember(page, (name) => name >= from && (page.next === null || name < page.next));
     ctx.meter.count("epoxy_verified_records_total", {}, page.count);
     return page;
   }
 
   async function countIfDue(): Promise<void> {
     const startMs = ctx.clock.monotonicMs();
-    if (startMs < countDueMs) return;
+    if (startMs < countDueMs || !permits(ctx, "compareRecords")) return;
     await checkTotals(ctx);
     countDueMs =
       startMs + Math.min(COUNT.everyMsMax, (ctx.clock.monotonicMs() - startMs) / COUNT.share);
   }
 
+  async function compareNextPage(): Promise<void> {
+    pass ??= passFrom(await randomPageStart(ctx, FIRST_KEY, BACKGROUND_RECORDS));
+    const { from, end } = pass;
+    const page = await verify(reachableMembers(ctx), from, BACKGROUND_RECORDS);
+    pass.isComplete &&= hasAll(ctx, page);
+    pass.from = page.next ?? FIRST_KEY;
+    if (from >= end || (page.next ?? RECORDS_END) < end) return;
+    const { isComplete } = pass;
+    pass = passFrom(pass.from);
+    // Redis serves nothing else while it counts, so it counts only once in a pass.
+    await countIfDue();
+    if (isComplete) completedAtMs = ctx.clock.wallMs();
+  }
+
   return {
     verifyPage: ({ from, skip = [] }) =>
       verify(
-        peers().filter((id) => !skip.includes(id)),
+        otherMembers(ctx).filter((id) => !skip.includes(id)),
         from,
         PAGE.limit,
       ),
     async step() {
       if (!permits(ctx, "compareRecords")) return;
-      const reachable = peers().filter((id) => !suspected(ctx, id));
       const own = await ctx.store.integrity.inspect({
         ...PAGE,
         from: idempotencyFrom,
@@ -102,22 +95,14 @@ export function createVerifier(ctx: Context): Verifier {
       });
       idempotencyFrom = own.next ?? "";
       const names = [
-        ...new Set([...known, ...own.records.slice(0, KNOWN_MAX)].map(({ name }) => name)),
+        ...new Set([...known.list(), ...own.records.slice(0, KNOWN_MAX)].map(({ name }) => name)),
       ];
-      if (names.length > 0)
-        remember(await compareNames(ctx, reachable, names), (name) => names.includes(name));
-
-      const page = await verify(reachable, keysFrom, BACKGROUND_RECORDS);
-      isPassComplete = hasAll(page) && (isPassComplete || keysFrom === FIRST_KEY);
-      keysFrom = page.next ?? FIRST_KEY;
-      // PostgreSQL has no other proof of a loss. Redis serves nothing else while it counts, so once
-      // in a pass must do there.
-      if (page.next === null || ctx.store.database === "PostgreSQL") await countIfDue();
-      if (page.next === null && isPassComplete) completedAtMs = ctx.clock.wallMs();
+      await known.confirm(names);
+      await compareNextPage();
     },
-    report: () => ({
-      differences: known.filter(({ replica }) => memberIds().includes(replica)),
-      completedAtMs,
-    }),
+    countIfDue,
+    ownDifferences: known.own,
+    reply: known.reply,
+    report: () => ({ differences: known.list(), completedAtMs }),
   };
 }

@@ -216,7 +216,7 @@ export async function changeMembers(
   for (;;) {
     const left = deadlineMs - ctx.clock.monotonicMs();
     if (left <= 0) throw new EpoxyError("noQuorum", "the members could not be changed in time");
-    assertPermits(ctx, "changeMembers");
+    assertPermits(ctx, "readMembers");
     const { value, version } = await reader.readLinearizable(MEMBERS_KEY, left);
     if (value === null)
       throw new EpoxyError("notReady", "this replica does not have the list of members");

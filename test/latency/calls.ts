@@ -26,7 +26,7 @@ async function drain(iterator): Promise<void> {
 export function clientCalls(scene: Scene, { connect }: Clients, home: number): Calls {
   const call = timer(scene);
   const options = { readFromLearners: true, keepAlive: true };
-  const client = connect(home, globalThis.EDGE ? options : {});
+  const client = connect(home, options);
   const scoped = connect(home, { token: PREFIX_TOKEN });
   const put = (key) => client.put(key, "v");
   const twice = async (key) => [await put(key), await client.put(key, "w")][0].version;
@@ -161,7 +161,7 @@ export function commandCalls(scene: Scene, clients: Clients, home: number): Call
 
 export async function gatewayCalls(scene: Scene, clients: Clients, home: number): Promise<Calls> {
   const call = timer(scene);
-  const consul = await clients.connectConsul(home);
+  const consul = await clients.connectConsul(home, { readFromLearners: true });
   const send = async (method: string, path: string, body?: string) => {
     const reply = await consul.send(method, path, body);
     assert.ok(reply.code === 200 && reply.text !== "false", `${method} ${path}: ${reply.text}`);

@@ -44,15 +44,15 @@ export const learners: readonly Mutant[] = [
   mutant(
     "3d: a learner that has executed its removal serves reads",
     STATUS,
-    '"departed", "suspendedLearner"]',
+    '"unlisted", "suspendedLearner"]',
     '"suspendedLearner"]',
     "proposals/learner-reads: executed its removal",
   ),
   mutant(
     "3d: a suspended learner serves optimistic reads and watches",
     STATUS,
-    '"departed", "suspendedLearner"]',
-    '"departed"]',
+    '"unlisted", "suspendedLearner"]',
+    '"unlisted"]',
     "proposals/learner-reads: suspended learner",
   ),
 ];

@@ -59,14 +59,14 @@ export const protocolRules: readonly Mutant[] = [
     "protocol/owner.ts",
     "slice(0, thresholds.slow)",
     "slice(0, thresholds.slow - 1)",
-    "protocol/owner: step 18",
+    "protocol/owner: slow keeps the first",
   ),
   mutant(
     "18: the slow path merges the later OKs",
     "protocol/owner.ts",
     ".slice(0, thresholds.slow)",
     "",
-    "protocol/owner: step 18",
+    "protocol/owner: slow keeps the first",
   ),
   mutant(
     "followers compared with each other only",

@@ -45,12 +45,10 @@ const CAUSES = {
     CAUSES.learner(replica);
     CAUSES.storeUnsafe(replica);
   },
-  departed(replica) {
-    CAUSES.learner(replica);
-    replica.ctx.identity.chain[0].members.removed.push(1);
-  },
   leaving: ({ ctx }) => ctx.identity.chain.push(linkOf(2, [2, 3])),
   removed: ({ ctx }) => ctx.identity.markRemoved(),
+  unlisted: ({ ctx }) =>
+    ctx.identity.chain.push({ ...linkOf(2, [2, 3]), members: { members: [], removed: [1] } }),
   forming: ({ ctx }) =>
     ctx.identity.chain[0].members.members.push(...[1, 2, 3, 4].map((id) => ({ id }))),
   frozen: ({ ctx }) => Object.assign(ctx.identity.replica, { frozen: true }),
@@ -134,7 +132,9 @@ test("a peer that receives a snapshot completes no quorum, although it responds"
 });
 
 test("the table of loops has every loop with its interval", () => {
-  const loops = loopsOf(standaloneContext().parts, null, 30_000);
+  const { ctx, parts } = standaloneContext();
+  ctx.store.database = "PostgreSQL";
+  const loops = loopsOf(parts, null, 30_000);
   const documented = rowsUnder("Background loops");
   assert.deepEqual(
     documented.map(([name]) => name),
