@@ -45,6 +45,7 @@ const sharedFolders = [
   "consul",
   "input",
   "lab",
+  "latency",
   "proposals",
   "protocol",
   "server",

@@ -125,12 +125,12 @@ export function commandCalls(scene: Scene, clients: Clients, home: number): Call
   const twice = async (key) => [await put(key), await writer.put(key, "w")][0].version;
   /** In `line` and `input`, KEY is the new key, and IT is the result of `prepare`. */
   const command =
-    (line: string, prepare = undefined, input = "", adapt = undefined) =>
+    (line: string, prepare = undefined, input = "") =>
     async (key: string) => {
       const prepared = await prepare?.(key);
       await scene.sleep(400);
       const fill = (text) => text.replaceAll("KEY", key).replace("IT", prepared);
-      return clients.timeCommand(home, fill(line).split(" "), fill(input), adapt);
+      return clients.timeCommand(home, fill(line).split(" "), fill(input));
     };
   const txn = '{"checks":[],"commands":[{"kind":"set","key":"KEY","value":"v"}]}';
   return {
@@ -151,6 +151,7 @@ export function commandCalls(scene: Scene, clients: Clients, home: number): Call
     "epoxy history": command("history KEY", put),
     "epoxy rollback": command("rollback KEY --to IT", twice),
     "epoxy undelete": command("undelete KEY", deleted),
+    "epoxy lock": command("lock --ttl 1h KEY -- true"),
     "epoxy lock-status": command("lock-status KEY", put),
     "epoxy lease grant": command("lease grant 10m"),
     "epoxy lease renew": command("lease renew IT", lease),
@@ -174,6 +175,12 @@ export async function gatewayCalls(scene: Scene, clients: Clients, home: number)
     await acquire(key, session);
     return session;
   };
+  // The end of a session sends concurrent requests, each of which needs an open connection.
+  const connected = async (key) => {
+    const session = await locked(key);
+    await Promise.all([1, 2, 3].map(create));
+    return session;
+  };
   const txn = (key) => txnBody([{ Verb: "set", Key: key, Value: btoa("v") }]);
   return {
     "PUT /v1/kv": call(put),
@@ -188,7 +195,7 @@ export async function gatewayCalls(scene: Scene, clients: Clients, home: number)
     "GET /v1/kv?stale": call((key) => send("GET", `kv/${key}?stale`), put),
     "PUT /v1/session/create": call(create),
     "PUT /v1/session/renew": call((_key, id) => send("PUT", `session/renew/${id}`), create),
-    "PUT /v1/session/destroy": call((_key, id) => send("PUT", `session/destroy/${id}`), locked),
+    "PUT /v1/session/destroy": call((_key, id) => send("PUT", `session/destroy/${id}`), connected),
     "GET /v1/session/info": call((_key, id) => send("GET", `session/info/${id}`), create),
     "GET /v1/session/list": call(() => send("GET", "session/list")),
   };

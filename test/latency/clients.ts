@@ -9,7 +9,7 @@ import { createAccess } from "../faults/stack/sim/access.ts";
 import { createAgent } from "../faults/stack/sim/agent.ts";
 import { startGateways } from "../faults/stack/sim/gateways.ts";
 import { createRuntime } from "../faults/stack/sim/runtime.ts";
-import { createServers } from "../faults/stack/sim/servers.ts";
+import { createServers, type Servers } from "../faults/stack/sim/servers.ts";
 import type { Scene } from "./scene.ts";
 
 /** The round trip within a region. */
@@ -49,11 +49,12 @@ export async function serve({ world, cluster, routes, tripMs, sleep }: Scene) {
      * Runs a command in that region, and returns for how long it waited for responses. Virtual time
      * passes while a command loads modules or reads files, so only its requests are timed.
      */
-    async timeCommand(home: number, args: readonly string[], input = "", adapt = (c) => c) {
+    async timeCommand(home: number, args: readonly string[], input = "") {
       const connected = { ...listeners(home), setup: () => ({ ms: 0, dropsIdle: false }) };
       const agent = timing(createAgent(runtime, connected), runtime.nowMs);
       const env = { EPOXY_API: endpointsOf(home).join(), EPOXY_TOKEN: access.tokenOf("client") };
-      const createClient = (options) => adapt(assembleClient(options, { runtime, agent }));
+      const createClient = (options) =>
+        stoppingTime(assembleClient(options, { runtime, agent }), servers);
       const { code, stderr } = await runCli(args, { env, input, createClient });
       assert.equal(code, 0, `epoxy ${args.join(" ")}: ${stderr}`);
       return agent.waitedMs();
@@ -82,4 +83,22 @@ function timing(agent: Agent, nowMs: () => number) {
     return agent.dispatch(request, { ...progress, onEnd });
   };
   return { ...agent, dispatch, waitedMs: () => waitedMs };
+}
+
+/** Stops virtual time while the child of `epoxy lock` runs, which ends with a read of the lock. */
+function stoppingTime(client, servers: Servers) {
+  let resume = () => {};
+  const lock = (name, options, work) =>
+    client.lock(name, options, (held) => {
+      const resumed = new Promise<void>((resolve) => {
+        resume = resolve;
+      });
+      void servers.inRealTime(() => resumed);
+      return work(held).finally(resume);
+    });
+  const get = (...args) => {
+    resume();
+    return client.get(...args);
+  };
+  return { ...client, lock, get };
 }

@@ -1,11 +1,13 @@
 /**
  * `npm run test:old-clients`: the client of each earlier release uses keys, TTLs, locks, watches
  * and caches on a cluster of this build, in its newest format. Today's client takes the other part
- * of each scenario, at another datacenter. A release runs those that it has calls for.
+ * of each scenario, at another datacenter. A release runs those that it has calls for. Today's
+ * client also runs all scenarios on a cluster of the previous release.
  */
 import assert from "node:assert/strict";
+import { join } from "node:path";
 import { test } from "node:test";
-import { createClient } from "../../../epoxy-client/src/client.ts";
+import * as today from "../../../epoxy-client/src/client.ts";
 import { defaultFormats } from "../../../protocol/format.ts";
 import { reportCounts } from "../../../scripts/counts.mjs";
 import { startCluster } from "../../support/cluster.ts";
@@ -139,7 +141,7 @@ const scenarios = {
 test("the clients of earlier releases", async (t) => {
   const libraries = await Promise.all(releases.map((commit) => import(clientOf(builtAt(commit)))));
   const cluster = await startCluster();
-  const current = createClient({ endpoints: [cluster.api(2).url] });
+  const current = today.createClient({ endpoints: [cluster.api(2).url] });
   t.after(() => current.close().finally(() => cluster.end()));
   assert.equal((await current.cluster()).format, defaultFormats.newest);
   let count = 0;
@@ -155,4 +157,12 @@ test("the clients of earlier releases", async (t) => {
     await old.close();
   }
   reportCounts({ scenarios: count });
+});
+
+test("today's client on the servers of the previous release", async (t) => {
+  const cluster = await startCluster({ program: join(builtAt(releases.at(-1)), "cli/epoxy.mjs") });
+  const [old, current] = [1, 2].map((n) => today.createClient({ endpoints: [cluster.api(n).url] }));
+  t.after(() => Promise.all([old.close(), current.close()]).finally(() => cluster.end()));
+  for (const [name, { run }] of Object.entries(scenarios))
+    await t.test(name, () => run({ old, current, library: today, prefix: `${name}/` }));
 });
