@@ -108,6 +108,8 @@ test("72: replies that an earlier fault has delayed do not lengthen the hedge de
 
 test("74a: a list does not wait for the sweep if a failed recovery has left a promise on an unused own slot", async (t) => {
   const { cluster, faults } = await observed(t);
+  // A voter still names such a slot if another of its servers has stored the promise (step 61b).
+  t.mock.method(cluster.process(1).store, "readCached", async (_kind, ids) => ids.map(() => null));
   const { instance } = await cluster.propose(2, set("k", "v"));
   faults.push(({ from, kind }) => from === 1 && kind === "recover" && "lost");
   void codeOf(cluster.replica(1).recover(instance - 1, 1_000));
