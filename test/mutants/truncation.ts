@@ -77,6 +77,6 @@ export const truncation = [
     "proposals/sync/log-gaps.ts",
     "return gaps.slice(-GAPS_KEPT);",
     "return [];",
-    "sim/truncation: step 9: the records from before a resync are pruned",
+    "sim/truncation: step 9: the records below a snapshot's gap are pruned",
   ),
 ];

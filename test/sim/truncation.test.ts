@@ -203,12 +203,21 @@ story("step 7: a resynced voter has the instances that the other survivor lacks"
   await s.serves(2, 3);
 });
 
-story("step 9: the records from before a resync are pruned, also after a restart", async (s) => {
+story("step 9: the records below a snapshot's gap are pruned, also after a restart", async (s) => {
   await s.write(6);
   await s.leaveBehind(3);
   await s.write(60);
   s.cluster.network.healAll();
-  await s.until("3 resyncs", () => s.mirror(3).progress === null);
+  await s.untilMidTransfer(3);
+  // It stores two Commits, and gets the many writes after them only with its snapshot.
+  s.world.limits.logBytesMax *= 100;
+  const held = [1, 2].map((source) => s.refuse(source, ({ kind }) => kind === "snapshotChanges"));
+  await s.write(2, [1]);
+  await s.pass(500);
+  held.push(s.refuse(3, ({ kind }) => kind === "commit" || kind === "shortCommit"));
+  await s.write(24, [1]);
+  await s.pass(3_000);
+  for (const release of held.slice(0, 2)) release();
   await s.until("3 is back", () => s.mirror(3).progress !== null);
   assert.ok(s.mirror(3).instances.size > 0);
   s.restart(3);
