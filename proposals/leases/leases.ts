@@ -79,7 +79,7 @@ async function grantLease(
   }
   const isLong = isLongTtl(ttlMs, limits);
   if (isLong) cluster.assertSupportsLongLeases();
-  await checkQuota(parts, isLong, forKey ? replaces : undefined);
+  await checkQuota(parts, isLong, forKey ? replaces : undefined, input.idempotencyKey);
   const lease = drawId(parts, forKey);
   // One entry has one idempotency record, so the grant and the write are executed together or not
   // at all, however many attempts race (LEASES 31).
@@ -118,8 +118,9 @@ async function checkQuota(
   parts: Dependencies,
   isLong: boolean,
   replaces: LeaseId | undefined,
+  idempotencyKey: string | null,
 ): Promise<void> {
-  const { limits, cluster, scan } = parts;
+  const { store, limits, cluster, scan } = parts;
   const max = isLong ? limits.longLeasesMax : limits.leasesMax;
   const old =
     replaces !== undefined && isForKey(replaces) && cluster.supportsRelease()
@@ -128,6 +129,9 @@ async function checkQuota(
   const reserve =
     old !== null && isLongTtl(old.ttlMs, limits) === isLong ? Math.ceil(RESERVE_SHARE * max) : 0;
   if (!(await scan.isAtLeaseLimit(isLong, max + reserve))) return;
+  // A retry grants nothing, and only its response tells the client which lease holds its key.
+  if (idempotencyKey !== null && (await store.read("idempotency", [idempotencyKey]))[0] != null)
+    return;
   const problem = isLong
     ? `${max} leases of more than an hour already: use a shorter TTL, or one lease for many keys`
     : `${max} leases already: a process needs only one for all its keys`;

@@ -22,10 +22,10 @@ const tokens = [{ scope: "write", token: new Secret(token), prefix: "team/" }];
 const key = "team/k";
 
 /** Datacenter 3 has a server that does not know `firstWrite`. */
-async function start(t) {
+async function start(t, options) {
   let apps = 0;
   const prepare = (app) => ++apps === 3 && withoutFirstWrite(app);
-  const { cluster, servers, urlOf } = await virtualDatacenters(t, { tokens }, prepare);
+  const { cluster, servers, urlOf } = await virtualDatacenters(t, { tokens }, prepare, options);
   const [current, old] = await Promise.all(
     [1, 3].map((at) => startFaultyProxy(t, urlOf(at), { network: virtualNetwork })),
   );
@@ -146,6 +146,23 @@ test("step 32: a write that only an older server could confirm has an unknown ou
   const { token } = await connect([current, old]).elect("team/job", "v", { ttlMs: 4_000 });
   assert.equal(token, 3, "the candidate waits for the expiry of its own first lease");
 });
+
+test("step 32: a candidate keeps waiting while only an older server confirms its write", async (t) => {
+  const { connect, current, old } = await start(t);
+  failGrants(current, "loseResponse", ...Array(1_000).fill(429));
+  const client = connect([current, old], { timeoutMs: 1_000 });
+  const { token } = await client.elect(key, "v", { ttlMs: 6_000 });
+  assert.equal(token, 3);
+});
+
+for (const [name, run] of Object.entries(calls))
+  test(`step 31: ${name} that took the last lease gets its result after a lost response`, async (t) => {
+    const { connect, current, grant } = await start(t, { limits: { leasesMax: 1 } });
+    failGrants(current, "loseResponse");
+    assert.equal(await run(connect([current])), 1);
+    const { error } = await grant(1, { ttlMs }, { "idempotency-key": "new" });
+    assert.equal(error.reason, "leaseLimit");
+  });
 
 test("step 33: a lock is acquired by a retry of its grant, unless that lease has expired", async (t) => {
   const { connect, current, leases } = await start(t);

@@ -49,5 +49,7 @@ export function isOutage(error: unknown, hasResponded: boolean): error is Reques
   // So does a Redis ACL without leases. A new call reports it, but a call that has had a lease
   // keeps waiting for the repair.
   if (code === "notReady" && reasonOf(latest) === "redisPermissions") return hasResponded;
+  // Its status is 409 if the server was too old to return the result (spec/LEASES.md step 32).
+  if (code === "outcomeUnknown") return true;
   return status === null || status >= 500 || retryableStatuses.has(status);
 }
