@@ -107,7 +107,11 @@ export function clientCalls(scene: Scene, { connect }: Clients, home: number): C
     "the release of a lock": locking("release"),
     "the release of a semaphore": locking("release", { limit: 3 }),
     "the release of an ordered lock": locking("release", { ordered: true }),
-    "the release of a lock with a prefix token": locking("release", {}, scoped),
+    "the release of a lock with an API token that is limited to a prefix": locking(
+      "release",
+      {},
+      scoped,
+    ),
     lockStatus: call((key) => client.lockStatus(key), put),
     leader: call(async (key) => {
       const leaders = client.leader(key);

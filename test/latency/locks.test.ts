@@ -24,11 +24,12 @@ test("a lock passes to another region within 2.9 R, and among 12 rivals within 3
       await scene.sleep(1_000);
       const handOverMs = await scene.timed(() => Promise.all([first.release(), waiting]));
       assertWithin(`the hand-over of ${name}`, handOverMs, 2.9);
-      const rivals = clients.map((client) => client.lock(name, { ordered, ttlMs }, () => {}));
+      const take = (client) => client.lock(name, { ordered, ttlMs }, () => {});
+      const rivals = clients.map((client) => take(client).then(() => take(client)));
       await scene.sleep(3_000);
       const second = await waiting;
       const allMs = await scene.timed(() => Promise.all([second.release(), ...rivals]));
-      assertWithin(`each holder of ${name}`, allMs / rivals.length, 3);
+      assertWithin(`each holder of ${name}`, allMs / (2 * rivals.length), 3);
     }
     await Promise.all(clients.map((client) => client.close()));
   }));

@@ -188,8 +188,11 @@ test("a replica that waits for many missing instances checks them together", asy
   await cluster.process(3).kill();
   const writes = 40;
   for (let i = 0; i < writes; i++) await cluster.propose(1 + (i % 2), set("hot", `${i}`));
-  cluster.intercept(({ from, request }) =>
-    from === 3 && ["recover", "downloadInstances"].includes(request.kind) ? "lost" : "deliver",
+  // The owners retry their latest Commits, which could otherwise bring all that is missing.
+  cluster.intercept(({ from, request: { kind } }) =>
+    (from === 3 ? ["recover", "downloadInstances"] : ["commit"]).includes(kind)
+      ? "lost"
+      : "deliver",
   );
   let looks = 0;
   const counting = (store: Store): Store => ({
