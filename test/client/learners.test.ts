@@ -177,6 +177,22 @@ test("CLIENT 16: reads return to the learner when a move ends", async (t) => {
   assert.equal(await routeOf(() => client.get("k")), "edge");
 });
 
+test("CLIENT 16: after a move to a learner, local reads do not miss the writes at a voter", async (t) => {
+  const { client, roles, hosts, log, write } = stage(
+    t,
+    { home: "voter", other: "voter" },
+    { hedge: "all" },
+  );
+  await write();
+  hosts.home.isPaused = true;
+  await write();
+  hosts.home.isPaused = false;
+  roles.other = "learner";
+  assert.match(await write(), /other,home$/);
+  await client.get("k", { read: "local" });
+  assert.equal(log.at(-1), "other /v1/kv/k?read=linearizable");
+});
+
 test("a client with only voters sends nothing but its calls", async (t) => {
   const { client, log } = stage(t, { one: "voter", two: "voter" }, { readFromLearners: true });
   await client.put("k", "v");

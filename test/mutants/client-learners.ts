@@ -82,6 +82,13 @@ export const clientLearners: readonly Mutant[] = [
     "url",
     "CLIENT 16",
   ),
+  inClient(
+    "edge: local reads follow a move to a learner",
+    "endpoints",
+    "(moved.url !== url || isLearner(url))",
+    "moved.url !== url",
+    "CLIENT 16: after a move",
+  ),
   mutant(
     "edge: a client keeps the connection to its learner open",
     "epoxy-client/src/transport/keep-alive.ts",

@@ -265,7 +265,8 @@ export function createEndpoints(
     reportLag,
     mayLocalReadsLag() {
       const url = order("localOnly")[0] as string;
-      const hasMovedAway = moved !== null && moved.url !== url;
+      // Writes do not follow a move to a learner, so it may lack them (spec/CLIENT.md step 16).
+      const hasMovedAway = moved !== null && (moved.url !== url || isLearner(url));
       return (
         isReady(url) &&
         (hasMovedAway || runtime.nowMs() < (lagsUntilMs.get(url) ?? Number.NEGATIVE_INFINITY))
