@@ -259,8 +259,11 @@ test("held locks, semaphores and leaders are neither moved nor overwritten", asy
   const { run, fill, other, stored } = await setUp(t);
   await fill(["a/data", "c/plain", "c/semaphore"]);
   const leader = await other.elect("a/leader", "paris", { ttlMs });
+  let waiter: Promise<void> | undefined;
   await other.lock("a/plain", { ttlMs }, () =>
-    other.lock("a/semaphore", { ttlMs, limit: 2, ordered: true }, async () => {
+    other.lock("a/semaphore", { ttlMs, limit: 2 }, async () => {
+      waiter = other.lock("a/plain", { ttlMs, ordered: true }, () => {});
+      while ((await other.lockStatus("a/plain")).waiters.length === 0);
       const { "a/data": _, ...locks } = await stored("a/");
       const { done, skipped } = await run();
       assert.deepEqual([done, skipped.lock?.count, skipped.leased?.keys], [1, 5, ["a/leader"]]);
@@ -274,6 +277,7 @@ test("held locks, semaphores and leaders are neither moved nor overwritten", asy
       );
     }),
   );
+  await waiter;
   for (const to of ["a/semaphore/.lock/slot/000", ".consul/locks/x"])
     assert.equal((await run({ from: "c/plain", to, isPrefix: false })).skipped.lock?.count, 1);
 });
