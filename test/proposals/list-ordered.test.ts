@@ -2,8 +2,10 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import type { ListInput } from "../../proposals/api.ts";
+import { applyWrites } from "../../proposals/core/context.ts";
 import { createStop } from "../../proposals/stop.ts";
-import { instanceId, slotOf } from "../../protocol/ids.ts";
+import { instanceId, instanceName, slotOf } from "../../protocol/ids.ts";
+import { blankInstance, putInstance } from "../../protocol/instance.ts";
 import type { PeerRequest } from "../../protocol/messages.ts";
 import type { Command, Key } from "../../protocol/types.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
@@ -178,6 +180,21 @@ describe("a linearizable list", () => {
     await virtualClock.sleep(33);
     await cluster.propose(1, set("b/last", "1"));
     assert.deepEqual((await listing).entries.map(textOf), ["new"]);
+  });
+
+  test("reads no cached record that the store has yet to confirm", async (t) => {
+    const cluster = await formed(t);
+    const { store } = cluster.process(1);
+    const id = instanceId(1, 1_000);
+    const read = async () => (await store.readCached("instance", [instanceName(id)]))[0];
+    assert.equal(await read(), null);
+    cluster.datacenter(1).hooks.latency = () => virtualClock.sleep(10);
+    const record = blankInstance(cluster.replica(1).report().epoch, id);
+    const writing = store.transact((tx) => applyWrites(tx, [putInstance(record)]));
+    await virtualClock.sleep(1);
+    assert.equal(await read(), null);
+    await writing;
+    assert.equal((await read()).id, id);
   });
 
   test("needs a quorum, unlike a local one", async (t) => {
