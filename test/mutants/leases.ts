@@ -35,7 +35,7 @@ export const leases: readonly Mutant[] = [
     "proposals/leases/cluster-status.ts",
     "quorumSeenMs(ctx)",
     "ctx.clock.monotonicMs()",
-    "sim/leases.slow: H4",
+    "proposals/leases: step 8: time before a renewal",
   ),
   mutant(
     "the time before a renewal was seen counts for it",

@@ -227,7 +227,10 @@ test("step 8: time before a renewal was seen never counts toward its expiry, how
   };
   for (let i = 0; i < 5; i++) {
     markReachable();
-    pass(1_500);
+    pass(500);
+    const countedMs = expiryClock.elapsedMs();
+    pass(1_000);
+    assert.equal(expiryClock.elapsedMs(), countedMs, "time counts only up to a quorum's reply");
   }
   assert.ok(expiryClock.elapsedMs() > 3_000, `${expiryClock.elapsedMs()} ms`);
   ctx.onExecuted({
