@@ -25,7 +25,15 @@ testWindows("put with a TTL and an idempotency key that is refused", {
   operate: putWithTtl((key) => ({ ifAbsent: true, idempotencyKey: key })),
 });
 const retried = putWithTtl((key) => ({ idempotencyKey: key }));
-testWindows("put with a TTL that is retried", { prepare: retried, operate: retried });
+testWindows("put with a TTL that is retried", {
+  // The first call releases the replaced lease in the background, which `close` waits for.
+  async prepare(fixture) {
+    const client = fixture.connect();
+    await retried({ ...fixture, client });
+    await client.close();
+  },
+  operate: retried,
+});
 
 testWindows("update", {
   operate: async ({ client, key }) =>
