@@ -46,6 +46,8 @@ test("the stored results still print", () => {
     "three-regions": ["Three regions", "Epoxy's servers"],
     "five-regions": ["Five regions"],
     faults: ["A fault"],
+    locks: ["Locks in three regions"],
+    disks: ["Slower disks"],
   };
   for (const [name, own] of Object.entries(headings)) {
     const report = reportOf(
