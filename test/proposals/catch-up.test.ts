@@ -188,6 +188,15 @@ test("a replica that waits for many missing instances checks them together", asy
   await cluster.process(3).kill();
   const writes = 40;
   for (let i = 0; i < writes; i++) await cluster.propose(1 + (i % 2), set("hot", `${i}`));
+  // A heartbeat reports the stored progress, which follows execution by up to one interval.
+  await until("the heartbeats report all writes", () =>
+    [1, 2].every((at) =>
+      cluster
+        .replica(at)
+        .report()
+        .peers.some(({ lag }) => lag >= writes),
+    ),
+  );
   // The owners retry their latest Commits, which could otherwise bring all that is missing.
   cluster.intercept(({ from, request: { kind } }) =>
     (from === 3 ? ["recover", "downloadInstances"] : ["commit"]).includes(kind)
