@@ -176,7 +176,11 @@ export async function createMemoryCluster({
   const datacenters = new Map<number, SimDatacenter>();
   /** The fatal errors of all processes, including dead ones. */
   const fatal: unknown[][] = [];
-  clustersRunning++;
+  // Background loops fire on ticks of the clock, which all tests of a process share. A cluster
+  // starts on a tick, so that a test has the same schedule alone and after other tests.
+  const phaseMs = clock.monotonicMs() % limits.idleTickMs;
+  if (++clustersRunning === 1 && clock === virtualClock && phaseMs > 0)
+    await clock.sleep(limits.idleTickMs - phaseMs);
   const until = untilOn(
     clock,
     clock === virtualClock ? defaultTimeoutMs : scaled(defaultTimeoutMs),
