@@ -5,6 +5,7 @@ import { fromWire, textOf, toWire, type WireBytes } from "../epoxy-client/src/co
 import { consulValueOf, describeHeader } from "../input/consul-entries.ts";
 import { inJson } from "../input/json-lines.ts";
 import { type Io, io, type Output } from "./io.ts";
+import { widthOf } from "./text-width.ts";
 
 export type Row = readonly (string | number)[];
 
@@ -80,13 +81,14 @@ export function pagedTable(
   head: readonly string[],
   isTerminal = io().stdout.isTTY,
 ): (rows: readonly Row[]) => string {
-  let widths = head.map((title) => title.length);
+  // The last column is not padded, so its long values need no measuring.
+  let widths = head.slice(0, -1).map(widthOf);
   const titles = [head.map((title) => title.toUpperCase())];
-  const format = (row: readonly string[]) =>
-    row
-      .map((cell, column) => cell.padEnd(widths[column] ?? 0))
-      .join("  ")
-      .trimEnd();
+  const pad = (cell: string, column: number) => {
+    const width = widths[column];
+    return width === undefined ? cell : cell + " ".repeat(Math.max(0, width - widthOf(cell)));
+  };
+  const format = (row: readonly string[]) => row.map(pad).join("  ").trimEnd();
   return (rows) => {
     const cells = rows.map((row) =>
       row.map((cell) => (isTerminal ? escapeControls(String(cell)) : String(cell))),
@@ -96,7 +98,7 @@ export function pagedTable(
         .map((row) => row.map((cell) => cell.replaceAll(/[\t\n]/g, " ")).join("\t"))
         .join("\n");
     widths = widths.map((width, column) =>
-      Math.max(width, ...cells.map((row) => row[column]?.length ?? 0)),
+      Math.max(width, ...cells.map((row) => widthOf(row[column] ?? ""))),
     );
     return [...titles.splice(0), ...cells].map(format).join("\n");
   };
