@@ -2,8 +2,8 @@
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { Command, Help } from "commander";
-import { SHARED, withClientOptions } from "./client-options.ts";
+import { Command } from "commander";
+import { withClientOptions } from "./client-options.ts";
 import { registerBenchCommands } from "./commands/bench-commands.ts";
 import { registerClusterCommands } from "./commands/cluster-commands.ts";
 import { registerDataCommands } from "./commands/data-commands.ts";
@@ -12,6 +12,7 @@ import { registerLeaseCommands } from "./commands/lease-commands.ts";
 import { registerProcessCommands } from "./commands/process-commands.ts";
 import { registerSecretsCommands } from "./commands/secrets-commands.ts";
 import { hintForUsage } from "./foreign-commands.ts";
+import { helpConfiguration } from "./help.ts";
 import { io } from "./io.ts";
 import { line } from "./output.ts";
 import { packageRoot } from "./package-root.ts";
@@ -42,23 +43,11 @@ export function buildProgram(): Command {
     // Options belong to the command before them: `cas --version` is not the program's `--version`.
     .enablePositionalOptions()
     .exitOverride()
-    .configureHelp({ groupItems: sharedOptionsLast })
+    .configureHelp(helpConfiguration)
     .configureOutput({
       writeOut: (text) => io().stdout.write(text),
       writeErr: (text) => io().stderr.write(text),
-    })
-    .addHelpText(
-      "after",
-      `
-Examples:
-  epoxy dev                                   a whole cluster of 3 datacenters on this machine
-  epoxy put greeting hello
-  epoxy get greeting --read local
-  epoxy cas greeting --expect hello --value bye
-  epoxy --api http://127.0.0.1:7120 status
-
-Exit codes: 0 done, 1 error, 2 usage, 3 condition not met or key absent, 4 unreachable or no quorum, 5 outcome unknown`,
-    );
+    });
   registerDataCommands(program.commandsGroup("Keys:"));
   registerLeaseCommands(program);
   registerClusterCommands(program.commandsGroup("The cluster:"));
@@ -86,15 +75,6 @@ function finish(command: Command, path: string): void {
   });
   for (const each of command.commands) finish(each, `${path} ${each.name()}`);
 }
-
-/** Puts a command's own options above the shared ones in its help. */
-const sharedOptionsLast: Help["groupItems"] = (all, visible, groupOf) => {
-  const groups = [...new Help().groupItems(all, visible, groupOf)];
-  return new Map([
-    ...groups.filter(([heading]) => heading !== SHARED),
-    ...groups.filter(([heading]) => heading === SHARED),
-  ]);
-};
 
 function readVersion(): string {
   return (

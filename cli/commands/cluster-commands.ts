@@ -247,7 +247,7 @@ function registerMembers(program: Command): void {
     .option("--wait", untilSettled)
     .addHelpText(
       "after",
-      "\nExamples:\n  epoxy members set replicas.json --wait\n  epoxy members --json > members.json        then edit a name in it, and: epoxy members set members.json",
+      "\nTo rename a datacenter, save the list of members, edit the name in it, and set it.\n\nExamples:\n  epoxy members set replicas.json --wait\n  epoxy members --json > members.json\n  epoxy members set members.json",
     )
     .action(async (...all) => (await import("./members.ts")).set(...all));
   withClientOptions(members.command("cancel"))
@@ -275,7 +275,7 @@ function registerMembers(program: Command): void {
     .option("--yes", "turn purging on; this cannot be undone")
     .addHelpText(
       "after",
-      "\nExamples:\n  epoxy members purge-tombstones        changes nothing\n  epoxy members purge-tombstones --yes",
+      "\nWithout --yes, it changes nothing.\n\nExamples:\n  epoxy members purge-tombstones\n  epoxy members purge-tombstones --yes",
     )
     .action(async (...all) => (await import("./members.ts")).purgeTombstones(...all));
 }

@@ -103,7 +103,7 @@ function registerSingleKeyCommands(program: Command): void {
     .option("--limit <n>", "with --prefix: list at most this many keys")
     .addHelpText(
       "after",
-      "\nExamples:\n  epoxy get greeting\n  epoxy get greeting --read local --json\n  epoxy get greeting --max-age 500ms\n  epoxy get config/ --prefix\n  epoxy get --base64 /wA=          the key of the two bytes ff 00",
+      "\nExamples:\n  epoxy get greeting\n  epoxy get greeting --read local --json\n  epoxy get greeting --max-age 500ms\n  epoxy get config/ --prefix\n  epoxy get --base64 /wA=",
     )
     .hook("preAction", checkGet)
     .action(async (...all) => {

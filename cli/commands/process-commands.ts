@@ -56,7 +56,7 @@ export function registerProcessCommands(program: Command): void {
     .description("run a server process of a datacenter")
     .addHelpText(
       "after",
-      "\nExamples:\n  epoxy server --bootstrap --name paris --store redis://127.0.0.1:6379 --temporal 127.0.0.1:7233\n  epoxy server --name lima --store postgres://epoxy@127.0.0.1:5432/epoxy\n  epoxy server --name tokyo        waits as `joining` until `epoxy members add tokyo …`",
+      "\nWithout --bootstrap, a new datacenter waits as `joining` until it is added to a cluster.\n\nExamples:\n  epoxy server --bootstrap --name paris --store redis://127.0.0.1:6379 --temporal 127.0.0.1:7233\n  epoxy server --name lima --store postgres://epoxy@127.0.0.1:5432/epoxy\n  epoxy server --name tokyo",
     )
     .action(async (_options, command: Command) =>
       (await import("./server.ts")).server(command.opts()),

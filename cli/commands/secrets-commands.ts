@@ -23,7 +23,7 @@ export function registerSecretsCommands(program: Command): void {
     )
     .addHelpText(
       "after",
-      "\nExamples:\n  epoxy secrets generate --out secrets paris=paris.example tokyo=tokyo.example,10.2.0.1 lima=lima.example\n  epoxy secrets generate --out secrets oslo=oslo.example        adds a datacenter to the same folder",
+      "\nRun it again with the same folder to add a datacenter.\n\nExamples:\n  epoxy secrets generate --out secrets paris=paris.example tokyo=tokyo.example,10.2.0.1 lima=lima.example\n  epoxy secrets generate --out secrets oslo=oslo.example",
     );
   add("client")
     .description("issue a certificate for an API client, into the folder clients/NAME")

@@ -27,6 +27,10 @@ function leaves(
   return own.length === 0 || runsItself ? [{ words, command }, ...own] : own;
 }
 
+function withDescendants(command: Command): Command[] {
+  return [command, ...command.commands.flatMap(withDescendants)];
+}
+
 function helpOf(command: Command): string {
   let text = "";
   command.configureOutput({ writeOut: (more) => (text += more) });
@@ -50,6 +54,28 @@ describe("help", () => {
       );
     });
   }
+  test("begins with the examples, and fits 80 columns", () => {
+    const text = helpOf(buildProgram().configureOutput({ getOutHelpWidth: () => 80 }));
+    assert.deepEqual(text.match(/^[A-Z][\w ]+:$/gm).slice(0, 2), ["Examples:", "Keys:"]);
+    for (const line of text.split("\n")) assert.ok(line.length <= 80, line);
+  });
+  test("gives each command one line, also in the lists of subcommands", () => {
+    for (const parent of withDescendants(buildProgram())) {
+      const text = helpOf(parent.configureOutput({ getOutHelpWidth: () => 80 }));
+      for (const command of parent.commands.filter(({ _hidden }) => !_hidden))
+        assert.match(
+          text,
+          new RegExp(`^(?=.{1,80}$) {2}${command.name()} {2,}\\S.*\\n(?! {3})`, "m"),
+          `${parent.name()} ${command.name()} needs a short summary in cli/help.ts`,
+        );
+    }
+  });
+  test("has no remark in an example, since zsh would pass it on as arguments", () => {
+    for (const command of withDescendants(buildProgram())) {
+      const [, examples = ""] = /^Examples?:\n((?: {2}.*\n)+)/m.exec(helpOf(command)) ?? [];
+      assert.doesNotMatch(examples, /\S {3}|\s#/);
+    }
+  });
   test("lists all the core commands", () => {
     const names = shown.map(({ words }) => words.slice(1).join(" "));
     const wanted =
@@ -93,6 +119,17 @@ test("a table has headers and columns on a terminal, and one tab-separated line 
     "ID  NAME   STATUS\n1   paris  active\n12  x\ty    joining",
   );
   assert.equal(table(["id", "name", "status"], cases, false), "1\tparis\tactive\n12\tx y\tjoining");
+});
+
+test("a table aligns wide characters, emoji and combining marks", () => {
+  const rows = ["東京都", "👩‍👩‍👧", "e\u0301", "paris"].map((name) => [name, 1]);
+  assert.deepEqual(table(["key", "version"], rows, true).split("\n"), [
+    "KEY     VERSION",
+    "東京都  1",
+    "👩‍👩‍👧      1",
+    "e\u0301       1",
+    "paris   1",
+  ]);
 });
 
 test("truncates a long value only on a terminal, and escapes its control characters", () => {
