@@ -3,13 +3,23 @@ import { conditionOf } from "../../health/condition.ts";
 import { coordinatorName, describeChange } from "../../health/describe-change.ts";
 import { describeLag } from "../../health/lag.ts";
 import { type Health, namesByStore, reachesQuorum, WORKER_REMEDY } from "../../health/member.ts";
-import { describeRetainedLog, describeSpace } from "../../health/space.ts";
+import { describeRetainedLog, describeSpace, type Space } from "../../health/space.ts";
 import { summarize } from "../../health/summary.ts";
 import { withClient } from "../context.ts";
 import { exit } from "../exit.ts";
 import { healthOfAll } from "../health.ts";
 import { io } from "../io.ts";
 import { json, line, note, type Row, table } from "../output.ts";
+import { wrap } from "../text-width.ts";
+
+const HEAD = ["id", "name", "role", "health", "epoch", "latency", "api"];
+/** Longer lines are hard to read, even if the terminal has room for them. */
+const COLUMNS_MAX = 100;
+/**
+ * The estimate `values` is the remainder of a store's size, so in a nearly empty store it is mostly
+ * the database's own memory.
+ */
+const ESTIMATES_FROM_BYTES = 32 * 2 ** 20;
 
 const exitOfCheck = {
   healthy: exit.done,
@@ -38,45 +48,77 @@ export const status = withClient<{ readonly check?: boolean }>(async (context) =
   } else if (isCheck) {
     for (const member of members) printAdvisories(member);
     line(text);
+  } else if (io().stdout.isTTY) {
+    printForPeople(`${state}: ${text}`, cluster, members);
   } else {
-    if (members.length > 0) printDetails(cluster, members);
+    if (members.length > 0) {
+      line(table(HEAD, members.map(pipedRow)));
+      for (const detail of detailsOf(cluster, members, describeSpace)) note(detail);
+    }
     note(text);
   }
   if (isCheck) return exitOfCheck[state];
   return quorum ? exit.done : exit.unreachable;
 });
 
-function printDetails(cluster: ClusterResponse, members: readonly Health[]): void {
-  const rows = members.map((member) =>
-    io().stdout.isTTY ? terminalRow(member, members) : pipedRow(member),
-  );
-  line(table(["id", "name", "role", "health", "epoch", "latency", "api"], rows));
-  for (const { name, space } of members)
-    if (space !== undefined) note(`store of ${name}: ${describeSpace(space)}`);
-  for (const member of members) {
-    const { name, problems, stalls, lag, space, warnings = [], settingsProblems = [] } = member;
-    // A learner is never ready, and that is not a problem.
-    const faults = conditionOf(member, members) === "ready" ? [] : problems;
-    if (member.hasWorker === false) note(`${name}: it has no worker: ${WORKER_REMEDY}`);
-    for (const text of [
-      ...faults,
-      ...stalls.map(({ found }) => found),
-      ...warnings,
-      ...settingsProblems,
-    ])
-      note(`${name}: ${text}`);
-    printAdvisories(member);
-    for (const text of [space && describeRetainedLog(space), lag && describeLag(lag)])
-      if (text != null) note(`${name}: ${text}`);
-  }
+function printForPeople(
+  verdict: string,
+  cluster: ClusterResponse,
+  members: readonly Health[],
+): void {
+  // Some terminals report the width 0.
+  const columns = Math.min(io().stdout.columns || 80, COLUMNS_MAX);
+  line(wrap(verdict, columns));
+  if (members.length === 0) return;
+  const rows = members.map((member) => terminalRow(member, members));
+  line(`\n${table(HEAD, rows)}\n`);
+  for (const detail of detailsOf(cluster, members, describeSpaceBriefly))
+    note(wrap(detail, columns));
+}
+
+function describeSpaceBriefly(space: Space): string {
+  const { usedBytes, capacityBytes } = space;
+  const isSmall =
+    usedBytes < Math.min(ESTIMATES_FROM_BYTES, (capacityBytes ?? Number.POSITIVE_INFINITY) / 2);
+  return describeSpace(isSmall ? { ...space, contents: null } : space);
+}
+
+/** The lines below the table. */
+function detailsOf(
+  cluster: ClusterResponse,
+  members: readonly Health[],
+  describe: (space: Space) => string,
+): string[] {
   const stores = namesByStore(members);
-  // Redis is the default, so a cluster that uses nothing else needs no line.
-  if (stores.some(([store]) => store !== "Redis"))
-    note(`stores: ${stores.map(([store, names]) => `${store} in ${names.join(", ")}`).join("; ")}`);
-  note(
+  const storeList = stores.map(([store, names]) => `${store} in ${names.join(", ")}`).join("; ");
+  return [
+    ...members.flatMap(({ name, space }) =>
+      space === undefined ? [] : `store of ${name}: ${describe(space)}`,
+    ),
+    ...members.flatMap((member) =>
+      findingsOf(member, members).map((text) => `${member.name}: ${text}`),
+    ),
+    // Redis is the default, so a cluster that uses nothing else needs no line.
+    ...(stores.some(([store]) => store !== "Redis") ? [`stores: ${storeList}`] : []),
     `cluster: ${cluster.name}, epoch: ${cluster.epoch}, coordinator: ${coordinatorName(cluster)}`,
-  );
-  if (cluster.reconfiguration?.phase !== "settled") note(describeChange(cluster));
+    ...(cluster.reconfiguration?.phase === "settled" ? [] : [describeChange(cluster)]),
+  ];
+}
+
+function findingsOf(member: Health, all: readonly Health[]): string[] {
+  const { problems, stalls, lag, space } = member;
+  const { warnings = [], settingsProblems = [], advisories = [] } = member;
+  return [
+    ...(member.hasWorker === false ? [`it has no worker: ${WORKER_REMEDY}`] : []),
+    // A learner is never ready, and that is not a problem.
+    ...(conditionOf(member, all) === "ready" ? [] : problems),
+    ...stalls.map(({ found }) => found),
+    ...warnings,
+    ...settingsProblems,
+    ...advisories.map(({ message }) => message),
+    space && describeRetainedLog(space),
+    lag && describeLag(lag),
+  ].filter((text) => text != null);
 }
 
 function printAdvisories({ name, advisories = [] }: Health): void {

@@ -434,11 +434,11 @@ test("status shows a missing ACL rule, a stalled execution and the change in pro
   ]);
 });
 
-test("on a terminal, status shows each datacenter's role and health", async (t) => {
+test("on a terminal, status shows its verdict, and then each datacenter's role and health", async (t) => {
   const { stdout } = await (await serve(t, [up, up, down, learner], {}, true))("status");
   assert.match(
     stdout,
-    /^ID +NAME +ROLE +HEALTH +EPOCH +LATENCY +API\n1 +dc-1 +voter +ready +4 +\d+ ms /,
+    /^degraded: dc-3 is down; one more failure stops writes\n\nID +NAME +ROLE +HEALTH +EPOCH +LATENCY +API\n1 +dc-1 +voter +ready +4 +\d+ ms /,
   );
   assert.match(stdout, /^3 +dc-3 +voter +down .*\n4 +dc-4 +learner +ready /m);
 });
@@ -478,6 +478,17 @@ test("doctor names the standby when servers abort each other, and does not blame
 const MiB = 2 ** 20;
 const using = (usedMiB: number, more: object = {}): Datacenter => ({
   own: { figures: { usage: { usedBytes: usedMiB * MiB, capacityBytes: 1_024 * MiB } }, ...more },
+});
+
+test("on a terminal, status wraps its lines, and omits the estimates for a nearly empty store", async (t) => {
+  const contents = { values: 612 * 1_024, log: 1, changeStream: 1, idempotency: 1, overhead: MiB };
+  const datacenters = [using(2, { contents }), using(300, { contents }), down, down, down];
+  const { stdout, stderr } = await (await serve(t, datacenters, {}, true))("status");
+  assert.match(stdout, /^unavailable: dc-3, dc-4 and dc-5 are down; .*\n {2}\S/);
+  assert.match(stderr, /^store of dc-1: 2 MiB of 1 GiB used\nstore of dc-2: .*\(estimated: /);
+  for (const line of `${stdout}${stderr}`.split("\n")) assert.ok(line.length <= 80, line);
+  const piped = await (await serve(t, datacenters))("status");
+  assert.match(piped.stderr, /^store of dc-1: .*values 612 KiB.*overhead 1 MiB\)$/m);
 });
 
 test("status and doctor show an absent member's lag, the time left and what fills the stores, also beside an older server", async (t) => {
