@@ -16,7 +16,7 @@ import { closeGraceMs, createHoldings } from "./locks/holdings.ts";
 import { createReservations } from "./locks/reservations.ts";
 import { createOwnCluster } from "./transport/cluster-id.ts";
 import { createEndpoints } from "./transport/endpoints.ts";
-import { createHedging, type HedgeMode, hedgeModeOf } from "./transport/hedging.ts";
+import { createHedging, type HedgeMode, hedgeModeOf, hedgesAnyway } from "./transport/hedging.ts";
 import type { Ports } from "./transport/http.ts";
 import { keepVoterConnection } from "./transport/keep-alive.ts";
 import { callMonotonic } from "./transport/monotonic-reads.ts";
@@ -220,7 +220,8 @@ function createTransport(
   const cluster = createOwnCluster();
   const maxAttempts = maxAttemptsOf("createClient", options) ?? Number.POSITIVE_INFINITY;
   const hedge = hedgeModeOf(options.hedge);
-  const canHedge = endpoints.length > 1 && maxAttempts === Number.POSITIVE_INFINITY;
+  const canHedge =
+    endpoints.length > 1 && (maxAttempts === Number.POSITIVE_INFINITY || hedgesAnyway in options);
   return {
     endpoints: createEndpoints(endpoints, ports, cluster, hedge === "all"),
     throttles: new Map(endpoints.map((url) => [url, createThrottle(runtime.nowMs)])),

@@ -44,6 +44,11 @@ type EndpointState = {
   isSilent: boolean;
 };
 
+/**
+ * A private option, with which a client hedges although it has `maxAttempts`. A request and its
+ * hedge then count as one attempt.
+ */
+export const hedgesAnyway = Symbol("hedgesAnyway");
 export const hedgeDelayMs = { least: 300, unmeasured: 500 };
 const gain = 1 / 16;
 const budget = { burst: 10, perCall: 0.05, perMs: 1 / 10_000 };
