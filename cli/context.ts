@@ -13,6 +13,7 @@ import {
   type FullClient,
   textOf,
 } from "../epoxy-client/src/client.ts";
+import { hedgesAnyway } from "../epoxy-client/src/transport/hedging.ts";
 import { unwrapped } from "../input/unwrapped.ts";
 import { quoteUrl, withoutUser } from "../input/without-user.ts";
 import { unknownVariables } from "../server/settings/unknown-variables.ts";
@@ -65,8 +66,14 @@ type Act<Options> = (
 /**
  * Makes a command's action from `act`: creates the client, closes it, and sets the exit code that
  * `act` returns.
+ *
+ * @param hedges for a command that must not wait for a frozen server. A short command has nothing
+ *   to gain, because a client's first request is never hedged
  */
-export function withClient<Options = Record<string, unknown>>(act: Act<Options>) {
+export function withClient<Options = Record<string, unknown>>(
+  act: Act<Options>,
+  { hedges = false }: { readonly hedges?: boolean } = {},
+) {
   return async (...all: unknown[]): Promise<void> => {
     const command = all.at(-1) as Command;
     refuseGarbled(command.args);
@@ -84,7 +91,8 @@ export function withClient<Options = Record<string, unknown>>(act: Act<Options>)
       return made;
     };
     // Few attempts, so that the user soon learns that no datacenter responds.
-    const client = make({ ...common, maxAttempts: Math.max(4, common.endpoints.length * 2) });
+    const maxAttempts = Math.max(4, common.endpoints.length * 2);
+    const client = make({ ...common, maxAttempts, ...(hedges ? { [hedgesAnyway]: true } : {}) });
     const isGiven = (url: string) => common.endpoints.includes(url.replace(/(?<!\/)\/+$/, ""));
     const at = (url: string) =>
       make({

@@ -1,56 +1,60 @@
 /**
- * A process that kills a job's process groups if this process dies, which it sees as the end of its
- * input. Without it, a supervisor's SIGKILL to our process group would miss the job, which is in
- * another one.
+ * A process that kills a job if this process dies, which it sees as the end of its input. SIGKILL
+ * cannot be forwarded, so the job would otherwise outlive its lock.
  */
 import { spawn } from "node:child_process";
+import { extname } from "node:path";
+import type { Writable } from "node:stream";
+import { fileURLToPath } from "node:url";
+import type { JobScope, JobState } from "./job-processes.ts";
 
-export type Guard = { watch(group: number): void; stop(): void };
+export type Guard = {
+  /** Takes a line with the pid of the first process. The guard waits until all writers close it. */
+  readonly input: Writable;
+  update(state: JobState): void;
+  stop(): void;
+};
 
 /**
- * The job's first group has the id of its session. Programs such as `timeout` start more groups,
- * which the guard finds in /proc. A scan is not atomic, so it is repeated. Only the last line of a
- * stat file is parsed, because a program's name may contain a newline.
- *
- * The job already runs when its group becomes known. If this process dies in between, the guard
- * finds the groups by a variable of the job. It searches twice, because the environment of a
- * process reads as empty during exec.
+ * A shell waits, because it is much smaller than Node. It stops the job's own group at once, and
+ * kills what it can by itself if job-kill.ts fails. The paths are in variables, so that a `pkill
+ * -f` for this process spares the guard.
  */
 const script = `
-kill_group_of() (
-  stat=
-  while read -r line; do stat=$line; done < \${1%/*}/stat
-  set -- \${stat##*") "}
-  [ $# -ge 4 ] && [ $4 = \${session:-$4} ] && kill -s KILL -- -$3
-)
-if read -r session; then
-  read -r _
-  kill -s KILL -- -$session
-  for scan in 1 2 3; do
-    for file in $(grep -lsF " $session " /proc/[0-9]*/stat); do kill_group_of $file; done
-  done
-  exit
-fi
-for delay in 0 1; do
-  sleep $delay
-  for file in $(grep -lsF "$1" /proc/[0-9]*/environ); do kill_group_of $file; done
-done`;
+state=
+while read -r line; do state=$line; done
+set -- $state
+[ $# -gt 0 ] || exit
+kill -s STOP -- "-$1"
+"$GUARD_RUNTIME" "$GUARD_PROGRAM" "$@" || kill -s KILL -- "-$1" "$1"`;
 
-/**
- * Call it before the job starts.
- * @param variable `NAME=VALUE` from the environment of this job and of no other
- */
-export function startGuard(variable: string): Guard | null {
-  const guard = spawn("/bin/sh", ["-c", script, "guard", variable], {
+/** Call it before the job starts. null in an image without a shell. */
+export function startGuard(scope: JobScope): Guard | null {
+  const extension = extname(import.meta.url);
+  const guard = spawn("/bin/sh", ["-c", script], {
     stdio: ["pipe", "ignore", "ignore"],
     detached: true,
+    // The job may delete our working directory.
+    cwd: "/",
+    env: {
+      ...process.env,
+      GUARD_RUNTIME: process.execPath,
+      GUARD_PROGRAM: fileURLToPath(new URL(`job-kill${extension}`, import.meta.url)),
+      GUARD_SCOPE: JSON.stringify(scope),
+      NODE_OPTIONS: extension === ".ts" ? `--import=${import.meta.resolve("tsx")}` : "",
+    },
   });
-  // An image without a shell runs the job unguarded.
   guard.on("error", () => undefined);
   if (guard.pid === undefined) return null;
-  guard.stdin?.on("error", () => undefined);
+  guard.stdin.on("error", () => undefined);
+  let last = "";
   return {
-    watch: (group) => void guard.stdin?.write(`${group}\n`),
+    input: guard.stdin,
+    update({ first, known }) {
+      const line = `${[first ?? "none", ...known].join(" ")}\n`;
+      if (line !== last) guard.stdin.write(line);
+      last = line;
+    },
     stop: () => void guard.kill("SIGKILL"),
   };
 }

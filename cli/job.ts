@@ -4,10 +4,10 @@
  * Without a terminal, the command leads a new session and process group. At a terminal it must stay
  * in our group: Node can start a new group only together with a new session, which would lose
  * /dev/tty and job control. There its processes are found by ancestry, and orphans by a variable in
- * their environment. In both cases a daemon that starts its own session leaves the job.
+ * their environment. In both cases a guard kills them if this process dies.
  */
-import { type ChildProcess, type StdioOptions, spawn } from "node:child_process";
-import { randomUUID } from "node:crypto";
+import { type ChildProcess, spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { closeSync, constants as files, openSync } from "node:fs";
 import { constants } from "node:os";
@@ -15,8 +15,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { isatty } from "node:tty";
 import { type Backoff, backoffMs } from "../retry/backoff.ts";
 import { CommandError } from "./exit.ts";
-import { startGuard } from "./job-guard.ts";
-import { listProcesses, type ProcessEntry } from "./process-table.ts";
+import { type Guard, startGuard } from "./job-guard.ts";
+import { announcedTo, type Launch, type Stdio } from "./job-launch.ts";
+import { type JobScope, type JobState, scanJob, send } from "./job-processes.ts";
+import type { Pipe } from "./pipe.ts";
+import { listProcesses, type ProcessEntry, type ProcessSource } from "./process-table.ts";
 
 export type Job = {
   signal(name: NodeJS.Signals): void;
@@ -28,39 +31,46 @@ export type Job = {
 };
 export type JobOptions = {
   readonly env: NodeJS.ProcessEnv;
-  readonly stdio: StdioOptions;
-  /** Written to standard input, which must be a pipe. The command need not read it. */
-  readonly input?: string | Uint8Array;
+  readonly stdio: Stdio;
+  /**
+   * Replaces standard input. The command need not read it. Without a pipe it arrives through a
+   * socket.
+   */
+  readonly input?: { readonly bytes: string | Uint8Array; readonly pipe: Pipe | null };
   /**
    * Called once if processes are still running a while after the first one has exited. null: the
    * job ends with its first process.
    */
   readonly onLeftovers: ((pids: readonly number[]) => void) | null;
+  /** Default: that of this system. */
+  readonly source?: ProcessSource;
 };
 
 const pollBackoff: Backoff = { firstMs: 10, maxMs: 250 };
 const leftoversAfterMs = 2_000;
-/** Its name has our pid, so that nested locks do not overwrite each other's. */
-const marker = `_EPOXY_LOCK_${process.pid}`;
 const spawnFailures: Readonly<Record<string, string>> = {
   ENOENT: "command not found. Check its name, PATH, and the #! line of a script",
   EACCES: "permission denied. Check that it is an executable file",
 };
 
+/** Our own group and session. They never change, and reading them takes a scan. */
+let place: JobScope["shared"] = null;
+
 export function startJob(
-  [program = "", ...args]: readonly string[],
-  { env, stdio, input, onLeftovers }: JobOptions,
+  command: readonly string[],
+  { env, stdio, input, onLeftovers, source }: JobOptions,
 ): Job {
+  const [program] = command;
   const detached = !hasTerminal();
-  const id = randomUUID();
-  const guard = detached ? startGuard(`${marker}=${id}`) : null;
-  let child: ChildProcess | undefined;
-  try {
-    child = spawn(program, args, { stdio, detached, env: { ...env, [marker]: id } });
-  } finally {
-    if (child?.pid === undefined) guard?.stop();
-    else guard?.watch(child.pid);
-  }
+  if (!detached) place ??= placeOfThisProcess(source);
+  // Its name is random, so that nested locks do not overwrite each other's.
+  const marker = `_EPOXY_LOCK_${randomBytes(8).toString("hex")}`;
+  const scope = { marker, shared: detached ? null : place, source };
+  const { child, guard } = spawnGuarded(scope, detached, {
+    command,
+    env: { ...env, [marker]: "1" },
+    stdio: input === undefined ? stdio : [input.pipe?.readFd ?? "pipe", ...stdio.slice(1)],
+  });
   const { pid } = child;
   const exited = once(child, "exit").then(
     ([code, name]) => (code as number | null) ?? 128 + constants.signals[name as NodeJS.Signals],
@@ -71,9 +81,24 @@ export function startJob(
         ),
       ),
   );
+  if (input !== undefined) {
+    if (input.pipe !== null) closeSync(input.pipe.readFd);
+    const writer = input.pipe?.writer ?? child.stdin;
+    writer?.on("error", () => undefined).end(input.bytes);
+    // A background process may keep the input open without reading it.
+    const discard = () => writer?.destroy();
+    exited.then(discard, discard);
+  }
   if (pid === undefined) return { signal: () => undefined, done: exited };
-  if (input !== undefined) child.stdin?.on("error", () => undefined).end(input);
-  const scan = createScan(child, pid);
+  let state: JobState = { first: pid, known: [] };
+  const scan = () => {
+    const { all, members, state: next } = scanJob(scope, state);
+    const self = all.find((each) => each.pid === process.pid);
+    // A table without this process could not be read.
+    if (self !== undefined) state = next;
+    guard?.update(state);
+    return { self, members };
+  };
   const done = exited.then(async (code) => {
     if (onLeftovers !== null) await untilEmpty(() => scan().members, onLeftovers);
     guard?.stop();
@@ -98,27 +123,27 @@ export function startJob(
   };
 }
 
-function createScan(
-  child: ChildProcess,
-  pid: number,
-): () => { self: ProcessEntry | undefined; members: ProcessEntry[] } {
-  let known = new Set<number>();
-  return () => {
-    const all = listProcesses();
-    const self = all.find((each) => each.pid === process.pid);
-    const isRunning = child.exitCode === null && child.signalCode === null;
-    const neighbors = all.filter(({ session }) => session === self?.session);
-    const found = new Set([
-      ...all.filter((each) => each.session === pid || (isRunning && each.pid === pid)),
-      ...neighbors.filter((each) => known.has(each.pid) || each.hasVariable(marker)),
-    ]);
-    // Iteration over a Set includes what is added meanwhile, so this finds all descendants.
-    for (const member of found)
-      for (const each of neighbors) if (each.parent === member.pid) found.add(each);
-    const members = [...found];
-    known = new Set(members.map((each) => each.pid));
-    return { self, members };
-  };
+function spawnGuarded(
+  scope: JobScope,
+  detached: boolean,
+  launch: Launch,
+): { child: ChildProcess; guard: Guard | null } {
+  const guard = startGuard(scope);
+  let child: ChildProcess | undefined;
+  try {
+    const { command, env, stdio } = guard === null ? launch : announcedTo(guard.input, launch);
+    const [program = "", ...args] = command;
+    child = spawn(program, args, { stdio: [...stdio], detached, env });
+    return { child, guard };
+  } finally {
+    if (child?.pid === undefined) guard?.stop();
+    else guard?.update({ first: child.pid, known: [] });
+  }
+}
+
+function placeOfThisProcess(source: ProcessSource | undefined): JobScope["shared"] {
+  const self = listProcesses(source).find(({ pid }) => pid === process.pid);
+  return self === undefined ? null : { group: self.group, session: self.session };
 }
 
 async function untilEmpty(
@@ -146,13 +171,5 @@ function hasTerminal(): boolean {
     return true;
   } catch {
     return false;
-  }
-}
-
-function send(target: number, name: NodeJS.Signals): void {
-  try {
-    process.kill(target, name);
-  } catch {
-    // It has exited, or runs as another user. In that case we can only keep waiting for it.
   }
 }

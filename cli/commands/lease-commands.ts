@@ -7,13 +7,15 @@ Everything from the command's name on belongs to the command. The variable EPOXY
 fencing token, which grows with each holder. EPOXY_LOCK_LEASE has the holder's lease, and
 EPOXY_LOCK_SLOT its slot in a semaphore, counted from 0.
 
-Signals are passed on to the command's whole process group, and the lock is held until all of its
-processes have exited. They get SIGTERM when the lock may soon be lost, and SIGKILL when it may be
+Signals are passed on to the command and all its descendants, and the lock is held until all of
+these have exited. They get SIGTERM when the lock may soon be lost, and SIGKILL when it may be
 lost. A lost lock is reported on standard error, and the exit code is then never 0.
 
-What escapes: a daemon that starts its own session (setsid) is neither signalled nor waited for.
-SIGKILL cannot be passed on. If it ends epoxy lock at a terminal, the command runs on, and the lock
-expires after --ttl. Without a terminal, a guard process kills the command's process group.
+If epoxy lock itself gets SIGKILL, a guard process kills all of the command's processes, and the
+lock expires after --ttl. A daemon that starts its own session (setsid) is never signalled or waited
+for. An orphaned process can escape too, on macOS or at a terminal: see docs/guides/locks.md.
+
+Locks are not reentrant, so the command must not take the same lock again.
 
 Example:
   epoxy lock --wait 1m nightly-report -- ./report.sh --all`;

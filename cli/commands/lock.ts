@@ -1,5 +1,4 @@
 /** `epoxy lock`: a command that runs only while its lock is held. */
-import type { StdioOptions } from "node:child_process";
 import { constants, hostname } from "node:os";
 import {
   type Client,
@@ -15,10 +14,11 @@ import {
   nameBytesMax,
   numberedKey,
 } from "../../epoxy-client/src/locks/lock-keys.ts";
-import { integer, withClient } from "../context.ts";
+import { type Context, integer, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, messageOf, UsageError } from "../exit.ts";
 import { captureInheritedFiles } from "../inherited-files.ts";
 import { type Job, startJob } from "../job.ts";
+import type { Stdio } from "../job-launch.ts";
 import { note, quote } from "../output.ts";
 import { millisecondsOf } from "../time-option.ts";
 import { ttlOf } from "./lease.ts";
@@ -35,7 +35,7 @@ type Run = {
   readonly key: string;
   readonly limit: number;
   readonly command: readonly string[];
-  readonly stdio: StdioOptions;
+  readonly stdio: Stdio;
 };
 
 /** How often the lock's validity is checked once its signal has been aborted. */
@@ -51,7 +51,12 @@ const forwarded = "HUP INT QUIT TERM USR1 USR2 ALRM VTALRM PROF XCPU ABRT TRAP S
   .map((name) => `SIG${name}` as NodeJS.Signals)
   .filter((name) => name in constants.signals);
 
-export const lock = withClient<Options>(async ({ client, options }, [key = "", ...command]) => {
+export const lock = withClient<Options>(lockAndRun, { hedges: true });
+
+async function lockAndRun(
+  { client, options }: Context<Options>,
+  [key = "", ...command]: readonly string[],
+): Promise<ExitCode> {
   const stdioOf = captureInheritedFiles();
   const waitMs =
     options.wait === undefined
@@ -62,6 +67,13 @@ export const lock = withClient<Options>(async ({ client, options }, [key = "", .
   // A closed standard error must not end this process while the command runs.
   process.stderr.on("error", () => undefined);
   const mode = modeOf(key, options);
+  const ended = new AbortController();
+  // Without --wait there is never an error, so this is reported at once.
+  const nesting = isNested(client, key, ended.signal).then((isSo) => {
+    if (isSo)
+      note(`epoxy: an enclosing epoxy lock holds ${quote(key)}, and locks are not reentrant`);
+    return isSo;
+  });
   const waiting = abortOnSignals(mode.ordered ? ["SIGHUP", "SIGINT", "SIGTERM"] : []);
   try {
     const lockOptions = {
@@ -85,14 +97,32 @@ export const lock = withClient<Options>(async ({ client, options }, [key = "", .
     if (waiting.signal.aborted)
       return (128 + constants.signals[waiting.signal.reason as NodeJS.Signals]) as ExitCode;
     if (error instanceof NothingHappened && error.code === "held")
-      throw new CommandError(error.message, exit.conditionNotMet);
+      throw new CommandError(
+        (await nesting) ? "the command did not run: do not nest the locks" : error.message,
+        exit.conditionNotMet,
+      );
     if (error instanceof NothingHappened && error.code === "limitMismatch")
       throw new CommandError(error.message);
     throw error;
   } finally {
+    ended.abort();
     waiting.stop();
   }
-});
+}
+
+/**
+ * Whether this process belongs to the command of the lock's holder, and so waits for itself. That
+ * only improves a message, so a failed read counts as "no".
+ */
+async function isNested(client: Client, key: string, signal: AbortSignal): Promise<boolean> {
+  const lease = process.env["EPOXY_LOCK_LEASE"];
+  if (lease === undefined) return false;
+  try {
+    return (await client.get(key, { signal }))?.lease === lease;
+  } catch {
+    return false;
+  }
+}
 
 /** @throws UsageError */
 function modeOf(key: string, { limit: given = "1", ordered = false, owner }: Options) {

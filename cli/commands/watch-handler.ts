@@ -2,15 +2,16 @@
  * `epoxy watch … -- COMMAND`: runs a handler for each event. Keys and values reach it only in
  * variables and on standard input.
  */
-import { accessSync, constants, statSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { closeSync } from "node:fs";
 import { fromWire, textOf, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import type { BatchEvent, ProgressEvent, WatchEvent } from "../../epoxy-client/src/core/types.ts";
 import { inJson } from "../../input/json-lines.ts";
 import { refuseGarbled } from "../context.ts";
+import { findExecutable } from "../executable.ts";
 import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
 import { type Job, startJob } from "../job.ts";
 import { inBase64, note, quote } from "../output.ts";
+import { openPipe } from "../pipe.ts";
 
 export type HandlerEvent =
   ((WatchEvent | BatchEvent) & { readonly initial?: undefined }) | StateEvent;
@@ -58,28 +59,13 @@ export function checkHandler(command: readonly string[]): void {
     throw new UsageError(
       `${quote(program)} is not a command. Put options before --, as in: epoxy watch --json PREFIX -- COMMAND`,
     );
-  const folders = (process.env["PATH"] ?? "/usr/bin:/bin").split(delimiter);
-  if (
-    (program.includes("/") ? [program] : folders.map((folder) => join(folder, program))).some(
-      isExecutable,
-    )
-  )
-    return;
+  if (findExecutable(program, process.env["PATH"]) !== undefined) return;
   const hint = /\s/.test(program)
     ? ". No shell splits the command: for a command line, use sh -c 'LINE'"
     : "";
   throw new CommandError(
     `cannot run ${program}: command not found, or not executable. Check its name, its mode and PATH${hint}`,
   );
-}
-
-function isExecutable(path: string): boolean {
-  try {
-    accessSync(path, constants.X_OK);
-    return statSync(path).isFile();
-  } catch {
-    return false;
-  }
 }
 
 /**
@@ -108,7 +94,13 @@ export async function runHandler(
       if (event.event === "progress") continue;
       if (event.event === "gap" && !event.initial)
         note("changes before this point may be missing: list the keys again");
-      const input = inputOf(event, asJson);
+      const pipe = await openPipe();
+      if (stop.signal.aborted) {
+        if (pipe !== null) closeSync(pipe.readFd);
+        pipe?.writer.destroy();
+        return;
+      }
+      const input = { bytes: inputOf(event, asJson), pipe };
       const env = { ...inherited, ...variablesOf(event) };
       job = startJob(command, {
         env,

@@ -234,6 +234,25 @@ test("epoxy lock", { concurrency: 3 }, async (t) => {
       await until("the worker is gone", () => !isAlive(worker));
     }),
 
+    t.test("says that an enclosing lock holds the key", async () => {
+      const inner = [process.execPath, launcher, "lock", "--wait", "0", "nested", "true"];
+      const { code, output } = lock(["nested", ...inner]);
+      assert.equal(await code, 3);
+      assert.match(output(), /an enclosing epoxy lock holds "nested", and locks are not reentrant/);
+      assert.doesNotMatch(output(), /another client/);
+    }),
+
+    t.test("hedges: a waiter also watches its second endpoint", async (t) => {
+      const second = await startFaultyProxy(t, places[2].apiUrl);
+      const api = ["--api", `${places[0].apiUrl},${second.url}`];
+      const waiter = await client.lock("hedged", { ttlMs: 600_000 }, async () => {
+        const started = lock([...api, "hedged", "true"]);
+        await until("it has a standby watch", () => second.streams() > 0, hangTimeoutMs);
+        return started;
+      });
+      assert.equal(await waiter.code, 0);
+    }),
+
     t.test("does not wait for a daemon", async () => {
       const daemon = `require("child_process").spawn("sh", ["worker.sh", "daemon"], { detached: true, stdio: "ignore" }).unref()`;
       assert.equal(await lock(["daemon", process.execPath, "-e", daemon]).code, 0);

@@ -81,6 +81,13 @@ test("the handler gets each event as data, in order, and its failure ends the wa
   );
 });
 
+test("the handler can open its input as /dev/stdin, also after all of it was written", async (t) => {
+  const events = [change("a", "1"), change("b", "x".repeat(2 ** 20)), change("c", null)];
+  const script = 'echo $(($(cat /dev/stdin | wc -c))); [ "$EPOXY_WATCH_KEY" != c ]';
+  const { stdout } = await watch(t, events, ["", "--", "sh", "-c", script]);
+  assert.equal(stdout, "1\n1048576\n0\n");
+});
+
 test("a handler that fails on the first event can retry it from the opening position", async (t) => {
   const { code, stderr } = await watch(
     t,
