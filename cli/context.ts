@@ -66,14 +66,8 @@ type Act<Options> = (
 /**
  * Makes a command's action from `act`: creates the client, closes it, and sets the exit code that
  * `act` returns.
- *
- * @param hedges for a command that must not wait for a frozen server. A short command has nothing
- *   to gain, because a client's first request is never hedged
  */
-export function withClient<Options = Record<string, unknown>>(
-  act: Act<Options>,
-  { hedges = false }: { readonly hedges?: boolean } = {},
-) {
+export function withClient<Options = Record<string, unknown>>(act: Act<Options>) {
   return async (...all: unknown[]): Promise<void> => {
     const command = all.at(-1) as Command;
     refuseGarbled(command.args);
@@ -92,7 +86,9 @@ export function withClient<Options = Record<string, unknown>>(
     };
     // Few attempts, so that the user soon learns that no datacenter responds.
     const maxAttempts = Math.max(4, common.endpoints.length * 2);
-    const client = make({ ...common, maxAttempts, ...(hedges ? { [hedgesAnyway]: true } : {}) });
+    // The holder of a lock and its waiters must not wait for a frozen server.
+    const hedging = command.name() === "lock" ? { [hedgesAnyway]: true } : {};
+    const client = make({ ...common, maxAttempts, ...hedging });
     const isGiven = (url: string) => common.endpoints.includes(url.replace(/(?<!\/)\/+$/, ""));
     const at = (url: string) =>
       make({

@@ -46,9 +46,9 @@ export function registerDevCommands(program: Command): void {
     )
     .addHelpText(
       "after",
-      "\nEach Redis runs with the files of deploy/redis, but also accepts redis-cli without a password.\n" +
+      "\nRun the subcommands in another terminal, while the cluster runs.\n" +
+        "\nEach Redis runs with the files of deploy/redis, but also accepts redis-cli without a password.\n" +
         "Each PostgreSQL runs with the files of deploy/postgres, but the role epoxy needs no password.\n" +
-        "Run the subcommands in another terminal, while the cluster runs.\n" +
         "\nExamples:\n  epoxy dev\n  epoxy dev --store postgres\n" +
         "  epoxy dev --datacenters 5 --wan CA,VA,EU,OR,JP\n  epoxy dev --data ./cluster --no-restart --json\n" +
         "  epoxy dev stop dc-3",

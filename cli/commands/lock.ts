@@ -14,7 +14,7 @@ import {
   nameBytesMax,
   numberedKey,
 } from "../../epoxy-client/src/locks/lock-keys.ts";
-import { type Context, integer, withClient } from "../context.ts";
+import { integer, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, messageOf, UsageError } from "../exit.ts";
 import { captureInheritedFiles } from "../inherited-files.ts";
 import { type Job, startJob } from "../job.ts";
@@ -51,12 +51,7 @@ const forwarded = "HUP INT QUIT TERM USR1 USR2 ALRM VTALRM PROF XCPU ABRT TRAP S
   .map((name) => `SIG${name}` as NodeJS.Signals)
   .filter((name) => name in constants.signals);
 
-export const lock = withClient<Options>(lockAndRun, { hedges: true });
-
-async function lockAndRun(
-  { client, options }: Context<Options>,
-  [key = "", ...command]: readonly string[],
-): Promise<ExitCode> {
+export const lock = withClient<Options>(async ({ client, options }, [key = "", ...command]) => {
   const stdioOf = captureInheritedFiles();
   const waitMs =
     options.wait === undefined
@@ -108,7 +103,7 @@ async function lockAndRun(
     ended.abort();
     waiting.stop();
   }
-}
+});
 
 /**
  * Whether this process belongs to the command of the lock's holder, and so waits for itself. That
