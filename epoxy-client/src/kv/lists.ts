@@ -1,5 +1,6 @@
 /** The client's calls for all keys with a prefix. */
 import { type Bytes, queryOf, type WireBytes } from "../core/bytes.ts";
+import { forwardAbort, interruptible } from "../core/interruptible.ts";
 import { checkOptions, type Names } from "../core/options.ts";
 import type { KeyResponse, ListResponse, Served } from "../core/types.ts";
 import { type Call, jsonWith } from "../transport/outcome.ts";
@@ -82,6 +83,31 @@ export function createLists(invoke: Invoke) {
       })),
     );
   };
+  async function* entriesOf<Options extends ListAllOptions>(
+    given: Options,
+    ending: AbortController,
+  ): AsyncGenerator<EntryOf<Options>> {
+    checkOptions<ListAllOptions>("listAll", given, allNames, 'listAll({ prefix: "doc/" })');
+    const { signal } = callOptionsOf(given);
+    const unsubscribe = forwardAbort(signal, ending);
+    try {
+      for (let cursor: string | null | undefined; cursor !== null; ) {
+        const page: ListPage<Options> | null = await fetchPage<ListPage<Options>>(
+          { ...given, limit: pageEntries, cursor, signal: ending.signal },
+          "entries",
+        ).catch((error: unknown) => {
+          // `return()` ends the iteration, whereas the caller's signal fails it as any other call.
+          if (ending.signal.aborted && signal?.aborted !== true) return null;
+          throw error;
+        });
+        if (page === null) return;
+        yield* page.entries;
+        cursor = page.cursor;
+      }
+    } finally {
+      unsubscribe();
+    }
+  }
   return {
     /**
      * One page of the keys, in byte order. The last page has the cursor null. An empty page is not
@@ -98,18 +124,10 @@ export function createLists(invoke: Invoke) {
      * All keys in byte order, for `for await`. They are fetched page by page, and `timeoutMs`
      * applies to each page.
      */
-    async *listAll<const Options extends ListAllOptions = ListAllOptions>(
+    listAll<const Options extends ListAllOptions = ListAllOptions>(
       given = {} as Options,
     ): AsyncGenerator<EntryOf<Options>> {
-      checkOptions<ListAllOptions>("listAll", given, allNames, 'listAll({ prefix: "doc/" })');
-      for (let cursor: string | null | undefined; cursor !== null; ) {
-        const page: ListPage<Options> = await fetchPage<ListPage<Options>>(
-          { ...given, limit: pageEntries, cursor },
-          "entries",
-        );
-        yield* page.entries;
-        cursor = page.cursor;
-      }
+      return interruptible((ending) => entriesOf(given, ending));
     },
     /** The number of keys, and with a delimiter of folders, page by page. */
     async count(given: CountOptions = {}): Promise<number> {

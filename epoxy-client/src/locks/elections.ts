@@ -1,6 +1,7 @@
 /** Locks and leader election: keys with one holder at a time, until it releases them or dies. */
 
 import { type Bytes, fromWire, kindOf, type WireBytes, wireOf } from "../core/bytes.ts";
+import { forwardAbort, interruptible } from "../core/interruptible.ts";
 import { checkOptions, type Names } from "../core/options.ts";
 import { type CallOptions, callNames, callOptionsOf } from "../kv/commands.ts";
 import type { HandleMethod } from "../kv/leases.ts";
@@ -35,7 +36,7 @@ const electNames: Names<ElectOptions> = {
 const lockNames: Names<LockOptions> = { ...electNames, limit: true, owner: true };
 
 export function createElections(parts: Acquirer) {
-  const { transport, holdings, readKey } = parts;
+  const { transport, holdings } = parts;
   const acquirer = { ...parts, turnOf: createTurns(transport) };
   async function elect(
     name: Bytes | WireBytes,
@@ -65,28 +66,11 @@ export function createElections(parts: Acquirer) {
      * is aborted. It waits out outages.
      * @throws NothingHappened if a request is refused
      */
-    async *leader(
+    leader(
       name: Bytes | WireBytes,
       options: Pick<CallOptions, "signal"> & RetryOption = {},
     ): AsyncGenerator<WireBytes | null> {
-      checkOptions("leader", options, { signal: true, onRetry: true });
-      const following = {
-        signal: callOptionsOf(options).signal,
-        onRetry: options.onRetry,
-        hasResponded: false,
-      };
-      let wasVacant = false;
-      for await (const { value } of followKey(
-        transport,
-        readKey,
-        wireOf(name, "a key"),
-        following,
-      )) {
-        // The marker of a semaphore names no leader.
-        const isVacant = value === null || limitIn(value) !== null;
-        if (!isVacant || !wasVacant) yield isVacant ? null : value;
-        wasVacant = isVacant;
-      }
+      return interruptible((ending) => leadersOf(parts, name, options, ending));
     },
     /**
      * Runs `work` while holding the lock: `lock(name, work)` or `lock(name, options, work)`. `work`
@@ -132,6 +116,29 @@ export function createElections(parts: Acquirer) {
       return readStatus(acquirer, wireOf(name, "a key"), callOptionsOf(options));
     },
   };
+}
+
+async function* leadersOf(
+  { transport, readKey }: Acquirer,
+  name: Bytes | WireBytes,
+  options: Pick<CallOptions, "signal"> & RetryOption,
+  ending: AbortController,
+): AsyncGenerator<WireBytes | null> {
+  checkOptions("leader", options, { signal: true, onRetry: true });
+  const key = wireOf(name, "a key");
+  const following = { signal: ending.signal, onRetry: options.onRetry, hasResponded: false };
+  const unsubscribe = forwardAbort(callOptionsOf(options).signal, ending);
+  let wasVacant = false;
+  try {
+    for await (const { value } of followKey(transport, readKey, key, following)) {
+      // The marker of a semaphore names no leader.
+      const isVacant = value === null || limitIn(value) !== null;
+      if (!isVacant || !wasVacant) yield isVacant ? null : value;
+      wasVacant = isVacant;
+    }
+  } finally {
+    unsubscribe();
+  }
 }
 
 /** @throws TypeError */

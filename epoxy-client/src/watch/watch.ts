@@ -6,6 +6,7 @@
 import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
 import { type Bytes, queryOf, toBytes, type WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
+import { forwardAbort, interruptible } from "../core/interruptible.ts";
 import type { Names } from "../core/options.ts";
 import type { Runtime } from "../core/runtime.ts";
 import type { BatchEvent, ProgressEvent, WatchEvent } from "../core/types.ts";
@@ -93,7 +94,8 @@ export function watch<Options extends WatchOptions>(
   transport: Transport,
   options: Options,
 ): AsyncGenerator<EventOf<Options>> {
-  return watchAll(transport, options, false) as AsyncGenerator<EventOf<Options>>;
+  const events = interruptible((over) => watchAll(transport, options, false, over));
+  return events as AsyncGenerator<EventOf<Options>>;
 }
 
 /** @throws as `watch` */
@@ -101,26 +103,24 @@ export function watchBatches<Options extends WatchOptions>(
   transport: Transport,
   options: Options,
 ): AsyncGenerator<BatchOf<Options>> {
-  return watchAll(transport, options, true) as AsyncGenerator<BatchOf<Options>>;
+  const events = interruptible((over) => watchAll(transport, options, true, over));
+  return events as AsyncGenerator<BatchOf<Options>>;
 }
 
 async function* watchAll(
   transport: Transport,
   options: WatchOptions,
   isBatched: boolean,
+  over: AbortController,
 ): AsyncGenerator<StreamEvent | ProgressEvent | BatchEvent> {
   const { prefix, key } = options;
   if (prefix !== undefined && key !== undefined)
     throw new TypeError("watch takes a prefix or a key, not both");
   if (prefix !== undefined) toBytes(prefix, "prefix");
   if (key !== undefined) toBytes(key, "key");
-  // Not AbortSignal.any: it holds its sources only weakly, so a timeout signal without another
-  // reference would never fire.
-  const over = new AbortController();
-  const signals = [transport.closed, ...(options.signal === undefined ? [] : [options.signal])];
-  if (signals.some(({ aborted }) => aborted)) return;
-  const cancels = signals.map((signal) => onAbort(signal, () => over.abort()));
+  const cancels = [transport.closed, options.signal].map((signal) => forwardAbort(signal, over));
   try {
+    if (over.signal.aborted) return;
     const events = follow(transport, options, over.signal);
     for await (const event of isBatched ? inBatches(events) : events) {
       if (event.event !== "position") yield event;
