@@ -25,7 +25,8 @@ async function idleTimeoutOf(
     }),
   };
   let ended: unknown = null;
-  const reading = withIdleTimeout(systemRuntime, never, {
+  const runtime = { ...systemRuntime, atEndOfTurn: queueMicrotask };
+  const reading = withIdleTimeout(runtime, never, {
     isThere: async () => isThere,
     heartbeatMs,
   });

@@ -6,6 +6,7 @@
 import { backoffMs } from "../../../retry/backoff.ts";
 import { areSame, type WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
+import { startReadTimeout } from "../core/read-timeout.ts";
 import type { ProgressEvent, WatchEvent } from "../core/types.ts";
 import { onAbort } from "../core/waiting.ts";
 import type { Found, ReadKeyOptions } from "../kv/keys.ts";
@@ -138,7 +139,7 @@ export async function* eventsAt(
     for (;;) {
       // The timeout runs only while we wait for the stream, so that a slow consumer is not taken
       // for a partition.
-      const cancel = isLegacy ? undefined : runtime.after(progressTimeoutMs, leave);
+      const cancel = isLegacy ? undefined : startReadTimeout(runtime, progressTimeoutMs, leave);
       const { done, value } = await events.next().finally(cancel);
       if (done === true) break;
       if (value.event === "gap" || value.event === "progress") yield value.event;

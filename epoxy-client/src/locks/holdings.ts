@@ -96,7 +96,8 @@ export function createHoldings(
 ): Holdings {
   const entries = new Set<Entry>();
   const inFlight = new Set<Promise<unknown>>();
-  let isPolling = false;
+  /** The number of the latest polling loop. Earlier ones end. */
+  let latestLoop = 0;
 
   function track<T>(promise: Promise<T>): Promise<T> {
     const cancel = () => void inFlight.delete(settled);
@@ -131,10 +132,10 @@ export function createHoldings(
   }
 
   async function poll(): Promise<void> {
-    isPolling = true;
+    const loop = ++latestLoop;
     while (entries.size > 0) {
       await runtime.sleep(checkEveryMs, [closed], "mayEnd");
-      if (closed.aborted) return;
+      if (closed.aborted || loop !== latestLoop) return;
       for (const entry of entries) if (entry.lease.signal.aborted) entries.delete(entry);
       for (const entry of [...entries].slice(0, keysPerCheck)) {
         entries.delete(entry);
@@ -142,7 +143,6 @@ export function createHoldings(
         if (!entry.isChecking) void check(entry);
       }
     }
-    isPolling = false;
   }
 
   return {
@@ -174,7 +174,8 @@ export function createHoldings(
       };
       const entry: Entry = { ...held, holding, checks: 0, isChecking: false };
       entries.add(entry);
-      if (!isPolling) void poll();
+      // An earlier loop may never wake up: workerd drops the timers of a request that has ended.
+      if (entries.size === 1) void poll();
       return holding;
     },
     async close() {

@@ -8,6 +8,7 @@ import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
 import { areSame, type Bytes, toBytes, toWire, type WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import { checkOptions, type Names } from "../core/options.ts";
+import { startReadTimeout } from "../core/read-timeout.ts";
 import type { BatchEvent, KeyResponse } from "../core/types.ts";
 import { onAbort } from "../core/waiting.ts";
 import { type CallOptions, callNames, callOptionsOf } from "../kv/commands.ts";
@@ -228,7 +229,7 @@ async function followEndpoint(
   let cancel = () => {};
   const expectMore = () => {
     cancel();
-    if (hasOthers) cancel = runtime.after(timeoutsMs.progress, () => visit.abort());
+    if (hasOthers) cancel = startReadTimeout(runtime, timeoutsMs.progress, () => visit.abort());
   };
   const isBack = place?.url === url;
   const begin = {

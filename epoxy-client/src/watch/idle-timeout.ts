@@ -1,4 +1,5 @@
 /** Distinguishes a dead connection from an idle stream. */
+import { socketsRead } from "../core/read-timeout.ts";
 import type { Runtime } from "../core/runtime.ts";
 
 /** After this long without data, the server is probed on another connection. */
@@ -16,9 +17,12 @@ export class IdleTimeout extends Error {
    * dead.
    */
   readonly lastSeenMs: number;
-  constructor(lastSeenMs: number) {
+  /** Whether the probe of the server failed too. */
+  readonly isUnreachable: boolean;
+  constructor(lastSeenMs: number, isUnreachable: boolean) {
     super("the event stream was idle for too long");
     this.lastSeenMs = lastSeenMs;
+    this.isUnreachable = isUnreachable;
   }
 }
 
@@ -59,13 +63,14 @@ async function waitForTimeout(
   }: { readonly isThere: () => Promise<boolean>; readonly heartbeatMs: number },
 ): Promise<IdleTimeout | null> {
   await runtime.sleep(probeAfterMs, [arrived]);
+  if (!arrived.aborted) await socketsRead(runtime);
   if (arrived.aborted) return null;
   // Until now, the stream may merely have been idle.
   const probedMs = runtime.nowMs();
-  // This also gives time to data that arrived while this process was busy.
   const isUp = await isThere();
-  if (arrived.aborted) return null;
-  if (!isUp) return new IdleTimeout(probedMs);
-  if (!(heartbeatMs < probeAfterMs)) await runtime.sleep(idleTimeoutMs - probeAfterMs, [arrived]);
-  return arrived.aborted ? null : new IdleTimeout(runtime.nowMs());
+  if (isUp && !(heartbeatMs < probeAfterMs))
+    await runtime.sleep(idleTimeoutMs - probeAfterMs, [arrived]);
+  // A pause of this process can also make the probe time out.
+  await socketsRead(runtime);
+  return arrived.aborted ? null : new IdleTimeout(isUp ? runtime.nowMs() : probedMs, !isUp);
 }

@@ -76,6 +76,11 @@ const headersMs = { least: 1_000, most: 5_000 };
  * its position is meaningless. `all`: before it fails because no endpoint responds.
  */
 const reconnectMs = { same: 5_000, all: 60_000 };
+/**
+ * A watch fails only after this many attempts, which fit into `reconnectMs.all`. If that time has
+ * passed with fewer, this process was paused.
+ */
+const reconnectAttemptsMin = 8;
 /** The stream is reopened when a progress event is delayed by more than this. */
 const delayMsMax = 10_000;
 /** The clock drift that is allowed for, as for leases. */
@@ -190,7 +195,10 @@ async function* follow(
       }
     } catch (error) {
       if (signal.aborted) return;
-      if (error instanceof IdleTimeout) lastSeenMs = () => error.lastSeenMs;
+      if (error instanceof IdleTimeout) {
+        lastSeenMs = () => error.lastSeenMs;
+        if (error.isUnreachable) endpoints.report(url, "unreachable");
+      }
       const failure = asFailure(error, url);
       const isRefused = failure.status !== null && failure.status < 500 && failure.status !== 429;
       const mayBeElsewhere = isNotEpoxy(failure.code) || failure.code === otherClusterCode;
@@ -206,7 +214,8 @@ async function* follow(
         if (isInvalid && lastSeen === null && runtime.nowMs() - beganMs >= defaultTimeoutMs)
           throw badTimeout(timeoutMs);
         const isExhausted = failures >= maxAttempts || runtime.nowMs() - beganMs >= timeoutMs;
-        if (lastSeen === null ? isExhausted : outageMs > reconnectMs.all) throw failure;
+        const isLost = outageMs > reconnectMs.all && failures >= reconnectAttemptsMin;
+        if (lastSeen === null ? isExhausted : isLost) throw failure;
       }
     }
     if (wasOpen) lastSeen = { url, atMs: lastSeenMs() };
@@ -278,11 +287,7 @@ async function* open(
         ? new NothingHappened(notEpoxyFailure(response))
         : refusal(response, { effect: "read", newer: newerOf(options) });
     }
-    const isThere = async () => {
-      const health = await transport.endpoints.probe(url);
-      if (health === "unreachable") transport.endpoints.report(url, health);
-      return health !== "unreachable";
-    };
+    const isThere = async () => (await transport.endpoints.probe(url)) !== "unreachable";
     const events = parseEvents(
       withIdleTimeout(transport.runtime, body, {
         isThere,
