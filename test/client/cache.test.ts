@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { type Cache, type KeyAnswer, NothingHappened } from "../../epoxy-client/src/client.ts";
+import { EpoxyError } from "../../protocol/errors.ts";
 import type { Key } from "../../protocol/types.ts";
 import { virtualClient, virtualRuntime } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
@@ -96,6 +97,48 @@ test("creating a cache fails if the request is refused or aborted, or no datacen
     (thrown) => thrown instanceof NothingHappened,
   );
   await assert.rejects(refused.cache("a", { signal: AbortSignal.abort() }), NothingHappened);
+});
+
+test("the timeout of a cache names the last error of its watch or its list, or else the quorum", async (t) => {
+  let refused = null;
+  const { cluster, urlOf } = await virtualDatacenters(t, {}, (app) =>
+    app.addHook("onRequest", async ({ url }, reply) => {
+      if (url.startsWith(refused))
+        await reply.code(429).send({ error: { code: "overloaded", message: `no ${refused}` } });
+    }),
+  );
+  for (refused of ["/v1/watch", "/v1/kv"])
+    for (const endpoints of [[urlOf(1)], [urlOf(1), "http://down.test"]]) {
+      const options = refused === "/v1/kv" ? { timeoutMs: 4_000 } : {};
+      const error = await virtualClient(t, { endpoints })
+        .cache("a/", options)
+        .catch((thrown) => thrown);
+      assert.deepEqual([error.code, error.cause?.code], ["timeout", "overloaded"]);
+      assert.ok(error.message.endsWith(`${urlOf(1)} failed with overloaded: no ${refused}`));
+    }
+  cluster.isolate(2);
+  refused = null;
+  await assert.rejects(virtualClient(t, { endpoints: [urlOf(2)] }).cache("a/"), /have a quorum/);
+});
+
+test("a cache loads and follows busy counters at a learner", async (t) => {
+  const cluster = await formed(t, { datacenters: 4, voters: 3 });
+  await cluster.join(4);
+  const { replica, store } = cluster.process(4);
+  let refusals = 0;
+  // Whether a linearizable list meets an add in flight depends on timing. Here it always does.
+  const list = (input) => {
+    if (input.read !== "linearizable") return replica.list(input);
+    refusals++;
+    return Promise.reject(new EpoxyError("notReady", "a busy counter", { reason: "needsVoter" }));
+  };
+  const { url } = await virtualServer(t, { replica: { ...replica, list }, store });
+  const add = () => cluster.propose(1, { kind: "add", key: "n", delta: 1n });
+  await add();
+  const cache = await virtualClient(t, { endpoints: [url] }).cache("n", { timeoutMs: 3_000 });
+  assert.deepEqual([cache.get("n")?.value, refusals > 0], ["1", true]);
+  await add();
+  await until("it has the sum", () => cache.get("n")?.value === "2");
 });
 
 test("a running cache that is rejected reports that once, keeps its keys, and recovers when it is accepted again", async (t) => {

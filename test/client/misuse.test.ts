@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { virtualClient } from "../support/clients.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
 import { virtualDatacenters, virtualStub } from "../support/virtual-servers.ts";
 
 const BAD_TIMEOUT = { code: "badRequest", message: /timeoutMs must be a number/ };
@@ -20,6 +21,23 @@ test("a cache or watch with an invalid timeout fails while the server responds w
     await assert.rejects(clientWith(1_000).watch({ timeoutMs }).next(), BAD_TIMEOUT);
     await assert.rejects(clientWith(1_000).cache("k", { timeoutMs }), BAD_TIMEOUT);
   }
+});
+
+test("a watch or cache whose timeout is Infinity waits for its server", async (t) => {
+  const { servers, urlOf } = await virtualDatacenters(t);
+  const timeoutMs = Number.POSITIVE_INFINITY;
+  const client = virtualClient(t, { endpoints: [urlOf(1)] });
+  const patient = virtualClient(t, { endpoints: [urlOf(1)], timeoutMs });
+  servers[0].isListening = false;
+  const opening = Promise.all([
+    client.watch({ gapFirst: true, timeoutMs }).next(),
+    patient.watch({ gapFirst: true }).next(),
+    client.cache("k", { timeoutMs }),
+  ]);
+  await virtualClock.sleep(15_000);
+  servers[0].isListening = true;
+  const [first, second, cache] = await opening;
+  assert.deepEqual([first.value.event, second.value.event, cache.get("k")], ["gap", "gap", null]);
 });
 
 test("a nested lock says that its own client holds the name", async (t) => {

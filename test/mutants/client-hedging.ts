@@ -82,4 +82,11 @@ export const clientHedging: readonly Mutant[] = [
     "false && ",
     "miss no change",
   ),
+  mutant(
+    "a cache loads pages that are older than its watch",
+    "epoxy-client/src/watch/cache-pages.ts",
+    "Math.min(sinceGapMs, maxAgeMsMax)",
+    "maxAgeMsMax",
+    "client/balancer: CLIENT 9a",
+  ),
 ];

@@ -17,7 +17,7 @@ export type MaxAgeOption = {
 };
 
 /** The server's limit. */
-const maxAgeMsMax = 3_600_000;
+export const maxAgeMsMax = 3_600_000;
 
 /** @throws TypeError */
 export function maxAgeOf({

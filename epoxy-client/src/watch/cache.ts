@@ -1,7 +1,7 @@
 /**
- * A live cache of all keys with a prefix. It watches one datacenter and lists the keys there. If
- * that datacenter fails or is partitioned, the cache resyncs from another one, and serves its old
- * contents until then.
+ * A live cache of all keys with a prefix. It watches one datacenter, and lists the keys after each
+ * gap. If that datacenter fails or is partitioned, the cache resyncs from another one, and serves
+ * its old contents until then.
  */
 
 import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
@@ -12,9 +12,10 @@ import { startReadTimeout } from "../core/read-timeout.ts";
 import type { BatchEvent, KeyResponse } from "../core/types.ts";
 import { onAbort } from "../core/waiting.ts";
 import { type CallOptions, callNames, callOptionsOf } from "../kv/commands.ts";
-import { createLists } from "../kv/lists.ts";
 import { pinnedTo } from "../transport/endpoints.ts";
-import { badTimeout, call, type Transport } from "../transport/transport.ts";
+import { mostInformative } from "../transport/outcome.ts";
+import { badTimeout, type Transport } from "../transport/transport.ts";
+import { isRejection, readPage } from "./cache-pages.ts";
 import { driftShare, watchBatches } from "./watch.ts";
 
 export type CacheOptions = CallOptions & {
@@ -53,7 +54,6 @@ const cacheNames: Names<CacheOptions> = { ...callNames, change: true, error: tru
  */
 const timeoutsMs = { open: 2_000, progress: 5_000 };
 const reconnectBackoff: JitteredBackoff = { firstMs: 200, maxMs: 5_000, jitter: "equal" };
-const pageEntries = 1_000;
 
 export function createCaches(transport: Transport) {
   const { runtime } = transport;
@@ -81,7 +81,8 @@ export function createCaches(transport: Transport) {
     const subscriptions = signals.map((each) => onAbort(each, end));
     const contents = createContents(options.change);
     const whole = new Promise<void>((resolve, reject) => {
-      const cancel = runtime.after(timeoutMs, () => reject(late(timeoutMs)));
+      const errors: Keeping["errors"] = new Map();
+      const cancel = runtime.after(timeoutMs, () => reject(late(timeoutMs, errors)));
       let state: "loading" | "current" | "rejected" = "loading";
       const finish = (error?: unknown) => {
         cancel();
@@ -91,7 +92,7 @@ export function createCaches(transport: Transport) {
           callUser(() => (options.error ?? warnOfRejection(prefix))(error as Error));
         state = error === undefined ? "current" : "rejected";
       };
-      void keepUp(transport, { prefix, contents, over: over.signal, finish }).finally(() => {
+      void keepUp(transport, { prefix, contents, over: over.signal, finish, errors }).finally(() => {
         for (const unsubscribe of subscriptions) unsubscribe();
         cancel();
         reject(ended());
@@ -181,6 +182,8 @@ type Keeping = {
    * request.
    */
   readonly finish: (error?: unknown) => void;
+  /** By endpoint: the last error that was retried, since a stream last delivered an event. */
+  readonly errors: Map<string, NothingHappened>;
 };
 /** The endpoint that the cache follows, and the id of the last event from it. */
 type Place = { readonly url: string; readonly id: string };
@@ -199,8 +202,7 @@ async function keepUp(transport: Transport, keeping: Keeping): Promise<void> {
     try {
       await followEndpoint(transport, { ...keeping, url, place, moved, visit });
     } catch (error) {
-      const status = error instanceof NothingHappened ? error.status : 400;
-      if (status !== null && status < 500 && status !== 429 && !over.aborted) finish(error);
+      if (isRejection(error) && !over.aborted) finish(error);
     }
     cancel();
     if (over.aborted) return;
@@ -220,11 +222,14 @@ type Visit = Keeping & {
 /** Follows one datacenter until it stops confirming progress. */
 async function followEndpoint(
   transport: Transport,
-  { prefix, contents, finish, url, place, moved, visit }: Visit,
+  { prefix, contents, finish, errors, url, place, moved, visit }: Visit,
 ): Promise<void> {
   const { runtime } = transport;
-  const there = { ...transport, endpoints: pinnedTo(transport.endpoints, url) };
-  const { list } = createLists((what) => call(there, what));
+  const there = {
+    ...transport,
+    endpoints: pinnedTo(transport.endpoints, url),
+    onFailure: (error: NothingHappened) => void errors.set(url, error),
+  };
   const hasOthers = transport.throttles.size > 1;
   let cancel = () => {};
   const expectMore = () => {
@@ -241,6 +246,7 @@ async function followEndpoint(
    * before the end of the listing.
    */
   let keys = isBack ? contents.keys() : null;
+  let gapMs = runtime.nowMs();
   let sinceListed = () => 0;
   expectMore();
   try {
@@ -250,17 +256,20 @@ async function followEndpoint(
       progress: true,
       signal: visit.signal,
     })) {
+      errors.clear();
       if (event.event === "batch") {
         if (keys !== null) contents.apply(keys, event);
-      } else if (event.event === "gap") keys = null;
-      else {
+      } else if (event.event === "gap") {
+        keys = null;
+        gapMs = runtime.nowMs();
+      } else {
         expectMore();
         const since = runtime.stopwatch();
         const reportedAgeMs = event.data.ageMs;
         if (keys === null) {
           keys = new Map();
           for (let cursor: string | null | undefined; cursor !== null; expectMore()) {
-            const page = await list({ prefix, cursor, limit: pageEntries, signal: visit.signal });
+            const page = await readPage(there, { prefix, cursor, gapMs, signal: visit.signal });
             for (const entry of page.entries) keys.set(nameOf(entry.key), entry);
             cursor = page.cursor;
           }
@@ -281,9 +290,17 @@ function nameOf(key: WireBytes): string {
   return typeof key === "string" ? `t${key}` : `b${key.base64}`;
 }
 
-function late(timeoutMs: number): NothingHappened {
-  const message = `the cache was not complete after ${timeoutMs} ms: give a larger timeoutMs, or check whether the datacenters have a quorum`;
-  return new NothingHappened({ code: "timeout", message, status: null, endpoint: "", details: {} });
+function late(timeoutMs: number, errors: Keeping["errors"]): NothingHappened {
+  const cause = mostInformative([...errors.values()]);
+  const why =
+    cause === null
+      ? "give a larger timeoutMs, or check whether the datacenters have a quorum"
+      : `its last request to ${cause.endpoint} failed with ${cause.code}: ${cause.message}`;
+  const message = `the cache was not complete after ${timeoutMs} ms: ${why}`;
+  return new NothingHappened(
+    { code: "timeout", message, status: null, endpoint: "", details: {} },
+    cause === null ? undefined : { cause },
+  );
 }
 
 function ended(): NothingHappened {

@@ -74,7 +74,8 @@ export function createSnapshot(transport: Transport) {
         // timeout at one.
         const isStalled =
           first !== null && (error.status === null ? stalls.has(error.code) : error.status >= 500);
-        if (attempt === attemptsMax || !(error.status === 412 || isStalled)) throw error;
+        if (!(error.status === 412 || isStalled)) throw error;
+        if (attempt === attemptsMax) throw isStalled ? error : neverContinued(error);
       }
     }
   };
@@ -166,6 +167,11 @@ function tooLarge({ prefix = "", maxBytes }: SnapshotOptions, keys: number): Not
     endpoint: "",
     details: { maxBytes },
   });
+}
+
+function neverContinued(refusal: NothingHappened): NothingHappened {
+  const message = `${refusal.message}. The client has tried ${attemptsMax} times. If ${refusal.endpoint} is a load balancer over several datacenters, use an endpoint that leads to only one, because all pages of a snapshot must come from the same datacenter`;
+  return new NothingHappened({ ...refusal, message }, { cause: refusal });
 }
 
 function isTooOld(error: RequestError): boolean {

@@ -33,8 +33,8 @@ export type WatchOptions = {
   readonly progress?: boolean | undefined;
   readonly after?: string | undefined;
   /**
-   * Starts with an event `gap` as soon as the stream is open. A list after that event and this
-   * watch miss no change together.
+   * Starts with an event `gap` as soon as the stream is open. A linearizable list after that event
+   * and this watch miss no change together.
    */
   readonly gapFirst?: boolean | undefined;
   /**
@@ -46,7 +46,7 @@ export type WatchOptions = {
   readonly signal?: AbortSignal | undefined;
   /**
    * How long to wait until the stream is open. Default: until an endpoint has failed after the
-   * client's `timeoutMs`.
+   * client's `timeoutMs`. With `Infinity`, the watch keeps trying.
    */
   readonly timeoutMs?: number | undefined;
 };
@@ -64,6 +64,11 @@ export const watchNames: Names<WatchOptions> = {
   onPosition: true,
   signal: true,
   timeoutMs: true,
+};
+
+export type WatchTransport = Transport & {
+  /** Gets each failure that is retried, so that a caller with its own timeout can name it. */
+  readonly onFailure?: (failure: NothingHappened) => void;
 };
 
 /** A position that no datacenter knows, so that each responds with a gap. */
@@ -105,7 +110,7 @@ export function watch<Options extends WatchOptions>(
 
 /** @throws as `watch` */
 export function watchBatches<Options extends WatchOptions>(
-  transport: Transport,
+  transport: WatchTransport,
   options: Options,
 ): AsyncGenerator<BatchOf<Options>> {
   const events = interruptible((over) => watchAll(transport, options, true, over));
@@ -113,7 +118,7 @@ export function watchBatches<Options extends WatchOptions>(
 }
 
 async function* watchAll(
-  transport: Transport,
+  transport: WatchTransport,
   options: WatchOptions,
   isBatched: boolean,
   over: AbortController,
@@ -137,7 +142,7 @@ async function* watchAll(
 }
 
 async function* follow(
-  transport: Transport,
+  transport: WatchTransport,
   options: WatchOptions,
   signal: AbortSignal,
 ): AsyncGenerator<StreamEvent | ProgressEvent> {
@@ -203,6 +208,7 @@ async function* follow(
       const isRefused = failure.status !== null && failure.status < 500 && failure.status !== 429;
       const mayBeElsewhere = isNotEpoxy(failure.code) || failure.code === otherClusterCode;
       if (isRefused && !mayBeElsewhere) throw failure;
+      transport.onFailure?.(failure);
       if (!wasOpen) {
         if (lastSeen?.url !== url || outageMs >= reconnectMs.same)
           endpoints.report(
