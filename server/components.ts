@@ -77,7 +77,7 @@ export async function assemble(
   role: Role,
   again = () => settings,
 ): Promise<Components> {
-  const limits = defaultLimits;
+  const limits = { ...defaultLimits, watchersMax: settings.watchersMax };
   const formats = defaultFormats;
   let replica: Replica | null = null;
   const log = createLogger({

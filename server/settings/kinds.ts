@@ -31,6 +31,7 @@ export const KINDS = {
   text: { schema: Text, parse: (text) => text },
   boolean: { schema: Type.Boolean(), parse: parseBoolean },
   milliseconds: { schema: Type.Integer(), parse: parseMilliseconds },
+  count: { schema: Type.Integer(), parse: parseCount },
   size: { schema: Type.Union([Text, Type.Number()]), parse: parseSize },
   name: { schema: Text, parse: parseName },
   listen: { schema: Text, parse: (text, { what, problems }) => parseListen(what, text, problems) },
@@ -83,6 +84,14 @@ function parseMilliseconds(text: string, { what, max = 2 ** 31 - 1, problems }: 
     `${what} must be a whole number from 0 to ${max}, or a duration such as 5s: ${JSON.stringify(text.slice(0, 40))}`,
   );
   return 0;
+}
+
+function parseCount(text: string, { what, max = 2 ** 31 - 1, problems }: Context): number {
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= max) return Number(text);
+  problems.push(
+    `${what} must be a whole number from 1 to ${max}: ${JSON.stringify(text.slice(0, 40))}`,
+  );
+  return 1;
 }
 
 /**

@@ -9,6 +9,7 @@ export type Kind =
   | "text"
   | "boolean"
   | "milliseconds"
+  | "count"
   | "size"
   | "name"
   | "listen"
@@ -104,6 +105,13 @@ export const SETTINGS = {
     max: 3_600_000,
     arg: "<ms>",
     help: "compare 1,024 keys with the other datacenters this often; 0: never (default %s)",
+  },
+  watchersMax: {
+    kind: "count",
+    default: "1000",
+    max: 100_000,
+    arg: "<n>",
+    help: "serve at most this many watch streams at once (default %s)",
   },
   temporal: {
     foreignVariable: "TEMPORAL_ADDRESS",

@@ -159,7 +159,7 @@ function inFile(text: string): unknown {
 
 function sampleOf(field: string): string {
   if (field === "peerOverrides") return "paris=http://127.0.0.1:1";
-  if (field.endsWith("Ms")) return "1500";
+  if (field.endsWith("Ms") || field === "watchersMax") return "1500";
   if (field === "auditLog") return "stdout";
   if (field === "storeCapacity") return "50GiB";
   if (field === "redis" || field === "store") return "redis://10.0.0.9:6379";
