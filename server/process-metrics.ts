@@ -35,6 +35,7 @@ export function exportServerMetrics(
     return usage;
   };
   let watchers = 0;
+  let watchersByToken: ReadonlyMap<string, number> = new Map();
   exportIdentity(components, "server");
   addServerGauges(metrics.registry, {
     limits,
@@ -52,6 +53,7 @@ export function exportServerMetrics(
     capacityBytes: settings.storeCapacity,
     workers: () => countWorkers(replica.report().processes),
     watchers: () => watchers,
+    watchersByToken: () => watchersByToken,
     lastBackupMs: startSampler(deps, {
       what: "the time of the last backup",
       isScan: false,
@@ -63,8 +65,9 @@ export function exportServerMetrics(
   addOutlookGauges(metrics.registry, outlook);
   return {
     outlook,
-    onWatchers(count) {
+    onWatchers(count, byToken) {
       watchers = count;
+      watchersByToken = byToken;
     },
   };
 }

@@ -13,6 +13,7 @@ import type { Secret } from "./secret.ts";
 
 export const TOKEN_CHARACTERS_MIN = 16;
 export const TOKEN_CHARACTERS_MAX = 4_096;
+const DESCRIBED_PREFIX_BYTES = 64;
 
 /** Whether the text has the characters and the minimum length of a token. */
 export function isWellFormedToken(text: string): boolean {
@@ -28,12 +29,14 @@ export type Scope = (typeof SCOPES)[number];
  */
 export type Permission = { readonly scope: Scope; readonly prefix?: string };
 /**
- * They are the same in all entries of a token. The name is only for the audit log, so naming a
- * token cannot affect a retry.
+ * They are the same in all entries of a token. The name is only for the audit log and the metrics,
+ * so naming a token cannot affect a retry.
  */
 type TokenAttributes = {
   readonly name?: string | undefined;
   readonly idempotencyNamespace?: string | undefined;
+  /** The most watch streams that the token may have open at one server. */
+  readonly watchers?: number | undefined;
 };
 /** The same token may be listed several times, with different permissions. */
 export type ApiToken = Permission & TokenAttributes & { readonly token: Secret };
@@ -105,6 +108,14 @@ export function checkPermission(
 export function checkScope(permissions: TokenPermissions, scope: Scope): void {
   if (!permissions.some((permission) => includes(permission, scope)))
     throw new EpoxyError("forbidden", `this needs a token of scope ${scope}`);
+}
+
+/** Identifies a token to operators without its secret: by its name, or else by its first entry. */
+export function describeToken([first]: TokenPermissions): string {
+  if (first === undefined || first === EVERYTHING[0]) return "no token";
+  const { name, scope, prefix = "" } = first;
+  const keys = prefix === "" ? "" : ` for ${textOf(prefix.slice(0, DESCRIBED_PREFIX_BYTES))}`;
+  return name ?? `${scope} token${keys}`;
 }
 
 function includes(permission: Permission, scope: Scope): boolean {

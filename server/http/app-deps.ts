@@ -66,8 +66,11 @@ export type AppDeps = {
   /** Cumulative values of the same metrics, for the console. */
   readonly figures: () => Promise<Figures>;
   readonly outlook?: () => Outlook;
-  /** Called with the number of open watch streams whenever it changes. */
-  readonly onWatchers?: (count: number) => void;
+  /**
+   * Called with the number of open watch streams whenever it changes. `byToken` has the same number
+   * by `describeToken`.
+   */
+  readonly onWatchers?: (count: number, byToken: ReadonlyMap<string, number>) => void;
   /**
    * Without any, the API is open to every client. settings.ts allows that on the loopback, or with
    * --insecure.

@@ -46,6 +46,7 @@ const TokenEntry = Type.Object(
     prefix: Type.Optional(Type.String()),
     name: Type.Optional(Text),
     idempotencyNamespace: Type.Optional(Text),
+    watchers: Type.Optional(Type.Integer()),
   },
   closed,
 );

@@ -184,7 +184,7 @@ function apiTokens(
     const what = `the ${scope} token${source.endsWith("_FILE") ? ` in ${source}` : ""}`;
     const hint =
       source.endsWith("_FILE") && /\s[^\s=]*=/.test(text)
-        ? ", and only name=… and idempotencyNamespace=… may follow it"
+        ? ", and only name=…, idempotencyNamespace=… and watchers=… may follow it"
         : "";
     if (!isWellFormedToken(text))
       problems.push(
@@ -214,5 +214,5 @@ function missingTokenMessage(source: string): string {
   const [what, remedy] = source.endsWith("_FILE")
     ? ["a line", "write the token first, and its attributes after it on the same line"]
     : ["a token", "replace it with the token itself"];
-  return `${what} in ${source} begins with name= or idempotencyNamespace=, so it grants nothing, and no token gets that name or namespace: ${remedy}`;
+  return `${what} in ${source} begins with name=, idempotencyNamespace= or watchers=, so it grants nothing, and no token gets that attribute: ${remedy}`;
 }

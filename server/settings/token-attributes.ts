@@ -1,9 +1,10 @@
 /**
- * Validates the names and idempotency namespaces of tokens. No message quotes an invalid one, since
- * it may be a misplaced token.
+ * Validates the attributes of tokens. No message quotes an invalid one, since it may be a misplaced
+ * token.
  */
 import { unwrapped } from "../../input/unwrapped.ts";
 import type { ApiToken } from "../access/tokens.ts";
+import { SETTINGS } from "./table.ts";
 
 const ATTRIBUTE = /^[A-Za-z0-9][\w.@-]{0,62}$/;
 const RISK = "a retry can execute twice";
@@ -36,11 +37,13 @@ export function resolveAttributes(
   };
   const names = collect("name");
   const namespaces = collect("idempotencyNamespace");
-  if (names.size + namespaces.size === 0) return [...entries];
+  const caps = collectCaps(entries, problems);
+  if (names.size + namespaces.size + caps.size === 0) return [...entries];
   const tokens = entries.map((entry) => ({
     ...entry,
     name: names.get(secretOf(entry)),
     idempotencyNamespace: namespaces.get(secretOf(entry)),
+    watchers: caps.get(secretOf(entry)),
   }));
   // These two catch a rotation in which the new token lacks the namespace of the old one.
   const byName = new Map(tokens.map((each) => [each.name, each.idempotencyNamespace]));
@@ -65,6 +68,23 @@ export function resolveAttributes(
       `a token has the scope and prefix of another, but not its idempotencyNamespace. If it replaces that token, give it the namespace, or ${RISK}. Otherwise give it a name`,
     );
   return tokens;
+}
+
+/** The caps on watchers, by token. */
+function collectCaps(entries: readonly ApiToken[], problems: string[]): Map<string, number> {
+  const { max } = SETTINGS.watchersMax;
+  const caps = new Map<string, number>();
+  for (const entry of entries) {
+    const { watchers, scope } = entry;
+    if (watchers === undefined) continue;
+    const what = `the attribute watchers of a token of scope ${scope}`;
+    if (!(watchers >= 1 && watchers <= max))
+      problems.push(`${what} must be a whole number from 1 to ${max}`);
+    else if ((caps.get(secretOf(entry)) ?? watchers) !== watchers)
+      problems.push(`${what} differs between its entries: give it only one`);
+    else caps.set(secretOf(entry), watchers);
+  }
+  return caps;
 }
 
 /** Whether a token, or one of the same name, has another namespace in `after`. */

@@ -9,7 +9,10 @@ import type { StoreUsage } from "../../proposals/store/database.ts";
 import { isReceivingSnapshot } from "../../protocol/chain.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import { thresholds } from "../../protocol/quorum.ts";
-import { addGauges } from "./gauge.ts";
+import { addGauges, type Sample } from "./gauge.ts";
+
+/** A config file may have thousands of tokens, and each would be a time series. */
+const TOKEN_SERIES_MAX = 20;
 
 export type ServerState = {
   readonly limits: Pick<Limits, "leasesMax" | "longLeasesMax" | "watchersMax">;
@@ -22,6 +25,7 @@ export type ServerState = {
   readonly capacityBytes: number | null;
   readonly workers: () => number | null;
   readonly watchers: () => number;
+  readonly watchersByToken: () => ReadonlyMap<string, number>;
   readonly lastBackupMs: () => number | null;
 };
 
@@ -112,7 +116,20 @@ export function addServerGauges(registry: Registry, state: ServerState): void {
       help: "The number of watch streams at which this server refuses new ones.",
       read: () => limits.watchersMax,
     },
+    {
+      name: "epoxy_token_watchers",
+      help: `Open watch streams of the ${TOKEN_SERIES_MAX} tokens that have the most. A token appears under its name, or else its scope and prefix.`,
+      labels: ["token"],
+      read: () => largestOf(state.watchersByToken()),
+    },
   ]);
+}
+
+function largestOf(byToken: ReadonlyMap<string, number>): Sample[] {
+  return [...byToken]
+    .sort(([, a], [, b]) => b - a)
+    .slice(0, TOKEN_SERIES_MAX)
+    .map(([token, value]) => ({ labels: { token }, value }));
 }
 
 /** Null while the replica knows no voters, and after its removal. */

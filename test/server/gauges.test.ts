@@ -48,6 +48,7 @@ function scraper(report: () => ReplicaReport, given: Partial<ServerState & Proce
     ...store,
     workers,
     watchers: () => 0,
+    watchersByToken: () => new Map(),
     ...given,
   });
   const settings = { cluster: "prod", name: "configured" };
@@ -176,6 +177,15 @@ test("the capacity is the lower of the setting and maxmemory, and missing withou
     capacity(9, 7),
   ];
   assert.deepEqual(await Promise.all(found), [null, 5, 7, 5, 7]);
+});
+
+test("the watchers of each token are reported for the 20 tokens with the most", async () => {
+  const byToken = new Map(Array.from({ length: 30 }, (_, i) => [`t${i + 1}`, i + 1]));
+  const scrape = scraper(() => fakeReport(), { watchersByToken: () => byToken });
+  const of = (token) => scrape(`epoxy_token_watchers{token="${token}"}`);
+  assert.deepEqual([await of("t30"), await of("t11"), await of("t10")], [30, 11, null]);
+  byToken.delete("t30");
+  assert.deepEqual([await of("t30"), await of("t10")], [null, 10]);
 });
 
 test("storeCapacity takes the usual units, and refuses anything else", () => {

@@ -49,6 +49,7 @@ async function everyMetric(): Promise<DocumentedMetric[]> {
     workers: nothing,
     capacityBytes: null,
     watchers: () => 0,
+    watchersByToken: () => new Map(),
     lastBackupMs: nothing,
   });
   addOutlookGauges(registry, () => ({ contents: null, replication: null }));

@@ -40,6 +40,7 @@ describe("metrics", () => {
     try {
       await once(request, "response");
       await untilShown(server, /^epoxy_watchers 1$/m);
+      await untilShown(server, /^epoxy_token_watchers\{token="no token"\} 1$/m);
     } finally {
       request.destroy();
     }

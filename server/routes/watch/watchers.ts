@@ -1,0 +1,63 @@
+/** Counts the open watch streams of this server, and enforces its limit and each token's cap. */
+
+import { quantity } from "../../../input/quantity.ts";
+import { EpoxyError } from "../../../protocol/errors.ts";
+import { describeToken, type TokenPermissions } from "../../access/tokens.ts";
+import type { AppDeps } from "../../http/app-deps.ts";
+
+export type Watchers = {
+  /**
+   * @param stop is aborted by `endAll`
+   * @returns a function that frees the place
+   * @throws EpoxyError overloaded
+   */
+  admit(permissions: TokenPermissions, stop: AbortController): () => void;
+  endAll(): void;
+};
+
+export function createWatchers({
+  limits,
+  onWatchers,
+}: Pick<AppDeps, "limits" | "onWatchers">): Watchers {
+  const open = new Set<AbortController>();
+  /** By the first entry of each token. A reload replaces the entries, but also ends all watches. */
+  const byEntry = new Map<unknown, number>();
+  const byDescription = new Map<string, number>();
+  return {
+    admit(permissions, stop) {
+      const [entry] = permissions;
+      const cap = entry?.watchers;
+      if (cap !== undefined && (byEntry.get(entry) ?? 0) >= cap)
+        throw new EpoxyError(
+          "overloaded",
+          `this token is at its cap of ${quantity(cap, "watcher")} on this server: end the watches that are no longer needed, or raise the token's attribute watchers`,
+        );
+      if (open.size >= limits.watchersMax)
+        throw new EpoxyError(
+          "overloaded",
+          `${limits.watchersMax} watchers are served here already: the metric epoxy_token_watchers shows who holds them, and the setting watchersMax raises the limit`,
+        );
+      const description = describeToken(permissions);
+      const count = (step: number) => {
+        addTo(byEntry, entry, step);
+        addTo(byDescription, description, step);
+        onWatchers?.(open.size, byDescription);
+      };
+      open.add(stop);
+      count(1);
+      return () => {
+        open.delete(stop);
+        count(-1);
+      };
+    },
+    endAll() {
+      for (const stop of open) stop.abort();
+    },
+  };
+}
+
+function addTo<Key>(counts: Map<Key, number>, key: Key, step: number): void {
+  const count = (counts.get(key) ?? 0) + step;
+  if (count === 0) counts.delete(key);
+  else counts.set(key, count);
+}
