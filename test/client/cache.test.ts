@@ -134,6 +134,7 @@ test("a cache loads and follows busy counters at a learner", async (t) => {
   };
   const { url } = await virtualServer(t, { replica: { ...replica, list }, store });
   const add = () => cluster.propose(1, { kind: "add", key: "n", delta: 1n });
+  await virtualClock.sleep(2_000);
   await add();
   const cache = await virtualClient(t, { endpoints: [url] }).cache("n", { timeoutMs: 3_000 });
   assert.deepEqual([cache.get("n")?.value, refusals > 0], ["1", true]);

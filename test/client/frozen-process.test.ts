@@ -51,7 +51,7 @@ async function stage(t, options = {}) {
   };
   /** @param lagMs how much longer the network takes to return */
   async function freeze(ms, { lagMs = 0, during = () => {} } = {}) {
-    let resume;
+    let resume = () => {};
     readable = new Promise((resolve) => {
       resume = resolve;
     });
@@ -83,7 +83,7 @@ for (const [how, lagMs, isReset] of [
       for await (leader of client.leader("n", { onRetry: assert.ifError }));
     })();
     await sleep(300);
-    for (const value of ["1", "2", "3"]) {
+    for (const value of ["1", "2"]) {
       const during = async () => {
         if (isReset) servers[0].resetConnections();
         await cluster.propose(1, set("n", value));

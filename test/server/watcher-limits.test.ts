@@ -50,11 +50,11 @@ test("a token at its cap is refused while others still watch, and each is counte
   assert.deepEqual(counts, { shop: 2, "write token for billing/": 1 });
 
   await first.return();
-  await virtualClock.sleep(1_500);
+  await virtualClock.sleep(500);
   await watch(SHOP);
 
   tokens.set(tokensWith(1));
-  await virtualClock.sleep(1_500);
+  await virtualClock.sleep(500);
   assert.deepEqual(counts, {});
   await watch(SHOP);
   await assert.rejects(watch(SHOP), /its cap of 1 watcher on/);
@@ -83,7 +83,10 @@ test("a wrong cap is refused without quoting it", () => {
       cap,
     );
   assert.throws(() => load(`${SHOP} watchers=1\n${SHOP} watchers=2`), /differs between/);
-  assert.throws(() => load(SHOP, { tokens: [{ scope: "read", token: SHOP, watchers: 0 }] }), /1 to/);
+  assert.throws(
+    () => load(SHOP, { tokens: [{ scope: "read", token: SHOP, watchers: 0 }] }),
+    /1 to/,
+  );
 });
 
 test("a cap on a line of its own is no token, here or at an older server", () => {

@@ -92,11 +92,13 @@ export function createCaches(transport: Transport) {
           callUser(() => (options.error ?? warnOfRejection(prefix))(error as Error));
         state = error === undefined ? "current" : "rejected";
       };
-      void keepUp(transport, { prefix, contents, over: over.signal, finish, errors }).finally(() => {
-        for (const unsubscribe of subscriptions) unsubscribe();
-        cancel();
-        reject(ended());
-      });
+      void keepUp(transport, { prefix, contents, over: over.signal, finish, errors }).finally(
+        () => {
+          for (const unsubscribe of subscriptions) unsubscribe();
+          cancel();
+          reject(ended());
+        },
+      );
     });
     try {
       await whole;
