@@ -14,6 +14,8 @@ import { io, withIo } from "./io.ts";
 
 export type CredentialOptions = {
   readonly tokenFile?: string;
+  /** Sent if no flag or variable gives a token. */
+  readonly fallbackToken?: string;
   readonly caFile?: string;
   readonly certFile?: string;
   readonly keyFile?: string;
@@ -57,7 +59,12 @@ function follow<T>(read: () => T): () => T {
 }
 
 /** A file may be a server's, with several tokens. The first one is sent. @throws UsageError */
-export function tokenOf({ tokenFile }: CredentialOptions): string | null {
+export function tokenOf({ tokenFile, fallbackToken }: CredentialOptions): string | null {
+  const given = givenToken(tokenFile);
+  return given || (fallbackToken ?? given);
+}
+
+function givenToken(tokenFile: string | undefined): string | null {
   const { env } = io();
   if (tokenFile === undefined && variable(env, "EPOXY_TOKEN_FILE") === null)
     return env["EPOXY_TOKEN"] === undefined

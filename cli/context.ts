@@ -66,15 +66,20 @@ type Act<Options> = (
 /**
  * Makes a command's action from `act`: creates the client, closes it, and sets the exit code that
  * `act` returns.
+ *
+ * @param defaultsOf derives from the command's own options the shared ones that were not given
  */
-export function withClient<Options = Record<string, unknown>>(act: Act<Options>) {
+export function withClient<Options = Record<string, unknown>>(
+  act: Act<Options>,
+  defaultsOf?: (own: Options) => GlobalOptions,
+) {
   return async (...all: unknown[]): Promise<void> => {
     const command = all.at(-1) as Command;
     refuseGarbled(command.args);
     const takesKey =
       command.registeredArguments[0]?.name() === "key" && command.opts()["prefix"] !== true;
     if (takesKey && command.args[0] === "") throw new UsageError("a key has at least one byte");
-    const shared = globalOptions(command);
+    const shared = { ...defaultsOf?.(command.opts() as Options), ...globalOptions(command) };
     const options = { ...command.opts(), ...shared } as Options & GlobalOptions;
     for (const warning of unknownVariables(io().env)) note(`epoxy: ${warning}`);
     const common = { ...endpointOptions(shared), ...followCredentials(shared) };

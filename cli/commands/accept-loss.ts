@@ -3,6 +3,7 @@
  * rejoin from it.
  */
 import type { Command } from "commander";
+import { localServerOf } from "../config-option.ts";
 import { clientOptions, globalOptions } from "../context.ts";
 import { request } from "../direct-request.ts";
 import { UsageError } from "../exit.ts";
@@ -11,10 +12,10 @@ import { createProgressLine } from "../wait-line.ts";
 import { explainOlderServer } from "./verify.ts";
 
 export async function acceptLoss(
-  { yes }: { readonly yes?: boolean },
+  { yes, config }: { readonly yes?: boolean; readonly config?: string },
   command: Command,
 ): Promise<void> {
-  const options = globalOptions(command);
+  const options = { ...localServerOf({ config }), ...globalOptions(command) };
   const { endpoints, token, timeoutMs: _, ...tls } = clientOptions(options);
   const [url] = endpoints;
   if (url === undefined || endpoints.length > 1)

@@ -11,13 +11,14 @@ import { storeOption } from "../store-option.ts";
 const TIMEOUT_MS = 30_000;
 
 export async function acceptTimeline(options: {
+  readonly config?: string;
   readonly store?: string;
   readonly json?: boolean;
 }): Promise<void> {
   const { store, problems } = storeOption(options);
   if (store === null)
     throw new UsageError(
-      "the store is missing: give --store URL (or EPOXY_STORE) of this datacenter's PostgreSQL",
+      "the store is missing: give --store URL (or EPOXY_STORE) of this datacenter's PostgreSQL, or --config with a file that names it",
     );
   if (problems.length > 0) throw new UsageError(problems.join("; "));
   if (databaseOf(store.storeUrl) !== "PostgreSQL")

@@ -5,6 +5,7 @@ import { withClientOptions } from "../client-options.ts";
 import { refuseUnknownCommand } from "../unknown-command.ts";
 
 const redisOption = "like --store, for Redis only (or EPOXY_REDIS, or REDIS_URL)";
+const configOption = (what: string) => `take ${what} from this config file of a server`;
 const failoverOption =
   "PostgreSQL: the failover setting of the servers, synchronous or storage (or EPOXY_FAILOVER)";
 
@@ -40,6 +41,7 @@ function registerHealthCommands(program: Command): void {
     .description(
       "look for problems with stores, clocks, peers, Temporal and versions, and say how to solve them",
     )
+    .option("--config <file>", configOption("the store, Temporal, the API and its token"))
     .option(
       "--store <url>",
       "this datacenter's Redis or PostgreSQL, to check its settings (or EPOXY_STORE)",
@@ -68,6 +70,7 @@ function registerHealthCommands(program: Command): void {
     .description(
       "let the datacenter at --api serve without its lost records, if every voter has lost some",
     )
+    .option("--config <file>", configOption("the API and its token"))
     .option("--yes", "give up the records; this cannot be undone")
     .addHelpText("after", "\nExample:\n  epoxy --api http://10.1.0.1:7110 accept-loss --yes")
     .action(async (...all) =>
@@ -102,6 +105,7 @@ function registerBackupCommands(program: Command): void {
     .description(
       "write a backup (- for standard input) into an empty store, to start a new cluster with it",
     )
+    .option("--config <file>", configOption("the store"))
     .option(
       "--store <url>",
       "the empty Redis or PostgreSQL schema, with the settings that a server needs (or EPOXY_STORE)",
@@ -148,6 +152,7 @@ function registerAcceptTimeline(program: Command): void {
     .description(
       "let a replica continue on a PostgreSQL that has a new timeline, but has lost no commit",
     )
+    .option("--config <file>", configOption("the store"))
     .option("--store <url>", "this datacenter's PostgreSQL (or EPOXY_STORE)")
     .option("--json", "print JSON")
     .addHelpText(

@@ -7,7 +7,7 @@ import { databaseOf, type StoreSettings } from "../../server/settings/store.ts";
 import { inspectStore } from "../../server/store/open.ts";
 import { secretOf } from "../client-credentials.ts";
 
-/** @param settingsProblems what is wrong with the flags or variables that name the store */
+/** @param settingsProblems what is wrong with the settings that name the store */
 export async function checkStore(
   { storeUrl }: StoreSettings,
   settingsProblems: readonly string[],

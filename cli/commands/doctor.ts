@@ -10,11 +10,11 @@ import { WORKER_REMEDY } from "../../health/member.ts";
 import { type Summary, summarize } from "../../health/summary.ts";
 import { isNodeTooOld, nodeWanted } from "../../scripts/tools.mjs";
 import { certificateProblems, dayOf } from "../../server/access/certificates.ts";
-import { variable } from "../../server/settings/sources.ts";
+import { candidatesOf } from "../../server/settings/sources.ts";
+import { localServerOf, originsOf } from "../config-option.ts";
 import { type Context, withClient } from "../context.ts";
 import { exit, hintOf, tlsHintOf } from "../exit.ts";
 import { healthOfAll, lacksWorker } from "../health.ts";
-import { io } from "../io.ts";
 import { json, line, table } from "../output.ts";
 import { type StoreOptions, storeOption } from "../store-option.ts";
 import { checkStore, checkTemporal } from "./doctor-services.ts";
@@ -30,10 +30,10 @@ const certificateTimeoutMs = 3_000;
 const UNKNOWN_STORE = "store";
 
 export const doctor = withClient<Options>(async (context) => {
-  const env = (name: string) => variable(io().env, name) ?? undefined;
+  const origins = originsOf(context.options);
   const { store, problems } = storeOption(context.options);
-  const temporal = context.options.temporal ?? env("EPOXY_TEMPORAL") ?? env("TEMPORAL_ADDRESS");
-  const namespace = context.options.temporalNamespace ?? env("EPOXY_TEMPORAL_NAMESPACE") ?? null;
+  const temporal = candidatesOf("temporal", origins)[0]?.value;
+  const namespace = candidatesOf("temporalNamespace", origins)[0]?.value ?? null;
   const cluster = await checkCluster(context, {
     store: store === null,
     temporal: temporal === undefined,
@@ -81,7 +81,7 @@ export const doctor = withClient<Options>(async (context) => {
     line(summary);
   }
   return wrong.length === 0 ? exit.done : exit.error;
-});
+}, localServerOf);
 
 function notChecked(database: string): string {
   const [name, flag] =

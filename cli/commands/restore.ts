@@ -36,7 +36,7 @@ export async function restore(file: string, options: Options): Promise<void> {
   const { store, problems } = storeOption(options);
   if (store === null)
     throw new UsageError(
-      "the store is missing: give --store URL (or EPOXY_STORE, EPOXY_REDIS or REDIS_URL) of an empty one",
+      "the store is missing: give --store URL (or EPOXY_STORE, EPOXY_REDIS or REDIS_URL) of an empty one, or --config with a file that names it",
     );
   if (problems.length > 0) throw new EpoxyError("badRequest", problems.join("; "));
   const raise = {

@@ -9,7 +9,7 @@ import { parseJson } from "../../input/json.ts";
 import { whyUnreadable } from "../../input/unreadable.ts";
 import type { ConfigFile } from "./config-file.ts";
 import { parseListen } from "./listen.ts";
-import { createSources, type Environment, type Flags, variable } from "./sources.ts";
+import { createSources, type Environment, type Flags, type Origins, variable } from "./sources.ts";
 import { SETTINGS } from "./table.ts";
 
 const LOOPBACK_OF: Readonly<Partial<Record<string, string>>> = {
@@ -20,10 +20,12 @@ const LOOPBACK_OF: Readonly<Partial<Record<string, string>>> = {
 /** @throws InputError if the config file cannot be read, or the listen address is invalid */
 export function localApiUrl(flags: Flags, environment: Environment): string {
   const path = flags.config ?? variable(environment, "EPOXY_CONFIG");
-  const { settingValue } = createSources(
-    { flags, environment, file: path === null ? {} : readUnchecked(path) },
-    [],
-  );
+  return listenUrl({ flags, environment, file: path === null ? {} : readUnchecked(path) });
+}
+
+/** @throws InputError if the listen address is invalid */
+export function listenUrl(origins: Origins): string {
+  const { settingValue } = createSources(origins, []);
   const problems: string[] = [];
   const listen = parseListen(
     "api-listen",
