@@ -13,8 +13,7 @@ import type { Problem, ProblemCode } from "../protocol/codes.ts";
 import { defaultFormats, type Formats } from "../protocol/format.ts";
 import { defaultLimits, type Limits } from "../protocol/limits.ts";
 import { type Hosts, hostname } from "./access/hosts.ts";
-import { type Live, live } from "./access/live.ts";
-import type { Secret } from "./access/secret.ts";
+import { live } from "./access/live.ts";
 import { buildName } from "./build-name.ts";
 import { systemClock, systemRandom } from "./clock.ts";
 import { createOthers, type Others } from "./console/others.ts";
@@ -22,6 +21,7 @@ import { createHttpPeers, type HttpPeers } from "./peers/client.ts";
 import { type ConnectPeer, createConnectPeer } from "./peers/connect.ts";
 import { createWanDelays } from "./peers/wan.ts";
 import { followSettings } from "./settings/follow.ts";
+import { readSettingsFile } from "./settings/read-file.ts";
 import type { Settings } from "./settings/settings.ts";
 import { databaseOf, printableStoreUrl } from "./settings/store.ts";
 import { createEvictionCheck, type EvictionCheck } from "./store/eviction-check.ts";
@@ -33,7 +33,9 @@ import { logAndReturn } from "./telemetry/dropped-errors.ts";
 import { failpoint } from "./telemetry/failpoint.ts";
 import { createLogger } from "./telemetry/log.ts";
 import { addStoreGauges, createMetrics, type Metrics } from "./telemetry/metrics.ts";
+import { readTemporalTls } from "./temporal/certificates.ts";
 import { createTemporal, type Temporal } from "./temporal/client.ts";
+import type { TemporalSettings } from "./temporal/connection.ts";
 
 const CLOSE_COMPONENT_MS = 1_000;
 const MEMBERS_MS = 5_000;
@@ -86,7 +88,8 @@ export async function assemble(
     self: () => replica?.report() ?? null,
   });
   for (const warning of settings.warnings) log.warn({}, warning);
-  const liveSettings = followSettings({ settings, again, log });
+  const temporalTls = () => readTemporalTls(readSettingsFile);
+  const liveSettings = followSettings({ settings, again, temporalTls, log });
   const auditLog = role === "server" ? openAuditLog(settings.auditLog, log) : undefined;
   const metrics = createMetrics(
     () => replica?.report() ?? null,
@@ -238,7 +241,7 @@ function connectTemporal(
     return members?.coordinator === self() ? (members?.term ?? 0) : null;
   };
   return createTemporal({
-    settings: temporalSettings(settings, liveSettings.temporalApiKey),
+    settings: temporalSettings(settings, liveSettings),
     self,
     clusterId,
     ownTerm,
@@ -308,17 +311,18 @@ export function hostsOf({ apiUrl, peerUrl, allowedHosts, insecure }: Settings): 
   return { names: [...own, ...allowedHosts], takesOthers: insecure };
 }
 
-/** @param apiKey the reloaded key, for a connection that stays open */
+/** @param reloaded the current credentials, for a connection that stays open */
 export function temporalSettings(
   { cluster, temporal, temporalApiKey }: Settings,
-  apiKey: Live<Secret | null> = live(temporalApiKey),
-) {
+  reloaded?: Components["liveSettings"],
+): TemporalSettings {
   return {
     cluster,
     address: temporal.address,
     namespace: temporal.namespace,
     uiUrl: temporal.uiUrl,
-    apiKey,
+    apiKey: reloaded?.temporalApiKey ?? live(temporalApiKey),
+    tls: reloaded?.temporalTls ?? live(null),
   };
 }
 

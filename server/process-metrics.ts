@@ -1,5 +1,5 @@
 /** Connects the gauges of a server or worker to its components. */
-import { validityOf } from "./access/validity.ts";
+import { temporalValidity, validityOf } from "./access/validity.ts";
 import { readLastBackupMs } from "./backup/last-backup.ts";
 import { systemClock } from "./clock.ts";
 import type { Components } from "./components.ts";
@@ -92,6 +92,7 @@ function exportIdentity(
     certificates: () => [
       ...validityOf("api", liveSettings.apiTls.now()),
       ...validityOf("peer", liveSettings.peerTls.now()),
+      ...temporalValidity(liveSettings.temporalTls.now()),
     ],
   });
 }

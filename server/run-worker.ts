@@ -49,7 +49,7 @@ export async function runWorker(
     temporalIsReachable = isReachable;
   };
   const worker = startWorker({
-    settings: temporalSettings(settings, components.liveSettings.temporalApiKey),
+    settings: temporalSettings(settings, components.liveSettings),
     replica,
     log,
     signal: stopping,

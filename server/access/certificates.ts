@@ -25,6 +25,19 @@ export type LoadedTls = Tls & {
   readonly isClientCa?: boolean;
 };
 
+/** The client's side of TLS to Temporal. */
+export type TemporalTls = {
+  readonly files: readonly string[];
+  /** Null if a file cannot be read. Each part is null if it is not set. */
+  readonly pem: {
+    readonly cert: string | null;
+    readonly key: Secret | null;
+    readonly ca: string | null;
+  } | null;
+  /** Why a connection with these files would fail. */
+  readonly fault: string | null;
+};
+
 /**
  * The one source of these options, so that the handshake test sees what the listeners and the peer
  * client see.

@@ -1,6 +1,6 @@
 /** The validity periods of the certificates in use, for the metrics. */
 import type { CertificateValidity } from "../telemetry/identity-gauges.ts";
-import type { Tls } from "./certificates.ts";
+import type { TemporalTls, Tls } from "./certificates.ts";
 import { certificatesIn } from "./pem.ts";
 
 /** A reload replaces the `Tls` object, so each version of the files is parsed once. */
@@ -21,6 +21,20 @@ export function validityOf(port: "api" | "peer", tls: Tls | null): CertificateVa
     { certificate: port, ...cert },
     ...(ca === null ? [] : [{ certificate: `${port}-ca`, ...ca }]),
   ];
+}
+
+/**
+ * The CA file is left out, because it may be a system's bundle, in which some root always expires
+ * soon.
+ */
+export function temporalValidity(tls: TemporalTls | null): CertificateValidity[] {
+  if (tls?.pem?.cert == null) return [];
+  try {
+    return [{ certificate: "temporal", ...firstToExpire(tls.pem.cert) }];
+  } catch {
+    // A process starts even with a corrupt certificate for Temporal, and logs that.
+    return [];
+  }
 }
 
 function firstToExpire(pem: string): Period {

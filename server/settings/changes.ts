@@ -2,11 +2,15 @@
  * Compares reloaded settings with the running ones: what applies now, what needs a restart, and
  * what must be refused.
  */
-import type { LoadedTls } from "../access/certificates.ts";
+import type { LoadedTls, TemporalTls } from "../access/certificates.ts";
 import { Secret } from "../access/secret.ts";
 import { handshakeFault, loadFault } from "../access/tls-faults.ts";
+import { temporalKeyProblem } from "./saved-secrets.ts";
 import type { Settings } from "./settings.ts";
 import { isSameStore } from "./store-credentials.ts";
+
+/** Epoxy's settings, and the files that Temporal's own settings name. */
+export type Followed = Settings & { readonly temporalTls: TemporalTls | null };
 
 export const RELOADABLE = [
   "tokens",
@@ -16,15 +20,16 @@ export const RELOADABLE = [
   "peerSecrets",
   "storeUrl",
   "temporalApiKey",
+  "temporalTls",
 ] as const;
-export type Reloadable = Pick<Settings, (typeof RELOADABLE)[number]>;
+export type Reloadable = Pick<Followed, (typeof RELOADABLE)[number]>;
 
 /**
  * The reloadable settings after a reload. Whether a port uses TLS, requires client certificates or
  * signatures, and which store is used, is fixed at startup. The credentials of another store are
  * not sent to the running one.
  */
-export function reloaded(running: Reloadable, next: Settings): Reloadable {
+export function reloaded(running: Reloadable, next: Followed): Reloadable {
   const tlsOf = (port: "apiTls" | "peerTls") =>
     isSameMode(running[port], next[port]) ? next[port] : running[port];
   return {
@@ -38,11 +43,12 @@ export function reloaded(running: Reloadable, next: Settings): Reloadable {
         : running.peerSecrets,
     storeUrl: isSameStore(running.storeUrl, next.storeUrl) ? next.storeUrl : running.storeUrl,
     temporalApiKey: next.temporalApiKey,
+    temporalTls: running.temporalTls && (next.temporalTls ?? running.temporalTls),
   };
 }
 
 /** The changed settings that are read only at startup, by their names in the config file. */
-export function awaitingRestart(started: Settings, next: Settings): string[] {
+export function awaitingRestart(started: Followed, next: Followed): string[] {
   const before = fixedAtStartup(started);
   const after = fixedAtStartup(next);
   const changed = Object.keys(before).filter((name) => !isSame(before[name], after[name]));
@@ -52,7 +58,7 @@ export function awaitingRestart(started: Settings, next: Settings): string[] {
   return changed.map((name) => (name === "store" && usesRedisName ? "redis" : name));
 }
 
-function fixedAtStartup(settings: Settings): Record<string, unknown> {
+function fixedAtStartup(settings: Followed): Record<string, unknown> {
   // By exclusion, so that a new setting is reported without a change here.
   const {
     tokens,
@@ -67,7 +73,7 @@ function fixedAtStartup(settings: Settings): Record<string, unknown> {
     temporal,
     ...rest
   } = settings;
-  const { peerSecrets, temporalApiKey, ...others } = rest;
+  const { peerSecrets, temporalApiKey, temporalTls, ...others } = rest;
   return {
     ...others,
     peerSecrets: peerSecrets.length > 0,
@@ -106,6 +112,41 @@ export async function refuseBrokenTls(
   const fault = await handshakeFault(next);
   if (fault !== null && (loadFault(next) !== null || (await handshakeFault(running)) === null))
     throw new Error(fault);
+}
+
+/**
+ * Credentials that were unusable already do not block a reload, which may revoke a token.
+ *
+ * @throws Error if working credentials for Temporal would be replaced by unusable ones
+ */
+export function refuseBrokenTemporal(running: Reloadable, next: Reloadable): void {
+  const keyProblem = temporalKeyProblem(next.temporalApiKey);
+  if (keyProblem !== null && temporalKeyProblem(running.temporalApiKey) === null)
+    throw new Error(keyProblem);
+  const before = running.temporalTls;
+  const after = next.temporalTls;
+  if (after?.fault != null && before?.fault === null && !isSame(before.pem, after.pem))
+    throw new Error(after.fault);
+}
+
+/**
+ * A generated file has no final newline, so `>>` puts the new secret on the line of the old one.
+ * That would revoke the old secret without granting the new one.
+ *
+ * @throws Error if a generated secret is gone, and a new one begins with it
+ */
+export function refuseJoinedSecrets(running: Reloadable, next: Reloadable): void {
+  const secretsOf = ({ tokens, peerSecrets }: Reloadable) =>
+    new Set([...tokens.map(({ token }) => token), ...peerSecrets].map((each) => each.reveal()));
+  const before = secretsOf(running);
+  const after = secretsOf(next);
+  for (const secret of after) {
+    const head = /^[0-9a-f]{64}(?=.{16})/.exec(secret)?.[0];
+    if (head !== undefined && before.has(head) && !after.has(head) && !before.has(secret))
+      throw new Error(
+        "a new token or peer secret was appended to the line of the previous one, because its file had no final newline: put a line break after the first 64 characters",
+      );
+  }
 }
 
 function isSameMode(now: LoadedTls | null, next: LoadedTls | null): boolean {

@@ -3,13 +3,17 @@
  * and applied whole or not at all.
  */
 import type { Logger } from "../../proposals/ports.ts";
+import type { TemporalTls } from "../access/certificates.ts";
 import { live } from "../access/live.ts";
 import {
   awaitingRestart,
+  type Followed,
   isSame,
   RELOADABLE,
   type Reloadable,
+  refuseBrokenTemporal,
   refuseBrokenTls,
+  refuseJoinedSecrets,
   refuseOpening,
   reloaded,
 } from "./changes.ts";
@@ -33,19 +37,24 @@ const LOGGED_AS = {
   peerSecrets: "peerSecrets",
   storeUrl: "the credentials of the store",
   temporalApiKey: "Temporal's API key",
+  temporalTls: "the certificate for Temporal",
 };
 
 type Input = {
   readonly settings: Settings;
   /** Loads them from the same flags, variables and files. @throws ConfigError */
   readonly again: () => Settings;
+  /** Reads the TLS files of the connection to Temporal. */
+  readonly temporalTls?: () => TemporalTls | null;
   readonly log: Logger;
   readonly pollMs?: number;
   /** Stops the reloads. */
   readonly signal?: AbortSignal;
 };
 
-export function followSettings({ settings, again, log, pollMs = POLL_MS, signal }: Input) {
+export function followSettings(input: Input) {
+  const { again, log, pollMs = POLL_MS, signal } = input;
+  const settings = withTemporalTls(input.settings, input);
   const values = {
     tokens: live(settings.tokens),
     allowedOrigins: live(settings.allowedOrigins),
@@ -54,17 +63,18 @@ export function followSettings({ settings, again, log, pollMs = POLL_MS, signal 
     peerSecrets: live(settings.peerSecrets),
     storeUrl: live(settings.storeUrl),
     temporalApiKey: live(settings.temporalApiKey),
+    temporalTls: live(settings.temporalTls),
   };
   let running: Reloadable = settings;
   let accepted = settings;
   let refusal: string | null = null;
-  let warned = settings.warnings;
+  let warned = input.settings.warnings;
   const warn = (warnings: readonly string[]) => {
     for (const warning of new Set(warnings)) if (!warned.includes(warning)) log.warn({}, warning);
     warned = warnings;
   };
 
-  const apply = (next: Settings, after: Reloadable, isSignal: boolean) => {
+  const apply = (next: Followed, after: Reloadable, isSignal: boolean) => {
     const changed = RELOADABLE.filter((name) => !isSame(running[name], after[name]));
     warnOfTokenChanges(log, running, after);
     for (const name of changed) values[name].set(after[name] as never);
@@ -91,9 +101,11 @@ export function followSettings({ settings, again, log, pollMs = POLL_MS, signal 
 
   const reload = async (cause: "signal" | "change" | "retry") => {
     try {
-      const next = again();
+      const next = withTemporalTls(again(), input);
       const after = reloaded(running, next);
       refuseOpening(settings, running, next);
+      refuseJoinedSecrets(running, after);
+      refuseBrokenTemporal(running, after);
       await refuseBrokenTls(running.apiTls, after.apiTls);
       await refuseBrokenTls(running.peerTls, after.peerTls);
       const faults = await tlsFaults(next);
@@ -141,6 +153,16 @@ export function followSettings({ settings, again, log, pollMs = POLL_MS, signal 
     ];
   };
   return { ...values, settingsProblems };
+}
+
+function withTemporalTls(settings: Settings, input: Input): Followed {
+  const temporalTls = input.temporalTls?.() ?? null;
+  return {
+    ...settings,
+    temporalTls,
+    files: [...settings.files, ...(temporalTls?.files ?? [])],
+    warnings: [...settings.warnings, ...(temporalTls?.fault == null ? [] : [temporalTls.fault])],
+  };
 }
 
 function warnOfTokenChanges(log: Logger, running: Reloadable, after: Reloadable): void {

@@ -37,6 +37,10 @@ export function readSecrets(input: Input, diagnostics: Diagnostics) {
   const api = one(passphraseVariable("api"));
   const peer = one(passphraseVariable("peer"));
   const temporal = one("TEMPORAL_API_KEY");
+  const temporalApiKey = temporal && new Secret(temporal.value.trim());
+  // Only a warning, since reads and writes need no Temporal.
+  const keyProblem = temporalKeyProblem(temporalApiKey);
+  if (keyProblem !== null) diagnostics.warnings.push(keyProblem);
   const sources = {
     peerSecrets: peers.source,
     tokens: tokens.source,
@@ -48,13 +52,20 @@ export function readSecrets(input: Input, diagnostics: Diagnostics) {
     settings: {
       peerSecrets: peers.values,
       tokens: tokens.values,
-      temporalApiKey: temporal && new Secret(temporal.value.trim()),
+      temporalApiKey,
     },
     passphrases: { api: api?.value ?? null, peer: peer?.value ?? null },
     sources: Object.fromEntries(
       Object.entries(sources).filter(([, source]) => source !== undefined),
     ),
   };
+}
+
+/** gRPC cannot send such a key. */
+export function temporalKeyProblem(key: Secret | null): string | null {
+  return /[^ -~]/.test(key?.reveal() ?? "")
+    ? "the API key for Temporal has a character that is not printable ASCII: copy it again"
+    : null;
 }
 
 /**

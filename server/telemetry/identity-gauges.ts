@@ -6,7 +6,7 @@ import type { Registry } from "prom-client";
 import type { ReplicaReport } from "../../proposals/api.ts";
 import { addGauges } from "./gauge.ts";
 
-/** `certificate` names the file: api, api-ca, peer or peer-ca. */
+/** `certificate` names the file: api, api-ca, peer, peer-ca or temporal. */
 export type CertificateValidity = {
   readonly certificate: string;
   readonly notBeforeMs: number;

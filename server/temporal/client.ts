@@ -78,9 +78,39 @@ export type TemporalDeps = {
   readonly timeoutMs?: number;
 };
 
-/** Connects at the first call, and reconnects by itself. */
+/**
+ * Connects at the first call, and reconnects by itself. A connection's certificate is fixed, so a
+ * renewal opens another one. The previous one is closed once its calls have ended.
+ */
 export function createTemporal(deps: TemporalDeps): Temporal {
-  const open = openClient(deps.settings, deps.log);
+  const { settings, log } = deps;
+  const first = openClient(settings, log);
+  let current = temporalOn(first, deps);
+  const inFlight = new Set<Promise<unknown>>();
+  const track = <T>(call: Promise<T>): Promise<T> => {
+    inFlight.add(call);
+    return call.finally(() => inFlight.delete(call));
+  };
+  settings.tls?.onChange(() => {
+    const { address, namespace } = first;
+    void Promise.allSettled(inFlight).then(current.close);
+    current = temporalOn(openClient({ ...settings, address, namespace }, log), deps);
+  });
+  return {
+    workflows: {
+      beginLearning: (input) => track(current.workflows.beginLearning(input)),
+      abortLearning: (input) => track(current.workflows.abortLearning(input)),
+      replicaStatusChanged: (input) => track(current.workflows.replicaStatusChanged(input)),
+      coordinatorUpdate: (name, argument) =>
+        track(current.workflows.coordinatorUpdate(name, argument)),
+    },
+    reconfiguration: () => track(current.reconfiguration()),
+    ensureWorkflows: (report) => track(current.ensureWorkflows(report)),
+    close: () => current.close(),
+  };
+}
+
+function temporalOn(open: OpenClient, deps: TemporalDeps): Temporal {
   const coordinatorRun = createCoordinatorRun(open, deps);
   const ensureWorkflows = createEnsureWorkflows(open, deps, coordinatorRun);
   return {

@@ -1,8 +1,9 @@
 /** Connects to this datacenter's Temporal, and explains why a call to it has failed. */
 import { Client, Connection, type ConnectionOptions, isGrpcServiceError } from "@temporalio/client";
-import { loadClientConnectConfig } from "@temporalio/envconfig";
+import { loadClientConfigProfile, toClientOptions } from "@temporalio/envconfig";
 import type { Logger } from "../../proposals/ports.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
+import type { TemporalTls } from "../access/certificates.ts";
 import type { Live } from "../access/live.ts";
 import type { Secret } from "../access/secret.ts";
 
@@ -33,6 +34,8 @@ export type TemporalSettings = {
   readonly namespace: string | null;
   readonly uiUrl?: string | null;
   readonly apiKey?: Live<Secret | null>;
+  /** Replaces the files on disk, which a reload may have refused. */
+  readonly tls?: Live<TemporalTls | null>;
 };
 
 /**
@@ -45,8 +48,9 @@ export function connectionSettings({
   address,
   namespace,
   apiKey,
-}: Pick<TemporalSettings, "address" | "namespace" | "apiKey">) {
-  const loaded = loadOwnSettings();
+  tls,
+}: Pick<TemporalSettings, "address" | "namespace" | "apiKey" | "tls">) {
+  const loaded = loadOwnSettings(tls?.now()?.pem ?? null);
   const { address: found, apiKey: profileKey, ...rest } = loaded.connectionOptions;
   const given = Object.fromEntries(
     Object.entries(rest).filter(([, value]) => value !== undefined),
@@ -87,9 +91,18 @@ function authorizationOf(
   return !key() && invalid() === undefined ? {} : { apiKey };
 }
 
-function loadOwnSettings() {
+function loadOwnSettings(pem: TemporalTls["pem"]) {
   try {
-    return loadClientConnectConfig();
+    const profile = loadClientConfigProfile();
+    if (pem === null) return toClientOptions(profile);
+    const { cert, key, ca } = pem;
+    const tls = {
+      ...profile.tls,
+      ...(cert !== null && { clientCert: { data: cert } }),
+      ...(key !== null && { clientKey: { data: key.reveal() } }),
+      ...(ca !== null && { serverCACert: { data: ca } }),
+    };
+    return toClientOptions({ ...profile, tls });
   } catch (error) {
     throw new EpoxyError(
       "badRequest",

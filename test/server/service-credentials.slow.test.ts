@@ -119,7 +119,7 @@ test("the server's client and the worker send Temporal's new API key", async (t)
     { TEMPORAL_API_KEY_FILE: "first\n" },
     { EPOXY_TEMPORAL: address },
   );
-  const current = temporalSettings(settings, live.temporalApiKey);
+  const current = temporalSettings(settings, live);
   const { client, close } = openClient(current, log);
   const stop = new AbortController();
   const worker = startWorker({
