@@ -15,10 +15,10 @@ datacenters: []
 # write-token, read-token, store-password, ca.crt, tls.crt and tls.key. It is mounted at /etc/epoxy/secret.
 existingSecret: ""
 
-# The Job that forms the cluster from `datacenters`. It runs again whenever its pod changes, for example at an upgrade. Turn it off once
-# the cluster is formed, unless you keep `datacenters` equal to the members in every release.
+# The Job that forms the cluster from `datacenters`. null: it runs at installation, and an upgrade keeps it only until it has completed.
+# true: it also runs at upgrades, so keep `datacenters` equal to the members in every release. false: it never runs.
 initJob:
-  enabled: true
+  enabled: null
 
 # The cluster's name, the same in every release.
 cluster: default
@@ -71,8 +71,10 @@ temporal:
     limits: { memory: 1Gi }
   storage: { size: 2Gi, className: "" }
 
-# Port 7110, for clients. It has an endpoint only while the pod is Ready.
+# Port 7110, for clients.
 clientService:
+  # false: it has an endpoint only while the pod is Ready. true: clients also reach a pod that lacks a quorum or its bundled Temporal.
+  publishNotReadyAddresses: false
   type: ClusterIP
   annotations: {}
   # More fields of the Service's spec, such as loadBalancerSourceRanges or clusterIP.
@@ -115,8 +117,8 @@ podDisruptionBudget:
 serviceMonitor:
   enabled: false
   interval: 15s
-  # The key of the Secret that Prometheus sends, whole, as its token. If read-token has a name or several lines, add a key that has only
-  # one of its tokens.
+  # The key of the Secret that Prometheus sends, whole, as its token. If read-token has several lines, add a key that has only one of
+  # its tokens.
   tokenKey: read-token
   labels: {}
 prometheusRule:

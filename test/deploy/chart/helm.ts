@@ -2,9 +2,11 @@
 import { execFile } from "node:child_process";
 import { devNull } from "node:os";
 import { join } from "node:path";
+import type { TestContext } from "node:test";
 import { promisify } from "node:util";
 import { parseAllDocuments } from "yaml";
 import { findHelm } from "../../../scripts/tools.mjs";
+import { startStub } from "../../cli/api-stub.ts";
 import { repository } from "../../support/doc-blocks.ts";
 
 // biome-ignore lint/suspicious/noExplicitAny: tests read any field, and schema.ts checks the types
@@ -37,6 +39,28 @@ export async function render(values: object, release = "epoxy", path = chart): P
     ["template", release, path, "--namespace", "stores", "--kube-version", "1.29.0"],
     { ...required, ...values },
   );
+  return manifestsIn(text);
+}
+
+/** Renders an upgrade. Helm looks up the namespace's Jobs, so a stub of the API server lists them. */
+export async function renderUpgrade(
+  t: TestContext,
+  values: object,
+  jobs: readonly Manifest[],
+): Promise<Manifest[]> {
+  const resources = [{ name: "jobs", kind: "Job", namespaced: true, verbs: ["list"] }];
+  const bodies = {
+    "/apis/batch/v1": { kind: "APIResourceList", groupVersion: "batch/v1", resources },
+    "/apis/batch/v1/namespaces/stores/jobs": { kind: "JobList", apiVersion: "batch/v1", items: jobs },
+  };
+  const api = await startStub(({ url }) => ({ status: 200, body: bodies[url.split("?")[0]] }));
+  t.after(() => api.close());
+  const where = ["--namespace=stores", "--kube-version=1.29.0", `--kube-apiserver=${api.url}`];
+  const args = ["template", "epoxy", chart, "--is-upgrade", "--dry-run=server", ...where];
+  return manifestsIn(await helm(args, { ...required, ...values }));
+}
+
+function manifestsIn(text: string): Manifest[] {
   // YAML 1.1, as Kubernetes reads it. A duplicate key is an error.
   return parseAllDocuments(text, { version: "1.1" }).flatMap((document) => {
     if (document.errors.length > 0) throw document.errors[0];

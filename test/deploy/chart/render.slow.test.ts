@@ -8,7 +8,7 @@ import { parse } from "yaml";
 import { unknownVariables } from "../../../server/settings/unknown-variables.ts";
 import { textOf } from "../../support/doc-blocks.ts";
 import { assertGatewayServes } from "../gateway-process.ts";
-import { chart, datacenters, helm, type Manifest, noHelm, render, required } from "./helm.ts";
+import { chart, datacenters, helm, type Manifest, noHelm, render, renderUpgrade, required } from "./helm.ts";
 import { kinds, schemaErrors } from "./schema.ts";
 
 const from = (cidr: string) => [{ ipBlock: { cidr } }];
@@ -173,6 +173,33 @@ describe("the chart", { skip: noHelm }, () => {
 
   test("the init Job can be turned off", () =>
     assert.deepEqual(ofKind(rendered.formed, "Job"), []));
+
+  test("an upgrade runs the init Job only on request, or while the first one has not completed", async (t) => {
+    const job = first(rendered.defaults, "Job");
+    const ofOther = { ...job.metadata, labels: { "app.kubernetes.io/instance": "other" } };
+    const unrelated = [
+      { ...job, metadata: ofOther },
+      { ...job, metadata: { ...job.metadata, name: "epoxy-backup-1" } },
+    ];
+    const jobsAfter = async (values: object, ...jobs: Manifest[]) =>
+      ofKind(await renderUpgrade(t, values, [...unrelated, ...jobs]), "Job");
+    const completed = { ...job, status: { succeeded: 1 } };
+    const waiting = { ...job, status: { active: 1 } };
+    assert.deepEqual(await jobsAfter({}, completed), []);
+    assert.deepEqual(await jobsAfter({}, waiting), [job]);
+    assert.deepEqual(await jobsAfter({ initJob: { enabled: true } }, completed), [job]);
+    assert.deepEqual(await jobsAfter({ initJob: { enabled: false } }, waiting), []);
+  });
+
+  test("the client Service can lead to a pod that is not Ready, as the guide shows", async () => {
+    const [values] = /^clientService: .*publishNotReady.*$/m.exec(
+      textOf("docs/operating/kubernetes.md"),
+    );
+    const services = ofKind(await render(parse(values)), "Service");
+    assert.deepEqual(schemaErrors(services), []);
+    const { spec } = services.find(({ metadata }) => metadata.name === "epoxy");
+    assert.equal(spec.publishNotReadyAddresses, true);
+  });
 
   test("the values of an older chart, as --reuse-values passes them, render the same", async () => {
     assert.deepEqual(

@@ -64,3 +64,22 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{- define "epoxy.isEdge" -}}
 {{- if not (dig "voter" true (include "epoxy.self" . | fromJson)) }}true{{ end -}}
 {{- end }}
+
+{{/*
+Not empty if this revision has the init Job. By default an upgrade has none, because with an outdated list it could form a second cluster.
+But an upgrade may correct the values for which the first Job still waits, so it keeps a Job that has not completed.
+*/}}
+{{- define "epoxy.runsInit" -}}
+{{- $enabled := dig "initJob" "enabled" nil .Values.AsMap -}}
+{{- if kindIs "bool" $enabled -}}
+  {{- if $enabled }}true{{ end -}}
+{{- else if .Release.IsInstall -}}
+  true
+{{- else -}}
+  {{- $prefix := printf "%s-init-" (include "epoxy.fullname" .) -}}
+  {{- range (lookup "batch/v1" "Job" .Release.Namespace "").items -}}
+    {{- $isOwn := eq (dig "metadata" "labels" "app.kubernetes.io/instance" "" .) $.Release.Name -}}
+    {{- if and $isOwn (hasPrefix $prefix .metadata.name) (not (dig "status" "succeeded" 0 .)) }}true{{ end -}}
+  {{- end -}}
+{{- end -}}
+{{- end }}

@@ -3,7 +3,7 @@ Forms the cluster once all voters respond, and changes nothing if any of them is
 waits for a hook, and this Job waits for the other releases. A list of one gets no Job: with an emptied volume, it would form a new cluster.
 */ -}}
 {{- $voters := include "epoxy.voters" . | fromJsonArray -}}
-{{- if and (gt (len $voters) 1) (not (include "epoxy.isEdge" .)) (not .Values.restoreMode) (dig "initJob" "enabled" true .Values.AsMap) -}}
+{{- if and (gt (len $voters) 1) (not (include "epoxy.isEdge" .)) (not .Values.restoreMode) (include "epoxy.runsInit" .) -}}
 {{- $command := list "epoxy" "init" "--wait" "--if-new" -}}
 {{- range $voters -}}
   {{- $command = append $command (printf "%s=%s" .name .peerUrl) -}}

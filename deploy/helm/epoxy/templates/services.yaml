@@ -1,4 +1,4 @@
-# For clients. It follows the readiness probe.
+# For clients. By default it follows the readiness of the pod.
 apiVersion: v1
 kind: Service
 metadata:
@@ -10,6 +10,9 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.clientService.type }}
+  {{- if .Values.clientService.publishNotReadyAddresses }}
+  publishNotReadyAddresses: true
+  {{- end }}
   selector: {{- include "epoxy.selector" . | nindent 4 }}
   ports: [{ name: api, port: 7110, targetPort: api }]
   {{- with .Values.clientService.spec }}
