@@ -32,6 +32,8 @@ export type ProcessOptions = {
   readonly processName: string;
   /** Records previous values only while a watcher requests them. */
   readonly omitPreviousValues?: boolean;
+  /** Whether all voters must verify the storage after a restart, instead of a quorum. */
+  readonly strictStorageCheck?: boolean;
   /**
    * Peer URLs by member name, in place of the recorded ones. A wrong one is harmless, since a
    * replica refuses requests for another.
@@ -63,6 +65,7 @@ export function createContext(ports: Ports, options: ProcessOptions, upcalls: Up
     build: options.build,
     processName: options.processName,
     omitPreviousValues: options.omitPreviousValues ?? false,
+    strictStorageCheck: options.strictStorageCheck ?? false,
     stop,
     ...failures,
     identity,

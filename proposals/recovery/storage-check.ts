@@ -109,7 +109,10 @@ function nameSilentVoters(ctx: Context, voters: readonly ReplicaId[]): void {
   const list = silent
     .map(({ name, peerUrl }) => `${name} (recorded at ${peerUrl.replace(/\/\/[^/]*@/, "//")})`)
     .join(", ");
-  const reason = `${waiting}. It waits for ${list}. If the addresses have changed, restart with --peer-overrides NAME=URL,…`;
+  const ifStrict = ctx.strictStorageCheck
+    ? " If a voter stays down and this store was not rolled back, restart without strictStorageCheck."
+    : "";
+  const reason = `${waiting}. It waits for ${list}.${ifStrict} If the addresses have changed, restart with --peer-overrides NAME=URL,…`;
   if (reason !== ctx.votingGuard.unverifiedStorage) ctx.votingGuard.setUnverifiedStorage(reason);
 }
 
@@ -117,7 +120,8 @@ type PeerReport = { readonly id: ReplicaId; readonly sync: SyncState; readonly i
 
 /**
  * "verified" once a slow quorum, this replica included, has seen nothing that the storage lacks.
- * Null while too few have replied.
+ * The strict check needs all voters, since a lost vote may have reached only one of them. Null
+ * while too few have replied.
  */
 function verdictOf(
   ctx: Context,
@@ -140,7 +144,8 @@ function verdictOf(
   // found rolled back stays suspended.
   const confirmations =
     reports.filter(({ isCurrent }) => isCurrent).length + (voters.includes(self) ? 1 : 0);
-  return confirmations >= thresholds(voters.length).slow ? "verified" : null;
+  const needed = ctx.strictStorageCheck ? voters.length : thresholds(voters.length).slow;
+  return confirmations >= needed ? "verified" : null;
 }
 
 /**

@@ -99,6 +99,10 @@ export const SETTINGS = {
     arg: "<size>",
     help: "the store's space, such as 50GiB, for alerts and the log (default: Redis's maxmemory)",
   },
+  strictStorageCheck: {
+    ...toggle,
+    help: "after a restart, vote only once all other voters have checked the store for a rollback",
+  },
   verifyIntervalMs: {
     kind: "milliseconds",
     default: "30000",

@@ -6,6 +6,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { markUnverified, verifyStorage } from "../../proposals/recovery/storage-check.ts";
 import { setPeer, standaloneContext } from "../support/standalone-context.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { formed, set, until } from "../support/virtual-cluster.ts";
 import { increment } from "./store-harness.ts";
 
 function voter() {
@@ -36,4 +38,31 @@ test("a reply from before a reconnect does not verify the storage after it", asy
   assert.notEqual(ctx.votingGuard.unverifiedStorage, null);
   await verifyStorage(ctx);
   assert.match(`${ctx.votingGuard.unverifiedStorage}`, /older than what replica 2 has seen/);
+});
+
+test("only the strict check waits for the one voter that has seen the lost writes", async () => {
+  for (const strictStorageCheck of [false, true]) {
+    const { ctx, receiveSync } = voter();
+    Object.assign(ctx, { strictStorageCheck });
+    receiveSync(0);
+    await verifyStorage(ctx);
+    assert.equal(ctx.votingGuard.unverifiedStorage !== null, strictStorageCheck);
+    if (!strictStorageCheck) continue;
+    await assert.rejects(ctx.store.transact(increment("n")), { code: "notReady" });
+    setPeer(ctx, 3, { sync: { seenIncarnation: "", seenCounter: 1 }, syncMs: 0 });
+    await verifyStorage(ctx);
+    assert.match(`${ctx.votingGuard.unverifiedStorage}`, /older than what replica 3 has seen/);
+  }
+});
+
+test("strict replicas that restart together name the missing voter, and serve once it is back", async (t) => {
+  const cluster = await formed(t, { strictStorageCheck: true });
+  for (const datacenter of [1, 2, 3]) await cluster.process(datacenter).kill();
+  for (const datacenter of [1, 2]) await cluster.start(datacenter);
+  await virtualClock.sleep(15_000);
+  const problemsOf = (datacenter: number) => cluster.replica(datacenter).report().problems;
+  assert.match(problemsOf(1).join(), /waits for dc-3 .*restart without strictStorageCheck/);
+  await cluster.start(3);
+  await until("all serve", () => [1, 2, 3].flatMap(problemsOf).length === 0);
+  await cluster.propose(1, set("key", "value"));
 });

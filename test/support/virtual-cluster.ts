@@ -148,6 +148,7 @@ export async function createMemoryCluster({
   busyShare = () => 0,
   learns = true,
   omitPreviousValues = false,
+  strictStorageCheck = false,
   limits: overrides,
   newestFormat = defaultFormats.newest,
 }: {
@@ -167,6 +168,7 @@ export async function createMemoryCluster({
    */
   readonly learns?: boolean;
   readonly omitPreviousValues?: boolean;
+  readonly strictStorageCheck?: boolean;
   readonly limits?: Partial<Limits>;
   /** The newest format that the processes support. */
   readonly newestFormat?: number;
@@ -361,6 +363,7 @@ export async function createMemoryCluster({
         loops,
         verifyIntervalMs,
         omitPreviousValues,
+        strictStorageCheck,
         onFatal: (error) => broken.push(error),
       },
     );
