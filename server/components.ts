@@ -90,7 +90,9 @@ export async function assemble(
   for (const warning of settings.warnings) log.warn({}, warning);
   const temporalTls = () => readTemporalTls(readSettingsFile);
   const liveSettings = followSettings({ settings, again, temporalTls, log });
-  const auditLog = role === "server" ? openAuditLog(settings.auditLog, log) : undefined;
+  const auditLog = role === "server"
+      ? openAuditLog(settings.auditLog, log, systemClock, settings.auditAggregateDenials)
+      : undefined;
   const metrics = createMetrics(
     () => replica?.report() ?? null,
     () => store.reachable() && safetyCheck.full() === null,

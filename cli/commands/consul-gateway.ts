@@ -7,6 +7,8 @@ import type { LoadedTls, Tls } from "../../server/access/certificates.ts";
 import { type Live, live } from "../../server/access/live.ts";
 import { certificatesIn, keyFor } from "../../server/access/pem.ts";
 import { loadFault } from "../../server/access/tls-faults.ts";
+import { systemClock } from "../../server/clock.ts";
+import { parseSetting } from "../../server/settings/kinds.ts";
 import { parseListen } from "../../server/settings/listen.ts";
 import { pollFiles } from "../../server/settings/poll-files.ts";
 import { isLoopback } from "../../server/settings/settings.ts";
@@ -27,6 +29,7 @@ type Flags = TlsFlags &
   Readonly<Record<"listen" | "datacenter" | "maxBlockedQueries" | "maxSessions", string>> & {
     readonly insecure?: true;
     readonly auditLog?: string;
+    readonly auditAggregateDenials?: true;
   };
 
 export async function consulGateway(flags: Flags, command: Command): Promise<void> {
@@ -43,7 +46,13 @@ export async function consulGateway(flags: Flags, command: Command): Promise<voi
   if (problems.length > 0)
     throw new UsageError("--listen must be HOST:PORT, like 127.0.0.1:8500 or [::1]:8500");
   const auditTo = parseAuditLog(flags.auditLog ?? variable(io().env, "EPOXY_AUDIT_LOG"), problems);
-  if (problems.length > 0) throw new UsageError(problems.join());
+  const aggregates =
+    flags.auditAggregateDenials ??
+    parseSetting("auditAggregateDenials", variable(io().env, "EPOXY_AUDIT_AGGREGATE_DENIALS"), {
+      problems,
+      warnings: [],
+    });
+  if (problems.length > 0) throw new UsageError(problems.join("; "));
   const capacity = {
     blockedQueries: integer("--max-blocked-queries", flags.maxBlockedQueries, {
       min: 1,
@@ -68,7 +77,10 @@ export async function consulGateway(flags: Flags, command: Command): Promise<voi
     datacenter: flags.datacenter,
     node: hostname(),
   } as const;
-  await endOnFailure(() => runGateway({ ...options, auditLog: openAuditLog(auditTo, log) }, at));
+  await endOnFailure(() => {
+    const auditLog = openAuditLog(auditTo, log, systemClock, aggregates);
+    return runGateway({ ...options, auditLog }, at);
+  });
 }
 
 /** @throws UsageError */

@@ -1,7 +1,7 @@
 /** The commands that run processes: a server, a worker, a local cluster, the demo. */
 import { type Command, Option } from "commander";
 import { DEFAULT_CAPACITY } from "../../consul/rules/limits.ts";
-import { DECLARATIONS, dashed } from "../../server/settings/table.ts";
+import { DECLARATIONS, dashed, SETTINGS } from "../../server/settings/table.ts";
 import { withClientOptions } from "../client-options.ts";
 import { ROLES } from "../start/messages.ts";
 import { registerDevCommands } from "./dev-commands.ts";
@@ -106,6 +106,7 @@ export function registerProcessCommands(program: Command): void {
       String(DEFAULT_CAPACITY.sessions),
     )
     .option("--audit-log <where>", "log writes and denials: stdout, an absolute path, or off")
+    .option("--audit-aggregate-denials", SETTINGS.auditAggregateDenials.help)
     .option("--insecure", "serve other machines without a token and TLS")
     .addHelpText(
       "after",

@@ -145,7 +145,7 @@ export function addAudit(app: FastifyInstance, audit: Audit): void {
 
 function beginEntry(
   audit: Audit,
-  client: object,
+  client: { readonly address: string | null },
   request: AuditedRequest,
   operation: AuditedOperation,
 ): AuditEntry {
@@ -175,6 +175,10 @@ function beginEntry(
         error,
         first = instance,
       } = details;
+      const hadNoEffect = outcome === "denied" || outcome === "refused";
+      // Some guards run before the check of the token, so anyone can also cause a refusal.
+      if (hadNoEffect && permissions == null && audit.log.omitsAnonymous?.(client.address))
+        return undefined;
       const idempotencyKey = headers["idempotency-key"]?.toString();
       const fields = {
         tokenName: permissions?.[0]?.name ?? null,
@@ -193,7 +197,7 @@ function beginEntry(
         prefix: prefix && printable(prefix),
         keys: keys.map((each) => ({ ...each, key: printable(each.key) })),
       };
-      written = audit.log(fields, outcome === "denied" || outcome === "refused");
+      written = audit.log(fields, hadNoEffect);
       return written;
     },
   };

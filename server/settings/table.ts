@@ -144,6 +144,10 @@ export const SETTINGS = {
     arg: "<where>",
     help: "log writes, admin requests and denials: stdout, an absolute path, or off",
   },
+  auditAggregateDenials: {
+    ...toggle,
+    help: "audit only 10 requests a minute that lack a valid token, and count the others",
+  },
   shutdownDelayMs: {
     kind: "milliseconds",
     default: "0",

@@ -9,6 +9,7 @@ import type { Logger } from "pino";
 import type { Clock } from "../../proposals/ports.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { systemClock } from "../clock.ts";
+import { aggregateDenials } from "./audit-denials.ts";
 import { type AuditSink, fileSink, stdoutSink } from "./audit-sink.ts";
 
 export const STDOUT = "stdout";
@@ -34,6 +35,11 @@ export type AuditLog = {
   (fields: object, hadNoEffect?: boolean): Promise<void> | undefined;
   /** Whether new requests that need a line must be refused. A log in memory lacks it. */
   readonly isStalled?: () => boolean;
+  /**
+   * Counts a request that was turned away without a valid token, and returns whether it gets no
+   * line of its own. Only a log that aggregates denials has it.
+   */
+  readonly omitsAnonymous?: (address: string | null) => boolean;
 };
 
 type Line = { readonly bytes: Buffer; readonly queuedMs: number; readonly onWritten: () => void };
@@ -79,7 +85,8 @@ export function auditLogFaults(destination: string | null): string[] {
 export function openAuditLog(
   destination: string | null,
   log: Logger,
-  clock: Pick<Clock, "monotonicMs"> = systemClock,
+  clock: Pick<Clock, "monotonicMs" | "after"> = systemClock,
+  aggregatesDenials = false,
 ): AuditLog | undefined {
   if (destination === null) return undefined;
   const sink = openSink(destination);
@@ -131,7 +138,8 @@ export function openAuditLog(
     if (queue.length === 1) void drain();
     return hadNoEffect && isStalled() ? undefined : written;
   };
-  return Object.assign(write, { isStalled });
+  const omitsAnonymous = aggregateDenials((fields) => void write(fields, true), clock);
+  return Object.assign(write, { isStalled }, aggregatesDenials ? { omitsAnonymous } : {});
 }
 
 function openSink(destination: string): AuditSink {
