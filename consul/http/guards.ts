@@ -3,7 +3,7 @@ import type { FastifyInstance, FastifyRequest } from "fastify";
 import { addGuards, type Guard } from "../../server/access/guards.ts";
 import { refuseOtherSites } from "../../server/access/hosts.ts";
 import { live } from "../../server/access/live.ts";
-import { checkScope, hasPermission } from "../../server/access/tokens.ts";
+import { checkScope, hasPermission, withoutAttributes } from "../../server/access/tokens.ts";
 import { forbidCaching } from "../../server/http/base-app.ts";
 import { boundPipelining } from "../../server/http/pipelining.ts";
 import { checkTenancy } from "../rules/bodies.ts";
@@ -59,7 +59,7 @@ function tokenOf(request: FastifyRequest): string | null {
   return (
     parametersOf(request).get("token") ||
     header?.toString() ||
-    (/^Bearer (\S+)$/i.exec(authorization)?.[1] ?? null)
+    (/^Bearer (\S+)$/i.exec(withoutAttributes(authorization))?.[1] ?? null)
   );
 }
 

@@ -122,6 +122,18 @@ function includes(permission: Permission, scope: Scope): boolean {
   return SCOPES.indexOf(permission.scope) >= SCOPES.indexOf(scope);
 }
 
+/**
+ * Prometheus sends the whole line of a token file. Its attributes are dropped, because only those
+ * in the server's settings count.
+ */
+export function withoutAttributes(authorization: string): string {
+  if (!authorization.includes("=")) return authorization;
+  const [scheme, token, ...words] = authorization.split(/[ \t]+/);
+  const hasAttributes =
+    words.length > 0 && words.every((word) => /^(name|idempotencyNamespace)=/.test(word));
+  return hasAttributes ? `${scheme} ${token}` : authorization;
+}
+
 function textOf(bytes: string): string {
   return Buffer.from(bytes, "latin1").toString("utf8");
 }
@@ -152,7 +164,7 @@ function createTokenCheck(
   };
   return (authorization) => {
     if (known.exact.length === 0) return EVERYTHING;
-    const given = /^Bearer ([\x21-\x7e]+)$/i.exec(authorization ?? "")?.[1];
+    const given = /^Bearer ([\x21-\x7e]+)$/i.exec(withoutAttributes(authorization ?? ""))?.[1];
     if (given === undefined || given.length > TOKEN_CHARACTERS_MAX)
       throw new EpoxyError("unauthenticated", "a token is needed: Authorization: Bearer TOKEN");
     const exact = matching(given, known.exact);

@@ -6,6 +6,7 @@ import { tokenOf } from "../../cli/client-credentials.ts";
 import { live } from "../../server/access/live.ts";
 import { inNamespace } from "../../server/http/request-headers.ts";
 import { loadSettings } from "../../server/settings/settings.ts";
+import { virtualGateway } from "../consul/virtual-gateways.ts";
 import { configFolder } from "../support/certificates.ts";
 import { blocksOf } from "../support/doc-blocks.ts";
 import { followVolume } from "../support/secret-volume.ts";
@@ -173,4 +174,22 @@ test("naming or rotating a token does not make a retry execute twice", async (t)
       assert.equal((await add(line.split(" ")[0], "k")).statusCode, 200);
       assert.equal(await cluster.read(1, "n"), namespace === "" ? "1" : "2");
     }
+});
+
+test("a server and a gateway accept the whole line of a named token, as Prometheus sends it", async (t) => {
+  const { tokens } = load([`${A} name=monitor`]);
+  const { servers, urlOf } = await virtualDatacenters(t, { tokens });
+  const gateway = await virtualGateway(t, { endpoints: [urlOf(1)], token: A });
+  for (const [line, isAccepted] of [
+    [`${A} name=monitor`, true],
+    [`${A}\tidempotencyNamespace=other  name=other`, true],
+    [`${B} name=monitor`, false],
+    [`${A} scope=admin`, false],
+    ["name=monitor", false],
+  ]) {
+    const headers = { authorization: `Bearer ${line}` };
+    const { statusCode } = await servers[0].app.inject({ url: "/metrics", headers });
+    const { status } = await gateway.withHeaders(headers).send("GET", "/metrics");
+    assert.deepEqual([statusCode, status], isAccepted ? [200, 200] : [401, 403], line);
+  }
 });
