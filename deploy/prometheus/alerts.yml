@@ -155,6 +155,13 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "datacenter {{ $labels.datacenter }} has had no worker for 5 minutes: it cannot join or coordinate a membership change"
+      - alert: EpoxyStoreCapacityUnknown
+        # The next three alerts need a capacity, and PostgreSQL cannot report the size of its disk.
+        expr: group by (job, cluster, datacenter) ((epoxy_store_used_bytes unless epoxy_store_capacity_bytes) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names)
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "the store of {{ $labels.datacenter }} has no known capacity, so no alert fires before it is full: set storeCapacity"
       - alert: EpoxyStoreFilling
         expr: max by (job, cluster, datacenter) (epoxy_store_used_bytes / epoxy_store_capacity_bytes * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 0.8
         for: 10m

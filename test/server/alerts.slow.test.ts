@@ -269,6 +269,11 @@ const namedStates: readonly State[] = [
     alerts: ["EpoxyNotReady server-2"],
   },
   {
+    name: "a store has no capacity",
+    change: (all) => void delete all["server-1"].epoxy_store_capacity_bytes,
+    alerts: ["EpoxyStoreCapacityUnknown paris"],
+  },
+  {
     name: "a store fills",
     change: (all) => set(all, "server-1", { epoxy_store_used_bytes: stays(850) }),
     alerts: ["EpoxyStoreFilling paris"],
