@@ -46,6 +46,8 @@ export type Gateway = {
   /** The watch and the reaper start when it is ready, and stop when it is closed. */
   readonly app: FastifyInstance;
   readonly registry: Registry;
+  /** Aborted once it can serve nothing, because another cluster has replaced its own. */
+  readonly replaced: AbortSignal;
 };
 
 export function buildGateway(options: GatewayOptions, ports: Ports): Gateway {
@@ -93,5 +95,5 @@ export function buildGateway(options: GatewayOptions, ports: Ports): Gateway {
   app.addHook("onReady", async () => void Promise.all([changes.run(), reaper.run()]));
   app.addHook("preClose", async () => queries.drain());
   app.addHook("onClose", () => epoxy.client.close());
-  return { app, registry };
+  return { app, registry, replaced: epoxy.quorum.replaced };
 }

@@ -16,16 +16,29 @@ const SHUTDOWN_MS = 9_000;
 /**
  * Serves until SIGTERM or SIGINT. Blocked queries then get their current result, and writes in
  * flight complete.
+ *
+ * @param followsRestores whether to start over when another cluster has replaced the first. All
+ *   that a gateway has cached belongs to its cluster, so it is built anew (spec/CONSUL.md step 5)
  */
-export async function runGateway(options: GatewayOptions, at: Listen): Promise<void> {
-  const stopped = once(stopOnSignals(options.log).stopping, "abort");
-  const { app, registry } = buildGateway(options, {
-    agent: createAgent(options.client),
-    runtime: systemRuntime,
-  });
-  addRuntimeMetrics(registry);
-  addConnectionClose(app);
-  await listen(app, at, "Consul's clients");
-  await stopped;
-  await closeGracefully(app, systemClock, SHUTDOWN_MS);
+export async function runGateway(
+  options: GatewayOptions,
+  at: Listen,
+  followsRestores: boolean,
+): Promise<void> {
+  const { stopping } = stopOnSignals(options.log);
+  const stopped = once(stopping, "abort");
+  while (!stopping.aborted) {
+    const { app, registry, replaced } = buildGateway(options, {
+      agent: createAgent(options.client),
+      runtime: systemRuntime,
+    });
+    const ended = followsRestores ? Promise.race([stopped, once(replaced, "abort")]) : stopped;
+    addRuntimeMetrics(registry);
+    addConnectionClose(app);
+    await listen(app, at, "Consul's clients");
+    await ended;
+    if (!stopping.aborted)
+      options.log.warn({}, "the endpoints now belong to another cluster, which the gateway follows");
+    await closeGracefully(app, systemClock, SHUTDOWN_MS);
+  }
 }

@@ -28,6 +28,7 @@ type TlsFlags = { readonly tlsCert?: string; readonly tlsKey?: string; readonly 
 type Flags = TlsFlags &
   Readonly<Record<"listen" | "datacenter" | "maxBlockedQueries" | "maxSessions", string>> & {
     readonly insecure?: true;
+    readonly followRestores?: true;
     readonly auditLog?: string;
     readonly auditAggregateDenials?: true;
   };
@@ -79,7 +80,7 @@ export async function consulGateway(flags: Flags, command: Command): Promise<voi
   } as const;
   await endOnFailure(() => {
     const auditLog = openAuditLog(auditTo, log, systemClock, aggregates);
-    return runGateway({ ...options, auditLog }, at);
+    return runGateway({ ...options, auditLog }, at, flags.followRestores === true);
   });
 }
 

@@ -105,6 +105,7 @@ export function registerProcessCommands(program: Command): void {
       "refuse further sessions once the cluster has this many",
       String(DEFAULT_CAPACITY.sessions),
     )
+    .option("--follow-restores", "serve a new cluster once it has replaced the one at --api")
     .option("--audit-log <where>", "log writes and denials: stdout, an absolute path, or off")
     .option("--audit-aggregate-denials", SETTINGS.auditAggregateDenials.help)
     .option("--insecure", "serve other machines without a token and TLS")

@@ -2,8 +2,9 @@
 
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { jsonBody } from "../../epoxy-client/src/kv/commands.ts";
+import { otherClusterCode } from "../../epoxy-client/src/transport/cluster-id.ts";
 import { pinnedTo } from "../../epoxy-client/src/transport/endpoints.ts";
-import { jsonWith, mostInformative } from "../../epoxy-client/src/transport/outcome.ts";
+import { isNotEpoxy, isOfProxy, jsonWith, mostInformative } from "../../epoxy-client/src/transport/outcome.ts";
 import { call, type Transport } from "../../epoxy-client/src/transport/transport.ts";
 import { CONSUL_PREFIX } from "../../input/consul-value.ts";
 import { type FailureLog, logAndReturn } from "../../server/telemetry/dropped-errors.ts";
@@ -33,6 +34,8 @@ export type Quorum = {
   confirm(): void;
   /** Whether a whole round has passed without a successful probe. */
   isSuspected(): boolean;
+  /** Aborted once another cluster has taken the place of this one, as after a restore. */
+  readonly replaced: AbortSignal;
   /** Runs `read`, but rejects as soon as the quorum counts as lost. */
   failFast<T>(read: () => Promise<T>): Promise<T>;
   /** Runs `read`, but rejects as soon as the quorum is suspected. */
@@ -51,6 +54,19 @@ export function createQuorum(transport: Transport, log: FailureLog): Quorum {
   const reason = (): Error =>
     mostInformative([...failures.values()]) ??
     new Refusal(500, "The gateway reaches no datacenter that has a quorum: see epoxy status");
+
+  const replaced = new AbortController();
+
+  /**
+   * A single endpoint in another cluster proves nothing: it may be a datacenter from before a
+   * restore that was started again. So a majority must be, and no other endpoint may respond.
+   */
+  function isReplaced(): boolean {
+    const errors = endpoints.order().map((url) => failures.get(url));
+    const others = errors.filter((error) => error?.code === otherClusterCode).length;
+    const silent = errors.filter((error) => error !== undefined && isSilent(error)).length;
+    return isLost() && others > silent && others + silent === errors.length;
+  }
 
   function confirm(): void {
     rounds = 0;
@@ -86,12 +102,19 @@ export function createQuorum(transport: Transport, log: FailureLog): Quorum {
   return {
     probe(timeoutMs) {
       rounds++;
+      if (isReplaced()) replaced.abort();
       for (const [reject, mustFail] of inFlight) if (mustFail()) reject(reason());
       for (const url of endpoints.order()) void probeEndpoint(url, timeoutMs);
     },
+    replaced: replaced.signal,
     confirm,
     isSuspected,
     failFast: (read) => failWhen(isLost, read),
     unlessSuspected: (read) => failWhen(isSuspected, read),
   };
+}
+
+/** Whether no server of Epoxy responded. A proxy may have. */
+function isSilent({ status, code }: RequestError): boolean {
+  return status === null || isNotEpoxy(code) || isOfProxy(status, code);
 }

@@ -34,7 +34,7 @@ function explain(error: RequestError): string {
   const { code, status, outcome, message, endpoint } = error;
   if (outcome === "unknown") return `The write may have been applied, or may still be: ${message}`;
   if (code === "otherCluster")
-    return `${endpoint} now belongs to another cluster: after a restore, restart the gateway`;
+    return `${endpoint} now belongs to another cluster: after a restore, restart the gateway, unless it has --follow-restores`;
   if (status === 401 || status === 403)
     return `Epoxy refuses the gateway, which needs a write token for all keys: ${message}`;
   if (isUnknownField(error, "tombstones"))

@@ -2,7 +2,9 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { connect, createServer, type Socket } from "node:net";
 import { join } from "node:path";
+import { pipeline } from "node:stream";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { Agent, request } from "undici";
@@ -11,6 +13,7 @@ import { configFolder, loopback } from "../support/certificates.ts";
 import { freePort } from "../support/ports.ts";
 import { runNode } from "../support/run-node.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { set } from "../support/virtual-cluster.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
 test("other machines are served only with both a token and TLS", async (t) => {
@@ -90,4 +93,38 @@ test("the gateway serves mutual TLS, reloads its certificate, and responds to bl
     await audited,
     /^{"type":"audit".*"role":"consul-gateway".*"outcome":"denied".*}\n$/,
   );
+});
+
+test("with --follow-restores, the gateway serves the cluster that has taken over its address", async (t) => {
+  const [old, restored] = [await servedCluster(t), await servedCluster(t)];
+  await restored.cluster.propose(1, set("k", "restored"));
+  let target = old;
+  const sockets = new Set<Socket>();
+  const front = createServer((socket) => {
+    const upstream = connect(Number(new URL(target.places[0].apiUrl).port), "127.0.0.1");
+    sockets.add(socket);
+    pipeline(socket, upstream, socket, () => sockets.delete(socket));
+  });
+  await once(front.listen(0, "127.0.0.1").unref(), "listening");
+  t.after(() => void front.close());
+  const address = `127.0.0.1:${await freePort()}`;
+  const flags = [`--listen=${address}`, `--api=127.0.0.1:${front.address().port}`];
+  const child = spawn(
+    process.execPath,
+    ["--import", "tsx", "cli/main.ts", "consul-gateway", "--follow-restores", ...flags],
+    { stdio: "ignore", env: { ...process.env, EPOXY_TOKEN: adminToken } },
+  );
+  const exited = once(child, "exit");
+  t.after(() => child.kill("SIGKILL"));
+  const get = () => fetch(`http://${address}/v1/kv/k?raw&token=${adminToken}`);
+  await eventually("it serves", hangTimeoutMs, async () => (await get()).status === 404);
+  target = restored;
+  for (const socket of sockets) socket.destroy();
+  await eventually(
+    "it serves the restored cluster",
+    hangTimeoutMs,
+    async () => (await (await get()).text()) === "restored",
+  );
+  child.kill("SIGTERM");
+  assert.deepEqual(await exited, [0, null]);
 });

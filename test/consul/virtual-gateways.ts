@@ -58,7 +58,7 @@ export async function virtualGateway(t, client, options = {}) {
     node: "here",
     ...options,
   };
-  const { app } = buildGateway(settings, { runtime, agent: { ...agent, dispatch } });
+  const { app, replaced } = buildGateway(settings, { runtime, agent: { ...agent, dispatch } });
   t.after(() => app.close());
   await app.ready();
   const host = listen(t, app.server);
@@ -70,6 +70,7 @@ export async function virtualGateway(t, client, options = {}) {
   return {
     ...caller,
     app,
+    replaced,
     host,
     /** The URL and body of each request to Epoxy. */
     sent,
