@@ -20,11 +20,11 @@ import { fileTarget, streamTarget } from "./backup-target.ts";
  */
 type Attempt = { readonly url: string; readonly refusal?: RequestError };
 
-type Options = { readonly strict?: boolean; readonly incomplete?: boolean };
+type Options = { readonly strict?: boolean; readonly incomplete?: boolean; readonly confirm?: boolean };
 
 export async function backup(
   file: string,
-  { strict = false, incomplete = false }: Options,
+  { strict = false, incomplete = false, confirm: confirms = true }: Options,
   command: Command,
 ): Promise<void> {
   const options = globalOptions(command);
@@ -65,7 +65,7 @@ export async function backup(
         );
       }
       io().exitCode = exit.done;
-      await confirm({ url, token, tls }, head);
+      if (confirms) await confirm({ url, token, tls }, head);
       return;
     } catch (error) {
       // The exit code is that of the last address, whether or not earlier ones were tried again.

@@ -93,6 +93,7 @@ function registerBackupCommands(program: Command): void {
         "save what is left in a datacenter that has lost records, and mark the file so",
       ).conflicts("strict"),
     )
+    .option("--no-confirm", "do not count this backup for the alerts, as its reader may still fail")
     .addHelpText(
       "after",
       "\nExamples:\n  epoxy --api http://127.0.0.1:7120 backup epoxy.backup\n  epoxy backup - | gzip > epoxy.backup.gz",
