@@ -21,6 +21,7 @@ import {
 } from "./connection.ts";
 import { createCoordinatorQuery } from "./coordinator-query.ts";
 import { updateCoordinator } from "./coordinator-update.ts";
+import { failsToReplay } from "./diagnose-timeout.ts";
 
 /**
  * Less than a client's default timeout of ten seconds, so that the client learns why a change
@@ -30,6 +31,8 @@ import { updateCoordinator } from "./coordinator-update.ts";
 const CHANGE_MS = 8_000;
 /** How often a running coordinator's workflow is checked, since an operator may have ended it. */
 const CHECK_AGAIN_MS = 10_000;
+/** Before this attempt of a workflow task, a worker of a newer build may still complete it. */
+const REPLAY_ATTEMPTS_MAX = 3;
 
 type Membership = {
   readonly self: ReplicaId | null;
@@ -158,9 +161,10 @@ type CoordinatorRun = {
 };
 
 function createCoordinatorRun(
-  { client }: OpenClient,
+  open: OpenClient,
   { settings, ownTerm, log }: TemporalDeps,
 ): CoordinatorRun {
+  const { client } = open;
   const { cluster } = settings;
   /** Whether this datacenter's run has been signalled that the coordinator has moved elsewhere. */
   let isFormerNotified = false;
@@ -170,7 +174,8 @@ function createCoordinatorRun(
    * coordinator before. That run is about to stop, or its datacenter is lost and has no workers. If
    * this server took it for its own, no coordinator would ever run here. The run's memo has the
    * changes that it had accepted and not begun. The new run gets them from there, since the old one
-   * may be unable to pass them on.
+   * may be unable to pass them on. A run of this datacenter is replaced in the same way if a newer
+   * build has written its history, which the workers cannot replay after a rollback.
    */
   async function ensure(id: ReplicaId, isGone = false): Promise<void> {
     if (isGone) coordinatorSeenMs = null;
@@ -179,12 +184,21 @@ function createCoordinatorRun(
     const { workflowId, taskQueue } = coordinatorStart(cluster, id);
     const found = await client.workflow.getHandle(workflowId).describe().catch(unlessNotFound);
     const isRunning = found?.status.name === "RUNNING";
-    if (isRunning && found.taskQueue !== taskQueue) {
+    const isOwn = isRunning && found.taskQueue === taskQueue;
+    const isStuck =
+      isOwn &&
+      (found.raw.pendingWorkflowTask?.attempt ?? 0) >= REPLAY_ATTEMPTS_MAX &&
+      (await failsToReplay(open, cluster));
+    if (isRunning && (!isOwn || isStuck)) {
       if ((await ownTerm()) === null) return;
+      const reason = isStuck
+        ? "the workers cannot replay the coordinator's workflow, as after a rollback, so a new run replaces it"
+        : `datacenter ${id} has the coordinator now`;
       const stale = client.workflow.getHandle(workflowId, found.runId);
-      await stale.terminate(`datacenter ${id} has the coordinator now`).catch(unlessNotFound);
+      await stale.terminate(reason).catch(unlessNotFound);
+      if (isStuck) log.warn({ runId: found.runId }, reason);
     }
-    if (isRunning && found.taskQueue === taskQueue) {
+    if (isOwn && !isStuck) {
       if (coordinatorSeenMs === null)
         await client.workflow.getHandle(workflowId).signal(messages.lookAgain).catch(unlessEnding);
     } else {

@@ -13,6 +13,8 @@ const DIAGNOSIS_MS = 1_000;
  * latest events.
  */
 const EVENTS_MAX = 100;
+/** WORKFLOW_TASK_FAILED_CAUSE_NON_DETERMINISTIC_ERROR of Temporal's API. */
+const NONDETERMINISM = 24;
 
 export async function whyUnresponsive(
   open: OpenClient,
@@ -46,6 +48,12 @@ export async function whyTaskFails(open: OpenClient, cluster: string): Promise<s
   if (failure?.startsWith("BadSearchAttributes") !== true)
     return failure === null ? null : `its last step failed: ${failure}`;
   return `Temporal at ${address} lacks search attributes (${failure}): create them in namespace ${namespace}: ${searchAttributesWanted}`;
+}
+
+/** Whether the last workflow task failed because the worker's code does not match the history. */
+export async function failsToReplay(open: OpenClient, cluster: string): Promise<boolean> {
+  const last = await lastTask(open, cluster);
+  return last?.workflowTaskFailedEventAttributes?.cause === NONDETERMINISM;
 }
 
 /**

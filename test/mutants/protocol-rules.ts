@@ -153,6 +153,13 @@ export const protocolRules: readonly Mutant[] = [
     "proposals/store-redis-rollback",
   ),
   mutant(
+    "the strict storage check is content with a quorum",
+    "proposals/recovery/storage-check.ts",
+    "ctx.strictStorageCheck ? voters.length :",
+    "ctx.strictStorageCheck ? voters.length - 1 :",
+    "proposals/storage-check: only the strict check",
+  ),
+  mutant(
     "later batches overwrite the remembered reply of one in flight",
     "proposals/store/group-commit.ts",
     "windowOf(pipeline) < batchesInFlightMax",

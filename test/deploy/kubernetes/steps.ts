@@ -268,7 +268,7 @@ async function upgrade(at: Workstation): Promise<void> {
   for (const region of three) {
     // Only the next image has this file.
     await at.run(`kubectl --context ${region} exec epoxy-0 -- cat /opt/epoxy/NEXT`);
-    assert.equal(await at.run(`kubectl --context ${region} get job ${INIT} --output name`), "");
+    await at.until(`test -z "$(kubectl --context ${region} get job ${INIT} --output name)"`);
   }
 }
 

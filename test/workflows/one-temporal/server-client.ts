@@ -1,12 +1,15 @@
 /** What the server's client costs in Temporal: queries, and workflows that stay open. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Worker } from "@temporalio/worker";
+import { createActivities } from "../../../activities/index.ts";
 import { createTemporal } from "../../../server/temporal/client.ts";
 import { openClient } from "../../../server/temporal/connection.ts";
 import { createCoordinatorQuery } from "../../../server/temporal/coordinator-query.ts";
-import { replicaWorkflowId } from "../../../workflows/messages.ts";
+import { workflowBundle } from "../../../server/temporal/workflow-bundle.ts";
+import { coordinatorWorkflowId, replicaWorkflowId, taskQueueName, waitingMemo } from "../../../workflows/messages.ts";
 import { until } from "../../support/wait.ts";
-import { newMember } from "../support/cluster.ts";
+import { createFakeCluster, fakeReplica, newMember } from "../support/cluster.ts";
 import { log, temporal, withCoordinator } from "../support/coordinator.ts";
 
 const settingsOf = (cluster: string) => ({
@@ -77,4 +80,60 @@ test("the workflow of a removed replica ends without a worker, and its server do
   assert.equal((await runOf(3)).runId, runId);
   await startServer(4, [], true);
   assert.deepEqual(await statuses(), ["RUNNING", "TERMINATED", "TERMINATED"]);
+});
+
+test("a run that the workers cannot replay is replaced, and its waiting changes are kept", async (t) => {
+  const cluster = "rolled-back";
+  const taskQueue = taskQueueName(cluster, 1);
+  const workflowId = coordinatorWorkflowId(cluster);
+  const wanted = [{ ...newMember(4), ticket: "t1", id: null, voter: true }];
+  const first = await temporal.client.workflow.start("coordinator", {
+    taskQueue,
+    workflowId,
+    args: [{ cluster, datacenter: 1 }],
+    memo: { [waitingMemo]: { wanted, after: [] } },
+    workflowTaskTimeout: 2_000,
+  });
+  // As a newer build would, this completes the first task with a command that today's code lacks.
+  const { workflowService } = temporal.client;
+  const namespace = "default";
+  const { taskToken } = await workflowService.pollWorkflowTaskQueue({
+    namespace,
+    taskQueue: { name: taskQueue },
+  });
+  const timer = { timerId: "99", startToFireTimeout: { nanos: 1e6 } };
+  const commands = [{ commandType: 3, startTimerCommandAttributes: timer }];
+  await workflowService.respondWorkflowTaskCompleted({ namespace, taskToken, commands });
+
+  const replicas = createFakeCluster([1, 2, 3]);
+  replicas.down.add(newMember(4).peerUrl);
+  const worker = await Worker.create({
+    connection: temporal.nativeConnection,
+    taskQueue,
+    workflowBundle: await workflowBundle(),
+    activities: createActivities({ replica: fakeReplica(replicas, 1), log }),
+    shutdownGraceTime: 0,
+    debugMode: true,
+  });
+  const server = createTemporal({
+    settings: settingsOf(cluster),
+    self: () => 1,
+    clusterId: () => "c1",
+    ownTerm: async () => 0,
+    log,
+  });
+  t.after(server.close);
+  const latest = temporal.client.workflow.getHandle(workflowId);
+  await worker.runUntil(async () => {
+    await until("the task keeps failing", async () => {
+      const { raw } = await latest.describe();
+      return raw.pendingWorkflowTask?.attempt >= 3;
+    });
+    await server.ensureWorkflows({ self: 1, members: { coordinator: 1 } });
+    assert.notEqual((await latest.describe()).runId, first.firstExecutionRunId);
+    await until("the new run continues the addition", async () =>
+      (await server.reconfiguration())?.replicas.some(({ name }) => name === newMember(4).name),
+    );
+    await latest.terminate();
+  });
 });
