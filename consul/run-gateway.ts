@@ -38,7 +38,10 @@ export async function runGateway(
     await listen(app, at, "Consul's clients");
     await ended;
     if (!stopping.aborted)
-      options.log.warn({}, "the endpoints now belong to another cluster, which the gateway follows");
+      options.log.warn(
+        {},
+        "the endpoints now belong to another cluster, which the gateway follows",
+      );
     await closeGracefully(app, systemClock, SHUTDOWN_MS);
   }
 }

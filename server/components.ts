@@ -90,7 +90,8 @@ export async function assemble(
   for (const warning of settings.warnings) log.warn({}, warning);
   const temporalTls = () => readTemporalTls(readSettingsFile);
   const liveSettings = followSettings({ settings, again, temporalTls, log });
-  const auditLog = role === "server"
+  const auditLog =
+    role === "server"
       ? openAuditLog(settings.auditLog, log, systemClock, settings.auditAggregateDenials)
       : undefined;
   const metrics = createMetrics(

@@ -20,7 +20,11 @@ import { fileTarget, streamTarget } from "./backup-target.ts";
  */
 type Attempt = { readonly url: string; readonly refusal?: RequestError };
 
-type Options = { readonly strict?: boolean; readonly incomplete?: boolean; readonly confirm?: boolean };
+type Options = {
+  readonly strict?: boolean;
+  readonly incomplete?: boolean;
+  readonly confirm?: boolean;
+};
 
 export async function backup(
   file: string,

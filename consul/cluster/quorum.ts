@@ -4,7 +4,12 @@ import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { jsonBody } from "../../epoxy-client/src/kv/commands.ts";
 import { otherClusterCode } from "../../epoxy-client/src/transport/cluster-id.ts";
 import { pinnedTo } from "../../epoxy-client/src/transport/endpoints.ts";
-import { isNotEpoxy, isOfProxy, jsonWith, mostInformative } from "../../epoxy-client/src/transport/outcome.ts";
+import {
+  isNotEpoxy,
+  isOfProxy,
+  jsonWith,
+  mostInformative,
+} from "../../epoxy-client/src/transport/outcome.ts";
 import { call, type Transport } from "../../epoxy-client/src/transport/transport.ts";
 import { CONSUL_PREFIX } from "../../input/consul-value.ts";
 import { type FailureLog, logAndReturn } from "../../server/telemetry/dropped-errors.ts";

@@ -51,7 +51,11 @@ export async function renderUpgrade(
   const resources = [{ name: "jobs", kind: "Job", namespaced: true, verbs: ["list"] }];
   const bodies = {
     "/apis/batch/v1": { kind: "APIResourceList", groupVersion: "batch/v1", resources },
-    "/apis/batch/v1/namespaces/stores/jobs": { kind: "JobList", apiVersion: "batch/v1", items: jobs },
+    "/apis/batch/v1/namespaces/stores/jobs": {
+      kind: "JobList",
+      apiVersion: "batch/v1",
+      items: jobs,
+    },
   };
   const api = await startStub(({ url }) => ({ status: 200, body: bodies[url.split("?")[0]] }));
   t.after(() => api.close());

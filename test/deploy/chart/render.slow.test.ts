@@ -8,7 +8,16 @@ import { parse } from "yaml";
 import { unknownVariables } from "../../../server/settings/unknown-variables.ts";
 import { textOf } from "../../support/doc-blocks.ts";
 import { assertGatewayServes } from "../gateway-process.ts";
-import { chart, datacenters, helm, type Manifest, noHelm, render, renderUpgrade, required } from "./helm.ts";
+import {
+  chart,
+  datacenters,
+  helm,
+  type Manifest,
+  noHelm,
+  render,
+  renderUpgrade,
+  required,
+} from "./helm.ts";
 import { kinds, schemaErrors } from "./schema.ts";
 
 const from = (cidr: string) => [{ ipBlock: { cidr } }];

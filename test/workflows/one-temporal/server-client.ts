@@ -7,7 +7,12 @@ import { createTemporal } from "../../../server/temporal/client.ts";
 import { openClient } from "../../../server/temporal/connection.ts";
 import { createCoordinatorQuery } from "../../../server/temporal/coordinator-query.ts";
 import { workflowBundle } from "../../../server/temporal/workflow-bundle.ts";
-import { coordinatorWorkflowId, replicaWorkflowId, taskQueueName, waitingMemo } from "../../../workflows/messages.ts";
+import {
+  coordinatorWorkflowId,
+  replicaWorkflowId,
+  taskQueueName,
+  waitingMemo,
+} from "../../../workflows/messages.ts";
 import { until } from "../../support/wait.ts";
 import { createFakeCluster, fakeReplica, newMember } from "../support/cluster.ts";
 import { log, temporal, withCoordinator } from "../support/coordinator.ts";
