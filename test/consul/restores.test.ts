@@ -16,13 +16,14 @@ test("CONSUL 5: a cluster is replaced only once most endpoints are in another, a
     servers[i].isListening = false;
     servers[i].resetConnections();
   };
-  const isReplaced = () => sleep(12_000).then(() => gateway.replaced.aborted);
+  const isReplaced = () => sleep(10_000).then(() => gateway.replaced.aborted);
 
+  cluster.isolate(3);
   moved.add(0);
   for (const i of [0, 1, 2]) disconnect(i);
   assert.equal(await isReplaced(), false, "a minority may be left over from before a restore");
-  cluster.isolate(3);
   servers[2].isListening = true;
+  await sleep(3_000);
   moved.add(1);
   assert.equal(await isReplaced(), false, "its own cluster still responds");
   disconnect(2);

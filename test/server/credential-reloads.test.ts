@@ -108,10 +108,10 @@ test("a worker presents its renewed certificate to Temporal without a signal", a
 
 test("unusable TLS files for Temporal are refused, and the metrics show the certificate in use", async (t) => {
   const { live, reload } = followTemporal(t, clientFiles("first", { days: 10 }));
-  const lifetimes = () =>
-    temporalValidity(live.temporalTls.now()).map(({ certificate, notBeforeMs, notAfterMs }) => [
+  const daysLeft = () =>
+    temporalValidity(live.temporalTls.now()).map(({ certificate, notAfterMs }) => [
       certificate,
-      Math.round((notAfterMs - notBeforeMs) / 86_400_000),
+      Math.round((notAfterMs - Date.now()) / 86_400_000),
     ]);
   const renewed = clientFiles("second", { days: 20 });
   for (const [files, reason] of [
@@ -121,10 +121,10 @@ test("unusable TLS files for Temporal are refused, and the metrics show the cert
     [{ ...renewed, ca: "" }, /the CA file has no certificate/],
   ]) {
     assert.match((await reload(files)).join(), reason);
-    assert.deepEqual(lifetimes(), [["temporal", 10]]);
+    assert.deepEqual(daysLeft(), [["temporal", 10]]);
   }
   assert.deepEqual(await reload({ ca: ca.cert }), []);
-  assert.deepEqual(lifetimes(), [["temporal", 20]]);
+  assert.deepEqual(daysLeft(), [["temporal", 20]]);
 });
 
 test("a process starts with an expired certificate for Temporal, which blocks no reload", async (t) => {
