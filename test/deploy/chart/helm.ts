@@ -7,6 +7,7 @@ import { promisify } from "node:util";
 import { parseAllDocuments } from "yaml";
 import { findHelm } from "../../../scripts/tools.mjs";
 import { startStub } from "../../cli/api-stub.ts";
+import { configFolder } from "../../support/certificates.ts";
 import { repository } from "../../support/doc-blocks.ts";
 
 // biome-ignore lint/suspicious/noExplicitAny: tests read any field, and schema.ts checks the types
@@ -25,9 +26,9 @@ export const datacenters = ["paris", "tokyo", "osaka"].map((name) => ({
 export const required = { name: "tokyo", datacenters, existingSecret: "credentials" };
 
 /** @throws Error with Helm's message */
-export async function helm(args: readonly string[], values: object): Promise<string> {
+export async function helm(args: readonly string[], values: object, env = {}): Promise<string> {
   const running = promisify(execFile)(program ?? "helm", [...args, "--values", "-"], {
-    env: { ...process.env, KUBECONFIG: devNull },
+    env: { ...process.env, KUBECONFIG: devNull, ...env },
   });
   // Helm does not read its input if it fails early.
   running.child.stdin?.on("error", () => undefined).end(JSON.stringify(values));
@@ -48,20 +49,46 @@ export async function renderUpgrade(
   values: object,
   jobs: readonly Manifest[],
 ): Promise<Manifest[]> {
-  const resources = [{ name: "jobs", kind: "Job", namespaced: true, verbs: ["list"] }];
-  const bodies = {
-    "/apis/batch/v1": { kind: "APIResourceList", groupVersion: "batch/v1", resources },
-    "/apis/batch/v1/namespaces/stores/jobs": {
-      kind: "JobList",
-      apiVersion: "batch/v1",
-      items: jobs,
-    },
+  const bodies: Record<string, object> = {
+    ...discovery(),
+    "/apis/batch/v1/namespaces/stores/jobs": { kind: "JobList", apiVersion: "batch/v1", items: jobs },
   };
-  const api = await startStub(({ url }) => ({ status: 200, body: bodies[url.split("?")[0]] }));
+  const api = await startStub(({ url }) => {
+    const body = bodies[url.split("?")[0]];
+    return { status: body === undefined ? 404 : 200, body };
+  });
   t.after(() => api.close());
-  const where = ["--namespace=stores", "--kube-version=1.29.0", `--kube-apiserver=${api.url}`];
-  const args = ["template", "epoxy", chart, "--is-upgrade", "--dry-run=server", ...where];
-  return manifestsIn(await helm(args, { ...required, ...values }));
+  const args = [
+    ...["template", "epoxy", chart, "--is-upgrade", "--namespace=stores", "--kube-version=1.29.0"],
+    ...["--dry-run=server", "--disable-openapi-validation", `--kube-apiserver=${api.url}`],
+  ];
+  const env = { KUBECACHEDIR: configFolder(t, {}).folder };
+  return manifestsIn(await helm(args, { ...required, ...values }, env));
+}
+
+/** The responses by which Helm learns the kinds that the chart has with its default values. */
+function discovery(): Record<string, object> {
+  const kinds = {
+    "": ["ConfigMap", "Pod", "Service"],
+    apps: ["StatefulSet"],
+    batch: ["Job"],
+    policy: ["PodDisruptionBudget"],
+    "networking.k8s.io": ["NetworkPolicy"],
+  };
+  const lists = Object.entries(kinds).map(([group, names]) => {
+    const groupVersion = group === "" ? "v1" : `${group}/v1`;
+    const resources = names.map((kind) => ({ name: `${kind.toLowerCase()}s`, kind, namespaced: true }));
+    return [`/${group === "" ? "api" : "apis"}/${groupVersion}`, { groupVersion, resources }];
+  });
+  const groups = Object.keys(kinds)
+    .filter((name) => name !== "")
+    .map((name) => ({ name, versions: [{ groupVersion: `${name}/v1`, version: "v1" }] }));
+  return {
+    "/version": { major: "1", minor: "29", gitVersion: "v1.29.0" },
+    "/api": { versions: ["v1"] },
+    "/apis": { groups },
+    ...Object.fromEntries(lists),
+  };
 }
 
 function manifestsIn(text: string): Manifest[] {

@@ -13,7 +13,7 @@ import {
   taskQueueName,
   waitingMemo,
 } from "../../../workflows/messages.ts";
-import { until } from "../../support/wait.ts";
+import { hangTimeoutMs, until } from "../../support/wait.ts";
 import { createFakeCluster, fakeReplica, newMember } from "../support/cluster.ts";
 import { log, temporal, withCoordinator } from "../support/coordinator.ts";
 
@@ -102,10 +102,9 @@ test("a run that the workers cannot replay is replaced, and its waiting changes 
   // As a newer build would, this completes the first task with a command that today's code lacks.
   const { workflowService } = temporal.client;
   const namespace = "default";
-  const { taskToken } = await workflowService.pollWorkflowTaskQueue({
-    namespace,
-    taskQueue: { name: taskQueue },
-  });
+  const { taskToken } = await temporal.connection.withDeadline(Date.now() + hangTimeoutMs, () =>
+    workflowService.pollWorkflowTaskQueue({ namespace, taskQueue: { name: taskQueue } }),
+  );
   const timer = { timerId: "99", startToFireTimeout: { nanos: 1e6 } };
   const commands = [{ commandType: 3, startTimerCommandAttributes: timer }];
   await workflowService.respondWorkflowTaskCompleted({ namespace, taskToken, commands });
