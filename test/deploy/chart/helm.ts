@@ -43,7 +43,7 @@ export async function render(values: object, release = "epoxy", path = chart): P
   return manifestsIn(text);
 }
 
-/** Renders an upgrade. Helm looks up the namespace's Jobs, so a stub of the API server lists them. */
+/** Renders an upgrade against a stub of the API server, in which Helm looks up these Jobs. */
 export async function renderUpgrade(
   t: TestContext,
   values: object,
@@ -51,7 +51,11 @@ export async function renderUpgrade(
 ): Promise<Manifest[]> {
   const bodies: Record<string, object> = {
     ...discovery(),
-    "/apis/batch/v1/namespaces/stores/jobs": { kind: "JobList", apiVersion: "batch/v1", items: jobs },
+    "/apis/batch/v1/namespaces/stores/jobs": {
+      kind: "JobList",
+      apiVersion: "batch/v1",
+      items: jobs,
+    },
   };
   const api = await startStub(({ url }) => {
     const body = bodies[url.split("?")[0]];
@@ -77,7 +81,11 @@ function discovery(): Record<string, object> {
   };
   const lists = Object.entries(kinds).map(([group, names]) => {
     const groupVersion = group === "" ? "v1" : `${group}/v1`;
-    const resources = names.map((kind) => ({ name: `${kind.toLowerCase()}s`, kind, namespaced: true }));
+    const resources = names.map((kind) => ({
+      name: `${kind.toLowerCase()}s`,
+      kind,
+      namespaced: true,
+    }));
     return [`/${group === "" ? "api" : "apis"}/${groupVersion}`, { groupVersion, resources }];
   });
   const groups = Object.keys(kinds)
