@@ -174,7 +174,11 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
       rollBack({ ...administration, ...commands, ...keys }, key, version, given),
     ...createReservations(
       { readKey, ...commands },
-      { timeoutDefaultMs: transport.timeoutMs, endpoints: endpoints.length },
+      {
+        timeoutDefaultMs: transport.timeoutMs,
+        endpoints: endpoints.length,
+        unsettled: transport.unsettled,
+      },
       runtime,
     ),
     ...leases,

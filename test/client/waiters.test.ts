@@ -184,6 +184,26 @@ describe("the marker of a semaphore whose last holder has died", () => {
     await leaders.return(undefined);
   });
 
+  test("is removed by a reserve with an idempotency key, whose retry has the same result", async (t) => {
+    const client = await withMarker(t);
+    const reserve = () => client.reserve("job", "me", { idempotencyKey: "k".repeat(256) });
+    assert.deepEqual(await reserve(), { owner: "me", isMine: true });
+    await client.delete("job");
+    await hold(client, "job", { limit: 2 });
+    assert.deepEqual(await reserve(), { owner: "me", isMine: true });
+    assert.equal((await client.get("job")).value, "epoxy-semaphore:2");
+  });
+
+  test("is not taken by the retry of a reserve that found the semaphore held", async (t) => {
+    const { client } = await stage(t);
+    const { lease } = await hold(client, "job", { limit: 2 });
+    const reserve = () => client.reserve("job", "me", { idempotencyKey: "once" });
+    const refused = { owner: "epoxy-semaphore:2", isMine: false };
+    assert.deepEqual(await reserve(), refused);
+    await client.revokeLease(lease.id);
+    assert.deepEqual([await reserve(), await client.get("job")], [refused, null]);
+  });
+
   test("is removed by reserve", async (t) => {
     assert.deepEqual(await (await withMarker(t)).reserve("job", "me"), {
       owner: "me",

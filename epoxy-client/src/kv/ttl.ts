@@ -279,7 +279,7 @@ function derivedKeys(
  * Two 32-bit multiplicative hashes, because Web Crypto is missing on pages without HTTPS. Retries
  * depend on it, so it must never change.
  */
-function hashOf(parts: readonly Uint8Array[]): string {
+export function hashOf(parts: readonly Uint8Array[]): string {
   let low = 0x811c9dc5;
   let high = 0x9e3779b9;
   const add = (number: number) => {

@@ -4,7 +4,7 @@
  */
 
 import { areSame, type Bytes, type WireBytes, wireOf } from "../core/bytes.ts";
-import { RequestError } from "../core/errors.ts";
+import { OutcomeUnknown, RequestError } from "../core/errors.ts";
 import { checkOptions } from "../core/options.ts";
 import type { Runtime } from "../core/runtime.ts";
 import type { Expect, ProposalResponse } from "../core/types.ts";
@@ -19,6 +19,8 @@ import {
 } from "../kv/commands.ts";
 import type { Found, ReadKeyOptions } from "../kv/keys.ts";
 import type { MaxAgeOption } from "../kv/max-age.ts";
+import { hashOf } from "../kv/ttl.ts";
+import { remember, type Transport } from "../transport/transport.ts";
 import { limitIn } from "./lock-keys.ts";
 import { clearMarker, type Txn } from "./lock-waits.ts";
 
@@ -48,7 +50,11 @@ export function createReservations(
   {
     timeoutDefaultMs,
     endpoints,
-  }: { readonly timeoutDefaultMs: number; readonly endpoints: number },
+    unsettled,
+  }: Pick<Transport, "unsettled"> & {
+    readonly timeoutDefaultMs: number;
+    readonly endpoints: number;
+  },
   runtime: Runtime,
 ) {
   /**
@@ -114,24 +120,37 @@ export function createReservations(
       // If these reads say that the key is ours, it may still have been released elsewhere and
       // taken by another client. The write decides that by consensus.
       if (found !== null && !found.isMine && limitIn(found.owner) === null) return found;
-      const { idempotencyKey, lease } = options;
+      const { lease } = options;
       const expectOneOf = lease == null ? [null] : [null, offered];
       const left = () => ({ signal, timeoutMs: deadlineMs - runtime.nowMs() });
-      const write = async () =>
+      const write = async (idempotencyKey: string | undefined) =>
         decided(
           await checkAndSet(key, { expectOneOf }, offered, { ...left(), idempotencyKey, lease }),
           offered,
         );
-      const first = await write();
+      const first = await write(options.idempotencyKey);
       // The last holder of a semaphore may have died and left its marker (spec/LEASES.md step 20).
       const limit = first.isMine ? null : limitIn(first.owner);
-      const isCleared =
-        limit !== null &&
-        (await clearMarker(txn, wireOf(key, "a key"), limit, left()).catch(unlessRefused));
-      // With an idempotency key, another write would only get the same result.
-      return isCleared === true && idempotencyKey === undefined ? write() : first;
+      if (limit === null) return first;
+      const isCleared = await clearMarker(txn, wireOf(key, "a key"), limit, left()).catch(
+        unlessRefused,
+      );
+      if (options.idempotencyKey == null) return isCleared === true ? write(undefined) : first;
+      // Every retry gets the marker again, and then repeats this write. It is sent even if the
+      // semaphore is held, so that its recorded result is that of the whole call.
+      const given = String(options.idempotencyKey);
+      return write(secondKeyOf(given)).catch((error: unknown) => {
+        if (error instanceof OutcomeUnknown) remember(unsettled, given, error);
+        throw error;
+      });
     },
   };
+}
+
+/** Retries depend on it, so it must never change. The key is shortened to leave room. */
+function secondKeyOf(idempotencyKey: string): string {
+  const hash = hashOf([new TextEncoder().encode(idempotencyKey)]);
+  return `${idempotencyKey.slice(0, 200)}/reserve/${hash}`;
 }
 
 /** @throws NothingHappened `leaseNotFound` */
