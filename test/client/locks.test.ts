@@ -124,6 +124,29 @@ describe("a holder", () => {
     assert.equal(await ended, null);
     assert.ok(!proxy.seen.some((request) => request.includes("/v1/watch")));
   });
+
+  test("with keepProcessAlive, a program that awaits the signal of a leadership, a lock or a lease runs until it is aborted", async (t) => {
+    const { places } = await servedCluster(t);
+    // The timer that ends each handle does not hold the process itself.
+    const program = `
+      import { createClient } from ${JSON.stringify(new URL("../../epoxy-client/src/client.ts", import.meta.url).href)};
+      const client = createClient({ endpoints: ["${places[0].apiUrl}"], token: "${adminToken}", timeoutMs: 60000 });
+      const options = { ttlMs: 3600000, keepProcessAlive: true };
+      const untilEnded = async (handle) => {
+        setTimeout(() => handle.end(), 100).unref();
+        await new Promise((resolve) => handle.signal.addEventListener("abort", resolve));
+        console.log(handle.signal.reason.why);
+      };
+      await client.lease({ keepProcessAlive: "false" }).catch(({ name }) => console.log(name));
+      await untilEnded(await client.elect("office", "paris", options));
+      await client.lock("job", options, untilEnded);
+      await untilEnded(await client.lease(options));`;
+    const args = ["--import", "tsx", "--input-type=module", "-e", program];
+    const ended = await new Promise((resolve) => {
+      execFile(process.execPath, args, { timeout: 2 * hangTimeoutMs }, (...all) => resolve(all));
+    });
+    assert.deepEqual(ended.slice(0, 2), [null, "TypeError\nended\nended\nended\n"]);
+  });
 });
 
 describe("a waiter", () => {

@@ -29,6 +29,11 @@ export type LeaseOptions = CallOptions & {
    * 15,000.
    */
   readonly ttlMs?: number | undefined;
+  /**
+   * Keeps a Node process running until the handle's `signal` is aborted. Default: the process exits
+   * when it has nothing else to do, and the lease expires.
+   */
+  readonly keepProcessAlive?: boolean | undefined;
 };
 export type RevokeOptions = CallOptions & {
   /**
@@ -119,7 +124,11 @@ export type Grants = Pick<Needs, "invokeRelease"> & {
   revoke(id: string, options: CallOptions): Promise<boolean>;
 };
 
-export const leaseNames: Names<LeaseOptions> = { ...callNames, ttlMs: true };
+export const leaseNames: Names<LeaseOptions> = {
+  ...callNames,
+  ttlMs: true,
+  keepProcessAlive: true,
+};
 const ttlDefaultMs = 15_000;
 /** Allows for 2% of clock drift. */
 const validShare = 0.98;
@@ -146,6 +155,27 @@ export function leaseTtlOf(options: LeaseOptions): number {
   if (typeof ttlMs !== "number")
     throw new TypeError(`ttlMs must be a number of milliseconds, not ${kindOf(ttlMs)}`);
   return ttlMs;
+}
+
+/**
+ * Acquires a handle, and applies `keepProcessAlive` to it. The timers of renewals never hold the
+ * process, so that needs a timer of its own.
+ * @throws TypeError
+ */
+export async function withProcessAlive<Handle extends Pick<Lease, "signal">>(
+  runtime: Runtime,
+  options: LeaseOptions,
+  acquire: () => Promise<Handle>,
+): Promise<Handle> {
+  const isWanted = options.keepProcessAlive ?? false;
+  if (typeof isWanted !== "boolean")
+    throw new TypeError(`keepProcessAlive must be true or false, not ${kindOf(isWanted)}`);
+  const handle = await acquire();
+  const hold = async () => {
+    while (!handle.signal.aborted) await runtime.sleep(paceMsMax, [handle.signal]);
+  };
+  if (isWanted) void hold();
+  return handle;
 }
 
 /** false: the lease has expired or was revoked. */
@@ -228,7 +258,7 @@ export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, 
     };
   const lease = async (options: LeaseOptions = {}): Promise<LeaseHandle> => {
     checkOptions("lease", options, leaseNames, "lease({ ttlMs: 15000 })");
-    return (await keepLease(options)).lease;
+    return withProcessAlive(runtime, options, async () => (await keepLease(options)).lease);
   };
   return {
     grants,

@@ -4,7 +4,7 @@ import { type Bytes, fromWire, kindOf, type WireBytes, wireOf } from "../core/by
 import { forwardAbort, interruptible } from "../core/interruptible.ts";
 import { checkOptions, type Names } from "../core/options.ts";
 import { type CallOptions, callNames, callOptionsOf } from "../kv/commands.ts";
-import type { HandleMethod } from "../kv/leases.ts";
+import { type HandleMethod, leaseNames, withProcessAlive } from "../kv/leases.ts";
 import { type Acquirer, acquire, type ElectOptions, type Wanted } from "./acquire.ts";
 import { acquireShared } from "./acquire-shared.ts";
 import { followKey } from "./follow-key.ts";
@@ -27,8 +27,7 @@ export type LockOptions = ElectOptions & {
 type Work<T> = (held: LockHandle) => T | Promise<T>;
 
 const electNames: Names<ElectOptions> = {
-  ...callNames,
-  ttlMs: true,
+  ...leaseNames,
   waitMs: true,
   onRetry: true,
   ordered: true,
@@ -38,6 +37,8 @@ const lockNames: Names<LockOptions> = { ...electNames, limit: true, owner: true 
 export function createElections(parts: Acquirer) {
   const { transport, holdings } = parts;
   const acquirer = { ...parts, turnOf: createTurns(transport) };
+  const hold = (wanted: Wanted, limit: number, options: ElectOptions) =>
+    withProcessAlive(transport.runtime, options, () => acquireAs(acquirer, wanted, limit, options));
   async function elect(
     name: Bytes | WireBytes,
     value: Bytes | WireBytes,
@@ -45,8 +46,7 @@ export function createElections(parts: Acquirer) {
   ): Promise<LockHandle> {
     checkOptions("elect", options, electNames);
     return holdings.track(
-      acquireAs(
-        acquirer,
+      hold(
         { key: wireOf(name, "a key"), value: wireOf(value, "a value"), kind: "leadership" },
         1,
         options,
@@ -96,7 +96,7 @@ export function createElections(parts: Acquirer) {
           value: wireOf(options.owner ?? defaultOwner, "owner"),
           kind: "lock",
         } as const;
-        const held = await acquireAs(acquirer, wanted, options.limit ?? 1, options);
+        const held = await hold(wanted, options.limit ?? 1, options);
         try {
           return await work(held);
         } finally {
