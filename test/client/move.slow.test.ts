@@ -370,7 +370,7 @@ test("the cost follows the folder and not the keys around it, and one page is he
   const alone = await costOf("a/", 512);
   assert.deepEqual(alone, {
     listed: 1_024,
-    gets: 1_024,
+    gets: 0,
     proposals: 2,
     heldMax: 257,
     scanned: 1_024,
@@ -378,7 +378,7 @@ test("the cost follows the folder and not the keys around it, and one page is he
   await fill([...numbered("b", 1_500), ...numbered("to/b/x", 1_500)]);
   assert.deepEqual(await costOf("b/", 512), alone);
   const { scanned: names, ...larger } = await costOf("c/", 2_048);
-  assert.deepEqual(larger, { listed: 4_096, gets: 4_096, proposals: 8, heldMax: 257 });
+  assert.deepEqual(larger, { listed: 4_096, gets: 0, proposals: 8, heldMax: 257 });
   assert.ok(names < 5 * alone.scanned, `${names}`);
 });
 

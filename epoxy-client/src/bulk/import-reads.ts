@@ -1,4 +1,4 @@
-/** The reads of an import that keeps existing keys, for `epoxy import` and the console. */
+/** The reads of an import that keeps existing keys, and of a move, for the commands and the console. */
 
 import type { Client } from "../client.ts";
 import type { Bytes, WireBytes } from "../core/bytes.ts";
@@ -7,7 +7,7 @@ import type { KeyResponse } from "../core/types.ts";
 type Destination = {
   readonly prefix: Bytes;
   readonly keyCount: number;
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 };
 
 /** Fewer keys are read about as fast as the prefix is listed. */

@@ -12,10 +12,11 @@ import type { KeyResponse } from "../core/types.ts";
 import { keyBytesMax } from "../locks/lock-keys.ts";
 import { clusterIdOf } from "../transport/cluster-id.ts";
 import { jsonWith } from "../transport/outcome.ts";
+import { createImportReader } from "./import-reads.ts";
 import { isSkipped, type Move, type Pair, planStep, type Step, txnOf } from "./move-plan.ts";
 
 export type Mover = {
-  readonly client: Pick<Client, "get" | "listAll" | "count" | "propose" | "raw">;
+  readonly client: Pick<Client, "get" | "list" | "listAll" | "count" | "propose" | "raw">;
   readonly move: Move;
   readonly signal?: AbortSignal | undefined;
 };
@@ -74,8 +75,9 @@ export async function* pagesOf(mover: Mover): AsyncGenerator<Page> {
 
 /**
  * Returns the function that plans the steps of a page. It reads each destination by name, so the
- * cost does not depend on what else the destination's folder has. With `rereads` it reads the
- * sources too, and drops those that were deleted.
+ * cost does not depend on what else the destination's folder has. If that folder is empty at the
+ * start of a large move, the destinations are taken as absent, which their transactions check. With
+ * `rereads` it reads both keys, and drops the sources that were deleted.
  */
 export async function createPlanner(
   mover: Mover,
@@ -83,10 +85,19 @@ export async function createPlanner(
   const { client, move, signal } = mover;
   const isLocked = await consulLocksOf(mover, [move.from, move.to]);
   const needsRestoredLease = createLeaseCheck(mover);
-  const plan = async ({ source: listed, to }: Pair, rereads: boolean): Promise<Step[]> => {
+  let readFirst: ReturnType<typeof createImportReader> | undefined;
+  const readDestination = async (key: WireBytes, keyCount: number) => {
+    readFirst ??= createImportReader(client, { prefix: fromWire(move.to), keyCount, signal });
+    return (await readFirst([key]))[0] ?? null;
+  };
+  const plan = async (
+    { source: listed, to }: Pair,
+    rereads: boolean,
+    keyCount: number,
+  ): Promise<Step[]> => {
     const [source, destination] = await Promise.all([
       rereads ? client.get(listed.key, { signal }) : listed,
-      client.get(to, { signal }),
+      rereads ? client.get(to, { signal }) : readDestination(to, keyCount),
     ]);
     if (source === null) return [];
     const step = planStep(move, { source, to }, destination);
@@ -98,7 +109,9 @@ export async function createPlanner(
     for (let at = 0; at < pairs.length; at += readsMax)
       steps.push(
         ...(
-          await Promise.all(pairs.slice(at, at + readsMax).map((pair) => plan(pair, rereads)))
+          await Promise.all(
+            pairs.slice(at, at + readsMax).map((pair) => plan(pair, rereads, pairs.length)),
+          )
         ).flat(),
       );
     return steps;
