@@ -8,12 +8,14 @@ import { fileURLToPath } from "node:url";
 const fetchAgent = fileURLToPath(
   new URL("../epoxy-client/src/transport/fetch-agent.ts", import.meta.url),
 );
+const noHeap = fileURLToPath(new URL("../epoxy-client/src/core/heap-browser.ts", import.meta.url));
 
 /** @type {import("esbuild").Plugin} */
 export const useFetch = {
   name: "use fetch",
   setup({ onResolve }) {
     onResolve({ filter: /\/undici-agent\.ts$/ }, () => ({ path: fetchAgent }));
+    onResolve({ filter: /\/heap\.ts$/ }, () => ({ path: noHeap }));
   },
 };
 

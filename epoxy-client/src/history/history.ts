@@ -1,5 +1,6 @@
 /** Reads the versions of a key from `GET /v1/history`. */
 import { type Bytes, queryOf, type WireBytes, wireOf } from "../core/bytes.ts";
+import { checkHeap } from "../core/collected.ts";
 import { NothingHappened } from "../core/errors.ts";
 import { checkOptions } from "../core/options.ts";
 import { type CallOptions, callNames, callOptionsOf } from "../kv/commands.ts";
@@ -91,6 +92,9 @@ export async function readHistory(
         throw error;
       found = { versions: [], cursor: "" };
     }
+    const { versions } = found;
+    const entries = { size: versions.length, values: () => versions };
+    checkHeap(() => `the history of ${JSON.stringify(key)}`, entries);
   }
   return {
     key,

@@ -6,6 +6,7 @@
 
 import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
 import { areSame, type Bytes, toBytes, toWire, type WireBytes } from "../core/bytes.ts";
+import { checkHeap, sizeOf } from "../core/collected.ts";
 import { NothingHappened } from "../core/errors.ts";
 import { checkOptions, type Names } from "../core/options.ts";
 import { startReadTimeout } from "../core/read-timeout.ts";
@@ -25,9 +26,10 @@ export type CacheOptions = CallOptions & {
    */
   readonly change?: ChangeListener | undefined;
   /**
-   * Called when a server rejects the running cache, for example because its token was revoked. The
-   * cache keeps its keys and retries, and `ageMs()` grows. It is called once until the cache is up
-   * to date again. Default: a warning on the console.
+   * Called when a server rejects the running cache, for example because its token was revoked, or
+   * with `tooLarge` when the cache has filled the heap. The cache keeps its keys and retries, and
+   * `ageMs()` grows. It is called once until the cache is up to date again. Default: a warning on
+   * the console.
    */
   readonly error?: ((error: Error) => void) | undefined;
 };
@@ -128,10 +130,22 @@ function callUser(callback: () => void): void {
 
 function warnOfRejection(prefix: Bytes | WireBytes): (error: Error) => void {
   const name = JSON.stringify(toWire(prefix));
-  return ({ message }) =>
-    console.warn(
-      `epoxy: the cache of ${name} is stale until a server accepts its requests again: ${message}`,
-    );
+  return (error) => {
+    const until = isHeapFull(error) ? "it fits into memory" : "a server accepts its requests";
+    console.warn(`epoxy: the cache of ${name} is stale until ${until} again: ${error.message}`);
+  };
+}
+
+function isHeapFull(error: unknown): boolean {
+  return error instanceof NothingHappened && error.details["heapMib"] !== undefined;
+}
+
+/** Whether the batch adds a key or enlarges one. Any other batch is applied even in a full heap. */
+function grows(keys: Keys, batch: BatchEvent): boolean {
+  return batch.data.some(({ data }) => {
+    const known = keys.get(nameOf(data.key));
+    return data.value !== null && (known === undefined || sizeOf(data) > sizeOf(known));
+  });
 }
 
 function createContents(change: ChangeListener | undefined) {
@@ -204,7 +218,7 @@ async function keepUp(transport: Transport, keeping: Keeping): Promise<void> {
     try {
       await followEndpoint(transport, { ...keeping, url, place, moved, visit });
     } catch (error) {
-      if (isRejection(error) && !over.aborted) finish(error);
+      if ((isRejection(error) || isHeapFull(error)) && !over.aborted) finish(error);
     }
     cancel();
     if (over.aborted) return;
@@ -250,6 +264,7 @@ async function followEndpoint(
   let keys = isBack ? contents.keys() : null;
   let gapMs = runtime.nowMs();
   let sinceListed = () => 0;
+  const describe = () => `the cache of ${JSON.stringify(toWire(prefix))}`;
   expectMore();
   try {
     for await (const event of watchBatches(there, {
@@ -260,6 +275,7 @@ async function followEndpoint(
     })) {
       errors.clear();
       if (event.event === "batch") {
+        if (keys !== null && grows(keys, event)) checkHeap(describe, keys);
         if (keys !== null) contents.apply(keys, event);
       } else if (event.event === "gap") {
         keys = null;
@@ -273,6 +289,7 @@ async function followEndpoint(
           for (let cursor: string | null | undefined; cursor !== null; expectMore()) {
             const page = await readPage(there, { prefix, cursor, gapMs, signal: visit.signal });
             for (const entry of page.entries) keys.set(nameOf(entry.key), entry);
+            checkHeap(describe, keys);
             cursor = page.cursor;
           }
           sinceListed = runtime.stopwatch();

@@ -5,7 +5,8 @@
 
 import { isUnknownField } from "../../../input/legacy-messages.ts";
 import { quantity } from "../../../input/quantity.ts";
-import { fromWire, lengthOf, queryOf, toWire, type WireBytes } from "../core/bytes.ts";
+import { fromWire, queryOf, toWire, type WireBytes } from "../core/bytes.ts";
+import { checkHeap, sizeOf } from "../core/collected.ts";
 import { NothingHappened, type RequestError } from "../core/errors.ts";
 import { checkOptions, type Names } from "../core/options.ts";
 import type { KeyResponse } from "../core/types.ts";
@@ -45,7 +46,6 @@ const snapshotNames: Names<SnapshotOptions> = {
 const attemptsMax = 3;
 const stalls: ReadonlySet<string> = new Set(["timeout", "unreachable", "connectionLost"]);
 const pageEntries = 1_000;
-const entryOverheadBytes = 128;
 /** `most` keeps the number of entries below 2^24, which is the limit of a Map in V8. */
 const resultBytes = { usual: 512 * 1024 ** 2, most: 2 * 1024 ** 3 };
 
@@ -53,7 +53,7 @@ export function createSnapshot(transport: Transport) {
   /**
    * All keys with a prefix as one datacenter had them at one instant, so with all or none of each
    * transaction. `timeoutMs` applies to each page. After a failover it starts again.
-   * @throws NothingHappened, with the code `tooLarge` above `maxBytes`
+   * @throws NothingHappened, with the code `tooLarge` above `maxBytes` or if the heap is full
    */
   return async function snapshot(given: SnapshotOptions = {}): Promise<Snapshot> {
     checkOptions("snapshot", given, snapshotNames, 'snapshot({ prefix: "doc/" })');
@@ -97,6 +97,7 @@ async function mergePages(
       if (entry.deleted) merged.delete(name);
       else merged.set(name, entry);
     }
+    checkHeap(() => `the snapshot of ${JSON.stringify(toWire(given.prefix ?? ""))}`, merged);
     if (page.cursor === null) {
       transport.snapshotEndpoints.set(streamOf(page.position), page.endpoint);
       return {
@@ -152,10 +153,6 @@ function sortKeyOf(key: WireBytes): string {
   return typeof key === "string" && !/[^ -~]/.test(key)
     ? key
     : String.fromCharCode(...fromWire(key));
-}
-
-function sizeOf({ key, value }: KeyResponse): number {
-  return entryOverheadBytes + lengthOf(key) + lengthOf(value);
 }
 
 function tooLarge({ prefix = "", maxBytes }: SnapshotOptions, keys: number): NothingHappened {
