@@ -22,6 +22,7 @@ import {
   isObject,
   joinsName,
   withoutLineBreaks,
+  withoutPrefix,
   withPrefix,
 } from "./entry-formats.ts";
 import { EtcdPages } from "./etcd-pages.ts";
@@ -42,6 +43,8 @@ export type DecodeOptions = {
   readonly allowIncomplete?: boolean | undefined;
   /** It is put before every key. */
   readonly prefix?: EntryBytes | undefined;
+  /** Every key must begin with it. It is removed before `prefix` is added. */
+  readonly stripPrefix?: EntryBytes | undefined;
 };
 
 /** The number of Consul keys that are remembered to find a key that is in two namespaces. */
@@ -250,19 +253,30 @@ export class EntryDecoder {
     );
   }
 
+  #stripped(key: EntryBytes): EntryBytes {
+    const { stripPrefix } = this.#options;
+    const rest = stripPrefix === undefined ? key : withoutPrefix(stripPrefix, key);
+    if (rest !== null) return rest;
+    throw new InputError(
+      "its key does not begin with the prefix of --strip-prefix. Check that prefix, or export only its keys",
+    );
+  }
+
   #checked(inFile: Entry): Entry {
     const { prefix = "" } = this.#options;
     // A prefix must not turn a record of the Consul gateway into data, nor an empty key into a
     // valid one.
-    const keepsKey = prefix === "" || isEmpty(inFile.key) || isConsulRecord(inFile.key);
-    const given = keepsKey ? inFile : { ...inFile, key: withPrefix(prefix, inFile.key) };
+    const isRenamed = prefix !== "" || this.#options.stripPrefix !== undefined;
+    const keepsKey = !isRenamed || isEmpty(inFile.key) || isConsulRecord(inFile.key);
+    const rest = keepsKey ? inFile.key : this.#stripped(inFile.key);
+    const given = keepsKey ? inFile : { ...inFile, key: withPrefix(prefix, rest) };
     const entry = this.#copies.copyOf(given);
     if (entry === null) return { ...given, isLeased: true };
     if (entry.isLeased) this.#counts.leased++;
     // Keys that are left out need not fit.
     if (!entry.isLeased || this.#format === "epoxy") checkSize(entry, this.#options.limits);
     if (entry.isLeased) return entry;
-    this.#joinsNames ||= joinsName(prefix, inFile.key);
+    this.#joinsNames ||= joinsName(prefix, rest);
     if (typeof entry.key === "string" && SLOT_OR_QUEUE_ENTRY.test(entry.key)) this.#counts.slots++;
     if (typeof entry.value !== "string" || !SEMAPHORE_MARKER.test(entry.value)) return entry;
     this.#counts.markers++;
@@ -277,7 +291,8 @@ export class EntryDecoder {
     const text =
       typeof value === "string" && WRAPPED_BASE64.test(value) ? withoutLineBreaks(value) : value;
     evidence.isWrapped ||= text !== value;
-    if (isLeased || typeof key !== "string" || typeof text !== "string" || !isBase64(text))
+    const isOwn = isLeased || entry.ttlMs !== undefined;
+    if (isOwn || typeof key !== "string" || typeof text !== "string" || !isBase64(text))
       evidence.isPossible = false;
     else if (!evidence.isLikely && evidence.samples++ < SAMPLES_MAX)
       evidence.isLikely = looksEncoded(text);
@@ -289,7 +304,8 @@ export class EntryDecoder {
     if (isLeased) return this.#checked(entry);
     if (isLock) {
       this.#counts.locks++;
-      return { ...entry, key: withPrefix(this.#options.prefix ?? "", key), isLeased: true };
+      const renamed = withPrefix(this.#options.prefix ?? "", this.#stripped(key));
+      return { ...entry, key: renamed, isLeased: true };
     }
     if (hasFlags) this.#counts.flags++;
     if (namespace !== null) this.#counts.namespaced++;

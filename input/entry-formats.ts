@@ -18,11 +18,16 @@ export type Entry = {
   readonly key: EntryBytes;
   readonly value: EntryBytes;
   readonly isLeased: boolean;
+  /** The key is written with this TTL. */
+  readonly ttlMs?: number | undefined;
 };
 export type EntryLimits = { readonly keyBytesMax: number; readonly valueBytesMax: number };
 export type Fields = Readonly<Record<string, unknown>>;
 
-const EPOXY_FIELDS = ["key", "value", "version", "lease"];
+/** The TTLs that a server grants. */
+export const TTL_MS = { min: 2_000, max: 7 * 24 * 3_600_000 };
+
+const EPOXY_FIELDS = ["key", "value", "version", "lease", "ttlMs"];
 const CONSUL_EXPORT_FIELDS = ["key", "flags", "value", "namespace", "partition"];
 const CONSUL_API_FIELDS = [
   "Key",
@@ -60,14 +65,21 @@ export function formatOf(fields: Fields): EntryFormat {
 /** @throws InputError */
 export function fromEpoxy(fields: Fields): Entry {
   onlyFields(fields, EPOXY_FIELDS);
-  const { key, value, lease } = fields;
+  const { key, value, lease, ttlMs } = fields;
   if (lease !== undefined && (typeof lease !== "string" || !/^[0-9a-f]{32}$/.test(lease)))
     throw new InputError("lease must be the id of a lease, as its grant returned it");
   return {
     key: bytesOf(key, "key"),
     value: bytesOf(value, "value"),
-    isLeased: lease !== undefined,
+    isLeased: lease !== undefined && ttlMs === undefined,
+    ...(ttlMs !== undefined && { ttlMs: ttlOf(ttlMs) }),
   };
+}
+
+function ttlOf(json: unknown): number {
+  if (Number.isInteger(json) && Number(json) >= TTL_MS.min && Number(json) <= TTL_MS.max)
+    return Number(json);
+  throw new InputError(`ttlMs must be a whole number from ${TTL_MS.min} to ${TTL_MS.max}`);
 }
 
 export type ConsulEntry = Entry & {
@@ -143,11 +155,22 @@ export function checkSize(
 
 export function withPrefix(prefix: EntryBytes, key: EntryBytes): EntryBytes {
   if (typeof prefix === "string" && typeof key === "string") return prefix + key;
-  const binaryOf = (bytes: EntryBytes) =>
-    typeof bytes === "string"
-      ? Array.from(new TextEncoder().encode(bytes), (byte) => String.fromCharCode(byte)).join("")
-      : atob(bytes.base64);
   return { base64: btoa(binaryOf(prefix) + binaryOf(key)) };
+}
+
+/** @returns null if the key does not begin with the prefix */
+export function withoutPrefix(prefix: EntryBytes, key: EntryBytes): EntryBytes | null {
+  if (typeof prefix === "string" && typeof key === "string")
+    return key.startsWith(prefix) ? key.slice(prefix.length) : null;
+  const rest = withoutPrefix(binaryOf(prefix), binaryOf(key));
+  return typeof rest === "string" ? { base64: btoa(rest) } : null;
+}
+
+/** One character for each byte. */
+function binaryOf(bytes: EntryBytes): string {
+  return typeof bytes === "string"
+    ? Array.from(new TextEncoder().encode(bytes), (byte) => String.fromCharCode(byte)).join("")
+    : atob(bytes.base64);
 }
 
 /**

@@ -20,6 +20,7 @@ export type ImportCounts = {
   /** The kept keys that have another value than in the file, and the first few of them. */
   readonly different: { readonly count: number; readonly keys: readonly EntryBytes[] };
 };
+type Write = ImportCommand & { readonly ttlMs?: number };
 /** `current`: the value of a key that exists. */
 type Result = { readonly ok: boolean; readonly current?: EntryBytes | null | undefined };
 type Count = (command: ImportCommand, result: Result) => void;
@@ -41,9 +42,15 @@ export type ImportTarget = {
   read(keys: readonly EntryBytes[]): Promise<readonly ({ readonly value: EntryBytes } | null)[]>;
   /** @throws RequestError of the client */
   propose(commands: readonly ImportCommand[]): Promise<readonly Result[]>;
+  /** The client's `put`. @throws RequestError of the client */
+  put(
+    key: EntryBytes,
+    value: EntryBytes,
+    options: { readonly ttlMs: number | undefined; readonly ifAbsent: boolean },
+  ): Promise<unknown>;
   onProgress(counts: ImportCounts): void;
 };
-type Batch = Map<string, ImportCommand>;
+type Batch = Map<string, Write>;
 
 /**
  * The maximum size of a batch's keys and values. Batches have as many keys as a request allows,
@@ -54,14 +61,16 @@ const BATCH_CHARS = 256 * 1024;
  * The keys that are read together. Each may return 1 MiB, so more are read only after small values.
  */
 const READS = { least: 32, most: 256 };
+/** The requests in flight for the keys of a batch that have a TTL. Each needs its own lease. */
+const PUTS_MAX = 16;
 const NAMED_KEYS_MAX = 10;
 /** Most values are text that JSON need not escape. They are sent as they are. */
 const UNESCAPED = /^[ !#-[\]-~]*$/;
 
 /**
  * Two writes of one key are applied in their order.
- * @param pieces entries without a lease.
- * @throws what `read` and `propose` throw
+ * @param pieces entries that are not `isLeased`.
+ * @throws what `read`, `propose` and `put` throw
  */
 export async function writeEntries(
   pieces: AsyncIterable<readonly Entry[]> | Iterable<readonly Entry[]>,
@@ -69,13 +78,13 @@ export async function writeEntries(
 ): Promise<ImportCounts> {
   const { counts, count } = createCounter(target);
   const inFlight = new Map<Promise<void>, Batch>();
-  const write = async (commands: readonly ImportCommand[]): Promise<void> => {
+  const write = async (all: readonly Write[]): Promise<void> => {
     try {
-      await writeBatch(
-        target.ifAbsent ? await withoutExisting(commands, target, count) : commands,
-        target,
-        count,
-      );
+      const writes = target.ifAbsent ? await withoutExisting(all, target, count) : all;
+      const permanent = writes.filter(({ ttlMs }) => ttlMs === undefined);
+      const expiring = writes.filter(({ ttlMs }) => ttlMs !== undefined);
+      await writeBatch(permanent, target, count);
+      await inGroups(expiring, (each) => putWithTtl(each, target, count));
     } finally {
       target.onProgress({ ...counts });
     }
@@ -110,12 +119,10 @@ export async function writeEntries(
         }
         // The key's previous entry may be in the batch that was just sent.
         if (isBusy(name)) await Promise.all(inFlight.keys());
-        batch.set(
-          name,
-          target.ifAbsent
-            ? { kind: "checkAndSet", key, expectOneOf: [null], newValue: value }
-            : { kind: "set", key, value },
-        );
+        const command: ImportCommand = target.ifAbsent
+          ? { kind: "checkAndSet", key, expectOneOf: [null], newValue: value }
+          : { kind: "set", key, value };
+        batch.set(name, entry.ttlMs === undefined ? command : { ...command, ttlMs: entry.ttlMs });
         chars += length;
       }
     }
@@ -150,11 +157,11 @@ function createCounter(target: ImportTarget): {
  * commands keep their conditions, for keys that are created after this read.
  */
 async function withoutExisting(
-  commands: readonly ImportCommand[],
+  commands: readonly Write[],
   target: ImportTarget,
   count: Count,
-): Promise<ImportCommand[]> {
-  const absent: ImportCommand[] = [];
+): Promise<Write[]> {
+  const absent: Write[] = [];
   let size = READS.least;
   for (let at = 0; at < commands.length; ) {
     const part = commands.slice(at, at + size);
@@ -193,6 +200,30 @@ async function writeBatch(
       if (refusalStatusOf(error) !== 413 || part.length === 1) throw error;
       size = Math.ceil(part.length / 2);
     }
+  }
+}
+
+async function putWithTtl(write: Write, target: ImportTarget, count: Count): Promise<void> {
+  const value = write.kind === "set" ? write.value : write.newValue;
+  try {
+    await target.put(write.key, value, { ttlMs: write.ttlMs, ifAbsent: target.ifAbsent });
+    count(write, { ok: true });
+  } catch (error) {
+    if (refusalStatusOf(error) !== 412) throw error;
+    const { details } = error as { readonly details: Pick<Result, "current"> };
+    count(write, { ok: false, current: details.current });
+  }
+}
+
+/** Sends a request for each item, a few at a time. It fails only once none is in flight. */
+export async function inGroups<Item>(
+  items: readonly Item[],
+  send: (item: Item) => Promise<void>,
+): Promise<void> {
+  for (let at = 0; at < items.length; at += PUTS_MAX) {
+    const sent = items.slice(at, at + PUTS_MAX).map(send);
+    await Promise.allSettled(sent);
+    await Promise.all(sent);
   }
 }
 

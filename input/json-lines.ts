@@ -4,8 +4,13 @@ import type { EntryBytes } from "./entry-formats.ts";
 type Listed = { readonly key: EntryBytes; readonly value: EntryBytes; readonly lease?: string };
 
 /** A line for each key. The version is left out, since it cannot be imported. */
-export function exportLines(entries: readonly Listed[]): string {
-  return entries.map(({ key, value, lease }) => `${inJson({ key, value, lease })}\n`).join("");
+export function exportLines(
+  entries: readonly Listed[],
+  ttlMsByLease?: ReadonlyMap<string | undefined, number>,
+): string {
+  const lineOf = ({ key, value, lease }: Listed): string =>
+    `${inJson({ key, value, lease, ttlMs: ttlMsByLease?.get(lease) })}\n`;
+  return entries.map(lineOf).join("");
 }
 
 /** JSON without control characters. `JSON.stringify` leaves some, which a terminal obeys too. */

@@ -27,6 +27,10 @@ const UNCHECKED_LINE_MAX = 1_024;
  * of its text.
  */
 const PARTS_MAX = 4_096;
+/** The memory of a parsed object and of its decoded entry, besides their characters. */
+const CONTAINER_BYTES = 120;
+const USE_JSON_LINES =
+  "JSON lines have no limit on their number: convert an array with jq -c '.[]', and etcd's output with jq -c '.kvs[]'";
 
 /**
  * A value whose closing bracket is still to come. `parts` follow `text`. `last`: its last character
@@ -45,36 +49,47 @@ type Open = {
   last: string;
 };
 
+/**
+ * Called with an estimate of the memory that a large value needs once it is parsed.
+ * @returns why that is too much, or null
+ */
+type MemoryCheck = (neededBytes: number) => string | null;
+
 /** Yields the values in batches, as `linesOf` does. @throws InputError */
 export async function* jsonValuesOf(
   chunks: AsyncIterable<Uint8Array>,
   bytesMax = JSON_BYTES_MAX,
+  check: MemoryCheck = () => null,
 ): AsyncGenerator<readonly JsonValue[]> {
   let open: Open | null = null;
   try {
     for await (const lines of linesOf(chunks, bytesMax)) {
       const values: JsonValue[] = [];
       for (const line of lines) {
-        const json: unknown = open === null ? wholeLine(line, bytesMax) : undefined;
+        const json: unknown = open === null ? wholeLine(line, bytesMax, check) : undefined;
         if (json !== undefined) values.push({ json, line: line.number, isLine: true });
-        else open = split(line, open, values, bytesMax);
+        else open = split(line, open, values, bytesMax, check);
       }
       yield values;
     }
   } catch (error) {
     throw error instanceof LineTooLong ? tooLarge(error.line, bytesMax) : error;
   }
-  if (open !== null) yield [parsed(open)];
+  if (open !== null) yield [parsed(open, check)];
 }
 
 /**
  * The fast path for JSON lines. undefined: the line is not exactly one value.
  * @throws InputError
  */
-function wholeLine({ number, text }: Line, bytesMax: number): unknown {
+function wholeLine({ number, text }: Line, bytesMax: number, check: MemoryCheck): unknown {
   // An exception for each pretty-printed object would cost more than parsing it.
   if (!/[}\]]/.test(text.trimEnd().slice(-1))) return undefined;
-  if (text.length > UNCHECKED_LINE_MAX) scan(text, 0, openAt(number, 0), bytesMax);
+  if (text.length > UNCHECKED_LINE_MAX) {
+    const open = openAt(number, 0);
+    scan(text, 0, open, bytesMax);
+    checkMemory({ ...open, bytes: text.length }, check);
+  }
   try {
     return JSON.parse(text);
   } catch {
@@ -105,6 +120,7 @@ function split(
   before: Open | null,
   values: JsonValue[],
   bytesMax: number,
+  check: MemoryCheck,
 ): Open | null {
   let open = before;
   for (let at = 0; ; open = null) {
@@ -122,7 +138,7 @@ function split(
     if (open.parts.length >= PARTS_MAX) open.text += open.parts.splice(0).join("");
     open.endLine = number;
     if (end === null) return open;
-    values.push(parsed(open));
+    values.push(parsed(open, check));
     at = end;
   }
 }
@@ -164,7 +180,15 @@ function checkShape({ line, depth, containers }: Open, bytesMax: number): void {
   );
 }
 
-function parsed({ text: start, parts, line, column }: Open): JsonValue {
+function checkMemory({ line, bytes, containers }: Open, check: MemoryCheck): void {
+  const reason = bytes > UNCHECKED_LINE_MAX ? check(bytes + containers * CONTAINER_BYTES) : null;
+  if (reason !== null)
+    throw new InputError(`line ${line}: the JSON value ${reason}. ${USE_JSON_LINES}`);
+}
+
+function parsed(open: Open, check: MemoryCheck): JsonValue {
+  checkMemory(open, check);
+  const { text: start, parts, line, column } = open;
   const text = start + parts.join("");
   try {
     return { json: JSON.parse(text), line, isLine: false };
@@ -176,7 +200,6 @@ function parsed({ text: start, parts, line, column }: Open): JsonValue {
 
 function tooLarge(line: number, bytesMax: number): InputError {
   return new InputError(
-    `line ${line}: the JSON value is larger than the limit of ${bytesMax / 2 ** 20} MiB. JSON lines have no limit on their number: ` +
-      "convert an array with jq -c '.[]', and etcd's output with jq -c '.kvs[]'",
+    `line ${line}: the JSON value is larger than the limit of ${bytesMax / 2 ** 20} MiB. ${USE_JSON_LINES}`,
   );
 }

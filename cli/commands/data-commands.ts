@@ -37,6 +37,12 @@ function maxAgeOption(): Option {
   return new Option("--max-age <duration>", help).conflicts("read");
 }
 
+/** The write depends on a read, so a retry would not repeat the commands of an idempotency key. */
+function keepHeaderOption(...conflicts: string[]): Option {
+  const help = "change only the value, and keep the key's Consul flags and the holder of its lock";
+  return new Option("--keep-consul-header", help).conflicts([...conflicts, "idempotencyKey"]);
+}
+
 /** Without `--prefix`, `get` needs a key and takes none of the options of a list. */
 function checkGet(get: Command): void {
   const { prefix, keysOnly, countOnly, limit, read } = get.opts();
@@ -74,6 +80,7 @@ function registerSingleKeyCommands(program: Command): void {
         "delete the key after this time, from 2s to 7d, by granting a lease for it",
       ).conflicts("lease"),
     )
+    .addOption(keepHeaderOption("lease", "ttl"))
     .option(
       "--idempotency-key <key>",
       "a retry with the same idempotency key returns the first result",
@@ -150,6 +157,7 @@ function registerReadModifyWriteCommands(program: Command): void {
         "keep the key's lease; without this, the key becomes permanent",
       ).conflicts(["delete", "idempotencyKey"]),
     )
+    .addOption(keepHeaderOption("delete"))
     .option(
       "--idempotency-key <key>",
       "a retry with the same idempotency key returns the first result",
@@ -361,6 +369,7 @@ function registerExportAndImport(program: Command): void {
       "--verifiable",
       "add a header and a trailer, by which an import detects a truncated or stale file",
     )
+    .option("--ttls", "record the time that each key with a TTL has left, so that it is imported")
     .option(
       "--snapshot",
       "read all keys at one position, for watch --after; up to 512 MiB, and linearizable unless --read is local",
@@ -381,11 +390,14 @@ function registerExportAndImport(program: Command): void {
     .description(
       "write the keys of an export of Epoxy, Consul or etcd (- for standard input), of a folder of files, or of a part of a backup",
     )
-    .option("--if-absent", "skip keys that already exist; the default with --prefix or --only")
+    .option(
+      "--if-absent",
+      "skip keys that already exist; the default with --prefix, --strip-prefix or --only",
+    )
     .addOption(
       new Option(
         "--overwrite",
-        "replace keys that already exist; the default without --prefix and --only",
+        "replace keys that already exist; the default without those three",
       ).conflicts("ifAbsent"),
     )
     .option(
@@ -396,6 +408,13 @@ function registerExportAndImport(program: Command): void {
       "--prefix <prefix>",
       "put this text before every key of the source; for a folder, end it with /",
     )
+    .addOption(
+      new Option(
+        "--strip-prefix <prefix>",
+        "first remove this text from every key of a file, which must begin with it",
+      ).conflicts("only"),
+    )
+    .addOption(keepHeaderOption())
     .option("--dry-run", "print the difference, and change nothing")
     .addOption(
       new Option(
@@ -433,7 +452,7 @@ function registerExportAndImport(program: Command): void {
     )
     .addHelpText(
       "after",
-      "\nAfter a failure, run the command again.\n\nExamples:\n  epoxy import config/ --prefix app/ --overwrite --prune --dry-run\n  epoxy import config/ --prefix app/ --overwrite --prune --max-deletes 10 --strict-source\n  epoxy import epoxy.backup --only app/\n  epoxy import all.jsonl\n  epoxy import users.jsonl.gz --if-absent\n  epoxy import all.jsonl --prefix staging/\n  consul kv export app/ | epoxy import -\n  etcdctl get /app/ --prefix -w json | epoxy import -",
+      "\nAfter a failure, run the command again.\n\nExamples:\n  epoxy import config/ --prefix app/ --overwrite --prune --dry-run\n  epoxy import config/ --prefix app/ --overwrite --prune --max-deletes 10 --strict-source\n  epoxy import epoxy.backup --only app/\n  epoxy import all.jsonl\n  epoxy import users.jsonl.gz --if-absent\n  epoxy import all.jsonl --prefix staging/\n  epoxy import app.jsonl --strip-prefix app/ --prefix app/ --overwrite --prune\n  consul kv export app/ | epoxy import -\n  etcdctl get /app/ --prefix -w json | epoxy import -",
     )
     .action(async (...all) => (await import("./import.ts")).importKeys(...all));
 }

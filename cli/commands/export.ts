@@ -11,6 +11,7 @@ import { createProgressLine } from "../wait-line.ts";
 type Options = Pick<ListOptions, "read"> & {
   readonly base64?: boolean;
   readonly snapshot?: boolean;
+  readonly ttls?: boolean;
   readonly verifiable?: boolean;
 };
 
@@ -31,7 +32,8 @@ export const exportKeys = withClient<Options>(async ({ client, options, json: as
   };
   if (options.verifiable) write(exportHeader);
   const run = options.snapshot === true ? exportSnapshot : exportPrefix;
-  const { stale, warnings, position } = await run(client, { prefix, read: options.read, onPage })
+  const { read, ttls } = options;
+  const { stale, warnings, position } = await run(client, { prefix, read, ttls, onPage })
     .finally(progress.done)
     .catch((error: unknown) => {
       note(`The export ended after ${quantity(written, "key")}, so it is not complete.`);

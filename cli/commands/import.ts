@@ -9,6 +9,7 @@ import { createImportReader } from "../../epoxy-client/src/bulk/import-reads.ts"
 import type { Client, WireBytes } from "../../epoxy-client/src/client.ts";
 import { fromWire, toShortWire } from "../../epoxy-client/src/core/bytes.ts";
 import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
+import { heapLimitBytes } from "../../epoxy-client/src/core/heap.ts";
 import type { Entry } from "../../input/entry-formats.ts";
 import { adviceAfter, type ImportCounts, nameOf, writeEntries } from "../../input/import-writes.ts";
 import { quantity } from "../../input/quantity.ts";
@@ -16,7 +17,7 @@ import { RepeatedKeys, repeatedKeysWarning } from "../../input/repeated-keys.ts"
 import { fixedLimits } from "../../protocol/limits.ts";
 import { type Context, integer, keyOf, refuseGarbled, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
-import { applyPlan, type Batch, batchesOf } from "../import/apply.ts";
+import { applyPlan, type Batch, batchesOf, writesWithTtl } from "../import/apply.ts";
 import { readBackup } from "../import/backup.ts";
 import { type ExportOptions, entriesOf, readExport } from "../import/export-file.ts";
 import { readFolder } from "../import/folder.ts";
@@ -46,6 +47,7 @@ type Options = ExportOptions & {
   readonly maxDeletes?: string;
   readonly split?: boolean;
   readonly trackedOnly?: boolean;
+  readonly keepConsulHeader?: boolean;
 };
 
 /**
@@ -56,8 +58,6 @@ const REQUESTS_MAX = 4;
 /** How long an import that has begun keeps retrying until a datacenter accepts its requests. */
 const RETRY_TIMEOUT_MS = 60_000;
 const BACKOFF_MS = 500;
-const TOO_MANY_REPEATS =
-  "The file is too large to find every key that it repeats. With --if-absent, such a key may have got its first value instead of its last.";
 
 const encoding = { toShortWire: (bytes: WireBytes): WireBytes => toShortWire(fromWire(bytes)) };
 
@@ -69,11 +69,15 @@ export const importKeys = withClient<Options>(async (context, [file = "-"]) => {
     throw new UsageError("--prefix is empty: give at least one character, or leave the option out");
   if (options.prefix === "--strict-source")
     throw new UsageError("--prefix lacks its value: give it before --strict-source");
+  if (options.stripPrefix === "")
+    throw new UsageError(
+      "--strip-prefix is empty: give at least one character, or leave the option out",
+    );
   if (options.only === "")
     throw new UsageError(
       "--only is empty: give at least one character. For a whole backup, use epoxy restore",
     );
-  refuseGarbled([options.prefix ?? "", options.only ?? ""]);
+  refuseGarbled([options.prefix ?? "", options.only ?? "", options.stripPrefix ?? ""]);
   const prefix = binaryName(keyOf(options.prefix ?? "", options));
   const only = binaryName(keyOf(options.only ?? "", options));
   if (options.prune && !(options.overwrite && prefix.endsWith("/")))
@@ -83,6 +87,8 @@ export const importKeys = withClient<Options>(async (context, [file = "-"]) => {
   if (Number.isFinite(deletesMaxOf(options)) && !options.prune)
     throw new UsageError("--max-deletes needs --prune, without which no key is deleted");
   if (file !== "-" && (await stat(file).catch(() => null))?.isDirectory()) {
+    if (options.stripPrefix !== undefined)
+      throw new UsageError(`${file} is a folder: import its subfolder instead of --strip-prefix`);
     if (only !== "" || options.format !== undefined || options.allowIncomplete)
       throw new UsageError(
         `${file} is a folder, but --only, --format and --allow-incomplete are for a file`,
@@ -100,7 +106,7 @@ export const importKeys = withClient<Options>(async (context, [file = "-"]) => {
         await readBackup(client, source, only, prefix),
         prefix + only,
       );
-    const isStreamed = !options.prune && !options.split;
+    const isStreamed = !options.prune && !options.split && !options.keepConsulHeader;
     if (!isStreamed || options.dryRun)
       return await importDifference(context, await readExport(source, options), prefix, isStreamed);
     return await importStream(context, source);
@@ -115,8 +121,8 @@ function deletesMaxOf({ maxDeletes }: Options): number {
     : integer("--max-deletes", maxDeletes, { min: 0, max: Number.MAX_SAFE_INTEGER });
 }
 
-function keepsExisting({ ifAbsent, overwrite, prefix, only }: Options): boolean {
-  return ifAbsent ?? ((prefix !== undefined || only !== undefined) && overwrite !== true);
+function keepsExisting({ ifAbsent, overwrite, prefix, stripPrefix, only }: Options): boolean {
+  return ifAbsent ?? ((prefix ?? stripPrefix ?? only) !== undefined && overwrite !== true);
 }
 
 /**
@@ -136,22 +142,28 @@ async function importDifference(
   for (const warning of source.warnings) note(warning);
   const found = [...optionAsPrefix(options.prefix), ...source.problems];
   noteProblems(found);
+  const keepsNames = options.stripPrefix !== undefined && options.stripPrefix === options.prefix;
   const plan = await planImport(client, source, {
     prefix,
     overwrite,
     prune,
     dryRun,
     ignoresLocks: isStreamed,
+    keepsHeaders: options.keepConsulHeader,
+    keepsNames,
   });
-  const misnamed = isStreamed ? [] : await wrongNames(client, plan, source, { prefix, prune });
+  const misnamed = isStreamed
+    ? []
+    : await wrongNames(client, plan, source, { prefix, prune, keepsNames });
   noteProblems(misnamed);
   const problems = [...found, ...misnamed];
   const refusal = strictRefusal(problems, options) ?? deletesRefusal(plan, deletesMaxOf(options));
   if (!dryRun) refuse(refusal);
   const has = (action: Action): boolean => plan.some((step) => step.action === action);
   const batches = batchesOf(plan, options.split);
-  if (batches.length > 1 && !isStreamed)
-    note(`The changes need ${batches.length} transactions, so readers can see a part of them.`);
+  const transactions = batches.length + writesWithTtl(plan).length;
+  if (transactions > 1 && !isStreamed)
+    note(`The changes need ${transactions} transactions, so readers can see a part of them.`);
   if (isStreamed && overwrite && has("same"))
     note("An import of a file without --prune also rewrites the keys that do not differ.");
   if (!isStreamed) warnOfLostValues(batches);
@@ -163,7 +175,7 @@ async function importDifference(
   }
   await printPlan(
     plan,
-    { leased: source.leased.size, atomic: batches.length <= 1 && !isStreamed, problems },
+    { leased: source.leased.size, atomic: transactions <= 1 && !isStreamed, problems },
     options,
   );
   // A dry run fails as the import would, but shows the difference first.
@@ -190,11 +202,14 @@ async function writePlan(
   isJson: boolean,
 ): Promise<void> {
   const progress = createProgressLine(!isJson);
-  const total = batches.reduce((sum, { steps }) => sum + steps.length, 0);
+  const total = batches.reduce((sum, { steps }) => sum + steps.length, writesWithTtl(plan).length);
   let applied = 0;
   try {
     await applyPlan(
-      { txn: (txn) => retrying(() => client.txn(txn), applied > 0) },
+      {
+        txn: (txn) => retrying(() => client.txn(txn), applied > 0),
+        put: (...args) => retrying(() => client.put(...args), applied > 0),
+      },
       plan,
       batches,
       (count) => {
@@ -216,7 +231,10 @@ async function writePlan(
   }
 }
 
-/** Reads an export twice, to check it and to write it, so that its size is unlimited. */
+/**
+ * Reads an export twice, to check it and to write it, so that its size is unlimited. If existing
+ * keys are kept and very many keys are repeated, it takes several such rounds.
+ */
 async function importStream(
   { client, options, json: isJson }: Context<Options>,
   source: Source,
@@ -225,31 +243,41 @@ async function importStream(
   const ifAbsent = keepsExisting(options);
   const warnings: string[] = [];
   const problems = optionAsPrefix(options.prefix);
-  const repeats = new RepeatedKeys();
+  const repeats = new RepeatedKeys(heapLimitBytes() / 4);
   let counts: ImportCounts = { written: 0, kept: 0, different: { count: 0, keys: [] } };
   let total = 0;
   let leased = 0;
   let repeated = 0;
+  async function check(findings: Parameters<typeof entriesOf>[2]): Promise<void> {
+    let index = 0;
+    leased = 0;
+    for await (const entries of entriesOf(source, options, findings)) {
+      for (const { key, isLeased } of entries)
+        if (isLeased) leased++;
+        else repeats.add(nameOf(key, encoding), index++);
+      progress.say(`${quantity(index + leased, "key")} checked`);
+    }
+    total = index + leased;
+  }
   async function* toWrite(): AsyncGenerator<readonly Entry[]> {
     let index = 0;
     const isWritten = ({ key, isLeased }: Entry): boolean => {
-      const isSuperseded = !isLeased && repeats.isSuperseded(nameOf(key, encoding), index);
-      index++;
+      if (isLeased) return false;
+      const name = nameOf(key, encoding);
+      const isSuperseded = repeats.isSuperseded(name, index++);
       repeated += Number(isSuperseded);
-      leased += Number(isLeased);
       // The last value counts. Without a condition, it simply overwrites the others.
-      return !isLeased && !(isSuperseded && ifAbsent);
+      return !ifAbsent || (!isSuperseded && repeats.covers(name));
     };
-    for await (const entries of entriesOf(source, options, { warnings: [], problems: [] }))
-      yield entries.filter(isWritten);
+    for (; ; index = 0) {
+      for await (const entries of entriesOf(source, options, { warnings: [], problems: [] }))
+        yield entries.filter(isWritten);
+      if (!ifAbsent || !repeats.nextRound()) return;
+      await check({ warnings: [], problems: [] });
+    }
   }
   try {
-    for await (const entries of entriesOf(source, options, { warnings, problems })) {
-      for (const [at, { key, isLeased }] of entries.entries())
-        if (!isLeased) repeats.add(nameOf(key, encoding), total + at);
-      total += entries.length;
-      progress.say(`${quantity(total, "key")} checked`);
-    }
+    await check({ warnings, problems });
     progress.clear();
     noteProblems(problems);
     refuse(strictRefusal(problems, options));
@@ -265,6 +293,7 @@ async function importStream(
       read: (keys) => retrying(() => read(keys), counts.written > 0),
       propose: async (commands) =>
         (await retrying(() => client.propose(commands), counts.written > 0)).results,
+      put: (...args) => retrying(() => client.put(...args), counts.written > 0),
       onProgress(latest) {
         counts = latest;
         progress.say(
@@ -282,7 +311,6 @@ async function importStream(
     progress.done();
   }
   if (repeated > 0) warnings.push(repeatedKeysWarning(repeated));
-  if (ifAbsent && !repeats.isComplete) warnings.push(TOO_MANY_REPEATS);
   if (isJson) json({ ...counts, leased, ...(problems.length > 0 && { problems }) });
   else
     line(

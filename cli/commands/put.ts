@@ -1,8 +1,12 @@
-import type { Condition, WriteOptions } from "../../epoxy-client/src/client.ts";
+import type { Bytes, Client, Condition, WriteOptions } from "../../epoxy-client/src/client.ts";
+import type { WriteResponse } from "../../epoxy-client/src/core/types.ts";
+import { writtenAs } from "../../epoxy-client/src/kv/commands.ts";
+import { conditionOf, expectOf } from "../../epoxy-client/src/kv/keys.ts";
 import { integer, keyOf, withClient } from "../context.ts";
-import { exit } from "../exit.ts";
+import { CommandError, exit } from "../exit.ts";
 import { json, line, readInput } from "../output.ts";
 import { ttlOf } from "./lease.ts";
+import { type KeepOptions, rewrite } from "./rewrite.ts";
 
 type Options = {
   readonly base64?: boolean;
@@ -12,7 +16,7 @@ type Options = {
   readonly idempotencyKey?: string;
 };
 
-type PutOptions = Options & { readonly lease?: string; readonly ttl?: string };
+type PutOptions = Options & KeepOptions & { readonly lease?: string; readonly ttl?: string };
 
 export const put = withClient<PutOptions>(
   async ({ client, options, json: asJson }, [text = "", value = ""]) => {
@@ -20,12 +24,32 @@ export const put = withClient<PutOptions>(
     const given = conditions(options);
     const ttl = ttlOf(options.ttl);
     const bytes = value === "-" ? await readInput("-") : value;
-    const response = await client.put(key, bytes, { ...given, ...ttl, lease: options.lease });
+    const response = await (options.keepConsulHeader
+      ? putKeepingHeader(client, key, bytes, given)
+      : client.put(key, bytes, { ...given, ...ttl, lease: options.lease }));
     if (asJson) json(response);
     else line(`ok, version ${response.version}, instance ${response.instance}`);
     return exit.done;
   },
 );
+
+/** It has the result and the errors of `client.put`. */
+async function putKeepingHeader(
+  client: Client,
+  key: Bytes,
+  value: Bytes,
+  condition: Condition,
+): Promise<WriteResponse> {
+  const expect = expectOf(conditionOf(condition)) ?? null;
+  const { results, instance } = await rewrite(client, key, expect, value, {
+    keepConsulHeader: true,
+  });
+  const written =
+    writtenAs(results[0], instance, "") ??
+    new CommandError(`the write has an unknown result: ${JSON.stringify(results)}`);
+  if (written instanceof Error) throw written;
+  return written;
+}
 
 /** The options in the form that the client takes. */
 export function conditions({

@@ -4,8 +4,10 @@
  */
 
 import type { Client } from "../../epoxy-client/src/client.ts";
-import { fromWire, toShortWire } from "../../epoxy-client/src/core/bytes.ts";
+import { fromWire, toShortWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
+import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import type { SimpleCommandJson, TxnJson } from "../../epoxy-client/src/core/types.ts";
+import { inGroups } from "../../input/import-writes.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { CommandError, exit } from "../exit.ts";
 import { quote } from "../output.ts";
@@ -15,8 +17,8 @@ import type { Step } from "./plan.ts";
 
 type Check = TxnJson["checks"][number];
 /**
- * `bytes`: the size of its commands in JSON. `storedBytes`: the size of the values that they
- * replace or delete.
+ * `bytes`: the size of its commands and their holders' checks in JSON. `storedBytes`: the size of
+ * the values that they replace or delete.
  */
 export type Batch = { readonly steps: Step[]; bytes: number; storedBytes: number };
 
@@ -33,6 +35,15 @@ const UNDOABLE_BYTES_MAX = fixedLimits.codecBytesMax - 4 * 2 ** 20;
  */
 const SPLIT_STORED_BYTES_MAX = 16 * 2 ** 20;
 
+function isWrite({ action }: Step): boolean {
+  return action === "create" || action === "update";
+}
+
+/** Only a `put` can grant a key's own lease, so these are written outside of the batches. */
+export function writesWithTtl(plan: readonly Step[]): readonly Step[] {
+  return plan.filter((step) => isWrite(step) && step.ttlMs !== undefined);
+}
+
 /**
  * The changes in one transaction if they fit, and otherwise in several, with the deletes after all
  * writes.
@@ -40,7 +51,7 @@ const SPLIT_STORED_BYTES_MAX = 16 * 2 ** 20;
  * @param split gives up atomicity if one transaction could not be undone
  */
 export function batchesOf(plan: readonly Step[], split = false): readonly Batch[] {
-  const writes = plan.filter(({ action }) => action === "create" || action === "update");
+  const writes = plan.filter((step) => isWrite(step) && step.ttlMs === undefined);
   const changes = [...writes, ...plan.filter(({ action }) => action === "delete")];
   if (changes.length <= fixedLimits.commandsMax) {
     const batches = pack(changes, Number.POSITIVE_INFINITY);
@@ -56,14 +67,17 @@ export function isUndoable({ bytes, storedBytes }: Omit<Batch, "steps">): boolea
 function pack(changes: readonly Step[], storedBytesMax: number): Batch[] {
   const batches: Batch[] = [];
   for (const [at, step] of changes.entries()) {
-    const bytes = sizeOf(commandOf(step));
+    const { holderCheck } = step;
+    const bytes = sizeOf(commandOf(step)) + (holderCheck === undefined ? 0 : sizeOf(holderCheck));
+    // The holders' checks must leave room for that of the next batch.
+    const stepsMax = fixedLimits.commandsMax - Number(holderCheck !== undefined);
     // If the batch ends with this step, it must have room to check the next one.
     const next = changes[at + 1];
     const reserved = next === undefined ? 0 : sizeOf(checkOf(next));
     const last = batches.at(-1);
     if (
       last !== undefined &&
-      last.steps.length < fixedLimits.commandsMax &&
+      last.steps.length < stepsMax &&
       last.bytes + bytes + reserved <= BATCH_BYTES_MAX &&
       last.storedBytes + step.storedBytes <= storedBytesMax
     ) {
@@ -87,7 +101,7 @@ function pack(changes: readonly Step[], storedBytesMax: number): Batch[] {
  * @throws CommandError if a key has changed since it was read, RequestError
  */
 export async function applyPlan(
-  client: Pick<Client, "txn">,
+  client: Pick<Client, "txn" | "put">,
   plan: readonly Step[],
   batches: readonly Batch[] = batchesOf(plan),
   onProgress?: (applied: number) => void,
@@ -97,23 +111,42 @@ export async function applyPlan(
     batches.length === 1 ? UNDOABLE_BYTES_MAX : SPLIT_STORED_BYTES_MAX,
   );
   let applied = 0;
+  let changed: WireBytes | undefined;
+  await inGroups(writesWithTtl(plan), async ({ name, value = "", version, ttlMs }) => {
+    if (changed !== undefined) return;
+    try {
+      await client.put(keyNamed(name), value, { ifVersion: version, ttlMs });
+      applied++;
+      onProgress?.(applied);
+    } catch (error) {
+      if (!(error instanceof NothingHappened && error.code === "preconditionFailed")) throw error;
+      changed = keyNamed(name);
+    }
+  });
+  if (changed !== undefined) throw conflict(changed, applied);
   for (const [at, { steps, bytes }] of batches.entries()) {
     const next = batches[at + 1]?.steps.slice(0, 1) ?? [];
     // Checks of the equal keys prevent write skew between two imports. Those of its own keys only
     // make a failure name its key.
-    const checks = checksWithin([...next, ...same, ...steps], BATCH_BYTES_MAX - bytes);
+    const holders = steps.flatMap(({ holderCheck }) => holderCheck ?? []);
+    const others = checksWithin([...next, ...same, ...steps], BATCH_BYTES_MAX - bytes);
+    const checks = [...holders, ...others].slice(0, fixedLimits.commandsMax);
     const [result] = (await client.txn({ checks, commands: steps.map(commandOf) })).results;
     if (result?.ok !== true) {
       const key = result?.error === "checkFailed" ? checks[result.failed]?.key : undefined;
-      const effect = applied === 0 ? "nothing was written" : "the import stopped";
-      throw new CommandError(
-        `${key === undefined ? "a key" : printable(quote(key))} changed after it was read, so ${effect}. Review the difference with --dry-run, and run the import again`,
-        exit.conditionNotMet,
-      );
+      throw conflict(key, applied);
     }
     applied += steps.length;
     onProgress?.(applied);
   }
+}
+
+function conflict(key: WireBytes | undefined, applied: number): CommandError {
+  const effect = applied === 0 ? "nothing was written" : "the import stopped";
+  return new CommandError(
+    `${key === undefined ? "a key" : printable(quote(key))} changed after it was read, so ${effect}. Review the difference with --dry-run, and run the import again`,
+    exit.conditionNotMet,
+  );
 }
 
 /** A check loads the stored value, so the largest values are left out. */

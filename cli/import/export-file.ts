@@ -1,5 +1,6 @@
 /** Reads an export of Epoxy, Consul or etcd, and finds out whether it is complete. */
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
+import { exhaustedHeapMib } from "../../epoxy-client/src/core/heap.ts";
 import { EntryDecoder, STALE_EXPORT } from "../../input/entries.ts";
 import type { Entry, EntryFormat, Fields } from "../../input/entry-formats.ts";
 import { InputError } from "../../input/input-error.ts";
@@ -12,13 +13,14 @@ import { fixedLimits } from "../../protocol/limits.ts";
 import { keyOf } from "../context.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import type { Source } from "../input-file.ts";
-import { binaryName, createKeySet, type KeySet } from "./key-set.ts";
+import { beyondHeap, binaryName, createKeySet, type KeySet } from "./key-set.ts";
 
 export type ExportOptions = {
   readonly format?: EntryFormat;
   readonly allowIncomplete?: boolean;
   readonly strictSource?: boolean;
   readonly prefix?: string;
+  readonly stripPrefix?: string;
   readonly prune?: boolean;
   readonly base64?: boolean;
 };
@@ -37,16 +39,21 @@ export async function readExport(source: Source, options: ExportOptions): Promis
   const keys = createKeySet();
   let repeated = 0;
   for await (const entries of entriesOf(source, options, keys))
-    for (const { key, value, isLeased } of entries) {
+    for (const { key, value, isLeased, ttlMs } of entries) {
       const name = binaryName(key);
       const isRepeated = keys.values.has(name);
       // As in a streamed import, an entry that is left out supersedes no other.
       if (isLeased && isRepeated) continue;
       repeated += Number(isRepeated);
-      keys.set(name, toWire(value), isLeased);
+      keys.set(name, toWire(value), isLeased, ttlMs);
     }
   if (repeated > 0) keys.warnings.push(repeatedKeysWarning(repeated));
   return keys;
+}
+
+function checkMemory(neededBytes: number): string | null {
+  const heapMib = exhaustedHeapMib({ heldBytes: () => 0, neededBytes });
+  return heapMib === null ? null : beyondHeap(heapMib);
 }
 
 /** Adds to the warnings and problems at the end of the file. @throws UsageError, CommandError */
@@ -61,6 +68,7 @@ export async function* entriesOf(
     format: options.format,
     allowIncomplete: options.allowIncomplete,
     prefix,
+    stripPrefix: options.stripPrefix && toWire(keyOf(options.stripPrefix, options)),
   });
   let count = 0;
   let isDelimited = true;
@@ -72,7 +80,7 @@ export async function* entriesOf(
     }
   }
   try {
-    for await (const values of jsonValuesOf(chunks())) {
+    for await (const values of jsonValuesOf(chunks(), undefined, checkMemory)) {
       yield values.flatMap((value) => decoder.decode(value));
       count += values.length;
       isDelimited &&=

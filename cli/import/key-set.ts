@@ -7,6 +7,7 @@ import {
   toWire,
   type WireBytes,
 } from "../../epoxy-client/src/core/bytes.ts";
+import { exhaustedHeapMib } from "../../epoxy-client/src/core/heap.ts";
 import { isLock } from "../../epoxy-client/src/history/is-lock.ts";
 import { joinsName } from "../../input/entry-formats.ts";
 import { quantity } from "../../input/quantity.ts";
@@ -20,6 +21,8 @@ import type { Problem } from "./problems.ts";
 export type Name = string;
 export type KeySet = {
   readonly values: ReadonlyMap<Name, WireBytes>;
+  /** The TTL of each key of `values` that has one. */
+  readonly ttlsMs: ReadonlyMap<Name, number>;
   /**
    * The leased keys, locks and gateway records of the source. They are neither written nor pruned.
    */
@@ -35,26 +38,34 @@ export type KeySet = {
    * Replaces an earlier entry of the key. A null value is a tombstone.
    * @throws UsageError beyond the limits
    */
-  set(name: Name, value: WireBytes | null, isLeased?: boolean): void;
+  set(name: Name, value: WireBytes | null, isLeased?: boolean, ttlMs?: number): void;
 };
 
 const KEYS_MAX = 1_000_000;
 const CHARS_MAX = 512 * 2 ** 20;
+/** What a key takes in memory besides its characters, and what the next stage will need for it. */
+const KEY_BYTES = 100;
+const HEAP_CHECK_EVERY_BYTES = 2 ** 20;
 
 export function createKeySet(): KeySet {
   const values = new Map<Name, WireBytes>();
+  const ttlsMs = new Map<Name, number>();
   const leased = new Set<Name>();
+  const checkHeap = createHeapCheck("source");
   let chars = 0;
-  const set: KeySet["set"] = (name, value, isLeased = false) => {
+  const set: KeySet["set"] = (name, value, isLeased = false, ttlMs) => {
     chars -= lengthOf(values.get(name));
     if (values.delete(name) || leased.delete(name)) chars -= name.length;
+    ttlsMs.delete(name);
     if (value === null) return;
+    if (!isLeased && ttlMs !== undefined) ttlsMs.set(name, ttlMs);
     if (isLeased) leased.add(name);
     else values.set(name, value);
     chars += name.length + lengthOf(values.get(name));
     checkLimits("source", values.size + leased.size, chars);
+    checkHeap(values.size + leased.size, chars);
   };
-  return { values, leased, skipped: new Set(), warnings: [], problems: [], set };
+  return { values, ttlsMs, leased, skipped: new Set(), warnings: [], problems: [], set };
 }
 
 export function warnOfJoinedNames(keys: KeySet, prefix: Name): void {
@@ -67,7 +78,9 @@ export function warnOfJoinedNames(keys: KeySet, prefix: Name): void {
 
 /** A copy of a lock would have no holder to release it. */
 export function leaveOutLocks(keys: KeySet): void {
-  const locks = [...keys.values].filter(([name, value]) => isLock({ key: keyNamed(name), value }));
+  const locks: [Name, WireBytes][] = [];
+  for (const [name, value] of keys.values)
+    if (isLock({ key: keyNamed(name), value })) locks.push([name, value]);
   for (const [name, value] of locks) keys.set(name, value, true);
   if (locks.length > 0)
     keys.warnings.push(
@@ -82,6 +95,27 @@ export function checkLimits(what: "source" | "difference", keys: number, chars: 
   throw new UsageError(
     `the ${what} has more than ${limit}, the most that an import compares: import one subfolder at a time`,
   );
+}
+
+/** Returns a function to call as the keys grow. It throws a UsageError before the heap is full. */
+export function createHeapCheck(
+  what: "source" | "difference",
+): (keys: number, chars: number) => void {
+  let checkedBytes = 0;
+  return (keys, chars) => {
+    const bytes = keys * KEY_BYTES + chars;
+    if (bytes < checkedBytes + HEAP_CHECK_EVERY_BYTES) return;
+    checkedBytes = bytes;
+    const heapMib = exhaustedHeapMib({ heldBytes: () => bytes, neededBytes: keys * KEY_BYTES });
+    if (heapMib !== null)
+      throw new UsageError(
+        `the ${what} ${beyondHeap(heapMib)}, or import one subfolder at a time. Nothing was written`,
+      );
+  };
+}
+
+export function beyondHeap(heapMib: number): string {
+  return `does not fit into this command's heap of ${heapMib} MiB: raise the limit with NODE_OPTIONS=--max-old-space-size=${2 * heapMib}`;
 }
 
 export function binaryName(key: Bytes | WireBytes): Name {

@@ -4,15 +4,23 @@ import { createImportReader } from "../../epoxy-client/src/bulk/import-reads.ts"
 import { consulLocksOf } from "../../epoxy-client/src/bulk/move-pages.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
 import { areSame, lengthOf, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
-import type { KeyResponse } from "../../epoxy-client/src/core/types.ts";
-import { isLock } from "../../epoxy-client/src/history/is-lock.ts";
+import type { KeyResponse, TxnJson } from "../../epoxy-client/src/core/types.ts";
+import { isLock, isReserved } from "../../epoxy-client/src/history/is-lock.ts";
 import { mayBeHeld } from "../../epoxy-client/src/kv/ttl.ts";
-import { createCopyFilter } from "../../input/consul-entries.ts";
+import { consulValueOf, createCopyFilter } from "../../input/consul-entries.ts";
 import { sizeOf } from "../../input/entry-formats.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
+import { createHolderCheck, keepingHeader } from "../keep-header.ts";
 import { quote } from "../output.ts";
 import { printable } from "./diff.ts";
-import { binaryName, checkLimits, type KeySet, keyNamed, type Name } from "./key-set.ts";
+import {
+  binaryName,
+  checkLimits,
+  createHeapCheck,
+  type KeySet,
+  keyNamed,
+  type Name,
+} from "./key-set.ts";
 
 /**
  * `keep`: it differs, but is not to be overwritten. `skip`: it differs, but may be a lock. `spare`:
@@ -22,8 +30,12 @@ export type Action = "create" | "update" | "delete" | "same" | "keep" | "skip" |
 export type Step = {
   readonly action: Action;
   readonly name: Name;
-  /** The source's value, if it has the key. */
+  /** The source's value, if it has the key, with any Consul header that is kept. */
   readonly value: WireBytes | undefined;
+  /** The source's TTL. */
+  readonly ttlMs?: number;
+  /** The check without which `value` must not be written. */
+  readonly holderCheck?: TxnJson["checks"][number];
   /** The version that was read, or null if the key is absent. */
   readonly version: number | null;
   readonly lease: string | undefined;
@@ -32,7 +44,7 @@ export type Step = {
   /** The stored value that differs from `value`. Only a dry run keeps it. */
   readonly previous: WireBytes | undefined;
 };
-type PlanOptions = {
+export type PlanOptions = {
   /** Every key of the source begins with it. */
   readonly prefix: Name;
   readonly overwrite: boolean;
@@ -40,6 +52,15 @@ type PlanOptions = {
   readonly dryRun?: boolean;
   /** For the dry run of a streamed import, which treats locks as any other key. */
   readonly ignoresLocks?: boolean;
+  readonly keepsHeaders?: boolean | undefined;
+  /** The prefix replaces itself in the source's keys, so it cannot be doubled. */
+  readonly keepsNames?: boolean;
+};
+/** What the source has for a key. `keepsHeader`: writing it leaves a Consul lock as it is. */
+type Wanted = {
+  readonly value: WireBytes | undefined;
+  readonly ttlMs: number | undefined;
+  readonly keepsHeader: boolean;
 };
 type Reader = Pick<Client, "get" | "list" | "listAll" | "raw">;
 
@@ -62,18 +83,24 @@ export async function planImport(
       "the source has no key to write, so --prune would delete the whole prefix. To do that, use epoxy del --prefix",
     );
   const steps: Step[] = [];
+  const checkHeap = createHeapCheck("difference");
+  const checkHolder = createHolderCheck(client);
+  const withKeptHeader = new Set<Name>();
   let extra = 0;
   let chars = 0;
   const found = options.prune
     ? listed(client, source, options)
     : readByName(client, [...source.values.keys()], options.prefix);
   for await (const [name, stored] of found) {
-    const value = source.values.get(name);
-    const action = stored === null ? "create" : actionOf(name, stored, source, options);
+    const wanted = wantedOf(name, stored, source, options);
+    const { value, ttlMs, keepsHeader } = wanted;
+    const action = stored === null ? "create" : actionOf(name, stored, wanted, source, options);
+    if (keepsHeader) withKeptHeader.add(name);
+    const isEdit = keepsHeader && action === "update" && value !== undefined;
     const previous =
       options.dryRun && (action === "update" || action === "keep") ? stored?.value : undefined;
     const storedBytes = sizeOf(stored?.value ?? "");
-    steps.push({
+    const step = {
       action,
       name,
       value,
@@ -81,12 +108,15 @@ export async function planImport(
       lease: stored?.lease,
       storedBytes,
       previous,
-    });
+    };
+    if (isEdit) steps.push({ ...step, ...(await checkHolder(value)) });
+    else steps.push(ttlMs === undefined ? step : { ...step, ttlMs });
     extra += Number(value === undefined);
-    chars += name.length + lengthOf(previous);
+    chars += name.length + lengthOf(previous) + (keepsHeader ? lengthOf(value) : 0);
     checkLimits("difference", extra, chars);
+    checkHeap(steps.length, chars);
   }
-  refuseDoubledPrefix(steps, source, options.prefix);
+  if (!options.keepsNames) refuseDoubledPrefix(steps, source, options.prefix);
   steps.sort((a, b) => (a.name < b.name ? -1 : 1));
   if (options.ignoresLocks) return steps;
   // Read after the keys: a lock that is acquired later changes its key's version, and so fails the
@@ -95,7 +125,7 @@ export async function planImport(
     keyNamed(options.prefix),
   ]);
   const plan = steps.map((step) =>
-    isLocked(keyNamed(step.name))
+    isLocked(keyNamed(step.name)) && !withKeptHeader.has(step.name)
       ? { ...step, action: IF_LOCKED[step.action] ?? step.action }
       : step,
   );
@@ -108,22 +138,42 @@ export async function planImport(
   );
 }
 
+/** A write with a TTL would take a Consul lock over, so it keeps no header. */
+function wantedOf(
+  name: Name,
+  stored: KeyResponse | null,
+  source: KeySet,
+  { keepsHeaders = false }: PlanOptions,
+): Wanted {
+  const value = source.values.get(name);
+  const ttlMs = source.ttlsMs.get(name);
+  if (!keepsHeaders || stored === null || value === undefined || ttlMs !== undefined)
+    return { value, ttlMs, keepsHeader: false };
+  const keepsHeader =
+    consulValueOf(stored.value) !== null && !mayBeHeld(stored.lease) && !isReserved(stored.key);
+  return { value: keepsHeader ? keepingHeader(value, stored.value) : value, ttlMs, keepsHeader };
+}
+
 function actionOf(
   name: Name,
   stored: KeyResponse,
+  { value, ttlMs, keepsHeader }: Wanted,
   source: KeySet,
   { overwrite, ignoresLocks }: PlanOptions,
 ): Action {
-  const value = source.values.get(name);
   if (value === undefined)
     return stored.lease !== undefined || isLock(stored) || isLeftOut(name, source)
       ? "spare"
       : "delete";
   if (ignoresLocks && !overwrite)
     return areSame(value, createCopyFilter().copyOf(stored)?.value ?? null) ? "same" : "keep";
-  if (stored.lease === undefined && areSame(value, stored.value)) return "same";
+  // The lengths of TTLs are not compared, so a second run does not restart them.
+  const expiresAlike =
+    (stored.lease === undefined) === (ttlMs === undefined) && !mayBeHeld(stored.lease);
+  if (expiresAlike && areSame(value, stored.value)) return "same";
   if (!overwrite) return "keep";
-  return !ignoresLocks && (isLock(stored) || mayBeHeld(stored.lease)) ? "skip" : "update";
+  if (ignoresLocks || keepsHeader) return "update";
+  return isLock(stored) || mayBeHeld(stored.lease) ? "skip" : "update";
 }
 
 function isLeftOut(name: Name, { leased, skipped }: KeySet): boolean {
@@ -179,6 +229,6 @@ function refuseDoubledPrefix(steps: readonly Step[], source: KeySet, prefix: Nam
   );
   if (doublesPrefix(steps, source, prefix) && !keepsKey)
     throw new UsageError(
-      "keys of the source begin with the prefix already, so --prefix would double it, and --prune would delete the originals. Remove the prefix from the source's keys, as docs/cli.md shows under Pruning",
+      "keys of the source begin with the prefix already, so --prefix would double it, and --prune would delete the originals. For an export of this prefix, also give it as --strip-prefix. For a folder, import the subfolder of that name",
     );
 }

@@ -76,8 +76,8 @@ export async function printPlan(
   const different = named("keep");
   const skipped = named("skip");
   const spared = named("spare");
-  const withLease = plan.filter(({ lease }) => lease !== undefined);
-  const madePermanent = named("update", withLease);
+  const losingLease = plan.filter(({ lease, ttlMs }) => lease !== undefined && ttlMs === undefined);
+  const madePermanent = named("update", losingLease);
   const written = named("create").count + named("update").count;
   const pruned = named("delete");
   const deleted = pruned.count;
@@ -98,7 +98,7 @@ export async function printPlan(
   const changes = format.dryRun ? plan.filter(({ action }) => action !== "same") : [];
   if (format.json && format.dryRun) {
     const list = createJsonList("changes");
-    for (const { name, storedBytes: _, ...step } of changes)
+    for (const { name, storedBytes: _, holderCheck: __, ...step } of changes)
       await list.add([{ key: keyNamed(name), ...step }]);
     list.end({ ...summary, dryRun: true });
   } else if (format.json) json(summary);
@@ -119,8 +119,10 @@ export async function printPlan(
   noteKeys(spared, NOTES.spared, format);
 }
 
-async function printStep({ action, name, value, previous }: Step, format: Format): Promise<void> {
+async function printStep(step: Step, format: Format): Promise<void> {
+  const { action, name, value, previous, ttlMs } = step;
   const hunks = value === undefined || action === "skip" ? [] : diffOf(previous ?? "", value);
-  line([`${action} ${printable(showKey(keyNamed(name), format))}`, ...hunks].join("\n"));
+  const ttl = ttlMs === undefined ? [] : [`\\ TTL: ${Math.ceil(ttlMs / 1_000)} s`];
+  line([`${action} ${printable(showKey(keyNamed(name), format))}`, ...ttl, ...hunks].join("\n"));
   await drained();
 }

@@ -5,11 +5,11 @@ import { fixedLimits } from "../../protocol/limits.ts";
 import { quote } from "../output.ts";
 import { printable } from "./diff.ts";
 import { type KeySet, keyNamed, type Name, normalized } from "./key-set.ts";
-import { doublesPrefix, readByName, type Step } from "./plan.ts";
+import { doublesPrefix, type PlanOptions, readByName, type Step } from "./plan.ts";
 import type { Problem } from "./problems.ts";
 
 const DOUBLED =
-  "Keys of the source begin with the prefix already, so --prefix doubles it, and --prune deletes the originals. Import the subfolder of that name, or remove the prefix from the source's keys.";
+  "Keys of the source begin with the prefix already, so --prefix doubles it, and --prune deletes the originals. Import the subfolder of that name, or give --strip-prefix for an export.";
 
 /**
  * In `--prefix $UNSET --dry-run`, the shell drops the variable, and the next option becomes the
@@ -26,7 +26,7 @@ export async function wrongNames(
   client: Client,
   plan: readonly Step[],
   source: KeySet,
-  { prefix, prune }: { readonly prefix: Name; readonly prune: boolean },
+  { prefix, prune, keepsNames }: Pick<PlanOptions, "prefix" | "prune" | "keepsNames">,
 ): Promise<Problem[]> {
   const created = plan.filter(({ action }) => action === "create").map(({ name }) => name);
   // The plan of a prune has every key of the prefix already.
@@ -35,7 +35,7 @@ export async function wrongNames(
     : await storedInOtherForms(client, created, source, prefix);
   const stored = new Set(others.map((name) => normalized(name)));
   const problems = created.filter((name) => stored.has(normalized(name))).map(normalizationProblem);
-  return doublesPrefix(plan, source, prefix)
+  return !keepsNames && doublesPrefix(plan, source, prefix)
     ? [{ code: "doubledPrefix", message: DOUBLED }, ...problems]
     : problems;
 }
@@ -48,9 +48,9 @@ async function storedInOtherForms(
 ): Promise<Name[]> {
   const formsOf = (name: Name): Name[] =>
     (["NFC", "NFD"] as const).map((form) => prefix + normalized(name.slice(prefix.length), form));
-  const forms = names
-    .flatMap(formsOf)
-    .filter((name) => !source.values.has(name) && name.length <= fixedLimits.keyBytesMax);
+  const isOther = (name: Name): boolean =>
+    !source.values.has(name) && name.length <= fixedLimits.keyBytesMax;
+  const forms = names.flatMap((name) => formsOf(name).filter(isOther));
   const found: Name[] = [];
   try {
     for await (const [name, stored] of readByName(client, forms, prefix))

@@ -18,6 +18,8 @@ export async function importStage(t: TestContext, deps = {}, token?: string) {
     [
       "run",
       "commands/import",
+      "commands/cas",
+      "commands/put",
       "commands/del",
       "commands/export",
       "commands/history",
@@ -47,6 +49,7 @@ export async function importStage(t: TestContext, deps = {}, token?: string) {
         input = "",
         env = {},
         aroundTxn = (send) => send(),
+        aroundPut = (send) => send(),
         aroundList = (list, query) => list(query),
       } = {},
     ) {
@@ -55,6 +58,7 @@ export async function importStage(t: TestContext, deps = {}, token?: string) {
         return {
           ...real,
           list: (query) => aroundList(real.list, query),
+          put: (...args) => aroundPut(() => real.put(...args)),
           txn: (txn) => txns.push(txn) && aroundTxn(() => real.txn(txn)),
         };
       };

@@ -58,22 +58,24 @@ test("the refused parts of a batch have fewer commands than twice the batch", as
   await assert.rejects(requestsFor(512, "", 0), { code: "tooLarge" });
 });
 
-test("only repeated keys take memory, and no last entry is superseded when the memory runs out", () => {
-  const distinct = Array.from({ length: 200_000 }, (_, i) => `tenant/${i}/settings`);
-  for (const [repeated, isComplete] of [
-    [20, true],
-    [2_000, false],
-  ] as const) {
+test("only repeated keys take memory, and further rounds find the last entries beyond it", () => {
+  const distinct = Array.from({ length: 20_000 }, (_, i) => `tenant/${i}/settings`);
+  for (const [repeated, roundsMin, roundsMax] of [
+    [20, 1, 1],
+    [400, 4, 12],
+  ]) {
     const names = [...distinct, ...distinct.slice(0, repeated), ...distinct.slice(0, repeated)];
     const repeats = new RepeatedKeys(10_000);
-    for (const [index, name] of names.entries()) repeats.add(name, index);
-    const kept = names.flatMap((name, index) =>
-      repeats.isSuperseded(name, index) ? [] : [[name, index] as const],
-    );
-    assert.equal(repeats.isComplete, isComplete);
-    if (isComplete) assert.equal(kept.length, distinct.length);
-    const lastIndexes = new Map(kept);
-    assert.equal(lastIndexes.size, distinct.length);
-    assert.ok(names.every((name, index) => Number(lastIndexes.get(name)) >= index));
+    const kept = [];
+    let rounds = 0;
+    do {
+      rounds++;
+      for (const [index, name] of names.entries()) repeats.add(name, index);
+      for (const [index, name] of names.entries())
+        if (repeats.covers(name) && !repeats.isSuperseded(name, index)) kept.push([name, index]);
+    } while (repeats.nextRound());
+    assert.equal(kept.length, distinct.length);
+    assert.deepEqual(new Map(kept), new Map(names.map((name, index) => [name, index])));
+    assert.ok(rounds >= roundsMin && rounds <= roundsMax, `${rounds} rounds`);
   }
 });

@@ -14,7 +14,7 @@ import { testWindows } from "./keys.ts";
 
 // The virtual clock would not wait for a command to be loaded.
 await Promise.all(
-  ["cas", "del", "move", "undelete"].map((name) => import(`../../cli/commands/${name}.ts`)),
+  ["cas", "del", "move", "put", "undelete"].map((name) => import(`../../cli/commands/${name}.ts`)),
 );
 
 /** In `line`, `from/` and `to/` stand for the folders of the run. */
@@ -49,6 +49,7 @@ const deleted = ({ client, key }) => client.put(key, "7").then(() => client.dele
 
 testCommand("del from/a");
 testCommand("cas from/a --expect 1 --value 2 --keep-ttl");
+testCommand("put from/a 2 --keep-consul-header");
 testCommand("mv from/a to/a", { targets });
 testCommand("mv from/ to/ --prefix --overwrite", { targets, prepare: occupied });
 testCommand("cp from/ to/ --prefix --overwrite", { targets, prepare: occupied });

@@ -77,8 +77,8 @@ export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
         not atomic. They can be undeleted only for a while, so export them first to keep a copy.
       </p>
       <p>
-        Neither an undelete nor an import restores a key with a TTL or lease, and an export does not
-        record its TTL. A backup does.
+        Neither an undelete nor an import restores a key with a TTL or lease, and an export from the
+        console does not record its TTL. A backup does.
       </p>
       <label class="field">
         Type the prefix to confirm

@@ -56,6 +56,7 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
       toShortWire: (bytes) => toShortWire(fromWire(bytes)),
       read: createImportReader(client, { prefix, keyCount: entries.length, signal: closed }),
       propose: async (commands) => (await client.propose(commands, { signal: closed })).results,
+      put: (key, value, options) => client.put(key, value, { ...options, signal: closed }),
       onProgress: (counts) => setDone(counts.written + counts.kept),
     });
     const summary = `Imported ${plural(written, "key")}.${kept > 0 ? ` Left ${plural(kept, "existing key")} unchanged.` : ""}`;

@@ -1,18 +1,26 @@
 /** The export that the command and the console share. */
 
 import { createCopyFilter } from "../../../input/consul-entries.ts";
+import { TTL_MS } from "../../../input/entry-formats.ts";
 import { exportLines } from "../../../input/json-lines.ts";
 import { quantity } from "../../../input/quantity.ts";
 import type { Client, FullClient, ListOptions } from "../client.ts";
-import { RequestError } from "../core/errors.ts";
+import { sizeOf } from "../core/collected.ts";
+import { NothingHappened, RequestError } from "../core/errors.ts";
 import type { KeyResponse, ListResponse } from "../core/types.ts";
+import { mayBeHeld } from "../kv/ttl.ts";
+import { jsonWith } from "../transport/outcome.ts";
 
 const PAGE_ENTRIES = 1_000;
-/** The lines of this many of the largest values still fit in one string. */
-const SNAPSHOT_PAGE_ENTRIES = 32;
+/** A snapshot may have left little of the heap, so its lines are written in small pages. */
+const SNAPSHOT_PAGE_BYTES = 256 * 1024;
+/** The reads of leases in flight. */
+const READS_MAX = 32;
 
 /** Without `read`, pages are linearizable until that fails, and local from then on. */
 type ExportOptions = Pick<ListOptions, "prefix" | "read" | "signal"> & {
+  /** Records the remaining time of each key that was written with a TTL. */
+  readonly ttls?: boolean | undefined;
   /** Takes the lines of a page, and the number of keys so far. */
   onPage(lines: string, keys: number): void | Promise<void>;
 };
@@ -27,9 +35,10 @@ type ExportReport = {
 };
 
 export async function exportPrefix(
-  client: Pick<Client, "list">,
-  { prefix, read, signal, onPage }: ExportOptions,
+  client: Pick<Client, "list" | "raw">,
+  options: ExportOptions,
 ): Promise<ExportReport> {
+  const { prefix, read, signal } = options;
   let stale: string | null = null;
   async function readPage(cursor: string | undefined): Promise<ListResponse> {
     const query = { prefix, cursor, signal, limit: PAGE_ENTRIES };
@@ -56,25 +65,34 @@ export async function exportPrefix(
       cursor = page.cursor;
     }
   }
-  return { ...(await exportPages(pages(), onPage)), stale };
+  return { ...(await exportPages(client, pages(), options)), stale };
 }
 
 /** Exports nothing until the snapshot is complete. It never falls back to a local read. */
 export async function exportSnapshot(
-  client: Pick<FullClient, "snapshot">,
-  { prefix, read = "linearizable", signal, onPage }: ExportOptions,
+  client: Pick<FullClient, "snapshot" | "raw">,
+  options: ExportOptions,
 ): Promise<ExportReport> {
+  const { prefix, read = "linearizable", signal } = options;
   const { entries, position } = await client.snapshot({ prefix, read, signal });
   async function* pages(): AsyncGenerator<readonly KeyResponse[]> {
-    for (let at = 0; at < entries.length; at += SNAPSHOT_PAGE_ENTRIES)
-      yield entries.slice(at, at + SNAPSHOT_PAGE_ENTRIES);
+    let start = 0;
+    let bytes = 0;
+    for (const [at, entry] of entries.entries()) {
+      bytes += sizeOf(entry);
+      if (bytes < SNAPSHOT_PAGE_BYTES && at < entries.length - 1) continue;
+      yield entries.slice(start, at + 1);
+      start = at + 1;
+      bytes = 0;
+    }
   }
-  return { ...(await exportPages(pages(), onPage)), stale: null, position };
+  return { ...(await exportPages(client, pages(), options)), stale: null, position };
 }
 
 async function exportPages(
+  client: Pick<Client, "raw">,
   pages: AsyncIterable<readonly KeyResponse[]>,
-  onPage: ExportOptions["onPage"],
+  { ttls = false, signal, onPage }: ExportOptions,
 ): Promise<Omit<ExportReport, "stale">> {
   const copies = createCopyFilter();
   let keys = 0;
@@ -82,9 +100,42 @@ async function exportPages(
   for await (const page of pages) {
     const entries = page.flatMap((entry) => copies.copyOf(entry) ?? []);
     keys += entries.length;
-    leased += entries.filter(({ lease }) => lease !== undefined).length;
-    await onPage(exportLines(entries), keys);
+    const ttlsMs = await readTtls(client, ttls ? entries : [], signal);
+    leased += entries.filter(({ lease }) => lease !== undefined && !ttlsMs.has(lease)).length;
+    await onPage(exportLines(entries, ttlsMs), keys);
   }
-  const withoutTtl = `${quantity(leased, "key has", "keys have")} a TTL or a lease. An export does not record TTLs, and an import skips such keys. To import one without a TTL, take "lease" out of its line.`;
+  const why = ttls
+    ? "a lease that has a holder, has ended, or has keys that the token may not read, and an import skips such keys"
+    : "a TTL or a lease. Only epoxy export --ttls records TTLs, and otherwise an import skips such keys";
+  const withoutTtl = `${quantity(leased, "key has", "keys have")} ${why}. To import one without a TTL, take "lease" out of its line.`;
   return { keys, warnings: [...(leased > 0 ? [withoutTtl] : []), ...copies.warnings()] };
+}
+
+/**
+ * The remaining time of each lease that is a TTL. A lease with a holder is left out, because a copy
+ * of its key, which may be a lock, would have nobody to release it.
+ */
+async function readTtls(
+  client: Pick<Client, "raw">,
+  entries: readonly KeyResponse[],
+  signal: AbortSignal | undefined,
+): Promise<Map<string, number>> {
+  const leases = [
+    ...new Set(entries.flatMap(({ lease }) => (mayBeHeld(lease) ? [] : (lease ?? [])))),
+  ];
+  const ttlsMs = new Map<string, number>();
+  const read = async (lease: string): Promise<void> => {
+    try {
+      const response = await client.raw(`/v1/leases/${lease}?limit=1`, { signal });
+      const found = jsonWith<{ leftMs: number }>("leftMs")(response);
+      if (found !== undefined) ttlsMs.set(lease, Math.max(found.leftMs, TTL_MS.min));
+    } catch (error) {
+      const isUnavailable =
+        error instanceof NothingHappened && ["leaseNotFound", "forbidden"].includes(error.code);
+      if (!isUnavailable) throw error;
+    }
+  };
+  for (let at = 0; at < leases.length; at += READS_MAX)
+    await Promise.all(leases.slice(at, at + READS_MAX).map(read));
+  return ttlsMs;
 }

@@ -342,7 +342,7 @@ function writing(
 type Wanted = number | null | "exists" | undefined;
 
 /** @throws TypeError, NothingHappened */
-function conditionOf({ ifAbsent, ifExists, ifVersion }: Condition): Wanted {
+export function conditionOf({ ifAbsent, ifExists, ifVersion }: Condition): Wanted {
   const isVersion = ifVersion != null || (ifVersion === null && ifExists === true);
   const given = { ifAbsent: ifAbsent === true, ifExists: ifExists === true, ifVersion: isVersion };
   const names = (["ifAbsent", "ifExists", "ifVersion"] as const).filter((name) => given[name]);
@@ -383,7 +383,7 @@ function commandOf(key: WireBytes, value: WireBytes | null, wanted: Wanted): Com
   return value === null ? { kind: "delete", key } : { kind: "set", key, value };
 }
 
-function expectOf(wanted: Wanted): Expect | undefined {
+export function expectOf(wanted: Wanted): Expect | undefined {
   if (wanted === undefined) return undefined;
   if (wanted === null) return { expectOneOf: [null] };
   return wanted === "exists" ? { expectNoneOf: [null] } : { expectVersion: wanted };
