@@ -80,6 +80,9 @@ export async function readHistory(
   const limit = checkInteger("limit", options.limit ?? limitDefault, 1);
   let found: HistoryPage = { versions: [], cursor: "" };
   for (let restarts = 0; found.cursor !== null && found.versions.length < limit; ) {
+    const { versions } = found;
+    const entries = { size: versions.length, values: () => versions };
+    checkHeap(() => `the history of ${JSON.stringify(key)}`, entries);
     const page = { ...options, cursor: found.cursor, limit: limit - found.versions.length };
     try {
       found = joinPages(found, await readHistoryPage(client, key, page));
@@ -92,9 +95,6 @@ export async function readHistory(
         throw error;
       found = { versions: [], cursor: "" };
     }
-    const { versions } = found;
-    const entries = { size: versions.length, values: () => versions };
-    checkHeap(() => `the history of ${JSON.stringify(key)}`, entries);
   }
   return {
     key,

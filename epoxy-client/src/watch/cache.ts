@@ -289,8 +289,8 @@ async function followEndpoint(
           for (let cursor: string | null | undefined; cursor !== null; expectMore()) {
             const page = await readPage(there, { prefix, cursor, gapMs, signal: visit.signal });
             for (const entry of page.entries) keys.set(nameOf(entry.key), entry);
-            checkHeap(describe, keys);
             cursor = page.cursor;
+            if (cursor !== null) checkHeap(describe, keys);
           }
           sinceListed = runtime.stopwatch();
         } else if (keys === contents.keys() || reportedAgeMs <= sinceListed()) {

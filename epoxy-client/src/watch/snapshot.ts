@@ -97,7 +97,6 @@ async function mergePages(
       if (entry.deleted) merged.delete(name);
       else merged.set(name, entry);
     }
-    checkHeap(() => `the snapshot of ${JSON.stringify(toWire(given.prefix ?? ""))}`, merged);
     if (page.cursor === null) {
       transport.snapshotEndpoints.set(streamOf(page.position), page.endpoint);
       return {
@@ -105,6 +104,7 @@ async function mergePages(
         position: page.position,
       };
     }
+    checkHeap(() => `the snapshot of ${JSON.stringify(toWire(given.prefix ?? ""))}`, merged);
     page = await call(stickyTo(transport, page.endpoint), pageCall(given, { cursor: page.cursor }));
   }
 }
