@@ -1,4 +1,4 @@
-/** The reads of an import that keeps existing keys, and of a move, for the commands and the console. */
+/** The reads of a move and of an import that keeps keys, for the commands and the console. */
 
 import type { Client } from "../client.ts";
 import type { Bytes, WireBytes } from "../core/bytes.ts";
