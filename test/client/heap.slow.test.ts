@@ -36,10 +36,14 @@ test("a snapshot, a cache and a history fail with tooLarge, but garbage does not
     report(error);
     console.log(cache.get("fits/1").value.length);
     await client.close();`;
-  const { stdout } = await promisify(execFile)(
-    process.execPath,
-    ["--max-old-space-size=96", "--expose-gc", "--import=tsx", "--input-type=module", "-e", program],
-  );
+  const { stdout } = await promisify(execFile)(process.execPath, [
+    "--max-old-space-size=96",
+    "--expose-gc",
+    "--import=tsx",
+    "--input-type=module",
+    "-e",
+    program,
+  ]);
   const refused = "tooLarge 96\n";
   assert.equal(stdout, `${refused}${refused}7 7 7\n${refused}${refused}1000000\n`);
 });

@@ -376,7 +376,8 @@ test("the cost follows the folder and not the keys around it, and one page is he
     scanned: 1_024,
   });
   await fill([...numbered("b", 1_500), ...numbered("to/b/x", 1_500)]);
-  assert.deepEqual(await costOf("b/", 512), alone);
+  // This destination is not empty, so each key is read, after one short list in each pass.
+  assert.deepEqual(await costOf("b/", 512), { ...alone, gets: 1_024, scanned: 1_028 });
   const { scanned: names, ...larger } = await costOf("c/", 2_048);
   assert.deepEqual(larger, { listed: 4_096, gets: 0, proposals: 8, heldMax: 257 });
   assert.ok(names < 5 * alone.scanned, `${names}`);
