@@ -2,9 +2,10 @@
 // console in dist/.
 import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
 import { useFetch } from "./bundle-client.mjs";
+import { isMainModule } from "./options.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
@@ -64,5 +65,4 @@ function licensesOf(inputs) {
   return texts.join("\n----\n\n");
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href)
-  await bundleConsole(join(root, "dist", "console-bundle"));
+if (isMainModule(import.meta.url)) await bundleConsole(join(root, "dist", "console-bundle"));

@@ -2,7 +2,7 @@
  * Reads the command line of programs for developers. The help of a program is the first comment in
  * its file.
  */
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 
@@ -29,6 +29,17 @@ export function readOptions(program, options) {
     console.error(`${message}\n\n${headComment(program)}`);
     process.exit(2);
   }
+}
+
+/**
+ * Whether Node was started with this program. Node resolves symbolic links in a module's URL, but
+ * not in its own arguments.
+ *
+ * @param {string} program the URL of the program's file
+ */
+export function isMainModule(program) {
+  const [, started = ""] = process.argv;
+  return existsSync(started) && realpathSync(started) === realpathSync(fileURLToPath(program));
 }
 
 /** @param {string} program */

@@ -10,9 +10,8 @@
 import { setMaxListeners } from "node:events";
 import { constants } from "node:os";
 import { join } from "node:path";
-import { pathToFileURL } from "node:url";
 import { distIsCurrent } from "./build.mjs";
-import { readOptions } from "./options.mjs";
+import { isMainModule, readOptions } from "./options.mjs";
 import { installPrograms } from "./setup/install-programs.mjs";
 import { installPackages } from "./setup/packages.mjs";
 import {
@@ -178,7 +177,7 @@ function fail(message, exitCode = 1) {
   process.exit(exitCode);
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
+if (isMainModule(import.meta.url)) {
   const options = readOptions(import.meta.url, {
     "no-build": { type: "boolean" },
     "test-tools": { type: "boolean" },

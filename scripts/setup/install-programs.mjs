@@ -131,15 +131,29 @@ async function fromConda(job, searches) {
  * @param {Search} search
  */
 async function fromSystem(job, search) {
-  const { title, pypi, brew, apt, go } = search.program;
+  const { title, pypi, apt, go } = search.program;
   if (pypi !== undefined)
     await attempt(job, [search], "PyPI", () => installFromPyPi(job, search.program));
-  else if (brew !== undefined && process.platform === "darwin" && onPath("brew") !== null)
-    await attempt(job, [search], "brew", () => installWithBrew(job, brew));
+  else if (process.platform === "darwin") await fromBrew(job, search);
   else if (apt === "postgresql")
     await attempt(job, [search], "apt-get", () => installPostgresWithApt(job));
   else if (apt !== undefined)
     await attempt(job, [search], "apt-get", () => installWithApt(job, [apt]));
   if (search.path === null && go !== undefined)
     await attempt(job, [search], "Go", () => buildWithGo(job, title, go));
+}
+
+/**
+ * @param {Job} job
+ * @param {Search} search
+ */
+async function fromBrew(job, search) {
+  const { brew } = search.program;
+  if (brew === undefined) return;
+  if (onPath("brew") !== null)
+    await attempt(job, [search], "brew", () => installWithBrew(job, brew));
+  else
+    search.failures.add(
+      `Homebrew: brew is not on PATH. Install it from https://brew.sh, and the set-up will run: brew install ${brew}`,
+    );
 }

@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { test } from "node:test";
+import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
 import { numberedKey } from "../../epoxy-client/src/locks/lock-keys.ts";
@@ -358,7 +359,7 @@ test("base64 is accepted exactly if it is canonical", () => {
 });
 
 test("the decoder needs nothing from Node", async () => {
-  const entryPoints = [new URL("../../input/entries.ts", import.meta.url).pathname];
+  const entryPoints = [fileURLToPath(new URL("../../input/entries.ts", import.meta.url))];
   const { outputFiles } = await build({
     entryPoints,
     bundle: true,

@@ -5,6 +5,7 @@
 import { readdirSync, writeFileSync } from "node:fs";
 import { basename } from "node:path";
 import { fileURLToPath } from "node:url";
+import { isMainModule } from "../../scripts/options.mjs";
 import { draw, record } from "./picture.ts";
 import { readScript } from "./script.ts";
 
@@ -23,6 +24,6 @@ export function pictureFile(name: string): string {
   return `${folder}${name}.svg`;
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
+if (isMainModule(import.meta.url)) {
   for (const [name, picture] of await drawAll()) writeFileSync(pictureFile(name), picture);
 }

@@ -244,6 +244,22 @@ test("the system's package manager and Go come last, and are announced first", {
   assert.deepEqual(fs.readdirSync(cacheFolder()), ["bin"]);
 });
 
+test("a Mac is told to install Homebrew, and then gets Redis from it", async (t) => {
+  const machine = newMachine(t);
+  const { platform } = process;
+  Object.defineProperty(process, "platform", { value: "darwin" });
+  t.after(() => Object.defineProperty(process, "platform", { value: platform }));
+  const failures = [...(await machine.install())[0].failures].join("\n");
+  assert.match(failures, /^Homebrew: .*https:\/\/brew\.sh.*brew install valkey$/m);
+  assert.doesNotMatch(failures, /apt-get/);
+
+  machine.add("brew", `cp "${machine.made}/$2"* "${machine.bin}"`);
+  assert.deepEqual(
+    pathsOf(await machine.install()),
+    ["valkey-server", "temporal"].map((name) => join(machine.bin, name)),
+  );
+});
+
 test("a Temporal CLI that TEMPORAL_CLI names is not replaced", async (t) => {
   const machine = newMachine(t);
   machine.add("micromamba", condaInstall(machine.made));
@@ -364,9 +380,14 @@ test("the stores to set up are those of the folder, else those of --store, else 
   );
 });
 
-/** A checkout without node_modules. Its downloads fail. */
+/**
+ * A checkout without node_modules. Its downloads fail. Its path has a space, and a symbolic link
+ * as TMPDIR has on macOS.
+ */
 function newCheckout(machine) {
   const checkout = join(machine.folder, "checkout");
+  fs.mkdirSync(join(machine.folder, "my checkout"));
+  fs.symlinkSync("my checkout", checkout);
   for (const path of [
     "scripts",
     "cli/epoxy.mjs",

@@ -1,6 +1,7 @@
 /**
  * The README's two commands on a fresh clone, with an empty cache, as a user without root, Redis,
- * Temporal or Go. Needs the network.
+ * Temporal or Go. As on a Mac, TMPDIR is a symbolic link, and the clone's path has a space. Needs
+ * the network.
  */
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
@@ -42,7 +43,7 @@ describe("a fresh clone with Node 24 and npm 12", { skip }, () => testFreshClone
 
 function testFreshClone(nodeVersion: string, npmVersion: string): void {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-fresh-"));
-  const [clone, home, cache, bin, tmp] = ["epoxy", "home", "cache", "bin", "tmp"].map((name) =>
+  const [clone, home, cache, bin, tmp] = ["my epoxy", "home", "cache", "bin", "tmp"].map((name) =>
     join(folder, name),
   );
   const user = process.getuid() === 0 ? { uid: nobody, gid: nobody } : {};
@@ -54,7 +55,7 @@ function testFreshClone(nodeVersion: string, npmVersion: string): void {
     HOME: home,
     XDG_CACHE_HOME: cache,
     PATH: bin,
-    TMPDIR: tmp,
+    TMPDIR: join(folder, "link"),
   };
 
   function start(program, ...args) {
@@ -78,6 +79,7 @@ function testFreshClone(nodeVersion: string, npmVersion: string): void {
     chmodSync(folder, 0o755);
     execFileSync("git", ["clone", "--quiet", "--no-hardlinks", root, clone]);
     for (const each of [home, cache, bin, tmp]) mkdirSync(each);
+    symlinkSync(tmp, env.TMPDIR);
     const linked = new Set();
     // Copies, because the user may not reach the cache.
     const toolchain = [installNode(nodeVersion), installNpm(npmVersion)].map((from, nth) => {
@@ -107,13 +109,13 @@ function testFreshClone(nodeVersion: string, npmVersion: string): void {
     assert.match(output, new RegExp(`^v${nodeVersion}\\..*\\n${npmVersion}\\.`));
   });
 
-  test("`npx epoxy` before the set-up says what to run", async () => {
-    const { code, output } = await start("npx", "epoxy", "dev").ended;
+  test("`epoxy` before the set-up says what to run", async () => {
+    const { code, output } = await start("node", "cli/epoxy.mjs", "dev").ended;
     assert.equal(code, 1, output);
     assert.match(output, /Run `npm start`/);
   });
 
-  test("`npm start` sets up in the cache and serves a put, and then `npx epoxy` works", async (t) => {
+  test("`npm start` sets up in the cache and serves a put, and then `epoxy` works", async (t) => {
     const port = await freeBase();
     const sinceMs = performance.now();
     const npm = start("npm", "start", "--", "--port", `${port}`);
@@ -139,8 +141,8 @@ function testFreshClone(nodeVersion: string, npmVersion: string): void {
     ]);
     assert.deepEqual(readdirSync(home), [".npm"]);
     const read = await start(
-      "npx",
-      "epoxy",
+      "node",
+      "cli/epoxy.mjs",
       "--api",
       `http://127.0.0.1:${port + 20}`,
       "get",
