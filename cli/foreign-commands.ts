@@ -3,6 +3,7 @@
  * runs. For any other, the error names the equivalent, because a guess could write the wrong data.
  */
 import type { Command } from "commander";
+import { shellWord } from "../input/shell-word.ts";
 import { UsageError } from "./exit.ts";
 import { note, quote } from "./output.ts";
 
@@ -204,7 +205,7 @@ function fromConsul(command: string, args: readonly string[]): readonly string[]
   const file = args.slice(1).find((arg) => arg.startsWith("@"));
   if (command === "put" && file !== undefined)
     throw new UsageError(
-      `to write the contents of a file, use: epoxy put KEY - < ${file.slice(1)}`,
+      `to write the contents of a file, use: epoxy put KEY - < ${shellWord(file.slice(1))}`,
     );
   // In Consul this option means that the value is base64. Here it would apply to the key.
   if (args.includes("--base64"))

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { promisify } from "node:util";
-import { packageRoot } from "../cli/package-root.ts";
+import { directCommand } from "../cli/dev/invocation.ts";
 import { createClient } from "../epoxy-client/src/client.ts";
 import { below, freeBase, isRunning } from "./support/cluster.ts";
 import { runDev, temporaryFolder } from "./support/dev-process.ts";
@@ -29,20 +29,16 @@ test("epoxy dev serves the commands that it prints and the client, and leaves no
   for (const n of [1, 2, 3])
     assert.match(stdout, new RegExp(`^${n} +dc-${n} +active +${api(n)} `, "m"));
 
-  const env = {
-    ...process.env,
-    npm_config_cache: temporaryFolder(t),
-    npm_config_offline: "true",
-    npm_config_update_notifier: "false",
-  };
+  // The commands work in any directory.
+  const cwd = temporaryFolder(t);
   const shell = async (script: string) =>
-    (await promisify(execFile)("sh", ["-c", script], { cwd: packageRoot, env })).stdout;
-  const [put = "", get = "", ...more] = stdout.match(/^ +npx epoxy .*$/gm) ?? [];
+    (await promisify(execFile)("sh", ["-c", script], { cwd })).stdout;
+  const [put = "", get = "", ...more] = stdout.match(/^ +node .*$/gm) ?? [];
   assert.deepEqual(more, []);
   await shell(put);
   assert.equal(await shell(get), "hello");
   assert.equal(
-    await shell(`${/alias epoxy=.*/.exec(stdout)?.[0]}\n${get.replace("npx ", "")}`),
+    await shell(`${/alias epoxy=.*/.exec(stdout)?.[0]}\n${get.replace(directCommand, "epoxy")}`),
     "hello",
   );
 

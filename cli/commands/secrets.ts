@@ -4,9 +4,9 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { shellWord } from "../../input/shell-word.ts";
 import { dayOf } from "../../server/access/certificates.ts";
 import { certificatesIn } from "../../server/access/pem.ts";
-import { shellWord } from "../dev/invocation.ts";
 import { CommandError, UsageError } from "../exit.ts";
 import { line } from "../output.ts";
 import { checkNames, parseSubject } from "../secrets/arguments.ts";

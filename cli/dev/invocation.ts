@@ -1,10 +1,11 @@
 /** How the user ran this program, so that messages suggest commands that work for them. */
-import { basename, sep } from "node:path";
-import { launcher, packageRoot } from "../package-root.ts";
+import { basename } from "node:path";
+import { shellWord } from "../../input/shell-word.ts";
+import { launcher } from "../package-root.ts";
 
 export type Invocation = {
   readonly command: "dev" | "demo";
-  /** What runs the CLI in another terminal: `epoxy`, `npx epoxy`, or `node` with a path. */
+  /** What runs the CLI in another terminal: `epoxy`, or `node` with a path. */
   readonly epoxy: string;
   /** The command that the user typed, with these options: `npm start -- --port N`. */
   withOptions(options: string): string;
@@ -12,7 +13,6 @@ export type Invocation = {
 export type Launch = {
   readonly env: NodeJS.ProcessEnv;
   readonly script: string;
-  readonly cwd: string;
 };
 
 const npmScripts = {
@@ -22,7 +22,7 @@ const npmScripts = {
 
 export function invocationOf(
   command: Invocation["command"],
-  launch: Launch = { env: process.env, script: process.argv[1] ?? "", cwd: process.cwd() },
+  launch: Launch = { env: process.env, script: process.argv[1] ?? "" },
 ): Invocation {
   const { npm_lifecycle_event: event, npm_package_name: name } = launch.env;
   const epoxy = cliCommand(launch);
@@ -41,18 +41,12 @@ export function invocationOf(
 }
 
 /**
- * Outside a project that has Epoxy, `npx epoxy` would download an unrelated package, so it is not
- * suggested there.
+ * npm puts `epoxy` on PATH only for its own scripts. npx is never suggested, because outside a
+ * project that has Epoxy it would download an unrelated package.
  */
-function cliCommand({ env, script, cwd }: Launch): string {
-  if (basename(script) === "epoxy") return env["npm_command"] === undefined ? "epoxy" : "npx epoxy";
-  return `${cwd}${sep}`.startsWith(`${packageRoot}${sep}`) ? "npx epoxy" : directCommand;
+function cliCommand({ env, script }: Launch): string {
+  return basename(script) === "epoxy" && env["npm_command"] === undefined ? "epoxy" : directCommand;
 }
 
-/** Quotes a word for a POSIX shell, if it needs quoting. */
-export function shellWord(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
-}
-
-/** Runs the CLI from any directory, without the startup time of npx. */
+/** Runs the CLI from any directory. */
 export const directCommand = `node ${shellWord(launcher)}`;

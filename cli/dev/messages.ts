@@ -1,7 +1,8 @@
 /** What `epoxy dev`, its subcommands and the demo print for people. */
 import { quantity } from "../../input/quantity.ts";
+import { shellWord } from "../../input/shell-word.ts";
 import { table } from "../output.ts";
-import { directCommand, type Invocation, shellWord } from "./invocation.ts";
+import { directCommand, type Invocation } from "./invocation.ts";
 import { defaultPort } from "./layout.ts";
 import type { Operation, Outcome, Voters } from "./operation-types.ts";
 import type { ClusterView } from "./view.ts";
@@ -39,11 +40,10 @@ export function banner(
   const consulHeading = gateway === undefined ? [] : ["consul"];
   const consulTrust = view.ca === undefined ? "" : ` CONSUL_CACERT=${shellWord(view.ca)}`;
   const edge = view.datacenters.find(({ status }) => status === "learning");
-  const isSlow = epoxy === "npx epoxy";
   return [
     `Console: ${view.console}`,
     "",
-    `Try in another terminal${isSlow ? ", in this directory" : ""}:`,
+    "Try in another terminal:",
     `  ${trust}${epoxy} --api ${first?.api} put greeting hello`,
     `  ${trust}${epoxy} --api ${last?.api} get greeting`,
     ...(edge === undefined
@@ -51,9 +51,7 @@ export function banner(
       : [
           `  ${trust}${epoxy} --api ${edge.api},${first?.api} get greeting --max-age 1s --read-from-learners`,
         ]),
-    ...(isSlow
-      ? [`npx is slow to start. An alias is faster: alias epoxy=${shellWord(directCommand)}`]
-      : []),
+    ...(epoxy === directCommand ? [`For a shorter command: alias epoxy=${shellWord(epoxy)}`] : []),
     "",
     // Aligned and with headings in a pipe too. Programs use --json.
     table(

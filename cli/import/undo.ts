@@ -2,6 +2,7 @@
 import type { FullClient } from "../../epoxy-client/src/client.ts";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { quantity } from "../../input/quantity.ts";
+import { shellWord } from "../../input/shell-word.ts";
 import type { Context } from "../context.ts";
 import { inBase64, note, quote } from "../output.ts";
 import { type Batch, isUndoable } from "./apply.ts";
@@ -67,7 +68,7 @@ export async function noteUndelete(
   const name = /^[\w./][\w./:@-]*$/.test(prefix)
     ? prefix
     : `${inBase64(keyNamed(prefix))} --base64`;
-  const api = options.api === undefined ? "" : ` --api ${endpoints.join(",")}`;
+  const api = options.api === undefined ? "" : ` --api ${shellWord(endpoints.join(","))}`;
   note(`To restore the deleted keys: epoxy undelete ${name} --prefix --since ${since}${api}`);
 }
 

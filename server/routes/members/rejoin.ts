@@ -2,6 +2,7 @@
  * `POST /v1/cluster/rejoin`: removes a member that has lost its data, and adds a new replica at the
  * same addresses.
  */
+import { shellWord } from "../../../input/shell-word.ts";
 import { EpoxyError } from "../../../protocol/errors.ts";
 import type { Member } from "../../../protocol/types.ts";
 import type { Candidate, Others } from "../../console/others.ts";
@@ -78,7 +79,7 @@ export async function rejoin(
   const { generation } = await submit("addReplica", { name, peerUrl, apiUrl, voter }).catch(
     (error: unknown) => {
       if (!(error instanceof EpoxyError)) throw error;
-      const add = `epoxy members add ${name} --peer-url ${peerUrl} --api-url ${apiUrl}${voter ? "" : " --learner"}`;
+      const add = `epoxy members add ${name} --peer-url ${shellWord(peerUrl)} --api-url ${shellWord(apiUrl)}${voter ? "" : " --learner"}`;
       throw new EpoxyError(
         "outcomeUnknown",
         `${name} is being removed, but may not be added again (${error.message}): run \`${add}\``,

@@ -8,10 +8,10 @@ import { lastCause, lastProblems } from "../../../cli/dev/logs.ts";
 import { banner } from "../../../cli/dev/messages.ts";
 import { temporalSpec } from "../../../cli/dev/processes.ts";
 import type { ClusterView } from "../../../cli/dev/view.ts";
-import { launcher, packageRoot } from "../../../cli/package-root.ts";
+import { launcher } from "../../../cli/package-root.ts";
 import { temporaryFolder } from "../../support/dev-process.ts";
 
-const installed = { env: {}, script: "/usr/bin/epoxy", cwd: "/" };
+const installed = { env: {}, script: "/usr/bin/epoxy" };
 
 test("messages name the command that the user typed", () => {
   const npm = (event: string, name = "epoxy") => ({
@@ -19,15 +19,14 @@ test("messages name the command that the user typed", () => {
     npm_lifecycle_event: event,
     npm_package_name: name,
   });
-  const checkout = { script: launcher, cwd: packageRoot };
+  const checkout = { script: launcher };
   const cases = [
     ["dev", { ...checkout, env: npm("start") }, "npm start -- --port N"],
     ["dev", { ...checkout, env: npm("dev") }, "npm run dev -- --port N"],
     ["demo", { ...checkout, env: npm("demo") }, "npm run demo -- --port N"],
-    ["dev", { ...checkout, env: {} }, "npx epoxy dev --port N"],
-    ["dev", { ...checkout, env: {}, cwd: "/" }, `${directCommand} dev --port N`],
+    ["dev", { ...checkout, env: {} }, `${directCommand} dev --port N`],
     ["dev", installed, "epoxy dev --port N"],
-    ["dev", { ...installed, env: npm("start", "shop") }, "npx epoxy dev --port N"],
+    ["dev", { ...installed, env: npm("start", "shop") }, `${directCommand} dev --port N`],
   ] as const;
   for (const [command, launch, expected] of cases)
     assert.equal(invocationOf(command, launch).withOptions("--port N"), expected);
