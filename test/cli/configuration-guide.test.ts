@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { test } from "node:test";
-import { blocksOf, patternOf } from "../support/doc-blocks.ts";
+import { blocksOf, checkPrinted } from "../support/doc-blocks.ts";
 import { importStage } from "./import-stage.ts";
 
 test("the configuration guide leads from a git folder through its diff to a rollback", async (t) => {
@@ -13,19 +13,20 @@ test("the configuration guide leads from a git folder through its diff to a roll
   const cwd = process.cwd();
   process.chdir(root);
   t.after(() => process.chdir(cwd));
-  let printed = "";
-  async function runLine(line: string): Promise<void> {
-    const [command, expected] = line.split(/\s+# => /);
+  async function runLine(command: string): Promise<string> {
     if (!command.startsWith("epoxy "))
-      return void execFileSync("sh", ["-ec", command], { env: { PATH: process.env["PATH"] } });
+      return `${execFileSync("sh", ["-ec", command], { env: { PATH: process.env["PATH"] } })}`;
     const { code, stdout, stderr } = await run(command.slice("epoxy ".length));
     assert.equal(code, 0, `${command}: ${stderr}`);
-    if (expected !== undefined) assert.match(stdout.trim(), patternOf(expected));
-    printed = stdout;
+    return stdout;
   }
-  for (const { language, text } of blocksOf("docs/guides/configuration.md")) {
-    if (language === "diff") assert.equal(printed, text);
-    else for (const line of text.trim().split(/\n(?!# => )/)) await runLine(line);
+  let outputs: string[] = [];
+  for (const block of blocksOf("docs/guides/configuration.md")) {
+    if (block.language === "diff") assert.equal(outputs.at(-1), block.text);
+    if (block.language !== "sh") continue;
+    outputs = [];
+    for (const line of block.text.trim().split("\n")) outputs.push(await runLine(line));
+    checkPrinted(block, outputs);
   }
   assert.deepEqual(await stored(), {
     "storefront/banner": "Spring sale\n",

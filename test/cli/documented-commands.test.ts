@@ -4,7 +4,15 @@ import { spawnSync } from "node:child_process";
 import { describe, test } from "node:test";
 import { type Command, CommanderError } from "commander";
 import { buildProgram } from "../../cli/program.ts";
-import { blocksOf, commandsOf, docPages, spansOf, textOf } from "../support/doc-blocks.ts";
+import {
+  allPages,
+  blocksOf,
+  commandsOf,
+  docPages,
+  spansOf,
+  textOf,
+} from "../support/doc-blocks.ts";
+import { commentsOf, npxFault } from "../support/shell-text.ts";
 
 /** These pages describe only the `epoxy` command. The others also mention the flags of scripts. */
 const manual = ["README.md", "SECURITY.md", ...docPages];
@@ -15,6 +23,9 @@ const pages = [
   "examples/reservations/README.md",
   "test/faults/torture/README.md",
 ];
+const shellBlocks = allPages
+  .flatMap(blocksOf)
+  .filter(({ language }) => /^(sh|bash|zsh|shell)$/.test(language));
 const { scripts } = JSON.parse(textOf("package.json")) as { scripts: Record<string, string> };
 /** A sentence may name a command without its required arguments. */
 const mayBeLeftOut = [
@@ -31,7 +42,7 @@ describe("the documents", () => {
         .filter(({ language }) => language === "sh")
         .flatMap(({ line, text }) => complaintsOf(`${page}:${line}`, text, []));
       const inSentences = spansOf(page)
-        .filter((span) => /^(npx |npm |epoxy )/.test(span))
+        .filter((span) => /^(npx |npm |epoxy |node cli\/epoxy\.mjs )/.test(span))
         .flatMap((span) => complaintsOf(page, span.replaceAll("…", ""), mayBeLeftOut));
       assert.deepEqual([...inBlocks, ...inSentences], []);
     });
@@ -58,6 +69,35 @@ describe("the documents", () => {
     assert.deepEqual(unknown, []);
   });
 
+  test("have no comment in a shell block, because an interactive zsh takes it for arguments", () => {
+    assert.deepEqual(commentsOf(`a 'b # c' "d # e" f#g <<EOF\n# h\nEOF\ni # it's\n# j`), [
+      "# it's",
+      "# j",
+    ]);
+    const found = shellBlocks.flatMap(({ page, line, text }) =>
+      commentsOf(text).map((comment) => `${page}:${line}: ${comment}`),
+    );
+    assert.deepEqual(
+      found,
+      [],
+      `Move remarks into sentences, and output into "text output":\n${found.join("\n")}`,
+    );
+  });
+
+  test("have no npx command that can download a package, or that loses its options", () => {
+    const lines = [
+      ...shellBlocks.flatMap(({ page, text }) => text.split("\n").map((line) => [page, line])),
+      ...allPages.flatMap((page) => spansOf(page).map((span) => [page, span])),
+    ];
+    const found = lines.flatMap(([page, line]) =>
+      commandsOf(line).flatMap((words) => {
+        const fault = npxFault(words);
+        return fault === null ? [] : [`${page}: ${line}: ${fault}`];
+      }),
+    );
+    assert.deepEqual(found, []);
+  });
+
   test("have syntactically valid shell and JSON blocks", () => {
     for (const { page, line, language, text } of pages.flatMap(blocksOf)) {
       if (language === "json") JSON.parse(text);
@@ -81,6 +121,7 @@ test("every command's help has a valid example", () => {
     if (command.commands.length === 0)
       assert.ok(/\nExamples?:/.test(help), `${command.name()} has no example`);
     assert.deepEqual(complaintsOf(command.name(), examples.join("\n"), []), []);
+    assert.deepEqual(commentsOf(examples.join("\n")), [], command.name());
   }
 });
 
@@ -113,9 +154,14 @@ function complaintsOf(where: string, text: string, forgiven: readonly string[]):
     .split("\n")
     .flatMap(commandsOf)
     .flatMap((words) => {
-      const complaint = complaintOf(words[0] === "npx" ? words.slice(1) : words, forgiven);
+      const complaint = npxFault(words) ?? complaintOf(withoutLauncher(words), forgiven);
       return complaint === null ? [] : [`${where}: ${words.join(" ")}: ${complaint}`];
     });
+}
+
+function withoutLauncher(words: readonly string[]): readonly string[] {
+  if (words[0] === "node" && words[1] === "cli/epoxy.mjs") return ["epoxy", ...words.slice(2)];
+  return words[0] === "npx" ? words.slice(words[2] === "--" ? 3 : 2) : words;
 }
 
 function complaintOf(

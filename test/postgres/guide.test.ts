@@ -144,7 +144,7 @@ function guideUrl({ port }: TestPostgres, password: string): string {
 function emptyStore(server: TestPostgres): Promise<string> {
   return asSuperuser(
     server,
-    blockWith("docs/operating/recovery.md", "DROP SCHEMA").replaceAll(/^systemctl .*$/gm, ""),
+    blockWith("docs/operating/recovery.md", "DROP SCHEMA").replaceAll(/^ *systemctl .*$/gm, ":"),
   );
 }
 

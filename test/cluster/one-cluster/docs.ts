@@ -1,7 +1,7 @@
 /**
- * Runs the code blocks of README.md and docs/: shell line by line, and the TypeScript of a page as
- * one program. The pages use the ports of `epoxy dev`. `# => TEXT` after or below a line is its
- * whole output, with `…` as a wildcard. test/support/doc-blocks.ts describes the words on a fence.
+ * Runs the code blocks of README.md and docs/. Each shell block is pasted into zsh, and the
+ * TypeScript of a page runs as one program. The pages use the ports of `epoxy dev`.
+ * test/support/doc-blocks.ts describes the words on a fence, and how the output is checked.
  */
 import assert from "node:assert/strict";
 import { type ChildProcess, execFile, spawn } from "node:child_process";
@@ -18,12 +18,13 @@ import {
   type Block,
   blocksOf,
   checkOutput,
+  checkPrinted,
   docPages,
-  patternOf,
   repository,
 } from "../../support/doc-blocks.ts";
 import { startRedis, type TestRedis } from "../../support/redis.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
+import { paste, withoutZsh } from "../../support/zsh.ts";
 import { cluster } from "./cluster.ts";
 
 const run = promisify(execFile);
@@ -144,21 +145,14 @@ describe("the documents' code runs", () => {
     });
   }
 
-  async function runLines({ page, line: at, text }: Block, env: NodeJS.ProcessEnv): Promise<void> {
-    // `npx epoxy` is for a checkout.
+  async function pasteBlock(block: Block, env: NodeJS.ProcessEnv): Promise<void> {
+    const { page, line, text } = block;
+    // The README's commands are for a checkout.
     const cwd = page === "README.md" ? repository : folder;
-    for (const line of linesOf(text)) {
-      const [command = "", expected] = line.split(/\s+# => /);
-      const { stdout } = await run("bash", ["-euo", "pipefail", "-c", mapped(page, command)], {
-        cwd,
-        env,
-        timeout: hangTimeoutMs,
-      }).catch(({ message, stdout: printed }: Error & { stdout: string }) =>
-        assert.fail(`${page}:${at}: ${message}\n${printed}`),
-      );
-      if (expected !== undefined)
-        assert.match(stdout.trim(), patternOf(expected), `${page}:${at}: ${command}: ${stdout}`);
-    }
+    const outputs = await paste(mapped(page, text), { cwd, env }).catch(({ message }: Error) =>
+      assert.fail(`${page}:${line}: ${message}`),
+    );
+    checkPrinted(block, outputs);
   }
 
   async function runProgram(page: string, text: string, env: NodeJS.ProcessEnv): Promise<void> {
@@ -188,11 +182,11 @@ describe("the documents' code runs", () => {
   }
 
   for (const page of pages) {
-    test(page, async () => {
+    test(page, { skip: withoutZsh }, async () => {
       const blocks = blocksOf(page);
       const env = environmentOf(page);
       for (const block of blocks.filter(({ language }) => language === "sh")) {
-        if (block.how === "run") await runLines(block, env);
+        if (block.how === "run") await pasteBlock(block, env);
         else if (block.how === "stays up") await startLines(block, env);
         if (block.how === "run" && block.text.startsWith("epoxy init "))
           await untilCoordinated(block, env);
@@ -206,9 +200,5 @@ describe("the documents' code runs", () => {
 });
 
 function linesOf(text: string): string[] {
-  return text
-    .replaceAll("\\\n", " ")
-    .replaceAll("\n# => ", " # => ")
-    .split("\n")
-    .filter((line) => line.trim() !== "" && !line.startsWith("#"));
+  return text.replaceAll("\\\n", " ").trim().split(/\n+/);
 }

@@ -5,9 +5,9 @@ import { createCa, issue } from "../../../cli/secrets/x509.ts";
 import { live } from "../../../server/access/live.ts";
 import { Secret } from "../../../server/access/secret.ts";
 import { loopback } from "../../support/certificates.ts";
-import { checkOutput } from "../../support/doc-blocks.ts";
+import { checkPrinted } from "../../support/doc-blocks.ts";
 import { getText, startGateways, untilQueryBlocks } from "./gateways.ts";
-import { blockWith, page, tokenOf } from "./guide.ts";
+import { blockWith, findBlock, tokenOf } from "./guide.ts";
 import { createShell, holdUntil, needs } from "./shell.ts";
 
 const options = needs("consul");
@@ -26,9 +26,8 @@ test(
   "the guide's commands print what it says, and need a token for their keys",
   options,
   async (t) => {
-    const { run, addresses, consul } = await setUp(t);
-    const script = blockWith("consul lock", addresses);
-    checkOutput(page, script, await run(script));
+    const { run, paste, addresses, consul } = await setUp(t);
+    checkPrinted(findBlock("consul lock"), await paste(blockWith("consul lock", addresses)));
     assert.match(
       await run(`${consul[1]} kv put other/greeting hello`, 1),
       /403.*Permission denied/,
@@ -38,24 +37,20 @@ test(
   },
 );
 
-test("the guide's session of 24 hours is created", async (t) => {
-  const script = blockWith("nightly", await startGateways(t));
-  checkOutput(
-    page,
-    script,
-    await createShell(t, { CONSUL_HTTP_TOKEN: tokenOf("CLI") }).run(script),
-  );
+test("the guide's session of 24 hours is created", needs(), async (t) => {
+  const { paste, addresses } = await setUp(t);
+  checkPrinted(findBlock("nightly"), await paste(blockWith("nightly", addresses)));
 });
 
 test("the guide's variables reach a gateway with TLS", options, async (t) => {
-  const { run, write } = createShell(t);
+  const { paste, write } = createShell(t);
   const ca = createCa("ca");
   const { cert, key } = issue(ca, loopback);
   const [address] = await startGateways(t, { tls: live({ cert, key: new Secret(key), ca: null }) });
   write("ca.crt", ca.cert);
   write("app-token", tokenOf("CLI"));
   const script = blockWith("CONSUL_CACERT", []).replace(/https:\S+/, `https://${address}`);
-  checkOutput(page, script, await run(script));
+  checkPrinted(findBlock("CONSUL_CACERT"), await paste(script));
 });
 
 test(

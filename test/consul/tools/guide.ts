@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { Secret } from "../../../server/access/secret.ts";
 import type { ApiToken, Scope } from "../../../server/access/tokens.ts";
-import { blocksOf, textOf } from "../../support/doc-blocks.ts";
+import { type Block, blocksOf, textOf } from "../../support/doc-blocks.ts";
 
-export const page = "docs/guides/consul.md";
+const page = "docs/guides/consul.md";
 
 export const tokenOf = (tool: string): string => `the-test-token-of-${tool}`;
 
@@ -18,14 +18,18 @@ export const guideTokens: ApiToken[] = Array.from(
   }),
 );
 
+export function findBlock(part: string): Block {
+  const found = blocksOf(page).filter(({ how, text }) => how !== "output" && text.includes(part));
+  assert.equal(found.length, 1, `${page} has one block with ${part}`);
+  return found[0];
+}
+
 /**
  * The code block that contains `part`, with these addresses in place of the gateways of a local
  * cluster.
  */
 export function blockWith(part: string, addresses: readonly string[]): string {
-  const found = blocksOf(page).filter(({ text }) => text.includes(part));
-  assert.equal(found.length, 1, `${page} has one block with ${part}`);
-  return found[0].text.replaceAll(
+  return findBlock(part).text.replaceAll(
     /127\.0\.0\.1:71(\d)5/g,
     (_, datacenter) => addresses[datacenter - 1],
   );

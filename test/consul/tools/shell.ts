@@ -12,8 +12,9 @@ import { cacheBin, findConsulClient, findPyConsul } from "../../../scripts/tools
 import { temporaryFolder } from "../../support/dev-process.ts";
 import { killAtExit } from "../../support/leftovers.ts";
 import { scaled, until } from "../../support/wait.ts";
+import { paste, withoutZsh } from "../../support/zsh.ts";
 
-/** The options of a test that needs these programs. The timeout only guards against a hang. */
+/** The options of a test that needs zsh and these programs. The timeout guards against a hang. */
 export function needs(...names: ("consul" | "tofu" | "traefik" | "py-consul")[]): {
   skip: string | false;
   timeout: number;
@@ -23,7 +24,9 @@ export function needs(...names: ("consul" | "tofu" | "traefik" | "py-consul")[])
   );
   return {
     skip:
-      missing !== undefined && `${missing} is missing: npm run setup -- --test-tools installs it`,
+      missing === undefined
+        ? withoutZsh
+        : `${missing} is missing: npm run setup -- --test-tools installs it`,
     timeout: scaled(600_000),
   };
 }
@@ -79,6 +82,7 @@ export function createShell(t: TestContext, variables: Readonly<Record<string, s
   return {
     start,
     run: (script: string, exitCode = 0) => start(script).exits(exitCode),
+    paste: (text: string) => paste(text, { cwd, env }),
     write: (name: string, text = "") => writeFileSync(join(cwd, name), text),
   };
 }

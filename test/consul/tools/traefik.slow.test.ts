@@ -23,7 +23,7 @@ test(
     const operator = createShell(t, { CONSUL_HTTP_TOKEN: gatewayToken });
     const addresses = await startGateways(t);
     const routeTo = async (body: string) =>
-      operator.run(
+      operator.paste(
         blockWith("PathPrefix", addresses).replace(/http:\/\/\S+/, await startBackend(t, body)),
       );
     await routeTo("first");
