@@ -19,7 +19,7 @@ const bash = onPath("bash");
 const isBashTooOld = spawnSync(bash, ["-c", "(( BASH_VERSINFO < 4 ))"]).status === 0;
 const skip = withoutZsh || (isBashTooOld && "needs bash 4, for command_not_found_handle");
 
-/** These read the terminal or run until Ctrl-C, so the lines that were pasted after them are lost. */
+/** These read the terminal or run until Ctrl-C, so the lines after them are lost. */
 const READERS = [
   "ssh *",
   "sudo *",

@@ -1,4 +1,4 @@
-/** Pastes shell blocks into an interactive zsh without settings, which is the shell of a new Mac. */
+/** Pastes shell blocks into an interactive zsh without settings, as on a new Mac. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
