@@ -19,16 +19,21 @@ import {
   jsonBody,
 } from "./kv/commands.ts";
 import { type Call, type EndpointResponse, jsonWith } from "./transport/outcome.ts";
+import { asPost, type WriteMethod } from "./transport/write-method.ts";
 
 /**
  * Long, because the receiving datacenter contacts the others, and then a Temporal that may be down.
  */
 const changeMs = 30_000;
 
-export function createAdministration(invoke: Invoke, endpoints: readonly string[]) {
+export function createAdministration(
+  invoke: Invoke,
+  endpoints: readonly string[],
+  writeMethod: WriteMethod,
+) {
   return {
     ...createInspection(invoke),
-    ...createMemberChanges(invoke, endpoints),
+    ...createMemberChanges(invoke, endpoints, writeMethod),
     ...createUpgrades(invoke),
   };
 }
@@ -82,18 +87,24 @@ function createInspection(invoke: Invoke) {
   };
 }
 
-function createMemberChanges(invoke: Invoke, endpoints: readonly string[]) {
+function createMemberChanges(
+  invoke: Invoke,
+  endpoints: readonly string[],
+  writeMethod: WriteMethod,
+) {
+  /** @param postPath the POST route of a change that has another method by default */
   const change = async (
     method: Call<ChangeResponse>["method"],
     path: string,
     body: object | null,
     options: CallOptions = {},
+    postPath?: string,
   ) => {
     checkOptions("a change of members", options, callNames);
     const { timeoutMs = changeMs, signal } = callOptionsOf(options);
     const content = body === null ? {} : jsonBody(body);
     const take = jsonWith<ChangeResponse>("generation");
-    return invoke({
+    const call: Call<ChangeResponse> = {
       method,
       path: `/v1/cluster${path}`,
       ...content,
@@ -101,7 +112,9 @@ function createMemberChanges(invoke: Invoke, endpoints: readonly string[]) {
       timeoutMs,
       signal,
       take,
-    });
+    };
+    const isMoved = writeMethod === "POST" && postPath !== undefined;
+    return invoke(isMoved ? asPost(call, `/v1/cluster${postPath}`) : call);
   };
   const idempotent = <T>(
     what: string,
@@ -148,11 +161,11 @@ function createMemberChanges(invoke: Invoke, endpoints: readonly string[]) {
     addReplica: (member: NewMember, options?: CallOptions) =>
       change("POST", "/replicas", member, options),
     removeReplica: (id: number, options?: CallOptions) =>
-      change("DELETE", `/replicas/${id}`, null, options),
+      change("DELETE", `/replicas/${id}`, null, options, `/replicas/${id}/remove`),
     replaceReplica: (id: number, by: NewMember, options?: CallOptions) =>
       change("POST", `/replicas/${id}/replace`, by, options),
     setReplicas: (desired: object, options?: CallOptions) =>
-      change("PUT", "/replicas", desired, options),
+      change("PUT", "/replicas", desired, options, "/set-replicas"),
     cancelReconfiguration: (generation?: number, options?: CallOptions) =>
       change("POST", "/cancel", { generation }, options),
     /**

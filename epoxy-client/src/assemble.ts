@@ -6,6 +6,7 @@ import { checkOptions, maxAttemptsOf, type Names } from "./core/options.ts";
 import { type HistoryOptions, readHistory } from "./history/history.ts";
 import { type RollbackOptions, rollBack } from "./history/rollback.ts";
 import { createCommands, type Invoke } from "./kv/commands.ts";
+import { createDeletePrefix } from "./kv/delete-prefix.ts";
 import { createKeys } from "./kv/keys.ts";
 import { createLeases } from "./kv/leases.ts";
 import { createLists } from "./kv/lists.ts";
@@ -25,6 +26,7 @@ import { createRequestKeys } from "./transport/request-keys.ts";
 import { createThrottle } from "./transport/throttle.ts";
 import { createToken } from "./transport/token.ts";
 import { call, defaultTimeoutMs, type Transport } from "./transport/transport.ts";
+import { type WriteMethod, writeMethodOf } from "./transport/write-method.ts";
 import { createCaches } from "./watch/cache.ts";
 import { createSnapshot } from "./watch/snapshot.ts";
 import {
@@ -82,6 +84,11 @@ export type ClientOptions<Given extends Credential = string> = {
    */
   readonly keepAlive?: boolean | undefined;
   /**
+   * `POST` sends every write as a POST, which keeps `NothingHappened` true behind a proxy that
+   * resends a PUT or DELETE, as nginx does by default. `PUT`, the default, uses all three methods.
+   */
+  readonly writeMethod?: WriteMethod | undefined;
+  /**
    * Ends a call after this many attempts, even if there is time left. A client with this limit does
    * not hedge.
    */
@@ -102,6 +109,7 @@ const clientNames: Names<ClientOptions> = {
   hedge: true,
   readFromLearners: true,
   keepAlive: true,
+  writeMethod: true,
 };
 const createExample = 'createClient({ endpoints: ["http://127.0.0.1:7110"] })';
 
@@ -134,6 +142,7 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
   const { agent, runtime } = ports;
   // No user or password is ever sent, and errors name the endpoint.
   const endpoints = options.endpoints.map((url) => withoutUser(String(url)));
+  const writeMethod = writeMethodOf(options.writeMethod);
   const closing = new AbortController();
   const transport = createTransport(endpoints, options, ports, closing.signal);
   if (flagOf(options, "keepAlive")) void keepVoterConnection(transport);
@@ -147,9 +156,10 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
     invokeRelease,
     closed: closing.signal,
     timeoutDefaultMs: transport.timeoutMs,
+    writeMethod,
     runtime,
   });
-  const { readKey, ...keys } = createKeys(invoke, createPutWithTtl(transport, leases));
+  const { readKey, ...keys } = createKeys(invoke, createPutWithTtl(transport, leases), writeMethod);
   const holdings = createHoldings(transport, readKey);
   const lists = createLists(invoke);
   const writes = {
@@ -157,7 +167,7 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
     txn: commands.txn,
     txnOnRelease: createCommands(invokeRelease).txn,
   };
-  const administration = createAdministration(invoke, endpoints);
+  const administration = createAdministration(invoke, endpoints, writeMethod);
   const client = {
     ...commands,
     ...keys,
@@ -192,6 +202,7 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
     }),
     ...administration,
     ...lists,
+    deletePrefix: createDeletePrefix(invoke, writeMethod),
     snapshot: createSnapshot(transport),
     ...createWatches(transport),
     cache: createCaches(transport),

@@ -22,11 +22,11 @@ export type {
   Limits,
   WriteOptions,
 } from "./kv/commands.ts";
+export type { DeletePrefixOptions } from "./kv/delete-prefix.ts";
 export type { Condition, PutOptions, ReadOptions } from "./kv/keys.ts";
 export type { Lease, LeaseHandle, LeaseOptions, LossReason, RevokeOptions } from "./kv/leases.ts";
 export type {
   CountOptions,
-  DeletePrefixOptions,
   ListAllOptions,
   ListOptions,
   ListPage,

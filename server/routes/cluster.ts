@@ -1,4 +1,4 @@
-import type { FastifyInstance, FastifyRequest, FastifySchema } from "fastify";
+import type { FastifyInstance, FastifyReply, FastifyRequest, FastifySchema } from "fastify";
 import type { Static } from "typebox";
 import type { ReplicaReport } from "../../proposals/api.ts";
 import { within } from "../../proposals/timers.ts";
@@ -34,6 +34,7 @@ import { TimeoutHeaders } from "./schemas/headers.ts";
 import { upgradeFormat } from "./upgrade.ts";
 
 type MemberStatus = "joining" | "learning" | "active" | "leaving";
+type WithId = { Params: { id: string } };
 
 export function addClusterRoutes(app: FastifyInstance, deps: AppDeps, others: Others): void {
   app.get(
@@ -94,6 +95,7 @@ export function addClusterRoutes(app: FastifyInstance, deps: AppDeps, others: Ot
     deprecated: true,
   });
   addChangeRoutes(app, deps);
+  addSetAndRemoveRoutes(app, deps);
   addEmptyStoreRoutes(app, deps, others);
 }
 
@@ -169,11 +171,52 @@ function addEmptyStoreRoutes(app: FastifyInstance, deps: AppDeps, others: Others
   );
 }
 
+/** Each of these changes also has a POST route, because proxies may resend a PUT or DELETE. */
+function addSetAndRemoveRoutes(app: FastifyInstance, deps: AppDeps): void {
+  type WithReplicas = FastifyRequest<{ Body: Static<typeof SetReplicasBody> }>;
+  const set = async (request: WithReplicas, reply: FastifyReply) => {
+    const { body } = request;
+    for (const [i, replica] of body.replicas.entries()) {
+      checkUrls(replica, `body.replicas[${i}]`);
+      if (replica.id === undefined && (replica.status ?? "active") !== "active")
+        throw expected(
+          `body.replicas[${i}]`,
+          "given with its id, since it does not vote yet: without the id it would be added as a new voter",
+        );
+    }
+    const replicas = body.replicas.map(({ status: _, ...replica }) => replica);
+    const accepted = await submitChange(deps, request, "setReplicas", { ...body, replicas });
+    return reply.code(202).send(accepted);
+  };
+  const body = SetReplicasBody;
+  app.put("/v1/cluster/replicas", change("setReplicas", "The whole desired set", { body }), set);
+  app.post(
+    "/v1/cluster/set-replicas",
+    change("setReplicasByPost", "The whole desired set, with a POST", { body }),
+    set,
+  );
+
+  const remove = async (request: FastifyRequest<WithId>, reply: FastifyReply) => {
+    const id = idOf(request.params.id);
+    return reply.code(202).send(await submitChange(deps, request, "removeReplica", { id }));
+  };
+  const params = ReplicaParameter;
+  app.delete(
+    "/v1/cluster/replicas/:id",
+    change("removeReplica", "Remove a datacenter", { params }),
+    remove,
+  );
+  app.post(
+    "/v1/cluster/replicas/:id/remove",
+    change("removeReplicaByPost", "Remove a datacenter, with a POST", { params }),
+    remove,
+  );
+}
+
 function addChangeRoutes(app: FastifyInstance, deps: AppDeps): void {
   const submit = (request: FastifyRequest, name: string, argument: unknown) =>
     submitChange(deps, request, name, argument);
   const params = ReplicaParameter;
-  type WithId = { Params: { id: string } };
 
   app.post<{ Body: Static<typeof AddReplicaBody> }>(
     "/v1/cluster/replicas",
@@ -181,32 +224,6 @@ function addChangeRoutes(app: FastifyInstance, deps: AppDeps): void {
     async (request, reply) => {
       checkUrls(request.body, "body");
       return reply.code(202).send(await submit(request, "addReplica", request.body));
-    },
-  );
-  app.put<{ Body: Static<typeof SetReplicasBody> }>(
-    "/v1/cluster/replicas",
-    change("setReplicas", "The whole desired set", { body: SetReplicasBody }),
-    async (request, reply) => {
-      const { body } = request;
-      for (const [i, replica] of body.replicas.entries()) {
-        checkUrls(replica, `body.replicas[${i}]`);
-        if (replica.id === undefined && (replica.status ?? "active") !== "active")
-          throw expected(
-            `body.replicas[${i}]`,
-            "given with its id, since it does not vote yet: without the id it would be added as a new voter",
-          );
-      }
-      const replicas = body.replicas.map(({ status: _, ...replica }) => replica);
-      return reply.code(202).send(await submit(request, "setReplicas", { ...body, replicas }));
-    },
-  );
-  app.delete<WithId>(
-    "/v1/cluster/replicas/:id",
-    change("removeReplica", "Remove a datacenter", { params }),
-    async (request, reply) => {
-      return reply
-        .code(202)
-        .send(await submit(request, "removeReplica", { id: idOf(request.params.id) }));
     },
   );
   app.patch<WithId & { Body: Static<typeof UpdateReplicaBody> }>(

@@ -352,7 +352,7 @@ test("an unknown option causes one warning with a suggestion, and the call goes 
     'epoxy: put has no option "ifversion", so it is ignored. Did you mean ifVersion?',
     'epoxy: put has no option "timeoutms", so it is ignored. Did you mean timeoutMs?',
     'epoxy: get has no option "consistency", so it is ignored. It takes timeoutMs, signal, read, maxAgeMs, mustExist',
-    'epoxy: createClient has no option "retries", so it is ignored. It takes endpoints, token, ca, cert, key, passphrase, timeoutMs, maxAttempts, triesMax, hedge, readFromLearners, keepAlive',
+    'epoxy: createClient has no option "retries", so it is ignored. It takes endpoints, token, ca, cert, key, passphrase, timeoutMs, maxAttempts, triesMax, hedge, readFromLearners, keepAlive, writeMethod',
   ]);
   assert.equal((await client.get("k"))?.value, "w");
 });

@@ -153,10 +153,12 @@ async function callKeyRoutes(call: Call, lease: string): Promise<void> {
 async function callChangeRoutes(call: Call): Promise<void> {
   const body = { name: "new", peerUrl: "http://127.0.0.1:1", apiUrl: "http://127.0.0.1:2" };
   await call("addReplica", 202, { body });
-  await call("setReplicas", 202, { body: { replicas: [{ ...body, id: 1, status: "active" }] } });
+  for (const operation of ["setReplicas", "setReplicasByPost"])
+    await call(operation, 202, { body: { replicas: [{ ...body, id: 1, status: "active" }] } });
   await call("updateReplica", 202, { at: "2", body: { apiUrl: body.apiUrl } });
   await call("replaceReplica", 202, { at: "2", body });
-  await call("removeReplica", 202, { at: "2" });
+  for (const operation of ["removeReplica", "removeReplicaByPost"])
+    await call(operation, 202, { at: "2" });
   await call("takeOver", 202);
   await call("cancelChange", 202, { body: {} });
   for (const operation of ["getInstance", "recoverInstance"])
@@ -195,7 +197,7 @@ test("every operation responds as documented", async (t) => {
   onWatching = () => call("putKey", 200, { at: "watched", body: "new" });
   assert.ok((await call("watch", 200, { query: "key=watched&previous=true" })).previous);
   await call("listLeases", 200);
-  for (const operation of ["getLease", "renewLease", "releaseLease", "revokeLease"])
+  for (const operation of ["getLease", "renewLease", "releaseLease", "revokeLease", "revokeLeaseByPost"])
     await call(operation, 200, { at: id });
   await call("renewLease", 404, { at: id });
   for (const operation of [

@@ -280,6 +280,7 @@ test("a route without a check of its own refuses them, and each that has one is 
     "POST /v1/leases",
     "POST /v1/leases/:id/release",
     "POST /v1/leases/:id/renew",
+    "POST /v1/leases/:id/revoke",
     "POST /v1/proposals",
     "POST /v1/reads",
     "PUT /v1/kv/*",

@@ -8,6 +8,7 @@ import { NothingHappened, OutcomeUnknown, RequestError } from "../core/errors.ts
 import { checkOptions, type Names } from "../core/options.ts";
 import type { CommandJson, ListResponse } from "../core/types.ts";
 import { jsonWith } from "../transport/outcome.ts";
+import type { WriteMethod } from "../transport/write-method.ts";
 import {
   type CallOptions,
   callNames,
@@ -40,7 +41,8 @@ const deleteNames: Names<DeletePrefixOptions> = { ...callNames, progress: true, 
 /** The most commands of a proposal. */
 const limit = "512";
 
-export function createDeletePrefix(invoke: Invoke) {
+export function createDeletePrefix(invoke: Invoke, writeMethod: WriteMethod) {
+  const deletePage = writeMethod === "POST" ? listAndDelete : deleteAtServer;
   /**
    * Deletes all keys with this prefix, page by page, and returns their number. This is not atomic.
    * Other clients see some keys deleted before others, and keys that are written during the call
@@ -77,7 +79,7 @@ export function createDeletePrefix(invoke: Invoke) {
   };
 }
 
-async function deletePage(invoke: Invoke, page: Page, options: CallOptions): Promise<Deleted> {
+async function deleteAtServer(invoke: Invoke, page: Page, options: CallOptions): Promise<Deleted> {
   // A server that would ignore the idempotency key does not know `idempotent`, and so refuses the
   // request however late it arrives.
   const path = `/v1/kv?${queryOf({ ...page, idempotent: "true" })}`;
@@ -102,8 +104,8 @@ async function deletePage(invoke: Invoke, page: Page, options: CallOptions): Pro
 }
 
 /**
- * For older servers. Each delete names the version that was listed, so a delayed request cannot
- * delete a later write.
+ * For older servers, and in place of a DELETE that a proxy may resend. Each delete names the
+ * version that was listed, so a delayed request cannot delete a later write.
  */
 async function listAndDelete(invoke: Invoke, page: Page, options: CallOptions): Promise<Deleted> {
   const path = `/v1/kv?${queryOf({ ...page, read: "linearizable", keysOnly: "true" })}`;

@@ -27,6 +27,7 @@ import type {
   WriteResponse,
 } from "../core/types.ts";
 import { type Call, type EndpointResponse, jsonWith, parseFailure } from "../transport/outcome.ts";
+import type { WriteMethod } from "../transport/write-method.ts";
 import {
   type CallOptions,
   callNames,
@@ -86,7 +87,7 @@ function plainPath(key: Bytes | WireBytes): string | null {
     : null;
 }
 
-export function createKeys(invoke: Invoke, putWithTtl: PutWithTtl) {
+export function createKeys(invoke: Invoke, putWithTtl: PutWithTtl, writeMethod: WriteMethod) {
   const readKey = async (key: Bytes | WireBytes, options: ReadKeyOptions): Promise<Found> =>
     invoke(reading(key, options));
   const write = (
@@ -98,7 +99,8 @@ export function createKeys(invoke: Invoke, putWithTtl: PutWithTtl) {
     if (Object.hasOwn(options, "ifVersion") && conditionOf(options) === undefined)
       reportNoCondition(call);
     const ttlMs = value === null ? undefined : ttlOf(options);
-    if (value === null || ttlMs === undefined) return invoke(writing(key, value, options));
+    if (value === null || ttlMs === undefined)
+      return invoke(writing(key, value, options, writeMethod));
     // Copies, because the program may reuse its buffers while the lease is granted.
     const wire = toWire(key);
     const bytes = Uint8Array.from(value);
@@ -109,7 +111,8 @@ export function createKeys(invoke: Invoke, putWithTtl: PutWithTtl) {
         ttlMs,
         content: [fromWire(wire), bytes, fromWire(String(condition))],
         firstWrite: () => ({ key: wire, value: toShortWire(bytes), ...expectOf(condition) }),
-        write: (given) => invoke(writing(wire, bytes, { ...given, ifAbsent, ifExists, ifVersion })),
+        write: (given) =>
+          invoke(writing(wire, bytes, { ...given, ifAbsent, ifExists, ifVersion }, writeMethod)),
         currentLease: async (given) =>
           (await readKey(wire, { ...given, read: "local", maxAttempts: 1 })).lease,
       },
@@ -295,10 +298,12 @@ function writing(
   key: Bytes | WireBytes,
   value: Uint8Array | null,
   options: WriteOptions & Condition & LeaseOption,
+  writeMethod: WriteMethod,
 ): Call<WriteResponse> {
   const lease = value === null ? undefined : leaseOf(options).lease;
   // A server that does not know leases refuses them in a command, but would ignore a header.
-  const path = lease === undefined ? plainPath(key) : null;
+  const mayUsePath = lease === undefined && writeMethod === "PUT";
+  const path = mayUsePath ? plainPath(key) : null;
   const condition = conditionOf(options);
   const newer = condition === "exists" ? "ifExists" : undefined;
   const byPath = (at: string): Call<WriteResponse> => {
@@ -319,7 +324,7 @@ function writing(
     commands: [lease === undefined ? command : { ...command, lease: checkText(lease, "lease") }],
   });
   const older =
-    isDotSegment(wire) || lease !== undefined
+    isDotSegment(wire) || !mayUsePath
       ? undefined
       : () => byPath(`/v1/kv/${percentEncode(key, "a key")}`);
   return keyedCall<WriteResponse>(

@@ -13,6 +13,7 @@ import { checkOptions, type Names } from "../core/options.ts";
 import type { Runtime } from "../core/runtime.ts";
 import { onAbort } from "../core/waiting.ts";
 import { type Call, jsonWith } from "../transport/outcome.ts";
+import { asPost, type WriteMethod } from "../transport/write-method.ts";
 import {
   type CallOptions,
   callNames,
@@ -146,6 +147,7 @@ type Needs = {
   /** Aborted when the client is closed. */
   readonly closed: AbortSignal;
   readonly timeoutDefaultMs: number;
+  readonly writeMethod: WriteMethod;
   readonly runtime: Runtime;
 };
 
@@ -200,30 +202,29 @@ async function sendRenewal(invoke: Invoke, id: string, options: CallOptions): Pr
 }
 
 /** Lease ids are never reused, so a delayed retry cannot revoke another holder's lease. */
-async function sendRevocation(send: Invoke, id: string, options: RevokeOptions): Promise<boolean> {
-  // A path of its own, because an older server would ignore a parameter and revoke the lease.
-  const route =
-    options?.ifUnused === true
-      ? ({ method: "POST", path: `${pathOf(id)}/release` } as const)
-      : null;
-  const request = {
+function revocationOf(
+  id: string,
+  options: RevokeOptions,
+  writeMethod: WriteMethod,
+): Call<{ ended: boolean }> {
+  const call: Call<{ ended: boolean }> = {
+    ...callOptionsOf(options),
     method: "DELETE",
     path: pathOf(id),
-    ...route,
     effect: "idempotent",
     needs: "shared",
     hedge: "write",
-  } as const;
-  return (
-    await send({
-      ...callOptionsOf(options),
-      ...request,
-      take: jsonWith<{ ended: boolean }>("ended"),
-    })
-  ).ended;
+    take: jsonWith("ended"),
+  };
+  // A path of its own, because an older server would ignore a parameter and revoke the lease.
+  if (options.ifUnused === true) return { ...call, method: "POST", path: `${call.path}/release` };
+  return writeMethod === "POST" ? asPost(call, `${call.path}/revoke`) : call;
 }
 
-export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, runtime }: Needs) {
+export function createLeases(needs: Needs) {
+  const { invoke, invokeRelease, closed, timeoutDefaultMs, writeMethod, runtime } = needs;
+  const sendRevocation = async (send: Invoke, id: string, options: RevokeOptions) =>
+    (await send(revocationOf(id, options, writeMethod))).ended;
   const renew: Request = (id, options) => sendRenewal(invoke, id, options);
   const keeper = {
     renew,

@@ -5,7 +5,6 @@ import { checkOptions, type Names } from "../core/options.ts";
 import type { KeyResponse, ListResponse, Served } from "../core/types.ts";
 import { type Call, jsonWith } from "../transport/outcome.ts";
 import { type CallOptions, callNames, callOptionsOf, type Invoke } from "./commands.ts";
-import { createDeletePrefix } from "./delete-prefix.ts";
 import { type MaxAgeOption, maxAgeOf, withFallback } from "./max-age.ts";
 
 export type ListOptions = CallOptions &
@@ -35,7 +34,6 @@ export type ListOptions = CallOptions &
   };
 export type ListAllOptions = Omit<ListOptions, "limit" | "cursor" | "delimiter">;
 export type CountOptions = Omit<ListOptions, "limit" | "cursor" | "keysOnly">;
-export type { DeletePrefixOptions } from "./delete-prefix.ts";
 
 type EntryOf<Options extends ListOptions> = Options extends { readonly keysOnly: true }
   ? Omit<KeyResponse, "value">
@@ -144,7 +142,6 @@ export function createLists(invoke: Invoke) {
       }
       return count;
     },
-    deletePrefix: createDeletePrefix(invoke),
   };
 }
 

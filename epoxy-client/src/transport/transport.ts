@@ -28,6 +28,7 @@ import type { RequestKeys } from "./request-keys.ts";
 import { type AttemptTarget, createRetryOrder } from "./retry-order.ts";
 import type { Throttle } from "./throttle.ts";
 import type { Token } from "./token.ts";
+import { outcomeIfResent } from "./write-method.ts";
 
 export type Transport = Ports & {
   readonly endpoints: Endpoints;
@@ -318,15 +319,16 @@ async function sendWithFallback<T>(
   target: Attempt,
 ): Promise<Outcome<T>> {
   const { unknownPaths, runtime } = transport;
-  const place = `${target.url} ${what.path.split("?", 1)[0]}`;
+  // The last segment names the route. Earlier ones may be ids, of which there is no bounded number.
+  const place = `${target.url} /${what.path.split("?", 1)[0]?.split("/").at(-1)}`;
   const startMs = runtime.nowMs();
   if (unknownPaths.size > 0 && startMs < (unknownPaths.get(place) ?? 0))
     return send(transport, older(), target);
   const outcome = await send(transport, what, target);
-  if (!isPathUnknown(outcome)) return outcome;
+  if (!isPathUnknown(outcome, what)) return outcome;
   const timeoutMs = Math.max(1, Math.round(target.timeoutMs - (runtime.nowMs() - startMs)));
   const second = await send(transport, older(), { ...target, timeoutMs });
-  if (!isPathUnknown(second)) unknownPaths.set(place, startMs + unknownPathMs);
+  if (!isPathUnknown(second, what)) unknownPaths.set(place, startMs + unknownPathMs);
   return second;
 }
 
@@ -398,10 +400,11 @@ async function sendWithToken<T>(
   requestKeys.syncTime(response.headers);
   if (cluster.isOther(response.headers)) return otherCluster(response, what);
   transport.endpoints.observe(url, response);
-  const outcome = outcomeOf(response, what);
-  return isFromLearner(response)
-    ? outcomeAtLearner(outcome, response, what, transport.readFromLearners)
-    : outcome;
+  const served = outcomeOf(response, what);
+  const outcome = isFromLearner(response)
+    ? outcomeAtLearner(served, response, what, transport.readFromLearners)
+    : served;
+  return what.mayBeResent === true ? outcomeIfResent(outcome) : outcome;
 }
 
 export const defaultTimeoutMs = 10_000;
