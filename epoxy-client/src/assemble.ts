@@ -70,7 +70,8 @@ export type ClientOptions<Given extends Credential = string> = {
   readonly timeoutMs?: number | undefined;
   /**
    * Which late requests are also sent to a second endpoint. `reads`, the default: linearizable
-   * reads and lease renewals. `all`: also writes and reads with `maxAgeMs`.
+   * reads and lease renewals. `all`: also writes and reads with `maxAgeMs`. With one endpoint, both
+   * send a very late read, write or renewal again on a new connection.
    */
   readonly hedge?: HedgeMode | undefined;
   /**
@@ -90,7 +91,7 @@ export type ClientOptions<Given extends Credential = string> = {
   readonly writeMethod?: WriteMethod | undefined;
   /**
    * Ends a call after this many attempts, even if there is time left. A client with this limit does
-   * not hedge.
+   * not hedge to another endpoint.
    */
   readonly maxAttempts?: number | undefined;
   /** @deprecated Use `maxAttempts`. */
@@ -245,6 +246,7 @@ function createTransport(
     timeoutMs: options.timeoutMs ?? defaultTimeoutMs,
     maxAttempts,
     hedging: createHedging(canHedge ? hedge : "off", endpoints, runtime.nowMs),
+    mayReconnect: endpoints.length === 1 && hedge !== "off",
     readFromLearners: flagOf(options, "readFromLearners"),
     ...ports,
     multiplexers: new Map(endpoints.map((url) => [url, createMultiplexer(ports, url)])),

@@ -89,4 +89,25 @@ export const clientHedging: readonly Mutant[] = [
     "maxAgeMsMax",
     "client/balancer: CLIENT 9a",
   ),
+  mutant(
+    "a hedge to the only endpoint takes an idle connection",
+    "epoxy-client/src/transport/undici-agent.ts",
+    "needsNewConnection === true",
+    "false",
+    "client/dead-connection: all idle connections",
+  ),
+  mutant(
+    "a client repeats a membership change on a new connection",
+    "epoxy-client/src/transport/hedging.ts",
+    "isRepeatable && ",
+    "",
+    "client/dead-connection: gets no copy",
+  ),
+  mutant(
+    "a client trusts the refusal of a request that a proxy may have resent",
+    "epoxy-client/src/transport/transport.ts",
+    "what.mayBeResent === true",
+    "false",
+    "client/write-method: CLIENT 20",
+  ),
 ];

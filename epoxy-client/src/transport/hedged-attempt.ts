@@ -1,6 +1,9 @@
-/** Races a late attempt against a copy at another endpoint (spec/CLIENT.md steps 5 to 7). */
+/**
+ * Races a late attempt against a copy at another endpoint (spec/CLIENT.md steps 5 to 7), or on a
+ * new connection to the only one (step 18).
+ */
 import type { RequestError } from "../core/errors.ts";
-import { type HedgeContext, hedgeDelayMs, hedgeTargets } from "./hedging.ts";
+import { type HedgeContext, type Hedging, hedgeDelayMs, hedgeTargets } from "./hedging.ts";
 import { type HedgeKind, isVerdict, type Outcome } from "./outcome.ts";
 import { type Cancellation, cancel, createCancellation } from "./pending.ts";
 import type { AttemptTarget } from "./retry-order.ts";
@@ -44,8 +47,8 @@ export function hedgedAttempt<T>(
           if (kind === "read" || kind === "list") endpoints.reportLag(first.url);
           // The aborted attempt can no longer time out, which is how a dead endpoint is found
           // otherwise.
-          endpoints.check(first.url);
-          hedging.onHedgeWon(first.url, startMs);
+          if (target.url !== first.url) endpoints.check(first.url);
+          hedging.onHedgeWon(first.url, startMs, kind);
         }
         return resolve({ outcome });
       }
@@ -77,20 +80,30 @@ export function hedgedAttempt<T>(
     const hedge = (): void => {
       const timeoutMs = Math.round(first.timeoutMs - (runtime.nowMs() - startMs));
       if (running.length === 0 || closed.aborted || timeoutMs < leftMsMin) return;
-      const [url] = hedgeTargets(transport, first.url, forVoter);
-      if (url !== undefined && hedging.admit(first.url, hedge)) start({ url, timeoutMs });
+      const needsNewConnection = kind === "reconnect";
+      // A response that has begun is late because of its transfer, which a copy would slow down.
+      if (needsNewConnection && (running[0]?.hasResponse || hedging.isShedding(first.url))) return;
+      const [url] = needsNewConnection ? [first.url] : hedgeTargets(transport, first.url, forVoter);
+      if (url !== undefined && hedging.admit(first.url, hedge))
+        start({ url, timeoutMs, needsNewConnection });
     };
 
-    // The renewal of a short lease has a short timeout, most of which its hedge needs.
-    const delayMsMax =
-      kind === "renewal" ? Math.max(hedgeDelayMs.least, first.timeoutMs / 3) : first.timeoutMs;
     // If this process was busy, the response may have arrived already. Sockets are read before the
     // end of the turn.
-    const cancelTimer = runtime.after(Math.min(delayMsMax, hedging.delayMs(first.url, kind)), () =>
+    const cancelTimer = runtime.after(delayMsOf(hedging, kind, first), () =>
       runtime.atEndOfTurn(hedge),
     );
     start(first);
   });
+}
+
+/** How long the first attempt runs alone. */
+function delayMsOf(hedging: Hedging, kind: HedgeKind, { url, timeoutMs }: AttemptTarget): number {
+  const thirdMs = Math.max(hedgeDelayMs.least, timeoutMs / 3);
+  // A copy at the same endpoint does not help a slow server, so it waits much longer.
+  if (kind === "reconnect") return thirdMs;
+  // The renewal of a short lease has a short timeout, most of which its hedge needs.
+  return Math.min(kind === "renewal" ? thirdMs : timeoutMs, hedging.delayMs(url, kind));
 }
 
 /** Whether the other attempt can only get the same response. */

@@ -1,4 +1,4 @@
-/** Decides which requests are hedged, when, and where to (spec/CLIENT.md steps 1 to 4). */
+/** Decides which requests are hedged, when, and where to (spec/CLIENT.md steps 1 to 4, 18). */
 import { kindOf } from "../core/bytes.ts";
 import type { Runtime } from "../core/runtime.ts";
 import type { OwnCluster } from "./cluster-id.ts";
@@ -9,6 +9,8 @@ export type HedgeMode = "reads" | "all" | "off";
 /** What hedging needs of a transport. */
 export type HedgeContext = {
   readonly hedging: Hedging;
+  /** Whether the client has only one endpoint, and may hedge on a new connection to it. */
+  readonly mayReconnect: boolean;
   readonly endpoints: Endpoints;
   readonly cluster: OwnCluster;
   readonly runtime: Runtime;
@@ -27,7 +29,7 @@ export type Hedging = {
   cancelRetry(url: string, retry: () => void): void;
   /** These three take the endpoint and the start of the first attempt. */
   onFirstWon(url: string, startMs: number, kind: HedgeKind): void;
-  onHedgeWon(url: string, startMs: number): void;
+  onHedgeWon(url: string, startMs: number, kind: HedgeKind): void;
   onHedgeFailed(url: string): void;
   onShed(url: string): void;
   isShedding(url: string): boolean;
@@ -69,15 +71,20 @@ export function hedgeModeOf(given: unknown): HedgeMode {
 
 /** null: the call is not hedged. */
 export function hedgeKindOf<T>(
-  { hedging: { mode }, cluster }: HedgeContext,
+  { hedging: { mode }, mayReconnect, cluster }: HedgeContext,
   what: Call<T>,
+  maxAttempts: number,
 ): HedgeKind | null {
-  const { hedge } = what;
-  if (mode === "off" || hedge === undefined || what.maxAttempts !== undefined) return null;
-  if (mode !== "all" && (hedge === "write" || hedge === "bounded")) return null;
+  const { hedge, effect } = what;
   // An endpoint of another cluster could win, and pin the client to that cluster.
-  if (!cluster.isKnown()) return null;
-  return (what.body?.length ?? 0) <= bodyBytesMax ? hedge : null;
+  if (!cluster.isKnown() || (what.body?.length ?? 0) > bodyBytesMax) return null;
+  if (mayReconnect) {
+    // The copy of a slow revocation could win, and report that the lease had already ended.
+    const isRepeatable = effect === "read" || effect === "keyed" || hedge === "renewal";
+    return isRepeatable && maxAttempts > 1 ? "reconnect" : null;
+  }
+  if (mode === "off" || hedge === undefined || what.maxAttempts !== undefined) return null;
+  return mode !== "all" && (hedge === "write" || hedge === "bounded") ? null : hedge;
 }
 
 /** The endpoints that may get the hedge of a request to `url`, the best one first. */
@@ -137,10 +144,11 @@ export function createHedging(
       addSample(state.latencies, kind, state.wonAtMs - startMs);
       refill(budget.perCall);
     },
-    onHedgeWon(url, startMs) {
+    onHedgeWon(url, startMs, kind) {
       const state = stateOf(url);
       refill(1);
-      if (state.wonAtMs > startMs + hedgeDelayMs.least) return;
+      // A dead connection may carry hundreds of calls, while others to that endpoint work.
+      if (kind !== "reconnect" && state.wonAtMs > startMs + hedgeDelayMs.least) return;
       state.isSilent = true;
       for (const retry of state.overBudget) retry();
       state.overBudget.clear();

@@ -11,6 +11,8 @@ export type Request = {
   readonly url: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array | undefined;
+  /** The idle connections may be dead, so none may be used. `fetch` cannot honour this. */
+  readonly needsNewConnection?: boolean | undefined;
 };
 export type Sent = Request & Limits;
 export type Received = {
@@ -65,6 +67,7 @@ export function exchange({ agent, runtime }: Ports, request: Sent): Promise<Rece
     onSend: pending.begin,
     onResponse(status, headers) {
       start = { status, headers };
+      if (request.cancellation !== undefined) request.cancellation.hasResponse = true;
     },
     onData: (chunk) => void chunks.push(chunk),
     onEnd: () =>

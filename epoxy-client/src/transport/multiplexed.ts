@@ -96,6 +96,7 @@ export function sendMultiplexed(
     url: `${base}/v1/joined`,
     headers: { "content-type": "application/json", ...members[0]?.outgoing.common },
     body: `{"requests":[${members.map(({ text }) => text).join(",")}]}`,
+    needsNewConnection: members.some(({ outgoing }) => outgoing.needsNewConnection),
   };
   const abort = agent.dispatch(request, {
     isWanted,

@@ -131,7 +131,17 @@ export function createMultiplexer(ports: Ports, endpoint: string): Multiplexer {
 function httpRequestOf(base: string, outgoing: EndpointRequest) {
   const { method, path, common, body, timeoutMs, graceMs, signal, cancellation } = outgoing;
   const headers = Object.assign({}, common, outgoing.headers);
-  return { method, url: `${base}${path}`, headers, body, timeoutMs, graceMs, signal, cancellation };
+  return {
+    method,
+    url: `${base}${path}`,
+    headers,
+    body,
+    timeoutMs,
+    graceMs,
+    signal,
+    cancellation,
+    needsNewConnection: outgoing.needsNewConnection,
+  };
 }
 
 /** Predicts the size of a response from the last response to the same request. */

@@ -11,8 +11,11 @@ import { retryAfterMs } from "./retry-after.ts";
 
 export type EndpointResponse = Received & { readonly endpoint: string };
 
-/** Each kind of hedged request has its own latency estimate. */
-export type HedgeKind = "read" | "list" | "renewal" | "bounded" | "write";
+/**
+ * Each kind of hedged request has its own latency estimate. `reconnect` is any request whose hedge
+ * goes to the client's only endpoint.
+ */
+export type HedgeKind = "read" | "list" | "renewal" | "bounded" | "write" | "reconnect";
 
 export type Call<T> = {
   readonly method: Request["method"];
@@ -35,7 +38,7 @@ export type Call<T> = {
    */
   readonly needs?: "local" | "shared" | "bounded" | "optimistic" | "proposal";
   /** Set if two datacenters may serve the request concurrently (spec/CLIENT.md step 1). */
-  readonly hedge?: HedgeKind | undefined;
+  readonly hedge?: Exclude<HedgeKind, "reconnect"> | undefined;
   /** The linearizable form of a local read (spec/CLIENT.md step 7a). */
   readonly linearizable?: (() => Call<T>) | undefined;
   readonly timeoutMs?: number | undefined;

@@ -26,10 +26,15 @@ export class NoResponse extends Error {
  * Aborts one attempt. Every call that may be hedged needs one, and an AbortController with a
  * listener is slow to create.
  */
-export type Cancellation = { isCancelled: boolean; onCancel: (() => void) | null };
+export type Cancellation = {
+  isCancelled: boolean;
+  onCancel: (() => void) | null;
+  /** Whether the attempt's own response has begun, which shows that its connection works. */
+  hasResponse: boolean;
+};
 
 export function createCancellation(): Cancellation {
-  return { isCancelled: false, onCancel: null };
+  return { isCancelled: false, onCancel: null, hasResponse: false };
 }
 
 export function cancel(cancellation: Cancellation): void {

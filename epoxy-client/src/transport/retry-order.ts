@@ -3,7 +3,11 @@
 import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
 import type { Runtime } from "../core/runtime.ts";
 
-export type AttemptTarget = { readonly url: string; readonly timeoutMs: number };
+export type AttemptTarget = {
+  readonly url: string;
+  readonly timeoutMs: number;
+  readonly needsNewConnection?: boolean | undefined;
+};
 export type RetryOrder = {
   /**
    * The next endpoint to try, after a backoff if one is due. null: the call has timed out, or a

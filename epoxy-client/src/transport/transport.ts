@@ -35,6 +35,7 @@ export type Transport = Ports & {
   /** By endpoint. */
   readonly throttles: ReadonlyMap<string, Throttle>;
   readonly hedging: Hedging;
+  readonly mayReconnect: boolean;
   readonly readFromLearners: boolean;
   readonly token: Token;
   /** By endpoint: the token of the latest request. */
@@ -111,11 +112,11 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
   const reasons = new Map<string, RequestError>();
   let unknown: OutcomeUnknown | null = null;
   let last: RequestError | null = null;
-  const sendTo = ({ url, timeoutMs }: AttemptTarget, cancellation?: Cancellation) =>
+  const sendTo = ({ url, timeoutMs, needsNewConnection }: AttemptTarget, cancellation?: Cancellation) =>
     attemptUnlessBusy(
       transport,
       what,
-      { url, timeoutMs, key, cancellation },
+      { url, timeoutMs, needsNewConnection, key, cancellation },
       reasons.has(url),
       url === trial,
     );
@@ -129,15 +130,16 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
   for (let attempts = 0; attempts < maxAttempts; ) {
     const target = await retryOrder.next();
     if (target === null) break;
-    const kind = reasons.size === 0 ? hedgeKindOf(transport, what) : null;
+    const kind = reasons.size === 0 ? hedgeKindOf(transport, what, maxAttempts) : null;
     const { outcome, hedgeError }: Raced<T> =
       kind === null
         ? { outcome: await sendTo(target) }
         : await hedgedAttempt(transport, { kind, forVoter }, target, sendTo);
     if (hedgeError instanceof OutcomeUnknown) unknown ??= hedgeError;
+    if (hedgeError !== undefined) attempts++;
     if (hedgeError !== undefined && isRetryable(hedgeError, what)) {
       onFailure(hedgeError.endpoint, hedgeError);
-      retryOrder.tryLast(hedgeError.endpoint);
+      if (kind !== "reconnect") retryOrder.tryLast(hedgeError.endpoint);
     }
     // A request that was not sent does not count as an attempt. It can be sent once the endpoint
     // has responded to others.
@@ -360,7 +362,7 @@ async function send<T>(transport: Transport, what: Call<T>, target: Attempt): Pr
 async function sendWithToken<T>(
   transport: Transport,
   what: Call<T>,
-  { url, timeoutMs, key, cancellation }: Attempt,
+  { url, timeoutMs, needsNewConnection, key, cancellation }: Attempt,
   token: string | null,
 ): Promise<Outcome<T>> {
   const { cluster, multiplexers, requestKeys, sentTokens } = transport;
@@ -386,6 +388,7 @@ async function sendWithToken<T>(
     graceMs,
     signal,
     cancellation,
+    needsNewConnection,
     canMultiplex,
   };
   const received = await (multiplexers.get(url) as Multiplexer).send(request);

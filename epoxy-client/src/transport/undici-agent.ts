@@ -86,20 +86,23 @@ function connectorOf({ ca, cert, key, passphrase }: GivenTls): buildConnector.co
 }
 
 export function createAgent(tls: GivenTls = {}): Agent {
+  const connector = connectorOf(tls);
   // Without the maximum, the server's Keep-Alive header overrides the timeout, and a load balancer
   // may drop the idle connection first.
   const undici = new Undici({
-    connect: connectorOf(tls),
+    connect: connector,
     pipelining: 1,
     keepAliveTimeout: 4_000,
     keepAliveMaxTimeout: 4_000,
   });
+  /** It keeps no connection open, so each of its requests gets a new one. */
+  const unpooled = new Undici({ connect: connector, pipelining: 0 });
   /** The requests in flight that were not aborted. */
   let awaited = 0;
   let onDrained = (): void => undefined;
   let closing: Promise<void> | null = null;
   return {
-    dispatch({ url, method, headers, body }, progress) {
+    dispatch({ url, method, headers, body, needsNewConnection }, progress) {
       if (closing !== null) {
         progress.onError("closed", new Error("the client is closed"));
         return () => undefined;
@@ -130,7 +133,8 @@ export function createAgent(tls: GivenTls = {}): Agent {
       };
       try {
         const { origin, path } = placeOf(url);
-        undici.dispatch({ origin, path, method, headers, body: body ?? null }, handler);
+        const dispatcher = needsNewConnection === true ? unpooled : undici;
+        dispatcher.dispatch({ origin, path, method, headers, body: body ?? null }, handler);
       } catch (error) {
         finish();
         progress.onError("unusable", error as Error);
@@ -159,7 +163,7 @@ export function createAgent(tls: GivenTls = {}): Agent {
       closing ??= new Promise<void>((resolve) => {
         onDrained = resolve;
         if (awaited === 0) resolve();
-      }).then(() => undici.destroy());
+      }).then(async () => void (await Promise.all([undici.destroy(), unpooled.destroy()])));
       return closing;
     },
   };
