@@ -77,11 +77,12 @@ function parseBoolean(text: string, { what, problems }: Context): boolean {
 }
 
 /** By default, the maximum is the longest delay of a timer. */
-function parseMilliseconds(text: string, { what, max = 2 ** 31 - 1, problems }: Context): number {
+function parseMilliseconds(text: string, context: Context): number {
+  const { what, min = 0, max = 2 ** 31 - 1, problems } = context;
   const ms = parseDuration(text, "ms") ?? Number.NaN;
-  if (Number.isInteger(ms) && ms <= max) return ms;
+  if (Number.isInteger(ms) && ms >= min && ms <= max) return ms;
   problems.push(
-    `${what} must be a whole number from 0 to ${max}, or a duration such as 5s: ${JSON.stringify(text.slice(0, 40))}`,
+    `${what} must be a whole number from ${min} to ${max}, or a duration such as 5s: ${JSON.stringify(text.slice(0, 40))}`,
   );
   return 0;
 }

@@ -27,6 +27,7 @@ export type Declaration = {
   readonly kind?: Kind;
   /** As a user would write it. Without one, a setting that is not given is null. */
   readonly default?: string;
+  readonly min?: number;
   readonly max?: number;
   /** The flag's argument. A boolean has none. */
   readonly arg?: string;
@@ -154,6 +155,14 @@ export const SETTINGS = {
     max: 3_600_000,
     arg: "<ms>",
     help: "after SIGTERM, fail /readyz but keep serving for this long (default %s)",
+  },
+  keepAliveTimeoutMs: {
+    kind: "milliseconds",
+    default: "72000",
+    min: 1_000,
+    max: 3_600_000,
+    arg: "<ms>",
+    help: "close idle connections after this long; it must exceed a proxy's (default %s)",
   },
   allowedHosts: {
     kind: "hosts",

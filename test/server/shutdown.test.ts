@@ -100,3 +100,19 @@ test("the shutdown delay is a whole number of milliseconds", () => {
       /shutdown-delay-ms must be a whole number/,
     );
 });
+
+test("both ports close idle connections after the keep-alive timeout that is set", async (t) => {
+  const { settings, untilReady } = await setUp(t, 0);
+  const given = (keepAliveTimeoutMs?: string) =>
+    loadSettings({ flags: { keepAliveTimeoutMs }, environment: {} }).keepAliveTimeoutMs;
+  assert.equal(given(), 72_000);
+  assert.throws(() => given("0"), /keep-alive-timeout-ms must be a whole number from 1000/);
+  const running = runServer({ ...settings, keepAliveTimeoutMs: given("620s") });
+  await untilReady();
+  const announced = [];
+  for (const url of [settings.apiUrl, settings.peerUrl])
+    announced.push((await fetch(`${url}/healthz`)).headers.get("keep-alive"));
+  process.emit("SIGTERM");
+  await running;
+  assert.deepEqual(announced, ["timeout=620", "timeout=620"]);
+});
