@@ -36,6 +36,7 @@ export type GlobalOptions = CredentialOptions & {
   readonly json?: boolean;
   readonly timeout?: string;
   readonly readFromLearners?: boolean;
+  readonly writeMethod?: string;
 };
 export type Context<Options = Record<string, unknown>> = {
   readonly client: FullClient;
@@ -56,7 +57,7 @@ export type Context<Options = Record<string, unknown>> = {
   readonly json: boolean;
 };
 
-type Environment = { EPOXY_API?: string };
+type Environment = { EPOXY_API?: string; EPOXY_WRITE_METHOD?: string };
 type Act<Options> = (
   context: Context<Options>,
   args: readonly string[],
@@ -160,6 +161,7 @@ const sharedNames = [
   "keyFile",
   "timeout",
   "readFromLearners",
+  "writeMethod",
 ] as const;
 
 /** The shared options. Those nearest to the command count. */
@@ -212,6 +214,7 @@ export function endpointOptions(options: GlobalOptions): {
   endpoints: readonly string[];
   timeoutMs: number;
   readFromLearners?: true;
+  writeMethod?: "POST";
 } {
   const env = io().env as Environment;
   const given = options.api ?? splitAddresses(unwrapped(env.EPOXY_API ?? ""));
@@ -222,10 +225,16 @@ export function endpointOptions(options: GlobalOptions): {
     options.timeout === undefined
       ? 10_000
       : millisecondsOf("--timeout", options.timeout, 0.001, 60);
+  const writeMethod = options.writeMethod ?? (unwrapped(env.EPOXY_WRITE_METHOD ?? "") || "PUT");
+  if (writeMethod !== "PUT" && writeMethod !== "POST")
+    throw new UsageError(
+      `--write-method and EPOXY_WRITE_METHOD take PUT or POST, not ${JSON.stringify(writeMethod)}`,
+    );
   return {
     endpoints,
     timeoutMs,
     ...(options.readFromLearners === true ? { readFromLearners: true } : {}),
+    ...(writeMethod === "POST" ? { writeMethod } : {}),
   };
 }
 

@@ -16,7 +16,7 @@ const KNOWN = [
   ...["API_TLS_KEY", "PEER_TLS_KEY", "KEY", "CA_KEY"].flatMap((key) =>
     withFile(`${key}_PASSPHRASE`),
   ),
-  ...["PEER_SECRET_PREVIOUS", "STORE_FILE", "REDIS_FILE", "WAN"],
+  ...["PEER_SECRET_PREVIOUS", "STORE_FILE", "REDIS_FILE", "WAN", "WRITE_METHOD"],
   ...["API", "TOKEN", "TOKEN_FILE", "CA_FILE", "CERT_FILE", "KEY_FILE", "DEBUG", "POSTGRES_BIN"],
   ...["EVENT", "POSITION", "KEY", "KEY_BASE64", "VALUE", "VERSION", "INITIAL"].map(
     (name) => `WATCH_${name}`,
