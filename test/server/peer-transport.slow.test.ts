@@ -1,6 +1,6 @@
 /**
  * The metrics and the log show whether messages to a peer use the stream, through nginx as
- * SECURITY.md configures it and without that.
+ * docs/operating/proxies.md configures it and without that.
  */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
@@ -62,15 +62,15 @@ test("a proxy that drops the upgrade: messages are counted as posted, and one wa
   assert.deepEqual([await has("post"), await has("stream")], [true, false]);
 });
 
-test("the nginx lines of SECURITY.md pass the stream, and a peer that was down causes no warning", {
+test("the documented nginx lines pass the stream, and a peer that was down causes no warning", {
   skip: noNginx,
 }, async (t) => {
   const { warnings, send, has, startProxy } = await observed(t);
   for (let i = 0; i < 10; i++) await assert.rejects(send());
-  const block = blocksOf("SECURITY.md").find(
+  const block = blocksOf("docs/operating/proxies.md").find(
     ({ language, text }) => language === "nginx" && text.includes(":7111"),
   );
-  assert.ok(block !== undefined, "SECURITY.md has nginx lines for the peer port");
+  assert.ok(block !== undefined, "the manual has nginx lines for the peer port");
   await startProxy(block.text);
   await until("a message uses the stream", () => send().then(() => has("stream")));
   assert.deepEqual(warnings, []);

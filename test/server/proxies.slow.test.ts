@@ -3,13 +3,14 @@
  * and a retried write has the true result.
  */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
+import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
 import { steadyClient } from "../support/clients.ts";
+import { textOf } from "../support/doc-blocks.ts";
 import { freePorts } from "../support/ports.ts";
 import { noApache, noNginx, startApache, startNginx } from "../support/proxies.ts";
-import { createMemoryCluster } from "../support/steady-cluster.ts";
+import { createMemoryCluster, formed } from "../support/steady-cluster.ts";
 import { fakeApp } from "./fake-replica.ts";
 
 /** What proxies decode, merge, resolve or refuse where it stands in a path. */
@@ -84,9 +85,9 @@ async function serve(t: TestContext, ports: readonly number[]) {
   return replica;
 }
 
-/** The lines for a proxy in SECURITY.md, about the server at `port`. */
+/** The lines for a proxy in the manual, about the server at `port`. */
 function documented(language: string, port: number): string {
-  const text = readFileSync(new URL("../../SECURITY.md", import.meta.url), "utf8");
+  const text = textOf("docs/operating/proxies.md");
   const block = new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, "ms").exec(text)?.[1];
   assert.ok(block !== undefined, language);
   return block.replaceAll("127.0.0.1:7110", `127.0.0.1:${port}`);
@@ -123,6 +124,85 @@ async function checkPaths(base: string): Promise<void> {
     assert.deepEqual(await readAll(base, [key, "plain"]), [`path ${i}`, null], key);
   }
 }
+
+/** The largest binary value, and the largest body. */
+async function checkSizes(t: TestContext, base: string): Promise<void> {
+  const client = steadyClient({ endpoints: [base], timeoutMs: 60_000 });
+  t.after(() => client.close());
+  await client.put("files/logo", new Uint8Array(fixedLimits.valueBytesMax).fill(0xff));
+  const response = await fetch(`${base}/v1/reads`, {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: '{"keys":["absent"]}'.padEnd(fixedLimits.requestBytesMax),
+  });
+  assert.equal(response.status, 200);
+}
+
+test("the documented timeouts exceed the longest wait of a request", () => {
+  for (const language of ["nginx", "apache"]) {
+    const [, seconds] = /timeout[ =](\d+)/.exec(documented(language, 1)) ?? [];
+    assert.ok(Number(seconds) * 1_000 > fixedLimits.timeoutMaxMs + 1_000, language);
+  }
+});
+
+test("nginx with its defaults resends a write, unless the client sends a POST", {
+  skip: noNginx,
+}, async (t) => {
+  const [dying, refusing, api, usual, configured] = await freePorts(5);
+  const { replica, store } = (await formed(t, { datacenters: 1 })).process(1);
+  let isDead = false;
+  const changes = [];
+  // There is no Temporal here.
+  const coordinatorRequest = async (name) => ({ generation: changes.push(name), id: 0 });
+  for (const port of [dying, refusing, api]) {
+    const { app } = fakeApp({ replica: { ...replica, coordinatorRequest }, store });
+    // The first server dies after it has applied a write, and the second has lost its quorum.
+    app.addHook("onRequest", async (_request, reply) => {
+      if (port === refusing || (port === dying && isDead))
+        return reply.code(503).send({ error: { code: "noQuorum", message: "too few voters" } });
+    });
+    app.addHook("onSend", async ({ method, raw }) => {
+      if (port !== dying || isDead || method === "GET") return;
+      isDead = true;
+      raw.socket.destroy();
+    });
+    await app.listen({ host: "127.0.0.1", port });
+    t.after(() => app.close());
+  }
+  await startNginx(
+    t,
+    usual,
+    `upstream servers { server 127.0.0.1:${dying} max_fails=0; server 127.0.0.1:${refusing} backup; }
+    server { listen 127.0.0.1:${usual}; location / { proxy_pass http://servers; } }
+    server { listen 127.0.0.1:${configured}; ${documented("nginx", 1).replace("127.0.0.1:1", "servers")} }`,
+  );
+  const connect = (port: number, writeMethod?: "POST") => {
+    const endpoints = [`http://127.0.0.1:${port}`];
+    const client = steadyClient({ endpoints, writeMethod, maxAttempts: 1, timeoutMs: 60_000 });
+    t.after(() => client.close());
+    return client;
+  };
+  const direct = connect(api);
+  const replicas = [{ id: 1, name: "dc-1", peerUrl: "http://a", apiUrl: "http://a" }];
+  for (const write of [
+    (client) => client.put("k", "new"),
+    (client) => client.delete("k"),
+    (client) => client.deletePrefix("k"),
+    (client, lease) => client.revokeLease(lease),
+    (client) => client.removeReplica(2),
+    (client) => client.setReplicas({ replicas }),
+  ]) {
+    const names = [];
+    for (const client of [connect(usual), connect(usual, "POST"), connect(configured)]) {
+      const lease = await direct.lease({ ttlMs: 600_000 });
+      await direct.put("k", "old", { lease });
+      isDead = false;
+      names.push((await write(client, lease.id).catch((error) => error)).name);
+      assert.ok(changes.pop() ?? (await direct.get("k"))?.value !== "old", `${write} was applied`);
+    }
+    assert.deepEqual(names, ["NothingHappened", "OutcomeUnknown", "OutcomeUnknown"], `${write}`);
+  }
+});
 
 test("nginx", { skip: noNginx }, async (t) => {
   const ports = await freePorts(7);
@@ -162,6 +242,8 @@ test("nginx", { skip: noNginx }, async (t) => {
   await t.test("idempotency keys that name their hour", () =>
     checkHours(`http://127.0.0.1:${whole}`, api),
   );
+
+  await t.test("the largest bodies", (t) => checkSizes(t, `http://127.0.0.1:${whole}`));
 
   await t.test("a cache gives back what is there now", async () => {
     const url = `http://127.0.0.1:${keeping}/v1/kv/cached`;
@@ -228,6 +310,7 @@ test("Apache", { skip: noApache }, async (t) => {
   await startApache(t, usual, `ProxyPass / http://127.0.0.1:${api}/`);
   await startApache(t, whole, documented("apache", api));
   await t.test("the client's keys", (t) => checkClient(t, `http://127.0.0.1:${usual}`, api));
+  await t.test("the largest bodies", (t) => checkSizes(t, `http://127.0.0.1:${whole}`));
   await t.test("keys in paths, with the documented settings", () =>
     checkPaths(`http://127.0.0.1:${whole}`),
   );
