@@ -1,4 +1,4 @@
-/** The campaign's clients, which hedge in different modes. */
+/** The campaign's clients, which hedge in different modes and write with different methods. */
 import { assembleWithTransport } from "../../../epoxy-client/src/assemble.ts";
 import type { Client } from "../../../epoxy-client/src/client.ts";
 import type { Agent, Ports } from "../../../epoxy-client/src/transport/http.ts";
@@ -21,7 +21,7 @@ const READ_KINDS = [
   ["linearizable read", /\/v1\/(kv\/|reads)/],
 ] as const;
 
-/** Any three consecutive clients have all three modes. */
+/** Any three consecutive clients have all three modes, and both write methods. */
 export function clientFactory(
   rng: Rng,
   count: Stack["count"],
@@ -31,8 +31,9 @@ export function clientFactory(
   let made = 0;
   return (endpoints, ports, options = {}) => {
     const hedge = modes[made++ % modes.length];
+    const writeMethod = made % 2 === 0 ? "POST" : "PUT";
     const { client, transport } = assembleWithTransport(
-      { endpoints, hedge, token, ...options },
+      { endpoints, hedge, writeMethod, token, ...options },
       { ...ports, agent: withSmallPages(countingLearners(ports.agent, count, options), count) },
     );
     const counted =
@@ -42,6 +43,7 @@ export function clientFactory(
         method(...args);
       };
     count(`hedge ${hedge}: clients`);
+    count(`writeMethod ${writeMethod}: clients`);
     transport.hedging.onHedgeWon = counted("won", transport.hedging.onHedgeWon);
     transport.hedging.onHedgeFailed = counted("failed", transport.hedging.onHedgeFailed);
     transport.endpoints.moveTo = counted("followed the winner", transport.endpoints.moveTo);
