@@ -126,7 +126,7 @@ test("CLIENT 18: calls succeed although all idle connections are dead", async (t
   const relay = await startTcpRelay(server.address().port);
   t.after(() => relay.stop());
   // The hedge must come long before the idle connections are closed.
-  const after = (ms, ...rest) => steadyRuntime.after(ms === 3_000 ? 50 : ms, ...rest);
+  const after = (ms, ...rest) => steadyRuntime.after(ms > 2_000 && ms <= 3_000 ? 50 : ms, ...rest);
   const client = steadyClient(
     { endpoints: [`http://${relay.address}`], timeoutMs: 9_000 },
     { after },

@@ -197,7 +197,13 @@ test("every operation responds as documented", async (t) => {
   onWatching = () => call("putKey", 200, { at: "watched", body: "new" });
   assert.ok((await call("watch", 200, { query: "key=watched&previous=true" })).previous);
   await call("listLeases", 200);
-  for (const operation of ["getLease", "renewLease", "releaseLease", "revokeLease", "revokeLeaseByPost"])
+  for (const operation of [
+    "getLease",
+    "renewLease",
+    "releaseLease",
+    "revokeLease",
+    "revokeLeaseByPost",
+  ])
     await call(operation, 200, { at: id });
   await call("renewLease", 404, { at: id });
   for (const operation of [

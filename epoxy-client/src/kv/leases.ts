@@ -214,7 +214,7 @@ function revocationOf(
     effect: "idempotent",
     needs: "shared",
     hedge: "write",
-    take: jsonWith("ended"),
+    take: jsonWith<{ ended: boolean }>("ended"),
   };
   // A path of its own, because an older server would ignore a parameter and revoke the lease.
   if (options.ifUnused === true) return { ...call, method: "POST", path: `${call.path}/release` };

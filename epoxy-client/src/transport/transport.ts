@@ -112,7 +112,10 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
   const reasons = new Map<string, RequestError>();
   let unknown: OutcomeUnknown | null = null;
   let last: RequestError | null = null;
-  const sendTo = ({ url, timeoutMs, needsNewConnection }: AttemptTarget, cancellation?: Cancellation) =>
+  const sendTo = (
+    { url, timeoutMs, needsNewConnection }: AttemptTarget,
+    cancellation?: Cancellation,
+  ) =>
     attemptUnlessBusy(
       transport,
       what,
