@@ -27,7 +27,8 @@ async function connectSlowly(t: TestContext) {
     },
   };
   const client = assembleClient(
-    { endpoints: [url], timeoutMs: 60_000 },
+    // A hedge would send the waiting write on another connection.
+    { endpoints: [url], timeoutMs: 60_000, hedge: "off" },
     { agent, runtime: steadyRuntime },
   );
   t.after(async () => {
