@@ -140,7 +140,7 @@ test("CONSUL 10a: lost and slow probes fail no read, even while the watch is sta
   assert.equal((await gateway.send("GET", "/readyz")).status, 503);
   assert.ok(probes > 6);
 
-  gateway.before(/"k"/, () => new Promise(() => {}));
+  gateway.beforeEach((text) => text.includes('"k"') && new Promise(() => {}));
   const response = await Promise.race([gateway.get("k"), sleep(3_100)]);
   assert.equal(
     response?.status,

@@ -100,7 +100,8 @@ test("CONSUL 13: the lock-delay counts from a release that was slow to commit", 
   const gateway = await (await consulCluster(t)).gatewayAt(1);
   const session = await gateway.session({ LockDelay: "8s" });
   await gateway.put(`lock?acquire=${session}`);
-  gateway.before(/"txn"/, () => sleep(3_000));
+  // The release, and its hedge.
+  for (let i = 0; i < 2; i++) gateway.before(/"txn"/, () => sleep(3_000));
   // A linearizable read may attempt the release itself. It would be held in place of the reaper,
   // and report the release late.
   await until(

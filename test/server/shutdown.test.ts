@@ -1,5 +1,6 @@
 /** How a whole server stops, inside this process: the shutdown delay, and a start that fails. */
 import assert from "node:assert/strict";
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import { createServer } from "node:net";
 import { type TestContext, test } from "node:test";
@@ -109,10 +110,16 @@ test("both ports close idle connections after the keep-alive timeout that is set
   assert.throws(() => given("0"), /keep-alive-timeout-ms must be a whole number from 1000/);
   const running = runServer({ ...settings, keepAliveTimeoutMs: given("620s") });
   await untilReady();
-  const announced = [];
-  for (const url of [settings.apiUrl, settings.peerUrl])
-    announced.push((await fetch(`${url}/healthz`)).headers.get("keep-alive"));
+  const timeouts = new Map();
+  const onRequest = ({ server }) => timeouts.set(server, server.keepAliveTimeout);
+  subscribe("http.server.request.start", onRequest);
+  t.after(() => unsubscribe("http.server.request.start", onRequest));
+  const { headers } = await fetch(`${settings.apiUrl}/healthz`);
+  await fetch(settings.peerUrl);
   process.emit("SIGTERM");
   await running;
-  assert.deepEqual(announced, ["timeout=620", "timeout=620"]);
+  assert.deepEqual(
+    [headers.get("keep-alive"), ...timeouts.values()],
+    ["timeout=620", 620_000, 620_000],
+  );
 });
