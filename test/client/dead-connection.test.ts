@@ -121,6 +121,8 @@ test("CLIENT 18: calls succeed although all idle connections are dead", async (t
   const server = createServer((_request, response) =>
     response.setHeader("epoxy-cluster", "ours").end('{"version":1}'),
   );
+  // A server that closed its idle connections would end the stall.
+  server.keepAliveTimeout = 3_600_000;
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.after(() => server.close().closeAllConnections());
   const relay = await startTcpRelay(server.address().port);
