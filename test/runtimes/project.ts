@@ -1,0 +1,174 @@
+/**
+ * A user's new project outside the checkout, with the packed packages and with tools such as Jest.
+ * Each folder of tools/ pins one tool, so that none is a dependency of the product.
+ */
+import { execFile, execFileSync } from "node:child_process";
+import { createHash } from "node:crypto";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { basename, delimiter, dirname, join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { cacheFolder } from "../../scripts/tools.mjs";
+import { npmPack } from "../support/npm-pack.ts";
+
+const root = fileURLToPath(new URL("../..", import.meta.url));
+
+type PackageName = "epoxy" | "epoxy-client";
+export type Project = ReturnType<typeof createProject>;
+
+/**
+ * The caller ends with `remove()`. Packing takes seconds, so the tests of a file should share a
+ * project.
+ *
+ * @param options.tools names of folders in tools/
+ * @param options.manifest further fields of the project's package.json
+ */
+export function createProject({
+  packages = ["epoxy", "epoxy-client"],
+  tools = [],
+  manifest = {},
+}: {
+  packages?: readonly PackageName[];
+  tools?: readonly string[];
+  manifest?: object;
+} = {}) {
+  const folder = realpathSync(mkdtempSync(join(tmpdir(), "epoxy-project-")));
+  const modules = join(folder, "node_modules");
+  const remove = () => rmSync(folder, { recursive: true, force: true });
+
+  /** Writes files, given by their paths in the project. */
+  function write(files: Readonly<Record<string, string>>): void {
+    for (const [path, text] of Object.entries(files)) {
+      mkdirSync(dirname(join(folder, path)), { recursive: true });
+      writeFileSync(join(folder, path), text);
+    }
+  }
+
+  /** The tools' programs and this process's Node come first on PATH. */
+  const env: NodeJS.ProcessEnv = { ...process.env, ...offline, NO_COLOR: "1" };
+  // With this variable, a child's `node --test` would take itself for a part of our own run.
+  delete env["NODE_TEST_CONTEXT"];
+  try {
+    write({ "package.json": JSON.stringify({ name: "fresh", private: true, ...manifest }) });
+    for (const name of packages) installPackage(name, modules);
+    const installed = tools.map(installTool);
+    for (const tool of installed) linkDependencies(tool, join(tool, "node_modules"), modules);
+    const programs = installed.map((tool) => join(tool, "node_modules", ".bin"));
+    env["PATH"] = [dirname(process.execPath), ...programs, env["PATH"]].join(delimiter);
+  } catch (error) {
+    remove();
+    throw error;
+  }
+
+  /**
+   * Runs a program, such as `jest` or `node`, in the project. It is asynchronous, so that this
+   * process can serve its requests.
+   *
+   * @throws Error with the program's output, if it fails
+   */
+  function run(program: string, args: readonly string[] = [], variables: NodeJS.ProcessEnv = {}) {
+    return new Promise<{ stdout: string; stderr: string }>((resolve, reject) => {
+      const options = { cwd: folder, env: { ...env, ...variables } };
+      execFile(program, args, options, (error, stdout, stderr) => {
+        if (error === null) resolve({ stdout, stderr });
+        else reject(new Error(`${error.message}\n${stdout}`));
+      }).stdin?.end();
+    });
+  }
+
+  return { folder, env, write, run, remove };
+}
+
+/** Turns off the telemetry and the update checks of all tools. */
+const offline = {
+  DO_NOT_TRACK: "1",
+  NEXT_TELEMETRY_DISABLED: "1",
+  DENO_NO_UPDATE_CHECK: "1",
+  npm_config_update_notifier: "false",
+};
+
+/** Unpacks the package's archive, and links its declared dependencies alone from the checkout. */
+function installPackage(name: PackageName, modules: string): void {
+  const target = join(modules, name);
+  mkdirSync(target, { recursive: true });
+  const scratch = mkdtempSync(join(tmpdir(), "epoxy-pack-"));
+  try {
+    const archive = npmPack(name === "epoxy" ? root : copyClientSources(scratch), scratch);
+    execFileSync("tar", ["-xzf", archive, "-C", target, "--strip-components=1"]);
+  } finally {
+    rmSync(scratch, { recursive: true, force: true });
+  }
+  linkDependencies(target, join(root, "node_modules"), modules);
+}
+
+/**
+ * Packing the client rebuilds its dist/, which a concurrent test may be packing too, so we pack a
+ * copy.
+ *
+ * @returns the folder of the copied package
+ */
+function copyClientSources(target: string): string {
+  const sources = ["epoxy-client", "dns", "input", "protocol", "retry", "scripts"];
+  for (const name of [...sources, "LICENSE", "package.json", "tsconfig.json"]) {
+    cpSync(join(root, name), join(target, name), {
+      recursive: true,
+      filter: (path) => !["dist", "node_modules"].includes(basename(path)),
+    });
+  }
+  symlinkSync(join(root, "node_modules"), join(target, "node_modules"));
+  return join(target, "epoxy-client");
+}
+
+function linkDependencies(owner: string, from: string, modules: string): void {
+  const { dependencies = {} } = JSON.parse(readFileSync(join(owner, "package.json"), "utf8"));
+  for (const name of Object.keys(dependencies)) {
+    if (existsSync(join(modules, name))) continue;
+    mkdirSync(dirname(join(modules, name)), { recursive: true });
+    symlinkSync(join(from, name), join(modules, name));
+  }
+}
+
+/**
+ * Installs a tool from the npm registry into the user's cache, once for each version of its pins.
+ * Install scripts stay off, because some download from other hosts.
+ *
+ * @returns the folder that has its node_modules
+ */
+export function installTool(name: string): string {
+  const pins = join(root, "test", "runtimes", "tools", name);
+  const hash = createHash("sha256");
+  for (const file of readdirSync(pins).sort()) hash.update(readFileSync(join(pins, file)));
+  const folder = join(cacheFolder(), "runtimes", `${name}-${hash.digest("hex").slice(0, 12)}`);
+  if (existsSync(folder)) return folder;
+
+  // The rename publishes a complete installation, even if two tests install the same tool.
+  mkdirSync(dirname(folder), { recursive: true });
+  const staged = mkdtempSync(`${folder}-`);
+  try {
+    cpSync(pins, staged, { recursive: true });
+    const flags = ["--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"];
+    execFileSync("npm", ["install", "--prefix", staged, ...flags], {
+      cwd: staged,
+      env: { ...process.env, ...offline },
+      stdio: ["ignore", "ignore", "inherit"],
+    });
+    renameSync(staged, folder);
+  } catch (error) {
+    if (!existsSync(folder)) throw error;
+  } finally {
+    rmSync(staged, { recursive: true, force: true });
+  }
+  return folder;
+}
