@@ -28,7 +28,7 @@ export abstract class RequestError extends Error {
    * or may still be.
    */
   abstract readonly outcome: "nothing" | "unknown";
-  constructor(failure: Failure, options?: ErrorOptions) {
+  constructor(failure: Failure, options?: { cause?: unknown }) {
     super(failure.message, options);
     this.code = failure.code;
     this.status = failure.status;
@@ -53,3 +53,30 @@ export class OutcomeUnknown extends RequestError {
   override readonly name = "OutcomeUnknown";
   readonly outcome = "unknown";
 }
+
+/**
+ * A process can have several copies of these classes: under both package names, as an ES module and
+ * as CommonJS, or one in each bundle of a framework. So each prototype has a brand from the global
+ * symbol registry, which `instanceof` accepts too. Other releases look for these exact names.
+ */
+const brands = new Map<{ readonly prototype: object }, symbol>([
+  [RequestError, Symbol.for("epoxy.RequestError")],
+  [NothingHappened, Symbol.for("epoxy.NothingHappened")],
+  [OutcomeUnknown, Symbol.for("epoxy.OutcomeUnknown")],
+]);
+for (const [{ prototype }, brand] of brands)
+  Object.defineProperty(prototype, brand, { value: true });
+
+/** A program's own subclass inherits this method. It has no brand, so it gets the ordinary check. */
+function hasInstance(this: { readonly prototype: object }, value: unknown): boolean {
+  if (typeof value !== "object" || value === null) return false;
+  const brand = brands.get(this);
+  return brand === undefined
+    ? Function.prototype[Symbol.hasInstance].call(this, value)
+    : Object.getPrototypeOf(value)?.[brand] === true;
+}
+Object.defineProperty(RequestError, Symbol.hasInstance, {
+  value: hasInstance,
+  writable: true,
+  configurable: true,
+});
