@@ -60,7 +60,7 @@ export function createAgent(): Agent {
           const prepared = prepare(request, leaving.signal);
           isUsable = true;
           progress.onSend();
-          const response = await fetch(prepared);
+          const response = await fetchUncached(prepared, leaving.signal);
           progress.onResponse(statusOf(response), headersOf(response));
           for await (const chunk of piecesOf(response)) progress.onData(chunk);
         } catch (error) {
@@ -81,7 +81,8 @@ export function createAgent(): Agent {
         leaving.abort(new Error(`no response in ${headersMs} ms`)),
       );
       try {
-        const response = await fetch(prepare({ method: "GET", url, headers }, leaving.signal));
+        const prepared = prepare({ method: "GET", url, headers }, leaving.signal);
+        const response = await fetchUncached(prepared, leaving.signal);
         const pieces = piecesOf(response);
         const bytes = async () => {
           const chunks: Uint8Array[] = [];
@@ -108,6 +109,16 @@ export function createAgent(): Agent {
 function prepare({ url, method, headers, body }: Request, signal: AbortSignal): globalThis.Request {
   const content = body === undefined ? {} : { body: body as string };
   return new Request(httpUrl(url), { method, headers, ...content, signal, redirect: "manual" });
+}
+
+/**
+ * Next.js replaces `fetch` with one that caches responses whatever their headers say, unless
+ * `revalidate` is 0, and React reuses a response during a render, unless it is given a signal. The
+ * standard option `cache` would throw in workerd with an older compatibility date.
+ */
+function fetchUncached(request: globalThis.Request, signal: AbortSignal): Promise<Response> {
+  const options = { signal, next: { revalidate: 0 } };
+  return fetch(request, options);
 }
 
 function statusOf({ type, status }: Response): number {
