@@ -5,10 +5,12 @@ import {
   type Credential,
   checkClientOptions,
 } from "./assemble.ts";
+import type { Client, FullClient } from "./client-types.ts";
 import { systemRuntime } from "./core/runtime.ts";
 import { createAgent } from "./transport/undici-agent.ts";
 
 export type { ClientOptions, Credential } from "./assemble.ts";
+export type { Client, ClientMethods, FullClient } from "./client-types.ts";
 export { type Bytes, fromWire, textOf, toWire, type WireBytes } from "./core/bytes.ts";
 export { NothingHappened, OutcomeUnknown, RequestError } from "./core/errors.ts";
 export type * from "./core/types.ts";
@@ -42,14 +44,6 @@ export type { Reservation, ReserveOptions } from "./locks/reservations.ts";
 export type { Cache, CacheOptions } from "./watch/cache.ts";
 export type { Snapshot, SnapshotOptions } from "./watch/snapshot.ts";
 export type { WatchOptions } from "./watch/watch.ts";
-
-/**
- * What `createClient` returns. Later releases add methods, so a test double should pick those that
- * it needs.
- */
-export type FullClient = ReturnType<typeof assembleClient>;
-/** Programs implement this type in their test doubles, so it gains no methods. */
-export type Client = Omit<FullClient, "history" | "rollback" | "snapshot" | "watchBatches">;
 
 /**
  * The parameters of methods are bivariant, so a wrapper that takes only strings as credentials is a
