@@ -1,12 +1,12 @@
-// Builds the package from src/: one file each for Node, bundlers and browsers, and the types. npm
-// runs this before it packs the folder.
+// Builds the package from src/: one file each for Node, bundlers, CommonJS and browsers, and the
+// types. npm runs this before it packs the folder.
 import { spawnSync } from "node:child_process";
-import { copyFileSync, rmSync } from "node:fs";
+import { copyFileSync, cpSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
-import { bundleClient } from "../scripts/bundle-client.mjs";
+import { bundleClient, markAsCommonJs } from "../scripts/bundle-client.mjs";
 
 const here = fileURLToPath(new URL(".", import.meta.url));
 const root = join(here, "..");
@@ -33,4 +33,6 @@ await build({
 const compiler = join(dirname(resolve("typescript/package.json")), "bin", "tsc");
 const tsc = spawnSync(process.execPath, [compiler, "-p", here], { encoding: "utf8" });
 if (tsc.status !== 0) throw new Error(`the types cannot be built: ${tsc.stdout}${tsc.stderr}`);
+cpSync(join(outdir, "types"), join(outdir, "types-cjs"), { recursive: true });
+markAsCommonJs(join(outdir, "types-cjs"));
 copyFileSync(join(root, "LICENSE"), join(outdir, "LICENSE.txt"));

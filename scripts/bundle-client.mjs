@@ -1,7 +1,7 @@
-// Bundles the client for users' own bundlers. Both `epoxy/client` and the package `epoxy-client`
-// ship these files. The caller supplies esbuild and undici: an install of `epoxy-client` from a git
-// URL has them only in that package's folder.
-import { copyFileSync } from "node:fs";
+// Bundles the client for users' own bundlers, and for runtimes other than Node. Both `epoxy/client`
+// and the package `epoxy-client` ship these files. The caller supplies esbuild and undici: an
+// install of `epoxy-client` from a git URL has them only in that package's folder.
+import { copyFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -20,12 +20,23 @@ export const useFetch = {
 };
 
 /**
- * Writes two ES modules into `outdir`. `browser.js` sends requests with `fetch`. `standalone.js` is
- * for Node and includes undici, unchanged.
+ * undici reads optional environment variables. Deno without `--allow-env` would prompt or throw, so
+ * there the bundle sees none.
+ */
+const readableEnv = `const readableEnv =
+  (globalThis.Deno?.permissions?.querySync?.({ name: "env" }).state ?? "granted") === "granted"
+    ? process.env
+    : {};`;
+
+/**
+ * Writes three files into `outdir`. `browser.js` sends requests with `fetch`. `standalone.js` is
+ * for Node's API and includes undici. `standalone.cjs` is the same as CommonJS, for loaders that
+ * cannot require an ES module, such as Jest's.
  *
  * undici is CommonJS and loads Node's modules with `require`, which an ES module lacks. A user's
- * bundle in that format would therefore fail at its start if it took undici from node_modules.
- * `standalone.js` defines `require` for its own copy.
+ * bundle in that format would therefore fail at its start if it took undici from node_modules. Both
+ * standalone files define `require` for their own copy. Bun needs that copy too, because it
+ * replaces the package undici with a module of its own that has no dispatcher.
  *
  * @param {object} options
  * @param {typeof import("esbuild").build} options.build
@@ -37,6 +48,14 @@ export const useFetch = {
 export async function bundleClient({ build, undici, entry, outdir }) {
   /** @type {import("esbuild").BuildOptions} */
   const common = { entryPoints: [entry], bundle: true, format: "esm", logLevel: "error" };
+  /** @type {import("esbuild").BuildOptions} */
+  const standalone = {
+    ...common,
+    platform: "node",
+    target: "node20",
+    alias: { undici },
+    define: { "process.env": "readableEnv" },
+  };
   await Promise.all([
     build({
       ...common,
@@ -44,16 +63,33 @@ export async function bundleClient({ build, undici, entry, outdir }) {
       platform: "browser",
       target: "es2022",
       plugins: [useFetch],
+      // Feature detection fails in the Edge runtime of Next.js, whose stubs of Node's API throw.
+      define: { "globalThis.process": "undefined", setImmediate: "undefined" },
     }),
     build({
-      ...common,
+      ...standalone,
       outfile: join(outdir, "standalone.js"),
-      platform: "node",
-      target: "node20",
-      alias: { undici },
       // Not `createRequire(import.meta.url)`: a user's CommonJS bundle has no `import.meta`.
-      banner: { js: "const require = process.getBuiltinModule;" },
+      banner: { js: `const require = process.getBuiltinModule;\n${readableEnv}` },
+    }),
+    build({
+      ...standalone,
+      outfile: join(outdir, "standalone.cjs"),
+      format: "cjs",
+      // CommonJS cannot redeclare `require`, so a parameter shadows it.
+      banner: { js: `${readableEnv}\n((require) => {` },
+      footer: { js: "})(process.getBuiltinModule);" },
     }),
   ]);
   copyFileSync(join(dirname(undici), "LICENSE"), join(outdir, "LICENSE-undici.txt"));
+}
+
+/**
+ * Marks a copy of the client's declarations as CommonJS. With `"module": "node16"`, TypeScript does
+ * not let a CommonJS file import those of an ES module.
+ *
+ * @param {string} folder
+ */
+export function markAsCommonJs(folder) {
+  writeFileSync(join(folder, "package.json"), '{ "type": "commonjs" }\n');
 }

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { describe, test } from "node:test";
 import { sameVersions } from "../../scripts/setup/packages.mjs";
 
@@ -13,6 +14,21 @@ test("the lock file has the optional binaries of every platform, without which `
   );
   assert.deepEqual(
     optional.filter((name) => !locked.has(name)),
+    [],
+  );
+});
+
+test("every locked package accepts the oldest supported versions of Node, as `engine-strict` demands", () => {
+  const require = createRequire(import.meta.url);
+  // Fastify brings the library with which npm compares versions.
+  const { satisfies } = createRequire(require.resolve("fastify"))("semver");
+  const { packages } = require("../../package-lock.json");
+  const refusing = Object.entries(packages).filter(
+    ([, { engines, optional }]) =>
+      !optional && !["20.19.0", "22.12.0"].every((node) => satisfies(node, engines?.node ?? "*")),
+  );
+  assert.deepEqual(
+    refusing.map(([path]) => path),
     [],
   );
 });

@@ -3,11 +3,28 @@
  * while the machine is suspended.
  */
 type Os = { readonly uptime: () => number };
+type Process = { getBuiltinModule?(name: string): Os | undefined };
+type Deno = { readonly permissions?: { querySync?(what: object): { readonly state: string } } };
 
-/** Not an import: browsers have no such module. */
-const os = (
-  globalThis.process as { getBuiltinModule?: (name: string) => Os } | undefined
-)?.getBuiltinModule?.("node:os");
+/**
+ * The module that tells the machine's uptime, unless the runtime lacks or refuses it. The wall
+ * clock then shows a suspension alone.
+ */
+function findOs(): Os | undefined {
+  try {
+    // Deno would prompt for the permission on a terminal.
+    const { permissions } = (globalThis as { Deno?: Deno }).Deno ?? {};
+    const permission = permissions?.querySync?.({ name: "sys", kind: "osUptime" });
+    if (permission !== undefined && permission.state !== "granted") return undefined;
+    // Not an import: browsers have no such module.
+    const found = (globalThis.process as Process | undefined)?.getBuiltinModule?.("node:os");
+    found?.uptime();
+    return found;
+  } catch {
+    return undefined;
+  }
+}
+const os = findOs();
 
 const clocksMs = (): readonly number[] => [
   performance.now(),
