@@ -16,7 +16,9 @@ function loadCopy(): typeof ours {
 const theirs = loadCopy();
 const failure = { code: "timeout", message: "late", status: null, endpoint: "", details: {} };
 const classesOf = (value: unknown, copy: typeof ours) =>
-  ["RequestError", "NothingHappened", "OutcomeUnknown"].filter((name) => value instanceof copy[name]);
+  ["RequestError", "NothingHappened", "OutcomeUnknown"].filter(
+    (name) => value instanceof copy[name],
+  );
 
 test("an error is an instance of its class and of RequestError in every copy, and of no other", () => {
   assert.notEqual(ours.RequestError, theirs.RequestError);
@@ -51,6 +53,6 @@ test("a value that only looks like such an error is none", () => {
 });
 
 test("the brands keep their names, which the copies of other releases look for", () => {
-  for (const name of ["RequestError", "NothingHappened", "OutcomeUnknown"])
-    assert.equal(ours[name].prototype[Symbol.for(`epoxy.${name}`)], true);
+  for (const [name, { prototype }] of Object.entries(ours))
+    assert.equal(prototype[Symbol.for(`epoxy.${name}`)], true);
 });

@@ -167,6 +167,14 @@ export const steps: readonly Step[] = [
     lacks: conda,
   },
   {
+    name: "runtimes",
+    what: "The packed client in Node 20 to 26, Bun, Deno, workerd, Next.js, Jest, Vitest and TypeScript 5",
+    limit: "Pinned versions on one machine, and no hosting platform.",
+    commands: ["npm run test:runtimes"],
+    program: "test/runtimes/main.ts",
+    reads: ["docs/typescript.md"],
+  },
+  {
     name: "publish",
     what: "Building, publishing and installing the release",
     limit: "Loopback registries, amd64, and a stand-in for the base image.",

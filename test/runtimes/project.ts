@@ -1,6 +1,6 @@
 /**
  * A user's new project outside the checkout, with the packed packages and with tools such as Jest.
- * Each folder of tools/ pins one tool, so that none is a dependency of the product.
+ * Each folder of tools/ pins one tool with a lock file, so that none is a dependency of the product.
  */
 import { execFile, execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -29,8 +29,7 @@ type PackageName = "epoxy" | "epoxy-client";
 export type Project = ReturnType<typeof createProject>;
 
 /**
- * The caller ends with `remove()`. Packing takes seconds, so the tests of a file should share a
- * project.
+ * The caller ends with `remove()`.
  *
  * @param options.tools names of folders in tools/
  * @param options.manifest further fields of the project's package.json
@@ -57,7 +56,13 @@ export function createProject({
   }
 
   /** The tools' programs and this process's Node come first on PATH. */
-  const env: NodeJS.ProcessEnv = { ...process.env, ...offline, NO_COLOR: "1" };
+  const env: NodeJS.ProcessEnv = {
+    ...process.env,
+    ...offline,
+    NO_COLOR: "1",
+    DENO_DIR: join(modules, ".cache", "deno"),
+    BUN_RUNTIME_TRANSPILER_CACHE_PATH: "0",
+  };
   // With this variable, a child's `node --test` would take itself for a part of our own run.
   delete env["NODE_TEST_CONTEXT"];
   try {
@@ -103,14 +108,24 @@ const offline = {
 function installPackage(name: PackageName, modules: string): void {
   const target = join(modules, name);
   mkdirSync(target, { recursive: true });
+  const archive = join(dirname(modules), `${name}.tgz`);
+  archives[name] ??= pack(name);
+  writeFileSync(archive, archives[name]);
+  execFileSync("tar", ["-xzf", archive, "-C", target, "--strip-components=1"]);
+  rmSync(archive);
+  linkDependencies(target, join(root, "node_modules"), modules);
+}
+
+/** Packing takes seconds, so a process does it once. */
+const archives: { [Name in PackageName]?: Buffer } = {};
+
+function pack(name: PackageName): Buffer {
   const scratch = mkdtempSync(join(tmpdir(), "epoxy-pack-"));
   try {
-    const archive = npmPack(name === "epoxy" ? root : copyClientSources(scratch), scratch);
-    execFileSync("tar", ["-xzf", archive, "-C", target, "--strip-components=1"]);
+    return readFileSync(npmPack(name === "epoxy" ? root : copyClientSources(scratch), scratch));
   } finally {
     rmSync(scratch, { recursive: true, force: true });
   }
-  linkDependencies(target, join(root, "node_modules"), modules);
 }
 
 /**
@@ -159,7 +174,7 @@ export function installTool(name: string): string {
   try {
     cpSync(pins, staged, { recursive: true });
     const flags = ["--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"];
-    execFileSync("npm", ["install", "--prefix", staged, ...flags], {
+    execFileSync("npm", ["ci", "--prefix", staged, ...flags], {
       cwd: staged,
       env: { ...process.env, ...offline },
       stdio: ["ignore", "ignore", "inherit"],
