@@ -44,8 +44,12 @@ type ClientMethods = Pick<
 > &
   Parts["leases"]["api"];
 
-export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
-  const parts = createParts(ports, options);
+/** @param parts the test server passes its own, to reach the timers of leases */
+export function createReplica(
+  ports: Ports,
+  options: ReplicaOptions,
+  parts: Parts = createParts(ports, options),
+): Replica {
   const { ctx, reader } = parts;
   let loops: readonly Promise<void>[] = [];
   return {

@@ -52,15 +52,18 @@ export async function bundleConsole(outdir) {
  * @param {string[]} inputs
  * @returns {string}
  */
-function licensesOf(inputs) {
+export function licensesOf(inputs) {
   const folders = new Set(
     inputs.flatMap((input) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(input) ?? []),
   );
   const texts = [...folders].sort().map((folder) => {
     const file = readdirSync(join(root, folder)).find((name) => /^licen[cs]e/i.test(name));
-    if (file === undefined)
-      throw new Error(`${folder} has no licence file, so the console cannot include it`);
-    return `${folder.split("node_modules/").at(-1)}\n\n${readFileSync(join(root, folder, file), "utf8").trim()}\n`;
+    const read = (/** @type {string} */ name) => readFileSync(join(root, folder, name), "utf8");
+    // A package without the text names its licence in its manifest.
+    const text = file === undefined ? JSON.parse(read("package.json")).license : read(file);
+    if (typeof text !== "string")
+      throw new Error(`${folder} names no licence, so a bundle cannot include it`);
+    return `${folder.split("node_modules/").at(-1)}\n\n${text.trim()}\n`;
   });
   return texts.join("\n----\n\n");
 }

@@ -53,6 +53,11 @@ export type LeaseWatch = {
    * (LEASES 27).
    */
   advanceTimer(count: LeaseCount): void;
+  /**
+   * Counts `ms` more against a lease. Only the test server may do so, because the lease can then
+   * expire while its holder still relies on it.
+   */
+  backdateTimer(id: LeaseId, ms: number): void;
   restartLongTimers(): void;
   /** Stops timing a lease whose record is gone, and queues it for the deletion of its keys. */
   markMissing(id: LeaseId): void;
@@ -116,6 +121,13 @@ export function createLeaseWatch(
       const sinceMs = expiryClock.upperBoundMs() - countedMs;
       if (timer?.renewals === renewals && sinceMs < timer.sinceMs)
         live.set(lease, { ...timer, sinceMs });
+    },
+    backdateTimer(id, ms) {
+      const timer = live.get(id);
+      if (timer === undefined) return;
+      // A recent renewal's timestamp is ahead of the clock, and fractions would add rounding errors.
+      const sinceMs = Math.floor(Math.min(timer.sinceMs, expiryClock.elapsedMs()) - ms);
+      live.set(id, { ...timer, sinceMs });
     },
     restartLongTimers() {
       for (const [id, timer] of live) if (isLongTtl(timer.ttlMs, limits)) startTimer(id, timer);

@@ -17,6 +17,7 @@ export const places = {
   "deploy/helm/epoxy/Chart.yaml": after("^(?:version|appVersion): "),
   "README.md": after("current release is "),
   "docs/typescript.md": inCommands,
+  "docs/guides/testing.md": inCommands,
   "docs/operating/install.md": inCommands,
   "docs/operating/kubernetes.md": inCommands,
   "docs/operating/compose.md": inCommands,

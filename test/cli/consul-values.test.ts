@@ -5,7 +5,7 @@ import { fenceOf } from "../../consul/rules/records.ts";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { encodeConsulValue } from "../../input/consul-value.ts";
 import { steadyClient } from "../support/clients.ts";
-import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { testServer } from "../support/served-cluster.ts";
 import { runCli, startStub } from "./api-stub.ts";
 
 const session = "11111111-2222-3333-4444-555555555555";
@@ -17,11 +17,10 @@ const released = toWire(bytesOf(null));
 const description = `Consul: flags ${flags}, locked by session ${session}`;
 
 async function served(t) {
-  const { apiUrl } = (await servedCluster(t)).places[0];
-  const client = steadyClient({ endpoints: [apiUrl], token: adminToken });
+  const { url } = await testServer(t);
+  const client = steadyClient({ endpoints: [url] });
   t.after(() => client.close());
-  const run = (args: string[], options = {}) =>
-    runCli([...args, "--api", apiUrl], { env: { EPOXY_TOKEN: adminToken }, ...options });
+  const run = (args: string[], options = {}) => runCli([...args, "--api", url], options);
   return { client, run };
 }
 

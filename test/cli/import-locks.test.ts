@@ -5,15 +5,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { steadyClient } from "../support/clients.ts";
-import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { testServer } from "../support/served-cluster.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
 import { runCli } from "./api-stub.ts";
 
 test("import leaves out the marker of a semaphore, like its slots and its queue", async (t) => {
-  const { apiUrl } = (await servedCluster(t)).places[0];
-  const run = (args: string[], input = "") =>
-    runCli([...args, "--api", apiUrl], { env: { EPOXY_TOKEN: adminToken }, input });
-  const client = steadyClient({ endpoints: [apiUrl], token: adminToken });
+  const { url } = await testServer(t);
+  const run = (args: string[], input = "") => runCli([...args, "--api", url], { input });
+  const client = steadyClient({ endpoints: [url] });
   t.after(() => client.close());
   const ttlMs = 3_600_000;
   await client.put("note", "epoxy-semaphore:2 is a marker");

@@ -1,15 +1,13 @@
-/** `epoxy lease` at the servers of three real replicas. */
+/** `epoxy lease` at a test server. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { testServer } from "../support/served-cluster.ts";
 import { runCli } from "./api-stub.ts";
 import { virtualCli } from "./virtual-cli.ts";
 
-const env = { EPOXY_TOKEN: adminToken };
-
 test("a lease is granted, given a key, renewed, listed and revoked", async (t) => {
-  const { places } = await servedCluster(t);
-  const at = (...args: string[]) => runCli([...args, "--api", places[0].apiUrl], { env });
+  const { url } = await testServer(t);
+  const at = (...args: string[]) => runCli([...args, "--api", url]);
   const run = (...args: string[]) => at("lease", ...args);
   const granted = await run("grant", "--ttl", "600");
   const id = granted.stdout.trim();
@@ -38,8 +36,8 @@ test("a lease is granted, given a key, renewed, listed and revoked", async (t) =
 });
 
 test("put --ttl combines with a condition and an idempotency key", async (t) => {
-  const { places } = await servedCluster(t);
-  const at = (...args: string[]) => runCli([...args, "--api", places[0].apiUrl], { env });
+  const { url } = await testServer(t);
+  const at = (...args: string[]) => runCli([...args, "--api", url]);
   const put = (idempotencyKey: string) =>
     at("put", "k", "v", "--ttl", "600", "--if-absent", "--idempotency-key", idempotencyKey);
   const first = await put("first");

@@ -1,13 +1,12 @@
 /** `epoxy lock-status` in a pipe, as "Breaking a lock" in docs/guides/locks.md uses it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { testServer } from "../support/served-cluster.ts";
 import { runCli } from "./api-stub.ts";
 
 test("the second column has the holder's lease, a free lock has no row, and a leftover marker is reported", async (t) => {
-  const { places } = await servedCluster(t);
-  const at = (...args: string[]) =>
-    runCli([...args, "--api", places[0].apiUrl], { env: { EPOXY_TOKEN: adminToken } });
+  const { url } = await testServer(t);
+  const at = (...args: string[]) => runCli([...args, "--api", url]);
   const lease = (await at("lease", "grant", "3600")).stdout.trim();
   await at("put", "stuck", "locked", "--lease", lease);
   const held = await at("lock-status", "stuck");

@@ -1,15 +1,14 @@
-/** `--max-age` of `epoxy get` and `epoxy list`, at the servers of three real replicas. */
+/** `--max-age` of `epoxy get` and `epoxy list`, at a test server. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { testServer } from "../support/served-cluster.ts";
 import { until } from "../support/wait.ts";
 import { runCli } from "./api-stub.ts";
 
 test("get and list take a bound in seconds, and --json says how they were served", async (t) => {
-  const { places } = await servedCluster(t);
-  const at = (...args: string[]) =>
-    runCli([...args, "--api", places[0].apiUrl], { env: { EPOXY_TOKEN: adminToken } });
+  const { url } = await testServer(t);
+  const at = (...args: string[]) => runCli([...args, "--api", url]);
   const json = async (...args: string[]) => JSON.parse((await at(...args, "--json")).stdout);
   await at("put", "a/1", "v");
   const entry = { key: "a/1", value: "v", version: 1 };

@@ -13,5 +13,6 @@ import "./one-cluster/desired.ts";
 import "./one-cluster/keys.ts";
 import "./one-cluster/services.ts";
 import "./one-cluster/seats.ts";
+import "./one-cluster/contract.ts";
 import "./one-cluster/proposer.ts";
 import "./one-cluster/faults.ts";

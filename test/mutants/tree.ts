@@ -23,6 +23,7 @@ const COPIED = [
   "sim",
   "lab",
   "server",
+  "testing",
   "epoxy-client/src",
   "health",
   "consul",

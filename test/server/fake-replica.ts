@@ -6,11 +6,9 @@
 import { pino } from "pino";
 import type { ProposeInput, Replica, ReplicaReport } from "../../proposals/api.ts";
 import { changeBytes } from "../../proposals/core/page-size.ts";
-import type { Meter } from "../../proposals/ports.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
-import { defaultFormats } from "../../protocol/format.ts";
 import { instanceId } from "../../protocol/ids.ts";
-import { defaultLimits, fixedLimits } from "../../protocol/limits.ts";
+import { defaultLimits } from "../../protocol/limits.ts";
 import { overlay } from "../../protocol/overlay.ts";
 import { applyEntries } from "../../protocol/state-machine.ts";
 import type {
@@ -28,12 +26,12 @@ import type { Secret } from "../../server/access/secret.ts";
 import type { ApiToken } from "../../server/access/tokens.ts";
 import { type AppDeps, buildApp } from "../../server/app.ts";
 import { systemRandom } from "../../server/clock.ts";
-import { createConnectPeer } from "../../server/peers/connect.ts";
 import { buildPeerApp, type PeerAppDeps } from "../../server/peers/port.ts";
 import { createQueryHandler } from "../../server/routes/peer-queries.ts";
+import { noMeter, standaloneDeps } from "../../testing/app-deps.ts";
+import { withSchemaCache } from "../../testing/schema-cache.ts";
 import { steadyClock } from "../support/steady-clock.ts";
 import { useSteadyTimeouts } from "../support/steady-server.ts";
-import { withSchemaCache } from "./schema-cache.ts";
 
 export const anInstance = instanceId(1 as ReplicaId, 7 as Slot);
 export const silentLog = pino({ level: "silent" });
@@ -223,7 +221,7 @@ export function fakeChanges(): AppDeps["store"] & {
   };
 }
 
-export const noMeter: Meter = { count: () => {}, observe: () => {} };
+export { noMeter };
 
 type Secrets = readonly Secret[] | Live<readonly Secret[]>;
 /** The secrets may be a list, if they never change. */
@@ -260,34 +258,18 @@ export type DepsChange = Partial<Omit<AppDeps, "tokens" | "peerSecrets">> & {
 
 export function fakeDeps({ tokens = [], peerSecrets, ...change }: DepsChange = {}): AppDeps {
   return {
-    build: "0.0.0",
-    limits: defaultLimits,
-    formats: defaultFormats,
-    replica: fakeReplica(),
-    store: fakeChanges(),
-    clock: steadyClock,
-    random: systemRandom,
-    log: silentLog,
-    meter: noMeter,
-    metrics: { contentType: "text/plain", metrics: async () => "epoxy_up 1\n" },
-    figures: async () => ({
-      commits: { fast: 0, slow: 0, recovered: 0, nop: 0 },
-      latency: { upToSeconds: [], counts: [] },
-      recoveries: 0,
+    ...standaloneDeps({
+      build: "0.0.0",
+      replica: fakeReplica(),
+      store: fakeChanges(),
+      clock: steadyClock,
+      log: silentLog,
+      datacenter: { name: "dc-1", cluster: "default", apiUrl: "http://127.0.0.1:7110" },
     }),
     tokens: "now" in tokens ? tokens : live(tokens),
-    allowedOrigins: live([]),
     peerSecrets: liveSecrets(peerSecrets),
-    connectPeer: createConnectPeer(live(null)),
     hosts: { names: ["a", "x"], takesOthers: false },
-    reconfiguration: async () => null,
-    readyProblems: () => [],
-    datacenter: { name: "dc-1", cluster: "default", apiUrl: "http://127.0.0.1:7110" },
-    formCluster: () => Promise.reject(new Error("not in this test")),
     takeover: async () => 1,
-    inFlightMax: fixedLimits.inFlightMax,
-    slowRequestMs: fixedLimits.slowRequestMs,
-    requestTimeoutMs: 30_000,
     ...change,
   };
 }

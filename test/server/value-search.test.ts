@@ -5,7 +5,7 @@ import { encodeConsulValue } from "../../input/consul-value.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { runCli } from "../cli/api-stub.ts";
 import { steadyClient, virtualClient } from "../support/clients.ts";
-import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { adminToken, testServer } from "../support/served-cluster.ts";
 import { virtualDatacenters } from "../support/virtual-servers.ts";
 
 /** 2,500 keys below `n/`. Every thousandth has the text `needle`. */
@@ -107,16 +107,12 @@ test("a search that is too long, empty, combined with folders or outside the tok
 });
 
 test("epoxy list --contains prints the matches of all pages, up to --limit", async (t) => {
-  const { apiUrl } = (await servedCluster(t)).places[0];
-  const client = steadyClient({ endpoints: [apiUrl], token: adminToken });
+  const { url } = await testServer(t);
+  const client = steadyClient({ endpoints: [url] });
   t.after(() => client.close());
   await fill(client);
   const run = async (...args) =>
-    (
-      await runCli(["list", "n/", "--contains", "needle", ...args, "--api", apiUrl], {
-        env: { EPOXY_TOKEN: adminToken },
-      })
-    ).stdout;
+    (await runCli(["list", "n/", "--contains", "needle", ...args, "--api", url])).stdout;
   assert.equal(await run("--keys-only"), "n/10007\nn/11007\nn/12007\n");
   assert.equal(await run("--limit", "2"), "n/10007\t1\ta needle\nn/11007\t1\ta needle\n");
   assert.equal(await run("--count-only"), "3\n");

@@ -8,8 +8,10 @@ import type { Replica, ReplicaReport } from "../../proposals/api.ts";
 import type { Members } from "../../protocol/types.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { buildApp } from "../../server/app.ts";
+import { closeAtOnce, startMemoryServer } from "../../testing/memory-server.ts";
+import { withSchemaCache } from "../../testing/schema-cache.ts";
 import { type DepsChange, fakeDeps, listenForPeers } from "../server/fake-replica.ts";
-import { withSchemaCache } from "../server/schema-cache.ts";
+import { steadyClock } from "./steady-clock.ts";
 import { formed } from "./steady-cluster.ts";
 import { useSteadyTimeouts } from "./steady-server.ts";
 import type { MemoryCluster } from "./virtual-cluster.ts";
@@ -23,6 +25,13 @@ const tokens = [{ scope: "admin" as const, token: new Secret(adminToken) }];
  * change the members.
  */
 export type Place = { peerUrl: string; apiUrl: string };
+
+/** The product's test server in this thread, for a test that needs one datacenter and no token. */
+export async function testServer(t: TestContext) {
+  const server = await startMemoryServer({ clock: steadyClock });
+  t.after(server.close);
+  return server;
+}
 
 export async function servedCluster(
   t: TestContext,
@@ -78,11 +87,7 @@ export async function serveDatacenter(
     ...change,
   });
   const app = withSchemaCache(buildApp(deps, apiTls));
-  t.after(() => {
-    // A browser tab may still be open, and `close` would wait for its connections.
-    app.server.on("connection", (socket) => socket.destroy()).closeAllConnections();
-    return app.close();
-  });
+  t.after(() => closeAtOnce(app));
   const apiUrl = await app.listen({ host: "127.0.0.1", port: 0 });
   return { apiUrl, peerUrl: await listenForPeers(t, deps) };
 }

@@ -1,6 +1,6 @@
 /**
  * Compiling the schemas of the routes is half the cost of building an app, and the tests of one
- * process build hundreds of apps.
+ * process may build hundreds of apps.
  */
 import type { FastifyInstance } from "fastify";
 

@@ -1,0 +1,58 @@
+/** The worker thread that runs the servers of `startTestServer`. */
+import { type MessagePort, parentPort } from "node:worker_threads";
+import { EpoxyError } from "../protocol/errors.ts";
+import { asObject, onlyFields } from "../server/http/fields.ts";
+import { expected } from "../server/http/json.ts";
+import { type MemoryServer, startMemoryServer } from "./memory-server.ts";
+import type { ThreadMessage, ThreadRequest } from "./messages.ts";
+
+/**
+ * The thread outlives its last server by this time, so that the next test finds the code loaded.
+ * Then it ends, because Jest loads the package anew for each file, and threads would pile up.
+ */
+const IDLE_MS = 2_000;
+const PORT_MAX = 65_535;
+
+const parent = parentPort as MessagePort;
+const servers = new Map<number, MemoryServer>();
+const post = (message: ThreadMessage) => parent.postMessage(message);
+const idleTimer = setTimeout(() => {
+  if (servers.size === 0) post({ kind: "idle" });
+}, IDLE_MS);
+
+parent.on("message", async (request: ThreadRequest) => {
+  const { id, method } = request;
+  try {
+    post({ kind: "done", id, url: (await handle(request)).url });
+  } catch (error) {
+    post({
+      kind: "failed",
+      id,
+      message: `${method === "start" ? "startTestServer" : method}: ${(error as Error).message}`,
+      isMisuse: error instanceof EpoxyError && error.code === "badRequest",
+    });
+  }
+  idleTimer.refresh();
+});
+
+async function handle(request: ThreadRequest): Promise<MemoryServer> {
+  if (request.method === "start") {
+    const started = await startMemoryServer({ port: portOf(request.options) });
+    servers.set(request.id, started);
+    return started;
+  }
+  const server = servers.get(request.server) as MemoryServer;
+  if (request.method === "close") {
+    servers.delete(request.server);
+    await server.close();
+  } else await server[request.method](request.options);
+  return server;
+}
+
+/** @throws EpoxyError badRequest */
+function portOf(options: unknown): number {
+  const { port = 0 } = onlyFields(asObject(options, "the argument"), ["port"], "the argument");
+  if (typeof port !== "number" || !Number.isInteger(port) || port < 0 || port > PORT_MAX)
+    throw expected("port", `an integer from 0 to ${PORT_MAX}`);
+  return port;
+}
