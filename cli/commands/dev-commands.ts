@@ -37,6 +37,10 @@ export function registerDevCommands(program: Command): void {
       "--consul",
       "run a gateway with Consul's API for each datacenter, on P+10i+5 (P+10i+3 with several servers)",
     )
+    .option(
+      "--memory",
+      "run one server that keeps nothing and needs neither a database nor Temporal, for tests; it serves on P+10, or on a free port with --port 0",
+    )
     .option("--no-restart", "do not restart a process that dies")
     .option("--json", "print one line of JSON when the cluster is up, and then one for each event")
     .option("--verbose", "show each step of the start")
@@ -49,14 +53,16 @@ export function registerDevCommands(program: Command): void {
       "\nRun the subcommands in another terminal, while the cluster runs.\n" +
         "\nEach Redis runs with the files of deploy/redis, but also accepts redis-cli without a password.\n" +
         "Each PostgreSQL runs with the files of deploy/postgres, but the role epoxy needs no password.\n" +
-        "\nExamples:\n  epoxy dev\n  epoxy dev --store postgres\n" +
+        "\nExamples:\n  epoxy dev\n  epoxy dev --memory\n  epoxy dev --store postgres\n" +
         "  epoxy dev --datacenters 5 --wan CA,VA,EU,OR,JP\n  epoxy dev --data ./cluster --no-restart --json\n" +
         "  epoxy dev stop dc-3",
     )
     .action(async (_options, command: Command) => {
       // A mistyped subcommand arrives as an argument.
       if (command.args[0] !== undefined) refuseUnknownCommand(command, command.args[0]);
-      await (await import("./dev.ts")).dev(command.opts());
+      if (command.opts()["memory"] !== true) return (await import("./dev.ts")).dev(command.opts());
+      refuseClusterOptions(command);
+      await (await import("./dev-memory.ts")).devMemory(command.opts());
     });
   registerOperations(dev);
   // Set last, because subcommands inherit the setting when they are created.
@@ -68,6 +74,19 @@ export function registerDevCommands(program: Command): void {
     .option("--port <p>", "as in epoxy dev (default 7100)")
     .option("--verbose", "show each step of the start")
     .action(async (_options, command: Command) => (await import("./demo.ts")).demo(command.opts()));
+}
+
+/** Ignoring `--data` or `--store` would let the user believe that the data is kept. */
+function refuseClusterOptions(dev: Command): void {
+  const given = dev.options.find(
+    (option) =>
+      dev.getOptionValueSource(option.attributeName()) === "cli" &&
+      !["--memory", "--port", "--json"].includes(option.long ?? ""),
+  );
+  if (given !== undefined)
+    dev.error(
+      `error: ${given.long} cannot be used with --memory, which runs one server and keeps nothing`,
+    );
 }
 
 function registerOperations(dev: Command): void {

@@ -59,7 +59,7 @@ type Plan = Size & { readonly consul?: boolean | undefined };
 export const host = "127.0.0.1";
 export const limits = { datacenters: 9, learners: 20, servers: 3 } as const;
 export const defaultPort = 7_100;
-const portsPerDatacenter = 10;
+export const portsPerDatacenter = 10;
 
 /** Voters come first, then learners, then the `added` voters of `epoxy dev add`. */
 export function layoutOf(size: Plan, folder: string, relayed = false, added = 0): Layout {
