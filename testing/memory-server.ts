@@ -1,6 +1,5 @@
 /**
  * A cluster of one datacenter in this thread: the real replica and routes on the memory store.
- * `startTestServer` and `epoxy dev --memory` run it.
  */
 import type { AddressInfo } from "node:net";
 import type { FastifyInstance } from "fastify";

@@ -77,6 +77,8 @@ function startThread(): Thread {
   worker.on("error", (cause: Error) => {
     retire();
     failure = new Error(`the thread of the test servers has failed: ${cause.message}`, { cause });
+    // Otherwise the only sign of the bug would be refused connections.
+    if (pending.size === 0) throw failure;
     for (const { reject } of pending.values()) reject(failure);
     pending.clear();
   });

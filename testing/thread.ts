@@ -25,12 +25,10 @@ parent.on("message", async (request: ThreadRequest) => {
   try {
     post({ kind: "done", id, url: (await handle(request)).url });
   } catch (error) {
-    post({
-      kind: "failed",
-      id,
-      message: `${method === "start" ? "startTestServer" : method}: ${(error as Error).message}`,
-      isMisuse: error instanceof EpoxyError && error.code === "badRequest",
-    });
+    const { message } = error as Error;
+    const isMisuse = error instanceof EpoxyError && error.code === "badRequest";
+    const call = method === "start" ? "startTestServer" : method;
+    post({ kind: "failed", id, message: isMisuse ? `${call}: ${message}` : message, isMisuse });
   }
   idleTimer.refresh();
 });

@@ -1,6 +1,6 @@
 /** `epoxy dev --memory`: the test server, for programs in any language. */
 import { once } from "node:events";
-import { startMemoryServer } from "../../testing/memory-server.ts";
+import { startTestServer } from "../../testing/index.ts";
 import { integer } from "../context.ts";
 import { invocationOf } from "../dev/invocation.ts";
 import { defaultPort, portsPerDatacenter } from "../dev/layout.ts";
@@ -15,7 +15,7 @@ const KEEPS_NOTHING =
 export async function devMemory(options: Options): Promise<void> {
   const port = apiPortOf(options.port);
   const { signal } = stopOnSignals();
-  const { url, close } = await startMemoryServer({ port });
+  const { url, close } = await startTestServer({ port });
   // A reader may want only the first line, as `head -1`. The server continues then.
   process.stdout.removeAllListeners("error").on("error", () => undefined);
   if (options.json === true) {
