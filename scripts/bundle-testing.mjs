@@ -29,9 +29,6 @@ export async function bundleTesting(outdir) {
       entryPoints: ["testing/thread.ts"],
       outfile: join(outdir, "thread.js"),
       format: "esm",
-      // Parsing is a large part of the start. Names stay, so that stack traces are readable.
-      minifyWhitespace: true,
-      lineLimit: 200,
       // It reads its pages from its own folder, and is loaded only for /docs.
       external: ["@fastify/swagger-ui"],
       banner: {

@@ -4,11 +4,12 @@ import { mkdirSync, symlinkSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { after, before, test } from "node:test";
 import { createProject, installTool, type Project } from "../runtimes/project.ts";
-import { blocksOf, repository } from "../support/doc-blocks.ts";
+import { blocksOf, repository, spansOf } from "../support/doc-blocks.ts";
 import { hangTimeoutMs } from "../support/wait.ts";
 
 const tools = ["jest", "vitest"];
-const blocks = blocksOf("docs/guides/testing.md");
+const page = "docs/guides/testing.md";
+const blocks = blocksOf(page);
 const files = Object.fromEntries(
   blocks
     .filter(({ language }) => language === "js")
@@ -50,6 +51,7 @@ for (const file of Object.keys(files))
     assert.match(await run(text), /\bpass [1-9]|\b[1-9] passed/);
   });
 
+const callOf = (name: string) => spansOf(page).find((span) => span.startsWith(name));
 const underFakeTimers = `
   const server = await startTestServer();
   const client = createClient({ endpoints: [server.url] });
@@ -67,7 +69,7 @@ test("it works under Jest's fake timers, and leaves no open handle", async () =>
     "fake.test.cjs": `
       const { startTestServer } = require("epoxy/testing");
       const { createClient } = require("epoxy-client");
-      jest.useFakeTimers();
+      ${callOf("jest.useFakeTimers")};
       test("fake", async () => {${underFakeTimers}});`,
   });
   assert.doesNotMatch(await run("jest --detectOpenHandles fake.test.cjs"), /open handle/);
@@ -79,7 +81,7 @@ test("it works under Vitest's fake timers", async () => {
       import { startTestServer } from "epoxy/testing";
       import { createClient } from "epoxy-client";
       import { expect, test, vi } from "vitest";
-      vi.useFakeTimers();
+      ${callOf("vi.useFakeTimers")};
       test("fake", async () => {${underFakeTimers}});`,
   });
   assert.match(await run("vitest run fake.test.mjs"), /1 passed/);

@@ -62,6 +62,13 @@ describe("a test server", () => {
     }
   });
 
+  test("serves the client under the fake timers that the guide allows", async (t) => {
+    t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
+    const { client, read } = await started(t);
+    await client.put("k", "v");
+    assert.equal(await read("k"), "v");
+  });
+
   test("ends an open watch when it closes, and then refuses its controls", async (t) => {
     const { server } = await started(t);
     const { body } = await fetch(`${server.url}/v1/watch`);
