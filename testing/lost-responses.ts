@@ -24,7 +24,7 @@ export function createResponseLoss(replica: Replica): ResponseLoss {
     if (at === -1) return execute();
     const [{ executed }] = losses.splice(at, 1) as [Loss];
     if (executed) await execute();
-    // The client would otherwise retry with its idempotency key, and hide the fault from its caller.
+    // The client would otherwise retry with its idempotency key, which hides the fault.
     throw new EpoxyError(
       "outcomeUnknown",
       "the test server has lost the response to this write, as the test asked: it may have been applied",

@@ -103,7 +103,7 @@ export async function startMemoryServer({
   }
 }
 
-/** For tests in other languages. No other server has these routes, so the API does not list them. */
+/** For tests in other languages. No other server has these routes, so OpenAPI omits them. */
 function addControlRoutes(app: FastifyInstance, controls: Pick<MemoryServer, Control>): void {
   for (const control of Object.keys(ROUTES) as Control[])
     app.post(ROUTES[control], { schema: { hide: true } }, async ({ body = {} }, reply) => {

@@ -125,7 +125,7 @@ export function createLeaseWatch(
     backdateTimer(id, ms) {
       const timer = live.get(id);
       if (timer === undefined) return;
-      // A recent renewal's timestamp is ahead of the clock, and fractions would add rounding errors.
+      // A recent renewal's timestamp is ahead of the clock, and fractions add rounding errors.
       const sinceMs = Math.floor(Math.min(timer.sinceMs, expiryClock.elapsedMs()) - ms);
       live.set(id, { ...timer, sinceMs });
     },
