@@ -20,7 +20,7 @@ const appRoute = "export const GET = async () => Response.json(await run());";
 const pagesRoute = "export default async (_request, response) => response.json(await run());";
 const dynamic = 'export const dynamic = "force-dynamic";';
 
-/** The Edge routes are not marked as dynamic, which would turn off the cache of `fetch` for them. */
+/** The Edge routes are not marked as dynamic, which would turn off their cache of `fetch`. */
 const application = {
   "app/layout.js": "export default ({ children }) => <html><body>{children}</body></html>;",
   "app/node/route.js": `${node} ${dynamic} ${appRoute}`,

@@ -6,7 +6,7 @@ import type { Servers } from "./servers.ts";
 
 const scenario = textOf("test/runtimes/scenario.js");
 
-/** `run.mjs` and `run.cjs` each export `run()`, which runs the scenario under both package names. */
+/** `run.mjs` and `run.cjs` export `run()`, which runs the scenario under both package names. */
 export function scenarioFiles(servers: Servers): Record<string, string> {
   const run = `() => runScenario(first, second, ${JSON.stringify(servers)})`;
   return {

@@ -1,6 +1,6 @@
 /**
  * A user's new project outside the checkout, with the packed packages and with tools such as Jest.
- * Each folder of tools/ pins one tool with a lock file, so that none is a dependency of the product.
+ * Each folder of tools/ pins and locks one tool, so that none is a dependency of the product.
  */
 import { execFile, execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";

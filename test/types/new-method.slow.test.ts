@@ -19,11 +19,11 @@ const COPIED = [
   ...PROGRAMS,
 ];
 const CALLER = `
-import { createClient } from "./epoxy-client/src/client.ts";
-const client = createClient({ endpoints: [] });
-export const result: Promise<number> = client.experiment("key");
-// @ts-expect-error The method has its types.
-void client.experiment(7);
+  import { createClient } from "./epoxy-client/src/client.ts";
+  const client = createClient({ endpoints: [] });
+  export const result: Promise<number> = client.experiment("key");
+  // @ts-expect-error The method has its types.
+  void client.experiment(7);
 `;
 
 test("a new method can be called without a check, and breaks no program of an earlier release", (t) => {

@@ -67,7 +67,7 @@ const brands = new Map<{ readonly prototype: object }, symbol>([
 for (const [{ prototype }, brand] of brands)
   Object.defineProperty(prototype, brand, { value: true });
 
-/** A program's own subclass inherits this method. It has no brand, so it gets the ordinary check. */
+/** A program's subclass inherits this method. It has no brand, so it gets the ordinary check. */
 function hasInstance(this: { readonly prototype: object }, value: unknown): boolean {
   if (typeof value !== "object" || value === null) return false;
   const brand = brands.get(this);
