@@ -130,7 +130,7 @@ export function withoutAttributes(authorization: string): string {
   if (!authorization.includes("=")) return authorization;
   const [scheme, token, ...words] = authorization.split(/[ \t]+/);
   const hasAttributes =
-    words.length > 0 && words.every((word) => /^(name|idempotencyNamespace)=/.test(word));
+    words.length > 0 && words.every((word) => /^(name|idempotencyNamespace|watchers)=/.test(word));
   return hasAttributes ? `${scheme} ${token}` : authorization;
 }
 
