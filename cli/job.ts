@@ -129,11 +129,17 @@ function spawnGuarded(
   launch: Launch,
 ): { child: ChildProcess; guard: Guard | null } {
   const guard = startGuard(scope);
+  const start = ({ command: [program = "", ...args], env, stdio }: Launch) =>
+    spawn(program, args, { stdio: [...stdio], detached, env });
   let child: ChildProcess | undefined;
   try {
-    const { command, env, stdio } = guard === null ? launch : announcedTo(guard.input, launch);
-    const [program = "", ...args] = command;
-    child = spawn(program, args, { stdio: [...stdio], detached, env });
+    try {
+      child = start(guard === null ? launch : announcedTo(guard.input, launch));
+    } catch (error) {
+      // The launcher enlarges the arguments and the environment, which may fit without it.
+      if ((error as NodeJS.ErrnoException).code !== "E2BIG") throw error;
+      child = start(launch);
+    }
     return { child, guard };
   } finally {
     if (child?.pid === undefined) guard?.stop();

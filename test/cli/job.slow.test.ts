@@ -127,6 +127,13 @@ test("the command gets exactly its arguments and variables, which a shell would 
   assert.deepEqual([seenArgs, Object.fromEntries(given)], [args, env]);
 });
 
+test("a command starts with the largest variable, and with very many variables", async () => {
+  // Linux limits each argument and each variable to 128 KiB, with its name and a final zero.
+  const largest = { BIG: "x".repeat(128 * 1024 - "BIG=".length - 1) };
+  const many = Object.fromEntries(Array.from({ length: 16_000 }, (_, at) => [`S${at}`, "1"]));
+  for (const env of [largest, many]) assert.equal(await run(["true"], env), 0);
+});
+
 test("a command that cannot start is an error, and its own exit code 127 is not", async (t) => {
   const folder = newFolder(t);
   const script = (name: string, text: string, mode = 0o755) => {
