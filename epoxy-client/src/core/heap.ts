@@ -40,8 +40,12 @@ export function exhaustedHeapMib({ heldBytes, neededBytes }: Collected): number 
 export function heapLimitBytes(): number {
   if (limitBytes !== undefined) return limitBytes;
   const total = getHeapStatistics().heap_size_limit;
-  const oldMib = flagOf("max-old-space-size") || resourceLimits.maxOldGenerationSizeMb;
   const semiSpace = flagOf("max-semi-space-size") * MIB || Math.min(64 * MIB, total / 35);
+  // A program may set NODE_OPTIONS after its start, as dotenv does. Such a flag has no effect, and
+  // is recognized if it leaves more of the total than twice the largest young generation.
+  const flagMib = flagOf("max-old-space-size");
+  const isInEffect = total - flagMib * MIB <= 6 * Math.max(semiSpace, 64 * MIB);
+  const oldMib = (isInEffect && flagMib) || resourceLimits.maxOldGenerationSizeMb;
   limitBytes = oldMib && oldMib * MIB < total ? oldMib * MIB : total - 3 * semiSpace;
   return limitBytes;
 }
