@@ -15,10 +15,12 @@ datacenters: []
 # write-token, read-token, store-password, ca.crt, tls.crt and tls.key. It is mounted at /etc/epoxy/secret.
 existingSecret: ""
 
-# The Job that forms the cluster from `datacenters`. null: it runs at installation, and an upgrade keeps it only until it has completed.
-# true: it also runs at upgrades, so keep `datacenters` equal to the members in every release. false: it never runs.
+# The Job that forms the cluster from `datacenters`.
 initJob:
-  enabled: null
+  enabled: true
+  # true: it runs again whenever its pod changes, so keep `datacenters` equal to the members in every release.
+  # false: an upgrade keeps the Job only until it has completed.
+  atUpgrades: true
 
 # The cluster's name, the same in every release.
 cluster: default

@@ -183,7 +183,7 @@ describe("the chart", { skip: noHelm }, () => {
   test("the init Job can be turned off", () =>
     assert.deepEqual(ofKind(rendered.formed, "Job"), []));
 
-  test("an upgrade runs the init Job only on request, or while the first one has not completed", async (t) => {
+  test("without atUpgrades, an upgrade keeps the init Job only until it has completed", async (t) => {
     const job = first(rendered.defaults, "Job");
     const ofOther = { ...job.metadata, labels: { "app.kubernetes.io/instance": "other" } };
     const unrelated = [
@@ -194,9 +194,12 @@ describe("the chart", { skip: noHelm }, () => {
       ofKind(await renderUpgrade(t, values, [...unrelated, ...jobs]), "Job");
     const completed = { ...job, status: { succeeded: 1 } };
     const waiting = { ...job, status: { active: 1 } };
-    assert.deepEqual(await jobsAfter({}, completed), []);
-    assert.deepEqual(await jobsAfter({}, waiting), [job]);
-    assert.deepEqual(await jobsAfter({ initJob: { enabled: true } }, completed), [job]);
+    const guide = textOf("docs/operating/kubernetes.md");
+    const once = parse(/^initJob: .*atUpgrades.*$/m.exec(guide)[0]);
+    assert.deepEqual(ofKind(await render(once), "Job"), [job]);
+    assert.deepEqual(await jobsAfter(once, completed), []);
+    assert.deepEqual(await jobsAfter(once, waiting), [job]);
+    assert.deepEqual(await jobsAfter({}, completed), [job]);
     assert.deepEqual(await jobsAfter({ initJob: { enabled: false } }, waiting), []);
   });
 

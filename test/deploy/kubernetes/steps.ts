@@ -208,7 +208,7 @@ async function loseVolume(
     await at.run(`kubectl --context ${lost} delete pvc temporal-epoxy-0 --wait=false`);
   await at.play("A volume is lost");
   await at.run(
-    `kubectl --context ${lost} delete job ${INIT} --cascade=foreground; helm --kube-context ${lost} upgrade ${release(lost)} --set initJob.enabled=true --wait`,
+    `kubectl --context ${lost} delete job ${INIT} --cascade=foreground; helm --kube-context ${lost} upgrade ${release(lost)} --wait`,
   );
   await initCompletes(at, lost);
 
@@ -268,7 +268,7 @@ async function upgrade(at: Workstation): Promise<void> {
   for (const region of three) {
     // Only the next image has this file.
     await at.run(`kubectl --context ${region} exec epoxy-0 -- cat /opt/epoxy/NEXT`);
-    await at.until(`test -z "$(kubectl --context ${region} get job ${INIT} --output name)"`);
+    await initCompletes(at, region);
   }
 }
 

@@ -66,14 +66,12 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{- end }}
 
 {{/*
-Not empty if this revision has the init Job. By default an upgrade has none, because with an outdated list it could form a second cluster.
-But an upgrade may correct the values for which the first Job still waits, so it keeps a Job that has not completed.
+Not empty if this revision has the init Job. Without `atUpgrades` an upgrade has none, because with an outdated list it could form a second
+cluster. But an upgrade may correct the values for which the first Job still waits, so it keeps a Job that has not completed.
 */}}
 {{- define "epoxy.runsInit" -}}
-{{- $enabled := dig "initJob" "enabled" nil .Values.AsMap -}}
-{{- if kindIs "bool" $enabled -}}
-  {{- if $enabled }}true{{ end -}}
-{{- else if .Release.IsInstall -}}
+{{- if not (dig "initJob" "enabled" true .Values.AsMap) -}}
+{{- else if or .Release.IsInstall (dig "initJob" "atUpgrades" true .Values.AsMap) -}}
   true
 {{- else -}}
   {{- $prefix := printf "%s-init-" (include "epoxy.fullname" .) -}}
