@@ -60,8 +60,12 @@ test("the real client, routes and replicas keep their promises under faults", as
     "rule: l",
   ];
   const missing = () => outcomes.filter((what) => tally.of(what) === 0);
-  // A change of timing changes which seed reaches a rare outcome.
-  for (let seed = 1; seed <= 8 || (seed <= 20 && missing().length > 0); seed++) {
+  // A change of timing changes which seed reaches a rare outcome. The rarest is in about one run
+  // of six, such as seed 21. The further seeds run only until each outcome has occurred.
+  const always = [1, 2, 3, 4, 5, 6, 7, 8, 21];
+  const further = Array.from({ length: 32 }, (_, i) => 9 + i).filter((seed) => seed !== 21);
+  for (const seed of [...always, ...further]) {
+    if (!always.includes(seed) && missing().length === 0) break;
     const { violation, coverage } = await runStackSeed(seed, tally.count);
     assert.equal(violation, null, `npm run faults -- stack --seeds 1 --from ${seed} --trace`);
     for (const [name, times] of recoveryCounts(coverage.counts())) tally.count(name, times);
