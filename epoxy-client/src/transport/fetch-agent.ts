@@ -60,7 +60,7 @@ export function createAgent(): Agent {
           const prepared = prepare(request, leaving.signal);
           isUsable = true;
           progress.onSend();
-          const response = await fetchUncached(prepared, leaving.signal);
+          const response = await fetch(...prepared);
           progress.onResponse(statusOf(response), headersOf(response));
           for await (const chunk of piecesOf(response)) progress.onData(chunk);
         } catch (error) {
@@ -82,7 +82,7 @@ export function createAgent(): Agent {
       );
       try {
         const prepared = prepare({ method: "GET", url, headers }, leaving.signal);
-        const response = await fetchUncached(prepared, leaving.signal);
+        const response = await fetch(...prepared);
         const pieces = piecesOf(response);
         const bytes = async () => {
           const chunks: Uint8Array[] = [];
@@ -105,20 +105,23 @@ export function createAgent(): Agent {
   };
 }
 
-/** @throws TypeError if the address or a header is not valid */
-function prepare({ url, method, headers, body }: Request, signal: AbortSignal): globalThis.Request {
-  const content = body === undefined ? {} : { body: body as string };
-  return new Request(httpUrl(url), { method, headers, ...content, signal, redirect: "manual" });
-}
-
 /**
- * Next.js replaces `fetch` with one that caches responses whatever their headers say, unless
- * `revalidate` is 0, and React reuses a response during a render, unless it is given a signal. The
- * standard option `cache` would throw in workerd with an older compatibility date.
+ * The arguments of `fetch`. Next.js replaces `fetch` with one that caches responses whatever their
+ * headers say, unless `revalidate` is 0. It also reuses a response during a render, unless the
+ * options have a signal, which it drops if the first argument is a `Request`. The standard option
+ * `cache` would throw in workerd with an older compatibility date.
+ *
+ * @throws TypeError if the address or a header is not valid
  */
-function fetchUncached(request: globalThis.Request, signal: AbortSignal): Promise<Response> {
-  const options = { signal, next: { revalidate: 0 } };
-  return fetch(request, options);
+function prepare(
+  { url, method, headers, body }: Request,
+  signal: AbortSignal,
+): [string, RequestInit] {
+  // `fetch` rejects a bad address or header with the same error as a lost connection.
+  const checked = new Request(httpUrl(url), { method, headers });
+  const content = body === undefined ? {} : { body: body as string };
+  const uncached = { signal, next: { revalidate: 0 } };
+  return [checked.url, { method, headers, ...content, ...uncached, redirect: "manual" }];
 }
 
 function statusOf({ type, status }: Response): number {
