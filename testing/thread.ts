@@ -1,6 +1,7 @@
 /** The worker thread that runs the servers of `startTestServer`. */
 import { type MessagePort, parentPort } from "node:worker_threads";
 import { EpoxyError } from "../protocol/errors.ts";
+import { ListenError } from "../server/http/listen.ts";
 import { asObject, onlyFields } from "../server/http/fields.ts";
 import { expected } from "../server/http/json.ts";
 import { type MemoryServer, startMemoryServer } from "./memory-server.ts";
@@ -25,7 +26,8 @@ parent.on("message", async (request: ThreadRequest) => {
   try {
     post({ kind: "done", id, url: (await handle(request)).url });
   } catch (error) {
-    const { message } = error as Error;
+    const remedy = error instanceof ListenError ? ". Choose another port, or 0 for a free one" : "";
+    const message = `${(error as Error).message}${remedy}`;
     const isMisuse = error instanceof EpoxyError && error.code === "badRequest";
     const call = method === "start" ? "startTestServer" : method;
     post({ kind: "failed", id, message: isMisuse ? `${call}: ${message}` : message, isMisuse });

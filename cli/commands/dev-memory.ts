@@ -5,7 +5,6 @@ import { integer } from "../context.ts";
 import { invocationOf } from "../dev/invocation.ts";
 import { defaultPort, portsPerDatacenter } from "../dev/layout.ts";
 import { stopOnSignals } from "../dev/stop-on-signals.ts";
-import { CommandError } from "../exit.ts";
 import { json, line, note } from "../output.ts";
 
 type Options = { readonly port?: string; readonly json?: boolean };
@@ -16,12 +15,7 @@ const KEEPS_NOTHING =
 export async function devMemory(options: Options): Promise<void> {
   const port = apiPortOf(options.port);
   const { signal } = stopOnSignals();
-  const { url, close } = await startTestServer({ port }).catch((cause: Error) => {
-    if (!cause.message.includes("EADDRINUSE")) throw cause;
-    throw new CommandError(
-      `${cause.message}. Choose another with --port, or a free one with --port 0`,
-    );
-  });
+  const { url, close } = await startTestServer({ port });
   // A reader may want only the first line, as `head -1`. The server continues then.
   process.stdout.removeAllListeners("error").on("error", () => undefined);
   if (options.json === true) {

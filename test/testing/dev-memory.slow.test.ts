@@ -23,7 +23,7 @@ test("it serves on the first datacenter's port, says that it keeps nothing, and 
   }
   const second = runDev(t, port - 10, ["--memory"], noPrograms);
   assert.equal(await second.exited, 1);
-  assert.match(second.output.stderr, /^epoxy: cannot listen .* EADDRINUSE.* --port 0\n$/);
+  assert.match(second.output.stderr, /^epoxy: cannot listen .* EADDRINUSE.* a free one\n$/);
 
   await dev.stop("SIGINT");
   assert.deepEqual([await dev.exited, dev.output.stderr], [0, ""]);
