@@ -18,7 +18,7 @@ const SHUTDOWN_MS = 9_000;
  * flight complete.
  *
  * @param followsRestores whether to start over when another cluster has replaced the first. All
- *   that a gateway has cached belongs to its cluster, so it is built anew (spec/CONSUL.md step 5)
+ *   that a gateway has cached belongs to its cluster, so it is rebuilt (spec/CONSUL.md step 5)
  */
 export async function runGateway(
   options: GatewayOptions,

@@ -9,7 +9,7 @@ import type { ThreadMessage, ThreadRequest } from "./messages.ts";
 
 /**
  * The thread outlives its last server by this time, so that the next test finds the code loaded.
- * Then it ends, because Jest loads the package anew for each file, and threads would pile up.
+ * Then it ends, because Jest reloads the package for each file, and threads would pile up.
  */
 const IDLE_MS = 2_000;
 const PORT_MAX = 65_535;
