@@ -12,9 +12,8 @@ import { defaultFormats } from "../../../protocol/format.ts";
 import { reportCounts } from "../../../scripts/counts.mjs";
 import { startCluster } from "../../support/cluster.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
-import { builtAt, clientOf, releases as earlier, newestRelease } from "./releases.ts";
+import { builtAt, clientOf, releases } from "./releases.ts";
 
-const releases = [...earlier, newestRelease];
 const until = (what, isMet) => eventually(what, hangTimeoutMs, isMet);
 const valueAt = async (client, key) => (await client.get(key))?.value ?? null;
 
@@ -161,7 +160,7 @@ test("the clients of earlier releases", async (t) => {
 });
 
 test("today's client on the servers of the previous release", async (t) => {
-  const cluster = await startCluster({ program: join(builtAt(newestRelease), "cli/epoxy.mjs") });
+  const cluster = await startCluster({ program: join(builtAt(releases.at(-1)), "cli/epoxy.mjs") });
   const [old, current] = [1, 2].map((n) => today.createClient({ endpoints: [cluster.api(n).url] }));
   t.after(() => Promise.all([old.close(), current.close()]).finally(() => cluster.end()));
   for (const [name, { run }] of Object.entries(scenarios))
