@@ -229,24 +229,27 @@ export const actionlint = {
   brew: "actionlint",
 };
 
-const temporalVersion = "1.5.1";
-/** The SHA-256 of each archive is that of the release's checksums.txt. */
+/** The chart and the compose files have the same version. */
+export const temporalVersion = "1.7.0";
+/** `go install` refuses a module with a `replace` directive, which the version above has. */
+const temporalGoVersion = "1.5.1";
+/** Each release lists the SHA-256 of its archives in its checksums.txt. */
 const temporalBuild = {
   darwin_x64: {
     name: "darwin_amd64",
-    sha256: "bbb73e2a31135abe50a1f1cdb35030c42961df618e8ce9c60ae89f201540c5d9",
+    sha256: "a289156e464bdbb667a125b5e94abeab98a74814771ea4828731970cab4e907c",
   },
   darwin_arm64: {
     name: "darwin_arm64",
-    sha256: "cca01b7ea35ad56e2a328d9ae596bf716bd22313ef63c7a761c88354457c2415",
+    sha256: "88a59ea7b1a51309a873e2a914360865123d5b36528d55f8d7c34c6d79007fda",
   },
   linux_x64: {
     name: "linux_amd64",
-    sha256: "ddc95e08b0b076efd4ea9733a3f488eb7d2be875f8834e616cd2a37358b4852d",
+    sha256: "8b5de72e622f4ae062d0d5d948ca398de6212d63b2f25766a1cb810a3dc2d0ed",
   },
   linux_arm64: {
     name: "linux_arm64",
-    sha256: "bd1b0db9f18b051026de8bf6cc1505f2510f14bbb7a8b9a4a91fff46c77454f5",
+    sha256: "f78d8cf0353b4e04c9024f11e66eaba372f07efe9956de0f41cf03bd31c302f3",
   },
 }[platform];
 
@@ -270,8 +273,8 @@ export const temporal = {
           folder: "",
           sha256: temporalBuild.sha256,
         },
-  conda: "temporalio-cli=1.7",
+  conda: `temporalio-cli=${temporalVersion}`,
   brew: "temporal",
-  go: `github.com/temporalio/cli/cmd/temporal@v${temporalVersion}`,
+  go: `github.com/temporalio/cli/cmd/temporal@v${temporalGoVersion}`,
   variable: "TEMPORAL_CLI",
 };
