@@ -6,8 +6,8 @@
 # Another base needs Node, npm, a shell and glibc. Temporal's SDK has no binary for musl, so Alpine does not work.
 ARG BASE=docker.io/library/node:24-bookworm-slim
 
-# The build's output is JavaScript, so this stage runs on the builder's platform, without emulation.
-FROM --platform=$BUILDPLATFORM ${BASE} AS build
+# No stage has a --platform. Buildah before 1.40 applies it to all later stages, and the image would get the builder's binaries.
+FROM ${BASE} AS build
 WORKDIR /src
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts

@@ -6,8 +6,10 @@
  *   --from FOLDER         the release
  *   --registry HOST/PATH  gets the image HOST/PATH/epoxy and the chart HOST/PATH/charts/epoxy
  *   --npm-registry URL    gets the package epoxy-client
+ *   --only oci|npm        publishes to one registry, and needs only its flag. For npm, it needs no
+ *                         other program
  *   --provenance          lets npm attest the package, which works only in a CI system that npm
- *                         supports
+ *                         supports. Trusted publishing does so without this flag, where it can
  */
 import { readOptions } from "./options.mjs";
 import { parseFolder, parseRegistry, parseUrl } from "./release/arguments.mjs";
@@ -24,6 +26,7 @@ const options = readOptions(import.meta.url, {
   from: text,
   registry: text,
   "npm-registry": text,
+  only: text,
   provenance: { type: "boolean" },
 });
 try {
@@ -36,17 +39,23 @@ try {
 /** @param {import("./setup/run.mjs").Job} job */
 async function publish(job) {
   const folder = parseFolder("--from", options.from);
-  const registry = parseRegistry(options.registry);
-  const npmRegistry = parseUrl("--npm-registry", options["npm-registry"]);
-  const release = { job, registry, ...(await readRelease(folder)) };
-  const { helm, engine } = requirePrograms(["npm", "skopeo"]);
+  const { only } = options;
+  if (only !== undefined && only !== "oci" && only !== "npm")
+    throw new Error(`--only must be oci or npm, not "${only}".`);
+  const registry = only === "npm" ? null : parseRegistry(options.registry);
+  const npmRegistry = only === "oci" ? null : parseUrl("--npm-registry", options["npm-registry"]);
+  const release = { job, ...(await readRelease(folder)) };
 
   // The chart needs the image. The client comes last, because npm never accepts a version twice.
-  const uploads = [
-    imageUpload(release, engine),
-    await chartUpload(release, helm),
-    await clientUpload(release, npmRegistry, options.provenance === true),
-  ];
+  /** @type {import("./release/files.mjs").Upload[]} */
+  const uploads = [];
+  if (registry !== null) {
+    const { helm, engine } = requirePrograms(["npm", "skopeo"]);
+    uploads.push(imageUpload({ ...release, registry }, engine));
+    uploads.push(await chartUpload({ ...release, registry }, helm));
+  }
+  if (npmRegistry !== null)
+    uploads.push(await clientUpload(release, npmRegistry, options.provenance === true));
   const taken = uploads.filter(({ found }) => found === "other").map(({ name }) => name);
   if (taken.length > 0) {
     throw new Error(

@@ -10,10 +10,14 @@
  *   --tag TAG             fails unless TAG is vVERSION, and the changelog has a section for that
  *                         version
  *   --arch LIST           the image's architectures: amd64, arm64 or both. The default is this
- *                         machine's
+ *                         machine's, and another one needs emulation. Each image is run, to check
+ *                         the architecture of its binaries
+ *   --images-from FOLDER  adds the images of a release that was built from the same commit for
+ *                         another architecture
  *   --base IMAGE          another base image than the Dockerfile's
  */
 import {
+  copyFileSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -22,12 +26,12 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
-import { dirname, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { readOptions } from "./options.mjs";
 import { parseArchitectures, parseFolder, parseRegistry, parseUrl } from "./release/arguments.mjs";
 import { buildChart } from "./release/chart.mjs";
 import { requireTrackedFiles } from "./release/checkout.mjs";
-import { filesOf, writeChecksums } from "./release/files.mjs";
+import { filesOf, imagesToAdd, writeChecksums } from "./release/files.mjs";
 import { buildImage } from "./release/image.mjs";
 import { notesOf } from "./release/notes.mjs";
 import { buildPackages } from "./release/packages.mjs";
@@ -43,6 +47,7 @@ const options = readOptions(import.meta.url, {
   repository: text,
   tag: text,
   arch: text,
+  "images-from": text,
   base: text,
 });
 try {
@@ -62,6 +67,11 @@ async function release(job) {
   const version = readVersion(root);
   const notes = notesOf(readFileSync(join(root, "CHANGELOG.md"), "utf8"), version, options.tag);
   if (existsSync(out)) throw new Error(`${out} exists. Delete it, or give --out a new folder.`);
+  const other = options["images-from"];
+  const images =
+    other === undefined
+      ? []
+      : await imagesToAdd(parseFolder("--images-from", other), version, architectures);
   const { helm, engine } = requirePrograms(["npm", "tar"]);
   requireTrackedFiles(root);
 
@@ -79,6 +89,7 @@ async function release(job) {
       console.log(`release  building the image for ${architecture}`);
       await buildImage(build, engine, architecture, options.base);
     }
+    for (const image of images) copyFileSync(image, join(folder, basename(image)));
     writeFileSync(build.files.notes, notes);
     await writeChecksums(folder);
     job.signal.throwIfAborted();

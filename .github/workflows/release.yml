@@ -1,7 +1,7 @@
-# Builds and publishes a release when its tag is pushed. This workflow is untried: `npm run test:publish` runs its two scripts for one
-# architecture, against registries on loopback, and without provenance.
-# It needs the secret NPM_TOKEN, which may publish epoxy-client. After a failure, re-run only the failed job: a new build has other
-# checksums, and cannot replace what is already published.
+# Builds and publishes a release when its tag is pushed. It needs no secret. CONTRIBUTING.md describes the first publication.
+# This workflow is untried: `npm run test:publish` runs its two scripts on one architecture, against registries on loopback, and without
+# trusted publishing.
+# After a failure, re-run only the failed jobs: a new build has other checksums, and cannot replace what is already published.
 name: Release
 
 on:
@@ -17,9 +17,31 @@ env:
   # The scripts change the owner to lower case.
   REGISTRY: ghcr.io/${{ github.repository_owner }}
 
-# The runner has Buildah, Skopeo and Helm.
+# Both runners have Buildah, Skopeo and Helm. Each builds the image of its own architecture, and runs it to check its binaries.
 jobs:
+  build-arm64:
+    runs-on: ubuntu-24.04-arm
+    timeout-minutes: 60
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 24
+      - run: >-
+          npm run release -- --out "$RUNNER_TEMP/arm64" --tag "$GITHUB_REF_NAME" --arch arm64
+          --registry "$REGISTRY" --repository "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+      - uses: actions/upload-artifact@v7
+        with:
+          name: arm64
+          path: ${{ runner.temp }}/arm64
+          compression-level: 0
+
   build:
+    needs: build-arm64
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:
@@ -31,11 +53,12 @@ jobs:
       - uses: actions/setup-node@v7
         with:
           node-version: 24
-      - uses: docker/setup-qemu-action@v4
+      - uses: actions/download-artifact@v8
         with:
-          platforms: arm64
+          name: arm64
+          path: ${{ runner.temp }}/arm64
       - run: >-
-          npm run release -- --out "$RUNNER_TEMP/release" --tag "$GITHUB_REF_NAME" --arch amd64,arm64
+          npm run release -- --out "$RUNNER_TEMP/release" --tag "$GITHUB_REF_NAME" --arch amd64 --images-from "$RUNNER_TEMP/arm64"
           --registry "$REGISTRY" --repository "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
       - uses: actions/upload-artifact@v7
         with:
@@ -43,7 +66,7 @@ jobs:
           path: ${{ runner.temp }}/release
           compression-level: 0
 
-  # This job has the credentials, so it installs no packages.
+  # The remaining jobs have credentials, so they install no packages.
   publish:
     needs: build
     runs-on: ubuntu-24.04
@@ -51,7 +74,6 @@ jobs:
     permissions:
       contents: write # the GitHub release
       packages: write # the image and the chart
-      id-token: write # npm's provenance
     steps:
       - uses: actions/checkout@v7
         with:
@@ -69,13 +91,8 @@ jobs:
           registry: ghcr.io
           username: ${{ github.actor }}
           password: ${{ github.token }}
-      - name: Publish the image, the chart and the client
-        env:
-          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
-        run: |
-          npm_registry=$(npm config get registry)
-          npm config set "${npm_registry#https:}:_authToken" "$NPM_TOKEN"
-          npm run release:publish -- --from "$RUNNER_TEMP/release" --registry "$REGISTRY" --npm-registry "$npm_registry" --provenance
+      - name: Publish the image and the chart
+        run: npm run release:publish -- --from "$RUNNER_TEMP/release" --only oci --registry "$REGISTRY"
       # The release is a draft until it has all its files.
       - name: Create the GitHub release
         working-directory: ${{ runner.temp }}/release
@@ -87,3 +104,27 @@ jobs:
             gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "$GITHUB_REF_NAME" --notes-file NOTES.md
           gh release upload "$GITHUB_REF_NAME" ./* --clobber
           gh release edit "$GITHUB_REF_NAME" --draft=false
+
+  # No job waits for this one, so the GitHub release exists even if npm refuses the client.
+  # npm trusts this workflow by its file name, and adds provenance if the repository is public. That needs npm 11.5.1, and Node 24 has a
+  # newer one.
+  npm:
+    needs: publish
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: read
+      id-token: write # trusted publishing
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 24
+      - uses: actions/download-artifact@v8
+        with:
+          name: release
+          path: ${{ runner.temp }}/release
+      - name: Publish the client
+        run: npm run release:publish -- --from "$RUNNER_TEMP/release" --only npm --npm-registry "$(npm config get registry)"

@@ -83,3 +83,27 @@ export async function readRelease(folder) {
   }
   return { version, files, architectures: built };
 }
+
+/**
+ * The image archives of a release that was built on another machine.
+ *
+ * @param {string} folder
+ * @param {string} version of the release that takes them
+ * @param {ReadonlySet<string>} own the architectures which that release builds itself
+ * @returns {Promise<string[]>}
+ */
+export async function imagesToAdd(folder, version, own) {
+  const other = await readRelease(folder);
+  if (other.version !== version) {
+    throw new Error(
+      `${folder} has version ${other.version}, not ${version}. Build both from the same commit.`,
+    );
+  }
+  const repeated = other.architectures.find((architecture) => own.has(architecture));
+  if (repeated !== undefined) {
+    throw new Error(
+      `${folder} already has the image for ${repeated}. Give each build a different --arch.`,
+    );
+  }
+  return other.architectures.map(other.files.image);
+}

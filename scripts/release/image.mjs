@@ -2,14 +2,17 @@
 // OCI's has no health check.
 import { readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
-import { root, run } from "../setup/run.mjs";
+import { messageOf, root, run } from "../setup/run.mjs";
 import { outputOf } from "../tools.mjs";
 import { manifestOf } from "./registry.mjs";
 
 /**
  * @typedef {import("../setup/run.mjs").Job} Job
  * @typedef {object} Engine
- * @property {(job: Job, flags: string[], name: string, archive: string) => Promise<void>} build
+ * @property {(job: Job, flags: string[], name: string, archive: string) => Promise<string>} build
+ *   returns the image's reference in the engine's storage
+ * @property {(job: Job, image: string, script: string) => Promise<string>} runNode runs a script in
+ *   a container of that image, and returns its output
  * @property {(job: Job, name: string, parts: string[]) => Promise<void>} pushList publishes the
  *   manifest list of published images
  */
@@ -26,12 +29,18 @@ const buildah = {
       `${archive}.id`,
       root,
     ]);
-    await run(job, [
-      "buildah",
-      "push",
-      readFileSync(`${archive}.id`, "utf8").trim(),
-      `docker-archive:${archive}:${name}`,
-    ]);
+    const id = readFileSync(`${archive}.id`, "utf8").trim();
+    await run(job, ["buildah", "push", id, `docker-archive:${archive}:${name}`]);
+    return id;
+  },
+  async runNode(job, image, script) {
+    const container = `epoxy-check-${process.pid}`;
+    try {
+      await run(job, ["buildah", "from", "--pull-never", "--name", container, image]);
+      return await run(job, ["buildah", "run", container, "--", "node", "--eval", script]);
+    } finally {
+      outputOf("buildah", "rm", container);
+    }
   },
   async pushList(job, name, parts) {
     const list = `localhost/epoxy-list:${process.pid}`;
@@ -69,7 +78,19 @@ const docker = {
       root,
     ]);
     await run(job, ["docker", "save", "--output", archive, name]);
+    return name;
   },
+  runNode: (job, image, script) =>
+    run(job, [
+      "docker",
+      "run",
+      "--rm",
+      "--pull=never",
+      "--entrypoint=node",
+      image,
+      "--eval",
+      script,
+    ]),
   async pushList(job, name, parts) {
     await run(job, ["docker", "buildx", "imagetools", "create", "--tag", name, ...parts]);
   },
@@ -100,9 +121,33 @@ export async function buildImage(
   if (repository !== undefined) flags.push(`--label=org.opencontainers.image.source=${repository}`);
   if (base !== undefined) flags.push(`--build-arg=BASE=${base}`);
   const archive = join(scratch, "image.tar");
-  await engine.build(job, flags, `${registry}/epoxy:${version}`, archive);
+  const image = await engine.build(job, flags, `${registry}/epoxy:${version}`, archive);
+  await requireArchitecture(job, engine, image, architecture);
   // Not compressed, because Skopeo 1.9 fails to read such an archive.
   renameSync(archive, files.image(architecture));
+}
+
+/**
+ * An engine labels an image with the requested platform, whichever binaries it contains. So this
+ * asks the image's Node, and loads Temporal's native addon, which comes from another stage.
+ *
+ * @param {Job} job
+ * @param {Engine} engine
+ * @param {string} image
+ * @param {string} architecture
+ */
+async function requireArchitecture(job, engine, image, architecture) {
+  const script = `require("/opt/epoxy/node_modules/@temporalio/core-bridge");
+    console.log("architecture=" + process.arch.replace("x64", "amd64"));`;
+  const remedy = `Build it on an ${architecture} machine, from a base image for ${architecture}.`;
+  const output = await engine.runNode(job, image, script).catch((error) => {
+    job.signal.throwIfAborted();
+    throw new Error(`the image for ${architecture} does not run. ${remedy}\n${messageOf(error)}`);
+  });
+  // The engine may print warnings too.
+  const found = /^architecture=(\w+)/m.exec(output)?.[1] ?? "an unknown architecture";
+  if (found !== architecture)
+    throw new Error(`the image for ${architecture} has the binaries of ${found}. ${remedy}`);
 }
 
 /**

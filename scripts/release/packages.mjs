@@ -63,7 +63,7 @@ async function pack({ job, scratch }, source) {
 }
 
 /**
- * @param {import("./files.mjs").Release} release
+ * @param {Omit<import("./files.mjs").Release, "registry">} release
  * @param {string} npmRegistry
  * @param {boolean} withProvenance
  * @returns {Promise<import("./files.mjs").Upload>}

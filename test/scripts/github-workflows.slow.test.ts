@@ -40,6 +40,21 @@ test("the jobs of CI run the static checks, the quick tests and every shard of t
   );
 });
 
+test("a release builds each image natively, needs no secret, and does not wait for npm", () => {
+  const text = readFileSync(join(folder, "release.yml"), "utf8");
+  const { npm, ...others } = parse(text).jobs;
+  const builds = Object.values(others).flatMap((job) => {
+    const architecture = /--arch (\S+)/.exec(JSON.stringify(job.steps))?.[1];
+    return architecture === undefined ? [] : [`${architecture} on ${job["runs-on"]}`];
+  });
+  assert.deepEqual(builds, ["arm64 on ubuntu-24.04-arm", "amd64 on ubuntu-24.04"]);
+  assert.doesNotMatch(text, /secrets\./);
+  assert.equal(npm.permissions["id-token"], "write");
+  assert.equal(npm.needs, "publish");
+  assert.match(others.publish.steps.at(-1).run, /gh release create/);
+  assert.doesNotMatch(JSON.stringify(others), /--npm-registry|id-token/);
+});
+
 test("the nightly workflow multiplies every campaign of a release that does not need Citus", () => {
   const { jobs } = parse(readFileSync(join(folder, "nightly.yml"), "utf8"));
   const campaigns = steps.filter(

@@ -10,7 +10,7 @@ import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { parseArchitectures, parseRegistry, parseUrl } from "../../scripts/release/arguments.mjs";
 import { requireTrackedFiles } from "../../scripts/release/checkout.mjs";
-import { filesOf, readRelease, writeChecksums } from "../../scripts/release/files.mjs";
+import { filesOf, imagesToAdd, readRelease, writeChecksums } from "../../scripts/release/files.mjs";
 import { notesOf } from "../../scripts/release/notes.mjs";
 import { repository } from "../support/doc-blocks.ts";
 
@@ -84,6 +84,30 @@ test("publishing has no default destination", (t) => {
     refusalOf(folder, "publish.mjs --from . --registry registry.example.com"),
     /--npm-registry needs an HTTP/,
   );
+});
+
+test("publishing to one registry needs only the flag of that registry", (t) => {
+  const folder = emptyFolder(t);
+  for (const [flags, refusal] of Object.entries({
+    "oci --registry registry.example.com": /does not list a release/,
+    "npm --npm-registry https://npm.example.com": /does not list a release/,
+    npm: /--npm-registry needs an HTTP/,
+    chart: /--only must be oci or npm, not "chart"/,
+  }))
+    assert.match(refusalOf(folder, `publish.mjs --from . --only ${flags}`), refusal);
+});
+
+test("a build adds only intact images of its version and of another architecture", async (t) => {
+  const folder = emptyFolder(t);
+  const { server, client, chart, image } = filesOf(folder, "1.2.3");
+  for (const file of [server, client, chart, image("arm64")]) writeFileSync(file, file);
+  await writeChecksums(folder);
+  const addTo = (version: string, own: string) => imagesToAdd(folder, version, new Set([own]));
+  assert.deepEqual(await addTo("1.2.3", "amd64"), [image("arm64")]);
+  await assert.rejects(addTo("1.2.4", "amd64"), /has version 1\.2\.3, not 1\.2\.4/);
+  await assert.rejects(addTo("1.2.3", "arm64"), /already has the image for arm64/);
+  writeFileSync(image("arm64"), "changed");
+  await assert.rejects(addTo("1.2.3", "amd64"), /arm64\.tar is missing or corrupt/);
 });
 
 test("a registry has a host and becomes lower case, a URL has no credentials, and an architecture is known", () => {

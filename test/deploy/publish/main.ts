@@ -15,8 +15,10 @@ import { startWorkstation } from "./workstation.ts";
 const { version } = JSON.parse(textOf("package.json"));
 const repository = "https://git.example.com/Owner/epoxy";
 const architecture = process.arch.replace("x64", "amd64");
+const foreign = architecture === "amd64" ? "arm64" : "amd64";
 const blockOf = (page: string, part: string) =>
   blocksOf(page).find(({ text }) => text.includes(part))?.text ?? assert.fail(part);
+const outcomesOf = (output: string) => output.match(/(was already|is)(?= published)/g);
 
 describe("a release", () => {
   let at: Awaited<ReturnType<typeof startWorkstation>>;
@@ -29,6 +31,8 @@ describe("a release", () => {
     at.run(
       `npm run --prefix checkout release -- --out release --registry ${at.host}/Owner ${flags}`,
     );
+  const publishOnly = (flags: string) =>
+    at.run(`npm run -s --prefix checkout release:publish -- --from release --only ${flags}`);
   const publish = (from = "release", owner = "Owner") =>
     at.run(
       `npm run -s --prefix checkout release:publish -- --from ${from} --registry ${at.host}/${owner} --npm-registry ${at.npmRegistry}`,
@@ -43,13 +47,33 @@ describe("a release", () => {
     assert.equal(await at.run("find . -maxdepth 1 -name 'release*'"), "");
   });
 
-  test("has every file, with its checksum", async () => {
-    await build(`--base ${at.base} --repository ${repository}`);
+  test("is refused if its image has the label of one architecture and the binaries of another", async () => {
+    await at.run(`container=$(buildah from --quiet ${at.base})
+      buildah config --arch ${foreign} "$container"
+      buildah commit --quiet --rm "$container" docker://${at.host}/node:mislabelled`);
+    await assert.rejects(
+      build(`--arch ${foreign} --base ${at.host}/node:mislabelled`),
+      new RegExp(`the image for ${foreign} has the binaries of ${architecture}`),
+    );
+    assert.equal(await at.run("find . -maxdepth 1 -name 'release*'"), "");
+  });
+
+  test("has every file, with its checksum, and the image of another machine's build", async () => {
+    // This machine cannot run the other architecture, so that build's image has only one file.
+    await at.run(`mkdir foreign; cd foreign
+      touch epoxy-${version}.tgz epoxy-chart-${version}.tgz epoxy-client-${version}.tgz
+      container=$(buildah from scratch)
+      buildah copy --quiet "$container" ../checkout/LICENSE /
+      buildah config --arch ${foreign} "$container"
+      buildah commit --quiet --rm --format docker "$container" docker-archive:epoxy-image-${version}-${foreign}.tar
+      sha256sum epoxy-* > SHA256SUMS`);
+    await build(`--base ${at.base} --repository ${repository} --images-from foreign`);
     const archives = [
       `${version}.tgz`,
       `chart-${version}.tgz`,
       `client-${version}.tgz`,
-      `image-${version}-${architecture}.tar`,
+      `image-${version}-amd64.tar`,
+      `image-${version}-arm64.tar`,
     ];
     const verified = await at.run("cd release; sha256sum -c SHA256SUMS");
     assert.deepEqual(verified.split("\n"), [
@@ -74,12 +98,29 @@ describe("a release", () => {
     );
   });
 
-  test("is published in a second attempt, after the first has failed at the npm registry", async () => {
-    await assert.rejects(publish(), /charts\/epoxy:\S+ is published.*ENEEDAUTH/s);
+  test("has its image and its chart published while npm refuses the client", async () => {
+    assert.deepEqual(outcomesOf(await publishOnly(`oci --registry ${at.host}/Owner`)), [
+      "is",
+      "is",
+    ]);
+    await assert.rejects(publish(), /charts\/epoxy:\S+ was already published.*ENEEDAUTH/s);
+    const { manifests } = JSON.parse(await at.run(`skopeo inspect --raw docker://${image()}`));
+    assert.deepEqual(
+      manifests.map(({ platform }) => platform.architecture),
+      ["amd64", "arm64"],
+    );
+  });
+
+  test("has its client published by hand or by the script, and nothing published twice", async () => {
     await at.logInToNpm();
-    const outcomes = async () => (await publish()).match(/(was already|is)(?= published)/g);
-    assert.deepEqual(await outcomes(), ["was already", "was already", "is"]);
-    assert.deepEqual(await outcomes(), ["was already", "was already", "was already"]);
+    const toNpm = async () => outcomesOf(await publishOnly(`npm --npm-registry ${at.npmRegistry}`));
+    const [byHand] = blockOf("CONTRIBUTING.md", "npm login").match(/^npm publish .*/m);
+    await at.run(`cd release; ${byHand.replace("VERSION", version)} --registry ${at.npmRegistry}`);
+    assert.deepEqual(await toNpm(), ["was already"]);
+
+    await at.run(`npm unpublish epoxy-client --force --registry ${at.npmRegistry}`);
+    assert.deepEqual(await toNpm(), ["is"]);
+    assert.deepEqual(outcomesOf(await publish()), ["was already", "was already", "was already"]);
   });
 
   test("is not replaced by another build of its version", async () => {
