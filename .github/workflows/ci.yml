@@ -35,6 +35,7 @@ jobs:
           - { os: ubuntu-24.04, node: 20 }
           - { os: ubuntu-24.04, node: 22 }
           - { os: ubuntu-24.04, node: 24 }
+          - { os: ubuntu-24.04, node: 26 }
           - { os: macos-15, node: 24 }
     steps:
       - uses: actions/checkout@v7

@@ -127,7 +127,9 @@ test("an earlier pass does not make an unfinished repetition succeed", (t) => {
   const results = join(folder, "records.jsonl");
   writeFileSync(
     results,
-    JSON.stringify(record("npm audit", "passed", "HEAD", { release: version, step: "audit" })),
+    JSON.stringify(
+      record("node scripts/audit.mjs", "passed", "HEAD", { release: version, step: "audit" }),
+    ),
   );
   const words = [
     "--import",

@@ -42,8 +42,7 @@ export async function runCommand(
   const [exitCode] = await once(child, "exit");
   signal.removeEventListener("abort", forward);
 
-  const counts =
-    step.counts?.() ?? (existsSync(countsFile) ? JSON.parse(readFileSync(countsFile, "utf8")) : {});
+  const counts = existsSync(countsFile) ? JSON.parse(readFileSync(countsFile, "utf8")) : {};
   rmSync(countsFile, { force: true });
   // After an edit, the commit no longer describes what ran.
   const isWhole = !signal.aborted && changedSince(setting.commit).length === 0;

@@ -3,7 +3,6 @@
  * on two cores.
  */
 import { spawnSync } from "node:child_process";
-import type { Counts } from "../../scripts/counts.mjs";
 import { findCondaManager } from "../../scripts/setup/conda.mjs";
 import { postgresMajor } from "../../scripts/setup/programs.mjs";
 import {
@@ -19,7 +18,7 @@ import { systemPath } from "../deploy/node/programs.ts";
 import { suites } from "../faults/torture/catalog.ts";
 import { lacksCompiler } from "../faults/torture/disk/synced.ts";
 import { hasCitus } from "../support/citus.ts";
-import { repository, textOf } from "../support/doc-blocks.ts";
+import { repository } from "../support/doc-blocks.ts";
 
 export type Step = {
   readonly name: string;
@@ -40,8 +39,6 @@ export type Step = {
   /** It runs in one process, and only the code that its program imports. */
   readonly isInMemory?: boolean;
   readonly maySkip?: boolean;
-  /** For a command that reports no counts itself. */
-  readonly counts?: () => Counts;
   /** What this machine lacks for it, or null. */
   readonly lacks?: () => string | null;
 };
@@ -123,7 +120,7 @@ export const steps: readonly Step[] = [
   {
     name: "slowdown",
     what: "The matrix of one bad region",
-    limit: "One seed. [A few cells exceed a latency bound](#the-protocol).",
+    limit: "One seed. Most [bounds](#the-protocol) are measured.",
     commands: ["npm run faults -- slowdown --seeds SEEDS --from FROM"],
     program: "test/faults/slowdown/main.ts",
     isInMemory: true,
@@ -138,8 +135,8 @@ export const steps: readonly Step[] = [
   },
   {
     name: "upgrade",
-    what: "Rolling upgrades from each release and back, without a failed request",
-    limit: "PostgreSQL only from 0.2.0 and 0.3.0.",
+    what: "Rolling upgrades from each release and back, without a failed request, and then `epoxy verify`",
+    limit: "PostgreSQL only from 0.2.0 and the previous release.",
     commands: [
       ...releases.slice(0, -1),
       "35da3269 postgres",
@@ -159,7 +156,7 @@ export const steps: readonly Step[] = [
   },
   {
     name: "install",
-    what: "`npm start` and `npm test` on fresh clones, and the packages, with Node 20 to 24 and npm 10 to 12",
+    what: "`npm start` and `npm test` on fresh clones with Node 20 and 26, `npm test` with Node 22, and installation with npm 10 to 12",
     limit: "Linux only.",
     commands: ["npm run test:install", "npm run test:node -- 22"],
     reads: ["README.md", "docs/operating/install.md", "docs/typescript.md"],
@@ -177,25 +174,25 @@ export const steps: readonly Step[] = [
   {
     name: "publish",
     what: "Building, publishing and installing the release",
-    limit: "Loopback registries, amd64, and a stand-in for the base image.",
+    limit:
+      "Loopback registries, without trusted publishing. The base image and the arm64 image are stand-ins.",
     commands: ["npm run test:publish"],
     reads: [
       "test/deploy/",
       "docs/operating/install.md",
       "docs/typescript.md",
       "epoxy-client/README.md",
+      "CONTRIBUTING.md",
     ],
     program: "test/deploy/publish/main.ts",
     lacks: programs("buildah", "skopeo"),
   },
   {
     name: "audit",
-    what: "`npm audit` of the lock file",
-    limit: "Only advisories known on that day.",
-    commands: ["npm audit"],
-    counts: () => ({
-      packages: Object.keys(JSON.parse(textOf("package-lock.json")).packages).length - 1,
-    }),
+    what: "`npm audit` of the packages that ship, including those in the console",
+    limit: "Only advisories known on that day. The base image is not audited.",
+    commands: ["node scripts/audit.mjs"],
+    program: "scripts/audit.mjs",
     lacks: advisories,
   },
   {

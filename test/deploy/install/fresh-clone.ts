@@ -39,7 +39,7 @@ const skip = findCondaManager() === null && "needs micromamba, mamba, conda or p
 let testsPassed = 0;
 
 describe("a fresh clone with Node 20 and npm 10", { skip }, () => testFreshClone("20", "10"));
-describe("a fresh clone with Node 24 and npm 12", { skip }, () => testFreshClone("24", "12"));
+describe("a fresh clone with Node 26 and npm 12", { skip }, () => testFreshClone("26", "12"));
 
 function testFreshClone(nodeVersion: string, npmVersion: string): void {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-fresh-"));
