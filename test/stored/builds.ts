@@ -12,7 +12,7 @@ import { isDeepStrictEqual } from "node:util";
 import { brotliDecompressSync } from "node:zlib";
 import type { Footprint, ReplicaId } from "../../protocol/types.ts";
 import { restore } from "../../server/backup/restore.ts";
-import { differences } from "../proposals/damage-suite.ts";
+import { runCli } from "../cli/api-stub.ts";
 import type { MemoryCluster } from "../support/virtual-cluster.ts";
 import { until } from "../support/wait.ts";
 import {
@@ -109,7 +109,9 @@ function testBuild(name: string, startDatabase: () => Promise<Database>): void {
       async () =>
         new Set(await Promise.all(datacenters.map(({ store }) => store.digest()))).size === 1,
     );
-    assert.deepEqual(await differences(cluster.replica(1)), []);
+    const verified = await runCli(["verify", "--api", one.url]);
+    assert.match(verified.stdout, /records checked in dc-1, dc-2, dc-3, dc-4: no differences/);
+    assert.equal(verified.code, 0, verified.stderr);
     const { format } = cluster.replica(1).report();
     if (one.store.database === "Redis") await movesNames(cluster, one);
     await listsLiveKeys(one);

@@ -4,15 +4,17 @@
  * from one store for a while. Every process is restarted from this build, back from the earlier
  * one, and from this one again. Then the cluster gets the newest format and a lock. Meanwhile
  * programs with the earlier client library and with this one read and write: no request may fail,
- * and no acknowledged write may be lost.
+ * no acknowledged write may be lost, and `epoxy verify` must find no difference.
  */
 
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { cpSync, existsSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
 import { createClient } from "../../../epoxy-client/src/client.ts";
 import { defaultFormats } from "../../../protocol/format.ts";
 import { reportCounts } from "../../../scripts/counts.mjs";
@@ -79,6 +81,10 @@ try {
       `the list at dc-${datacenter}`,
     );
   }
+  const verify = [join(place, "cli", "epoxy.mjs"), "verify", "--api", api(1).url];
+  const { stdout } = await promisify(execFile)(process.execPath, verify);
+  assert.match(stdout, /records checked in dc-1, dc-2, dc-3: no differences/);
+  console.log(`epoxy verify: ${stdout.trim()}`);
   console.log(
     `format ${defaultFormats.newest} and a lock; ${load.answered()} requests succeeded, and none failed`,
   );
