@@ -122,7 +122,7 @@ describe("a Redis ACL without the lease prefix", () => {
   });
 
   test("the upgrade step of the guide enables leases without a restart, and is saved", async () => {
-    const [step, ...more] = blocksOf("docs/operating/install.md").filter(({ text }) =>
+    const [step, ...more] = blocksOf("docs/compatibility.md").filter(({ text }) =>
       text.includes("ACL SETUSER epoxy"),
     );
     assert.ok(step !== undefined && more.length === 0);
