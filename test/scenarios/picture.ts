@@ -1,14 +1,10 @@
-/**
- * A schedule as a picture: one line down for each replica, an arrow for each message, a box for
- * what a line of the script did or expected.
- */
-import { escaped, round, svgStart } from "../../lab/svg.ts";
+/** Records what the picture of a schedule shows. `sequence-diagram.ts` draws it. */
 import type { Message, MessageEvent } from "./network.ts";
 import { type Line, playScript, type Script } from "./script.ts";
 import type { Stage } from "./stage.ts";
 import { replyText, requestText } from "./words.ts";
 
-type Arrow = {
+export type Arrow = {
   readonly from: number;
   readonly to: number;
   readonly begin: number;
@@ -16,13 +12,13 @@ type Arrow = {
   readonly text: string;
   readonly kind: "request" | "response" | "lost";
 };
-type Box = {
+export type Box = {
   readonly at: number;
   readonly row: number;
   readonly text: string;
   readonly kind: "client" | "state" | "crash";
 };
-type Drawing = {
+export type Drawing = {
   readonly title: string;
   readonly replicas: number;
   readonly rows: number;
@@ -30,12 +26,8 @@ type Drawing = {
   readonly boxes: readonly Box[];
 };
 
-const LEFT = 70;
-const TOP = 64;
-const ROW = 30;
-const COLUMN = 230;
-/** A message that is lost ends on this part of its way. */
-const LOST_SHARE = 0.35;
+/** Not drawn: heartbeats, configuration lookups, and the comparison of digests after an epoch. */
+const HOUSEKEEPING: readonly string[] = ["sync", "fetchConfig", "snapshotChanges"];
 
 /**
  * Plays the script and says what there is to see. Only messages that the script itself lets arrive
@@ -59,7 +51,9 @@ export async function record(script: Script): Promise<Drawing> {
   const later: (() => void)[] = [];
   function draw({ what, message, reply }: MessageEvent): void {
     const { from, to, request } = message;
-    if (!isFormed || request.kind === "sync" || request.kind === "fetchConfig") return;
+    if (!isFormed || HOUSEKEEPING.includes(request.kind)) return;
+    // A message to oneself crosses no network, and a bare acknowledgement decides nothing.
+    if (from === to || (what === "answered" && reply?.kind === "ok")) return;
     if (what === "sent") return void sentAt.set(message, row);
     // A message from a crashed replica was never in flight.
     if (what === "lost" && stage !== null && !isUp(stage, from)) return;
@@ -139,64 +133,4 @@ function isUp(stage: Stage, datacenter: number): boolean {
 
 function numbers(text = ""): number[] {
   return text.trim().split(/\s+/).map(Number);
-}
-
-export function draw({ title, replicas, rows, arrows, boxes }: Drawing): string {
-  const width = 2 * LEFT + COLUMN * (replicas - 1) + 60;
-  const height = TOP + ROW * rows + 16;
-  const x = (replica: number) => LEFT + 30 + COLUMN * (replica - 1);
-  const y = (row: number) => TOP + ROW * row;
-  return [
-    svgStart(width, height, title, 12),
-    `<style>.ground{fill:#fff}.line{stroke:#999}text{fill:#222}.request{stroke:#1b6ca8}.response{stroke:#1b6ca8;stroke-dasharray:5 4}.lost{stroke:#c0392b}.box{stroke:#999;fill:#f4f4f4}.client{stroke:#7b4b94;fill:#f3ecf7}.crash{stroke:#c0392b;fill:#fbe9e7}.tip{fill:#1b6ca8;stroke:none}.halo{paint-order:stroke;stroke:#fff;stroke-width:4px}@media(prefers-color-scheme:dark){.ground{fill:#16181c}text{fill:#e6e6e6}.line{stroke:#555}.box{fill:#24272d;stroke:#777}.client{fill:#2f2438;stroke:#b58bd0}.crash{fill:#3b201d;stroke:#e07a6c}.request,.response{stroke:#6fb3e0}.tip{fill:#6fb3e0}.lost{stroke:#e07a6c}.halo{stroke:#16181c}}</style>`,
-    `<rect class="ground" width="${width}" height="${height}"/><text x="14" y="24" font-size="15">${escaped(title)}</text>`,
-    ...Array.from({ length: replicas }, (_, i) => lifeline(x(i + 1), i + 1, height, boxes, y)),
-    ...arrows.map((arrow) => arrowAt(arrow, x, y)),
-    ...boxes.map((box) => boxAt(box, x(box.at), y(box.row))),
-    "</svg>\n",
-  ].join("\n");
-}
-
-function lifeline(
-  x: number,
-  replica: number,
-  height: number,
-  boxes: readonly Box[],
-  y: (row: number) => number,
-): string {
-  const end = boxes.find(({ at, kind }) => at === replica && kind === "crash");
-  return `<text x="${x}" y="48" text-anchor="middle">replica ${replica}</text><line class="line" x1="${x}" x2="${x}" y1="56" y2="${end === undefined ? height - 10 : y(end.row)}"/>`;
-}
-
-function arrowAt(
-  { from, to, begin, end, text, kind }: Arrow,
-  x: (replica: number) => number,
-  y: (row: number) => number,
-): string {
-  const share = kind === "lost" ? LOST_SHARE : 1;
-  const x1 = x(from);
-  const y1 = y(begin);
-  const x2 = x1 + (x(to) - x1) * share;
-  const y2 = y1 + (y(end) - y1) * share;
-  const way = Math.atan2(y2 - y1, x2 - x1);
-  const tip = [0, -1, 1].map((side) => {
-    const turned = way + Math.PI + side * 0.35;
-    return side === 0
-      ? `${round(x2)},${round(y2)}`
-      : `${round(x2 + 10 * Math.cos(turned))},${round(y2 + 10 * Math.sin(turned))}`;
-  });
-  const head =
-    kind === "lost"
-      ? `<path class="lost" d="M${round(x2 - 5)} ${round(y2 - 5)}l10 10m0 -10l-10 10" stroke-width="2"/>`
-      : `<polygon class="tip" points="${tip.join(" ")}"/>`;
-  // Near its end, where arrows that left together are apart; always upright.
-  const at = kind === "lost" ? 1 : Math.abs(to - from) > 1 ? 0.7 : 0.55;
-  const tx = x1 + (x2 - x1) * at;
-  const ty = y1 + (y2 - y1) * at - 5;
-  return `<line class="${kind}" x1="${round(x1)}" y1="${round(y1)}" x2="${round(x2)}" y2="${round(y2)}" stroke-width="1.5"/>${head}<text class="halo" x="${round(tx)}" y="${round(ty)}" text-anchor="middle" font-size="11">${escaped(kind === "lost" ? `${text}: lost` : text)}</text>`;
-}
-
-function boxAt({ text, kind }: Box, x: number, y: number): string {
-  const width = 14 + 6.3 * text.length;
-  return `<rect class="box ${kind}" x="${round(x - width / 2)}" y="${y - 11}" width="${round(width)}" height="21" rx="5"/><text x="${round(x)}" y="${y + 4}" text-anchor="middle">${escaped(text)}</text>`;
 }

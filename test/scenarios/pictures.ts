@@ -6,8 +6,9 @@ import { readdirSync, writeFileSync } from "node:fs";
 import { basename } from "node:path";
 import { fileURLToPath } from "node:url";
 import { isMainModule } from "../../scripts/options.mjs";
-import { draw, record } from "./picture.ts";
+import { record } from "./picture.ts";
 import { readScript } from "./script.ts";
+import { draw } from "./sequence-diagram.ts";
 
 const folder = fileURLToPath(new URL("../../docs/pictures/", import.meta.url));
 
