@@ -27,8 +27,8 @@
  *   --warmup-writes N   from 64 clients; default 100000. The other workloads are warmed up with a
  *                       share of this count
  *   --warmup-single N   writes from one client; default 20000
- *   --out FILE          default .epoxy/etcd-TIME.json. The charts have the same name with .svg and
- *                       -loss.svg
+ *   --out FILE          default .epoxy/etcd-TIME.json. The charts have the same name with .svg
+ *                       (latency), -loss.svg (all faults) and -kill.svg (the killed region)
  *   --from FILE         measure nothing: print the tables of this JSON file, and draw its charts
  *   --port N            the first of 130; default 16100
  */

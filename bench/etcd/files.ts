@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { CommandError, messageOf } from "../../cli/exit.ts";
 import { chartOf } from "./chart.ts";
-import { lossChartOf } from "./loss-chart.ts";
+import { killChartOf, lossChartOf } from "./loss-chart.ts";
 import type { Results } from "./results.ts";
 
 /** Replaces the file atomically, so that an interruption leaves the previous results. */
@@ -26,12 +26,15 @@ export function readResults(file: string): Results {
 
 /** @returns the paths of the charts whose parts were measured */
 export function writeCharts(resultsFile: string, results: Results): string[] {
-  return Object.entries({ ".svg": chartOf(results), "-loss.svg": lossChartOf(results) }).flatMap(
-    ([ending, chart]) => {
-      if (chart === null) return [];
-      const file = resultsFile.replace(/\.json$/, ending);
-      writeFileSync(file, chart);
-      return [file];
-    },
-  );
+  const charts = {
+    ".svg": chartOf(results),
+    "-loss.svg": lossChartOf(results),
+    "-kill.svg": killChartOf(results),
+  };
+  return Object.entries(charts).flatMap(([ending, chart]) => {
+    if (chart === null) return [];
+    const file = resultsFile.replace(/\.json$/, ending);
+    writeFileSync(file, chart);
+    return [file];
+  });
 }

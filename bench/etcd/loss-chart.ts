@@ -21,15 +21,20 @@ type Panel = {
   readonly title: string;
   readonly runs: readonly LossRun[];
   readonly column: number;
-  readonly row: number;
+  readonly top: number;
+  readonly plotHeight: number;
 };
+type RowLayout = { readonly nameHeight: number; readonly plotHeight: number };
 
 const width = 840;
 const margin = 20;
 const headerHeight = 106;
-const panel = { width: 270, height: 152 };
+const panelWidth = 270;
+const namedRow: RowLayout = { nameHeight: 28, plotHeight: 90 };
+/** The chart's title names the fault of a single row. */
+const singleRow: RowLayout = { nameHeight: 0, plotHeight: 140 };
 /** The area of the curves within a panel. */
-const plot = { left: 34, top: 40, width: 224, height: 90 };
+const plot = { left: 34, top: 28, width: 216, bottom: 24 };
 /** The axis is logarithmic, so that it resolves both a round trip and an election. */
 const axis = { lowestMs: 50, highestMs: 10_000, ticksMs: [100, 1_000, 10_000] };
 const columns = [
@@ -60,20 +65,39 @@ export function lossChartOf(results: Results): string | null {
   const rows = faults
     .filter((fault) => results.losses?.some((run) => run.fault === fault))
     .reverse();
+  return drawRows(results, rows, "has a fault", namedRow);
+}
+
+/**
+ * Only the row of the killed region, for the README.
+ * @returns null if that fault was not measured
+ */
+export function killChartOf(results: Results): string | null {
+  return drawRows(results, ["kill"], "is killed", singleRow);
+}
+
+function drawRows(
+  results: Results,
+  rows: readonly Fault[],
+  event: string,
+  layout: RowLayout,
+): string | null {
+  const rowHeight = layout.nameHeight + plot.top + layout.plotHeight + plot.bottom;
   const panels = rows
     .flatMap((fault, row) =>
       columns.map(({ subject, name }, column) => ({
         title: `${titles[fault]} (${name})`,
         runs: lossesOf(results, fault, subject),
         column,
-        row,
+        top: headerHeight + row * rowHeight + layout.nameHeight,
+        plotHeight: layout.plotHeight,
       })),
     )
     .filter(({ runs }) => runs.length > 0);
   const first = panels[0]?.runs[0];
   if (first === undefined) return null;
-  const height = headerHeight + rows.length * panel.height + 30;
-  const title = "Latency of writes in two healthy regions when the third has a fault";
+  const height = headerHeight + rows.length * rowHeight + 30;
+  const title = `Latency of writes in two healthy regions when the third ${event}`;
   const description = panels.map((each) => `${each.title}. ${captionOf(each.runs)}.`).join(" ");
   const method = [
     `The slowest write that began in each ${first.timing.bucketMs} ms, with its retries; median of the rounds.`,
@@ -94,13 +118,13 @@ export function lossChartOf(results: Results): string | null {
     ...columns.map(({ name }, column) =>
       text(
         "title",
-        margin + column * panel.width + plot.left + plot.width / 2,
+        margin + column * panelWidth + plot.left + plot.width / 2,
         headerHeight - 6,
         name,
       ),
     ),
-    ...rows.map((fault, row) =>
-      text("left name", margin, headerHeight + row * panel.height + 16, titles[fault]),
+    ...(layout.nameHeight === 0 ? [] : rows).map((fault, row) =>
+      text("left name", margin, headerHeight + row * rowHeight + 22, titles[fault]),
     ),
     ...panels.flatMap((each) => drawPanel(each, first.timing)),
     text(
@@ -138,14 +162,13 @@ function heightShare(ms: number): number {
 }
 
 function drawPanel(
-  { runs, column, row }: Panel,
+  { runs, column, top, plotHeight }: Panel,
   { beforeMs, afterMs, bucketMs }: LossTiming,
 ): string[] {
-  const left = margin + column * panel.width;
-  const top = headerHeight + row * panel.height;
+  const left = margin + column * panelWidth;
   const xOf = (ms: number) =>
     round(left + plot.left + (plot.width * (ms + beforeMs)) / (beforeMs + afterMs));
-  const yOf = (ms: number) => round(top + plot.top + plot.height * (1 - heightShare(ms)));
+  const yOf = (ms: number) => round(top + plot.top + plotHeight * (1 - heightShare(ms)));
   const curves = keyClasses.map((keys) => {
     const points = curveMs(runs, keys).flatMap((ms, bucket) =>
       ms === 0 ? [] : [`${xOf((bucket + 0.5) * bucketMs - beforeMs)},${yOf(ms)}`],
@@ -153,7 +176,7 @@ function drawPanel(
     return `<polyline class="${keys}" points="${points.join(" ")}"/>`;
   });
   return [
-    text("left small", left + plot.left, top + 33, captionOf(runs)),
+    text("left small", left + plot.left, top + 14, captionOf(runs)),
     ...axis.ticksMs.flatMap((ms) => [
       `<path class="grid" d="M${xOf(-beforeMs)} ${yOf(ms)}h${plot.width}"/>`,
       text("right small", xOf(-beforeMs) - 6, yOf(ms) + 4, `${ms / 1_000} s`),
@@ -161,7 +184,7 @@ function drawPanel(
     ...ticksOf(afterMs / 1_000).map((seconds) =>
       text("small", xOf(1_000 * seconds), yOf(0) + 16, seconds === 0 ? "fault" : `${seconds}`),
     ),
-    `<path class="loss" d="M${xOf(0)} ${top + plot.top}v${plot.height + 4}"/>`,
+    `<path class="loss" d="M${xOf(0)} ${top + plot.top}v${plotHeight + 4}"/>`,
     ...curves,
   ];
 }

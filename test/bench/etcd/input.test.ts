@@ -89,7 +89,10 @@ test("the charts are redrawn from the JSON file, and other files are refused", (
     chartOf(results),
   );
   writeResults(file, resultsOf([], { losses: [lossOf("epoxy", 0, 100, 2_000)] }));
-  assert.deepEqual(writeCharts(file, readResults(file)), [file.replace(".json", "-loss.svg")]);
+  assert.deepEqual(writeCharts(file, readResults(file)), [
+    file.replace(".json", "-loss.svg"),
+    file.replace(".json", "-kill.svg"),
+  ]);
   writeFileSync(file, "{}");
   assert.throws(() => readResults(file), /it was not written by this benchmark/);
 });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { chartOf } from "../../../bench/etcd/chart.ts";
-import { lossChartOf } from "../../../bench/etcd/loss-chart.ts";
+import { killChartOf, lossChartOf } from "../../../bench/etcd/loss-chart.ts";
 import { leadersOfRound, limitMs, regionsOf } from "../../../bench/etcd/network.ts";
 import { reportOf } from "../../../bench/etcd/report.ts";
 import type { Results } from "../../../bench/etcd/results.ts";
@@ -307,6 +307,17 @@ describe("the chart", () => {
     );
     assert.doesNotMatch(chart, /NaN|undefined/);
     assert.equal(lossChartOf(resultsOf([])), null);
+  });
+
+  test("of a killed region has one row, without the other faults", () => {
+    const partition = { ...lossOf("epoxy", 0, 5_000, 5_000), fault: "partition" } as const;
+    const losses = [lossOf("epoxy", 0, 200, 700), lossOf("etcd", 0, 2_000, 3_000), partition];
+    const chart = killChartOf(resultsOf([], { losses })) ?? "";
+    assert.deepEqual(chart.match(/(?<=>)Slowest[^<]+/g), [
+      "Slowest: 0.21 s fresh, 0.71 s shared",
+      "Slowest: 2.01 s fresh, 3.01 s shared",
+    ]);
+    assert.equal(killChartOf(resultsOf([], { losses: [partition] })), null);
   });
 
   test("is not drawn without regions", () => {
