@@ -5,10 +5,12 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 import type { Page } from "puppeteer-core";
 import { bodyOf } from "../../support/api.ts";
 import { noBrowser, openPage, type TestPage } from "../../support/browser.ts";
 import { startDatacenter, type TestDatacenter } from "../../support/datacenter.ts";
+import { freePort } from "../../support/ports.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { browser, cluster } from "./cluster.ts";
 
@@ -21,7 +23,9 @@ type Replica = { readonly id: number; readonly name: string; readonly status: st
 describe("Temporal's UI", { skip: noBrowser }, () => {
   let osaka: TestDatacenter;
   let ui: TestPage;
+  let unreachableUrl: string;
   before(async () => {
+    unreachableUrl = `http://127.0.0.1:${await freePort()}`;
     osaka = await startDatacenter(cluster, "osaka");
   });
   after(async () => {
@@ -32,6 +36,19 @@ describe("Temporal's UI", { skip: noBrowser }, () => {
   async function screenshot(name: string): Promise<void> {
     await sleep(settleMs);
     await ui.screenshot(name);
+  }
+  /** Only the current details, in a window that is large enough to show them whole. */
+  async function screenshotDetails(name: string): Promise<void> {
+    const viewport = ui.page.viewport();
+    await ui.page.setViewport({ width: 2_200, height: 1_600 });
+    // The iframe takes its height when it loads.
+    await details(/Last changes/);
+    await sleep(settleMs);
+    const frame = (await ui.page.$$("iframe")).at(-1);
+    assert.ok(frame !== undefined, "the details have no iframe");
+    const path = fileURLToPath(new URL(`../../screenshots/${name}.png`, import.meta.url));
+    await frame.screenshot({ path });
+    await ui.page.setViewport(viewport);
   }
   /**
    * The first visible element whose text has this prefix. The page holds each dialog several times,
@@ -129,7 +146,7 @@ describe("Temporal's UI", { skip: noBrowser }, () => {
       (await replicas()).some(({ name, status }) => name === "osaka" && status === "active"),
     );
     await details(/voters 1, 2, 3, 4 \(freezing \d+ ms/);
-    await screenshot("temporal-added");
+    await screenshotDetails("temporal-added");
     // Newer versions of the UI have a tab for the timeline, and older ones show it above the
     // history.
     if ((await ui.page.$("[data-testid=timeline-tab]")) === null) {
@@ -148,7 +165,7 @@ describe("Temporal's UI", { skip: noBrowser }, () => {
   test("rejects an invalid update at once, with the reason", async () => {
     await sendUpdate("addReplica", {
       name: osaka.name,
-      peerUrl: "http://127.0.0.1:9",
+      peerUrl: unreachableUrl,
       apiUrl: osaka.apiUrl,
     });
     await ui.until(
@@ -164,11 +181,11 @@ describe("Temporal's UI", { skip: noBrowser }, () => {
     await seen("button", "More Actions");
     await sendUpdate("addReplica", {
       name: "lima",
-      peerUrl: "http://127.0.0.1:9",
-      apiUrl: "http://127.0.0.1:9",
+      peerUrl: unreachableUrl,
+      apiUrl: unreachableUrl,
     });
     await details(/lima[\s\S]*It does not respond/);
-    await screenshot("temporal-unreachable");
+    await screenshotDetails("temporal-unreachable");
     let generation = 0;
     await eventually("the generation is known", hangTimeoutMs, async () => {
       const { reconfiguration } = bodyOf<{ reconfiguration: { generation: number } | null }>(
@@ -192,6 +209,6 @@ describe("Temporal's UI", { skip: noBrowser }, () => {
       async () => !(await replicas()).some(({ name }) => name === "osaka"),
     );
     await details(/replica 4 is gone/);
-    await screenshot("temporal-removed");
+    await screenshotDetails("temporal-removed");
   });
 });
