@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { parse } from "yaml";
 import { places, readVersion, writeVersion } from "../../scripts/release/version.mjs";
+import { temporalVersion } from "../../scripts/setup/programs.mjs";
 import { repository, textOf } from "../support/doc-blocks.ts";
 
 const files = Object.keys(places);
@@ -19,6 +20,12 @@ function copyOfPlaces(t) {
 
 test("every file that names the version has that of package.json", () => {
   assert.equal(readVersion(repository), version);
+});
+
+test("the chart and the compose files have the set-up's version of Temporal", () => {
+  assert.equal(parse(textOf("deploy/helm/epoxy/values.yaml")).temporal.image.tag, temporalVersion);
+  for (const file of ["deploy/compose/laptop.yaml", "deploy/compose/production.yaml"])
+    assert.equal(/temporalio\/temporal:(\S+)/.exec(textOf(file))?.[1], temporalVersion, file);
 });
 
 test("a new version reaches the packages, the lock file and the chart, but no dependency and no remark on a release", (t) => {
