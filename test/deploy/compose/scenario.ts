@@ -131,6 +131,7 @@ export const operatingSteps: Steps = {
       await output(machines[name], "docker compose exec epoxy test -f /opt/epoxy/NEXT");
     assert.deepEqual(await others(), before);
     await untilHealthy(machines);
+    assert.match(await guide.run("Upgrade", 1), /checked in \w+, \w+, \w+: no differences/);
   },
 
   async "VMs: the coordinator's Temporal is emptied, and another one is replaced with an external one"({
@@ -170,7 +171,9 @@ export const operatingSteps: Steps = {
     guide,
     machines,
   }) {
-    await guide.run("Back up");
+    const { lastBackupAt } = JSON.parse(await guide.run("Back up"));
+    const { takenAt } = JSON.parse(await output(machines.paris, "head -n 1 epoxy.backup"));
+    assert.equal(lastBackupAt, takenAt);
     await output(machines.paris, `${epoxy} put after-the-backup lost`);
     await guide.run("Restore", 0);
     await output(machines.workstation, "mv ~/epoxy-secrets ~/epoxy-secrets.old");

@@ -270,6 +270,8 @@ async function upgrade(at: Workstation): Promise<void> {
     await at.run(`kubectl --context ${region} exec epoxy-0 -- cat /opt/epoxy/NEXT`);
     await initCompletes(at, region);
   }
+  await healthy(at);
+  assert.match(await at.play("Upgrade", 1), /checked in \w+, \w+, \w+: no differences/);
 }
 
 async function backUp(at: Workstation): Promise<void> {
