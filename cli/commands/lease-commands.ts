@@ -13,7 +13,7 @@ lost. A lost lock is reported on standard error, and the exit code is then never
 
 If epoxy lock itself gets SIGKILL, a guard process kills all of the command's processes, and the
 lock expires after --ttl. A daemon that starts its own session (setsid) is never signalled or waited
-for. An orphaned process can escape too, on macOS or at a terminal: see docs/guides/locks.md.
+for. An orphaned process can escape too, on macOS or at a terminal: see docs/cli.md.
 
 Locks are not reentrant, so the command must not take the same lock again.
 
