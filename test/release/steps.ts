@@ -155,6 +155,14 @@ export const steps: readonly Step[] = [
     lacks: history,
   },
   {
+    name: "older-temporal",
+    what: "A `--data` folder of 0.4.0 and Temporal CLI 1.5.1 opens with the current Temporal",
+    limit: "One key, and one datacenter that joins.",
+    commands: ["node --import tsx test/release/older-temporal.ts"],
+    program: "test/release/older-temporal.ts",
+    lacks: () => history() ?? programs("go")(),
+  },
+  {
     name: "install",
     what: "`npm start` and `npm test` on fresh clones with Node 20 and 26, `npm test` with Node 22, and installation with npm 10 to 12",
     limit: "Linux only.",
