@@ -17,6 +17,17 @@ const TIGHT_FAULTS = [
   "restart",
 ];
 
+/** Recover and Accept. */
+const RECOVERY_R = 2;
+
+/** The longer of the two healthy regions' hedge delays for the third (PROPOSAL 72). */
+function hedgeDelayR({ regions, bad }: Cell): number {
+  const [a, b] = regions.filter((region) => region !== bad);
+  const ownerMs = Math.max(roundTripMs(builtIn, a, bad), roundTripMs(builtIn, b, bad));
+  const ownerR = ownerMs / roundTripMs(builtIn, a, b);
+  return ownerR + Math.max(ownerR / 2, 1);
+}
+
 /**
  * The worst request at a healthy region. With five regions it takes 7 R even without a fault, and
  * the hedge delay of a distant owner is up to 9 R (PROPOSAL 72). A request can wait for more than
@@ -28,6 +39,13 @@ function worstBoundR(cell: Cell, quorumMs: number): number {
   // heartbeat tells that from a large value in transit. The owner is then silent, as after a crash
   // (PROPOSAL 72a and 74a).
   if (regions.length === 3 && fault === "no-outbound") return 8 + heartbeatGapMs(cell) / quorumMs;
+  // An owner that comes back recovers its own instances. The others leave them to it for two hedge
+  // delays, and then need two rounds for a recovery of their own (PROPOSAL 74c).
+  if (regions.length === 3 && fault === "return") return 8 + 2 * hedgeDelayR(cell) + RECOVERY_R;
+  // If it is then cut off again, the dependencies that it has added meanwhile cost a further hedge
+  // delay and recovery (PROPOSAL 72 and 74).
+  if (regions.length === 3 && fault === "flapping")
+    return 8 + 3 * hedgeDelayR(cell) + 2 * RECOVERY_R;
   if (regions.length === 3) return TIGHT_FAULTS.includes(fault) || fault === "store-500" ? 8 : 13;
   return TIGHT_FAULTS.includes(fault) ? 13 : 25;
 }
@@ -46,9 +64,14 @@ function heartbeatGapMs({ regions }: Cell): number {
  * The median write to the shared key, with three regions. Beside a cut link, it commits on the slow
  * path (2 R), waits for the fetch in flight (up to 1 R), and fetches its dependencies (1 R,
  * PROPOSAL 73).
+ *
+ * Unlike a region that is down, one with a slow store keeps starting instances, so most writes can
+ * depend on one. Such a write commits on the slow path (2 R), and then waits for the hedge delay
+ * and the recovery (PROPOSAL 72 and 74).
  */
-function medianWriteBoundR({ fault }: Cell): number {
-  return fault === "cut-link" ? 4 : 3.5;
+function medianWriteBoundR(cell: Cell): number {
+  if (cell.fault === "store-500") return 2 + hedgeDelayR(cell) + RECOVERY_R;
+  return cell.fault === "cut-link" ? 4 : 3.5;
 }
 const MEDIAN_FAULTS = [
   "none",
