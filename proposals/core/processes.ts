@@ -60,7 +60,10 @@ export function createProcessHeartbeats(ctx: Context): ProcessHeartbeats {
     async beat() {
       if (!permits(ctx, "writeStore")) return;
       const nowMs = clock.monotonicMs();
-      if (writtenMs !== null && nowMs - writtenMs < ctx.limits.processHeartbeatMs) return;
+      // Servers that restart together must confirm each other before one can leave the catch-up to
+      // the other, so they write a heartbeat with every sync (PROPOSAL 77a).
+      const intervalMs = ctx.readiness.knownBacklog() > 0 ? 0 : ctx.limits.processHeartbeatMs;
+      if (writtenMs !== null && nowMs - writtenMs < intervalMs) return;
       const [record] = await store.read("processes", [""]);
       beats = new Map(
         (record?.processes ?? []).map(({ name, beat }) => {

@@ -130,6 +130,9 @@ async function awaitEnd(
 ): Promise<string> {
   const { clock, limits, progress, stop } = ctx;
   const startMs = clock.monotonicMs();
+  // The minimum duration keeps a server from flapping under a lasting load. A catch-up does not
+  // come back, so its backoff ends with it (PROPOSAL 77c).
+  const isForCatchUp = ctx.readiness.knownBacklog() > 0;
   let advanced = { executed: progress.executed, atMs: startMs };
   for (;;) {
     await clock.sleep(limits.syncEveryMs, stop.signal);
@@ -152,6 +155,9 @@ async function awaitEnd(
       ROUND_TRIPS_PER_ADVANCE * (nowMs - readMs);
     if (nowMs - advanced.atMs >= idleMsMax) return "no other server executes instances";
     const isHealthy = nowMs - readMs < limits.backoffSlowReadMs && !hasBacklog;
-    if (isHealthy && nowMs - startMs >= limits.backoffMsMin) return RECOVERED;
+    const isDue = isForCatchUp
+      ? ctx.readiness.knownBacklog() === 0
+      : nowMs - startMs >= limits.backoffMsMin;
+    if (isHealthy && isDue) return RECOVERED;
   }
 }

@@ -57,9 +57,9 @@ export function createStarvationCheck(ctx: Context, probeFromMs = -Infinity): ()
     // starve.
     if (isStoreSlow) return true;
     if (probe === "idle" && nowMs >= probeFromMs) void probeStore();
-    // A server that refuses requests for its backlog anyway loses nothing by backing off at once.
-    const isRefusing = !hasStatus(ctx, "recordsLost") && hasStatus(ctx, "farBehind");
-    const starvedMs = isRefusing ? 0 : limits.starvedAfterMs;
+    // A server with a backlog is not ready anyway, so it backs off at once.
+    const hasBacklog = hasStatus(ctx, "farBehind") || ctx.readiness.knownBacklog() > 0;
+    const starvedMs = hasBacklog && !hasStatus(ctx, "recordsLost") ? 0 : limits.starvedAfterMs;
     return (
       [...observed.values()].filter(({ lastConflictMs }) => lastConflictMs >= starvedMs).length >=
       limits.starvedMin

@@ -20,6 +20,27 @@ export const BACKOFF_MUTANTS: readonly Mutant[] = [
     `${TEST}a server ends its backoff for a peer`,
   ),
   mutant(
+    "77: transactions in progress are retried during a backoff",
+    "proposals/store/transaction.ts",
+    "predatesLimit ? 1",
+    "predatesLimit ? 2",
+    "faults/slowdown/sample: requests stay within their bounds: store-500 at JP",
+  ),
+  mutant(
+    "77a: servers that catch up confirm each other late",
+    "proposals/core/processes.ts",
+    "knownBacklog() > 0",
+    "knownBacklog() < 0",
+    `${TEST}of two servers that restart`,
+  ),
+  mutant(
+    "77c: a backoff outlasts its catch-up",
+    BACKOFF,
+    "knownBacklog() > 0",
+    "knownBacklog() < 0",
+    `${TEST}of two servers that restart`,
+  ),
+  mutant(
     "a slow store delays heartbeats",
     "proposals/sync/syncer.ts",
     "> dueMs &&",

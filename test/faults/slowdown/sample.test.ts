@@ -22,6 +22,8 @@ const SAMPLE: readonly Cell[] = [
   { ...USUAL, fault: "stores-100", bad: "VA", servers: 2, seconds: 6 },
   { ...USUAL, fault: "none", regions: FIVE, seconds: 1 },
   { ...USUAL, fault: "crash", bad: "VA", regions: FIVE, seconds: 2 },
+  // The region's own writes time out if the server that backs off retries its transactions.
+  { fault: "store-500", bad: "JP", regions: FIVE, servers: 2, seed: 400_000, seconds: 6 },
   { ...USUAL, fault: "freeze", throughClient: true },
   { ...USUAL, fault: "partition", throughClient: true },
 ];

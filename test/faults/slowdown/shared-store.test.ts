@@ -159,6 +159,19 @@ test("a restarted server does not back off for its predecessor", () =>
     assert.equal(running(scene.bad)[0].replica.report().processes.length, 2);
   }));
 
+test("of two servers that restart together, one backs off only for the catch-up", () =>
+  withStoreLatency(40, 2, async (scene) => {
+    const { processHeartbeatMs, backoffMsMin } = scene.world.limits;
+    for (const server of running(scene.bad)) server.kill("fault");
+    for (const region of scene.healthy)
+      scene.arrive("backlog", region, 10, (n) => write(scene, region, n, SHARED_KEY));
+    await pause(scene.world, 6_000);
+    scene.cluster.boot(scene.bad);
+    assert.ok(await within(scene, processHeartbeatMs, () => backingOff(scene).length === 1));
+    const isReady = ({ replica }: Process) => replica.report().problems.length === 0;
+    assert.ok(await within(scene, backoffMsMin / 2, () => running(scene.bad).every(isReady)));
+  }));
+
 test("an idle server on a slow store keeps its quorum", () =>
   withStoreLatency(500, 1, async (scene) => {
     scene.isOver = true;
