@@ -8,7 +8,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { reportCounts } from "../../scripts/counts.mjs";
-import { cacheFolder, findTemporal, outputOf } from "../../scripts/tools.mjs";
+import { cacheFolder, findTemporal, onPath, outputOf } from "../../scripts/tools.mjs";
 import { runCli } from "../cli/api-stub.ts";
 import { builtAt } from "../deploy/install/releases.ts";
 import { startCluster } from "../support/cluster.ts";
@@ -17,7 +17,8 @@ import { runDev, temporaryFolder } from "../support/dev-process.ts";
 function buildTemporal(version: string): string {
   const folder = join(cacheFolder(), "temporal", version);
   if (!existsSync(join(folder, "temporal"))) {
-    execFileSync("go", ["install", `github.com/temporalio/cli/cmd/temporal@v${version}`], {
+    const go = onPath("go") ?? assert.fail("install Go, which builds the older Temporal CLI");
+    execFileSync(go, ["install", `github.com/temporalio/cli/cmd/temporal@v${version}`], {
       env: { ...process.env, GOBIN: folder, CGO_ENABLED: "0" },
     });
   }
