@@ -113,6 +113,8 @@ describe("a release", () => {
 
   test("has its client published by hand or by the script, and nothing published twice", async () => {
     await at.logInToNpm();
+    // npm's cache would still list the version after it is unpublished, here and in the next run.
+    await at.run("echo prefer-offline=false >> .npmrc");
     const toNpm = async () => outcomesOf(await publishOnly(`npm --npm-registry ${at.npmRegistry}`));
     const [byHand] = blockOf("CONTRIBUTING.md", "npm login").match(/^npm publish .*/m);
     await at.run(`cd release; ${byHand.replace("VERSION", version)} --registry ${at.npmRegistry}`);
