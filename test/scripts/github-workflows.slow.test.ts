@@ -55,15 +55,17 @@ test("a release builds each image natively, needs no secret, and does not wait f
   assert.doesNotMatch(JSON.stringify(others), /--npm-registry|id-token/);
 });
 
-test("the nightly workflow multiplies every campaign of a release that does not need Citus", () => {
+test("the nightly workflow repeats every campaign of a release that does not need Citus", () => {
   const { jobs } = parse(readFileSync(join(folder, "nightly.yml"), "utf8"));
   const campaigns = steps.filter(
     ({ name, commands }) =>
       name !== "citus" && commands.some((command) => command.includes("SEEDS")),
   );
-  const multiplied = jobs.campaign.strategy.matrix.include.filter(({ times }) => times > 1);
+  const repeated = jobs.campaign.strategy.matrix.include.filter(
+    ({ times, seed }) => times > 1 || seed === "release",
+  );
   assert.deepEqual(
-    multiplied.map(({ step }) => step),
+    repeated.map(({ step }) => step),
     campaigns.map(({ name }) => name),
   );
   for (const { step } of jobs.campaign.strategy.matrix.include)
