@@ -181,8 +181,8 @@ const contention = {
   /** If reads of the store take this long, it suffices that as many are in progress. */
   starvedReadMs: 250,
   /**
-   * It resumes after this time, or at the end of the catch-up in which it backed off, unless the
-   * replica has a backlog or a read of the store takes `backoffSlowReadMs`.
+   * It resumes after this time, unless the replica has a backlog or a read of the store takes
+   * `backoffSlowReadMs`. Neither limit applies to a backoff that began during a catch-up.
    */
   backoffMsMin: 10_000,
   backoffSlowReadMs: 50,

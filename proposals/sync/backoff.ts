@@ -130,9 +130,10 @@ async function awaitEnd(
 ): Promise<string> {
   const { clock, limits, progress, stop } = ctx;
   const startMs = clock.monotonicMs();
-  // The minimum duration keeps a server from flapping under a lasting load. A catch-up does not
-  // come back, so its backoff ends with it (PROPOSAL 77c).
+  // The minimum duration and the lower bound for a slow read keep a server from flapping under a
+  // lasting load. A catch-up does not come back, so its backoff needs neither (PROPOSAL 77c).
   const isForCatchUp = ctx.readiness.knownBacklog() > 0;
+  const slowReadMs = isForCatchUp ? limits.starvedReadMs : limits.backoffSlowReadMs;
   let advanced = { executed: progress.executed, atMs: startMs };
   for (;;) {
     await clock.sleep(limits.syncEveryMs, stop.signal);
@@ -154,7 +155,7 @@ async function awaitEnd(
       limits.backoffIdleMs * (hasBacklog ? BACKLOG_IDLE_FACTOR : 1) +
       ROUND_TRIPS_PER_ADVANCE * (nowMs - readMs);
     if (nowMs - advanced.atMs >= idleMsMax) return "no other server executes instances";
-    const isHealthy = nowMs - readMs < limits.backoffSlowReadMs && !hasBacklog;
+    const isHealthy = nowMs - readMs < slowReadMs && !hasBacklog;
     const isDue = isForCatchUp
       ? ctx.readiness.knownBacklog() === 0
       : nowMs - startMs >= limits.backoffMsMin;

@@ -160,7 +160,7 @@ test("a restarted server does not back off for its predecessor", () =>
   }));
 
 test("of two servers that restart together, one backs off only for the catch-up", () =>
-  withStoreLatency(40, 2, async (scene) => {
+  withStoreLatency(60, 2, async (scene) => {
     const { processHeartbeatMs, backoffMsMin } = scene.world.limits;
     for (const server of running(scene.bad)) server.kill("fault");
     for (const region of scene.healthy)
