@@ -33,6 +33,9 @@ export const cases: readonly TortureCase[] = [
     name: "outages-two-servers",
     what: "the same with two servers a datacenter: often only one of them is killed or paused",
     servers: 2,
+    // The usual load saturates two cores with six servers. A restarted server then waits for a core
+    // most of the time, so its healing time would measure only the machine.
+    restMsMax: 400,
   },
   {
     ...both,
