@@ -182,13 +182,13 @@ const contention = {
   starvedReadMs: 250,
   /**
    * It resumes after this time, unless the replica has a backlog or a read of the store takes
-   * `backoffSlowReadMs`. Neither limit applies to a backoff that began during a catch-up.
+   * `backoffSlowReadMs`. A backoff for a catch-up can end sooner (PROPOSAL 77g).
    */
   backoffMsMin: 10_000,
   backoffSlowReadMs: 50,
   /**
    * It resumes early if the replica has executed nothing for this long, or for several times as
-   * long with a backlog.
+   * long with a backlog. During a catch-up, the other server's heartbeat must be no older.
    */
   backoffIdleMs: 5_000,
   /** It also resumes if a peer asks it for one vote more often than this. */

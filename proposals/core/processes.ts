@@ -13,13 +13,13 @@ export type ProcessHeartbeats = {
    * Whether this process has seen that one's heartbeat advance. After a crash, the list has the
    * previous processes for a while.
    */
-  isConfirmed(name: string): boolean;
+  isConfirmed(name: string, withinMs?: number): boolean;
   /**
    * Writes this process's heartbeat if it is due, and removes processes whose heartbeats have
    * stopped.
    */
-  beat(): Promise<void>;
-  /** Drops the processes that have shut down since the last heartbeat. It writes nothing. */
+  beat(intervalMs?: number): Promise<void>;
+  /** Reads the heartbeats, and drops the processes that have shut down. It writes nothing. */
   refresh(): Promise<void>;
   /**
    * Removes this process at shutdown, so that the others need not wait for its heartbeat to time
@@ -41,10 +41,11 @@ export function createProcessHeartbeats(ctx: Context): ProcessHeartbeats {
    * Each process's last heartbeat, and when this process first saw it. Clocks of different machines
    * are never compared.
    */
-  let beats = new Map<
+  let beats: Map<
     string,
     { readonly beat: number; readonly sinceMs: number; readonly isConfirmed: boolean }
-  >();
+  > | null = null;
+  let writing: Promise<void> | null = null;
   let writtenMs: number | null = null;
 
   const write = (change: (stored: readonly ProcessHeartbeat[]) => ProcessesRecord["processes"]) =>
@@ -54,46 +55,59 @@ export function createProcessHeartbeats(ctx: Context): ProcessHeartbeats {
       return changed;
     });
 
+  function observe(stored: readonly ProcessHeartbeat[], sinceMs = clock.monotonicMs()): void {
+    const isConfirmed = beats !== null;
+    beats = new Map(
+      stored.map(({ name, beat }) => {
+        const seen = beats?.get(name);
+        return [name, seen?.beat === beat ? seen : { beat, sinceMs, isConfirmed }] as const;
+      }),
+    );
+  }
+
+  async function writeHeartbeat(): Promise<void> {
+    const nowMs = clock.monotonicMs();
+    const [record] = await store.read("processes", [""]);
+    observe(record?.processes ?? [], nowMs);
+    const isGone = ({ name, beat }: ProcessHeartbeat) => {
+      const seen = beats?.get(name);
+      return seen?.beat === beat && nowMs - seen.sinceMs >= ctx.limits.processGoneMs;
+    };
+    processes = await write((stored) => {
+      const before = stored.find(({ name }) => name === processName)?.beat ?? 0;
+      return [
+        ...stored.filter((other) => other.name !== processName && !isGone(other)),
+        heartbeat(before + 1),
+      ];
+    });
+    observe(processes);
+    writtenMs = nowMs;
+  }
+
   return {
     processes: () => processes ?? [heartbeat(1)],
-    isConfirmed: (name) => beats.get(name)?.isConfirmed ?? false,
-    async beat() {
+    isConfirmed(name, withinMs = Infinity) {
+      const seen = beats?.get(name);
+      return seen?.isConfirmed === true && clock.monotonicMs() - seen.sinceMs < withinMs;
+    },
+    async beat(intervalMs = ctx.limits.processHeartbeatMs) {
       if (!permits(ctx, "writeStore")) return;
-      const nowMs = clock.monotonicMs();
-      // Servers that restart together must confirm each other before one can leave the catch-up to
-      // the other, so they write a heartbeat with every sync (PROPOSAL 77a).
-      const intervalMs = ctx.readiness.knownBacklog() > 0 ? 0 : ctx.limits.processHeartbeatMs;
-      if (writtenMs !== null && nowMs - writtenMs < intervalMs) return;
-      const [record] = await store.read("processes", [""]);
-      beats = new Map(
-        (record?.processes ?? []).map(({ name, beat }) => {
-          const seen = beats.get(name);
-          return [
-            name,
-            seen?.beat === beat ? seen : { beat, sinceMs: nowMs, isConfirmed: writtenMs !== null },
-          ] as const;
-        }),
-      );
-      const isGone = ({ name, beat }: ProcessHeartbeat) => {
-        const seen = beats.get(name);
-        return seen?.beat === beat && nowMs - seen.sinceMs >= ctx.limits.processGoneMs;
-      };
-      processes = await write((stored) => {
-        const before = stored.find(({ name }) => name === processName)?.beat ?? 0;
-        return [
-          ...stored.filter((other) => other.name !== processName && !isGone(other)),
-          heartbeat(before + 1),
-        ];
+      if (writtenMs !== null && clock.monotonicMs() - writtenMs < intervalMs) return;
+      writing ??= writeHeartbeat().finally(() => {
+        writing = null;
       });
-      writtenMs = nowMs;
+      await writing;
     },
     async refresh() {
       const [record] = await store.read("processes", [""]);
+      observe(record?.processes ?? []);
       const isListed = ({ name }: ProcessHeartbeat) =>
         name === processName || record?.processes.some((other) => other.name === name);
       if (processes?.every(isListed) === false) processes = processes.filter(isListed);
     },
     async deregister() {
+      // A heartbeat in flight would add this process again.
+      await Promise.allSettled([writing]);
       if (writtenMs !== null)
         await write((stored) => stored.filter(({ name }) => name !== processName));
     },

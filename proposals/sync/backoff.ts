@@ -6,8 +6,10 @@
 
 import { frontierWithin } from "../../protocol/frontier.ts";
 import type { PeerRequest } from "../../protocol/messages.ts";
+import type { Frontier } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
+import { highestKnown } from "../core/lag.ts";
 import type { ProcessHeartbeats } from "../core/processes.ts";
 import { hasStatus, reportedStatus } from "../core/status.ts";
 import { refreshProgress } from "../execution/progress.ts";
@@ -53,6 +55,8 @@ const ROUND_TRIPS_PER_ADVANCE = 10;
 
 const RECOVERED = "the store is fast, and the replica has no backlog";
 
+type Cause = "load" | "catchUp";
+
 type Refusals = {
   /** How often each recent vote was refused, by its kind and instance. */
   readonly counts: Map<string, { count: number; readonly firstMs: number }>;
@@ -62,28 +66,43 @@ type Refusals = {
 
 export function createBackoff(
   ctx: Context,
-  heartbeats: Pick<ProcessHeartbeats, "processes" | "isConfirmed" | "refresh">,
+  heartbeats: Pick<ProcessHeartbeats, "processes" | "isConfirmed" | "beat" | "refresh">,
 ): Backoff {
-  const { store } = ctx;
+  const { store, limits } = ctx;
   let isStarving = createStarvationCheck(ctx);
   let active: { readonly ended: Promise<void>; readonly refusals: Refusals } | null = null;
   // The first server by name never backs off, so that one remains.
-  const mayBackOff = (): boolean =>
+  const mayBackOff = (aliveWithinMs?: number): boolean =>
     heartbeats
       .processes()
       .some(
         ({ name }) =>
-          name.startsWith("server ") && name < ctx.processName && heartbeats.isConfirmed(name),
+          name.startsWith("server ") &&
+          name < ctx.processName &&
+          heartbeats.isConfirmed(name, aliveWithinMs),
       ) && reportedStatus(ctx) === "active";
 
-  async function backOff(refusals: Refusals): Promise<void> {
+  /**
+   * The large transactions of a catch-up lose every race with another server's votes, so one
+   * conflict is enough (PROPOSAL 77g). Servers that have restarted together must first see that the
+   * other is alive, so each writes its heartbeat more often meanwhile.
+   */
+  function shouldYieldCatchUp(): boolean {
+    if (ctx.readiness.knownBacklog() === 0) return false;
+    heartbeats
+      .beat(limits.syncEveryMs)
+      .catch(stopOrLog(ctx, "the process heartbeat could not be written"));
+    return mayBackOff(limits.backoffIdleMs) && store.inProgress().retrying.length > 0;
+  }
+
+  async function backOff(refusals: Refusals, cause: Cause): Promise<void> {
     ctx.meter.count("epoxy_contention_backoffs_total");
     ctx.log.warn(
       {},
       "this server backs off, because its transactions conflict with another server's: check the CPU and the store",
     );
     store.limitAttempts(ATTEMPTS_DURING_BACKOFF);
-    const reason = await awaitEnd(ctx, refusals, mayBackOff, heartbeats.refresh);
+    const reason = await awaitEnd(ctx, cause, refusals, mayBackOff, heartbeats.refresh);
     store.limitAttempts(null);
     store.dropCache();
     // A lost server is listed until its heartbeat has timed out.
@@ -96,9 +115,11 @@ export function createBackoff(
 
   return {
     tick() {
-      if (active !== null || !mayBackOff() || !isStarving()) return;
+      if (active !== null) return;
+      const cause = shouldYieldCatchUp() ? "catchUp" : "load";
+      if (cause === "load" && !(mayBackOff() && isStarving())) return;
       const refusals: Refusals = { counts: new Map(), isVoteNeeded: false };
-      active = { ended: backOff(refusals), refusals };
+      active = { ended: backOff(refusals, cause), refusals };
     },
     current: () => active?.ended ?? null,
     refuses(request) {
@@ -124,16 +145,15 @@ function recordRefusal({ clock, limits }: Context, refusals: Refusals, vote: str
  */
 async function awaitEnd(
   ctx: Context,
+  cause: Cause,
   refusals: Refusals,
-  mayBackOff: () => boolean,
+  mayBackOff: (aliveWithinMs?: number) => boolean,
   refreshProcesses: () => Promise<void>,
 ): Promise<string> {
   const { clock, limits, progress, stop } = ctx;
   const startMs = clock.monotonicMs();
-  // The minimum duration and the lower bound for a slow read keep a server from flapping under a
-  // lasting load. A catch-up does not come back, so its backoff needs neither (PROPOSAL 77c).
-  const isForCatchUp = ctx.readiness.knownBacklog() > 0;
-  const slowReadMs = isForCatchUp ? limits.starvedReadMs : limits.backoffSlowReadMs;
+  // What the peers executed during the catch-up. Two servers would thrash on that backlog too.
+  let remainder: Frontier | null = null;
   let advanced = { executed: progress.executed, atMs: startMs };
   for (;;) {
     await clock.sleep(limits.syncEveryMs, stop.signal);
@@ -155,10 +175,15 @@ async function awaitEnd(
       limits.backoffIdleMs * (hasBacklog ? BACKLOG_IDLE_FACTOR : 1) +
       ROUND_TRIPS_PER_ADVANCE * (nowMs - readMs);
     if (nowMs - advanced.atMs >= idleMsMax) return "no other server executes instances";
+    if (cause === "catchUp") {
+      if (ctx.readiness.knownBacklog() === 0) remainder ??= highestKnown(ctx);
+      else if (!mayBackOff(limits.backoffIdleMs)) return "the first server writes no heartbeats";
+    }
+    // The minimum duration and the lower threshold for a slow read keep a server from flapping
+    // under a lasting load. A catch-up does not come back, so it needs neither (PROPOSAL 77g).
+    const slowReadMs = cause === "load" ? limits.backoffSlowReadMs : limits.starvedReadMs;
+    const isCaughtUp = remainder !== null && frontierWithin(remainder, progress.executed);
     const isHealthy = nowMs - readMs < slowReadMs && !hasBacklog;
-    const isDue = isForCatchUp
-      ? ctx.readiness.knownBacklog() === 0
-      : nowMs - startMs >= limits.backoffMsMin;
-    if (isHealthy && isDue) return RECOVERED;
+    if (isHealthy && (isCaughtUp || nowMs - startMs >= limits.backoffMsMin)) return RECOVERED;
   }
 }

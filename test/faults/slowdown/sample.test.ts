@@ -22,8 +22,6 @@ const SAMPLE: readonly Cell[] = [
   { ...USUAL, fault: "stores-100", bad: "VA", servers: 2, seconds: 6 },
   { ...USUAL, fault: "none", regions: FIVE, seconds: 1 },
   { ...USUAL, fault: "crash", bad: "VA", regions: FIVE, seconds: 2 },
-  // The region's own writes time out if the server that backs off retries its transactions.
-  { fault: "store-500", bad: "JP", regions: FIVE, servers: 2, seed: 400_000, seconds: 6 },
   { ...USUAL, fault: "freeze", throughClient: true },
   { ...USUAL, fault: "partition", throughClient: true },
 ];
@@ -37,6 +35,11 @@ for (const cell of SAMPLE) {
     assert.ok((result.columns.get("write")?.medianR ?? 0) >= 1, "writes were measured");
   });
 }
+
+test("a server that backs off lets the other one's writes finish before their timeout", async () => {
+  const cell = { fault: "store-500", bad: "JP", regions: FIVE, servers: 2, seconds: 6 };
+  assert.deepEqual(exceededBounds(await runCell({ ...cell, seed: 400_000 })), []);
+});
 
 test("a crash exceeds the bounds if recovery waits for the failure detector", async () => {
   const result = await runCell({

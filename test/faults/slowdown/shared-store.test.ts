@@ -159,17 +159,38 @@ test("a restarted server does not back off for its predecessor", () =>
     assert.equal(running(scene.bad)[0].replica.report().processes.length, 2);
   }));
 
-test("of two servers that restart together, one backs off only for the catch-up", () =>
-  withStoreLatency(60, 2, async (scene) => {
-    const { processHeartbeatMs, backoffMsMin } = scene.world.limits;
+const isReady = ({ replica }: Process) => replica.report().problems.length === 0;
+
+function duringCatchUp(downMs: number, body: (scene: Scene) => Promise<void>): Promise<void> {
+  return withStoreLatency(60, 2, async (scene) => {
     for (const server of running(scene.bad)) server.kill("fault");
     for (const region of scene.healthy)
       scene.arrive("backlog", region, 10, (n) => write(scene, region, n, SHARED_KEY));
-    await pause(scene.world, 6_000);
+    await pause(scene.world, downMs);
     scene.cluster.boot(scene.bad);
+    const { processHeartbeatMs } = scene.world.limits;
     assert.ok(await within(scene, processHeartbeatMs, () => backingOff(scene).length === 1));
-    const isReady = ({ replica }: Process) => replica.report().problems.length === 0;
+    await body(scene);
+  });
+}
+
+test("of two servers that restart together, one backs off only for the catch-up", () =>
+  duringCatchUp(6_000, async (scene) => {
+    const { backoffMsMin } = scene.world.limits;
+    const first = running(scene.bad).find(({ replica }) => !replica.isBackingOff());
+    const ownHeartbeats = () => first.replica.report().processes.at(-1).beat;
+    assert.ok(await within(scene, 1_000, () => ownHeartbeats() > 1), "its heartbeat advances");
     assert.ok(await within(scene, backoffMsMin / 2, () => running(scene.bad).every(isReady)));
+  }));
+
+test("a server takes over a long catch-up from one that dies", () =>
+  duringCatchUp(20_000, async (scene) => {
+    const [server] = backingOff(scene);
+    for (const other of running(scene.bad)) if (other !== server) other.kill("fault");
+    scene.isOver = true;
+    const { backoffIdleMs } = scene.world.limits;
+    assert.ok(await within(scene, backoffIdleMs + 1_500, () => !server.replica.isBackingOff()));
+    assert.ok(await within(scene, 10_000, () => isReady(server)));
   }));
 
 test("an idle server on a slow store keeps its quorum", () =>
