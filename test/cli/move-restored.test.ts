@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { PassThrough, Readable } from "node:stream";
+import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { withIo } from "../../cli/io.ts";
 import { run } from "../../cli/run.ts";
@@ -43,7 +44,7 @@ async function restoredFolder(t) {
       createClient: (options) => virtualClient(t, options),
     };
     await withIo(io, () => run([...words.split(" "), "--api", url]));
-    return `${output.read()}exit ${io.exitCode}`;
+    return `${await text(output.end())}exit ${io.exitCode}`;
   };
   return { client, epoxy };
 }

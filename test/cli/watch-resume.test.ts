@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { PassThrough, Readable } from "node:stream";
+import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
 import { type Io, withIo } from "../../cli/io.ts";
 import { run } from "../../cli/run.ts";
@@ -53,8 +54,8 @@ async function stage(t: TestContext) {
       await withIo(io, () => run(["--api", url, "watch", "config/", ...args]));
       return {
         code: io.exitCode,
-        stdout: String(stdout.read() ?? ""),
-        stderr: String(stderr.read() ?? ""),
+        stdout: await text(stdout.end()),
+        stderr: await text(stderr.end()),
       };
     },
   };
