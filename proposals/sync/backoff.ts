@@ -84,23 +84,26 @@ export function createBackoff(
 
   /**
    * The large transactions of a catch-up lose every race with another server's votes, so one
-   * conflict is enough (PROPOSAL 77g). Servers that have restarted together must first see that the
-   * other is alive, so each writes its heartbeat more often meanwhile.
+   * conflict is enough (PROPOSAL 77g).
    */
-  function shouldYieldCatchUp(): boolean {
-    if (ctx.readiness.knownBacklog() === 0) return false;
+  const shouldYieldCatchUp = (): boolean =>
+    mayBackOff(limits.backoffIdleMs) && store.inProgress().retrying.length > 0;
+
+  /** Servers that have restarted together must see that the other is alive before one can yield. */
+  const hastenHeartbeat = (): Promise<void> =>
     heartbeats
       .beat(limits.syncEveryMs)
       .catch(stopOrLog(ctx, "the process heartbeat could not be written"));
-    return mayBackOff(limits.backoffIdleMs) && store.inProgress().retrying.length > 0;
-  }
 
   async function backOff(refusals: Refusals, cause: Cause): Promise<void> {
     ctx.meter.count("epoxy_contention_backoffs_total");
-    ctx.log.warn(
-      {},
-      "this server backs off, because its transactions conflict with another server's: check the CPU and the store",
-    );
+    if (cause === "catchUp")
+      ctx.log.info({}, "this server backs off, because another server is catching up");
+    else
+      ctx.log.warn(
+        {},
+        "this server backs off, because its transactions conflict with another server's: check the CPU and the store",
+      );
     store.limitAttempts(ATTEMPTS_DURING_BACKOFF);
     const reason = await awaitEnd(ctx, cause, refusals, mayBackOff, heartbeats.refresh);
     store.limitAttempts(null);
@@ -116,7 +119,9 @@ export function createBackoff(
   return {
     tick() {
       if (active !== null) return;
-      const cause = shouldYieldCatchUp() ? "catchUp" : "load";
+      const isCatchingUp = ctx.readiness.knownBacklog() > 0;
+      if (isCatchingUp) void hastenHeartbeat();
+      const cause = isCatchingUp && shouldYieldCatchUp() ? "catchUp" : "load";
       if (cause === "load" && !(mayBackOff() && isStarving())) return;
       const refusals: Refusals = { counts: new Map(), isVoteNeeded: false };
       active = { ended: backOff(refusals, cause), refusals };

@@ -56,10 +56,10 @@ function duringBackoff(
   });
 }
 
-async function assertOwnWritesSucceed(scene: Scene, forMs: number): Promise<void> {
+async function assertWritesSucceed(scene: Scene, forMs: number, at = scene.bad): Promise<void> {
   const earlier = scene.requests.length;
   await pause(scene.world, forMs);
-  const writes = scene.requests.slice(earlier).filter(({ region }) => region === scene.bad);
+  const writes = scene.requests.slice(earlier).filter(({ region }) => region === at);
   await within(scene, TIMEOUT_MS, () => writes.every(({ endMs }) => endMs !== null));
   assert.ok(writes.length > 20, "writes were measured");
   assert.equal(writes.filter(({ isOk }) => !isOk).length, 0);
@@ -67,13 +67,13 @@ async function assertOwnWritesSucceed(scene: Scene, forMs: number): Promise<void
 
 test("one server backs off and the other completes the region's writes, until the store has recovered", () =>
   duringBackoff(async (scene, server, other) => {
-    await assertOwnWritesSucceed(scene, 10_000);
+    await assertWritesSucceed(scene, 10_000);
     assert.match(server.replica.report().problems.join(), /backing off/);
     assert.deepEqual(other.replica.report().problems, []);
 
     scene.bad.slowStore = { ms: 0, untilMs: 0 };
     assert.ok(await within(scene, 2_000, () => server.replica.report().problems.length === 0));
-    await assertOwnWritesSucceed(scene, 2_000);
+    await assertWritesSucceed(scene, 2_000);
   }));
 
 test("a server ends its backoff when the other one is lost", () =>
@@ -84,7 +84,7 @@ test("a server ends its backoff when the other one is lost", () =>
     await pause(scene.world, TIMEOUT_MS);
     scene.isOver = false;
     scene.arrive("own", scene.bad, 20, (n) => write(scene, scene.bad, n, SHARED_KEY));
-    await assertOwnWritesSucceed(scene, 3_000);
+    await assertWritesSucceed(scene, 3_000);
   }));
 
 test("a server ends its backoff for a peer that needs its vote and reaches no other server", () =>
@@ -191,6 +191,15 @@ test("a server takes over a long catch-up from one that dies", () =>
     const { backoffIdleMs } = scene.world.limits;
     assert.ok(await within(scene, backoffIdleMs + 1_500, () => !server.replica.isBackingOff()));
     assert.ok(await within(scene, 10_000, () => isReady(server)));
+  }));
+
+test("a catch-up fails no write of a peer that reaches only the server that backs off", () =>
+  duringCatchUp(20_000, async (scene) => {
+    const [server] = backingOff(scene);
+    for (const other of running(scene.bad)) other.replica.handle = server.replica.handle;
+    const [lost, survivor] = scene.healthy;
+    for (const each of running(lost)) each.kill("stopped");
+    await assertWritesSucceed(scene, 5_000, survivor);
   }));
 
 test("an idle server on a slow store keeps its quorum", () =>
