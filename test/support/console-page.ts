@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import axe from "axe-core";
-import type { Browser } from "puppeteer-core";
+import type { Browser, Locator } from "puppeteer-core";
 import { openPage, startBrowser } from "./browser.ts";
 import { hangTimeoutMs } from "./wait.ts";
 
@@ -27,6 +27,15 @@ function focusForEnter(element): boolean {
     { capture: true, once: true },
   );
   return true;
+}
+
+/**
+ * Puppeteer's `fill` clears a field without an input event, so a refresh before the first key would
+ * restore the old text. Without typing, it sets the value and sends the event in one step.
+ */
+export async function retype(field: Locator<Element>, text: string): Promise<void> {
+  await field.fill("", { typingThreshold: 0 });
+  await field.fill(text);
 }
 
 let browser: Promise<Browser> | null = null;
@@ -86,7 +95,8 @@ export async function openConsole(
     },
     async fill(name: string, text: string, role = "textbox") {
       await page.bringToFront();
-      await find(role, name).fill(text);
+      const field = find(role, name);
+      await (role === "combobox" ? field.fill(text) : retype(field, text));
     },
     /** The names of all buttons. */
     buttons: () =>

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { Secret } from "../../../../server/access/secret.ts";
 import { noBrowser } from "../../../support/browser.ts";
-import { openConsole } from "../../../support/console-page.ts";
+import { openConsole, retype } from "../../../support/console-page.ts";
 import { startFaultyProxy } from "../../../support/faulty-proxy.ts";
 import { servedCluster } from "../../../support/served-cluster.ts";
 import { cluster } from "../cluster.ts";
@@ -44,7 +44,7 @@ describe("the console's frame", { skip: noBrowser }, () => {
     });
     const shown = await openConsole(t, places[0].apiUrl);
     const signIn = async (text: string) => {
-      await shown.page.locator("input[type=password]").fill(text);
+      await retype(shown.page.locator("input[type=password]"), text);
       await shown.press("Sign in");
     };
     await signIn("another-token-than-that");
