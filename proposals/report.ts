@@ -114,7 +114,7 @@ export function report(parts: Parts): ReplicaReport {
     unexecuted: ctx.unexecuted.oldest(),
     frozenEpoch: parts.frozenEpoch.report(),
     verification: parts.verifier.report(),
-    serversConflict: parts.conflictRate.isHigh() || hasStatus(ctx, "backingOff"),
+    serversConflict: parts.conflictRate.isHigh() || parts.backoff.isOverloaded(),
     log: parts.logBound.report(),
     inFlight: ctx.inFlight.proposals.size,
   };

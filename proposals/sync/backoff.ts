@@ -18,6 +18,8 @@ import { createStarvationCheck } from "./starvation.ts";
 export type Backoff = {
   /** Starts a backoff if this server starves. Must be called several times a second. */
   tick(): void;
+  /** Whether it backs off for another reason than a catch-up, in which a backoff is expected. */
+  isOverloaded(): boolean;
   /** Resolves when the current backoff ends. Null if there is none. */
   current(): Promise<void> | null;
   /** Whether a peer must send this request to another server. */
@@ -70,7 +72,13 @@ export function createBackoff(
 ): Backoff {
   const { store, limits } = ctx;
   let isStarving = createStarvationCheck(ctx);
-  let active: { readonly ended: Promise<void>; readonly refusals: Refusals } | null = null;
+  /** Until then, neither a slow read nor a single conflict starts a backoff (PROPOSAL 77c). */
+  let suspendedUntilMs = -Infinity;
+  let active: {
+    readonly cause: Cause;
+    readonly ended: Promise<void>;
+    readonly refusals: Refusals;
+  } | null = null;
   // The first server by name never backs off, so that one remains.
   const mayBackOff = (aliveWithinMs?: number): boolean =>
     heartbeats
@@ -87,7 +95,9 @@ export function createBackoff(
    * conflict is enough (PROPOSAL 77g).
    */
   const shouldYieldCatchUp = (): boolean =>
-    mayBackOff(limits.backoffIdleMs) && store.inProgress().retrying.length > 0;
+    ctx.clock.monotonicMs() >= suspendedUntilMs &&
+    mayBackOff(limits.backoffIdleMs) &&
+    store.inProgress().retrying.length > 0;
 
   /** Servers that have restarted together must see that the other is alive before one can yield. */
   const hastenHeartbeat = (): Promise<void> =>
@@ -108,11 +118,12 @@ export function createBackoff(
     const reason = await awaitEnd(ctx, cause, refusals, mayBackOff, heartbeats.refresh);
     store.limitAttempts(null);
     store.dropCache();
-    // A lost server is listed until its heartbeat has timed out.
-    const probeFromMs =
+    // A lost server is listed until its heartbeat has timed out, and one that is partitioned from
+    // the peers keeps writing its heartbeat.
+    suspendedUntilMs =
       ctx.clock.monotonicMs() + (reason === RECOVERED ? 0 : 2 * ctx.limits.processGoneMs);
     active = null;
-    isStarving = createStarvationCheck(ctx, probeFromMs);
+    isStarving = createStarvationCheck(ctx, suspendedUntilMs);
     ctx.log.info({ reason }, "this server has ended its backoff");
   }
 
@@ -124,8 +135,9 @@ export function createBackoff(
       const cause = isCatchingUp && shouldYieldCatchUp() ? "catchUp" : "load";
       if (cause === "load" && !(mayBackOff() && isStarving())) return;
       const refusals: Refusals = { counts: new Map(), isVoteNeeded: false };
-      active = { ended: backOff(refusals, cause), refusals };
+      active = { cause, ended: backOff(refusals, cause), refusals };
     },
+    isOverloaded: () => active?.cause === "load",
     current: () => active?.ended ?? null,
     refuses(request) {
       if (active === null || active.refusals.isVoteNeeded || !CONTENDED.has(request.kind))
@@ -176,14 +188,12 @@ async function awaitEnd(
     if (refusals.isVoteNeeded) return "a peer reaches no other server";
     if (!mayBackOff()) return "it is the first server now, or the replica no longer votes";
     const hasBacklog = hasStatus(ctx, "lagging");
+    const isOtherSilent = cause === "catchUp" && !mayBackOff(limits.backoffIdleMs);
     const idleMsMax =
-      limits.backoffIdleMs * (hasBacklog ? BACKLOG_IDLE_FACTOR : 1) +
+      limits.backoffIdleMs * (hasBacklog && !isOtherSilent ? BACKLOG_IDLE_FACTOR : 1) +
       ROUND_TRIPS_PER_ADVANCE * (nowMs - readMs);
     if (nowMs - advanced.atMs >= idleMsMax) return "no other server executes instances";
-    if (cause === "catchUp") {
-      if (ctx.readiness.knownBacklog() === 0) remainder ??= highestKnown(ctx);
-      else if (!mayBackOff(limits.backoffIdleMs)) return "the first server writes no heartbeats";
-    }
+    if (cause === "catchUp" && ctx.readiness.knownBacklog() === 0) remainder ??= highestKnown(ctx);
     // The minimum duration and the lower threshold for a slow read keep a server from flapping
     // under a lasting load. A catch-up does not come back, so it needs neither (PROPOSAL 77g).
     const slowReadMs = cause === "load" ? limits.backoffSlowReadMs : limits.starvedReadMs;

@@ -41,6 +41,13 @@ export const BACKOFF_MUTANTS: readonly Mutant[] = [
     `${TEST}a server takes over a long catch-up`,
   ),
   mutant(
+    "77g: a server keeps yielding to one that reaches no peer",
+    BACKOFF,
+    ">= suspendedUntilMs",
+    "> -Infinity",
+    `${TEST}a server takes over a catch-up from a live one`,
+  ),
+  mutant(
     "77g: a backoff outlasts its catch-up",
     BACKOFF,
     "isCaughtUp || ",

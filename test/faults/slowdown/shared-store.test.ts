@@ -1,6 +1,7 @@
 /** The contention backoff of two servers that starve each other on a slow store (PROPOSAL 77). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { PeerUnreachable } from "../../../proposals/ports.ts";
 import { instanceId } from "../../../protocol/ids.ts";
 import { type Process, running } from "../../../sim/datacenter.ts";
 import { createWorld, pause } from "../../../sim/world.ts";
@@ -69,6 +70,7 @@ test("one server backs off and the other completes the region's writes, until th
   duringBackoff(async (scene, server, other) => {
     await assertWritesSucceed(scene, 10_000);
     assert.match(server.replica.report().problems.join(), /backing off/);
+    assert.equal(server.replica.report().serversConflict, true);
     assert.deepEqual(other.replica.report().problems, []);
 
     scene.bad.slowStore = { ms: 0, untilMs: 0 };
@@ -178,6 +180,7 @@ test("of two servers that restart together, one backs off only for the catch-up"
   duringCatchUp(6_000, async (scene) => {
     const { backoffMsMin } = scene.world.limits;
     const first = running(scene.bad).find(({ replica }) => !replica.isBackingOff());
+    assert.equal(backingOff(scene)[0].replica.report().serversConflict, false);
     const ownHeartbeats = () => first.replica.report().processes.at(-1).beat;
     assert.ok(await within(scene, 1_000, () => ownHeartbeats() > 1), "its heartbeat advances");
     assert.ok(await within(scene, backoffMsMin / 2, () => running(scene.bad).every(isReady)));
@@ -200,6 +203,19 @@ test("a catch-up fails no write of a peer that reaches only the server that back
     const [lost, survivor] = scene.healthy;
     for (const each of running(lost)) each.kill("stopped");
     await assertWritesSucceed(scene, 5_000, survivor);
+  }));
+
+test("a server takes over a catch-up from a live one that reaches no peer", () =>
+  duringCatchUp(20_000, async (scene) => {
+    const [server] = backingOff(scene);
+    const other = running(scene.bad).find((each) => each !== server);
+    other.replica.handle = server.replica.handle;
+    other.replica.header = () => {
+      throw new PeerUnreachable("no route");
+    };
+    const { backoffIdleMs } = scene.world.limits;
+    assert.ok(await within(scene, 2 * backoffIdleMs, () => !server.replica.isBackingOff()));
+    assert.ok(await within(scene, backoffIdleMs, () => isReady(server)), "it does not yield again");
   }));
 
 test("an idle server on a slow store keeps its quorum", () =>
