@@ -1,8 +1,7 @@
 /** Puts the commands of `epoxy` together. */
 
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { Command } from "commander";
+import { buildName } from "../server/build-name.ts";
 import { withClientOptions } from "./client-options.ts";
 import { registerBenchCommands } from "./commands/bench-commands.ts";
 import { registerClusterCommands } from "./commands/cluster-commands.ts";
@@ -15,7 +14,6 @@ import { hintForUsage } from "./foreign-commands.ts";
 import { helpConfiguration } from "./help.ts";
 import { io } from "./io.ts";
 import { line } from "./output.ts";
-import { packageRoot } from "./package-root.ts";
 import { refuseUnknownCommand } from "./unknown-command.ts";
 
 /** The names of commands in other stores. By spelling alone, `set` would suggest `get`. */
@@ -39,7 +37,7 @@ const otherWords = new Map(
 export function buildProgram(): Command {
   const program = withClientOptions(new Command("epoxy"))
     .description("Geo-distributed, strongly consistent key-value store on EPaxos*")
-    .version(readVersion(), "-V, --version", "print epoxy's version")
+    .version(buildName(), "-V, --version", "print epoxy's version")
     // Options belong to the command before them: `cas --version` is not the program's `--version`.
     .enablePositionalOptions()
     .exitOverride()
@@ -59,7 +57,7 @@ export function buildProgram(): Command {
     .command("version", { hidden: true })
     .description("print epoxy's version, as --version does")
     .addHelpText("after", "\nExample:\n  epoxy version")
-    .action(() => line(readVersion()));
+    .action(() => line(buildName()));
   program.on("command:*", ([given = ""]: string[]) =>
     refuseUnknownCommand(program, given, otherWords.get(given)),
   );
@@ -74,10 +72,4 @@ function finish(command: Command, path: string): void {
     outputError: (text, write) => write(`${text}${hintForUsage(path, text)}`),
   });
   for (const each of command.commands) finish(each, `${path} ${each.name()}`);
-}
-
-function readVersion(): string {
-  return (
-    JSON.parse(readFileSync(join(packageRoot, "package.json"), "utf8")) as { version: string }
-  ).version;
 }

@@ -8,6 +8,7 @@ import type { RecordKind } from "./types.ts";
 export type ReplicatedKind = keyof typeof STATE_PREFIXES;
 
 const STATE_PREFIXES = { value: "k", idempotency: "i", bucket: "b", lease: "l" } as const;
+export const REPLICATED_KINDS = Object.keys(STATE_PREFIXES) as readonly ReplicatedKind[];
 const STATE_KINDS = new Map(
   Object.entries(STATE_PREFIXES).map(([kind, prefix]) => [
     prefix as string,

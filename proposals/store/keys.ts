@@ -5,6 +5,7 @@ import {
   ATTACHMENT_PREFIX,
   attachmentName,
   parseStateName,
+  REPLICATED_KINDS,
   type ReplicatedKind,
   stateName,
 } from "../../protocol/state-names.ts";
@@ -93,7 +94,7 @@ export function outcomesName(processId: string): string {
   return `p:${processId}`;
 }
 
-export { ATTACHMENT_PREFIX, attachmentName, parseStateName, stateName };
+export { ATTACHMENT_PREFIX, attachmentName, parseStateName, REPLICATED_KINDS, stateName };
 export const VALUE_PREFIX: string = stateName("value", "");
 /**
  * In Redis, it replaces VALUE_PREFIX in the name of a tombstone. It sorts after all other prefixes.

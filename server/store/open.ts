@@ -10,6 +10,7 @@ import type {
 import { inspectRedis } from "../../proposals/store/redis/inspect.ts";
 import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
+import { assertPackageUnchanged } from "../build-name.ts";
 import { databaseOf, printableStoreUrl } from "../settings/store.ts";
 
 /** @throws EpoxyError notReady saying which database cannot be used, and why */
@@ -19,6 +20,7 @@ export async function openStore(options: DatabaseStoreOptions): Promise<Database
     database === "Redis"
       ? openRedisStore
       : (await import("../../proposals/store/postgres/store.ts")).openPostgresStore;
+  assertPackageUnchanged();
   try {
     return await open(options);
   } catch (cause) {

@@ -2,7 +2,7 @@
  * Maps the backend's names to table rows, and encodes them for the driver. Names are binary
  * strings: one character is one byte.
  */
-import { parseStateName, recordName, stateName } from "../keys.ts";
+import { parseStateName, REPLICATED_KINDS, recordName, stateName } from "../keys.ts";
 
 /**
  * Replicated records are in `data` under their names in the state index, so its primary key is that
@@ -13,11 +13,10 @@ export const LOG = 0;
 export const DATA = 1;
 export type Table = typeof LOG | typeof DATA;
 
+// The kinds come from the module that names them. So a process of 0.4.0, whose kinds differ, fails
+// to load this file after an installation in place, instead of writing rows to the wrong table.
 const STATE_PREFIX_OF = new Map(
-  (["value", "idempotency", "bucket", "lease"] as const).map((kind) => [
-    recordName(kind, ""),
-    stateName(kind, ""),
-  ]),
+  REPLICATED_KINDS.map((kind) => [recordName(kind, ""), stateName(kind, "")]),
 );
 const PREFIX_LENGTH = recordName("value", "").length;
 

@@ -35,6 +35,7 @@ const place = join(folder, "installed");
 let cluster: TestCluster | null = null;
 try {
   const earlier = builtAt(commit);
+  if (commit === "cb59a565") await assertModulesDoNotMix(earlier);
   install(earlier);
   cluster = await startCluster({
     program: join(place, "cli", "epoxy.mjs"),
@@ -91,7 +92,8 @@ try {
   reportCounts({ requests: load.answered() });
 } finally {
   await cluster?.end();
-  rmSync(folder, { recursive: true, force: true });
+  if (process.env["EPOXY_TEST_KEEP"] === undefined)
+    rmSync(folder, { recursive: true, force: true });
 }
 
 /**
@@ -101,6 +103,14 @@ try {
 function withRedisOnPath(): Record<string, string> {
   symlinkSync(findRedis(), join(folder, "redis-server"));
   return { PATH: `${folder}${delimiter}${process.env["PATH"]}`, TEMPORAL_CLI: findTemporal() };
+}
+
+/** 0.4.0 does not notice that its package was replaced before it loaded its PostgreSQL store. */
+async function assertModulesDoNotMix(earlier: string): Promise<void> {
+  install(earlier);
+  const { openStore } = await import(join(place, "dist/server/store/open.js"));
+  install(root);
+  await assert.rejects(openStore({ url: "postgres://127.0.0.1:1/epoxy" }), SyntaxError);
 }
 
 /** Replaces the package under running processes, as npm does. */
@@ -128,7 +138,10 @@ async function restart(
       const now = pids(datacenter, "worker", "server");
       return now.length === length && now.every((pid) => !old.includes(pid));
     });
-    await eventually(`dc-${datacenter} is ready`, hangTimeoutMs, () => api(datacenter).isReady());
+    for (let server = 1; server <= 1 + others.length; server++)
+      await eventually(`server ${server} of dc-${datacenter} is ready`, hangTimeoutMs, () =>
+        api(datacenter, server).isReady(),
+      );
     const before = answered();
     await eventually(
       "the builds serve side by side",
