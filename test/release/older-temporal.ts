@@ -53,5 +53,5 @@ test("a folder of an older Temporal keeps its keys, and accepts a new datacenter
   assert.equal(added.code, 0, added.stdout + added.stderr);
   assert.equal(await api(2).value("greeting"), "hello");
   await dev.stop("SIGTERM");
-  reportCounts({ folders: 1 });
+  reportCounts({ folder: 1 });
 });
