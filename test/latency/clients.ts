@@ -26,6 +26,7 @@ export async function serve({ world, cluster, routes, tripMs, sleep }: Scene) {
   routes.servers = servers;
   await sleep(10);
   const rng = world.rng.fork("clients");
+  const gatewayRng = world.rng.fork("gateways");
   const runtime = createRuntime(world, rng);
   const clientTripMs = (home: number, host: string) =>
     LOCAL_MS + tripMs(home, Number(/\d+/.exec(host)?.[0]));
@@ -62,7 +63,8 @@ export async function serve({ world, cluster, routes, tripMs, sleep }: Scene) {
     /** A client of a new Consul gateway in that region. */
     async connectConsul(home: number, options = {}) {
       const near = { ...servers, ...listeners(home) };
-      const gateways = await startGateways(world, near, [endpointsOf(home)], access, [options]);
+      const endpoints = [endpointsOf(home)];
+      const gateways = await startGateways(world, gatewayRng, near, endpoints, access, [options]);
       return connectConsul({ runtime }, gateways, rng);
     },
   };

@@ -10,15 +10,19 @@ import { createRuntime } from "./runtime.ts";
 import { createLog, type Servers } from "./servers.ts";
 import { createConnection } from "./socket.ts";
 
-/** @param endpoints those of each gateway */
+/**
+ * @param rng the same generator in every call. Two forks with one name yield the same numbers, so
+ *   later gateways would repeat the idempotency keys of earlier ones
+ * @param endpoints those of each gateway
+ */
 export async function startGateways(
   world: World,
+  rng: Rng,
   servers: Servers,
   endpoints: readonly string[][],
   access?: Access,
   options: readonly EdgeOptions[] = [],
 ): Promise<Gateways> {
-  const rng = world.rng.fork("gateways");
   const start = (gateway: number) =>
     servers.inRealTime(() =>
       startProcess(

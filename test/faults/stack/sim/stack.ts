@@ -57,6 +57,7 @@ const unobserved = { datacenterOpened() {}, onRequest() {}, onReply() {} };
 
 export function createSimStack(world: World, shape: Shape): SimStack {
   const rng = world.rng.fork("stack");
+  const gatewayRng = world.rng.fork("gateways");
   const runtime = createRuntime(world, rng.fork("clients"));
   const observer = createObserver(world);
   const options = { ...shape, replicas: 3, worker: false, speedup: 1, bandwidths: [null] };
@@ -113,7 +114,7 @@ export function createSimStack(world: World, shape: Shape): SimStack {
     },
     audit: access?.audit ?? null,
     startGateways: (datacenters, options) =>
-      startGateways(world, servers, datacenters.map(endpointsFrom), access, options),
+      startGateways(world, gatewayRng, servers, datacenters.map(endpointsFrom), access, options),
     async importKeys(client, entries) {
       const size = Math.max(
         1,
