@@ -6,8 +6,6 @@ import { eventually, scaled } from "../../support/wait.ts";
 import type { Run } from "./case.ts";
 
 const headers = { "content-type": "application/json" };
-/** The server beside the driver races it to the last steps, and wins about six times in seven. */
-const changesMax = 40;
 /** Beyond it a change hangs. */
 const changeMsMax = scaled(120_000);
 /** Sends requests to a datacenter other than the coordinator's, if there is one. */
@@ -131,13 +129,4 @@ export async function untilGone(run: Run, { name }: JoiningMember): Promise<void
         view.reconfiguration?.phase === "settled",
     );
   });
-}
-
-/** Changes the voters until the driver was the one who came to `step`, which `change` says. */
-export async function untilDriverTakes(
-  step: string,
-  change: () => Promise<boolean>,
-): Promise<void> {
-  for (let changes = 0; changes < changesMax; changes++) if (await change()) return;
-  throw new Error(`in ${changesMax} changes of voters the driver never came to: ${step}`);
 }

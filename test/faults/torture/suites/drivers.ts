@@ -7,14 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "../../../support/wait.ts";
 import type { Run, TortureCase } from "../case.ts";
 import { driverSteps } from "../failpoints/steps.ts";
-import {
-  added,
-  another,
-  type JoiningMember,
-  requestVote,
-  untilDriverTakes,
-  untilVotes,
-} from "../members.ts";
+import { added, another, type JoiningMember, requestVote, untilVotes } from "../members.ts";
 import { longestPauseMs, serving } from "../serving.ts";
 import { checkStartCpu } from "../starts.ts";
 
@@ -49,23 +42,20 @@ async function driverKilled(run: Run): Promise<void> {
     let voter = true;
     for (const [i, step] of run.rng.shuffle(driverSteps).entries()) {
       if (i >= stepsMin && performance.now() > run.endMs) break;
-      await untilDriverTakes(step, () => {
-        voter = !voter;
-        return endDriverAt(run, step, joining, voter);
-      });
+      voter = !voter;
+      await endDriverAt(run, step, joining, voter);
     }
     await requestVote(run, joining, true);
     await untilVotes(run, joining, true);
   });
 }
 
-/** @returns false where the voters were changed without it: the server beside it was there first */
 async function endDriverAt(
   run: Run,
   step: string,
   joining: JoiningMember,
   voter: boolean,
-): Promise<boolean> {
+): Promise<void> {
   const { cluster } = run;
   const file = cluster.failpointFile(driver, "worker");
   const before = cluster.pid(driver, "worker");
@@ -88,7 +78,7 @@ async function endDriverAt(
     }
     // It may have crashed between the check of the file and its removal.
     await sleep(100);
-    if (!hasEnded()) return run.count(`${step}: taken by the server beside the driver`);
+    if (!hasEnded()) return run.violation(`${step}: the driver did not reach this step`);
     run.expectDeath();
     const endedMs = performance.now();
     await sleep(restartAfterMs);
@@ -110,5 +100,4 @@ async function endDriverAt(
     if (tookMs > run.param("endsWithinMs"))
       run.violation(`${step}: the change was done only ${tookMs} ms after its driver was back`);
   });
-  return hasEnded();
 }

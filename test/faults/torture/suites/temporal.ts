@@ -14,7 +14,6 @@ import {
   requestMember,
   requestRemoval,
   requestVote,
-  untilDriverTakes,
   untilGone,
   untilVotes,
 } from "../members.ts";
@@ -84,13 +83,10 @@ async function changing(run: Run): Promise<void> {
   await added(run, joining);
   let voter = true;
   for (const step of chosen(run, driverSteps)) {
-    await untilDriverTakes(step, () => {
-      voter = !voter;
-      const now = voter;
-      return stopTemporalAt(run, step, coordinator, {
-        wish: () => requestVote(run, joining, now),
-        done: () => untilVotes(run, joining, now),
-      });
+    voter = !voter;
+    await stopTemporalAt(run, step, coordinator, {
+      wish: () => requestVote(run, joining, voter),
+      done: () => untilVotes(run, joining, voter),
     });
   }
   await requestVote(run, joining, true);
@@ -99,21 +95,16 @@ async function changing(run: Run): Promise<void> {
 
 type Change = { readonly wish: () => Promise<void>; readonly done: () => Promise<void> };
 
-/**
- * One change, in whose course the worker of `armed` ends Temporal as it comes to `step`.
- *
- * @returns false where the change was made without it: the server beside it was there first
- */
+/** One change, during which the worker of `armed` kills Temporal when it reaches `step`. */
 async function stopTemporalAt(
   run: Run,
   step: string,
   armed: number,
   { wish, done }: Change,
-): Promise<boolean> {
+): Promise<void> {
   const { cluster } = run;
   const file = cluster.failpointFile(armed, "worker");
   const before = await clusterAt(run, coordinator);
-  let wasStopped = false;
   await run.fault(`Temporal stopped: ${step}`, [], async () => {
     const startNs = process.hrtime.bigint();
     writeFileSync(file, `${step}\n${cluster.temporal.pid()}`);
@@ -134,8 +125,8 @@ async function stopTemporalAt(
     } finally {
       rmSync(file, { force: true });
     }
-    wasStopped = cluster.temporal.pid() === null;
-    if (!wasStopped) return run.count(`${step}: taken by the server beside the driver`);
+    if (cluster.temporal.pid() !== null)
+      return run.violation(`${step}: the worker did not reach this step`);
     run.expectDeath();
     await sleep(run.param("stopSeconds") * 1000);
     cluster.temporal.start();
@@ -155,5 +146,4 @@ async function stopTemporalAt(
     run.violation(
       `${step}: epoch ${before?.epoch} became ${after?.epoch}, so a change of voters was made twice`,
     );
-  return wasStopped;
 }
