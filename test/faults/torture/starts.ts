@@ -30,6 +30,15 @@ export async function withServerStarts(
   );
 }
 
+/** Called before a worker starts. The returned function waits until that worker polls Temporal. */
+export function expectNewWorker(cluster: TortureCluster, datacenter: number): () => Promise<void> {
+  const starts = () => cluster.log(`dc-${datacenter}-worker`).split("the worker runs").length;
+  const before = starts();
+  return async () => {
+    await eventually("the new worker polls Temporal", 30_000, () => starts() > before);
+  };
+}
+
 /**
  * Checks a process that has just finished starting against the case's `startCpuMsMax`, if the
  * system reports its CPU time.

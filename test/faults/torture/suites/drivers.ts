@@ -9,7 +9,7 @@ import type { Run, TortureCase } from "../case.ts";
 import { driverSteps } from "../failpoints/steps.ts";
 import { added, another, type JoiningMember, requestVote, untilVotes } from "../members.ts";
 import { longestPauseMs, serving } from "../serving.ts";
-import { checkStartCpu } from "../starts.ts";
+import { checkStartCpu, expectNewWorker } from "../starts.ts";
 
 /** The coordinator's datacenter: its worker changes the voters. */
 const driver = 1;
@@ -82,10 +82,9 @@ async function endDriverAt(
     run.expectDeath();
     const endedMs = performance.now();
     await sleep(restartAfterMs);
-    const starts = () => cluster.log(`dc-${driver}-worker`).split("the worker runs").length;
-    const startsBefore = starts();
+    const untilNewWorker = expectNewWorker(cluster, driver);
     cluster.start(driver, "worker");
-    await eventually("the new worker polls Temporal", 30_000, () => starts() > startsBefore);
+    await untilNewWorker();
     const backMs = performance.now();
     checkStartCpu(run, "worker", cluster.pid(driver, "worker"));
     await done;

@@ -18,12 +18,13 @@ import {
   untilVotes,
 } from "../members.ts";
 import { longestPauseMs, serving } from "../serving.ts";
+import { expectNewWorker } from "../starts.ts";
 
 /** The coordinator's datacenter. */
 const coordinator = 1;
 /** As long as it takes a driver that lives; one that died would cost more. */
 const noticedMs = 4_000;
-/** After an outage this long, a process replaces its Temporal worker (server/temporal/worker.ts). */
+/** After an outage this long, a process replaces its worker (server/temporal/worker.ts). */
 const replacedAfterSeconds = 5;
 const sizes = { stopSeconds: 120, first: 0, steps: 100 };
 /**
@@ -131,8 +132,7 @@ async function stopTemporalAt(
       return run.violation(`${step}: the worker did not reach this step`);
     run.expectDeath();
     await sleep(run.param("stopSeconds") * 1000);
-    const starts = () => cluster.log(`dc-${coordinator}-worker`).split("the worker runs").length;
-    const startsBefore = starts();
+    const untilNewWorker = expectNewWorker(cluster, coordinator);
     cluster.temporal.start();
     const startedMs = performance.now();
     await done();
@@ -143,7 +143,7 @@ async function stopTemporalAt(
     // The old worker may have finished the change. No worker polls while it is being replaced, so
     // a request for the next change could end with outcomeUnknown.
     if (run.param("stopSeconds") >= replacedAfterSeconds) {
-      await eventually("the new worker polls Temporal", 30_000, () => starts() > startsBefore);
+      await untilNewWorker();
       run.most(`${step}: done with a new worker, ms`, Math.round(performance.now() - startedMs));
     }
     const during = run.recorder.operations.filter(({ endNs }) => (endNs ?? 0n) >= startNs);
