@@ -214,11 +214,15 @@ for (const { name, change } of proxies) {
 }
 
 test("an older server behind a path-rewriting proxy is not trusted when it responds for another key", async (t) => {
-  const { client } = await connect(t, {
+  const front = await startFront(t, {
     change: (url) => withoutReads(proxies[1]?.change(url) ?? ""),
   });
+  // Bounded by attempts, because the last attempt before a deadline may time out unsent, and the
+  // call then fails with that error.
+  const client = steadyClient({ endpoints: [front.url], maxAttempts: 3 });
+  t.after(() => client.close());
   await client.put("plain", "another's");
-  await assert.rejects(client.get("x/../plain", { timeoutMs: 200 }), {
+  await assert.rejects(client.get("x/../plain"), {
     name: "NothingHappened",
     code: "foreignAnswer",
   });
