@@ -54,6 +54,8 @@ const sharedFolders = [
 const sharedFilesMax = 16;
 /** These files run under tsx, each in its own process. */
 const unbundled = [
+  // Changes the environment, and reads a value that is computed once for each process.
+  "client/heap-limit.test.ts",
   // Replaces a module with a loader hook.
   "server/peer-versions.test.ts",
   // The catalog of faults, which these import, finds its modules at run time.
