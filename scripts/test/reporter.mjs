@@ -4,7 +4,14 @@
  * @typedef {{ name: string, reason: string }} Skip a test or a suite that was skipped, or is marked
  *   as unfinished
  * @typedef {{ name: string, ms: number }} Duration
- * @typedef {{ passed: number, failed: number, skips: Skip[], cases: Duration[] }} Report
+ * @typedef {{ name: string, message: string }} Failure
+ *
+ * @typedef {object} Report
+ * @property {number} passed
+ * @property {number} failed
+ * @property {Skip[]} skips
+ * @property {Duration[]} cases
+ * @property {Failure[]} [failures] absent if the process wrote no report
  */
 
 /** Node 20 reports the tests that `--test-name-pattern` leaves out as skipped. */
@@ -15,13 +22,15 @@ const notSelected = "test name does not match pattern";
 export default async function* reporter(events) {
   /** @type {Report} */
   const report = { passed: 0, failed: 0, skips: [], cases: [] };
-  let hasFailure = false;
+  /** @type {Failure[]} */
+  const failures = [];
   for await (const { type, data } of events) {
     if (type === "test:pass" || type === "test:fail") {
       const reason = data.skip ?? data.todo ?? false;
       if (reason !== false && reason !== notSelected)
         report.skips.push({ name: data.name, reason: reason === true ? "no reason" : reason });
-      hasFailure ||= type === "test:fail";
+      if (type === "test:fail")
+        failures.push({ name: data.name, message: String(data.details.error.message) });
       if (reason === false && data.details.type !== "suite")
         report.cases.push({ name: data.name, ms: data.details.duration_ms });
     } else if (type === "test:diagnostic" && data.file === undefined) {
@@ -31,5 +40,6 @@ export default async function* reporter(events) {
     }
   }
   // The totals omit a failed hook of a suite, and Node 22 exits with 0 then.
-  yield JSON.stringify({ ...report, failed: Math.max(report.failed, hasFailure ? 1 : 0) });
+  const failed = Math.max(report.failed, failures.length > 0 ? 1 : 0);
+  yield JSON.stringify({ ...report, failed, failures });
 }

@@ -13,6 +13,7 @@ const skipsAllowedInCi = [
   "needs Linux",
 ];
 const slowestMax = 10;
+const messageCharsMax = 500;
 
 /**
  * @param {readonly import("./test-process.mjs").Result[]} reports
@@ -45,6 +46,9 @@ export function summarize(reports, env) {
     lines.push(
       "CI is set, so a skip fails unless scripts/test/summary.mjs lists its reason. Run: npm run setup -- --test-tools",
     );
+  // The output of a failed process may be thousands of lines up, or missing from a truncated log.
+  for (const { name, message } of reports.flatMap((report) => report.failures ?? []))
+    lines.push(`✖ ${name}: ${message.replace(/\s+/g, " ").slice(0, messageCharsMax)}`);
   if (failedFiles.length > 0)
     lines.push(`To repeat the processes that failed: npm test -- ${failedFiles.join(" ")}`);
   lines.push(`${passed} passed, ${failed} failed, ${skips.length - refused.length} skipped`);

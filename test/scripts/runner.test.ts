@@ -119,10 +119,10 @@ describe("a process", () => {
     ]);
     assert.ok(report.stdout.includes(`Error: ${report.files[1]}\n`), report.stdout);
     assert.match(report.stdout, /1\.test\.mjs:4:.*^FAIL 1\/1 /ms);
-    assert.equal(
-      summarize([report], {}).lines[0],
+    assert.deepEqual(summarize([report], {}).lines.slice(0, 2), [
+      `✖ b: ${report.files[1]}`,
       `To repeat the processes that failed: npm test -- ${report.files.join(" ")}`,
-    );
+    ]);
   });
 
   test("omits a slow case only from its own file, and does not count it as skipped", (t) => {
