@@ -3,14 +3,12 @@
 /**
  * @typedef {{ name: string, reason: string }} Skip a test or a suite that was skipped, or is marked
  *   as unfinished
- * @typedef {{ name: string, ms: number }} Duration
  * @typedef {{ name: string, message: string }} Failure
  *
  * @typedef {object} Report
  * @property {number} passed
  * @property {number} failed
  * @property {Skip[]} skips
- * @property {Duration[]} cases
  * @property {Failure[]} [failures] absent if the process wrote no report
  */
 
@@ -21,7 +19,7 @@ const notSelected = "test name does not match pattern";
 // biome-ignore lint/style/noDefaultExport: Node takes a reporter from the default export
 export default async function* reporter(events) {
   /** @type {Report} */
-  const report = { passed: 0, failed: 0, skips: [], cases: [] };
+  const report = { passed: 0, failed: 0, skips: [] };
   /** @type {Failure[]} */
   const failures = [];
   for await (const { type, data } of events) {
@@ -31,8 +29,6 @@ export default async function* reporter(events) {
         report.skips.push({ name: data.name, reason: reason === true ? "no reason" : reason });
       if (type === "test:fail")
         failures.push({ name: data.name, message: String(data.details.error.message) });
-      if (reason === false && data.details.type !== "suite")
-        report.cases.push({ name: data.name, ms: data.details.duration_ms });
     } else if (type === "test:diagnostic" && data.file === undefined) {
       const [total, count] = data.message.split(" ");
       if (total === "pass") report.passed = Number(count);

@@ -3,7 +3,6 @@
 /**
  * @typedef {object} Placement
  * @property {string} position such as "3/80"
- * @property {boolean} isAlone no other process of its stage runs beside it
  * @property {boolean} isBackground it runs at the lowest priority
  */
 
@@ -29,8 +28,7 @@ export async function runPlan(plan, run) {
     const work = async () => {
       for (const files of queue) {
         const isBackground = stage === plan.background && hasForeground;
-        const isAlone = !isBackground && Math.min(stage.concurrency, stage.processes.length) === 1;
-        await run(files, { position: `${++started}/${total}`, isAlone, isBackground });
+        await run(files, { position: `${++started}/${total}`, isBackground });
       }
     };
     return (workers = stage.concurrency) => Promise.all(Array.from({ length: workers }, work));

@@ -1,5 +1,4 @@
 // The last lines of a test run, and its verdict.
-import { nameOf } from "./plan.mjs";
 
 /** The only reasons for which a test may be skipped in CI, by their first words. */
 const skipsAllowedInCi = [
@@ -12,7 +11,6 @@ const skipsAllowedInCi = [
   // One job runs on macOS.
   "needs Linux",
 ];
-const slowestMax = 10;
 const messageCharsMax = 500;
 
 /**
@@ -29,16 +27,10 @@ export function summarize(reports, env) {
   const refused = isCi ? unexpected : [];
   const passed = reports.reduce((sum, report) => sum + report.passed, 0);
   const failed = reports.reduce((sum, report) => sum + report.failed, refused.length);
-  const processes = reports
-    .filter(({ files }) => files.length > 0)
-    .map(({ files, ms }) => ({ name: nameOf(files), ms }));
-  const cases = reports.flatMap((report) => report.cases);
   const failedFiles = reports.flatMap((report) => (report.failed > 0 ? report.files : []));
 
-  const lines =
-    processes.length > 1
-      ? ["The slowest cases:", ...slowest(cases), "The slowest files:", ...slowest(processes)]
-      : [];
+  /** @type {string[]} */
+  const lines = [];
   for (const reason of new Set(skips.map((skip) => skip.reason)))
     lines.push(`Skipped (${skips.filter((skip) => skip.reason === reason).length}): ${reason}`);
   for (const { name, reason } of refused) lines.push(`✖ ${name}: ${reason}`);
@@ -58,12 +50,4 @@ export function summarize(reports, env) {
     counts: { tests: passed, skipped: skips.length },
     isPassed: failed === 0 && passed > 0,
   };
-}
-
-/** @param {readonly import("./reporter.mjs").Duration[]} durations */
-function slowest(durations) {
-  const sorted = durations.toSorted((a, b) => b.ms - a.ms);
-  return sorted
-    .slice(0, slowestMax)
-    .map(({ name, ms }) => `${(ms / 1_000).toFixed(1).padStart(8)} s  ${name}`);
 }
