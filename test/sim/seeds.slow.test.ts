@@ -1,7 +1,4 @@
-/**
- * Consecutive seeds of the simulator, seeds that once failed, and the proof that a seed repeats its
- * run.
- */
+/** Consecutive seeds of the simulator, and the proof that a seed repeats its run. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { runSeed } from "../../sim/run.ts";
@@ -35,70 +32,6 @@ describe("consecutive seeds", { concurrency: SHARDS }, () => {
       assert.equal(code, 0, output);
     });
   }
-});
-
-test("no clock is skewed while a server still takes its datacenter for the only voter", async () => {
-  const { violation } = await runSeed({
-    seed: 66_000_148,
-    outage: false,
-    learners: false,
-    replicas: 3,
-    operations: 30,
-    leases: true,
-    purgesTombstones: true,
-    bounded: false,
-  });
-  assert.equal(violation, null);
-});
-
-test("a dead holder does not retry its lease grant", async () => {
-  const { violation } = await runSeed({
-    seed: 68_003_746,
-    outage: false,
-    learners: false,
-    replicas: 3,
-    operations: 30,
-    leases: true,
-    bounded: false,
-  });
-  assert.equal(violation, null);
-});
-
-test("a request that is timestamped by the heartbeats from before a jump of all clocks may expire", async () => {
-  assert.equal(
-    (await runSeed({ seed: 20_210, replicas: 3, operations: 20, load: true })).violation,
-    null,
-  );
-});
-
-test("progress resumes after the backoff of a recovery that the faults interrupted repeatedly", async () => {
-  assert.equal(
-    (await runSeed({ seed: 1, outage: false, learners: false, operations: 60 })).violation,
-    null,
-  );
-});
-
-test("counters that are read together over slow links are served before the timeout", async () => {
-  assert.equal(
-    (await runSeed({ seed: 981_992_910, outage: false, learners: false, operations: 60 }))
-      .violation,
-    null,
-  );
-});
-
-test("progress is not checked while a machine is still suspended", async () => {
-  assert.equal(
-    (await runSeed({ seed: 1_154, replicas: 3, operations: 20, load: true })).violation,
-    null,
-  );
-});
-
-test("voters can be removed while the members have more than nine, old and new", async () => {
-  assert.equal((await runSeed({ seed: 740_130, outage: false, learners: false })).violation, null);
-});
-
-test("the final write has time for the slow path to the farthest voter, while four of nine are down", async () => {
-  assert.equal((await runSeed({ seed: 301_052, outage: false, learners: false })).violation, null);
 });
 
 test(`npm run sim -- --seeds 3 --from ${slowSeed} --replicas 3 --operations 20 --load`, async (t) => {

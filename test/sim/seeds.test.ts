@@ -1,7 +1,4 @@
-/**
- * A few fixed seeds of the simulator. seeds.slow.test.ts runs fresh ones, and those that once
- * failed.
- */
+/** A few fixed seeds of the simulator. seeds.slow.test.ts runs more. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { replayCommand } from "../../sim/failure-report.ts";

@@ -1,6 +1,6 @@
 /**
  * `npm run faults -- stack`: the whole-stack fault campaign. Exits with code 1 if a run had a
- * violation.
+ * violation, or if 60 or more simulated runs lack an outcome of `sim/expected-outcomes.ts`.
  *   --seeds N       how many runs; default 100
  *   --from S        the first seed; default 1
  *   --processes     on real processes, and not in the simulator; it stops at the first violation
@@ -17,6 +17,7 @@ import { reachedInRun, recoveryCounts } from "../../../sim/coverage.ts";
 import { startTortureCluster } from "../torture/cluster.ts";
 import { type StoreKind, storeKinds } from "../torture/stores.ts";
 import { runOnProcesses } from "./processes/run.ts";
+import { expectedOutcomes, RUNS_FOR_ALL_OUTCOMES } from "./sim/expected-outcomes.ts";
 import { runMemorySeed } from "./sim/memory.ts";
 import { runStackSeed } from "./sim/run.ts";
 import { createTally } from "./tally.ts";
@@ -66,12 +67,15 @@ try {
   await cluster?.end();
 }
 console.log(`${tally.describe()}\nfrom seed ${from}: ${summary()}`);
+const expectsAll = cluster === null && !values.memory && runs >= RUNS_FOR_ALL_OUTCOMES;
+const missing = expectsAll ? expectedOutcomes.filter((what) => tally.of(what) === 0) : [];
+for (const what of missing) console.log(`No run had the outcome "${what}".`);
 reportCounts({
   runs,
   undecided: tally.of("runs with an undecided history"),
   skipped: count - runs,
 });
-process.exit(failed === 0 ? 0 : 1);
+process.exit(failed === 0 && missing.length === 0 ? 0 : 1);
 
 /** Ends the process with exit code 2 if the option is not valid. */
 function storesOf(option: string | undefined): StoreKind[] {
