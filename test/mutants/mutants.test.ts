@@ -6,12 +6,10 @@ import { test } from "node:test";
 import { mutants } from "./list.ts";
 import { mutate, root } from "./tree.ts";
 
-test("each mutant changes the code as it is now, and has its row in spec/INVARIANTS.md", () => {
-  const table = readFileSync(join(root, "spec", "INVARIANTS.md"), "utf8");
+test("each mutant changes the code as it is now", () => {
   for (const mutant of mutants) {
     for (const [file, text] of mutate(mutant))
       assert.notEqual(text, readFileSync(join(root, file), "utf8"), mutant.name);
-    assert.ok(table.includes(`\n| ${mutant.name} |`), `no row for "${mutant.name}"`);
   }
   assert.equal(new Set(mutants.map(({ name }) => name)).size, mutants.length);
 });

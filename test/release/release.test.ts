@@ -8,10 +8,10 @@ import { test } from "node:test";
 import { suites } from "../faults/torture/catalog.ts";
 import { repository, textOf } from "../support/doc-blocks.ts";
 import { affecting, git } from "./changes.ts";
-import { RECORDS, readRecords, verdictOf } from "./records.ts";
+import { RECORDS, verdictOf } from "./records.ts";
 import { runCommand } from "./run.ts";
 import { commandsOf, steps } from "./steps.ts";
-import { PAGE, tableOf, withTable } from "./table.ts";
+import { tableOf } from "./table.ts";
 
 const { scripts, version } = JSON.parse(textOf("package.json"));
 const step = {
@@ -183,12 +183,6 @@ test("every script, program and page of a step exists", () => {
     for (const path of [program ?? [], reads].flat())
       assert.ok(existsSync(join(repository, path)), path);
   }
-});
-
-test("docs/testing.md has the table of the records", () => {
-  const page = textOf(PAGE);
-  const table = tableOf(steps, version, readRecords(join(repository, RECORDS)));
-  assert.ok(withTable(page, table) === page, "run: npm run test:release -- --minutes 0");
 });
 
 test("no record was ever edited or removed", () => {

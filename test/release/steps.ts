@@ -1,5 +1,5 @@
 /**
- * What a release is tested with besides `.ci/run`. Together the steps should take about five hours
+ * What a release is tested with besides `.ci/run`. Together the steps should take about six hours
  * on two cores.
  */
 import { spawnSync } from "node:child_process";
@@ -132,6 +132,14 @@ export const steps: readonly Step[] = [
     commands: ["env SEED=FROM npm run explore"],
     program: "test/explore/main.ts",
     isInMemory: true,
+  },
+  {
+    name: "nightly",
+    what: "The nightly tier of the test files",
+    limit: "The comparison with etcd is skipped without etcd.",
+    commands: ["env CI=true npm test -- --nightly"],
+    maySkip: true,
+    lacks: () => postgres() ?? (findPatroni() === null ? "the test tools" : null),
   },
   {
     name: "upgrade",

@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -28,19 +28,20 @@ import {
 } from "./datacenters.ts";
 
 const here = new URL(".", import.meta.url);
-const changelog = readFileSync(new URL("../../CHANGELOG.md", here), "utf8");
-const formats = [...changelog.matchAll(/^\| (.*) \| ([0-9a-f]{7}) \|$/gm)].map(
-  ([, format = "", commit = ""]) => ({ format, commit }),
-);
+const FIRST_RELEASE = "45021fa";
+const ON_POSTGRES = ["492f228", "6dfb566"];
+const folders = readdirSync(here, { withFileTypes: true })
+  .filter((entry) => entry.isDirectory())
+  .map(({ name }) => name);
 
-/** Tests the builds of those formats in the changelog's table that match. */
-export function testBuilds(format: RegExp, startDatabase: () => Promise<Database>): void {
-  const builds = formats.filter((each) => format.test(each.format));
-  assert.ok(builds.length > 0, "the changelog names the commit that began each format");
-  for (const { commit } of builds) testBuild(commit, startDatabase);
-}
+/** Every folder is in one group. */
+export const builds = {
+  firstRelease: [FIRST_RELEASE],
+  postgres: ON_POSTGRES,
+  later: folders.filter((name) => name !== FIRST_RELEASE && !ON_POSTGRES.includes(name)),
+};
 
-function testBuild(name: string, startDatabase: () => Promise<Database>): void {
+export function testBuild(name: string, startDatabase: () => Promise<Database>): void {
   const { takenMs, lengths, ...stored } = JSON.parse(
     readFileSync(new URL(`${name}/stored.json`, here), "utf8"),
   ) as Stored;

@@ -1,4 +1,4 @@
-import { testBuilds } from "./builds.ts";
+import { builds, testBuild } from "./builds.ts";
 import { startDatabase } from "./postgres.ts";
 
-testBuilds(/^PostgreSQL /, startDatabase);
+for (const commit of builds.postgres) testBuild(commit, startDatabase);

@@ -3,7 +3,7 @@
  * file to its limit. It reports work and memory that grow faster than the input and the response,
  * and the longest block of the event loop.
  *   --only PATTERN   the targets whose names match this regular expression
- *   --quick          small inputs only, as in `npm run test:slow`
+ *   --quick          small inputs only, as in the nightly tier
  * Exits with code 1 if there is a finding. A long block alone is none, since it depends on the
  * machine.
  */
