@@ -108,7 +108,7 @@ function sameExpectation(a: Expectation, b: Expectation): boolean {
   if (a.kind === "permanent") return b.kind === "permanent";
   if (b.kind !== a.kind || !sameList(a.values, b.values, sameBytes)) return false;
   if (a.kind === "oneOf" || b.kind === "oneOf") return true;
-  return a.isListed === b.isListed && sameList(a.versions, b.versions, Object.is);
+  return a.isListed === b.isListed && sameList(a.versions, b.versions, (x, y) => x === y);
 }
 
 export function sameBytes(a: Uint8Array | null, b: Uint8Array | null): boolean {

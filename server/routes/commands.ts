@@ -258,7 +258,9 @@ function parseExpectation(fields: Fields, where: string): Expectation {
 function parseVersion(json: unknown, where: string): number {
   if (!Number.isSafeInteger(json) || (json as number) < 0)
     throw expected(where, "an integer from 1, or 0 for a key that was never written");
-  return json as number;
+  // JSON has a negative zero and the codec does not. A payload must equal its own decoding, or its
+  // owner would take it for that of a cloned store (PROPOSAL 56a).
+  return Math.abs(json as number);
 }
 
 function parseInt64(json: unknown, where: string): bigint {
