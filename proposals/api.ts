@@ -225,6 +225,11 @@ export type ComparedPage = {
   readonly next: string | null;
 };
 
+export type AcceptedLoss = {
+  /** The names of the learners that were not checked, and may still have the lost records. */
+  readonly unreachableLearners: readonly string[];
+};
+
 /** An instance that is not decided here. The sweep recovers it when it is this replica's turn. */
 export type StuckInstance = {
   readonly id: InstanceId;
@@ -477,7 +482,7 @@ export type Replica = {
    * Serves again without the lost records. False if none are known.
    * @throws EpoxyError badRequest if that is not safe, notReady
    */
-  acceptLoss(): Promise<boolean>;
+  acceptLoss(): Promise<AcceptedLoss | false>;
   chain(): Promise<readonly ChainLink[]>;
   /**
    * Loads this replica's identity and starts its background loops. It votes once the others have

@@ -47,7 +47,7 @@ import {
 import { openApiOptions } from "./routes/openapi/document.ts";
 import { addProposalRoutes } from "./routes/proposals.ts";
 import { addReadsRoute } from "./routes/reads.ts";
-import { addAcceptLossRoute, addVerifyRoute } from "./routes/verify.ts";
+import { addAcceptLossRoute, addLostHistoryRoute, addVerifyRoute } from "./routes/verify.ts";
 import { addWatchRoute } from "./routes/watch/watch.ts";
 
 export type { AppDeps } from "./http/app-deps.ts";
@@ -163,6 +163,7 @@ async function addRoutes(
   addBackupRoute(app, deps);
   addBackupConfirmRoute(app, deps);
   addVerifyRoute(app, deps);
+  addLostHistoryRoute(app, deps);
   addAcceptLossRoute(app, deps);
   addHealthRoutes(app, deps);
   app.get("/openapi.json", { schema: { hide: true } }, async () => app.swagger());

@@ -3,16 +3,23 @@
  * rejoin from it.
  */
 import type { Command } from "commander";
+import type { AcceptLossResponse } from "../../server/routes/schemas/verify.ts";
 import { localServerOf } from "../config-option.ts";
 import { clientOptions, globalOptions } from "../context.ts";
 import { request } from "../direct-request.ts";
 import { UsageError } from "../exit.ts";
-import { json, line } from "../output.ts";
+import { json, line, note } from "../output.ts";
 import { createProgressLine } from "../wait-line.ts";
+import { saveLostHistory } from "./lost-history.ts";
 import { explainOlderServer } from "./verify.ts";
 
+type Options = { readonly yes?: boolean; readonly config?: string; readonly historyFile?: string };
+
+const TOKENS =
+  "The version of a lost key starts over, so the fencing tokens of a lost lock go backwards. If a lost key may be a lock, a semaphore or an election, restore an incomplete backup instead, which keeps tokens growing.";
+
 export async function acceptLoss(
-  { yes, config }: { readonly yes?: boolean; readonly config?: string },
+  { yes, config, historyFile }: Options,
   command: Command,
 ): Promise<void> {
   const options = { ...localServerOf({ config }), ...globalOptions(command) };
@@ -24,27 +31,35 @@ export async function acceptLoss(
     );
   if (yes !== true)
     throw new UsageError(
-      `this gives up the records that ${url} has lost, even if another datacenter has them: save every store and the output of epoxy verify, as docs/operating/lost-records.md says, then add --yes`,
+      `this gives up the records that ${url} has lost, even if another datacenter has them. ${TOKENS} Otherwise save every store and the output of epoxy verify, as docs/operating/lost-records.md says, then add --yes`,
     );
-  const send = async (): Promise<string> => {
-    const body = await request({ url, token, tls }, "/v1/verify/accept-loss", {}).catch(
-      explainOlderServer,
-    );
-    return ((await body.json()) as { readonly status: string }).status;
+  const server = { url, token, tls };
+  const saved = await saveLostHistory(server, historyFile);
+  const send = async (): Promise<AcceptLossResponse> => {
+    const body = await request(server, "/v1/verify/accept-loss", {}).catch(explainOlderServer);
+    return (await body.json()) as AcceptLossResponse;
   };
   const progress = createProgressLine(options.json !== true);
-  let status = await send();
-  const isNeeded = status !== "notNeeded";
+  let response = await send();
+  const isNeeded = response.status !== "notNeeded";
   try {
-    for (; status === "inProgress"; status = await send())
+    for (; response.status === "inProgress"; response = await send())
       progress.say("counting the records that are left");
   } finally {
     progress.done();
   }
-  if (options.json === true) json({ accepted: isNeeded });
+  const { unreachableLearners = [] } = response;
+  if (options.json === true)
+    json({ accepted: isNeeded, ...(isNeeded && { historyFile: saved, unreachableLearners }) });
   else if (isNeeded)
     line(
       `${url} serves again, without its lost records. Import those from the backups of the other datacenters, and then let these rejoin one at a time.`,
     );
   else line(`${url} knows of no lost records; nothing was changed`);
+  if (isNeeded) note(`Warning: ${TOKENS}`);
+  // Also if nothing was needed, since the run that accepted the loss may have been interrupted.
+  for (const name of unreachableLearners)
+    note(
+      `Warning: the learner ${name} could not be reached when the loss was accepted. If it returns, it serves the old data, and discards it at the next change of voters. Run \`epoxy members remove ${name}\` before clients resume or a voter rejoins. Its store then keeps its data.`,
+    );
 }

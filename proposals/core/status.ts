@@ -253,8 +253,11 @@ export const REFUSED_IN = {
   readMetadata: ["recordsLost", ...NO_READER, "leaving", "forming"],
   /** If its read barrier fails, a backup is marked as stale, or refused if it must be current. */
   backUp: ["recordsLost", ...NOT_ACTIVE, "forming"],
-  /** An incomplete backup saves what is left after a loss. */
-  backUpIncomplete: [...NOT_ACTIVE, "forming"],
+  /**
+   * An incomplete backup saves what is left after a loss. A learner or a removed replica may have
+   * the last copy of a record.
+   */
+  backUpIncomplete: [...NO_DATA, "forming"],
   /** Only a voter coordinates, so a learner does not even read the members for a change. */
   readMembers: ["removed", "learner"],
   /** A request to change the members is passed on to the coordinator, so it needs no vote. */

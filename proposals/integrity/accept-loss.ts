@@ -4,14 +4,24 @@
  */
 
 import { EpoxyError } from "../../protocol/errors.ts";
-import { type Context, membersOf } from "../core/context.ts";
+import type { ReplicaId } from "../../protocol/types.ts";
+import type { AcceptedLoss } from "../api.ts";
+import { type Context, membersOf, suspected } from "../core/context.ts";
 import { assertPermits, permits } from "../core/status.ts";
 import { CorruptRecord } from "../ports.ts";
-import { ACCEPTING, inspectAt, otherVoters, TOTALS } from "./inspect.ts";
+import { otherMembers } from "./compare.ts";
+import {
+  ACCEPTING,
+  type Inspected,
+  inspectAt,
+  otherVoters,
+  TOTALS,
+  type Unverified,
+} from "./inspect.ts";
 import type { LossMark } from "./loss-mark.ts";
 
 /** Implements `Replica.acceptLoss`. */
-export async function acceptLoss(ctx: Context, mark: LossMark): Promise<boolean> {
+export async function acceptLoss(ctx: Context, mark: LossMark): Promise<AcceptedLoss | false> {
   const { store, votingGuard } = ctx;
   await mark.load();
   if (votingGuard.loss === null) return false;
@@ -25,20 +35,25 @@ export async function acceptLoss(ctx: Context, mark: LossMark): Promise<boolean>
   await mark.maintain();
   // Of two voters that accept at the same time, at least one sees the other's intent.
   await setAccepting(ctx, mark, true);
-  await assertLastResort(ctx).catch(async (error: unknown) => {
+  // The other processes must get a chance to read the mark (`LossMark.generation`).
+  await ctx.clock.sleep(ctx.limits.storeUnreachableMs);
+  const unreachableLearners = await assertLastResort(ctx).catch(async (error: unknown) => {
     await setAccepting(ctx, mark, false);
     throw error;
   });
   await store.transact((tx) => {
     if (tx.get("loss", "")?.suspendsVoting === true) throw refusal(LOST_VOTES);
     tx.put({ kind: "loss", id: "", record: null });
+    // Keys have vanished without a change, and their versions start again. The older changes stay,
+    // because they may have the last copies of values.
+    tx.append("gap");
   });
   await mark.load();
   ctx.log.warn(
-    {},
+    { unreachableLearners },
     "an operator has accepted the loss of records: this replica serves without them",
   );
-  return true;
+  return { unreachableLearners };
 }
 
 async function setAccepting(
@@ -60,32 +75,65 @@ async function setAccepting(
 const LOST_VOTES =
   "this replica has lost votes or the list of members, so it must not vote again. Use another datacenter, or restore a backup";
 
-async function assertLastResort(ctx: Context): Promise<void> {
-  const { loss } = ctx.votingGuard;
-  if (loss?.suspendsVoting === true) throw refusal(LOST_VOTES);
+/** @returns the names of the learners that could not be asked */
+async function assertLastResort(ctx: Context): Promise<string[]> {
+  if (ctx.votingGuard.loss?.suspendsVoting === true) throw refusal(LOST_VOTES);
   if (!permits(ctx, "acceptLoss"))
     throw refusal("this datacenter does not vote. Use one that does");
   assertPermits(ctx, "vote");
-  for (const id of otherVoters(ctx)) {
-    const name =
-      membersOf(ctx)?.members.find((member) => member.id === id)?.name ?? `replica ${id}`;
-    await inspectAt(ctx, id, TOTALS, ctx.limits.slowPeerTimeoutMs);
-    const reply = await inspectAt(
+  const voters = otherVoters(ctx);
+  const learners = otherMembers(ctx).filter((id) => !voters.includes(id));
+  // The voters come first, because an intact one makes the learners' copies unnecessary.
+  await Promise.all(voters.map((id) => assertVoterDamaged(ctx, id)));
+  return (await Promise.all(learners.map((id) => checkLearner(ctx, id)))).flat();
+}
+
+async function assertVoterDamaged(ctx: Context, id: ReplicaId): Promise<void> {
+  const { name, reply } = await ask(ctx, id);
+  if (reply.kind === "unverified" && reply.isEmpty !== true)
+    throw refusal(
+      `${name} may still have the records, but cannot be checked (${reply.reason}). Bring it back, or restore a backup`,
+    );
+  if (reply.kind === "inspected" && !reply.hasLoss)
+    throw refusal(
+      `${name} knows of no loss in its store, or is accepting it. Run \`epoxy verify\`, and let this datacenter rejoin`,
+    );
+}
+
+/**
+ * Marked voters can neither remove a learner nor complete its snapshot, so waiting for either would
+ * never end.
+ * @returns the learner's name if it is unreachable
+ */
+async function checkLearner(ctx: Context, id: ReplicaId): Promise<string[]> {
+  const { name, reply } = await ask(ctx, id);
+  if (reply.kind === "inspected" ? reply.hasLoss : reply.isEmpty || reply.isReceivingSnapshot)
+    return [];
+  // A learner that still answers heartbeats is only slow.
+  if (reply.kind === "unverified" && reply.isUnreachable && suspected(ctx, id)) return [name];
+  const state =
+    reply.kind === "inspected" ? "knows of no loss" : `cannot be checked (${reply.reason})`;
+  throw refusal(
+    `the learner ${name} ${state}, so it may have the last complete copy. Save it with \`epoxy backup --incomplete\` at its address. Then restore that backup, or stop the learner's servers and try again`,
+  );
+}
+
+/** Lets a member count its records and read those that are lost here, so it notices its loss. */
+async function ask(
+  ctx: Context,
+  id: ReplicaId,
+): Promise<{ readonly name: string; readonly reply: Inspected | Unverified }> {
+  const { slowPeerTimeoutMs } = ctx.limits;
+  await inspectAt(ctx, id, TOTALS, slowPeerTimeoutMs);
+  return {
+    name: membersOf(ctx)?.members.find((member) => member.id === id)?.name ?? `replica ${id}`,
+    reply: await inspectAt(
       ctx,
       id,
-      { names: loss?.names ?? [] },
-      ctx.limits.slowPeerTimeoutMs,
-    );
-    if (reply.kind === "unverified" && reply.isEmpty === true) continue;
-    if (reply.kind === "unverified")
-      throw refusal(
-        `${name} may still have the records, but cannot be checked (${reply.reason}). Bring it back, or restore a backup`,
-      );
-    if (!reply.hasLoss)
-      throw refusal(
-        `${name} knows of no loss in its store, or is accepting it. Run \`epoxy verify\`, and let this datacenter rejoin`,
-      );
-  }
+      { names: ctx.votingGuard.loss?.names ?? [] },
+      slowPeerTimeoutMs,
+    ),
+  };
 }
 
 function refusal(reason: string): EpoxyError {

@@ -3,7 +3,7 @@
  * (INTEGRITY 8).
  */
 
-import { isReceivingSnapshot } from "../../protocol/chain.ts";
+import { isReceivingSnapshot, RECEIVING_SNAPSHOT } from "../../protocol/chain.ts";
 import { sumOfHashes } from "../../protocol/comparison.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { instanceName } from "../../protocol/ids.ts";
@@ -26,6 +26,8 @@ export type Unverified = {
   readonly reason: string;
   readonly isOlderBuild: boolean;
   readonly isEmpty?: true;
+  readonly isReceivingSnapshot?: boolean;
+  readonly isUnreachable?: boolean;
 };
 
 /**
@@ -189,17 +191,24 @@ export async function inspectAt(
       names: [],
       ...query,
     } as const;
-    const { reply } = await ctx.peers.request(id, request, { timeoutMs, signal: ctx.stop.signal });
+    const { reply, header } = await ctx.peers.request(id, request, {
+      timeoutMs,
+      signal: ctx.stop.signal,
+    });
     if (reply.kind === "inspected") return reply;
     if (reply.kind !== "refused") return { ...unverified(NO_DATA), isEmpty: true };
-    if (reply.code !== "badRequest") return unverified(reply.message);
+    if (reply.code !== "badRequest")
+      return {
+        ...unverified(reply.message),
+        isReceivingSnapshot: header.epoch === RECEIVING_SNAPSHOT,
+      };
     return {
       ...unverified("it runs an older build, which cannot compare its records"),
       isOlderBuild: true,
     };
   } catch (error) {
     if (error instanceof EpoxyError || error instanceof PeerUnreachable)
-      return unverified(error.message);
+      return { ...unverified(error.message), isUnreachable: error instanceof PeerUnreachable };
     throw error;
   }
 }

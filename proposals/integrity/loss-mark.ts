@@ -19,13 +19,24 @@ export type LossMark = {
   load(): Promise<void>;
   /** Called at each heartbeat, after the members were loaded. */
   maintain(): Promise<void>;
+  /**
+   * Rises whenever a loss may have been accepted, perhaps by another process. Such a mark is stored
+   * for at least `storeUnreachableMs`, so this process either reads it, or goes that long without
+   * reading (INTEGRITY 7b).
+   */
+  generation(): number;
 };
 
 /** Enough for the other voters to notice that the same script has run at their stores. */
 const NAMES_MAX = 16;
 
 export function createLossMark(ctx: Context): LossMark {
-  const { store, votingGuard } = ctx;
+  const { store, votingGuard, clock } = ctx;
+  /** When the last read that found no mark began. */
+  let unmarkedMs = -Infinity;
+  let doubts = 0;
+  const generation = (): number =>
+    clock.monotonicMs() - unmarkedMs < ctx.limits.storeUnreachableMs ? doubts : ++doubts;
   /** The proof that is not stored yet. */
   let unsaved: LossRecord | null = null;
 
@@ -67,13 +78,17 @@ export function createLossMark(ctx: Context): LossMark {
   store.integrity.onLoss(record);
 
   return {
+    generation,
     async load() {
       const known = votingGuard.loss;
       if (unsaved !== null) return;
+      const startMs = clock.monotonicMs();
       const [stored = null] = await store.read("loss", [""]).catch((error: Error) => {
         if (error.cause instanceof CorruptRecord) return [{ suspendsVoting: true, names: [] }];
         throw error;
       });
+      generation();
+      if (stored === null) unmarkedMs = startMs;
       // A proof that came during the read is newer.
       if (votingGuard.loss !== known) return;
       votingGuard.setLoss(stored);

@@ -262,7 +262,8 @@ async function readOptimistic(
 ): Promise<KeyState> {
   assertPermits(ctx, "queryVoters");
   const local = await throttle(() => readInTurn({ key }));
-  cache.setPurgeDay((ctx.identity.members?.forgetting ?? NOTHING_PURGED).day);
+  const validate = () => cache.validate((ctx.identity.members?.forgetting ?? NOTHING_PURGED).day);
+  const generation = validate();
   const remembered = cache.states.get(key);
   if (local.value === null && remembered !== undefined && remembered.version > local.version)
     return remembered;
@@ -279,7 +280,7 @@ async function readOptimistic(
   if (found === null) assertPermits(ctx, "queryVoters");
   if (found === null || found.value === null) return local;
   // Not cached, because the lease may expire while this replica is partitioned.
-  if (found.lease === undefined) cache.add(key, found);
+  if (found.lease === undefined && validate() === generation) cache.add(key, found);
   return found;
 }
 

@@ -3,10 +3,10 @@
  * `encodedBytesMax`.
  */
 import { EpoxyError } from "../../protocol/errors.ts";
-import type { Change } from "../../protocol/types.ts";
+import type { Change, InstanceId } from "../../protocol/types.ts";
 import type { BackwardPage, Store } from "../ports.ts";
 import { createSemaphore } from "../semaphore.ts";
-import { REPLACED } from "./attempt.ts";
+import { GAP, REPLACED } from "./attempt.ts";
 import { type Backend, type BackendReads, LARGE_CHANGE_BYTES, NO_ENTRIES } from "./backend.ts";
 import { createKeysOnlyCache } from "./keys-only-cache.ts";
 import type { RecordCodec } from "./record-codec.ts";
@@ -136,7 +136,7 @@ function createBackwardReader(
     let count = 1;
     while (count < limit && cache.get(from - count) === undefined) count++;
     const { entries } = await backend.entries({ from, step: -1, limit: count, bytesMax });
-    const changes = decodeAll(codec, entries);
+    const changes = decodeAll(codec, entries, NO_CHANGE);
     for (const [i, change] of changes.entries()) {
       if ((entries[i] as Uint8Array).length < LARGE_CHANGE_BYTES) continue;
       cache.add(from - i, change);
@@ -155,11 +155,19 @@ function createBackwardReader(
   };
 }
 
-/** Stops at a corrupt entry, and at the mark of a snapshot. */
-function decodeAll(codec: RecordCodec, entries: readonly Uint8Array[]): Change[] {
+/** Stands for a gap in a search, which counts the entries to know its position. */
+const NO_CHANGE: Change = { instance: 0 as InstanceId, writes: [] };
+
+/** Stops at a corrupt entry, at the mark of a snapshot, and at a gap unless `gap` replaces it. */
+function decodeAll(
+  codec: RecordCodec,
+  entries: readonly Uint8Array[],
+  gap: Change | null = null,
+): Change[] {
   const changes: Change[] = [];
   for (const bytes of entries) {
-    const change = bytes.length === REPLACED.length ? null : codec.decodeChange(bytes);
+    if (bytes.length === REPLACED.length) break;
+    const change = bytes.length === GAP.length ? gap : codec.decodeChange(bytes);
     if (change === null) break;
     changes.push(change);
   }

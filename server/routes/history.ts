@@ -76,12 +76,18 @@ export function addHistoryRoute(app: FastifyInstance, deps: AppDeps, admission: 
     const isPreview = booleanOf(query.preview, "query.preview");
     const timeoutMs = timeoutOf(headers);
     const cursor = query.cursor || undefined;
-    deps.replica.assertPermits("readStore");
+    // The change stream may have the last copy of a lost key, so a marked replica serves it. It
+    // reads no record, which may be lost (INTEGRITY 5).
+    const isSalvage =
+      mode === "local" && deps.replica.report().problemCodes.includes("recordsLost");
+    if (!isSalvage) deps.replica.assertPermits("readStore");
     // A linearizable read waits until this datacenter has executed every acknowledged write of the
     // key.
     const read = () => deps.replica.read(key, mode, timeoutMs);
     const current =
-      cursor === undefined ? await admission.run(read, { cost: costOf(mode) }) : undefined;
+      cursor === undefined && !isSalvage
+        ? await admission.run(read, { cost: costOf(mode) })
+        : undefined;
     const page = await admission.readPage(() =>
       findVersions(deps, { key, limit, version, cursor, current }),
     );

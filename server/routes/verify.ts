@@ -1,19 +1,23 @@
 /**
- * `GET /v1/verify` compares what the datacenters store, and `POST /v1/verify/accept-loss` gives up
- * lost records (spec/INTEGRITY.md).
+ * `GET /v1/verify` compares what the datacenters store, `GET /v1/verify/lost-history` finds the
+ * versions of lost keys, and `POST /v1/verify/accept-loss` gives up lost records
+ * (spec/INTEGRITY.md).
  */
 import type { FastifyInstance } from "fastify";
 import { Type } from "typebox";
+import type { AcceptedLoss } from "../../proposals/api.ts";
 import { within } from "../../proposals/timers.ts";
 import type { Difference } from "../../protocol/comparison.ts";
 import { parseStateName } from "../../protocol/state-names.ts";
 import type { Key } from "../../protocol/types.ts";
 import { STATE_NAME_BYTES_MAX } from "../../protocol/wire/scalars.ts";
+import { findLostVersions } from "../changes/lost-history.ts";
 import type { AppDeps } from "../http/app-deps.ts";
-import { expected, keyToJson, parseQuery, positiveOf } from "../http/json.ts";
+import { expected, keyToJson, parseQuery, positiveOf, valueToJson } from "../http/json.ts";
+import { jsonPayload, valueBytesOf } from "../http/large-json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
 import { logAndReturn } from "../telemetry/dropped-errors.ts";
-import { AcceptLossResponse, VerifyResponse } from "./schemas/verify.ts";
+import { AcceptLossResponse, LostHistoryResponse, VerifyResponse } from "./schemas/verify.ts";
 
 const RECORD_NAMES = {
   value: "key",
@@ -68,6 +72,39 @@ export function addVerifyRoute(app: FastifyInstance, { replica, store, log }: Ap
   });
 }
 
+export function addLostHistoryRoute(app: FastifyInstance, deps: AppDeps): void {
+  const schema = {
+    tags: ["cluster"],
+    operationId: "listLostVersions",
+    summary: "List the kept versions of the keys that this datacenter has lost, the newest first",
+    description:
+      "Repeat the request with the `cursor` of the response until that is null. A datacenter that knows of no loss lists nothing.",
+    querystring: Type.Object({ cursor: Type.Optional(Type.String()) }),
+    response: { 200: LostHistoryResponse },
+  };
+  const options = {
+    config: { scope: "admin" },
+    schema,
+    exposeHeadRoute: false,
+    serializerCompiler: () => JSON.stringify,
+  } as const;
+  app.get("/v1/verify/lost-history", options, async ({ originalUrl }, reply) => {
+    const cursor = parseQuery(originalUrl, ["cursor"]).cursor || undefined;
+    if (
+      cursor === undefined &&
+      !(await deps.replica.reportNow()).problemCodes.includes("recordsLost")
+    )
+      return { versions: [], cursor: null };
+    const page = await findLostVersions(deps, cursor);
+    const versions = page.versions.map((each) => ({
+      ...each,
+      key: keyToJson(each.key),
+      value: valueToJson(each.value),
+    }));
+    return jsonPayload(reply, { ...page, versions }, valueBytesOf(page.versions));
+  });
+}
+
 export function addAcceptLossRoute(app: FastifyInstance, { replica, clock }: AppDeps): void {
   const schema = {
     tags: ["cluster"],
@@ -77,19 +114,27 @@ export function addAcceptLossRoute(app: FastifyInstance, { replica, clock }: App
     response: { 200: AcceptLossResponse },
   };
   /** It scans the whole store, so it can outlast several requests. */
-  let accepting: Promise<boolean> | null = null;
+  let accepting: Promise<AcceptedLoss | false> | null = null;
+  /** It can end between two requests, and the next one must still learn of these learners. */
+  let last: AcceptedLoss | null = null;
   app.post(
     "/v1/verify/accept-loss",
     { config: { scope: "admin" }, schema },
     async ({ originalUrl, headers }) => {
       parseQuery(originalUrl, []);
       const waitMs = timeoutOf(headers) / 2;
-      accepting ??= replica.acceptLoss().finally(() => {
-        accepting = null;
-      });
-      const isAccepted = await within(clock, waitMs, accepting);
-      if (isAccepted === null) return { status: "inProgress" };
-      return { status: isAccepted ? "accepted" : "notNeeded" };
+      accepting ??= replica
+        .acceptLoss()
+        .then((accepted) => {
+          last = accepted || last;
+          return accepted;
+        })
+        .finally(() => {
+          accepting = null;
+        });
+      const accepted = await within(clock, waitMs, accepting);
+      if (accepted === null) return { status: "inProgress" };
+      return { status: accepted ? "accepted" : "notNeeded", ...last };
     },
   );
 }

@@ -55,7 +55,10 @@ test("a variable overrides the file's store, and an invalid file is refused", as
 });
 
 test("accept-loss goes to the server of --config, even if EPOXY_API names another", async (t) => {
-  const respond = () => ({ status: 200, body: { status: "notNeeded" } });
+  const respond = ({ method }) => ({
+    status: 200,
+    body: method === "GET" ? { versions: [], cursor: null } : { status: "notNeeded" },
+  });
   const [own, other] = await Promise.all([startStub(respond), startStub(respond)]);
   t.after(() => Promise.all([own.close(), other.close()]));
   const { config } = configFolder(t, { apiListen: new URL(own.url).host, tokens });
@@ -65,6 +68,6 @@ test("accept-loss goes to the server of --config, even if EPOXY_API names anothe
   await accept({ EPOXY_TOKEN: readToken }, "--api", other.url);
   assert.deepEqual(
     [own, other].map(({ seen }) => seen.map(({ headers }) => headers.authorization)),
-    [[`Bearer ${adminToken}`], [`Bearer ${readToken}`]],
+    [adminToken, readToken].map((token) => [`Bearer ${token}`, `Bearer ${token}`]),
   );
 });

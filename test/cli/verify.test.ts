@@ -133,10 +133,11 @@ test("verify, doctor, backup and accept-loss, as more and more stores are damage
       3,
       /dc-2 and dc-3 have lost records; dc-1 still reports a quorum/,
     );
-    await run(2, ["accept-loss", "--yes"], 1, /dc-1 knows of no loss/);
+    const accept = (file) => ["accept-loss", "--yes", "--history-file", join(folder, file)];
+    await run(2, accept("refused"), 1, /dc-1 knows of no loss/);
     records(1).delete("v:c");
     await run(2, ["accept-loss"], 2, /save every store/);
-    await run(2, ["accept-loss", "--yes"], 0, /serves again/);
+    await run(2, accept("accepted"), 0, /serves again/);
     await run(2, ["get", "b"], 0, /^1/);
   });
 });

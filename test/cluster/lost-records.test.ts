@@ -3,6 +3,7 @@
  * configuration of Redis.
  */
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { inspectRedis } from "../../proposals/store/redis/inspect.ts";
@@ -17,13 +18,13 @@ test("every voter loses a record, and the cluster returns from the one that acce
 }, async (t) => {
   const temporal = await startTemporal();
   const base = await freeBase();
-  const all = await Promise.all(
-    ["lima", "paris", "tokyo"].map((name, i) =>
+  const [lima, paris, tokyo, osaka] = await Promise.all(
+    ["lima", "paris", "tokyo", "osaka"].map((name, i) =>
       datacenterAt(t, name, base + 10 * i, temporal.address),
     ),
   );
   t.after(() => temporal.teardown());
-  const [lima, paris, tokyo] = all;
+  const all = [lima, paris, tokyo];
   const epoxy = async (at, expected: number, ...args: string[]) => {
     const { code, stdout, stderr } = await runCli([
       ...args,
@@ -41,11 +42,15 @@ test("every voter loses a record, and the cluster returns from the one that acce
     eventually(`/readyz has ${text}`, hangTimeoutMs, async () =>
       text.test((await at.api.request("GET", "/readyz")).text),
     );
-  for (const each of all) each.start();
+  for (const each of [...all, osaka]) each.start();
   await epoxy(lima, 0, "init", ...all.map(({ listed }) => listed), "--wait");
   for (const each of all) await reports(each, /"ready":true/);
   for (const key of ["evicted", "deleted/key"]) await epoxy(paris, 0, "put", key, "first");
-  const [good, rest] = ["good.backup", "rest.backup"].map((name) => join(paris.folder(), name));
+  const addOsaka = ["members", "add", "osaka", "--peer", osaka.listed.split("=")[1]];
+  await epoxy(paris, 0, ...addOsaka, "--api-url", osaka.api.url, "--learner", "--wait");
+  const [good, rest, learned, removed] = ["good", "rest", "learned", "removed"].map((name) =>
+    join(paris.folder(), `${name}.backup`),
+  );
   for (const each of all) await epoxy(each, 0, "backup", good, "--strict");
 
   await t.test(
@@ -68,18 +73,38 @@ test("every voter loses a record, and the cluster returns from the one that acce
   );
 
   await t.test("after a loss everywhere, one voter accepts it and the others rejoin", async () => {
+    const accept = (code: number, file: string) =>
+      epoxy(paris, code, "accept-loss", "--yes", "--history-file", join(paris.folder(), file));
     for (const each of all) await redis(each, "DEL", "v:deleted/key");
     await epoxy(paris, 3, "verify");
     await epoxy(tokyo, 0, "backup", rest, "--incomplete");
-    await epoxy(paris, 0, "accept-loss", "--yes");
+    assert.match(await epoxy(tokyo, 0, "history", "deleted/key", "--read", "local"), /first/);
+    assert.match(await accept(1, "refused.jsonl"), /the learner osaka knows of no loss/);
+    await epoxy(osaka, 0, "backup", learned, "--incomplete");
+    await osaka.stop();
+    await eventually("osaka is missed", hangTimeoutMs, async () => {
+      const { peers } = JSON.parse((await paris.api.request("GET", "/v1/cluster")).text);
+      return peers.find(({ id }) => id === 4).lastSeenMs > 1_500;
+    });
+    assert.match(await accept(0, "lost.jsonl"), /epoxy members remove osaka/);
+    const saved = JSON.parse(readFileSync(join(paris.folder(), "lost.jsonl"), "utf8"));
+    assert.deepEqual([saved.key, saved.value], ["deleted/key", "first"]);
     await epoxy(paris, 0, "members", "takeover");
+    await epoxy(paris, 0, "members", "remove", "osaka", "--wait");
+    osaka.start();
+    await eventually("osaka knows of its removal", hangTimeoutMs, async () =>
+      /was removed/.test((await runCli(["get", "evicted", "--api", osaka.api.url])).stderr),
+    );
+    await epoxy(osaka, 0, "backup", removed, "--incomplete");
+    assert.match(readFileSync(removed, "utf8"), /deleted\/key/);
+    await epoxy(paris, 0, "import", learned, "--only", "deleted/", "--dry-run");
+    await epoxy(paris, 0, "import", learned, "--only", "deleted/");
     for (const [name, each] of Object.entries({ tokyo, lima })) {
       await each.loseDisk();
       each.start();
       await epoxy(paris, 0, "members", "rejoin", name, "--wait");
       await reports(each, /"ready":true/);
     }
-    await epoxy(paris, 0, "import", good, "--only", "deleted/");
     for (const key of ["evicted", "deleted/key"])
       assert.match(await epoxy(tokyo, 0, "get", key), /^first/);
     await epoxy(lima, 0, "verify");

@@ -30,4 +30,32 @@ export const integrity: readonly Mutant[] = [
     "votingGuard.loss !== null",
     "proposals/lost-records: give an intact voter its quorum",
   ),
+  mutant(
+    "an accepted loss ignores the learners",
+    "proposals/integrity/accept-loss.ts",
+    "!voters.includes(id)",
+    "false",
+    "proposals/accept-loss: blocks the acceptance while it is intact",
+  ),
+  mutant(
+    "an accepted loss leaves no gap",
+    "proposals/integrity/accept-loss.ts",
+    'tx.append("gap");',
+    "",
+    "proposals/accept-loss: a watcher gets a gap",
+  ),
+  mutant(
+    "an accepted loss clears the change stream",
+    "proposals/integrity/accept-loss.ts",
+    'tx.append("gap");',
+    "tx.append(null);",
+    "proposals/accept-loss: the history of a lost key is served",
+  ),
+  mutant(
+    "a loss is accepted before the other servers can notice its mark",
+    "proposals/integrity/accept-loss.ts",
+    "await ctx.clock.sleep(ctx.limits.storeUnreachableMs);",
+    "",
+    "proposals/accept-loss: even if it misses the mark",
+  ),
 ];

@@ -182,7 +182,13 @@ export function damageSuite(
 
     for (const at of [1, 2]) cluster.datacenter(at).disk.records.delete("v:key-0");
     await differences(cluster.replica(1));
-    assert.equal(await cluster.replica(3).acceptLoss(), true);
+    const last = await store.lastChange();
+    assert.deepEqual(await cluster.replica(3).acceptLoss(), { unreachableLearners: [] });
+    // The gap stops a watcher, but not a search.
+    assert.equal(await store.changes(last, 1), null);
+    const page = { limit: 128, bytesMax: 2 ** 20, needsValues: () => true };
+    const kept = await store.changesBackFrom(await store.lastChange(), page);
+    assert.ok(kept.some(({ writes }) => writes.some(({ id }) => id === "key-0")));
     await assert.rejects(cluster.replica(1).acceptLoss(), /dc-3 knows of no loss/);
     await cluster.replica(3).scanStore();
     assert.deepEqual(

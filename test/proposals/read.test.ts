@@ -47,7 +47,7 @@ test("61a: a value from another datacenter is evicted once the key is here", asy
     clock: virtualClock,
     limits: defaultLimits,
   } as unknown as Context;
-  const optimisticCache = createOptimisticCache({ limits: defaultLimits });
+  const optimisticCache = createOptimisticCache({ limits: defaultLimits }, () => 0);
   const reader = createReader(ctx, {
     optimisticCache,
     readInTurn: createLocalReader(ctx),

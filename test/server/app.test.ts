@@ -188,6 +188,7 @@ test("the OpenAPI document has every route, and a page", async (t) => {
     "/v1/leases/{id}/renew",
     "/v1/leases/{id}/revoke",
     "/v1/verify",
+    "/v1/verify/lost-history",
     "/v1/verify/accept-loss",
     "/v1/watch",
     "/v1/backup",

@@ -212,6 +212,7 @@ test("every operation responds as documented", async (t) => {
     "getReadiness",
     "getMetrics",
     "verify",
+    "listLostVersions",
     "acceptLoss",
   ])
     await call(operation, 200);

@@ -123,6 +123,7 @@ test("keys, lists, reads, proposals and multiplexed requests", async (t) => {
     ["GET /v1/backup"],
     ["POST /v1/backup/confirm", {}],
     ["GET /v1/verify"],
+    ["GET /v1/verify/lost-history"],
     ["POST /v1/verify/accept-loss", {}],
     ["GET /v1/instances/1.1"],
     ["GET /metrics"],

@@ -9,7 +9,7 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { runCli } from "../cli/api-stub.ts";
 import { startRedis } from "../support/redis.ts";
-import { formed, until } from "../support/virtual-cluster.ts";
+import { formed, set, until } from "../support/virtual-cluster.ts";
 
 for (const [file, record, message] of [
   ["loss-10fef30.hex", { suspendsVoting: false, names: ["klost"] }, /has lost records/],
@@ -30,9 +30,21 @@ for (const [file, record, message] of [
     await assert.rejects(cluster.local(1, "kept"), message);
     if (record.suspendsVoting) return;
     await until("it votes", () => !replica.report().problemCodes.includes("storageUnverified"));
-    assert.equal(await replica.acceptLoss(), true);
+    assert.deepEqual(await replica.acceptLoss(), { unreachableLearners: [] });
     assert.deepEqual(await store.read("loss", [""]), [null]);
   });
+
+test("the gap of an accepted loss stops a watcher, but no search", async (t) => {
+  const cluster = await formed(t, { datacenters: 1 });
+  const { store } = cluster.process(1);
+  await cluster.propose(1, set("k", "v"));
+  const position = await store.lastChange();
+  cluster.datacenter(1).disk.changes.push(Buffer.from("0000", "hex"));
+  assert.equal(await store.changes(position, 1), null);
+  const page = { limit: 2, bytesMax: 1_000, needsValues: () => true };
+  const [gap, change] = await store.changesBackFrom(await store.lastChange(), page);
+  assert.deepEqual([gap.writes, change.writes[0].id], [[], "k"]);
+});
 
 test("an incomplete backup is restored with a warning", async (t) => {
   const redis = await startRedis();

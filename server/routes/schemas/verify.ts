@@ -1,7 +1,7 @@
 /** The schemas of the comparison of stored records. */
 import { type Static, Type } from "typebox";
 import { DIFFERENCE_KINDS } from "../../../protocol/comparison.ts";
-import { Cursor, JsonBytes, open, orNull } from "./primitives.ts";
+import { Cursor, JsonBytes, JsonValue, open, orNull, Version } from "./primitives.ts";
 
 const RecordDifference = open("RecordDifference", {
   replica: Type.Integer({ description: "The id of the datacenter that differs from most others." }),
@@ -34,4 +34,32 @@ export type VerifyResponse = Static<typeof VerifyResponse>;
 
 export const AcceptLossResponse = open("LossAcceptance", {
   status: Type.String({ description: "accepted, notNeeded, or inProgress: repeat the request." }),
+  unreachableLearners: Type.Optional(
+    Type.Array(Type.String(), {
+      description:
+        "The learners that this server could not reach when it last accepted a loss. Remove them before clients resume or a voter rejoins.",
+    }),
+  ),
 });
+export type AcceptLossResponse = Static<typeof AcceptLossResponse>;
+
+const LostVersion = open(
+  "LostVersion",
+  {
+    key: JsonBytes,
+    version: Version,
+    value: JsonValue,
+    lease: orNull(Type.String()),
+    atMs: orNull(Type.Integer(), { description: "When the write was proposed." }),
+  },
+  {
+    description:
+      "Version 0 says that the key's tombstone was purged, so its older versions are no loss.",
+  },
+);
+
+export const LostHistoryResponse = open("LostHistoryPage", {
+  versions: Type.Array(LostVersion),
+  cursor: Cursor,
+});
+export type LostHistoryResponse = Static<typeof LostHistoryResponse>;
