@@ -89,7 +89,8 @@ async function assertLastResort(ctx: Context): Promise<string[]> {
 }
 
 async function assertVoterDamaged(ctx: Context, id: ReplicaId): Promise<void> {
-  const { name, reply } = await ask(ctx, id);
+  const name = nameOf(ctx, id);
+  const reply = await ask(ctx, id);
   if (reply.kind === "unverified" && reply.isEmpty !== true)
     throw refusal(
       `${name} may still have the records, but cannot be checked (${reply.reason}). Bring it back, or restore a backup`,
@@ -106,11 +107,15 @@ async function assertVoterDamaged(ctx: Context, id: ReplicaId): Promise<void> {
  * @returns the learner's name if it is unreachable
  */
 async function checkLearner(ctx: Context, id: ReplicaId): Promise<string[]> {
-  const { name, reply } = await ask(ctx, id);
+  const name = nameOf(ctx, id);
+  // A learner that answers heartbeats may be slow, but is not down.
+  if (suspected(ctx, id)) {
+    const probe = await inspectAt(ctx, id, {}, ctx.limits.peerTimeoutMs);
+    if (probe.kind === "unverified" && probe.isUnreachable) return [name];
+  }
+  const reply = await ask(ctx, id);
   if (reply.kind === "inspected" ? reply.hasLoss : reply.isEmpty || reply.isReceivingSnapshot)
     return [];
-  // A learner that still answers heartbeats is only slow.
-  if (reply.kind === "unverified" && reply.isUnreachable && suspected(ctx, id)) return [name];
   const state =
     reply.kind === "inspected" ? "knows of no loss" : `cannot be checked (${reply.reason})`;
   throw refusal(
@@ -119,21 +124,14 @@ async function checkLearner(ctx: Context, id: ReplicaId): Promise<string[]> {
 }
 
 /** Lets a member count its records and read those that are lost here, so it notices its loss. */
-async function ask(
-  ctx: Context,
-  id: ReplicaId,
-): Promise<{ readonly name: string; readonly reply: Inspected | Unverified }> {
+async function ask(ctx: Context, id: ReplicaId): Promise<Inspected | Unverified> {
   const { slowPeerTimeoutMs } = ctx.limits;
   await inspectAt(ctx, id, TOTALS, slowPeerTimeoutMs);
-  return {
-    name: membersOf(ctx)?.members.find((member) => member.id === id)?.name ?? `replica ${id}`,
-    reply: await inspectAt(
-      ctx,
-      id,
-      { names: ctx.votingGuard.loss?.names ?? [] },
-      slowPeerTimeoutMs,
-    ),
-  };
+  return inspectAt(ctx, id, { names: ctx.votingGuard.loss?.names ?? [] }, slowPeerTimeoutMs);
+}
+
+function nameOf(ctx: Context, id: ReplicaId): string {
+  return membersOf(ctx)?.members.find((member) => member.id === id)?.name ?? `replica ${id}`;
 }
 
 function refusal(reason: string): EpoxyError {

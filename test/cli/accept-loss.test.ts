@@ -76,6 +76,8 @@ test("a single voter accepts a loss, and gets its keys back from a learner and f
   for (const file of ["first", "interrupted"]) assert.deepEqual(versionsIn(file), lost);
   assert.ok(isMarked(cluster.replica(1)));
 
+  // The test need not wait as long for the stopped learner.
+  cluster.limits.peerTimeoutMs = 100;
   const warnings = /fencing tokens .* go backwards.*epoxy members remove dc-2/s;
   const { stdout } = await run(voter, "accept-loss --yes --json", 0, warnings);
   const { historyFile, ...rest } = JSON.parse(stdout);

@@ -46,7 +46,7 @@ test("every voter loses a record, and the cluster returns from the one that acce
   await epoxy(lima, 0, "init", ...all.map(({ listed }) => listed), "--wait");
   for (const each of all) await reports(each, /"ready":true/);
   for (const key of ["evicted", "deleted/key"]) await epoxy(paris, 0, "put", key, "first");
-  const addOsaka = ["members", "add", "osaka", "--peer", osaka.listed.split("=")[1]];
+  const addOsaka = ["members", "add", "osaka", "--peer-url", osaka.listed.split("=")[1]];
   await epoxy(paris, 0, ...addOsaka, "--api-url", osaka.api.url, "--learner", "--wait");
   const [good, rest, learned, removed] = ["good", "rest", "learned", "removed"].map((name) =>
     join(paris.folder(), `${name}.backup`),
@@ -82,12 +82,12 @@ test("every voter loses a record, and the cluster returns from the one that acce
     assert.match(await accept(1, "refused.jsonl"), /the learner osaka knows of no loss/);
     await epoxy(osaka, 0, "backup", learned, "--incomplete");
     await osaka.stop();
-    await eventually("osaka is missed", hangTimeoutMs, async () => {
-      const { peers } = JSON.parse((await paris.api.request("GET", "/v1/cluster")).text);
-      return peers.find(({ id }) => id === 4).lastSeenMs > 1_500;
-    });
-    assert.match(await accept(0, "lost.jsonl"), /epoxy members remove osaka/);
-    const saved = JSON.parse(readFileSync(join(paris.folder(), "lost.jsonl"), "utf8"));
+    // The command refuses until the learner has missed some heartbeats.
+    let attempts = 0;
+    await eventually("the loss is accepted", hangTimeoutMs, async () =>
+      /epoxy members remove osaka/.test(await accept(0, `${++attempts}.jsonl`)),
+    );
+    const saved = JSON.parse(readFileSync(join(paris.folder(), `${attempts}.jsonl`), "utf8"));
     assert.deepEqual([saved.key, saved.value], ["deleted/key", "first"]);
     await epoxy(paris, 0, "members", "takeover");
     await epoxy(paris, 0, "members", "remove", "osaka", "--wait");

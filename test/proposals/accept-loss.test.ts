@@ -161,8 +161,8 @@ test("a Consul gateway's blocking query and prefix index show the loss", async (
   assert.equal(after.json.length, 39);
 });
 
-for (const seesMark of [true, false])
-  test(`each server empties its optimistic cache, ${seesMark ? "having read" : "even if it misses"} the mark`, async (t) => {
+for (const condition of ["having read the mark", "even if it misses the mark"])
+  test(`each server empties its optimistic cache, ${condition}`, async (t) => {
     const cluster = await formed(t);
     let stall = Promise.resolve();
     const second = await cluster.start(1, {
@@ -194,7 +194,7 @@ for (const seesMark of [true, false])
     await until("it is executed", async () => (await cluster.local(1, "name")) !== null);
 
     let resume = () => {};
-    if (!seesMark) stall = new Promise((resolve) => (resume = resolve));
+    if (condition.includes("misses")) stall = new Promise((resolve) => (resume = resolve));
     await lose(cluster, ["name"]);
     await cluster.replica(1).acceptLoss();
     resume();
