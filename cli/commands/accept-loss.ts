@@ -31,7 +31,7 @@ export async function acceptLoss(
     );
   if (yes !== true)
     throw new UsageError(
-      `this gives up the records that ${url} has lost, even if another datacenter has them. ${TOKENS} Otherwise save every store and the output of epoxy verify, as docs/operating/lost-records.md says, then add --yes`,
+      `this gives up the records that ${url} has lost, even if another datacenter has them. ${TOKENS} To go on, save every store and the output of epoxy verify, as docs/operating/lost-records.md says, then add --yes`,
     );
   const server = { url, token, tls };
   const saved = await saveLostHistory(server, historyFile);

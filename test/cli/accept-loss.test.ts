@@ -90,6 +90,8 @@ test("a single voter accepts a loss, and gets its keys back from a learner and f
   await run(voter, "import learner.backup --only users/", 0, /1 key written/);
   await run(voter, "get users/ada", 0, /^new/);
   await run(voter, "history flag --version 1", 0, /^on/);
+  const { key, value } = JSON.parse(readFileSync(historyFile, "utf8").split("\n")[0]);
+  await run(voter, `put ${key} ${value}`, 0, /ok, version 1/);
 });
 
 /** @param pages the responses of `GET /v1/verify/lost-history` */

@@ -8,6 +8,7 @@ import type { Replica } from "../../proposals/api.ts";
 import type { Store } from "../../proposals/ports.ts";
 import { instanceId } from "../../protocol/ids.ts";
 import { blankInstance, putInstance } from "../../protocol/instance.ts";
+import { findLostVersions } from "../../server/changes/lost-history.ts";
 import { bytes, kindOf, type MemoryCluster, set } from "../support/virtual-cluster.ts";
 
 export type Damaged = {
@@ -186,9 +187,11 @@ export function damageSuite(
     assert.deepEqual(await cluster.replica(3).acceptLoss(), { unreachableLearners: [] });
     // The gap stops a watcher, but not a search.
     assert.equal(await store.changes(last, 1), null);
-    const page = { limit: 128, bytesMax: 2 ** 20, needsValues: () => true };
-    const kept = await store.changesBackFrom(await store.lastChange(), page);
-    assert.ok(kept.some(({ writes }) => writes.some(({ id }) => id === "key-0")));
+    const clock = { monotonicMs: () => 0 };
+    const deps = { store, clock, limits: cluster.limits, replica: cluster.replica(3) };
+    const lost = new Set((await findLostVersions(deps, undefined)).versions.map(({ key }) => key));
+    for (const key of ["key-0", "key-1", "key-11", "lock"]) assert.ok(lost.has(key), key);
+    assert.ok(!lost.has("key-3"));
     await assert.rejects(cluster.replica(1).acceptLoss(), /dc-3 knows of no loss/);
     await cluster.replica(3).scanStore();
     assert.deepEqual(
