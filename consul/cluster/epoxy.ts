@@ -10,6 +10,7 @@ import {
   createWatches,
 } from "../../epoxy-client/src/assemble.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import type { Runtime } from "../../epoxy-client/src/core/runtime.ts";
 import { jsonBody } from "../../epoxy-client/src/kv/commands.ts";
 import { grantCall } from "../../epoxy-client/src/kv/leases.ts";
@@ -59,6 +60,11 @@ export type Epoxy = {
     timeoutMs?: number,
     servedBy?: Set<string | null>,
   ): Promise<Stored[]>;
+  /**
+   * A linearizable read that does not wait for an overloaded server.
+   * @returns null if the server has shed it
+   */
+  readUnlessShed(key: string): Promise<Stored[] | null>;
   readPage<Page extends { readonly entries: unknown }>(
     paths: Paths,
     read: ReadMode,
@@ -135,6 +141,24 @@ export function connect(options: ClientOptions<Credential>, ports: Ports, log: F
       // After a failure the other parts still arrive, and must be counted.
       void Promise.allSettled(parts).then(reservation.release);
       return (await Promise.all(parts)).flat();
+    },
+    async readUnlessShed(key) {
+      try {
+        const { entries } = await call(transports.linearizable, {
+          ...get<{ entries: Stored[] }>("/v1/reads", "entries"),
+          ...jsonBody({ keys: [key], read: "linearizable" }),
+          method: "POST",
+          needs: "shared",
+          hedge: "read",
+          canMultiplex: true,
+          isUrgent: true,
+          isOptional: true,
+        });
+        return entries;
+      } catch (error) {
+        if (error instanceof RequestError && error.code === "overloaded") return null;
+        throw error;
+      }
     },
     readPage<Page extends { readonly entries: unknown }>(
       { path, olderPath }: Paths,

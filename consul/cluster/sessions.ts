@@ -71,15 +71,17 @@ export function createSessions(
     },
     find: async (id) => (await read(SESSIONS + id, "local")) ?? read(SESSIONS + id, "linearizable"),
     async renew({ key, lease }) {
-      // The lease of a destroyed session may be left, so the record must be read too.
-      const [record, isRenewed] = await Promise.all([
-        read(key, "linearizable"),
+      // The lease of a destroyed session may be left, so the record must be read too. If that read
+      // is shed, the earlier one of `find` stands, or bulk writes would end sessions (CONSUL 11a).
+      const [entries, isRenewed] = await Promise.all([
+        epoxy.readUnlessShed(key),
         lease === undefined || client.renewLease(lease),
       ]);
+      const exists = entries === null || entries.some(({ value }) => value !== null);
       // The record may outlive its lease, and a write that follows this response must not count as
       // the session's.
-      if (record !== null && !isRenewed) await client.delete(key);
-      return record !== null && isRenewed;
+      if (exists && !isRenewed) await client.delete(key);
+      return exists && isRenewed;
     },
     async destroy({ key, lease }) {
       const delivered = new AbortController();

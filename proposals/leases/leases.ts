@@ -21,7 +21,8 @@ import { FOR_KEY_MARK, isForKey, releaseIfUnused } from "./unused.ts";
 
 /**
  * The share by which grants that replace a lease may exceed its limit, so that keys in use can
- * extend their TTLs while new ones are refused (LEASES 29b).
+ * extend their TTLs while new ones are refused. Leases with a holder get as much again, so that
+ * keys with a TTL cannot use up the leases of locks (LEASES 29b).
  */
 const RESERVE_SHARE = 0.1;
 
@@ -68,7 +69,7 @@ async function grantLease(
   input: Parameters<Replica["grantLease"]>[0],
 ): ReturnType<Replica["grantLease"]> {
   const { limits, cluster, propose } = parts;
-  const { ttlMs, forKey = false, replaces, firstWrite, ...rest } = input;
+  const { ttlMs, forKey = false, replaces: _, firstWrite, ...rest } = input;
   cluster.assertSupportsLeases();
   const min = limits.leaseTtlMsMin;
   const max = fixedLimits.leaseTtlMsMax;
@@ -79,7 +80,7 @@ async function grantLease(
   }
   const isLong = isLongTtl(ttlMs, limits);
   if (isLong) cluster.assertSupportsLongLeases();
-  await checkQuota(parts, isLong, forKey ? replaces : undefined, input.idempotencyKey);
+  await checkQuota(parts, isLong, input);
   const lease = drawId(parts, forKey);
   // One entry has one idempotency record, so the grant and the write are executed together or not
   // at all, however many attempts race (LEASES 31).
@@ -117,18 +118,18 @@ function drawId(parts: Dependencies, forKey: boolean): LeaseId {
 async function checkQuota(
   parts: Dependencies,
   isLong: boolean,
-  replaces: LeaseId | undefined,
-  idempotencyKey: string | null,
+  { forKey, replaces, idempotencyKey }: Parameters<Replica["grantLease"]>[0],
 ): Promise<void> {
   const { store, limits, cluster, scan } = parts;
   const max = isLong ? limits.longLeasesMax : limits.leasesMax;
   const old =
-    replaces !== undefined && isForKey(replaces) && cluster.supportsRelease()
+    forKey && replaces !== undefined && isForKey(replaces) && cluster.supportsRelease()
       ? await lease(parts, replaces)
       : null;
-  const reserve =
-    old !== null && isLongTtl(old.ttlMs, limits) === isLong ? Math.ceil(RESERVE_SHARE * max) : 0;
-  if (!(await scan.isAtLeaseLimit(isLong, max + reserve))) return;
+  const reserve = Math.ceil(RESERVE_SHARE * max);
+  const isReplacement = old !== null && isLongTtl(old.ttlMs, limits) === isLong;
+  const limitForKey = isReplacement ? max + reserve : max;
+  if (!(await scan.isAtLeaseLimit(isLong, forKey ? limitForKey : max + 2 * reserve))) return;
   // A retry grants nothing, and only its response tells the client which lease holds its key.
   if (idempotencyKey !== null && (await store.read("idempotency", [idempotencyKey]))[0] != null)
     return;

@@ -12,11 +12,12 @@ import {
   batchDelay,
   endDelayIfComplete,
   noLoad,
+  type RequestLoad,
   requestFinished,
   requestStarted,
 } from "../core/batch-delay.ts";
 import type { AwaitedOutcome } from "../execution/outcome.ts";
-import type { Ports } from "../ports.ts";
+import type { Ports, SpacePriority } from "../ports.ts";
 import type { Stop } from "../stop.ts";
 import type { Submitted } from "./lead.ts";
 import { priorityOfRequests } from "./space-priority.ts";
@@ -73,10 +74,32 @@ type Queued = {
   readonly reject: (error: unknown) => void;
 };
 
+type Enqueue = (queued: Queued) => void;
+
 export function createWriteBatcher(parts: Dependencies): WriteBatcher {
+  const load = noLoad();
+  const writes = createQueue(parts, load);
+  // Renewals and expiry have queues of their own, without a batching delay. Behind the writes they
+  // would miss their deadlines, and ahead of them they could starve a write that needs a whole
+  // batch (PROPOSAL 66).
+  const ownQueues: Partial<Record<SpacePriority, Enqueue>> = {
+    renewal: createQueue(parts, noLoad()),
+    essential: createQueue(parts, noLoad()),
+  };
+  return {
+    add(request, alone) {
+      const enqueue = ownQueues[priorityOfRequests([request])] ?? writes;
+      return new Promise((resolve, reject) => enqueue({ request, alone, resolve, reject }));
+    },
+    requestStarted: (nowMs) => requestStarted(load, nowMs),
+    requestFinished: () => requestFinished(load),
+  };
+}
+
+/** A FIFO queue that submits one batch at a time. */
+function createQueue(parts: Dependencies, load: RequestLoad): Enqueue {
   const { clock, limits, stop } = parts;
   const queue: Queued[] = [];
-  const load = noLoad();
   let isSending = false;
 
   async function sendBatches(): Promise<void> {
@@ -140,12 +163,7 @@ export function createWriteBatcher(parts: Dependencies): WriteBatcher {
     else if (queue.length === 1) clock.afterTurn(() => void sendBatches());
   }
 
-  return {
-    add: (request, alone) =>
-      new Promise((resolve, reject) => enqueue({ request, alone, resolve, reject })),
-    requestStarted: (nowMs) => requestStarted(load, nowMs),
-    requestFinished: () => requestFinished(load),
-  };
+  return enqueue;
 }
 
 function aboveLowestPriority(batch: readonly Queued[]): readonly Queued[] {
@@ -188,7 +206,7 @@ function batchLength(queue: readonly Queued[], limits: Limits): number {
   const isFirstAlone = queue[0]?.alone === true;
   for (const [i, { request, alone }] of queue.entries()) {
     if (i > 0 && (alone || isFirstAlone)) return i;
-    for (const command of request.entry.commands) keys += keysOf(command);
+    keys += countKeys(request.entry.commands);
     bytes += entryWeight(request.entry);
     if (i > 0 && (keys > fixedLimits.commandsMax || bytes > limits.batchBytesMax)) return i;
     if (i + 1 === limits.batchEntriesMax) return limits.batchEntriesMax;
@@ -196,6 +214,10 @@ function batchLength(queue: readonly Queued[], limits: Limits): number {
   return queue.length;
 }
 
-function keysOf(command: Command): number {
-  return command.kind === "txn" ? command.checks.length + command.commands.length : 1;
+/** Each check and each command of a transaction counts as one key. */
+export function countKeys(commands: readonly Command[]): number {
+  let keys = 0;
+  for (const command of commands)
+    keys += command.kind === "txn" ? command.checks.length + command.commands.length : 1;
+  return keys;
 }

@@ -12,14 +12,16 @@ import { type Refusal, sendError } from "./errors.ts";
 
 /**
  * "cheap": the request needs only this datacenter's store. "shared": it also needs other
- * datacenters.
+ * datacenters. "renewal": it renews a lease. Renewals share instances, so shedding them would save
+ * little, and would end locks that are held (LEASES 13a).
  */
-export type Cost = "cheap" | "shared";
+export type Cost = "cheap" | "shared" | "renewal";
 export type Admission = {
   /** Why a request would be refused now; null when it would be admitted. */
   refusal(cost: Cost): Refusal | null;
   /**
-   * @param about.commands how many commands the request has; 1 unless given
+   * @param about.commands how many commands the request has, including the checks and commands of
+   *   its transactions; 1 unless given
    * @throws EpoxyError overloaded, before the work begins, with details.retryAfterSeconds
    */
   run<T>(
@@ -36,7 +38,10 @@ export type Admission = {
 
 export type AdmissionInput = {
   readonly clock: Pick<Clock, "monotonicMs" | "busyShare">;
-  /** The maximum number of requests in flight, of any cost. */
+  /**
+   * The maximum number of requests in flight of each cost, so that a backlog of writes leaves room
+   * for renewals and local reads.
+   */
   readonly inFlightMax: number;
   /** With fewer commands in flight, none is refused for its queueing delay. */
   readonly inFlightMin: number;
@@ -72,13 +77,13 @@ export function createAdmission({
 }: AdmissionInput): Admission {
   const completed = createWindow(THROUGHPUT_SLOTS, (a, b) => a + b);
   const fewest = createWindow(STANDING_SLOTS, Math.min);
-  const inFlight = { requests: 0, commands: 0 };
+  const inFlight = { requests: { cheap: 0, shared: 0, renewal: 0 }, commands: 0 };
   const pages = createSemaphore(PAGES_AT_ONCE);
 
-  function change(by: 1 | -1, commands: number): void {
+  function change(by: 1 | -1, cost: Cost, commands: number): void {
     const nowMs = clock.monotonicMs();
     const before = inFlight.commands;
-    inFlight.requests += by;
+    inFlight.requests[cost] += by;
     inFlight.commands += by * commands;
     fewest.add(nowMs, Math.min(before, inFlight.commands));
     if (by === -1 && commands > 0) completed.add(nowMs, commands);
@@ -94,7 +99,8 @@ export function createAdmission({
   }
 
   function refusal(cost: Cost): Refusal | null {
-    const { requests, commands } = inFlight;
+    const { commands } = inFlight;
+    const requests = inFlight.requests[cost];
     if (commands < inFlightMin && requests < inFlightMax) return null;
     const ms = waitMs();
     if (requests >= inFlightMax)
@@ -102,7 +108,7 @@ export function createAdmission({
         `${quantity(inFlightMax, "request is", "requests are")} in flight here already`,
         ms,
       );
-    if (cost === "cheap" || ms <= waitMaxMs || clock.busyShare() < busyFromShare) return null;
+    if (cost !== "shared" || ms <= waitMaxMs || clock.busyShare() < busyFromShare) return null;
     return overloaded(
       `this server is too busy: ${quantity(commands, "command is", "commands are")} in flight, which will take about ${Math.round(ms)} ms`,
       ms,
@@ -112,13 +118,14 @@ export function createAdmission({
   const run: Admission["run"] = async (work, { cost = "shared", commands = 1 } = {}) => {
     const refused = refusal(cost);
     if (refused !== null) throw new EpoxyError(refused.code, refused.message, refused.details);
-    // A cheap request waits for no other datacenter, so it says nothing about the queue.
+    // Cheap requests and renewals do not wait behind the writes, so they say nothing about that
+    // queue.
     const counted = cost === "shared" ? commands : 0;
-    change(1, counted);
+    change(1, cost, counted);
     try {
       return await work();
     } finally {
-      change(-1, counted);
+      change(-1, cost, counted);
     }
   };
 

@@ -46,6 +46,8 @@ export type Call<T> = {
   readonly signal?: AbortSignal | undefined;
   /** Never held back by the client's throttle, since a lease would expire meanwhile. */
   readonly isUrgent?: boolean;
+  /** Not retried once a server has shed it, because the caller can do without the result. */
+  readonly isOptional?: boolean;
   /** A refusal with one of these reasons is not retried. */
   readonly finalReasons?: readonly unknown[];
   /** A 404 about the requested key or instance is a result, not an error. */

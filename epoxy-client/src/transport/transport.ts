@@ -437,6 +437,7 @@ function isRetryable<T>(error: RequestError, what: Call<T>): boolean {
   if (error.code === "coordinatorUnreachable") return false;
   if (error.code === "badRequest" || error.code === "closed" || error.code === "aborted")
     return false;
+  if (error.code === "overloaded" && what.isOptional === true) return false;
   // A test server sends this, so that the caller sees the fault that its test has injected.
   if (error.details["shouldRetry"] === false) return false;
   // The limit on long leases holds in every datacenter, and can last for days. Short leases may

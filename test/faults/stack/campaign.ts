@@ -8,6 +8,7 @@ import { SMALL_PAGES_FOLDER } from "./clients.ts";
 import { type ConsulPlan, consulActors } from "./consul/actors.ts";
 import { prepareRestores } from "./consul/restores.ts";
 import { injectFaults, injectGatewayFaults } from "./faults.ts";
+import { type FloodPlan, runFlood } from "./flood.ts";
 import { disturbLearner, type LearnerPlan } from "./learners.ts";
 import { injectOutage } from "./outage.ts";
 import type { Gateways, Stack } from "./stack.ts";
@@ -45,6 +46,8 @@ export type Plan = ConsulPlan & {
   readonly outage: boolean;
   /** Set if a last round has clients at a learner. It needs the three original voters too. */
   readonly learner?: LearnerPlan | undefined;
+  /** Set if the run ends with bulk writes beside lock holders. */
+  readonly flood?: FloodPlan | undefined;
   /** Actors that only one implementation of the stack can run. */
   readonly extraActors?: Readonly<Record<string, Actor>>;
 };
@@ -81,6 +84,7 @@ export async function runCampaign(stack: Stack, rng: Rng, plan: Plan): Promise<v
     await runLearnerRound(stack, rng.fork("learner"), plan.learner, {
       prefix: `${plan.prefix}learner/`,
     });
+  if (plan.flood !== undefined) await runFlood(stack, rng.fork("flood"), plan.flood);
 }
 
 /**

@@ -24,6 +24,7 @@ test("the whole stack keeps its promises under faults and across a restore", {
       longPartition: false,
       outage: false,
       learner: undefined,
+      flood: undefined,
       restores: 1,
       losesDisk: false,
       expiresSession: false,

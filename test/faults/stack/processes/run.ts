@@ -14,6 +14,8 @@ import { createProcessStack } from "./stack.ts";
 import { checkStores } from "./stores.ts";
 import { watchHandler } from "./watch-handler.ts";
 
+const FLOOD = { writers: 256, writtenKeys: 50, checkedKeys: 450 };
+
 /** @returns the violations */
 export async function runOnProcesses(
   cluster: TortureCluster,
@@ -40,6 +42,7 @@ export async function runOnProcesses(
     expiresSession: rng.fork("sessions").chance(0.5),
     outage: createRng(`outage ${seed}`).chance(0.4),
     learner: learnerRng.chance(0.5) ? drawLearnerPlan(learnerRng) : undefined,
+    flood: cluster.apis(1).length === 1 && createRng(`flood ${seed}`).chance(0.5) ? FLOOD : undefined,
     reachesLimits: true,
     extraActors: { consoleViews, watchHandler: watchHandler(cluster) },
   };

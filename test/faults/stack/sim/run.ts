@@ -13,6 +13,8 @@ import { createSimStack, type Shape, type SimStack } from "./stack.ts";
 const SCALE = 256;
 /** No run takes this long unless something waits for ever. */
 const HANGS_MS = 900_000;
+/** Simulated work takes no time, so a slow store makes the queue. */
+const FLOOD = { writers: 32, writtenKeys: 4, checkedKeys: 256, storeMs: 200 };
 
 type Options = {
   readonly keepsLines?: boolean /** Drawn from the seed unless given. */;
@@ -52,6 +54,7 @@ export async function runStackSeed(
   const expiresSession = world.rng.fork("sessions").chance(0.25);
   const learnerRng = world.rng.fork("learner");
   const hasLearner = learnerRng.chance(0.3) && changes === 0 && !isLarge && !outage;
+  const hasFlood = world.rng.fork("flood").chance(0.5) && changes === 0 && !isLarge;
   const plan = {
     prefix: "",
     faultsMs: rng.pick([1_000, 2_000, 5_000]),
@@ -60,6 +63,7 @@ export async function runStackSeed(
     expiresSession,
     outage,
     learner: hasLearner ? drawLearnerPlan(learnerRng) : undefined,
+    flood: hasFlood && shape.servers === 1 ? FLOOD : undefined,
   };
   world.trace.line([], () => JSON.stringify({ shape, plan }));
   const untune = tune(world, {
