@@ -158,9 +158,12 @@ test("step 32: a candidate keeps waiting while only an older server confirms its
 for (const [name, run] of Object.entries(calls))
   test(`step 31: ${name} that took the last lease gets its result after a lost response`, async (t) => {
     const { connect, current, grant } = await start(t, { limits: { leasesMax: 1 } });
+    // Leases with a holder have a reserve of two.
+    if (name !== "a put") for (let i = 0; i < 2; i++) await grant(1, { ttlMs });
     failGrants(current, "loseResponse");
     assert.equal(await run(connect([current])), 1);
-    const { error } = await grant(1, { ttlMs }, { "idempotency-key": "new" });
+    const body = { ttlMs, forKey: name === "a put" };
+    const { error } = await grant(1, body, { "idempotency-key": "new" });
     assert.equal(error.reason, "leaseLimit");
   });
 

@@ -10,6 +10,13 @@ export const leases: readonly Mutant[] = [
     "protocol/leases: H3",
   ),
   mutant(
+    "renewals wait behind writes",
+    "proposals/write/batch.ts",
+    "renewal: createQueue(parts, noLoad()),",
+    "",
+    "client/renewals: keeps its locks at a server that queues writes",
+  ),
+  mutant(
     "a lease gets an id that another one had",
     "proposals/leases/leases.ts",
     "parts.random.id()",

@@ -123,7 +123,8 @@ test("a server grants leases although another server of its datacenter ended all
   await until("both serve", () => two.report().problems.length === 0);
   for (let i = 0; i < 20; i++)
     assert.equal(await two.endLease({ lease: await grant(one, HOUR_MS), timeoutMs }), true);
-  for (let i = 0; i < 5; i++) await grant(one, HOUR_MS);
+  // The limit, and the reserve of leases with a holder.
+  for (let i = 0; i < 5 + 2; i++) await grant(one, HOUR_MS);
   await assert.rejects(grant(one, HOUR_MS), { code: "overloaded" });
 });
 

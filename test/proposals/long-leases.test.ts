@@ -183,16 +183,18 @@ test("step 26: a corrupt record of counts is deleted, and its voter serves again
 test("step 25: long leases and the others each have their own limit", async (t) => {
   const cluster = await start(t, { limits: { leasesMax: 2, longLeasesMax: 3 } });
   const replica = cluster.replica(1);
-  const [lease] = [await grant(replica), await grant(replica), await grant(replica)];
+  // Leases with a holder have a reserve of two above each limit.
+  const lease = await grant(replica);
+  for (let i = 1; i < 3 + 2; i++) await grant(replica);
   await assert.rejects(grant(replica), {
     code: "overloaded",
     message: /3 leases of more than an hour/,
   });
-  for (let i = 0; i < 2; i++) await grant(replica, 10_000);
+  for (let i = 0; i < 2 + 2; i++) await grant(replica, 10_000);
   await assert.rejects(grant(replica, 10_000), { code: "overloaded", message: /2 leases already/ });
   await replica.endLease({ lease, timeoutMs });
   await grant(replica);
-  assert.deepEqual([replica.report().leases, replica.report().longLeases], [2, 3]);
+  assert.deepEqual([replica.report().leases, replica.report().longLeases], [4, 5]);
 });
 
 test("step 25: a cluster of format 6 refuses a long lease until it is upgraded", async (t) => {

@@ -41,7 +41,10 @@ export async function runFlood(stack: Stack, rng: Rng, plan: FloodPlan): Promise
     Array.from({ length }, (_, i) => `flood/${folder}/${i}`);
   let committed = 0;
   const write = async (writer: number) => {
-    const checks = keysOf(`absent/${writer}`, plan.checkedKeys).map((key) => ({ key, expectOneOf: [null] }));
+    const checks = keysOf(`absent/${writer}`, plan.checkedKeys).map((key) => ({
+      key,
+      expectOneOf: [null],
+    }));
     const commands = keysOf(`written/${writer}`, plan.writtenKeys).map(
       (key) => ({ kind: "set", key, value: "x" }) as const,
     );

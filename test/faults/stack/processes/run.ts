@@ -42,7 +42,8 @@ export async function runOnProcesses(
     expiresSession: rng.fork("sessions").chance(0.5),
     outage: createRng(`outage ${seed}`).chance(0.4),
     learner: learnerRng.chance(0.5) ? drawLearnerPlan(learnerRng) : undefined,
-    flood: cluster.apis(1).length === 1 && createRng(`flood ${seed}`).chance(0.5) ? FLOOD : undefined,
+    flood:
+      cluster.apis(1).length === 1 && createRng(`flood ${seed}`).chance(0.5) ? FLOOD : undefined,
     reachesLimits: true,
     extraActors: { consoleViews, watchHandler: watchHandler(cluster) },
   };
