@@ -31,7 +31,9 @@ export async function runFlood(stack: Stack, rng: Rng, plan: FloodPlan): Promise
   const { runtime } = stack;
   const datacenter = rng.between(1, 3);
   await runtime.sleep(SETTLE_MS);
-  const { client } = stack.connectToServer(datacenter);
+  const { client, isSameProcess } = stack.connectToServer(datacenter);
+  // An earlier fault may have killed the server while it was starting.
+  if (!isSameProcess()) return client.close();
   const locks: LockHandle[] = [];
   for (let i = 0; i < LOCKS; i++, await runtime.sleep(1_000 * rng.next()))
     locks.push(await insist(stack, () => client.elect(`flood/locks/${i}`, "held")));
