@@ -24,6 +24,8 @@ const RETRY_MS = 1_000;
 const IN_NO_CLUSTER =
   "this datacenter is in no cluster: it waits for `epoxy init`, `epoxy members add` or `epoxy members rejoin`. Choose another one with --api URL";
 
+const keepsServing =
+  "Once the change is done, stop the removed datacenter's servers: they would keep serving local reads and lists of old data.";
 const keepsSecrets =
   'The removed datacenter still has the peers\' secret and the tokens. Unless you control its machines, change them: SECURITY.md, "Changing secrets".';
 
@@ -50,7 +52,7 @@ export const remove = withClient<Wait>(async (context, [datacenter = ""]) => {
     await context.client.removeReplica(member, context.timeoutOption),
     { kind: "removed", id: member },
   );
-  if (!context.json) note(keepsSecrets);
+  if (!context.json) note(`${keepsSecrets}\n${keepsServing}`);
   return ended;
 });
 
@@ -60,7 +62,7 @@ export const replace = withClient<MemberOptions>(
     const member = await datacenterId(viaMember(context), datacenter);
     const change = await context.client.replaceReplica(member, successor, context.timeoutOption);
     const ended = await finish(context, change, { kind: "replaced", id: member, name });
-    if (!context.json) note(keepsSecrets);
+    if (!context.json) note(`${keepsSecrets}\n${keepsServing}`);
     return ended;
   },
 );

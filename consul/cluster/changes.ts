@@ -18,7 +18,7 @@ const STALE_MS = 5_000;
 const STALE_TIMEOUT_MS = 2_000;
 /**
  * A stale watch is opened again after this time, because it stays with a partitioned datacenter
- * while that responds.
+ * unless another endpoint is ready, and a load balancer may lead to a better one.
  */
 const REOPEN_MS = 10_000;
 

@@ -267,9 +267,9 @@ export function createWatches(transport: Transport) {
      * event.
      *
      * The event `gap` means that changes may be missing before this point: list the keys again. It
-     * comes when the watch fails over to another datacenter, whose stream has other positions, and
-     * when the stream was broken for too long. With `gapFirst` it also comes first, so that a
-     * linearizable list after it and this watch together miss no change.
+     * comes when the watch leaves a failed or partitioned datacenter for another, whose stream has
+     * other positions, and when the stream was broken for too long. With `gapFirst` it also comes
+     * first, so that a linearizable list after it and this watch together miss no change.
      * @throws NothingHappened if the request is refused, if no endpoint responds at first, or if
      *   none has responded for a minute
      */

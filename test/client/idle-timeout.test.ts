@@ -28,6 +28,7 @@ async function idleTimeoutOf(
   const runtime = { ...systemRuntime, atEndOfTurn: queueMicrotask };
   const reading = withIdleTimeout(runtime, never, {
     isThere: async () => isThere,
+    isCutOff: async () => false,
     heartbeatMs,
   });
   void reading.next().catch((error) => (ended = error));
@@ -78,6 +79,7 @@ test("passes chunks through in order until the stream ends", async () => {
   const passed: number[] = [];
   for await (const [byte] of withIdleTimeout(systemRuntime, pieces(), {
     isThere: async () => false,
+    isCutOff: async () => false,
     heartbeatMs: 3_000,
   }))
     passed.push(byte ?? 0);

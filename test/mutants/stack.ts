@@ -37,6 +37,13 @@ export const stack: readonly Mutant[] = [
     READERS,
   ),
   mutant(
+    "campaign: a watch stays at a partitioned datacenter",
+    "epoxy-client/src/watch/watch.ts",
+    "transport.endpoints.isCutOff(url)",
+    "Promise.resolve(false)",
+    "sim/stack-readers.slow: each datacenter in turn",
+  ),
+  mutant(
     "campaign: a cache reports each event",
     "epoxy-client/src/watch/cache.ts",
     "applied.push([now, known])",

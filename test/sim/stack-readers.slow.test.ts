@@ -16,7 +16,7 @@ async function run(
   only: readonly string[],
   ms: number,
   expected: readonly string[],
-  { limits = {}, storeMs = 30 } = {},
+  { limits = {}, storeMs = 30, faults = null, slowdown = 0.05 } = {},
 ): Promise<void> {
   const world = createWorld("readers");
   const tally = createTally();
@@ -37,8 +37,8 @@ async function run(
       prefix: "",
       clients: connectAll(stack),
       keepBackup() {},
-      during,
-      slowdown: 0.05,
+      during: faults === null ? during : () => faults(stack),
+      slowdown,
       only,
     });
   });
@@ -56,6 +56,17 @@ test("snapshots, watches, caches and backups have whole transactions, and consec
 
 test("readers keep the order of writes that follow each other closely", (t) =>
   run(t, ["transfers", "snapshots", "caches"], 8_000, ["consecutive write"], { storeMs: 0 }));
+
+test("watchers get every change or a gap while each datacenter in turn is partitioned", (t) =>
+  run(t, ["watchers"], 0, ["watch: silence checked"], {
+    slowdown: 1,
+    async faults(stack) {
+      for (const datacenter of [1, 2, 3]) {
+        await stack.runtime.sleep(3_000);
+        await stack.partition(datacenter, 30_000);
+      }
+    },
+  }));
 
 test("a backup that reads one key at a time is consistent", (t) =>
   run(t, ["transfers", "backups"], 10_000, ["state checked: a backup", "transfer: ok"], {

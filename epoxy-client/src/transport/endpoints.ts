@@ -13,6 +13,7 @@
 
 import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
 import { clusterIdOf, type OwnCluster } from "./cluster-id.ts";
+import { createCutOffDetector } from "./cut-off.ts";
 import { exchange, type Ports, type Received } from "./http.ts";
 import { isFromLearner } from "./learners.ts";
 
@@ -42,6 +43,13 @@ export type Endpoints = {
   /** Probes the endpoint in the background, and demotes it if that fails. */
   check(url: string): void;
   isReady(url: string): boolean;
+  /**
+   * Whether watches must leave this endpoint. If so, local reads have left it, and their first
+   * endpoint is ready. This takes seconds if the endpoint fails its probes.
+   */
+  isCutOff(url: string): Promise<boolean>;
+  /** Makes local reads avoid a demoted endpoint too, until it is ready, as a watch has left it. */
+  abandon(url: string): void;
   /**
    * Records that the client has seen a state that this endpoint's datacenter may not have executed
    * yet.
@@ -83,7 +91,7 @@ const lagMs = 5_000;
 
 /** For reads and watches that must all reach one datacenter. */
 export function pinnedTo(endpoints: Endpoints, url: string): Endpoints {
-  return { ...endpoints, order: () => [url], moves: () => 0 };
+  return { ...endpoints, order: () => [url], moves: () => 0, isCutOff: async () => false };
 }
 
 /**
@@ -105,6 +113,8 @@ function createMonitor(
    */
   const probeCounts = new Map<string, number>();
   const learners = new Set<string>();
+  /** The demoted endpoints that local reads avoid too. */
+  const abandoned = new Set<string>();
   const closing = new AbortController();
   let measuredAtMs = Number.NEGATIVE_INFINITY;
 
@@ -117,12 +127,12 @@ function createMonitor(
     onChange();
   }
   /** Also remembers the round trip time. */
-  async function probe(url: string): Promise<Health> {
+  async function probe(url: string, query = ""): Promise<Health> {
     const startMs = runtime.nowMs();
     try {
       const sent = {
         method: "GET",
-        url: `${url.replace(/(?<!\/)\/+$/, "")}/readyz`,
+        url: `${url.replace(/(?<!\/)\/+$/, "")}/readyz${query}`,
         headers: cluster.headers(),
       } as const;
       const { status, headers } = await exchange(ports, {
@@ -181,7 +191,14 @@ function createMonitor(
       const wasReady = healths.get(url) === "ready";
       healths.set(url, health);
       onChange();
-      if (wasReady) void waitUntilReady(url);
+      if (!wasReady) return;
+      abandoned.delete(url);
+      void waitUntilReady(url);
+    },
+    setAbandoned(url: string, isAbandoned: boolean): void {
+      if (isAbandoned) abandoned.add(url);
+      else abandoned.delete(url);
+      onChange();
     },
     async recheck(url: string): Promise<void> {
       if (healths.get(url) === "ready" || (await probe(url)) !== "ready") return;
@@ -189,14 +206,17 @@ function createMonitor(
       onChange();
     },
     rank(enough: Health): readonly string[] {
-      const isUp = (url: string) => healths.get(url) === "ready" || healths.get(url) === enough;
+      const isUp = (url: string) =>
+        healths.get(url) === "ready" || (healths.get(url) === enough && !abandoned.has(url));
       const others = urls.slice(1).filter(isUp);
-      return [
+      const up = [
         ...urls.slice(0, 1).filter(isUp),
         ...others.sort((a, b) => distance(a) - distance(b)),
-        ...urls.filter((url) => !isUp(url)),
       ];
+      // An abandoned endpoint still precedes those that do not respond.
+      return [...new Set([...up, ...urls.filter((url) => healths.get(url) === enough), ...urls])];
     },
+    closed: closing.signal,
     close: () => closing.abort(),
   };
 }
@@ -223,6 +243,13 @@ export function createEndpoints(
     if (health === "ready" || urls.length === 1) return;
     if (moved?.url === url) moveTo(null);
     monitor.demote(url, health);
+  }
+  /** An endpoint with a full store stays demoted, but can take the watches and local reads. */
+  function onCutOff(ready: readonly string[]): void {
+    for (const url of urls) {
+      if (!ready.includes(url) || !isReady(url)) report(url, "localOnly");
+      monitor.setAbandoned(url, !ready.includes(url));
+    }
   }
   function moveTo(url: string | null): void {
     const next =
@@ -289,6 +316,17 @@ export function createEndpoints(
       checkedAtMs.set(url, runtime.nowMs());
       void probe(url).then((health) => health === "ready" || report(url, health));
     },
+    isCutOff:
+      urls.length === 1
+        ? async () => false
+        : createCutOffDetector(urls, {
+            runtime,
+            closed: monitor.closed,
+            // A server with a full store still streams every change.
+            isReady: async (url) => (await probe(url, "?tolerate=storeFull")) === "ready",
+            onCutOff,
+          }),
+    abandon: (url) => monitor.setAbandoned(url, true),
     isReady,
     isLearner,
     observe: monitor.observe,

@@ -1,7 +1,12 @@
-/** Distinguishes a dead connection from an idle stream. */
+/** Distinguishes an idle stream from a dead connection, and from a datacenter that is cut off. */
 import { socketsRead } from "../core/read-timeout.ts";
 import type { Runtime } from "../core/runtime.ts";
 
+/**
+ * After this long without data, the stream has no backlog. This is longer than the interval of
+ * progress events, and shorter than that of heartbeats.
+ */
+export const drainedAfterMs = 1_500;
 /** After this long without data, the server is probed on another connection. */
 const probeAfterMs = 5_000;
 /**
@@ -26,15 +31,23 @@ export class IdleTimeout extends Error {
   }
 }
 
-/**
- * @param about `isThere` probes the server on another connection. `heartbeatMs` is the server's
- *   advertised heartbeat interval, or NaN
- * @throws IdleTimeout
- */
+export class CutOff extends Error {
+  override readonly name = "CutOff";
+}
+
+type Server = {
+  /** Probes the server on another connection. */
+  readonly isThere: () => Promise<boolean>;
+  readonly isCutOff: () => Promise<boolean>;
+  /** The advertised heartbeat interval, or NaN. */
+  readonly heartbeatMs: number;
+};
+
+/** @throws IdleTimeout, CutOff */
 export async function* withIdleTimeout(
   runtime: Runtime,
   stream: AsyncIterable<Uint8Array>,
-  about: { readonly isThere: () => Promise<boolean>; readonly heartbeatMs: number },
+  server: Server,
 ): AsyncGenerator<Uint8Array> {
   const pieces = stream[Symbol.asyncIterator]();
   for (;;) {
@@ -44,25 +57,37 @@ export async function* withIdleTimeout(
         .next()
         .then(resolve, reject)
         .finally(() => arrived.abort());
-      void waitForTimeout(runtime, arrived.signal, about).then(
-        (error) => error !== null && reject(error),
-      );
+      void runtime.sleep(drainedAfterMs, [arrived.signal]).then(() => {
+        if (arrived.signal.aborted) return;
+        for (const wait of [waitForTimeout, waitForCutOff])
+          void wait(runtime, arrived.signal, server).then(
+            (error) => error !== null && reject(error),
+          );
+      });
     });
     if (piece.done === true) return;
     yield piece.value;
   }
 }
 
-/** Waits for the idle timeout. null: data arrived first. */
+/** null: the server is not cut off, or data arrived first. */
+async function waitForCutOff(
+  runtime: Runtime,
+  arrived: AbortSignal,
+  { isCutOff }: Server,
+): Promise<CutOff | null> {
+  if (!(await isCutOff())) return null;
+  await socketsRead(runtime);
+  return arrived.aborted ? null : new CutOff();
+}
+
+/** Waits for the rest of the idle timeout. null: data arrived first. */
 async function waitForTimeout(
   runtime: Runtime,
   arrived: AbortSignal,
-  {
-    isThere,
-    heartbeatMs,
-  }: { readonly isThere: () => Promise<boolean>; readonly heartbeatMs: number },
+  { isThere, heartbeatMs }: Server,
 ): Promise<IdleTimeout | null> {
-  await runtime.sleep(probeAfterMs, [arrived]);
+  await runtime.sleep(probeAfterMs - drainedAfterMs, [arrived]);
   if (!arrived.aborted) await socketsRead(runtime);
   if (arrived.aborted) return null;
   // Until now, the stream may merely have been idle.

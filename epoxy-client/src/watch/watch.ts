@@ -16,7 +16,7 @@ import { isNotEpoxy, notEpoxyFailure, refusal } from "../transport/outcome.ts";
 import { badTimeout, defaultTimeoutMs, type Transport } from "../transport/transport.ts";
 import { inBatches } from "./batches.ts";
 import { parseEvents, type StreamEvent } from "./events.ts";
-import { IdleTimeout, withIdleTimeout } from "./idle-timeout.ts";
+import { CutOff, IdleTimeout, withIdleTimeout } from "./idle-timeout.ts";
 
 export type WatchOptions = {
   readonly prefix?: Bytes | WireBytes | undefined;
@@ -200,6 +200,10 @@ async function* follow(
       }
     } catch (error) {
       if (signal.aborted) return;
+      if (error instanceof CutOff) {
+        lastSeen = { url: endpoints.order("localOnly")[0] as string, atMs: runtime.nowMs() };
+        continue;
+      }
       if (error instanceof IdleTimeout) {
         lastSeenMs = () => error.lastSeenMs;
         if (error.isUnreachable) endpoints.report(url, "unreachable");
@@ -210,11 +214,13 @@ async function* follow(
       if (isRefused && !mayBeElsewhere) throw failure;
       transport.onFailure?.(failure);
       if (!wasOpen) {
-        if (lastSeen?.url !== url || outageMs >= reconnectMs.same)
+        if (lastSeen?.url !== url || outageMs >= reconnectMs.same) {
           endpoints.report(
             url,
             failure.status === null || mayBeElsewhere ? "unreachable" : "localOnly",
           );
+          if (url === (lastSeen?.url ?? sourceOf(transport, after))) endpoints.abandon(url);
+        }
         // A watch that opens never needs the client's timeout, so an invalid one is reported only
         // after the default has passed.
         if (isInvalid && lastSeen === null && runtime.nowMs() - beganMs >= defaultTimeoutMs)
@@ -234,14 +240,22 @@ export function streamOf(position: string): string {
   return String(position).split(":", 1)[0] as string;
 }
 
+/** The endpoint that served the snapshot with this position. */
+function sourceOf({ snapshotEndpoints }: Transport, after = ""): string | undefined {
+  return snapshotEndpoints.get(streamOf(after));
+}
+
 /**
- * A watch continues where its snapshot was read. Any other datacenter would respond with a gap, and
- * so cause the next snapshot.
+ * A watch continues where its snapshot was read, if that endpoint is ready or would also serve the
+ * next one. Any other datacenter would respond with a gap, and so cause that next snapshot.
  */
-function endpointFor({ endpoints, snapshotEndpoints }: Transport, after = ""): string {
+function endpointFor(transport: Transport, after: string | undefined): string {
+  const { endpoints } = transport;
   const urls = endpoints.order();
-  const source = snapshotEndpoints.get(streamOf(after));
-  return urls.find((url) => url === source && endpoints.isReady(url)) ?? (urls[0] as string);
+  const source = sourceOf(transport, after);
+  const isUsable = (url: string) =>
+    endpoints.isReady(url) || url === endpoints.order("localOnly")[0];
+  return urls.find((url) => url === source && isUsable(url)) ?? (urls[0] as string);
 }
 
 /** `openMs`: how long the stream was open when the server sent this. */
@@ -297,6 +311,7 @@ async function* open(
     const events = parseEvents(
       withIdleTimeout(transport.runtime, body, {
         isThere,
+        isCutOff: () => transport.endpoints.isCutOff(url),
         heartbeatMs: Number(head.headers["epoxy-heartbeat-ms"]),
       }),
     );

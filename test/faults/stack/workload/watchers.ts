@@ -1,10 +1,22 @@
 /** Watchers and caches of keys that writers keep changing. */
 import type { Cache, Client, WatchEvent } from "../../../../epoxy-client/src/client.ts";
+import { cutOffMs } from "../../../../epoxy-client/src/transport/cut-off.ts";
+import { drainedAfterMs } from "../../../../epoxy-client/src/watch/idle-timeout.ts";
 import { type Actor, attempt, eventually, insist, listing, type Work } from "./work.ts";
 
 const KEYS = ["a", "b", "c"];
 /** Clocks may differ by 2 % in their rates, and ages are rounded. */
 const AGE = { drift: 0.02, slackMs: 2 };
+/**
+ * How long a watch can stay silent at a datacenter that is cut off (spec/CLIENT.md step 9b). The
+ * server takes 3.5 s to report `noQuorum`. The next probe comes within a shared result and a
+ * heartbeat of 3 s, and the probes then fail for their time. Probing the other endpoints takes up to
+ * 3 s, the watch notices the result once its stream is drained, and opening the next takes up to 5 s.
+ */
+const SILENT_MS_MAX =
+  3_500 + cutOffMs.shared + 3_000 + cutOffMs.failing + 3_000 + drainedAfterMs + 5_000;
+/** A slower write has failed over, or the machine was busy, so it is no evidence of a quorum. */
+const PROMPT_WRITE_MS = 3_000;
 
 type State = { readonly value: unknown; readonly version: number };
 type Ack = { readonly key: string; readonly version: number; readonly atMs: number };
@@ -18,14 +30,21 @@ export const watchers: Actor = async (work) => {
   const acks: Ack[] = [];
   const caching = keepCache(work, acks, over.signal);
   const writer = work.client();
-  for (let value = 0; await work.rest(500); value++) {
+  for (let value = 0, lastMs = stack.runtime.nowMs(); await work.rest(500); value++) {
+    const sentMs = stack.runtime.nowMs();
     // The key `seq` is never deleted, so the cache always has its version.
     const key = `${prefix}${rng.chance(0.5) ? "seq" : rng.pick(KEYS)}`;
     const tried = await attempt(
       key.endsWith("seq") || rng.chance(0.7) ? writer.put(key, `${value}`) : writer.delete(key),
     );
+    const atMs = stack.runtime.nowMs();
+    // All clients reach the same servers, so this one's quorum is also that of the watchers.
+    if (tried.status === "ok" && atMs - sentMs < PROMPT_WRITE_MS)
+      for (const { checkSilence } of followers)
+        checkSilence(acks.at(-1), Math.min(atMs - lastMs, PROMPT_WRITE_MS));
+    lastMs = atMs;
     if (tried.status === "ok" && key.endsWith("seq"))
-      acks.push({ key, version: tried.value.version, atMs: stack.runtime.nowMs() });
+      acks.push({ key, version: tried.value.version, atMs });
   }
   return async (client) => {
     // A write with an unknown outcome may still arrive, so compare with the store more than once.
@@ -73,6 +92,19 @@ function follow(work: Work, client: Client, signal: AbortSignal) {
   const state = new Map<string, State>();
   /** The last event of each key since the last gap. */
   const streamed = new Map<string, State>();
+  /** The time with a quorum for which it has lacked a write and had no event. Null during one. */
+  let silentMs: number | null = 0;
+  const checkSilence = (last: Ack | undefined, quorumMs: number) => {
+    if (silentMs === null || last === undefined) return;
+    const isBehind = (state.get(last.key)?.version ?? 0) < last.version;
+    silentMs = isBehind ? silentMs + quorumMs : 0;
+    stack.count("watch: silence checked");
+    if (silentMs <= SILENT_MS_MAX) return;
+    stack.violation(
+      `a watch has had neither an acknowledged change nor a gap for ${Math.round(silentMs)} ms with a quorum`,
+    );
+    silentMs = 0;
+  };
   const take = async ({ event, data }: WatchEvent) => {
     stack.count(`watch: ${event}`);
     if (event === "gap") {
@@ -104,10 +136,14 @@ function follow(work: Work, client: Client, signal: AbortSignal) {
     if (version > (state.get(key)?.version ?? 0)) state.set(key, data);
   };
   const consume = async () => {
-    for await (const event of client.watch({ prefix, previous: true, gapFirst: true, signal }))
-      await take(event);
+    for await (const event of client.watch({ prefix, previous: true, gapFirst: true, signal })) {
+      silentMs = null;
+      await take(event).finally(() => {
+        silentMs = 0;
+      });
+    }
   };
-  return { state, ended: insist(stack, consume) };
+  return { state, checkSilence, ended: insist(stack, consume) };
 }
 
 /**
