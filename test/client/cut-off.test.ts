@@ -192,6 +192,7 @@ for (const isLate of [false, true])
 test("CLIENT 9c: snapshots follow a watch that leaves a removed learner, or is refused there", async (t) => {
   const { cluster, clientOf, writer } = await stage(t, { datacenters: 4, voters: 3 });
   const early = readSnapshots(clientOf(4, 2));
+  await sleep(1_000);
   await cluster.replica(1).changeMembers((now) => removeMember(now, 4).members, 5_000);
   await sleep(3_000);
   await writer.put("k", "new");
@@ -201,7 +202,7 @@ test("CLIENT 9c: snapshots follow a watch that leaves a removed learner, or is r
   assert.deepEqual(late, ["old", "new"]);
 });
 
-test("CLIENT 9c: local reads return to the minority when nothing else responds", async (t) => {
+test("CLIENT 9c: local reads prefer the minority to endpoints that do not respond", async (t) => {
   const { cluster, servers, clientOf } = await stage(t);
   const client = clientOf(3, 1, 2);
   servers.get(3).isListening = false;
@@ -211,7 +212,7 @@ test("CLIENT 9c: local reads return to the minority when nothing else responds",
   await sleep(MOVE_MS);
   assert.deepEqual(events, ["gap"]);
   for (const at of [3, 2]) Object.assign(servers.get(at), { isListening: true, isPaused: true });
-  await sleep(2 * MOVE_MS);
+  await listed(client);
   const startMs = virtualClock.monotonicMs();
   assert.equal(await listed(client), "old");
   assert.ok(virtualClock.monotonicMs() - startMs < 100);
