@@ -10,8 +10,8 @@ const AGE = { drift: 0.02, slackMs: 2 };
 /**
  * How long a watch can stay silent at a datacenter that is cut off (spec/CLIENT.md step 9b). The
  * server takes 3.5 s to report `noQuorum`. The next probe comes within a shared result and a
- * heartbeat of 3 s, and the probes then fail for their time. Probing the other endpoints takes up to
- * 3 s, the watch notices the result once its stream is drained, and opening the next takes up to 5 s.
+ * heartbeat of 3 s, and the probes then fail for their time. Probing the other endpoints takes up
+ * to 3 s. The watch notices the result once its stream is drained, and has 5 s to open the next.
  */
 const SILENT_MS_MAX =
   3_500 + cutOffMs.shared + 3_000 + cutOffMs.failing + 3_000 + drainedAfterMs + 5_000;
