@@ -149,6 +149,7 @@ export function renew(args: readonly string[], options: Options): void {
   for (const [name, cert] of Object.entries(files))
     line(`Renewed ${join(out, name)} ${describe(cert)}.`);
   line(`\nReplace ${CERT} where it is deployed. Servers and workers reload it without a restart.`);
+  line("If a proxy such as HAProxy presents it, reload that proxy.");
 }
 
 function parseOptions({ out, days }: Options): { readonly out: string; readonly days: number } {

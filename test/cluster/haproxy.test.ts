@@ -3,11 +3,14 @@
  * each of its writes needs a vote through the proxy.
  */
 import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
-import { get } from "node:https";
+import { readFileSync, writeFileSync } from "node:fs";
+import { get, request } from "node:https";
 import { join } from "node:path";
 import { test } from "node:test";
+import { connect } from "node:tls";
+import { createCa, issue } from "../../cli/secrets/x509.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { apiAt, bodyOf, longTimeout, sendOnce } from "../support/api.ts";
 import { configFolder } from "../support/certificates.ts";
@@ -43,7 +46,8 @@ async function startCluster(t) {
     await Promise.all([temporal.teardown(), ...stores.map((store) => store.stop())]);
   });
 
-  const ca = readFileSync(secret("ca.crt"), "utf8");
+  const nextCa = createCa("next");
+  const ca = readFileSync(secret("ca.crt"), "utf8") + nextCa.cert;
   const authorization = `Bearer ${readFileSync(secret("admin-token"), "utf8").trim()}`;
   const send = (url, method, path, options) =>
     sendOnce(url, method, path, { ...options, ca, headers: { authorization, ...options.headers } });
@@ -66,6 +70,7 @@ async function startCluster(t) {
       ...["--api-url", front.url, "--peer-url", `https://${front.peerAddress}`],
       ...(command === "server" ? ["--api-listen", server.apiAddress] : []),
       ...(command === "server" ? ["--peer-listen", server.peerAddress] : []),
+      ...(command === "server" ? ["--audit-log", join(folder, `${server.name}.jsonl`)] : []),
     ];
     running.push(spawnEpoxy([command, ...args], { env: { ...env, EPOXY_STORE: store.url } }));
     return running.at(-1);
@@ -119,14 +124,25 @@ async function startCluster(t) {
 
   async function watch() {
     const options = { ca, headers: { authorization }, agent: false };
-    const request = get(`${proxy.url}/v1/watch?key=watched`, options).on("error", () => {});
-    t.after(() => request.destroy());
-    const [response] = await once(request, "response");
+    const stream = get(`${proxy.url}/v1/watch?key=watched`, options).on("error", () => {});
+    t.after(() => stream.destroy());
+    const [response] = await once(stream, "response");
     let text = "";
     response.on("data", (chunk) => (text += chunk)).on("error", () => {});
     return () => text;
   }
-  return { proxy, one, two, tokyo, start, untilUp, untilDown, watch };
+  const servers = { proxy, one, two, tokyo };
+  const tls = { secrets, ca, nextCa, reload: log.reload };
+  return { ...servers, ...tls, folder, authorization, start, untilUp, untilDown, watch };
+}
+
+/** The serial number of the certificate that a new connection gets. */
+async function presented({ port }, ca) {
+  const socket = connect({ host: "127.0.0.1", port, ca });
+  await once(socket, "secureConnect");
+  const { serialNumber } = socket.getPeerX509Certificate();
+  socket.destroy();
+  return serialNumber;
 }
 
 /** The sum of a server's samples that match. */
@@ -161,7 +177,8 @@ const succeeds = async (response) => {
 };
 
 test("HAProxy with the shipped configuration", { skip: noHaproxy }, async (t) => {
-  const { proxy, one, two, tokyo, start, untilUp, untilDown, watch } = await startCluster(t);
+  const cluster = await startCluster(t);
+  const { proxy, one, two, tokyo, start, untilUp, untilDown, watch, secrets, ca, reload } = cluster;
   const write = () => succeeds(proxy.put("key", "value", longTimeout));
   const writeAtTokyo = () => succeeds(tokyo.put("other", "value", longTimeout));
   const untilServing = () =>
@@ -210,6 +227,17 @@ test("HAProxy with the shipped configuration", { skip: noHaproxy }, async (t) =>
     assert.ok((await tokyo.value("a//../b")) === value && (await proxy.value("large")) === value);
   });
 
+  await t.test("gives the audit log the client's address, after any that it claims", async () => {
+    const headers = { authorization: cluster.authorization, "x-forwarded-for": "192.0.2.9" };
+    const options = { ca, headers, method: "PUT", agent: false };
+    const sent = request(`${proxy.url}/v1/kv/audited`, options).end("value");
+    assert.equal((await once(sent, "response"))[0].resume().statusCode, 200);
+    const line = readFileSync(join(cluster.folder, `${active.name}.jsonl`), "utf8")
+      .split("\n")
+      .find((each) => each.includes("audited"));
+    assert.deepEqual(JSON.parse(line).forwardedFor, ["192.0.2.9", "127.0.0.1"]);
+  });
+
   await t.test("fails over after a kill, and does not resend the write in flight", async () => {
     const writesBefore = await metric(standby, requests("PUT"));
     tokyo.process.child.kill("SIGSTOP");
@@ -242,5 +270,50 @@ test("HAProxy with the shipped configuration", { skip: noHaproxy }, async (t) =>
     standby.process.child.kill("SIGCONT");
     await untilUp(active, standby);
     await assertActive(active, standby);
+  });
+
+  const serialAt = (name) =>
+    new X509Certificate(readFileSync(join(secrets, name, "tls.crt"))).serialNumber;
+  const untilPresented = (server, name) =>
+    until(
+      `${server.name} presents the new certificate`,
+      async () => (await presented(server, ca)) === serialAt(name),
+    );
+
+  await t.test("presents a renewed certificate after a reload", async () => {
+    const old = serialAt("paris");
+    await epoxy(["secrets", "renew", "--out", secrets, "paris"]);
+    await Promise.all([one, two].map((server) => untilPresented(server, "paris")));
+    assert.equal(await presented(proxy, ca), old);
+    await reload();
+    await untilPresented(proxy, "paris");
+    await untilServing();
+  });
+
+  await t.test("follows a rotation of the CA, to certificates without localhost", async () => {
+    const deploy = (file, text) => {
+      for (const name of ["paris", "tokyo"]) writeFileSync(join(secrets, name, file), text);
+    };
+    deploy("ca.crt", ca);
+    await reload();
+    await untilServing();
+
+    const { cert, key } = issue(cluster.nextCa, ["127.0.0.1"]);
+    deploy("tls.key", key);
+    deploy("tls.crt", cert);
+    await Promise.all([one, two, tokyo].map((server) => untilPresented(server, "paris")));
+    await untilServing();
+    await reload();
+    await untilPresented(proxy, "paris");
+
+    deploy("ca.crt", cluster.nextCa.cert);
+    await reload();
+    // After a reload, a server counts as up until its first health check.
+    for (const server of [one, two]) {
+      const checks = () => metric(server, /^epoxy_http_requests_total\{.*"\/readyz"/);
+      const before = await checks();
+      await until(`${server.name} passes health checks`, async () => (await checks()) > before + 4);
+    }
+    await untilServing();
   });
 });

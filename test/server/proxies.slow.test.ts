@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
+import { recordAudit } from "../support/audit.ts";
 import { steadyClient } from "../support/clients.ts";
 import { textOf } from "../support/doc-blocks.ts";
 import { freePorts } from "../support/ports.ts";
@@ -318,6 +319,27 @@ test("Apache", { skip: noApache }, async (t) => {
     checkHours(`http://127.0.0.1:${usual}`, api),
   );
 });
+
+for (const [name, skip] of [
+  ["nginx", noNginx],
+  ["apache", noApache],
+]) {
+  test(`${name} gives the audit log the client's address, after any that it claims`, {
+    skip,
+  }, async (t) => {
+    const [api, port] = await freePorts(2);
+    const { auditLog, one } = recordAudit();
+    const { app } = fakeApp({ auditLog });
+    await app.listen({ host: "127.0.0.1", port: api });
+    t.after(() => app.close());
+    const lines = documented(name, api);
+    if (name === "apache") await startApache(t, port, lines);
+    else await startNginx(t, port, `server { listen 127.0.0.1:${port}; ${lines} }`);
+    const headers = { "x-forwarded-for": "192.0.2.9" };
+    await fetch(`http://127.0.0.1:${port}/v1/kv/key`, { method: "PUT", headers, body: "value" });
+    assert.deepEqual(one().forwardedFor, ["192.0.2.9", "127.0.0.1"]);
+  });
+}
 
 test("Traefik refuses paths with %2F, %25 and the like, and joins slashes: the client sends none of that", async (t) => {
   const { app } = fakeApp();

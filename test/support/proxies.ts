@@ -76,21 +76,33 @@ export async function startApache(t: Test, port: number, lines: string): Promise
   });
 }
 
-/** @returns a function that returns its log */
-export function startHaproxy(
+/** A function that returns the log. Its `reload` does what `systemctl reload haproxy` does. */
+type Haproxy = (() => string) & { reload(): Promise<void> };
+
+export async function startHaproxy(
   t: Test,
   port: number,
   file: string,
   variables: NodeJS.ProcessEnv,
-): Promise<() => string> {
-  return start(t, {
+): Promise<Haproxy> {
+  const { child, log } = await start(t, {
     program: haproxy as string,
-    // Without -n, it sizes its tables by the limit on open files, which can be huge in a container.
-    words: (folder) => ["-db", "-n", "200", "-f", join(folder, "proxy.conf")],
+    // -W is the master-worker mode of the packages' unit. Without -n, it sizes its tables by the
+    // limit on open files, which can be huge in a container.
+    words: (folder) => ["-W", "-db", "-n", "200", "-f", join(folder, "proxy.conf")],
     file,
     port,
     env: { ...variables, PROXY_USER: userInfo().username },
   });
+  const loads = () => log().split("Loading success").length - 1;
+  async function reload() {
+    // The master ignores the signal while it loads.
+    await until("HAProxy has started", async () => loads() > 0);
+    const before = loads();
+    child.kill("SIGUSR2");
+    await until("HAProxy has reloaded", async () => loads() > before);
+  }
+  return Object.assign(log, { reload });
 }
 
 type Start = {
@@ -102,7 +114,7 @@ type Start = {
   readonly env?: NodeJS.ProcessEnv;
 };
 
-async function start(t: Test, { program, words, file, port, env }: Start): Promise<() => string> {
+async function start(t: Test, { program, words, file, port, env }: Start) {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-proxy-"));
   writeFileSync(join(folder, "proxy.conf"), file);
   const child = spawn(program, words(folder), { env, stdio: ["ignore", "ignore", "pipe"] });
@@ -124,7 +136,7 @@ async function start(t: Test, { program, words, file, port, env }: Start): Promi
       );
     return isOpen(port);
   });
-  return () => said;
+  return { child, log: () => said };
 }
 
 function hasEnded({ exitCode, signalCode }: ChildProcess): boolean {
