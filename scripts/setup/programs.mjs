@@ -58,7 +58,13 @@ const valkeyVersion = "9.0.7";
  * Valkey publishes binaries for Linux only. Those for Ubuntu 22.04 also run on other distributions
  * with glibc 2.35 and OpenSSL 3.
  */
-const valkeyBuild = { linux_x64: "jammy-x86_64", linux_arm64: "jammy-arm64" }[platform];
+const valkeyBuild = {
+  linux_x64: {
+    name: "jammy-x86_64",
+    sha256: "bf0f19982dd464ea111617608a90f1a6eaad2c9c59b2e289cbc1591129f6d2e4",
+  },
+  linux_arm64: { name: "jammy-arm64", sha256: null },
+}[platform];
 
 /** @type {Program} */
 export const redis = {
@@ -72,9 +78,9 @@ export const redis = {
     valkeyBuild === undefined
       ? null
       : {
-          url: `https://download.valkey.io/releases/valkey-${valkeyVersion}-${valkeyBuild}.tar.gz`,
-          folder: `valkey-${valkeyVersion}-${valkeyBuild}/bin`,
-          sha256: null,
+          url: `https://download.valkey.io/releases/valkey-${valkeyVersion}-${valkeyBuild.name}.tar.gz`,
+          folder: `valkey-${valkeyVersion}-${valkeyBuild.name}/bin`,
+          sha256: valkeyBuild.sha256,
         },
   conda: "valkey-server=9.1",
   brew: "valkey",

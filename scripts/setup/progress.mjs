@@ -1,4 +1,5 @@
-// The progress line of the set-up.
+// The progress line of the set-up, and its questions.
+import { createInterface } from "node:readline";
 
 /**
  * @typedef {object} Progress
@@ -6,6 +7,8 @@
  *   work runs
  * @property {(text: string) => void} announce prints a line that stays, before a slow or
  *   system-wide step
+ * @property {(question: string, signal: AbortSignal) => Promise<boolean>} confirm asks for a yes at
+ *   a terminal, and assumes it in an unattended run. One question may be open at a time
  * @property {() => void} end
  */
 
@@ -24,11 +27,12 @@ export function createProgress(stream) {
   /** @type {NodeJS.Timeout | undefined} */
   let timer;
   let hasBegun = false;
+  let isAsking = false;
   const erase = () => isTerminal && hasBegun && stream.write("\r\x1b[K");
   const draw = () => {
     const line = `Setting up (${Math.round((Date.now() - startMs) / 1000)} s): ${steps.join(", ")}`;
     // A line that wraps could not be erased.
-    if (isTerminal && steps.length > 0)
+    if (isTerminal && steps.length > 0 && !isAsking)
       stream.write(`\r\x1b[K${line.slice(0, (stream.columns || 80) - 1)}`);
   };
   return {
@@ -51,9 +55,38 @@ export function createProgress(stream) {
       stream.write(`${text}\n`);
       draw();
     },
+    async confirm(question, signal) {
+      // Some CI services give their jobs a terminal.
+      const isCi = !["", "0", "false"].includes(process.env["CI"] ?? "");
+      if (isCi || stream.isTTY !== true || process.stdin.isTTY !== true) return true;
+      erase();
+      isAsking = true;
+      stream.write(`${question} [y/N] `);
+      const answer = await readLine(signal);
+      if (answer === null) stream.write("\n");
+      isAsking = false;
+      return /^y(es)?$/i.test(answer?.trim() ?? "");
+    },
     end() {
       clearInterval(timer);
       erase();
     },
   };
+}
+
+/**
+ * Leaves the terminal in canonical mode, so that Ctrl-C still signals the installers.
+ *
+ * @param {AbortSignal} signal
+ * @returns {Promise<string | null>} null at the end of the input, or after an interruption
+ */
+async function readLine(signal) {
+  if (process.stdin.readableEnded) return null;
+  const lines = createInterface({ input: process.stdin, terminal: false, signal });
+  try {
+    for await (const line of lines) return line;
+    return null;
+  } finally {
+    lines.close();
+  }
 }

@@ -1,5 +1,5 @@
 // Installs programs with the system's package manager. This is the only step that changes anything
-// outside the checkout and the cache.
+// outside the checkout and the cache, so at a terminal it asks first.
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isRoot, onPath, outputOf, postgresMajorMin } from "../tools.mjs";
@@ -14,7 +14,7 @@ const noClusterFile = "/etc/postgresql-common/createcluster.d/epoxy-setup.conf";
  * @param {string} formula
  */
 export async function installWithBrew(job, formula) {
-  job.progress.announce(`Installing ${formula} system-wide: brew install ${formula}`);
+  await requireConsent(job, `brew install ${formula}`);
   await run(job, ["brew", "install", formula]);
 }
 
@@ -27,7 +27,7 @@ export async function installWithBrew(job, formula) {
  */
 export async function installWithApt(job, packages) {
   const asRoot = rootPrefix();
-  job.progress.announce(`Installing system-wide: apt-get install ${packages.join(" ")}`);
+  await requireConsent(job, `apt-get install ${packages.join(" ")}`);
   await run(job, [...asRoot, "apt-get", "update"]);
   await aptInstall(job, packages, packages);
 }
@@ -40,7 +40,7 @@ export async function installWithApt(job, packages) {
  */
 export async function installPostgresWithApt(job) {
   const asRoot = rootPrefix();
-  job.progress.announce("Installing PostgreSQL system-wide with apt-get, without a system cluster");
+  await requireConsent(job, "PostgreSQL with apt-get, without a system cluster");
   await run(job, [...asRoot, "apt-get", "update"]);
   // The package `postgresql` itself may offer to upgrade the machine's existing clusters.
   const major = /postgresql-(\d+)/.exec(
@@ -65,6 +65,17 @@ export async function installPostgresWithApt(job) {
   } finally {
     outputOf(...asRoot, "rm", "-f", noClusterFile);
   }
+}
+
+/**
+ * @param {import("./run.mjs").Job} job
+ * @param {string} what
+ * @throws {Error} if the user declines
+ */
+async function requireConsent({ progress, signal }, what) {
+  if (!(await progress.confirm(`Install system-wide: ${what}?`, signal)))
+    throw new Error("you declined the system-wide installation");
+  progress.announce(`Installing system-wide: ${what}`);
 }
 
 /**
