@@ -12,7 +12,7 @@ import { integer } from "../cli/context.ts";
 import { CommandError } from "../cli/exit.ts";
 import { createClient } from "../epoxy-client/src/client.ts";
 import { readOptions } from "../scripts/options.mjs";
-import { findChromium } from "../scripts/tools.mjs";
+import { chromiumOffline, findChromium } from "../scripts/tools.mjs";
 import { describeHardware, formatNumber, formatSpread } from "./paired/report.ts";
 import { runBenchmark, withScope } from "./paired/run.ts";
 import { keyOf, value, writeKeys } from "./write-keys.ts";
@@ -66,7 +66,7 @@ await runBenchmark((signal) =>
     const cluster = await scope.acquire(startBenchCluster(1, port), (started) => started.stop());
     // As root, and in containers, there is no sandbox.
     const browser = await scope.acquire(
-      launch({ executablePath, args: ["--no-sandbox"] }),
+      launch({ executablePath, args: ["--no-sandbox", ...chromiumOffline] }),
       (started) => started.close(),
     );
     const api = cluster.apis[0] as string;

@@ -13,6 +13,35 @@ export const postgresMajorMin = 15;
  */
 export const temporalMinorMin = 27;
 
+/**
+ * Turns off the telemetry and the update checks that are on by default in the programs that Epoxy,
+ * its set-up and its tests start.
+ */
+export const noTelemetry = {
+  TEMPORAL_VERSION_CHECK_DISABLED: "1",
+  HOMEBREW_NO_ANALYTICS: "1",
+  // The two plugins of Anaconda's and Miniconda's conda.
+  CONDA_ANACONDA_ANON_USAGE: "no",
+  CONDA_PLUGINS_ANACONDA_TELEMETRY: "false",
+  PIP_DISABLE_PIP_VERSION_CHECK: "1",
+  npm_config_update_notifier: "false",
+  // Consul.
+  CHECKPOINT_DISABLE: "1",
+  // Bun's crash reports.
+  DO_NOT_TRACK: "1",
+  NEXT_TELEMETRY_DISABLED: "1",
+  DENO_NO_UPDATE_CHECK: "1",
+};
+
+/**
+ * Chromium contacts Google even with Puppeteer's `--disable-background-networking`. With these
+ * flags it resolves no name but those of loopback, and no proxy resolves one for it.
+ */
+export const chromiumOffline = [
+  "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.*",
+  "--no-proxy-server",
+];
+
 /** Epoxy's folder in the user's cache. The XDG specification says to ignore a relative path. */
 export function cacheFolder() {
   const named = process.env["XDG_CACHE_HOME"] ?? "";

@@ -35,6 +35,7 @@ services:
     image: temporalio/temporal:1.7.0
     network_mode: service:network
     command: server start-dev --ip 127.0.0.1 --ui-ip 0.0.0.0 --log-level warn
+    environment: { TEMPORAL_VERSION_CHECK_DISABLED: "1" } # otherwise Temporal reports to its maker daily
     healthcheck:
       test: temporal operator cluster health --address 127.0.0.1:7233
       interval: 10s

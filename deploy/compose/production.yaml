@@ -162,7 +162,10 @@ services:
     profiles: [temporal]
     image: temporalio/temporal:1.7.0
     command: server start-dev --ip 0.0.0.0 --db-filename /var/lib/temporal/temporal.db --log-level warn
-    environment: { HOME: /tmp, USER: temporal } # the image has no name for user 10001
+    environment:
+      HOME: /tmp
+      USER: temporal # the image has no name for user 10001
+      TEMPORAL_VERSION_CHECK_DISABLED: "1" # otherwise Temporal reports to its maker daily
     volumes: ["temporal:/var/lib/temporal"]
     ports: ["127.0.0.1:8233:8233"]
     healthcheck:

@@ -1,6 +1,7 @@
 // Runs the programs that install things.
 import { spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
+import { noTelemetry } from "../tools.mjs";
 
 /**
  * What each step of the set-up is given.
@@ -31,7 +32,7 @@ export function run({ signal }, [program, ...args], env = {}) {
     signal.throwIfAborted();
     const child = spawn(program, args, {
       cwd: root,
-      env: { ...process.env, ...env },
+      env: { ...process.env, ...noTelemetry, ...env },
       stdio: ["ignore", "pipe", "pipe"],
     });
     const stop = () => child.kill();

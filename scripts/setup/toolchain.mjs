@@ -3,7 +3,7 @@
 import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { cacheFolder } from "../tools.mjs";
+import { cacheFolder, noTelemetry } from "../tools.mjs";
 
 /**
  * Takes the package of this platform's binary. The package `node` would choose it in an install
@@ -44,6 +44,7 @@ function install(name, version, cache = cacheFolder()) {
   const flags = ["--loglevel=error", "--no-save", "--no-audit", "--no-fund", "--ignore-scripts"];
   execFileSync("npm", ["install", "--prefix", folder, ...flags, `${name}@${version}`], {
     cwd: folder,
+    env: { ...process.env, ...noTelemetry },
     stdio: ["ignore", "ignore", "inherit"],
   });
   return join(folder, "node_modules", ".bin");

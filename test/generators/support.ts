@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { Readable } from "node:stream";
 import type { TestContext } from "node:test";
 import { promisify } from "node:util";
-import { outputOf } from "../../scripts/tools.mjs";
+import { noTelemetry, outputOf } from "../../scripts/tools.mjs";
 import { fakeApp } from "../server/fake-replica.ts";
 import { restoreInto } from "../support/restore.ts";
 import { createMemoryCluster, formed } from "../support/steady-cluster.ts";
@@ -60,6 +60,7 @@ export function workFolder(t: TestContext) {
   const run = (script: string): Promise<string> =>
     promisify(execFile)("bash", ["-eo", "pipefail", "-c", script], {
       cwd: folder,
+      env: { ...process.env, ...noTelemetry },
       timeout: scriptTimeoutMs,
       signal: t.signal,
     }).then(

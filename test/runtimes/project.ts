@@ -20,7 +20,7 @@ import {
 import { tmpdir } from "node:os";
 import { basename, delimiter, dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { cacheFolder } from "../../scripts/tools.mjs";
+import { cacheFolder, noTelemetry } from "../../scripts/tools.mjs";
 import { npmPack } from "../support/npm-pack.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
@@ -58,7 +58,7 @@ export function createProject({
   /** The tools' programs and this process's Node come first on PATH. */
   const env: NodeJS.ProcessEnv = {
     ...process.env,
-    ...offline,
+    ...noTelemetry,
     NO_COLOR: "1",
     DENO_DIR: join(modules, ".cache", "deno"),
     BUN_RUNTIME_TRANSPILER_CACHE_PATH: "0",
@@ -95,14 +95,6 @@ export function createProject({
 
   return { folder, env, write, run, remove };
 }
-
-/** Turns off the telemetry and the update checks of all tools. */
-const offline = {
-  DO_NOT_TRACK: "1",
-  NEXT_TELEMETRY_DISABLED: "1",
-  DENO_NO_UPDATE_CHECK: "1",
-  npm_config_update_notifier: "false",
-};
 
 /** Unpacks the package's archive, and links its declared dependencies alone from the checkout. */
 function installPackage(name: PackageName, modules: string): void {
@@ -176,7 +168,7 @@ export function installTool(name: string): string {
     const flags = ["--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"];
     execFileSync("npm", ["ci", "--prefix", staged, ...flags], {
       cwd: staged,
-      env: { ...process.env, ...offline },
+      env: { ...process.env, ...noTelemetry },
       stdio: ["ignore", "ignore", "inherit"],
     });
     renameSync(staged, folder);

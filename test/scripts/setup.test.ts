@@ -10,6 +10,7 @@ import * as fs from "node:fs";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { PassThrough } from "node:stream";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { installPrograms } from "../../scripts/setup/install-programs.mjs";
@@ -29,7 +30,7 @@ import {
   postgresCacheFolder,
   postgresCandidates,
 } from "../../scripts/tools.mjs";
-import { eventually, hangTimeoutMs } from "../support/wait.ts";
+import { eventually, hangTimeoutMs, until } from "../support/wait.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const valkeyVersion = "echo 'Valkey server v=9.1.0'";
@@ -500,6 +501,134 @@ test("two set-ups of one checkout install the packages once, also after a set-up
   assert.deepEqual((await Promise.all([first.ended, second.ended])).flat(), [0, null, 0, null]);
   assert.equal(machine.calls().length, 1);
   assert.equal(fs.readdirSync(checkout).includes(".setup.lock"), false);
+});
+
+const needsTerminal = {
+  skip:
+    (process.platform !== "linux" && "needs Linux") ||
+    (!outputOf("script", "--version")?.includes("util-linux") && "script of util-linux is missing"),
+};
+
+/**
+ * Runs the set-up in a pseudo-terminal. Only the system's package manager has Redis and Temporal,
+ * and npm runs beside it until `finishNpm`.
+ */
+function setUpAtTerminal(t, { manager = "apt-get", env = {}, redirection = "" } = {}) {
+  const script = onPath("script");
+  const machine = newMachine(t);
+  const { made, bin, home } = machine;
+  writeProgram(join(bin, "sudo"), 'shift; [ "$1" = true ] || exec "$@"');
+  machine.add("npm", `until [ -e "${home}/done" ]; do sleep 0.05; done`);
+  if (manager === "brew") machine.add("brew", `cp "${made}/$2"* "${bin}"`);
+  else {
+    machine.add("apt-get", `[ "$1" = update ] || cp "${made}/valkey-server" "${bin}"`);
+    writeProgram(join(bin, "temporal"), temporalVersion);
+  }
+  const platform = manager === "brew" ? "darwin" : "linux";
+  const preload = join(home, "platform.cjs");
+  fs.writeFileSync(preload, `Object.defineProperty(process, "platform", { value: "${platform}" })`);
+  const program = join(newCheckout(machine), "scripts/setup.mjs");
+  const line = `exec "${process.execPath}" -r "${preload}" "${program}" --no-build ${redirection}`;
+  const child = spawn(script, ["-qec", line, "/dev/null"], {
+    env: { ...process.env, SHELL: "/bin/sh", TERM: "xterm", CI: "", ...env },
+  });
+  t.after(() => child.kill("SIGKILL"));
+  const ended = once(child, "close");
+  let screen = "";
+  child.stdout.on("data", (chunk) => (screen += chunk));
+  const finishNpm = () => fs.writeFileSync(join(home, "done"), "");
+  return {
+    screen: () => screen,
+    installs: () => machine.calls().filter((call) => call.startsWith(manager)),
+    isAsked: (what) => until(`it asks for ${what}`, () => screen.endsWith(`${what}? [y/N] `)),
+    type: (keys) => child.stdin.write(keys),
+    async exitCode() {
+      finishNpm();
+      return (await ended)[0];
+    },
+  };
+}
+
+test("at a terminal, apt-get runs only after a yes", needsTerminal, async (t) => {
+  const terminal = setUpAtTerminal(t);
+  await terminal.isAsked("apt-get install redis-server");
+  assert.deepEqual(terminal.installs(), []);
+  terminal.type("y\n");
+  assert.equal(await terminal.exitCode(), 0, terminal.screen());
+  assert.match(terminal.installs().join(), /^apt-get update,apt-get install .* redis-server$/);
+});
+
+for (const [name, keys, code] of [
+  ["a no", "n\n", 1],
+  ["Enter alone", "\n", 1],
+  ["Ctrl-D", "\x04", 1],
+  ["Ctrl-C", "\x03", 130],
+]) {
+  test(`after ${name}, nothing is installed system-wide`, needsTerminal, async (t) => {
+    const terminal = setUpAtTerminal(t, { manager: "brew" });
+    await terminal.isAsked("brew install valkey");
+    terminal.type(keys);
+    if (keys.endsWith("\n")) {
+      await terminal.isAsked("brew install temporal");
+      terminal.type(keys);
+    }
+    assert.equal(await terminal.exitCode(), code, terminal.screen());
+    assert.deepEqual(terminal.installs(), []);
+    if (code === 1) assert.match(terminal.screen(), /Missing: Redis.*brew: you declined/s);
+  });
+}
+
+test("each installation has its own question", needsTerminal, async (t) => {
+  const terminal = setUpAtTerminal(t, { manager: "brew" });
+  await terminal.isAsked("brew install valkey");
+  terminal.type("no\n");
+  await terminal.isAsked("brew install temporal");
+  terminal.type("Yes\n");
+  assert.equal(await terminal.exitCode(), 1);
+  assert.deepEqual(terminal.installs(), ["brew install temporal"]);
+});
+
+for (const options of [
+  { env: { CI: "true" } },
+  { redirection: "< /dev/null" },
+  { redirection: "2> /dev/null" },
+]) {
+  test(`an unattended run is not asked: ${JSON.stringify(options)}`, needsTerminal, async (t) => {
+    const terminal = setUpAtTerminal(t, options);
+    await until("apt-get installs", () => terminal.installs().length === 2);
+    assert.equal(await terminal.exitCode(), 0);
+    assert.doesNotMatch(terminal.screen(), /y\/N/);
+  });
+}
+
+test("the progress of other steps does not overwrite a question", async (t) => {
+  newMachine(t);
+  Object.assign(process.env, { TERM: "xterm", CI: "" });
+  const input = Object.assign(new PassThrough(), { isTTY: true });
+  t.mock.getter(process, "stdin", () => input);
+  const written = [];
+  const progress = createProgress({ isTTY: true, write: (text) => written.push(text) });
+  await progress.during("Redis", async () => {
+    const answer = progress.confirm("Install?", new AbortController().signal);
+    await progress.during("build", async () => undefined);
+    assert.equal(written.at(-1), "Install? [y/N] ");
+    input.write("y\n");
+    assert.equal(await answer, true);
+  });
+  progress.end();
+});
+
+test("the package managers run without their telemetry", async (t) => {
+  const machine = newMachine(t);
+  machine.add("conda", "env | grep -E '^(CONDA|HOMEBREW)_.*ANA'; exit 1");
+  fs.symlinkSync(onPath("grep", "/usr/bin:/bin"), join(machine.bin, "grep"));
+  const [{ failures }] = await machine.install();
+  for (const variable of [
+    "CONDA_ANACONDA_ANON_USAGE=no",
+    "CONDA_PLUGINS_ANACONDA_TELEMETRY=false",
+    "HOMEBREW_NO_ANALYTICS=1",
+  ])
+    assert.ok([...failures].join().includes(variable), variable);
 });
 
 test("on a terminal the progress is one line, which is erased at the end", async (t) => {

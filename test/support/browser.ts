@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { type Browser, launch, type Page } from "puppeteer-core";
-import { findChromium } from "../../scripts/tools.mjs";
+import { chromiumOffline, findChromium } from "../../scripts/tools.mjs";
 import { hangTimeoutMs } from "./wait.ts";
 
 const screenshots = fileURLToPath(new URL("../screenshots/", import.meta.url));
@@ -38,7 +38,12 @@ export async function startBrowser(): Promise<Browser> {
   return launch({
     executablePath,
     timeout: hangTimeoutMs,
-    args: ["--no-sandbox", "--disable-dev-shm-usage", "--force-color-profile=srgb"],
+    args: [
+      "--no-sandbox",
+      "--disable-dev-shm-usage",
+      "--force-color-profile=srgb",
+      ...chromiumOffline,
+    ],
   });
 }
 

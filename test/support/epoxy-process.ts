@@ -1,7 +1,9 @@
 /** A long-running `epoxy` command as a child process, which never outlives the test process. */
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { launcher } from "../../cli/package-root.ts";
+import { noTelemetry } from "../../scripts/tools.mjs";
 import { killAtExit } from "./leftovers.ts";
 
 export type EpoxyProcess = {
@@ -27,7 +29,8 @@ export function spawnEpoxy(
 ): EpoxyProcess {
   const child = spawn(process.execPath, [program, ...args], {
     cwd,
-    env: { ...process.env, ...env },
+    // The `epoxy dev` of an earlier release does not turn off Temporal's telemetry itself.
+    env: { ...process.env, ...noTelemetry, ...env },
     stdio: ["ignore", "pipe", "pipe"],
   });
   killAtExit(child);

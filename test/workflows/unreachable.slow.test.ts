@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { noTelemetry } from "../../scripts/tools.mjs";
 import { createTemporal } from "../../server/temporal/client.ts";
 import { startWorker } from "../../server/temporal/worker.ts";
 import { freeBase } from "../support/cluster.ts";
@@ -31,6 +32,7 @@ test("after a Temporal outage the worker polls for work as soon as it is back", 
       join(folder, "temporal.db"),
     ];
     return spawn(temporalCli(), ["server", "start-dev", "--log-level", "never", ...flags], {
+      env: { ...process.env, ...noTelemetry },
       stdio: "ignore",
     });
   };

@@ -9,6 +9,7 @@ import { banner } from "../../../cli/dev/messages.ts";
 import { temporalSpec } from "../../../cli/dev/processes.ts";
 import type { ClusterView } from "../../../cli/dev/view.ts";
 import { launcher } from "../../../cli/package-root.ts";
+import { noTelemetry } from "../../../scripts/tools.mjs";
 import { temporaryFolder } from "../../support/dev-process.ts";
 
 const installed = { env: {}, script: "/usr/bin/epoxy" };
@@ -105,7 +106,11 @@ describe("the cause of a failed start", () => {
 test("Temporal gets a USER and a HOME if the environment has none", () => {
   const layout = layoutOf({ datacenters: 1, learners: 0, servers: 1, port: 7_100 }, "/data");
   const envOf = (env: NodeJS.ProcessEnv) =>
-    temporalSpec({ temporal: "", epoxy: "" }, layout, env).env;
-  assert.deepEqual(envOf({}), { USER: "epoxy", HOME: "/data" });
-  assert.deepEqual(envOf({ USER: "ada", HOME: "/ada" }), { USER: "ada", HOME: "/ada" });
+    temporalSpec({ temporal: "true", epoxy: "" }, layout, env).env;
+  assert.deepEqual(envOf({}), { ...noTelemetry, USER: "epoxy", HOME: "/data" });
+  assert.deepEqual(envOf({ USER: "ada", HOME: "/ada" }), {
+    ...noTelemetry,
+    USER: "ada",
+    HOME: "/ada",
+  });
 });

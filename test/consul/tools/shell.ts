@@ -8,7 +8,7 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
-import { cacheBin, findConsulClient, findPyConsul } from "../../../scripts/tools.mjs";
+import { cacheBin, findConsulClient, findPyConsul, noTelemetry } from "../../../scripts/tools.mjs";
 import { temporaryFolder } from "../../support/dev-process.ts";
 import { killAtExit } from "../../support/leftovers.ts";
 import { scaled, until } from "../../support/wait.ts";
@@ -41,7 +41,7 @@ export function createShell(t: TestContext, variables: Readonly<Record<string, s
     PATH: `${cacheBin()}:/usr/bin:/bin`,
     HOME: cwd,
     TMPDIR: cwd,
-    CHECKPOINT_DISABLE: "1",
+    ...noTelemetry,
     ...variables,
   };
 

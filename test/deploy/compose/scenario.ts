@@ -1,5 +1,6 @@
 /** The steps of the Compose test, in order. Each needs the state that the previous ones left. */
 import assert from "node:assert/strict";
+import { noTelemetry } from "../../../scripts/tools.mjs";
 import { eventually } from "../../support/wait.ts";
 import { containerTimeoutMs, output, type Shell } from "../node/shell.ts";
 import { type Guide, vms } from "./guide.ts";
@@ -140,6 +141,7 @@ export const operatingSteps: Steps = {
   }) {
     assert.equal(await coordinatorOf(machines.paris), "osaka");
     machines.workstation.spawn(`cd; exec temporal server start-dev --headless --ip 0.0.0.0`, {
+      env: noTelemetry,
       stdio: "ignore",
     });
     await guide.run("Temporal", 0);

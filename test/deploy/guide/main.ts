@@ -64,7 +64,7 @@ const startTemporal = blocks
   ?.text.replace(TEMPORAL, findTemporal() as string) as string;
 const temporal = spawn(
   "ip",
-  ["netns", "exec", `epoxy-guide-${TEMPORAL}`, "sh", "-c", `exec ${startTemporal}`],
+  ["netns", "exec", `epoxy-guide-${TEMPORAL}`, "sh", "-c", `exec env ${startTemporal}`],
   {
     cwd: folder,
     stdio: "ignore",

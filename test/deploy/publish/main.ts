@@ -196,7 +196,7 @@ describe("a release", () => {
     const fromArchive = `opt/epoxy-${version}/cli/epoxy.mjs`;
     const fromImage = `buildah run "$(buildah from --quiet --pull-always ${image()})" -- epoxy`;
     const temporal = `127.0.0.1:${at.port + 1}`;
-    const startTemporal = `exec temporal server start-dev --headless --ip 127.0.0.1 --port ${at.port + 1}`;
+    const startTemporal = `TEMPORAL_VERSION_CHECK_DISABLED=1 exec temporal server start-dev --headless --ip 127.0.0.1 --port ${at.port + 1}`;
     await at.serve(
       "temporal",
       startTemporal,

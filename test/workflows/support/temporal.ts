@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { historyToJSON } from "@temporalio/common/lib/proto-utils.js";
 import { TestWorkflowEnvironment } from "@temporalio/testing";
 import { DefaultLogger, Runtime } from "@temporalio/worker";
-import { findTemporal } from "../../../scripts/tools.mjs";
+import { findTemporal, noTelemetry } from "../../../scripts/tools.mjs";
 import { searchAttributes } from "../../../workflows/messages.ts";
 
 export function temporalCli(): string {
@@ -20,6 +20,8 @@ export async function startTemporal(): Promise<TestWorkflowEnvironment> {
   if (!installed)
     Runtime.install({ logger: new DefaultLogger("ERROR", () => undefined), shutdownSignals: [] });
   installed = true;
+  // The server inherits this environment, and `createLocal` takes no other.
+  Object.assign(process.env, noTelemetry);
   return TestWorkflowEnvironment.createLocal({
     server: {
       executable: { type: "existing-path", path: temporalCli() },

@@ -53,6 +53,8 @@ env:
   {{- /* Temporal exits if it finds no name for its user. */}}
   - { name: USER, value: temporal }
   - { name: HOME, value: /tmp }
+  {{- /* Otherwise Temporal reports to its maker daily. */}}
+  - { name: TEMPORAL_VERSION_CHECK_DISABLED, value: "1" }
 resources: {{- toYaml .Values.temporal.resources | nindent 2 }}
 volumeMounts:
   - { name: temporal, mountPath: /var/lib/temporal }
