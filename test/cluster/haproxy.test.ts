@@ -298,7 +298,7 @@ test("HAProxy with the shipped configuration", { skip: noHaproxy }, async (t) =>
     await reload();
     await untilServing();
 
-    const { cert, key } = issue(cluster.nextCa, ["127.0.0.1"]);
+    const { cert, key } = issue(cluster.nextCa, ["127.0.0.1"], { subject: "datacenter" });
     deploy("tls.key", key);
     deploy("tls.crt", cert);
     await Promise.all([one, two, tokyo].map((server) => untilPresented(server, "paris")));

@@ -308,6 +308,11 @@ describe("the chart", { skip: noHelm }, () => {
     );
   });
 
+  test("the bundled Temporal does not report to its maker", () => {
+    const temporal = datacenterOf(rendered.defaults).find(({ name }) => name === "temporal");
+    assert.equal(envOf(temporal as Manifest).TEMPORAL_VERSION_CHECK_DISABLED, "1");
+  });
+
   test("a budget of one allows the eviction of a pod that is not Ready, and a budget of none does not", () => {
     const policies = [rendered.formed, rendered.defaults].map(
       (each) => first(each, "PodDisruptionBudget").spec.unhealthyPodEvictionPolicy,
