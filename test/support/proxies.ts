@@ -94,13 +94,16 @@ export async function startHaproxy(
     port,
     env: { ...variables, PROXY_USER: userInfo().username },
   });
-  const loads = () => log().split("Loading success").length - 1;
+  const count = (message: string) => log().split(message).length - 1;
+  const untilLoaded = () =>
+    until("HAProxy has loaded", () => count("Loading success") > count("Reloading HAProxy"));
   async function reload() {
-    // The master ignores the signal while it loads.
-    await until("HAProxy has started", async () => loads() > 0);
-    const before = loads();
-    child.kill("SIGUSR2");
-    await until("HAProxy has reloaded", async () => loads() > before);
+    await untilLoaded();
+    const before = count("Reloading HAProxy");
+    // The master of 2.6 executes itself once more after a load, and ignores the signal meanwhile.
+    const isReloading = () => count("Reloading HAProxy") > before || !child.kill("SIGUSR2");
+    await until("HAProxy reloads", isReloading, undefined, 500);
+    await untilLoaded();
   }
   return Object.assign(log, { reload });
 }
