@@ -72,7 +72,10 @@ export function createBackoff(
 ): Backoff {
   const { store, limits } = ctx;
   let isStarving = createStarvationCheck(ctx);
-  /** Until then, neither a slow read nor a single conflict starts a backoff (PROPOSAL 77c). */
+  /**
+   * Until then, neither a slow read (PROPOSAL 77a) nor a single conflict during a catch-up
+   * (PROPOSAL 77g) starts a backoff.
+   */
   let suspendedUntilMs = -Infinity;
   let active: {
     readonly cause: Cause;

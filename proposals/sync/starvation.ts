@@ -9,7 +9,7 @@ import { hasStatus } from "../core/status.ts";
 import { refreshProgress } from "../execution/progress.ts";
 import type { Retrying } from "../ports.ts";
 
-/** In a process that is busier than this, a slow read says nothing about the store. */
+/** In a process that is busier than this, a slow read alone says nothing about the store. */
 const BUSY_SHARE_MAX = 0.3;
 
 /** The times are those since the transaction's first conflict. */
@@ -28,13 +28,18 @@ export function createStarvationCheck(ctx: Context, probeFromMs = -Infinity): ()
   let observed = new Map<Retrying, Observed>();
   let checkedMs = clock.monotonicMs();
   let probe: "idle" | "running" | "slow" = "idle";
+  /** A leaky bucket: it fills while a transaction is being retried, and drains otherwise. */
+  let contendedMs = 0;
 
   async function isReadSlow(): Promise<boolean> {
-    const dueMs = clock.monotonicMs() + limits.starvedReadMs;
+    const startMs = clock.monotonicMs();
     await refreshProgress(ctx).catch(
       stopOrLog(ctx, "the read that measures the store's latency failed"),
     );
-    return clock.monotonicMs() >= dueMs && clock.busyShare() <= BUSY_SHARE_MAX;
+    const readMs = clock.monotonicMs() - startMs;
+    // Under sustained contention, waiting for a core prolongs each retry just as a slow store does.
+    if (contendedMs > limits.starvedAfterMs) return readMs >= limits.contendedReadMs;
+    return readMs >= limits.starvedReadMs && clock.busyShare() <= BUSY_SHARE_MAX;
   }
 
   async function probeStore(): Promise<void> {
@@ -50,6 +55,10 @@ export function createStarvationCheck(ctx: Context, probeFromMs = -Infinity): ()
     checkedMs = nowMs;
     const { count, retrying } = store.inProgress();
     observed = new Map(retrying.map((one) => [one, observe(one, observed.get(one), elapsedMs)]));
+    contendedMs =
+      retrying.length > 0
+        ? Math.min(contendedMs + elapsedMs, 2 * limits.starvedAfterMs)
+        : Math.max(contendedMs - elapsedMs, 0);
     const isStoreSlow = probe === "slow";
     if (isStoreSlow) probe = "idle";
     if (count < limits.starvedMin) return false;

@@ -2,6 +2,8 @@
 import { type Mutant, mutant } from "./mutant.ts";
 
 const BACKOFF = "proposals/sync/backoff.ts";
+const STARVATION = "proposals/sync/starvation.ts";
+const BUSY_TEST = "faults/slowdown/two-servers: ";
 const TEST = "faults/slowdown/shared-store: ";
 
 export const BACKOFF_MUTANTS: readonly Mutant[] = [
@@ -11,6 +13,27 @@ export const BACKOFF_MUTANTS: readonly Mutant[] = [
     "heartbeats.isConfirmed(name, aliveWithinMs)",
     "true",
     `${TEST}a restarted server`,
+  ),
+  mutant(
+    "77a: busy servers keep thrashing",
+    STARVATION,
+    "contendedMs > limits.starvedAfterMs",
+    "false",
+    `${BUSY_TEST}two busy servers`,
+  ),
+  mutant(
+    "77a: a busy server backs off without a conflict",
+    STARVATION,
+    "contendedMs > limits.starvedAfterMs",
+    "true",
+    `${BUSY_TEST}a busy server without conflicts`,
+  ),
+  mutant(
+    "77a: a burst of conflicts counts as sustained contention",
+    STARVATION,
+    "contendedMs > limits.starvedAfterMs",
+    "contendedMs > 0",
+    `${BUSY_TEST}a busy active server`,
   ),
   mutant(
     "77c: a needed vote stays refused",

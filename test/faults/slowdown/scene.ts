@@ -1,4 +1,5 @@
 /** The cluster of one cell, with the default limits, and the recording of its requests. */
+import assert from "node:assert/strict";
 import { builtIn, roundTripMs as lookUpRoundTripMs } from "../../../lab/matrix.ts";
 import type { Limits } from "../../../protocol/limits.ts";
 import type { PeerRequest } from "../../../protocol/messages.ts";
@@ -6,7 +7,7 @@ import type { InstanceId } from "../../../protocol/types.ts";
 import { type Cluster, createCluster } from "../../../sim/cluster.ts";
 import type { SimDatacenter } from "../../../sim/datacenter.ts";
 import { createObserver } from "../../../sim/invariants/observer.ts";
-import { pause, type World } from "../../../sim/world.ts";
+import { createWorld, pause, type World } from "../../../sim/world.ts";
 import { createLinks, type Links } from "./links.ts";
 
 export type Cell = {
@@ -138,6 +139,23 @@ export async function formScene(world: World, cell: Cell): Promise<Scene> {
     },
   };
   return scene;
+}
+
+/** Runs `body` in virtual time on a new cluster. `seed` determines the world's random choices. */
+export async function withScene<T>(
+  seed: string,
+  cell: Cell,
+  body: (scene: Scene) => Promise<T>,
+): Promise<T> {
+  const world = createWorld(seed, { limits: {} });
+  let isDone = false;
+  const result = formScene(world, cell).then(body);
+  void Promise.allSettled([result]).then(() => {
+    isDone = true;
+  });
+  await world.schedule.run(() => isDone || world.violation !== null);
+  assert.equal(world.violation, null);
+  return result;
 }
 
 /**

@@ -4,9 +4,9 @@ import { test } from "node:test";
 import { PeerUnreachable } from "../../../proposals/ports.ts";
 import { instanceId } from "../../../protocol/ids.ts";
 import { type Process, running } from "../../../sim/datacenter.ts";
-import { createWorld, pause } from "../../../sim/world.ts";
+import { pause } from "../../../sim/world.ts";
 import { SHARED_KEY, startLoad, TIMEOUT_MS, write } from "./load.ts";
-import { type Cell, formScene, type Scene } from "./scene.ts";
+import { type Cell, type Scene, withScene } from "./scene.ts";
 
 const CELL: Cell = {
   fault: "store-500",
@@ -24,27 +24,17 @@ async function within({ world }: Scene, limitMs: number, isMet: () => boolean): 
   return isMet();
 }
 
-async function withStoreLatency(
+function withStoreLatency(
   ms: number,
   servers: number,
   body: (scene: Scene) => Promise<void>,
 ): Promise<void> {
-  const world = createWorld("shared store", { limits: {} });
-  async function run(): Promise<void> {
-    const scene = await formScene(world, { ...CELL, servers });
-    await pause(world, 1_500);
+  return withScene("shared store", { ...CELL, servers }, async (scene) => {
+    await pause(scene.world, 1_500);
     await startLoad(scene);
     scene.bad.slowStore = { ms, untilMs: Number.POSITIVE_INFINITY };
     await body(scene);
-  }
-  let isDone = false;
-  const result = run();
-  void Promise.allSettled([result]).then(() => {
-    isDone = true;
   });
-  await world.schedule.run(() => isDone || world.violation !== null);
-  assert.equal(world.violation, null);
-  return result;
 }
 
 function duringBackoff(
