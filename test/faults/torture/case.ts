@@ -60,6 +60,8 @@ export type TortureCase = {
   readonly datacenters?: 1 | 3 | 5;
   /** Server processes of each datacenter, on its one Redis; 1 unless given. */
   readonly servers?: 1 | 2;
+  /** Whether peers and clients reach the two servers through HAProxy. Links have no faults then. */
+  readonly haproxy?: boolean;
   /** The store of every datacenter; Redis unless given. */
   readonly store?: "postgres";
   /** How long the faults go on, unless the command line says otherwise. */

@@ -14,12 +14,13 @@ import {
   type Size,
 } from "../../../cli/dev/layout.ts";
 import type { Died, Supervised } from "../../../cli/dev/supervised.ts";
-import { type Api, apiAt } from "../../support/api.ts";
+import { type Api, apiAt, sendOnce } from "../../support/api.ts";
 import { freeBase } from "../../support/cluster.ts";
 import { dataRoot } from "../../support/data-root.ts";
 import { eventually } from "../../support/wait.ts";
 import { mixWith } from "./baseline.ts";
 import { compileSynced } from "./disk/synced.ts";
+import { createHaproxies, type Haproxies } from "./haproxy.ts";
 import { createLinks, type Links } from "./proxy.ts";
 import { type StoreKind, type Stores, startStores } from "./stores.ts";
 
@@ -46,6 +47,11 @@ export type TortureCluster = {
   api(datacenter: number): Api;
   /** Of each of its servers. */
   apis(datacenter: number): Api[];
+  readonly hasHaproxy: boolean;
+  /** Where its clients send their requests: to its HAProxy, or else to its servers. */
+  endpoints(datacenter: number): Api[];
+  /** Sends one request to a server or an endpoint. */
+  readonly send: typeof sendOnce;
   /** kill -9; they stay down until `start`. All parts unless named. */
   kill(datacenter: number, ...which: Target[]): Promise<void>;
   /** SIGTERM, and SIGKILL where that takes too long; as `kill` else. */
@@ -109,6 +115,8 @@ type Options = {
   readonly signed?: boolean;
   readonly audited?: boolean;
   readonly servers?: number | undefined;
+  /** Whether HAProxy replaces the relays. It needs two servers. */
+  readonly haproxy?: boolean;
   /** The launcher of another build, from which some processes run (baseline.ts). */
   readonly baseline?: string | undefined;
   /** The store of each datacenter. Default: Redis. */
@@ -120,7 +128,7 @@ export async function startTortureCluster(
   datacenters: number,
   options: Options = {},
 ): Promise<TortureCluster> {
-  const { signed = false, servers = 1 } = options;
+  const { signed = false, servers = 1, haproxy = false } = options;
   const folder = mkdtempSync(join(dataRoot, "epoxy-torture-"));
   const failpoints = mkdtempSync(join(tmpdir(), "epoxy-failpoints-"));
   const synced = compileSynced(failpoints);
@@ -148,23 +156,32 @@ export async function startTortureCluster(
     );
   process.env["TORTURE_PEER_SECRET"] = peerSecret;
   process.env["NODE_OPTIONS"] = preloads.map((url) => `--import=${url}`).join(" ");
-  const size = { datacenters, learners: 0, servers, port: await freeBase() };
+  const size = { datacenters, learners: 0, servers, tls: haproxy, port: await freeBase() };
   const died: Died[] = [];
   const links = createLinks();
-  for (let number = 1; number <= datacenters; number++) await openRelay(links, size, number);
+  const haproxies = haproxy ? await createHaproxies(size, folder) : null;
+  if (!haproxy)
+    for (let number = 1; number <= datacenters; number++) await openRelay(links, size, number);
+  const abort = new AbortController();
   let local: LocalCluster;
   try {
     const build = options.baseline === undefined ? {} : { epoxy: mixWith(options.baseline, size) };
-    local = await startCluster(
-      { ...size, ...build, data: folder, restart: false, relayed: true },
-      { onDied: (death) => void died.push(death) },
-    );
+    // HAProxy needs the certificates that the start writes, and the cluster forms through HAProxy.
+    [local] = await Promise.all([
+      startCluster(
+        { ...size, ...build, data: folder, restart: false, relayed: true, signal: abort.signal },
+        { onDied: (death) => void died.push(death) },
+      ),
+      haproxies?.start(),
+    ]);
   } catch (error) {
+    abort.abort();
+    await haproxies?.stop();
     await links.close();
     await stores.stop();
     throw error;
   }
-  return handleOf(local, { links, stores, died, size, failpoints, buildsFile });
+  return handleOf(local, { links, haproxies, stores, died, size, failpoints, buildsFile });
 }
 
 /**
@@ -182,6 +199,7 @@ function openRelay(links: Links, size: Size, datacenter: number): Promise<void> 
 
 type Around = {
   readonly links: Links;
+  readonly haproxies: Haproxies | null;
   readonly stores: Stores;
   readonly died: Died[];
   readonly size: Size;
@@ -191,7 +209,7 @@ type Around = {
 
 function handleOf(
   local: LocalCluster,
-  { links, stores, died, size, failpoints, buildsFile }: Around,
+  { links, haproxies, stores, died, size, failpoints, buildsFile }: Around,
 ): TortureCluster {
   const datacenters = local.layout.datacenters.map(({ number }) => number);
   const supervised = (datacenter: number, which: readonly Target[]): Supervised[] => {
@@ -212,9 +230,9 @@ function handleOf(
     if (place === undefined) throw new RangeError(`there is no datacenter ${datacenter}`);
     return place;
   };
-  const api = (datacenter: number) => apiAt(apiUrl(placeOf(datacenter)));
+  const request = haproxies?.send ?? sendOnce;
   const apis = (datacenter: number) =>
-    placeOf(datacenter).servers.map((_, server) => apiAt(apiUrl(placeOf(datacenter), server)));
+    placeOf(datacenter).servers.map((_, i) => apiAt(apiUrl(placeOf(datacenter), i), request));
   const heal = () => {
     links.heal();
     if (local.temporal.pid() === null) local.temporal.start();
@@ -232,8 +250,11 @@ function handleOf(
     temporal: local.temporal,
     killed,
     place: placeOf,
-    api,
+    api: (datacenter) => apis(datacenter)[0] as Api,
     apis,
+    hasHaproxy: haproxies !== null,
+    endpoints: haproxies?.endpoints ?? apis,
+    send: request,
     async kill(datacenter, ...which) {
       for (const part of which.length === 0 ? parts : which) {
         const running = supervised(datacenter, [part]).filter((each) => each.pid() !== null);
@@ -275,6 +296,7 @@ function handleOf(
     async end() {
       heal();
       await local.stop();
+      await haproxies?.stop();
       await links.close();
       await stores.stop();
       // The next cluster's build must not inherit these.

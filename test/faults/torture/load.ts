@@ -134,7 +134,7 @@ type Driver = {
 
 function urlsBut(cluster: TortureCluster, own: Api): string[] {
   return cluster.datacenters
-    .flatMap((each) => cluster.apis(each).map(({ url }) => url))
+    .flatMap((each) => cluster.endpoints(each).map(({ url }) => url))
     .filter((url) => url !== own.url);
 }
 
@@ -147,10 +147,10 @@ async function drive(driver: Driver): Promise<void> {
     const key = rng.pick(rng.chance(hotShare) ? hot : cold);
     const value = `${name}#${n}${n % 60 === 59 ? "x".repeat(largeBytes) : ""}`;
     driver.inFlightAt = driver.target;
-    const apis = cluster.apis(driver.target);
+    const apis = cluster.endpoints(driver.target);
     const own = apis[(driver.server ?? n) % apis.length] as Api;
     const api = driver.retries
-      ? apiAt(own.url, sendUntilKnown(rng.shuffle(urlsBut(cluster, own))))
+      ? apiAt(own.url, sendUntilKnown(rng.shuffle(urlsBut(cluster, own)), cluster.send))
       : own;
     const last = seen.get(key) ?? { value: null, version: 0 };
     const done = await (async (): Promise<Operation> => {

@@ -124,17 +124,19 @@ async function campaign(): Promise<number> {
           console.log(`left out: ${torture.name} needs ${lacks}`);
           continue;
         }
-        const { signed = false, servers = 1, store = "redis" } = torture;
+        const { signed = false, haproxy = false, servers = 1, store = "redis" } = torture;
         const datacenters = Number(values.datacenters ?? torture.datacenters ?? 3);
         const fits =
           cluster?.datacenters.length === datacenters &&
           cluster.apis(1).length === servers &&
+          cluster.hasHaproxy === haproxy &&
           isSigned === signed;
         if (cluster !== null && !(fits && cluster.stores.kindOf(1) === store))
           cluster = await end(cluster);
         cluster ??= await startTortureCluster(datacenters, {
           signed,
           servers,
+          haproxy,
           baseline,
           stores: Array(datacenters).fill(store),
         });

@@ -11,11 +11,11 @@ const refusals = [429, 503, 507];
  * Tries one server after another while the outcome is unknown. A later rejection does not prove
  * that an earlier attempt had no effect, so the first unknown outcome is returned then.
  */
-export function sendUntilKnown(others: readonly string[]): typeof sendOnce {
+export function sendUntilKnown(others: readonly string[], send = sendOnce): typeof sendOnce {
   return async (url, ...request) => {
     let unknown: ApiResponse | NoResponse | null = null;
     for (const each of [url, ...others]) {
-      const response = await sendOnce(each, ...request).catch((error: NoResponse) => error);
+      const response = await send(each, ...request).catch((error: NoResponse) => error);
       if (response instanceof NoResponse ? response.sent : response.status === outcomeUnknown)
         unknown ??= response;
       else if (

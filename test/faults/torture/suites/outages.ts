@@ -1,9 +1,10 @@
 /** kill -9 and power losses in a random order, with one server a datacenter and with two. */
 import { setTimeout as sleep } from "node:timers/promises";
+import { noHaproxy } from "../../../support/proxies.ts";
 import type { Run, TortureCase } from "../case.ts";
 import { serversOf } from "../cluster.ts";
 import { lacksCompiler } from "../disk/synced.ts";
-import { down, paused, powerLoss, readyAgain, storeDown } from "../faults.ts";
+import { down, paused, powerLoss, readyAgain, slowStore, storeDown } from "../faults.ts";
 import { countersAt } from "../scrape.ts";
 
 const downMsMax = 1_500;
@@ -33,9 +34,15 @@ export const cases: readonly TortureCase[] = [
     name: "outages-two-servers",
     what: "the same with two servers a datacenter: often only one of them is killed or paused",
     servers: 2,
-    // The usual load saturates two cores with six servers. A restarted server then waits for a core
-    // most of the time, so its healing time would measure only the machine.
-    restMsMax: 400,
+  },
+  {
+    ...both,
+    name: "outages-haproxy",
+    what: "the same behind HAProxy with the shipped configuration, after a slow store",
+    servers: 2,
+    haproxy: true,
+    needs: () => (noHaproxy ? "HAProxy" : lacksCompiler()),
+    inject: slowStoreThenMix,
   },
   {
     ...both,
@@ -44,6 +51,14 @@ export const cases: readonly TortureCase[] = [
     store: "postgres",
   },
 ];
+
+/** The active server may back off on that store, so that HAProxy fails over (PROPOSAL 77a). */
+async function slowStoreThenMix(run: Run): Promise<void> {
+  const at = run.rng.pick(run.cluster.datacenters);
+  await run.fault("slow store", [at], () => slowStore(run.cluster, at, 6_000, 300));
+  await readyAgain(run, [at]);
+  await mix(run);
+}
 
 async function mix(run: Run): Promise<void> {
   const { cluster, rng } = run;
