@@ -143,6 +143,11 @@ export async function runCase(
   await sleep(phases.healedMs);
   await load.stop();
   const endMs = performance.now();
+  // A server that has backed off under the load refuses the last reads until its backoff ends.
+  if (healMs !== null)
+    await cluster
+      .untilReady(phases.healedWithinMs, alive)
+      .catch((error: Error) => violations.push(`after the load: ${error.message}`));
   for (const each of await readAll(cluster, recorder, alive))
     violations.push(`no response to the last read of ${each}`);
   violations.push(...(await sameEverywhere(cluster, alive, prefix)));
