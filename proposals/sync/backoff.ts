@@ -73,8 +73,8 @@ export function createBackoff(
   const { store, limits } = ctx;
   let isStarving = createStarvationCheck(ctx);
   /**
-   * Until then, neither a slow read (PROPOSAL 77a) nor a single conflict during a catch-up
-   * (PROPOSAL 77g) starts a backoff.
+   * Until then, neither a slow read without contention (PROPOSAL 77a) nor a single conflict during
+   * a catch-up (PROPOSAL 77g) starts a backoff.
    */
   let suspendedUntilMs = -Infinity;
   let active: {

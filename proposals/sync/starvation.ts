@@ -20,7 +20,7 @@ type Observed = {
 };
 
 /**
- * @param probeFromMs until then, only conflicts count
+ * @param probeFromMs until then, a slow read counts only under sustained contention
  * @returns a check that must be called several times a second
  */
 export function createStarvationCheck(ctx: Context, probeFromMs = -Infinity): () => boolean {
@@ -30,6 +30,7 @@ export function createStarvationCheck(ctx: Context, probeFromMs = -Infinity): ()
   let probe: "idle" | "running" | "slow" = "idle";
   /** A leaky bucket: it fills while a transaction is being retried, and drains otherwise. */
   let contendedMs = 0;
+  const isContended = (): boolean => contendedMs > limits.starvedAfterMs;
 
   async function isReadSlow(): Promise<boolean> {
     const startMs = clock.monotonicMs();
@@ -38,8 +39,12 @@ export function createStarvationCheck(ctx: Context, probeFromMs = -Infinity): ()
     );
     const readMs = clock.monotonicMs() - startMs;
     // Under sustained contention, waiting for a core prolongs each retry just as a slow store does.
-    if (contendedMs > limits.starvedAfterMs) return readMs >= limits.contendedReadMs;
-    return readMs >= limits.starvedReadMs && clock.busyShare() <= BUSY_SHARE_MAX;
+    if (isContended()) return readMs >= limits.contendedReadMs;
+    return (
+      startMs >= probeFromMs &&
+      readMs >= limits.starvedReadMs &&
+      clock.busyShare() <= BUSY_SHARE_MAX
+    );
   }
 
   async function probeStore(): Promise<void> {
@@ -65,7 +70,7 @@ export function createStarvationCheck(ctx: Context, probeFromMs = -Infinity): ()
     // On a slow store one server can win every conflict, and would never notice that the others
     // starve.
     if (isStoreSlow) return true;
-    if (probe === "idle" && nowMs >= probeFromMs) void probeStore();
+    if (probe === "idle" && (nowMs >= probeFromMs || isContended())) void probeStore();
     // A server that refuses requests for its backlog anyway loses nothing by backing off at once.
     const isRefusing = !hasStatus(ctx, "recordsLost") && hasStatus(ctx, "farBehind");
     const starvedMs = isRefusing ? 0 : limits.starvedAfterMs;

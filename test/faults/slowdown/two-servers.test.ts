@@ -28,13 +28,15 @@ function makeBusy(servers: readonly Process[]): void {
 }
 
 /** Counts the successes of three clients a region, which use five keys as in the fault campaign. */
-function successesOf(servers: number, storeMs: number): Promise<number> {
+function successesOf(servers: number, storeMs: number, { idleMs = 0 } = {}): Promise<number> {
   return withScene("busy host", { ...CELL, servers }, async ({ world, cluster }) => {
     const rng = world.rng.fork("clients");
     let successes = 0;
+    let idle = Promise.resolve();
     async function runClient(region, client: number): Promise<void> {
       for (;;) {
         await pause(world, rng.between(0, 40));
+        await idle;
         const ready = running(region).filter(({ replica }) => !replica.isBackingOff());
         const server = ready[client % ready.length];
         const key = `hot/${rng.between(0, 4)}`;
@@ -52,7 +54,13 @@ function successesOf(servers: number, storeMs: number): Promise<number> {
       makeBusy(running(region));
       for (const client of [0, 1, 2]) void runClient(region, client);
     }
-    await pause(world, 60_000);
+    if (idleMs > 0) {
+      await pause(world, 10_000);
+      idle = pause(world, idleMs);
+      await idle;
+      successes = 0;
+    }
+    await pause(world, idleMs > 0 ? 30_000 : 60_000);
     return successes;
   });
 }
@@ -63,6 +71,14 @@ for (const storeMs of [150, 270])
     t.diagnostic(`${one} successes with one server, and ${two} with two`);
     assert.ok(one > 400 && two > 0.8 * one);
   });
+
+// A backoff ends early if no other server executes instances (PROPOSAL 77c).
+test("two busy servers do not thrash after a backoff has ended early", async (t) => {
+  const idle = { idleMs: 12_000 };
+  const [one, two] = [await successesOf(1, 150, idle), await successesOf(2, 150, idle)];
+  t.diagnostic(`${one} successes with one server, and ${two} with two`);
+  assert.ok(one > 300 && two > 0.7 * one);
+});
 
 /**
  * A model of deploy/haproxy/haproxy.cfg. Peers and writes go to the active server, until it fails
