@@ -14,6 +14,8 @@ export const expectedOutcomes: readonly string[] = [
   "lock: handover",
   "lease: ended during an update",
   "cache: checked",
+  "watch: silence checked",
+  "flood: lock kept",
   "transfer: ok",
   "move of a key: ok",
   "consecutive write",
