@@ -2,7 +2,9 @@
  * `epoxy accept-loss`: lets one datacenter serve without its lost records, so that the others can
  * rejoin from it.
  */
+import { rm } from "node:fs/promises";
 import type { Command } from "commander";
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import type { AcceptLossResponse } from "../../server/routes/schemas/verify.ts";
 import { localServerOf } from "../config-option.ts";
 import { clientOptions, globalOptions } from "../context.ts";
@@ -14,9 +16,6 @@ import { saveLostHistory } from "./lost-history.ts";
 import { explainOlderServer } from "./verify.ts";
 
 type Options = { readonly yes?: boolean; readonly config?: string; readonly historyFile?: string };
-
-const TOKENS =
-  "The version of a lost key starts over, so the fencing tokens of a lost lock go backwards. If a lost key may be a lock, a semaphore or an election, restore an incomplete backup instead, which keeps tokens growing.";
 
 export async function acceptLoss(
   { yes, config, historyFile }: Options,
@@ -31,12 +30,20 @@ export async function acceptLoss(
     );
   if (yes !== true)
     throw new UsageError(
-      `this gives up the records that ${url} has lost, even if another datacenter has them. ${TOKENS} To go on, save every store and the output of epoxy verify, as docs/operating/lost-records.md says, then add --yes`,
+      `this gives up the records that ${url} has lost, even if another datacenter has them. The fencing tokens of a lost lock go backwards, so if a lost key may be a lock, a semaphore or an election, restore an incomplete backup instead. To go on, save every store and the output of epoxy verify, as docs/operating/lost-records.md says, then add --yes`,
     );
   const server = { url, token, tls };
   const saved = await saveLostHistory(server, historyFile);
+  // After a refusal the change stream still has the history, and the file would block a retry.
+  const removeIfRefused = async (error: unknown): Promise<never> => {
+    if (saved !== null && error instanceof RequestError && error.code === "badRequest") {
+      await rm(saved, { force: true });
+      note(`${saved} was removed, because the loss was not accepted`);
+    }
+    return explainOlderServer(error);
+  };
   const send = async (): Promise<AcceptLossResponse> => {
-    const body = await request(server, "/v1/verify/accept-loss", {}).catch(explainOlderServer);
+    const body = await request(server, "/v1/verify/accept-loss", {}).catch(removeIfRefused);
     return (await body.json()) as AcceptLossResponse;
   };
   const progress = createProgressLine(options.json !== true);
@@ -53,10 +60,13 @@ export async function acceptLoss(
     json({ accepted: isNeeded, ...(isNeeded && { historyFile: saved, unreachableLearners }) });
   else if (isNeeded)
     line(
-      `${url} serves again, without its lost records. Import those from the backups of the other datacenters, and then let these rejoin one at a time.`,
+      `${url} serves again, without its lost records. Next, remove any unreachable learner, import the lost keys from the other datacenters' backups${saved === null ? "" : ` or take them from ${saved}`}, and let the other datacenters rejoin one at a time: docs/operating/lost-records.md has the commands.`,
     );
   else line(`${url} knows of no lost records; nothing was changed`);
-  if (isNeeded) note(`Warning: ${TOKENS}`);
+  if (isNeeded)
+    note(
+      "Warning: if a lost key was a lock, a semaphore or an election, its fencing tokens now go backwards. In that case, keep its clients stopped, and restore a backup that you took before this command, which keeps tokens growing.",
+    );
   // Also if nothing was needed, since the run that accepted the loss may have been interrupted.
   for (const name of unreachableLearners)
     note(

@@ -57,7 +57,7 @@ export async function backup(
       else line(`${name}: ${of}${target.proviso}`);
       if (head.incomplete === true)
         note(
-          "Warning: this backup is marked as incomplete. It lacks every record that the datacenter has lost.",
+          "Warning: this backup is marked as incomplete. If the datacenter has lost records, it lacks them.",
         );
       else if (head.stale === true) {
         note(

@@ -66,7 +66,7 @@ async function restoreFrom(source: Source, { file, store, raise, isJson }: Given
   const { head, keys: expected } = await checkBackup(source);
   if (head.incomplete === true)
     note(
-      "Warning: this backup is marked as incomplete, and lacks the records that its datacenter had lost. Check whether another backup has them before you form the cluster.",
+      "Warning: this backup is marked as incomplete: if its datacenter had lost records, it lacks them. Check whether another backup has them before you form the cluster.",
     );
   else if (head.stale === true)
     note(

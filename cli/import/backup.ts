@@ -97,7 +97,7 @@ async function checkOrigin(
     problems.push({
       code: "stale",
       message:
-        "This backup is marked as incomplete, and lacks the records that its datacenter had lost.",
+        "This backup is marked as incomplete: if its datacenter had lost records, it lacks them.",
     });
   else if (stale === true)
     problems.push({

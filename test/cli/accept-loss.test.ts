@@ -52,14 +52,9 @@ test("a single voter accepts a loss, and gets its keys back from a learner and f
   const lost = ["flag 1 on", "users/ada 2 new", "users/ada 1 old"];
 
   await run(voter, "accept-loss", 2, /fencing tokens .* go backwards.*restore an incomplete/);
-  await run(
-    voter,
-    "accept-loss --yes --history-file first",
-    1,
-    /the learner dc-2 knows of no loss/,
-  );
-  assert.deepEqual(versionsIn("first"), lost);
-  assert.equal(statSync("first").mode & 0o777, 0o600);
+  const refused = /lost was removed.*the learner dc-2 knows of no loss/s;
+  await run(voter, "accept-loss --yes --history-file lost", 1, refused);
+  assert.deepEqual(readdirSync(folder), []);
   await run(learner, "backup learner.backup --incomplete", 0, /3 keys/);
   await cluster.process(2).stop();
   await until(
@@ -67,13 +62,19 @@ test("a single voter accepts a loss, and gets its keys back from a learner and f
     () => cluster.replica(1).report().peers[0].lastSeenMs > 1_500,
   );
 
-  await run(voter, "accept-loss --yes --history-file first", 1, /nothing was changed.*exists/);
   await run(voter, "accept-loss --yes --history-file no/file", 1, /nothing was changed.*no such/);
   await run(voter, "accept-loss --yes --history-file -", 2, /a new file/);
   const proxy = await startFaultyProxy(t, voter);
   proxy.fault = (request) => (request.startsWith("POST") ? 503 : "none");
   await run(proxy.url, "accept-loss --yes --history-file interrupted", 4, /3 versions/);
-  for (const file of ["first", "interrupted"]) assert.deepEqual(versionsIn(file), lost);
+  await run(
+    voter,
+    "accept-loss --yes --history-file interrupted",
+    1,
+    /nothing was changed.*exists/,
+  );
+  assert.deepEqual(versionsIn("interrupted"), lost);
+  assert.equal(statSync("interrupted").mode & 0o777, 0o600);
   assert.ok(isMarked(cluster.replica(1)));
 
   // The test need not wait as long for the stopped learner.
