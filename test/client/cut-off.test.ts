@@ -23,6 +23,8 @@ async function stage(t: TestContext, { datacenters = 3, voters = datacenters } =
   /** The datacenters whose servers report a full store. */
   const full = new Set<number>();
   const probes: number[] = [];
+  /** How long each datacenter's server delays its responses to probes. */
+  const probeDelaysMs = new Map<number, number>();
   for (let at = 1; at <= datacenters; at++) {
     const { replica, store } = cluster.process(at);
     const readyProblems = () => (full.has(at) ? [{ code: "storeFull", message: "" }] : []);
@@ -32,7 +34,9 @@ async function stage(t: TestContext, { datacenters = 3, voters = datacenters } =
       { limits, formats, replica, store, readyProblems },
       (app) =>
         app.addHook("onRequest", async ({ url }) => {
-          if (url.startsWith("/readyz")) probes.push(at);
+          if (!url.startsWith("/readyz")) return;
+          probes.push(at);
+          if (probeDelaysMs.has(at)) await sleep(probeDelaysMs.get(at));
         }),
     );
     servers.set(at, server);
@@ -42,7 +46,7 @@ async function stage(t: TestContext, { datacenters = 3, voters = datacenters } =
   const writer = clientOf(2);
   await writer.put("k", "old");
   await sleep(1_000);
-  return { cluster, servers, full, probes, clientOf, writer };
+  return { cluster, servers, full, probes, probeDelaysMs, clientOf, writer };
 }
 
 /** Collects the value of each put, and the kind of each other event. */
@@ -242,6 +246,20 @@ test("CLIENT 9b: watches share their probes, and some need none", async (t) => {
   probes.length = 0;
   await sleep(10_000);
   assert.deepEqual(probes, []);
+});
+
+test("CLIENT 9b: a slow probe of a watch moves no writes or local reads", async (t) => {
+  const { servers, probeDelaysMs, clientOf } = await stage(t);
+  servers.get(1).isListening = false;
+  probeDelaysMs.set(3, 100);
+  const client = clientOf(1, 2, 3);
+  const ownerOfWrite = async () => (await client.put("k", "new")).instance.split(".")[0];
+  const before = await ownerOfWrite();
+  collect(client.watch());
+  await sleep(2_000);
+  probeDelaysMs.set(2, 200);
+  await sleep(5_000);
+  assert.deepEqual([before, await ownerOfWrite()], ["2", "2"]);
 });
 
 test("epoxy watch leaves a datacenter that is cut off", async (t) => {

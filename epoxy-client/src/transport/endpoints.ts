@@ -126,7 +126,10 @@ function createMonitor(
     else if (clusterIdOf(response) !== undefined) learners.delete(url);
     onChange();
   }
-  /** Also remembers the round trip time. */
+  /**
+   * Without a query, it also remembers the round trip time. The probes of watches have one, and are
+   * so frequent that their jitter would keep reordering the endpoints.
+   */
   async function probe(url: string, query = ""): Promise<Health> {
     const startMs = runtime.nowMs();
     try {
@@ -141,7 +144,7 @@ function createMonitor(
         graceMs: 0,
         signal: closing.signal,
       });
-      roundTripMs.set(url, runtime.nowMs() - startMs);
+      if (query === "") roundTripMs.set(url, runtime.nowMs() - startMs);
       onChange();
       if (cluster.isOther(headers)) return "unreachable";
       observe(url, { headers });
