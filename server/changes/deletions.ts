@@ -57,11 +57,13 @@ export async function findDeletions(
       return isFull || newest.size >= fixedLimits.commandsMax ? "full" : "more";
     },
   });
-  // Versions never repeat, so a deletion is the key's last change exactly if the key still has its
-  // tombstone.
+  // A deletion is the key's last change exactly if the key still has its tombstone. After an
+  // accepted loss, a value can have the same version (INTEGRITY 7).
   const states = newest.size === 0 ? [] : await store.readShort("value", [...newest.keys()]);
   return {
-    deletions: [...newest.values()].filter(({ version }, i) => states[i]?.version === version),
+    deletions: [...newest.values()].filter(
+      ({ version }, i) => states[i]?.version === version && states[i].value === null,
+    ),
     cursor: searched.cursor === null ? null : stream + searched.cursor,
     searchedToMs: searched.atMs,
     oldestMs:

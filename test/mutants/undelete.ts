@@ -26,8 +26,8 @@ export const undelete: readonly Mutant[] = [
   mutant(
     "a search returns deletions that later writes have superseded",
     "server/changes/deletions.ts",
-    "states[i]?.version === version",
-    "states[i] !== undefined || version > 0",
+    "states[i]?.version === version && states[i].value === null",
+    "version > 0",
     "client/undelete: the route lists",
   ),
 ];

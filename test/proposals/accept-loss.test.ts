@@ -251,3 +251,21 @@ test("fencing tokens start over after an acceptance, but grow after a restore", 
   await cluster.replica(1).acceptLoss();
   assert.ok((await nextToken(client)) < before);
 });
+
+test("a deletion from before the loss is not listed once a new value has its version", async (t) => {
+  const { cluster, servers, urlOf } = await virtualDatacenters(t);
+  const client = virtualClient(t, { endpoints: [urlOf(1)] });
+  for (const key of ["name", "other"]) {
+    await client.put(key, "old");
+    await client.delete(key);
+  }
+  await lose(cluster, ["name"]);
+  await cluster.replica(1).acceptLoss();
+  for (const value of ["new", "newer"]) await client.put("name", value);
+  const { deletions } = (await servers[0].app.inject("/v1/deletions?prefix=")).json();
+  assert.deepEqual(
+    deletions.map(({ key }) => key),
+    ["other"],
+    "an undelete would replace the new value",
+  );
+});
