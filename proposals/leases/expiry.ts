@@ -71,12 +71,14 @@ export function createExpiry(parts: Dependencies): Expiry {
       await releaseUnused(parts);
     },
     async deleteAllKeys(lease) {
+      // Clients can revoke any number of leases at once.
+      const propose: Propose = (input) => parts.propose({ ...input, isBulk: true });
       for (
         let keys = await deletesOf(parts, [lease]);
         keys.length > 0;
         keys = await deletesOf(parts, [lease])
       )
-        if (!(await proposeDeletes(parts, keys)))
+        if (!(await proposeDeletes({ ...parts, propose }, keys)))
           throw new EpoxyError(
             "notReady",
             "a key of the lease has no record here: run epoxy verify",

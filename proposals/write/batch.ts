@@ -88,7 +88,7 @@ export function createWriteBatcher(parts: Dependencies): WriteBatcher {
   };
   return {
     add(request, alone) {
-      const enqueue = ownQueues[priorityOfRequests([request])] ?? writes;
+      const enqueue = ownQueues[request.isBulk ? "write" : priorityOfRequests([request])] ?? writes;
       return new Promise((resolve, reject) => enqueue({ request, alone, resolve, reject }));
     },
     requestStarted: (nowMs) => requestStarted(load, nowMs),

@@ -112,6 +112,7 @@ async function drive(
     arrivedMs: startMs,
     deadlineMs: startMs + input.timeoutMs,
     trace: input.trace ?? null,
+    isBulk: input.isBulk === true,
   };
   for (let alone = isLast; ; ) {
     const place = await parts.batcher.add(request, alone);

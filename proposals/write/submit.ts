@@ -48,6 +48,7 @@ export type ClientRequest = {
   readonly arrivedMs: number;
   readonly deadlineMs: number;
   readonly trace: string | null;
+  readonly isBulk?: boolean;
 };
 
 /** `requests` are either in the instance `own`, or held back until `heldBy` is executed. */

@@ -125,6 +125,28 @@ test("a lease expires in time at a server that queues writes for seconds", async
   await writing;
 });
 
+test("a lease expires in time beside revocations of leases with many keys", async (t) => {
+  // Each batch deletes 4 keys, so these leases take as many batches as ones of 4,608 keys do.
+  const limits = { batchEntriesMax: 1, leaseCommandsTogether: 4, leasedKeysDeletedMax: 32 };
+  const cluster = await formed(t, { datacenters: 1, limits });
+  const replica = cluster.replica(1);
+  const leases = [];
+  for (let i = 0; i < 32; i++) {
+    const { lease } = await replica.grantLease({ ttlMs: 60_000, ...call });
+    const attach = { kind: "attach", lease, value: bytes("x"), expect: null };
+    const commands = Array.from({ length: 36 }, (_, n) => ({ ...attach, key: `${i}/${n}` }));
+    await replica.propose({ commands, ...call });
+    leases.push(lease);
+  }
+  slowStore(cluster, 25);
+  const firstWrite = { key: "lock", value: bytes("held"), expect: null };
+  await replica.grantLease({ ttlMs: 4_000, firstWrite, ...call });
+  const revoking = leases.map((lease) => codeOf(replica.endLease({ lease, timeoutMs: 10_000 })));
+  await sleep(10_000);
+  assert.equal((await replica.read("lock", "local", 1_000)).value, null);
+  await Promise.all(revoking);
+});
+
 test("a busy server counts the keys of transactions, and sheds a few large ones", async (t) => {
   const { cluster, urlOf } = await virtualDatacenters(t, busy, undefined, {
     limits: { batchEntriesMax: 1, inFlightMin: 100 },
