@@ -21,7 +21,7 @@ export type LossMark = {
   maintain(): Promise<void>;
   /**
    * Rises whenever a loss may have been accepted, perhaps by another process. Such a mark is stored
-   * for at least `storeUnreachableMs`, so this process either reads it, or goes that long without
+   * for at least `markKeptMs`, so this process either reads it, or goes that long without
    * reading (INTEGRITY 7b).
    */
   generation(): number;
@@ -30,13 +30,18 @@ export type LossMark = {
 /** Enough for the other voters to notice that the same script has run at their stores. */
 const NAMES_MAX = 16;
 
+/** Longer than a process takes between two reads of the mark, in a partition and on a slow store. */
+export function markKeptMs({ limits }: Pick<Context, "limits">): number {
+  return 2 * limits.storeUnreachableMs;
+}
+
 export function createLossMark(ctx: Context): LossMark {
   const { store, votingGuard, clock } = ctx;
   /** When the last read that found no mark began. */
   let unmarkedMs = -Infinity;
   let doubts = 0;
   const generation = (): number =>
-    clock.monotonicMs() - unmarkedMs < ctx.limits.storeUnreachableMs ? doubts : ++doubts;
+    clock.monotonicMs() - unmarkedMs < markKeptMs(ctx) ? doubts : ++doubts;
   /** The proof that is not stored yet. */
   let unsaved: LossRecord | null = null;
 

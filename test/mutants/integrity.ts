@@ -54,7 +54,7 @@ export const integrity: readonly Mutant[] = [
   mutant(
     "a loss is accepted before the other servers can notice its mark",
     "proposals/integrity/accept-loss.ts",
-    "await ctx.clock.sleep(ctx.limits.storeUnreachableMs);",
+    "await ctx.clock.sleep(markKeptMs(ctx));",
     "",
     "proposals/accept-loss: even if it misses the mark",
   ),

@@ -184,9 +184,13 @@ for (const condition of ["having read the mark", "even if it misses the mark"])
     );
     await cluster.propose(2, set("name", "first owner"));
     assert.deepEqual(await read(), ["first owner", "first owner"]);
-    // The caches outlast a partition.
+    // The caches outlast a partition, also if a slow store delays the reads of the mark.
     cluster.isolate(1);
-    await sleep(5_000);
+    const { hooks } = cluster.datacenter(1);
+    const { latency } = hooks;
+    hooks.latency = () => sleep(50);
+    await sleep(15_000);
+    hooks.latency = latency;
     assert.equal(await cluster.local(1, "name"), null);
     assert.deepEqual(await read(), ["first owner", "first owner"]);
     cluster.heal();
