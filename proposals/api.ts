@@ -39,7 +39,7 @@ export type ProposeInput = {
    * is never part of it.
    */
   readonly trace?: string | null;
-  /** Queues it with the writes, whatever its commands, so that it delays no expiry (PROPOSAL 66). */
+  /** Queues it with the writes, whatever its commands, so it delays no expiry (PROPOSAL 66). */
   readonly isBulk?: boolean;
 };
 /** The write that a grant executes with its new lease. */

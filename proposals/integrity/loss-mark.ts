@@ -30,7 +30,7 @@ export type LossMark = {
 /** Enough for the other voters to notice that the same script has run at their stores. */
 const NAMES_MAX = 16;
 
-/** Longer than a process takes between two reads of the mark, in a partition and on a slow store. */
+/** Longer than the time between two reads of the mark, even in a partition on a slow store. */
 export function markKeptMs({ limits }: Pick<Context, "limits">): number {
   return 2 * limits.storeUnreachableMs;
 }

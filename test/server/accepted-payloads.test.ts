@@ -1,6 +1,6 @@
 /**
- * An owner compares the payload that it parsed with the one that it decodes from a Commit, and takes
- * a difference for proof of a cloned store (PROPOSAL 56a). So no request may change in the codec.
+ * An owner compares the payload that it parsed with the one that it decodes from a Commit, and
+ * takes a difference for proof of a cloned store (PROPOSAL 56a). So the codec may change nothing.
  */
 import assert from "node:assert/strict";
 import { text as readText } from "node:stream/consumers";

@@ -76,7 +76,9 @@ async function waitForCutOff(
   arrived: AbortSignal,
   { isCutOff }: Server,
 ): Promise<CutOff | null> {
-  if (!(await isCutOff())) return null;
+  // After a pause of this process, timers fire before the waiting data is read.
+  await socketsRead(runtime);
+  if (arrived.aborted || !(await isCutOff())) return null;
   await socketsRead(runtime);
   return arrived.aborted ? null : new CutOff();
 }
