@@ -49,7 +49,7 @@ test("after a Temporal outage the worker polls for work as soon as it is back", 
     log,
   });
   const ends = new AbortController();
-  let process = start();
+  let temporal = start();
   const worker = startWorker({
     settings,
     replica: fakeReplica(cluster, 1),
@@ -71,10 +71,10 @@ test("after a Temporal outage the worker polls for work as soon as it is back", 
       reported.includes("the worker runs"),
     );
     await accepted("http://10.0.1.2:7110");
-    process.kill("SIGKILL");
-    await once(process, "exit");
+    temporal.kill("SIGKILL");
+    await once(temporal, "exit");
     await sleep(7_000);
-    process = start();
+    temporal = start();
     await eventually(
       "it works again",
       temporalTimeoutMs,
@@ -85,8 +85,8 @@ test("after a Temporal outage the worker polls for work as soon as it is back", 
     ends.abort();
     await worker;
     await server.close();
-    process.kill("SIGKILL");
-    await once(process, "exit");
+    temporal.kill("SIGKILL");
+    await once(temporal, "exit");
     rmSync(folder, { recursive: true, force: true });
   }
   assert.equal(reported.filter((text) => text.startsWith("the worker from before")).length, 0);
