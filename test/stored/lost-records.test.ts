@@ -34,6 +34,7 @@ for (const [file, record, message] of [
     assert.deepEqual(await store.read("loss", [""]), [null]);
   });
 
+// Commit 20daf6e appends these two bytes to the change stream.
 test("the gap of an accepted loss stops a watcher, but no search", async (t) => {
   const cluster = await formed(t, { datacenters: 1 });
   const { store } = cluster.process(1);
