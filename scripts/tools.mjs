@@ -42,6 +42,11 @@ export const chromiumOffline = [
   "--no-proxy-server",
 ];
 
+/** @param {NodeJS.ProcessEnv} env */
+export function isCi(env) {
+  return !["", "0", "false"].includes(env["CI"] ?? "");
+}
+
 /** Epoxy's folder in the user's cache. The XDG specification says to ignore a relative path. */
 export function cacheFolder() {
   const named = process.env["XDG_CACHE_HOME"] ?? "";

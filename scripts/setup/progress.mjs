@@ -1,5 +1,6 @@
 // The progress line of the set-up, and its questions.
 import { createInterface } from "node:readline";
+import { isCi } from "../tools.mjs";
 
 /**
  * @typedef {object} Progress
@@ -57,8 +58,7 @@ export function createProgress(stream) {
     },
     async confirm(question, signal) {
       // Some CI services give their jobs a terminal.
-      const isCi = !["", "0", "false"].includes(process.env["CI"] ?? "");
-      if (isCi || stream.isTTY !== true || process.stdin.isTTY !== true) return true;
+      if (isCi(process.env) || stream.isTTY !== true || process.stdin.isTTY !== true) return true;
       erase();
       isAsking = true;
       stream.write(`${question} [y/N] `);

@@ -1,4 +1,5 @@
 // The last lines of a test run, and its verdict.
+import { isCi } from "../tools.mjs";
 
 /** The only reasons for which a test may be skipped in CI, by their first words. */
 const skipsAllowedInCi = [
@@ -19,12 +20,11 @@ const messageCharsMax = 500;
  * @returns {{ lines: string[], counts: import("../counts.mjs").Counts, isPassed: boolean }}
  */
 export function summarize(reports, env) {
-  const isCi = !["", "0", "false"].includes(env["CI"] ?? "");
   const skips = reports.flatMap((report) => report.skips);
   const unexpected = skips.filter(
     ({ reason }) => !skipsAllowedInCi.some((allowed) => reason.startsWith(allowed)),
   );
-  const refused = isCi ? unexpected : [];
+  const refused = isCi(env) ? unexpected : [];
   const passed = reports.reduce((sum, report) => sum + report.passed, 0);
   const failed = reports.reduce((sum, report) => sum + report.failed, refused.length);
   const failedFiles = reports.flatMap((report) => (report.failed > 0 ? report.files : []));
