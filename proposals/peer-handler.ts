@@ -5,7 +5,7 @@
 
 import { readIndex, readOpen, stepAcceptor } from "../protocol/acceptor.ts";
 import { Contradiction, unreachable } from "../protocol/assert.ts";
-import { linksAfter } from "../protocol/chain.ts";
+import { isVoter, linksAfter } from "../protocol/chain.ts";
 import { parseEndPosition } from "../protocol/epoch-end.ts";
 import { EpoxyError } from "../protocol/errors.ts";
 import { frontierSlot } from "../protocol/frontier.ts";
@@ -45,6 +45,7 @@ import type { Relay } from "./recovery/relay.ts";
 import { assignIncarnation } from "./recovery/storage-check.ts";
 import type { Backoff } from "./sync/backoff.ts";
 import { committedIn } from "./sync/catch-up.ts";
+import { isCommittedHere } from "./sync/fetch.ts";
 import { handleReports, REPORTS_POSITION } from "./sync/reports.ts";
 import type { Standby } from "./sync/standby.ts";
 import type { Syncer } from "./sync/syncer.ts";
@@ -287,10 +288,25 @@ async function handleHealthCheck(ctx: Context): Promise<PeerReply> {
   };
 }
 
+/**
+ * A learner starts no recovery, so this voter hedges the instances that the learner's read waits
+ * for (PROPOSAL 74d).
+ */
 async function handleReadIndex(
   ctx: Context,
+  request: PeerRequestOf<"readIndex">,
+  from: ReplicaId,
+): Promise<PeerReply> {
+  const reply = await nameInstances(ctx, request, from);
+  if (reply.kind === "readIndexOk" && !isVoter(ctx.identity.chain, request.epoch, from))
+    for (const id of reply.ids) if (!isCommittedHere(ctx, id)) ctx.blocked.markUrgent(id);
+  return reply;
+}
+
+async function nameInstances(
+  ctx: Context,
   { epoch, footprints }: PeerRequestOf<"readIndex">,
-  from: ReplicaId | 0,
+  from: ReplicaId,
 ): Promise<PeerReply> {
   if (footprints.length === 0) {
     // Read before the transaction: what is executed in between is below the prefix that the

@@ -126,7 +126,8 @@ function isSilent(ctx: Context, owner: ReplicaId): boolean {
 }
 
 /**
- * A round of heartbeats waits for the slowest member, so the next one may not have been sent yet.
+ * Whether the owner has left a heartbeat without a reply for too long. Silence alone proves
+ * nothing, because a slow voter can delay the next heartbeat (PROPOSAL 72a).
  */
 function isReplyOverdue(ctx: Context, owner: ReplicaId): boolean {
   const awaitedMs = ctx.clock.monotonicMs() - (ctx.health.get(owner)?.awaitedSinceMs ?? Infinity);

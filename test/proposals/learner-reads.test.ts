@@ -216,3 +216,39 @@ test("a learner does not read the members for a change", async (t) => {
     /does not vote/,
   );
 });
+
+for (const servers of [1, 2])
+  test(`74d: a learner lists within 500 ms after 1 of ${servers} servers dies in a write`, async (t) => {
+    const { cluster, list } = await withLearner(t);
+    if (servers === 2) await cluster.start(1, { name: "second" });
+    cluster.intercept(() => 60);
+    await virtualClock.sleep(4_000);
+    cluster.propose(1, set("k", "new"), 1_000).catch(() => {});
+    await virtualClock.sleep(10);
+    await cluster.process(1).kill();
+    await virtualClock.sleep(100);
+    const startMs = virtualClock.monotonicMs();
+    assert.deepEqual(await Promise.all([cluster.read(4, "k"), list()]), ["new", ["new"]]);
+    const tookMs = virtualClock.monotonicMs() - startMs;
+    t.diagnostic(`${tookMs} ms`);
+    assert.ok(tookMs <= 500, `${tookMs} ms`);
+  });
+
+test("74d: a learner's reads start no recovery of healthy writes", async (t) => {
+  const { cluster, list } = await withLearner(t);
+  let recovers = 0;
+  cluster.intercept(({ request }) => {
+    if (request.kind === "recover") recovers++;
+    return 60;
+  });
+  await virtualClock.sleep(4_000);
+  const repeat = async (step) => {
+    for (let i = 0; i < 30; i++) await step(i);
+  };
+  await Promise.all([
+    ...[1, 2, 3].map((at) => repeat((i) => cluster.propose(at, set("k", `${at}/${i}`)))),
+    repeat(list),
+    repeat(() => cluster.read(4, "k")),
+  ]);
+  assert.equal(recovers, 0);
+});
