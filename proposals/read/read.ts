@@ -57,7 +57,7 @@ async function read(
     timeoutMs,
     mode === "local"
       ? throttle(() => parts.readInTurn({ key }))
-      : readOptimistic(ctx, parts, key, throttle),
+      : readOptimistic(ctx, parts, key, timeoutMs, throttle),
   );
   if (state !== null) return state;
   throw mode === "local"
@@ -256,13 +256,16 @@ async function whileQuorum<T>(
  */
 async function readOptimistic(
   ctx: Context,
-  { optimisticCache: cache, readInTurn }: Dependencies,
+  parts: Dependencies,
   key: Key,
+  timeoutMs: number,
   throttle: Throttle,
 ): Promise<KeyState> {
+  const { optimisticCache: cache, readInTurn } = parts;
   assertPermits(ctx, "queryVoters");
   const local = await throttle(() => readInTurn({ key }));
-  const validate = () => cache.validate((ctx.identity.members?.forgetting ?? NOTHING_PURGED).day);
+  const purge = () => ctx.identity.members?.forgetting ?? NOTHING_PURGED;
+  const validate = () => cache.validate(purge().day);
   const generation = validate();
   const remembered = cache.states.get(key);
   if (local.value === null && remembered !== undefined && remembered.version > local.version)
@@ -279,6 +282,9 @@ async function readOptimistic(
   // The peers may have replied that this replica was removed.
   if (found === null) assertPermits(ctx, "queryVoters");
   if (found === null || found.value === null) return local;
+  // A lagging voter may have a value whose tombstone was purged here (TOMBSTONES 11).
+  if (local.version === 0 && found.version <= purge().floor)
+    return readLinearizable(ctx, parts, key, timeoutMs, throttle);
   // Not cached, because the lease may expire while this replica is partitioned.
   if (found.lease === undefined && validate() === generation) cache.add(key, found);
   return found;

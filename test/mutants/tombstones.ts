@@ -41,9 +41,23 @@ export const tombstones: readonly Mutant[] = [
   mutant(
     "tombstones are purged before all have executed the beginning of the purge day",
     "proposals/tombstones/purge.ts",
-    "covers(ctx.progress.globalFloor, begun.day.instance)",
-    "begun.day.instance > 0",
+    "covers(ofVoters, id) ||",
+    "covers(ofVoters, id) || id > 0 ||",
     "sim/purge.slow: nothing is purged while",
+  ),
+  mutant(
+    "a purge waits for no other voter",
+    "proposals/tombstones/purge.ts",
+    "parts.advertisedFloor(), others)",
+    "parts.advertisedFloor(), others.slice(0, 0))",
+    "sim/purge.slow: nothing is purged while",
+  ),
+  mutant(
+    "an optimistic read takes a purged key from a lagging voter",
+    "proposals/read/read.ts",
+    "found.version <= purge().floor",
+    "found.version <= 0",
+    "proposals/edge-members: TOMBSTONES 11",
   ),
   mutant(
     "each replica purges tombstones by itself",

@@ -3,6 +3,27 @@ import { mutant } from "./mutant.ts";
 /** Each mutant omits one rule of spec/TRUNCATION.md. */
 export const truncation = [
   mutant(
+    "edge members: a promoted learner's floor leaves out the other learners",
+    "proposals/execution/progress.ts",
+    "(!omitsEdges || truncatesAlone(tx))",
+    "(omitsEdges || !truncatesAlone(tx) || isOfAllMembers)",
+    "proposals/edge-members: missed its promotion",
+  ),
+  mutant(
+    "edge members: a voter's floor leaves them out",
+    "proposals/execution/progress.ts",
+    "tracker.advertisedFloor(), replicationPeers(ctx))",
+    "tracker.advertisedFloor(), replicationPeers(ctx).filter((id) => ctx.identity.chain.at(-1)?.voters.includes(id)))",
+    "proposals/edge-members: only the voters retain log",
+  ),
+  mutant(
+    "edge members: they ignore each other in an older format",
+    "proposals/core/context.ts",
+    "boundsLog(chain.at(-1)) &&",
+    "",
+    "proposals/edge-members: below format 9",
+  ),
+  mutant(
     "truncation: a member is passed without a quorum in the next epoch",
     "protocol/truncation.ts",
     "isLive || chain.length > epoch",
