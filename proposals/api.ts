@@ -467,11 +467,12 @@ export type Replica = {
   /**
    * Compares a page of records with all members but `skip`. The first page is from ""
    * (spec/INTEGRITY.md).
-   * @throws EpoxyError notReady
+   * @throws EpoxyError notReady, also for `votersOnly` at a learner
    */
   verifyPage(input: {
     readonly from: string;
     readonly skip?: readonly number[];
+    readonly votersOnly?: boolean;
   }): Promise<ComparedPage>;
   /**
    * The records in which this replica is known to differ, here or at the members that reply within

@@ -217,8 +217,10 @@ export function unverified(reason: string): Unverified {
   return { kind: "unverified", reason, isOlderBuild: false };
 }
 
+export function newestVoters(ctx: Context): readonly ReplicaId[] {
+  return ctx.identity.chain.at(-1)?.voters ?? [];
+}
+
 export function otherVoters(ctx: Context): ReplicaId[] {
-  return (ctx.identity.chain.at(-1)?.voters ?? []).filter(
-    (id) => id !== ctx.identity.replica?.self,
-  );
+  return newestVoters(ctx).filter((id) => id !== ctx.identity.replica?.self);
 }

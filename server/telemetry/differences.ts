@@ -36,7 +36,7 @@ export function differenceGauges(report: () => ReplicaReport | null): GaugeSpec[
     },
     {
       name: "epoxy_last_verification_timestamp_seconds",
-      help: "When this server last finished comparing all keys with all members in the background. 0 before that.",
+      help: "When this server last finished comparing all keys with all voters in the background. Learners may have been absent. 0 before that.",
       read: () => (report()?.verification?.completedAtMs ?? 0) / 1000,
     },
   ];
