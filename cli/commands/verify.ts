@@ -4,7 +4,7 @@
 
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { jsonWith } from "../../epoxy-client/src/transport/outcome.ts";
-import { isUnknownPath } from "../../input/legacy-messages.ts";
+import { isUnknownField, isUnknownPath } from "../../input/legacy-messages.ts";
 import { quantity } from "../../input/quantity.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { VerifyResponse } from "../../server/routes/schemas/verify.ts";
@@ -15,7 +15,13 @@ import { drained, json, line, note, quote } from "../output.ts";
 import { createWaitLine } from "../wait-line.ts";
 
 type Datacenter = VerifyResponse["datacenters"][number] & { differences: number };
-type Tally = { records: number; changing: number; readonly datacenters: Map<number, Datacenter> };
+type Tally = {
+  records: number;
+  changing: number;
+  readonly datacenters: Map<number, Datacenter>;
+  omittedLearners?: readonly string[];
+};
+type Options = { readonly voters?: boolean };
 
 /**
  * An epoch change or a restart spoils one attempt. After these, a datacenter is left out, since
@@ -25,7 +31,7 @@ const ATTEMPTS = 3;
 /** The JSON output is held in memory. */
 const JSON_DIFFERENCES_MAX = 10_000;
 
-export const verify = withClient(async (context) => {
+export const verify = withClient<Options>(async (context) => {
   const tally: Tally = { records: 0, changing: 0, datacenters: new Map() };
   const differences: object[] = [];
   const progress = createWaitLine(io().stderr);
@@ -59,7 +65,7 @@ export const verify = withClient(async (context) => {
 });
 
 async function fetchPage(
-  { client, timeoutOption }: Context,
+  { client, timeoutOption, options: { voters } }: Context<Options>,
   cursor: string,
   { datacenters }: Tally,
 ): Promise<VerifyResponse> {
@@ -67,10 +73,9 @@ async function fetchPage(
     .filter(({ unverified }) => unverified !== null)
     .map(({ id }) => id);
   const options = { timeoutMs: fixedLimits.timeoutMaxMs, ...timeoutOption };
+  const path = `/v1/verify?cursor=${cursor}&skip=${skip.join(",")}${voters ? "&voters=true" : ""}`;
   for (let attempt = 1; ; attempt++) {
-    const response = await client
-      .raw(`/v1/verify?cursor=${cursor}&skip=${skip.join(",")}`, options)
-      .catch(explainOlderServer);
+    const response = await client.raw(path, options).catch(explainOlderServer);
     const page = jsonWith<VerifyResponse>("differences")(response);
     if (page === undefined)
       throw new CommandError(
@@ -85,7 +90,12 @@ async function fetchPage(
 }
 
 export function explainOlderServer(error: unknown): never {
-  if (!(error instanceof RequestError) || !isUnknownPath(error)) throw error;
+  if (!(error instanceof RequestError)) throw error;
+  if (error.details["where"] === "query" && isUnknownField(error, "voters"))
+    throw new CommandError(
+      `${error.endpoint} runs 0.5.0, which cannot compare only the voters: upgrade it, use another voter's address, or leave out --voters`,
+    );
+  if (!isUnknownPath(error)) throw error;
   throw new CommandError(
     `${error.endpoint} does not serve /v1/verify: check the address, or upgrade a server of 0.4.0 or earlier`,
   );
@@ -94,6 +104,7 @@ export function explainOlderServer(error: unknown): never {
 function addPage(tally: Tally, page: VerifyResponse): void {
   tally.records += page.records;
   tally.changing += page.changing;
+  if (page.omittedLearners !== undefined) tally.omittedLearners = page.omittedLearners;
   for (const now of page.datacenters) {
     const before = tally.datacenters.get(now.id);
     tally.datacenters.set(now.id, {
@@ -122,7 +133,7 @@ function exitCodeFor(datacenters: readonly Datacenter[]): ExitCode {
 }
 
 function printVerdict(
-  { records, changing }: Tally,
+  { records, changing, omittedLearners = [] }: Tally,
   datacenters: readonly Datacenter[],
   code: ExitCode,
 ): void {
@@ -142,6 +153,8 @@ function printVerdict(
     if (hasLostRecords) line(`${name} has lost records, and serves no clients`);
     if (unverified !== null) line(`${name} was not verified: ${unverified}`);
   }
+  if (omittedLearners.length > 0)
+    line(`${quantity(omittedLearners.length, "learner was", "learners were")} left out`);
   if (changing > 0) note(`${quantity(changing, "record")} changed too often to be compared.`);
   if (code === exit.conditionNotMet)
     note("docs/operating/lost-records.md says what to do. Empty no store before you have read it.");

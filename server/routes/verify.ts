@@ -13,7 +13,14 @@ import type { Key } from "../../protocol/types.ts";
 import { STATE_NAME_BYTES_MAX } from "../../protocol/wire/scalars.ts";
 import { findLostVersions } from "../changes/lost-history.ts";
 import type { AppDeps } from "../http/app-deps.ts";
-import { expected, keyToJson, parseQuery, positiveOf, valueToJson } from "../http/json.ts";
+import {
+  booleanOf,
+  expected,
+  keyToJson,
+  parseQuery,
+  positiveOf,
+  valueToJson,
+} from "../http/json.ts";
 import { jsonPayload, valueBytesOf } from "../http/large-json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
 import { logAndReturn } from "../telemetry/dropped-errors.ts";
@@ -39,6 +46,9 @@ export function addVerifyRoute(app: FastifyInstance, { replica, store, log }: Ap
           description: "The ids of other datacenters to leave out, separated by commas.",
         }),
       ),
+      voters: Type.Optional(
+        Type.Boolean({ description: "Leaves out the learners. Only a voter accepts it." }),
+      ),
     }),
     response: { 200: VerifyResponse },
   };
@@ -49,21 +59,26 @@ export function addVerifyRoute(app: FastifyInstance, { replica, store, log }: Ap
     serializerCompiler: () => JSON.stringify,
   } as const;
   app.get("/v1/verify", options, async ({ originalUrl }): Promise<VerifyResponse> => {
-    const query = parseQuery(originalUrl, ["cursor", "skip"]);
+    const query = parseQuery(originalUrl, ["cursor", "skip", "voters"]);
     const from = nameOfCursor(query.cursor ?? "");
     const skip = query.skip ? query.skip.split(",").map((id) => positiveOf(id, "query.skip")) : [];
-    const page = await replica.verifyPage({ from, skip });
+    const votersOnly = booleanOf(query.voters, "query.voters");
+    const page = await replica.verifyPage({ from, skip, votersOnly });
     const summary =
       from === ""
         ? await store.summary().catch(logAndReturn(log, "the records could not be counted", null))
         : null;
     const members = replica.report().members?.members ?? [];
+    const omitted = members.filter(
+      ({ id }) => !skip.includes(id) && !page.members.some(({ replica }) => replica === id),
+    );
     return {
       differences: page.differences.map(differenceToJson),
       datacenters: page.members.map(({ replica: id, hasLoss, unverified }) => {
         const name = members.find((member) => member.id === id)?.name ?? `replica ${id}`;
         return { id, name, hasLostRecords: hasLoss, unverified };
       }),
+      ...(votersOnly && { omittedLearners: omitted.map(({ name }) => name) }),
       records: page.count,
       changing: page.changing.length,
       total: summary?.records ?? null,

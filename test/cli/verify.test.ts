@@ -6,9 +6,9 @@ import { test } from "node:test";
 import { assess } from "../../health/assess.ts";
 import { createMetrics } from "../../server/telemetry/metrics.ts";
 import { writeEverywhere } from "../proposals/damage-suite.ts";
-import { servedCluster } from "../support/served-cluster.ts";
+import { serveDatacenter, servedCluster } from "../support/served-cluster.ts";
 import { set } from "../support/virtual-cluster.ts";
-import { runCli } from "./api-stub.ts";
+import { runCli, startStub } from "./api-stub.ts";
 
 test("verify, doctor, backup and accept-loss, as more and more stores are damaged", async (t) => {
   const { cluster, places } = await servedCluster(t, { tokens: [] });
@@ -149,4 +149,58 @@ test("verify shows its progress on stderr if the store has several pages", async
   const { code, stderr } = await runCli(["verify", "--api", places[0].apiUrl]);
   assert.equal(code, 0);
   assert.match(stderr, /^compared \d0 % of about \d+ records\n$/);
+});
+
+test("verify --voters contacts no learner, and only a voter runs it", async (t) => {
+  const options = { datacenters: 4, voters: 3 };
+  const { cluster, places } = await servedCluster(t, { tokens: [] }, options);
+  await cluster.join(4);
+  const learner = (await serveDatacenter(t, cluster, 4, { tokens: [] })).apiUrl;
+  const voter = places[0].apiUrl;
+  const run = (api: string, ...args: string[]) => runCli(["verify", "--api", api, ...args]);
+  let inspections = 0;
+  cluster.intercept(({ to, request }) => {
+    if (to !== 4 || request.kind !== "inspect") return "deliver";
+    inspections++;
+    return "refused";
+  });
+  for (const api of [voter, `${learner},${voter}`]) {
+    const { code, stdout } = await run(api, "--voters");
+    assert.match(stdout, /in dc-1, dc-2, dc-3: no differences\n1 learner was left out\n$/);
+    assert.equal(code, 0);
+  }
+  const { ok, omittedLearners } = JSON.parse((await run(voter, "--voters", "--json")).stdout);
+  assert.deepEqual([ok, omittedLearners, inspections], [true, ["dc-4"], 0]);
+  assert.equal((await run(voter)).code, 4);
+
+  const atLearner = await run(learner, "--voters");
+  assert.match(atLearner.stderr, /does not vote, .* use a voter's address/);
+  assert.equal(atLearner.code, 4);
+  assert.equal((await fetch(`${voter}/v1/verify?voters=yes`)).status, 400);
+
+  await cluster.process(3).store.transact((tx) => {
+    tx.put({ kind: "value", id: "extra", record: { value: null, version: 1 } });
+  });
+  assert.equal((await run(voter, "--voters")).code, 3);
+  cluster.intercept(({ to, request }) =>
+    to === 3 && request.kind === "inspect" ? "refused" : "deliver",
+  );
+  assert.equal((await run(voter, "--voters")).code, 4);
+});
+
+test("verify --voters fails at a server of 0.5.0, and does not compare all members instead", async (t) => {
+  const message = 'the query has a parameter that is not known here: "voters"; known: cursor, skip';
+  const error = {
+    code: "badRequest",
+    message,
+    where: "query",
+    unknownField: "voters",
+  };
+  const stub = await startStub(() => ({ status: 400, body: { error } }));
+  t.after(stub.close);
+  const { code, stderr } = await runCli(["verify", "--voters", "--api", stub.url]);
+  assert.match(stderr, /runs 0\.5\.0, which cannot compare only the voters/);
+  assert.equal(code, 1);
+  const requests = stub.seen.filter(({ url }) => url.startsWith("/v1/verify"));
+  assert.equal(requests.length, 1);
 });

@@ -21,6 +21,11 @@ const VerifiedDatacenter = open("VerifiedDatacenter", {
 export const VerifyResponse = open("VerifiedPage", {
   differences: Type.Array(RecordDifference),
   datacenters: Type.Array(VerifiedDatacenter),
+  omittedLearners: Type.Optional(
+    Type.Array(Type.String(), {
+      description: "With `voters=true`, the names of the learners that were left out.",
+    }),
+  ),
   records: Type.Integer({ description: "The number of records in this page." }),
   changing: Type.Integer({
     description: "How many of them were written too often to be compared.",
