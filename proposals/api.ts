@@ -286,6 +286,8 @@ export type BootstrapInput = MemberFields & {
    * they vote (RECONFIGURE 0c).
    */
   readonly others?: readonly MemberFields[];
+  /** Whether the cluster purges tombstones from its first epoch. A restored backup overrides it. */
+  readonly purgeTombstones?: boolean;
 };
 
 export type Replica = {

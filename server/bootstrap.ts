@@ -53,6 +53,7 @@ export async function formCluster(
   components: Components,
   self: MemberFields,
   others: readonly MemberFields[],
+  purgeTombstones: boolean,
 ): Promise<boolean> {
   const { settings, replica, log } = components;
   await checkClock(components);
@@ -63,7 +64,12 @@ export async function formCluster(
       `no cluster was formed, because it would be a second cluster "${settings.cluster}": ${evidence.join("; ")}. ` +
         `If this datacenter has lost its data, run \`epoxy members rejoin ${self.name}\` at another one. For a new cluster, set another cluster name`,
     );
-  const isCreated = await replica.bootstrap({ clusterName: settings.cluster, ...self, others });
+  const isCreated = await replica.bootstrap({
+    clusterName: settings.cluster,
+    ...self,
+    others,
+    purgeTombstones,
+  });
   if (isCreated)
     log.info(
       { datacenters: [self, ...others].map(({ name }) => name) },

@@ -8,18 +8,26 @@ import { io } from "../io.ts";
 import { json, line, note } from "../output.ts";
 import { createWaitLine } from "../wait-line.ts";
 
-type Options = { readonly single?: boolean; readonly wait?: boolean; readonly ifNew?: boolean };
+type Options = {
+  readonly single?: boolean;
+  readonly wait?: boolean;
+  readonly ifNew?: boolean;
+  readonly purgeTombstones?: boolean;
+};
 
 const POLL_MS = 1_000;
 /** The statuses after which the same request may succeed. Null is no response. */
 const RETRIED = new Set([null, 429, 502, 503, 504]);
+const NOT_PURGING =
+  "Purging was not turned on, because an existing cluster keeps its setting, and a restored one keeps its backup's. To turn it on: epoxy members purge-tombstones --yes";
 
 export const init = withClient<Options>(async (context, args) => {
   const datacenters = args
     .flatMap((arg) => arg.split(/[\s,]+/))
     .flatMap((word) => (word === "" ? [] : [parseListed(word)]));
-  const { single = false, wait = false, ifNew = false } = context.options;
-  const request = () => context.client.init(datacenters, { single, ...context.timeoutOption });
+  const { single = false, wait = false, ifNew = false, purgeTombstones = false } = context.options;
+  const request = () =>
+    context.client.init(datacenters, { single, purgeTombstones, ...context.timeoutOption });
   const response = wait ? await untilServing(context, request) : await request();
   if (context.json) json(response);
   if (response.outside.length > 0 && !ifNew)
@@ -27,6 +35,7 @@ export const init = withClient<Options>(async (context, args) => {
       `nothing was changed, because cluster ${response.clusterId} exists already. ${response.outside.join(". ")}`,
     );
   if (!context.json) print(response);
+  if (purgeTombstones && !response.purgesTombstones) note(NOT_PURGING);
   return exit.done;
 });
 
@@ -91,6 +100,7 @@ function print({
   created,
   restoredFrom,
   forming,
+  purgesTombstones,
   outside,
   waitingFor,
 }: InitResponse): void {
@@ -100,6 +110,7 @@ function print({
     ? `cluster ${clusterId} was formed${origin}`
     : `cluster ${clusterId} exists already; nothing was changed`;
   line(created && forming ? `cluster ${clusterId} is being formed${origin}` : done);
+  if (purgesTombstones) note("The cluster purges tombstones.");
   for (const reason of [...outside, ...(forming ? [] : waitingFor)]) note(reason);
   if (forming)
     note(

@@ -112,9 +112,10 @@ services:
       temporal: { condition: service_healthy }
 
   # It runs at every `up`, and changes nothing once the cluster exists.
+  # With INIT_FLAGS=--purge-tombstones, a new cluster purges tombstones, which cannot be undone.
   init:
     <<: *epoxy
-    command: init dc-1=http://127.0.0.1:7111 dc-2=http://127.0.0.1:7121 dc-3=http://127.0.0.1:7131 --wait --if-new
+    command: init dc-1=http://127.0.0.1:7111 dc-2=http://127.0.0.1:7121 dc-3=http://127.0.0.1:7131 --wait --if-new ${INIT_FLAGS:-}
     environment: *apis
     healthcheck: { disable: true }
     depends_on: [dc-1, dc-2, dc-3]

@@ -51,13 +51,13 @@ export async function bootstrap(ctx: Context, input: BootstrapInput): Promise<bo
     }
     tx.need(() => closed);
     const restored = tx.get("value", MEMBERS_KEY);
-    const floor = restored?.note;
+    // A restored cluster keeps its backup's setting and version floor, so that the version of a
+    // purged tombstone is not used again (TOMBSTONES 1 and 10).
+    const floor = restored === null && input.purgeTombstones ? 0 : restored?.note;
     const first = withFounders(
       firstMembers({ name, peerUrl, apiUrl, incarnation: ctx.identity.incarnation }),
       others,
     );
-    // A restored cluster keeps the version floor of its backup, so that the version of a purged
-    // tombstone is not used again (TOMBSTONES 10).
     const members =
       floor === undefined
         ? first

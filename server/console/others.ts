@@ -55,6 +55,8 @@ export type Candidate = {
   readonly format: number;
   readonly hasWorker: boolean;
   readonly forming: boolean;
+  /** Older builds omit it, and cannot form a cluster that purges tombstones. */
+  readonly purgesTombstones?: boolean;
   readonly members: readonly { readonly name: string; readonly votes: boolean }[];
   /**
    * The cluster that takes it for a member although its store has no identity. Older builds omit

@@ -98,7 +98,11 @@ export type AppDeps = {
    * Makes this datacenter replica 1 of a new cluster with these founding members. Resolves with
    * false if it is a replica already.
    */
-  readonly formCluster: (self: MemberFields, others: readonly MemberFields[]) => Promise<boolean>;
+  readonly formCluster: (
+    self: MemberFields,
+    others: readonly MemberFields[],
+    purgeTombstones: boolean,
+  ) => Promise<boolean>;
   /**
    * Moves the coordinator here after its datacenter is permanently lost. Resolves with its
    * generation, or 0 if it does not respond.

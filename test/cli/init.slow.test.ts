@@ -19,6 +19,7 @@ import {
 
 const all = listOf(1, 2, 3);
 const none = [null, null, null];
+const NOT_PURGING = /Purging was not turned on.*epoxy members purge-tombstones --yes\n/;
 
 test("concurrent runs at every datacenter, with the list in any order, form one cluster", async (t) => {
   const { run, cluster, clusterIds, join, serving } = await waitingDatacenters(t, 3, withoutWait);
@@ -43,12 +44,41 @@ test("concurrent runs at every datacenter, with the list in any order, form one 
 
   await join(1, [2, 3]);
   await serving(1, 2, 3);
-  const again = await run(2, "init", ...all, "--wait");
+  const again = await run(2, "init", ...all, "--wait", "--purge-tombstones");
   assert.deepEqual(
     [again.code, again.stdout],
     [0, `cluster ${clusterId} exists already; nothing was changed\n`],
     again.stderr,
   );
+  assert.match(again.stderr, NOT_PURGING);
+  assert.equal(cluster.replica(1).report().purgesTombstones, false);
+});
+
+test("--purge-tombstones takes effect with the first epoch, whichever datacenter gets the request", async (t) => {
+  const { run, cluster, join, serving } = await waitingDatacenters(t, 3, withoutWait);
+  for (const output of [/is being formed/, /exists already/]) {
+    const { stdout, stderr } = await run(3, "init", ...all, "--purge-tombstones");
+    assert.match(stdout, output);
+    assert.match(stderr, /The cluster purges tombstones/);
+    assert.doesNotMatch(stderr, NOT_PURGING);
+    const { epoch, purgesTombstones } = cluster.replica(1).report();
+    assert.deepEqual([epoch, purgesTombstones], [1, true]);
+  }
+  await join(1, [2, 3]);
+  await serving(1, 2, 3);
+  assert.equal(JSON.parse((await run(2, "init", ...all, "--json")).stdout).purgesTombstones, true);
+  assert.equal(cluster.replica(3).report().purgesTombstones, true);
+});
+
+test("--purge-tombstones forms no cluster with a server that would ignore it", async (t) => {
+  const { run, cluster, serve, clusterIds } = await waitingDatacenters(t, 3, withoutWait);
+  const replica = cluster.replica(1);
+  const reportNow = async () => ({ ...(await replica.reportNow()), purgesTombstones: undefined });
+  await serve(1, { replica: { ...replica, reportNow } });
+  const { code, stderr } = await run(2, "init", ...all, "--purge-tombstones", "--wait");
+  assert.match(stderr, /dc-1 runs another release than dc-2/);
+  assert.deepEqual([code, await clusterIds()], [1, none]);
+  assert.match((await run(2, "init", ...all)).stdout, /is being formed/);
 });
 
 test("a datacenter that gets its identity while it is checked reports the members of that cluster", async (t) => {
@@ -275,10 +305,9 @@ test("the cluster begins with the one store that holds a restored backup", async
   await restoreInto(3);
   assert.match((await run(1, "init", ...all)).stderr, /dc-2 and dc-3 each hold a restored backup/);
   await loseDisk(2);
-  assert.match(
-    (await run(1, "init", ...all)).stdout,
-    /is being formed from the backup that was restored in dc-3\n$/,
-  );
+  const { stdout, stderr } = await run(1, "init", ...all, "--purge-tombstones");
+  assert.match(stdout, /is being formed from the backup that was restored in dc-3\n$/);
+  assert.match(stderr, NOT_PURGING);
   await join(3, [1, 2]);
   await serving(1, 2, 3);
   assert.equal(await cluster.read(1, "a"), "restored");

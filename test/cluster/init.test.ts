@@ -45,6 +45,8 @@ test("a cluster is formed, loses the coordinator's disk, and is restored from a 
       );
       return true;
     });
+  const isPurging = async (at) =>
+    bodyOf(await at.api.request("GET", "/v1/cluster"), 200).forgetsDeletedKeys;
   const ownerAt = async (at) => {
     await untilServing(at.api);
     return at.api.value("unique");
@@ -53,12 +55,15 @@ test("a cluster is formed, loses the coordinator's disk, and is restored from a 
   await t.test(
     "a run in each datacenter, begun before any of them is up, forms one cluster",
     async () => {
-      const runs = all.map((at) => succeeds(init(at, "--wait", "--if-new", "--json")));
+      const runs = all.map((at) =>
+        succeeds(init(at, "--wait", "--if-new", "--purge-tombstones", "--json")),
+      );
       for (const each of all) each.start();
       const responses = (await Promise.all(runs)).map((stdout) => JSON.parse(stdout));
       assert.equal(new Set(responses.map(({ clusterId }) => clusterId)).size, 1);
       for (const { api } of all) await eventually("it serves", hangTimeoutMs, () => api.isReady());
       await hasMembers(tokyo, ["1 lima active", "2 paris active", "3 tokyo active"]);
+      assert.equal(await isPurging(tokyo), true);
       await succeeds(epoxy(paris, "put", "unique", "paris"));
     },
   );
@@ -122,6 +127,7 @@ test("a cluster is formed, loses the coordinator's disk, and is restored from a 
       await succeeds(init(paris, "--wait"));
       await hasMembers(paris, ["1 tokyo active", "2 lima active", "3 paris active"]);
       assert.equal(await ownerAt(paris), "paris");
+      assert.equal(await isPurging(paris), true);
     },
   );
 });

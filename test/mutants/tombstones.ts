@@ -121,6 +121,13 @@ export const tombstones: readonly Mutant[] = [
     "proposals/learning: a prefetched page is fetched again",
   ),
   mutant(
+    "init turns purging on for a restored backup",
+    "proposals/membership/members.ts",
+    "restored === null && input.purgeTombstones",
+    "input.purgeTombstones",
+    "proposals/purge: a bootstrap with purging",
+  ),
+  mutant(
     "a backup has no floor",
     "proposals/backup/take.ts",
     "(decodeMembers(members.value).forgetting?.floor ?? 0)",

@@ -26,7 +26,8 @@ async function clusterOf(t: TestContext, datacenters: number) {
       replica,
       store,
       datacenter: { name: `dc-${number}`, cluster: "test", apiUrl: `http://api-${number}.test` },
-      formCluster: (self, others) => replica.bootstrap({ clusterName: "test", ...self, others }),
+      formCluster: (self, others, purgeTombstones) =>
+        replica.bootstrap({ clusterName: "test", ...self, others, purgeTombstones }),
     });
   };
   const peers = {

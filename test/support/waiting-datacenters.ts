@@ -54,7 +54,8 @@ export async function waitingDatacenters(t: TestContext, count = 3, limits = {})
     const { apiUrl, peerUrl } = await serveDatacenter(t, cluster, number, {
       connectPeer,
       datacenter: { name: `dc-${number}`, cluster: "test", apiUrl: `http://api-${number}.test` },
-      formCluster: (self, others) => replica.bootstrap({ clusterName: "test", ...self, others }),
+      formCluster: (self, others, purgeTombstones) =>
+        replica.bootstrap({ clusterName: "test", ...self, others, purgeTombstones }),
       ...change,
     });
     apiUrls.set(number, apiUrl);

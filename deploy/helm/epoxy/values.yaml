@@ -21,6 +21,9 @@ initJob:
   # true: it runs again whenever its pod changes, so keep `datacenters` equal to the members in every release.
   # false: an upgrade keeps the Job only until it has completed.
   atUpgrades: true
+  # true: a new cluster purges tombstones, which cannot be undone. An existing or restored cluster keeps its setting.
+  # Give every release the same value, since any of their Jobs may form the cluster.
+  purgeTombstones: false
 
 # The cluster's name, the same in every release.
 cluster: default

@@ -177,6 +177,8 @@ export type InitResponse = {
   readonly restoredFrom?: string;
   /** Whether the cluster still waits for its founding members to vote, and so serves no client. */
   readonly forming: boolean;
+  /** Whether a listed member reports that the cluster purges tombstones. */
+  readonly purgesTombstones?: boolean;
   /** For each listed datacenter that will not join by itself, why, and what to do. */
   readonly outside: readonly string[];
   /** For each other listed datacenter that does not serve, why. */

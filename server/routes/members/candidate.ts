@@ -39,6 +39,7 @@ export async function ownCandidate({
     format: formats.newest,
     hasWorker: includesWorker(heartbeats?.processes ?? []),
     forming: report.forming,
+    purgesTombstones: report.purgesTombstones,
     members: (report.members?.members ?? []).map(({ id, name }) => ({
       name,
       votes: report.voters.includes(id),

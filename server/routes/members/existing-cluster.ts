@@ -15,6 +15,8 @@ export type InitResponse = {
   readonly restoredFrom?: string;
   /** Whether the cluster still waits for its founding members to vote. */
   readonly forming: boolean;
+  /** Whether a listed member reports that the cluster purges tombstones. */
+  readonly purgesTombstones?: boolean;
   /** For each listed datacenter that will not join by itself, why, and what to do. */
   readonly outside: readonly string[];
   /** For each other listed datacenter that does not serve, why. */
@@ -48,6 +50,7 @@ export function existingCluster(all: readonly Surveyed[]): InitResponse | null {
     clusterId,
     created: false,
     forming,
+    purgesTombstones: members.some((each) => each.purgesTombstones),
     outside: outside.filter((reason) => reason !== null),
     waitingFor: all.flatMap((each, i) => (outside[i] === null ? (whyNotServing(each) ?? []) : [])),
   };

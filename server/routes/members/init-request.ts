@@ -5,13 +5,22 @@ import { CONTROL_CHARACTER, parseMember } from "../../../protocol/parse-member.t
 import { isHttpUrl } from "../../http/http-url.ts";
 import type { Listed } from "./candidate.ts";
 
-export type InitRequest = { readonly datacenters: readonly Listed[]; readonly single: boolean };
+export type InitRequest = {
+  readonly datacenters: readonly Listed[];
+  readonly single: boolean;
+  readonly purgeTombstones: boolean;
+};
 
 /** @throws EpoxyError badRequest */
 export function parseInitRequest(body: unknown): InitRequest {
-  const { datacenters: given, single } = Object(body) as {
+  const {
+    datacenters: given,
+    single,
+    purgeTombstones,
+  } = Object(body) as {
     readonly datacenters?: unknown;
     readonly single?: unknown;
+    readonly purgeTombstones?: unknown;
   };
   if (!Array.isArray(given) || given.length === 0)
     throw refusal("the list of datacenters is empty");
@@ -31,7 +40,7 @@ export function parseInitRequest(body: unknown): InitRequest {
     const repeated = values.find((value, i) => values.indexOf(value) !== i);
     if (repeated !== undefined) throw refusal(`${repeated} is listed twice`);
   }
-  return { datacenters, single: single === true };
+  return { datacenters, single: single === true, purgeTombstones: purgeTombstones === true };
 }
 
 function parseListed(entry: unknown, index: number): Listed {

@@ -24,6 +24,12 @@ export const ReplaceReplicaBody = closed("ReplacementMember", newMember);
 export const InitBody = closed("InitRequest", {
   datacenters: Type.Array(closed("FoundingMember", { name: Name, peerUrl: Url })),
   single: Type.Optional(Type.Boolean({ description: "Allows a cluster of one datacenter." })),
+  purgeTombstones: Type.Optional(
+    Type.Boolean({
+      description:
+        "Makes a new cluster purge tombstones, which cannot be undone. An existing or restored cluster keeps its setting.",
+    }),
+  ),
 });
 export const InitResponse = open("InitResponse", {
   clusterId: Type.String(),
@@ -37,6 +43,11 @@ export const InitResponse = open("InitResponse", {
     description:
       "Whether the cluster still waits for its founding members to vote, and so serves no client.",
   }),
+  purgesTombstones: Type.Optional(
+    Type.Boolean({
+      description: "Whether a listed member reports that the cluster purges tombstones.",
+    }),
+  ),
   outside: Type.Array(Type.String(), {
     description: "For each listed datacenter that will not join by itself, why.",
   }),

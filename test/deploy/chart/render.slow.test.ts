@@ -180,11 +180,23 @@ describe("the chart", { skip: noHelm }, () => {
     });
   });
 
+  test("the guide's values make the init Job form a cluster that purges tombstones", async () => {
+    const [, values] = /^cat > epoxy.yaml <<EOF\n(.*?)^EOF/ms.exec(
+      textOf("docs/operating/kubernetes.md"),
+    );
+    const { command } = first(await render(parse(values)), "Job").spec.template.spec.containers[0];
+    assert.ok(command.includes("--purge-tombstones"), command.join(" "));
+    await assert.rejects(render({ initJob: { purgeTombstones: "false" } }), {
+      stderr: /purgeTombstones/,
+    });
+  });
+
   test("the init Job can be turned off", () =>
     assert.deepEqual(ofKind(rendered.formed, "Job"), []));
 
   test("without atUpgrades, an upgrade keeps the init Job only until it has completed", async (t) => {
-    const job = first(rendered.defaults, "Job");
+    const always = { initJob: { purgeTombstones: true } };
+    const job = first(await render(always), "Job");
     const ofOther = { ...job.metadata, labels: { "app.kubernetes.io/instance": "other" } };
     const unrelated = [
       { ...job, metadata: ofOther },
@@ -199,7 +211,7 @@ describe("the chart", { skip: noHelm }, () => {
     assert.deepEqual(ofKind(await render(once), "Job"), [job]);
     assert.deepEqual(await jobsAfter(once, completed), []);
     assert.deepEqual(await jobsAfter(once, waiting), [job]);
-    assert.deepEqual(await jobsAfter({}, completed), [job]);
+    assert.deepEqual(await jobsAfter(always, completed), [job]);
     assert.deepEqual(await jobsAfter({ initJob: { enabled: false } }, waiting), []);
   });
 

@@ -77,6 +77,13 @@ describe("the compose files", {
     assert.deepEqual(portsOf(servicesOf("compose/laptop.yaml")), ports);
   });
 
+  test("laptop.yaml purges tombstones only if INIT_FLAGS says so", () => {
+    const lastFlag = (variables = {}) =>
+      servicesOf("compose/laptop.yaml", variables).init.command.at(-1);
+    assert.equal(lastFlag(), "--if-new");
+    assert.equal(lastFlag({ INIT_FLAGS: "--purge-tombstones" }), "--purge-tombstones");
+  });
+
   for (const name of Object.keys(required)) {
     test(`production.yaml is refused without ${name}`, () => {
       const { status, stderr } = config("compose/production.yaml", { ...required, [name]: "" });

@@ -11,6 +11,7 @@ type Steps = Readonly<Record<string, (context: Context) => Promise<void>>>;
 
 const laptop = { COMPOSE_FILE: "deploy/compose/laptop.yaml" };
 const epoxy = "docker compose exec epoxy epoxy";
+const PURGING = /already purges tombstones/;
 
 export const imageSteps: Steps = {
   async "the image has one platform's binaries, CA certificates, and nothing else of the checkout"({
@@ -39,6 +40,12 @@ export const laptopSteps: Steps = {
   }) {
     assert.match(await guide.run("On a laptop", 0), /hello$/);
     await output(workstation, "curl --fail http://127.0.0.1:8233 http://127.0.0.1:7120");
+    assert.match(
+      await output(workstation, "docker compose exec cli epoxy members purge-tombstones", {
+        env: laptop,
+      }),
+      PURGING,
+    );
     await guide.run("On a laptop", 1, laptop);
     await until(workstation, "docker compose exec cli epoxy status --check", laptop);
     assert.equal(
@@ -83,6 +90,7 @@ export const installSteps: Steps = {
     await guide.run("5. Form the cluster", 0);
     assert.equal(await guide.run("5. Form the cluster", 1), "hello");
     await untilHealthy(machines);
+    assert.match(await output(machines.paris, `${epoxy} members purge-tombstones`), PURGING);
     assert.doesNotMatch(await output(machines.paris, `${epoxy} config check 2>&1`), /warning/i);
     await until(machines.paris, `${epoxy} doctor`);
   },

@@ -96,6 +96,7 @@ async function installOthers(at: Workstation): Promise<void> {
     assert.deepEqual(await at.request(region, "/v1/kv/greeting"), { status: 200, body: "hello" });
   }
   assert.deepEqual((await members(at)).names, three.toSorted());
+  assert.match(await at.run("epoxy members purge-tombstones"), /already purges tombstones/);
   // A peer's port refuses a client without a certificate.
   const peer =
     "curl --silent --output /dev/null --write-out '%{http_code}' --cacert secrets/ca.crt https://peer.tokyo.example.com:7111/";
