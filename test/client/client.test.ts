@@ -323,7 +323,7 @@ test("a reservation writes an absent key, names the owner if it loses, and propo
     return { told: reported, asked: seen.map(({ method }) => method) };
   };
   assert.deepEqual(await reserve(absent, done), {
-    told: { owner: "tokyo", isMine: true },
+    told: { owner: "tokyo", isMine: true, version: 1 },
     asked: ["GET", "POST"],
   });
   assert.deepEqual(await reserve(absent, lost), {
@@ -363,7 +363,11 @@ test("a reservation does not trust a removed datacenter, which reports a stale h
       before: [removed.url],
     },
   );
-  assert.deepEqual(await client.reserve("k", "tokyo"), { owner: "tokyo", isMine: true });
+  assert.deepEqual(await client.reserve("k", "tokyo"), {
+    owner: "tokyo",
+    isMine: true,
+    version: 1,
+  });
 });
 
 test("a reservation's outcome stays unknown if the read of its retry fails", async (t) => {

@@ -141,10 +141,14 @@ test("an owner that restarts moves its key to its new lease", async (t) => {
   assert.deepEqual(await client.reserve("name", "ada", { lease: old }), {
     owner: "ada",
     isMine: true,
+    version: 1,
+    token: 1,
   });
   assert.deepEqual(await client.reserve("name", "ada", { lease: now }), {
     owner: "ada",
     isMine: true,
+    version: 2,
+    token: 2,
   });
   await old.end();
   assert.deepEqual(await clientOf(2).reserve("name", "grace", { lease: old }), {
@@ -156,6 +160,8 @@ test("an owner that restarts moves its key to its new lease", async (t) => {
   assert.deepEqual(await clientOf(3).reserve("name", "grace", { lease }), {
     owner: "grace",
     isMine: true,
+    version: 4,
+    token: 4,
   });
   await lease.end();
 });

@@ -212,7 +212,11 @@ test("treats a null option as omitted", async (t) => {
     (await client.update("k", (value) => `${value}!`, { ...none, triesMax: null } as object)).value,
     "v!",
   );
-  assert.deepEqual(await client.reserve("free", "me", none), { owner: "me", isMine: true });
+  assert.deepEqual(await client.reserve("free", "me", none), {
+    owner: "me",
+    isMine: true,
+    version: 1,
+  });
 });
 
 test("get and delete ignore the index that Array.map passes as their options", async (t) => {

@@ -187,10 +187,10 @@ describe("the marker of a semaphore whose last holder has died", () => {
   test("is removed by a reserve with an idempotency key, whose retry has the same result", async (t) => {
     const client = await withMarker(t);
     const reserve = () => client.reserve("job", "me", { idempotencyKey: "k".repeat(256) });
-    assert.deepEqual(await reserve(), { owner: "me", isMine: true });
+    assert.deepEqual(await reserve(), { owner: "me", isMine: true, version: 3 });
     await client.delete("job");
     await hold(client, "job", { limit: 2 });
-    assert.deepEqual(await reserve(), { owner: "me", isMine: true });
+    assert.deepEqual(await reserve(), { owner: "me", isMine: true, version: 3 });
     assert.equal((await client.get("job")).value, "epoxy-semaphore:2");
   });
 
@@ -208,6 +208,7 @@ describe("the marker of a semaphore whose last holder has died", () => {
     assert.deepEqual(await (await withMarker(t)).reserve("job", "me"), {
       owner: "me",
       isMine: true,
+      version: 3,
     });
   });
 });

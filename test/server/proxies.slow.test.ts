@@ -56,7 +56,7 @@ async function checkClient(t: TestContext, base: string, api: number): Promise<v
   ]);
   await Promise.all([...KEYS, "plain"].map((key) => client.delete(key)));
   await client.put("plain", "them");
-  assert.deepEqual(await client.reserve("x/../plain", "us"), { owner: "us", isMine: true });
+  assert.equal((await client.reserve("x/../plain", "us")).isMine, true);
   await Promise.all(["x/../plain", "plain"].map((key) => client.delete(key)));
   assert.deepEqual(
     await readAll(`http://127.0.0.1:${api}`, KEYS),

@@ -18,6 +18,7 @@ import {
   writeNames,
 } from "../kv/commands.ts";
 import type { Found, ReadKeyOptions } from "../kv/keys.ts";
+import type { Lease } from "../kv/leases.ts";
 import type { MaxAgeOption } from "../kv/max-age.ts";
 import { hashOf } from "../kv/ttl.ts";
 import { remember, type Transport } from "../transport/transport.ts";
@@ -36,14 +37,21 @@ type Operations = {
 };
 /**
  * With a lease, the key is released when the lease expires. An owner that restarts with the same
- * value moves its keys to its new lease.
+ * value moves its keys to its new lease. Each such call raises the key's version and token.
  */
 export type ReserveOptions = WriteOptions & LeaseOption;
 /**
  * `owner`: the value of the key when this was decided. `isMine`: it equals the offered value, which
  * this or an earlier call wrote.
  */
-export type Reservation = { readonly owner: WireBytes; readonly isMine: boolean };
+export type Reservation = {
+  readonly owner: WireBytes;
+  readonly isMine: boolean;
+  /** The version of the key, to release it by. Only the owner gets it. */
+  readonly version?: number;
+  /** The fencing token. Only the owner gets it, and only if `lease` was a handle and not an id. */
+  readonly token?: number;
+};
 
 export function createReservations(
   { readKey, checkAndSet, txn }: Operations,
@@ -116,10 +124,10 @@ export function createReservations(
       // Only the write can return its result.
       const held =
         options.idempotencyKey === undefined ? await holder().catch(unlessRefused) : null;
-      const found = held === null ? null : reservation(held, offered);
       // If these reads say that the key is ours, it may still have been released elsewhere and
       // taken by another client. The write decides that by consensus.
-      if (found !== null && !found.isMine && limitIn(found.owner) === null) return found;
+      if (held !== null && !areSame(held, offered) && limitIn(held) === null)
+        return { owner: held, isMine: false };
       const { lease } = options;
       const expectOneOf = lease == null ? [null] : [null, offered];
       const left = () => ({ signal, timeoutMs: deadlineMs - runtime.nowMs() });
@@ -127,6 +135,7 @@ export function createReservations(
         decided(
           await checkAndSet(key, { expectOneOf }, offered, { ...left(), idempotencyKey, lease }),
           offered,
+          lease,
         );
       const first = await write(options.idempotencyKey);
       // The last holder of a semaphore may have died and left its marker (spec/LEASES.md step 20).
@@ -153,17 +162,33 @@ function secondKeyOf(idempotencyKey: string): string {
   return `${idempotencyKey.slice(0, 200)}/reserve/${hash}`;
 }
 
-/** @throws NothingHappened `leaseNotFound` */
-function decided({ results: [result] }: ProposalResponse, offered: WireBytes): Reservation {
-  if (result?.ok === true) return { owner: offered, isMine: true };
-  if (result?.error === "expectedValueDoesNotMatch" && result.current !== null)
-    return reservation(result.current, offered);
+/**
+ * The version comes from the write's result, because a later read could return that of the next
+ * owner (spec/LEASES.md step 16a).
+ * @throws NothingHappened `leaseNotFound`
+ */
+function decided(
+  { results: [result] }: ProposalResponse,
+  offered: WireBytes,
+  lease: LeaseOption["lease"],
+): Reservation {
+  if (result?.ok === true) return won(offered, result.version ?? 0, lease);
+  if (result?.error === "expectedValueDoesNotMatch") {
+    const { current, version } = result;
+    if (current !== null && !areSame(current, offered)) return { owner: current, isMine: false };
+    // The condition allows this value, so the lease is from before a restore (step 15a). The
+    // version may be that of a restarted owner.
+    if (lease != null) throw notApplied({ error: "leaseNotFound" }, "");
+    if (current !== null) return won(current, version, lease);
+  }
   if (result?.error === "leaseNotFound") throw notApplied(result, "");
   throw new TypeError(
     `reserve got a result that it does not know: ${JSON.stringify(result)}. Is the server newer than this client?`,
   );
 }
 
-function reservation(owner: WireBytes, offered: WireBytes): Reservation {
-  return { owner, isMine: areSame(owner, offered) };
+function won(owner: WireBytes, version: number, lease: LeaseOption["lease"]): Reservation {
+  const tokenBase = (lease as Partial<Lease> | undefined)?.tokenBase;
+  const token = tokenBase === undefined ? {} : { token: tokenBase + version };
+  return { owner, isMine: true, version, ...token };
 }
