@@ -4,35 +4,20 @@
  * datacenter. Epoxy decides which request was first. The services share nothing else.
  */
 import { createServer, type IncomingMessage, type Server } from "node:http";
-import {
-  type Client,
-  type LeaseHandle,
-  RequestError,
-  type WireBytes,
-} from "../../epoxy-client/src/client.ts";
+import { type Client, RequestError } from "../../epoxy-client/src/client.ts";
+import { addCalls } from "./database.ts";
+import type { Found, Host } from "./host.ts";
 
 export type ServiceOptions = {
-  /**
-   * The name of this datacenter, as it is in the `datacenters` of every service. It is also the
-   * value under the keys of its actors.
-   */
-  readonly name: string;
+  /** The host of this datacenter. Its name is that of the datacenter in `datacenters`. */
+  readonly host: Host;
   /** The URLs of the services, by the name of their datacenter. */
   readonly datacenters: Readonly<Record<string, string>>;
   /** A client whose first endpoint is the Epoxy datacenter beside this service. */
   readonly epoxy: Client;
-  /**
-   * The lease of this service's actor keys. Once it is lost, the process must exit, because its
-   * actors may be elsewhere.
-   */
-  readonly lease: LeaseHandle;
+  readonly databaseUrl: string;
 };
 
-/**
- * The state of an actor, which only its owner has, and which ends with the owner's process. Here it
- * is the number of calls.
- */
-type Actor = { calls: number };
 type Reply = { readonly status: number; readonly body: object };
 
 const bodyBytesMax = 4_096;
@@ -47,45 +32,37 @@ const FORWARDED = "reservations-forwarded-by";
 
 /**
  * `PUT /actors/KEY` returns the key's actor, and creates it here if there is none.
- * `POST /actors/KEY` calls the actor, wherever it is. `GET /actors/KEY` says where it is. The
- * response names the datacenter, or is 404 if the key has no actor.
+ * `POST /actors/KEY` calls the actor, wherever it is. `GET /actors/KEY` says where it is, and
+ * `DELETE /actors/KEY` stops it. The response names the datacenter, or is 404 if the key has no
+ * actor.
  */
-export function createService({ name, datacenters, epoxy, lease }: ServiceOptions): Server {
-  const actors = new Map<string, Actor>();
+export function createService({ host, datacenters, epoxy, databaseUrl }: ServiceOptions): Server {
+  const { name } = host;
 
   async function handle(request: IncomingMessage, key: string): Promise<Reply> {
-    // While the lease is valid, no other service gets the key, so a local actor needs no request to
-    // Epoxy.
-    const owner = actors.has(key) ? name : await ownerOf(request.method ?? "", key);
-    if (owner === null)
+    const reserved = `actor/${key}`;
+    const found = await locate(reserved, request.method === "PUT");
+    if (found === null)
       return { status: 404, body: { error: `no datacenter has an actor for ${key}` } };
-    if (owner !== name) return forward(request, String(owner));
-    if (!lease.isValid())
-      return {
-        status: 503,
-        body: { error: `${name} has lost its lease: the actor may be elsewhere by now` },
-      };
-    const isNew = !actors.has(key);
-    const actor = actors.get(key) ?? { calls: 0 };
-    actors.set(key, actor);
-    if (request.method === "POST") actor.calls++;
-    return { status: isNew ? 201 : 200, body: { key, datacenter: name, ...actor } };
+    const { owner, actor, isNew } = found;
+    if (actor === undefined) return forward(request, owner);
+    // The process can pause just after it has checked the lease, so the database checks the token.
+    // Even a request that adds nothing makes the database refuse all former owners from then on.
+    const { group, token } = actor;
+    const add = request.method === "POST" ? 1 : 0;
+    const calls = group.lease.isValid() ? await addCalls(databaseUrl, key, token, add) : null;
+    if (calls === null || request.method === "DELETE") await host.stop(reserved, actor);
+    if (calls === null)
+      return { status: 503, body: { error: `${name} no longer owns ${key}: retry` } };
+    return { status: isNew ? 201 : 200, body: { key, datacenter: name, token, calls } };
   }
 
-  async function ownerOf(method: string, key: string): Promise<WireBytes | null> {
-    const owner = method === "PUT" ? name : await lookUp(`actor/${key}`);
-    // An earlier process of this service may have left the key. It moves to the present lease.
-    return owner === name ? (await epoxy.reserve(`actor/${key}`, name, { lease })).owner : owner;
-  }
-
-  async function lookUp(key: string): Promise<WireBytes | null> {
-    // The bounded read needs no round trip, but may miss an actor that was just created. So a 404
-    // takes a linearizable read.
-    return (
-      (await epoxy.getReservation(key, { maxAgeMs: routeMaxAgeMs })) ??
-      (await epoxy.get(key))?.value ??
-      null
-    );
+  async function locate(key: string, mayCreate: boolean): Promise<Found | null> {
+    if (mayCreate || host.isRunning(key)) return host.find(key, mayCreate);
+    // The bounded read needs no round trip, but may miss an actor that was just created or stopped.
+    // So it only routes to other datacenters, and `find` decides the rest by a linearizable read.
+    const owner = await epoxy.getReservation(key, { maxAgeMs: routeMaxAgeMs });
+    return owner === null || owner === name ? host.find(key, false) : { owner: String(owner) };
   }
 
   async function forward(request: IncomingMessage, owner: string): Promise<Reply> {
@@ -127,8 +104,8 @@ async function respond(
   handle: (request: IncomingMessage, key: string) => Promise<Reply>,
 ): Promise<Reply> {
   const key = /^\/actors\/([^/?]{1,200})$/.exec(request.url ?? "")?.[1];
-  if (key === undefined || !["GET", "PUT", "POST"].includes(request.method ?? "")) {
-    return { status: 404, body: { error: "PUT, POST or GET /actors/KEY" } };
+  if (key === undefined || !["GET", "PUT", "POST", "DELETE"].includes(request.method ?? "")) {
+    return { status: 404, body: { error: "PUT, POST, GET or DELETE /actors/KEY" } };
   }
   if (Number(request.headers["content-length"] ?? 0) > bodyBytesMax)
     return { status: 413, body: { error: "too large" } };

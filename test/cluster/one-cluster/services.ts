@@ -9,6 +9,8 @@ import type { AddressInfo } from "node:net";
 import { after, describe, test } from "node:test";
 import { type Client, createClient, NothingHappened } from "../../../epoxy-client/src/client.ts";
 import type { WatchEvent } from "../../../epoxy-client/src/core/types.ts";
+import { createDatabase } from "../../../examples/reservations/database.ts";
+import { createHost } from "../../../examples/reservations/host.ts";
 import { createService } from "../../../examples/reservations/service.ts";
 import { untilServing } from "../../support/api.ts";
 import { repository } from "../../support/doc-blocks.ts";
@@ -30,7 +32,7 @@ describe("services over a real cluster", () => {
     return client;
   };
 
-  type Actor = { key: string; datacenter: string; calls: number };
+  type Actor = { key: string; datacenter: string; token: number; calls: number };
   const sender =
     (urlOf: (datacenter: number) => string) =>
     async (
@@ -44,18 +46,23 @@ describe("services over a real cluster", () => {
   /** The example's service in every datacenter. Requests go to the one of `datacenter`. */
   async function startServices() {
     const datacenters: Record<string, string> = {};
-    for (const number of numbers) {
-      const epoxy = clientAt(number);
-      const lease = await epoxy.lease({ ttlMs: 3_600_000 });
-      closing.push(() => lease.end());
-      const server: Server = createService({ name: `dc-${number}`, datacenters, epoxy, lease });
+    const listen = async (server: Server) => {
       server.listen(0, "127.0.0.1");
       await new Promise((resolve) => server.once("listening", resolve));
       closing.push(() => {
         server.closeAllConnections();
         server.close();
       });
-      datacenters[`dc-${number}`] = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+      return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    };
+    const databaseUrl = await listen(createDatabase());
+    for (const number of numbers) {
+      const epoxy = clientAt(number);
+      const host = createHost({ name: `dc-${number}`, epoxy, ttlMs: 3_600_000 });
+      closing.push(() => Promise.all(host.leases().map((lease) => lease.revoke())));
+      datacenters[host.name] = await listen(
+        createService({ host, datacenters, epoxy, databaseUrl }),
+      );
     }
     return sender((datacenter) => datacenters[`dc-${datacenter}`] as string);
   }
@@ -90,7 +97,7 @@ describe("services over a real cluster", () => {
   });
 
   test("when a datacenter dies with its service, its actors are recreated elsewhere once its lease has expired", async (t) => {
-    const services = numbers.map((number) => {
+    const services = [0, ...numbers].map((number) => {
       const words = [
         "--import",
         "tsx",
@@ -106,25 +113,26 @@ describe("services over a real cluster", () => {
       return service;
     });
     const send = sender((datacenter) => `http://127.0.0.1:${cluster.port + 100 + datacenter}`);
-    for (const number of numbers)
-      await eventually(`service ${number} answers`, hangTimeoutMs, () =>
-        send(number, "GET", "nobody").then(
-          () => true,
-          () => false,
-        ),
+    for (const number of [0, ...numbers])
+      await eventually(`program ${number} responds`, hangTimeoutMs, () =>
+        fetch(`http://127.0.0.1:${cluster.port + 100 + number}`).then(() => true),
       );
     const keys = Array.from({ length: 10 }, (_, i) => `heir-${i}`);
+    const tokens = new Map<string, number>();
     for (const key of keys) {
-      assert.deepEqual(await send(1, "PUT", key), {
+      const created = await send(1, "PUT", key);
+      const { token } = created.actor;
+      tokens.set(key, token);
+      assert.deepEqual(created, {
         status: 201,
-        actor: { key, datacenter: "dc-1", calls: 0 },
+        actor: { key, datacenter: "dc-1", token, calls: 0 },
       });
       assert.deepEqual(await send(2, "POST", key), {
         status: 200,
-        actor: { key, datacenter: "dc-1", calls: 1 },
+        actor: { key, datacenter: "dc-1", token, calls: 1 },
       });
     }
-    services[0]?.kill("SIGKILL");
+    services[1]?.kill("SIGKILL");
     // Killed processes would be started again.
     cluster.pause(1);
     const killedMs = performance.now();
@@ -138,11 +146,11 @@ describe("services over a real cluster", () => {
     t.diagnostic(
       `all were recreated ${Math.round(performance.now() - killedMs)} ms after the kill`,
     );
-    for (const key of keys)
-      assert.deepEqual(await send(3, "POST", key), {
-        status: 200,
-        actor: { key, datacenter: "dc-2", calls: 1 },
-      });
+    for (const key of keys) {
+      const { status, actor } = await send(3, "POST", key);
+      assert.deepEqual([status, actor.datacenter, actor.calls], [200, "dc-2", 2]);
+      assert.ok(actor.token > Number(tokens.get(key)), key);
+    }
     cluster.resume(1);
     await untilServing(cluster.api(1));
   });
