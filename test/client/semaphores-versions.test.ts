@@ -3,65 +3,11 @@
  * and after a restore (L7 and L8).
  */
 import assert from "node:assert/strict";
-import { Readable } from "node:stream";
-import { type TestContext, test } from "node:test";
-import type { Key } from "../../protocol/types.ts";
-import { virtualClient } from "../support/clients.ts";
-import { restoreInto } from "../support/restore.ts";
+import { test } from "node:test";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { createMemoryCluster, formed, type MemoryCluster } from "../support/virtual-cluster.ts";
-import { virtualServer } from "../support/virtual-servers.ts";
+import { formed } from "../support/virtual-cluster.ts";
+import { purging, restored, serve } from "./falling-versions.ts";
 import { hold, queued } from "./holding.ts";
-
-const hourMs = 3_600_000;
-
-async function serve(t: TestContext, cluster: MemoryCluster, clock = virtualClock) {
-  const { replica, store } = cluster.process(1);
-  const { app, url } = await virtualServer(t, {
-    replica,
-    store,
-    clock,
-    limits: cluster.limits,
-    formats: cluster.formats,
-  });
-  return { app, client: virtualClient(t, { endpoints: [url] }) };
-}
-
-/**
- * A cluster that purges tombstones. Only its wall clock skips the hours, so no lease expires
- * meanwhile.
- */
-async function purging(t: TestContext) {
-  let skewMs = 0;
-  const wallMs = () => virtualClock.wallMs() + skewMs;
-  const cluster = await formed(t, {
-    datacenters: 1,
-    wallMs,
-    limits: { bucketsEveryMs: 300, purgeEveryMs: 300, countCheckMs: 300, purgeDayHours: 4 },
-  });
-  await cluster
-    .replica(1)
-    .upgradeFormat({ timeoutMs: 10_000, check: async () => {}, enablePurging: true });
-  const { client } = await serve(t, cluster, { ...virtualClock, wallMs });
-  async function untilPurged(key: string): Promise<void> {
-    const version = async () => (await cluster.replica(1).read(key as Key, "local", 1_000)).version;
-    assert.notEqual(await version(), 0, `${key} has a tombstone`);
-    for (let hours = 0; (await version()) !== 0; hours++) {
-      assert.ok(hours < 100, `the tombstone of ${key} is purged`);
-      skewMs += hourMs;
-      await virtualClock.sleep(1_500);
-    }
-  }
-  return { client, untilPurged };
-}
-
-async function restored(t: TestContext, backup: Buffer) {
-  const cluster = await createMemoryCluster({ datacenters: 1 });
-  t.after(() => cluster.stop());
-  await restoreInto(cluster, { name: "the backup", read: () => Readable.from([backup]) });
-  await cluster.begin();
-  return serve(t, cluster);
-}
 
 for (const limit of [1, 2]) {
   const options = { ordered: true, limit };

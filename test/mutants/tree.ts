@@ -34,6 +34,7 @@ const COPIED = [
   "scripts",
   "test",
   "docs",
+  "examples",
   "package.json",
   "tsconfig.json",
 ];
