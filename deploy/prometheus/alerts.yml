@@ -251,3 +251,22 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} is at {{ $value | humanizePercentage }} of its limit of watchers"
+      # 1 for a learner, as long as all servers agree. A Prometheus that scrapes only the learner keeps the last value while it is down.
+      - record: datacenter:epoxy_learner
+        expr: >-
+          min by (job, cluster, datacenter) (label_replace(
+            epoxy_member_learner * on (job, instance) group_left (cluster) instance:epoxy_names, "datacenter", "$1", "member_name", "(.*)"
+          ))
+          or (last_over_time(datacenter:epoxy_learner[1d]) and on (job, cluster, datacenter) instance:epoxy_names)
+      - alert: EpoxyLearnerFault
+        # Repeats a learner's page as a ticket, so that Alertmanager can inhibit the page. It must come last, to fire in the same evaluation.
+        # The two excepted alerts name the datacenter that noticed a fault, which may be a voter's.
+        expr: >-
+          group without (alertstate) (label_replace(
+            (ALERTS{alertstate="firing", severity="page", alertname=~"Epoxy.*", alertname!~"EpoxyContradiction|EpoxyRecordsDiffer"}),
+            "fault", "$1", "alertname", "(.*)"
+          ))
+          and on (job, cluster, datacenter) datacenter:epoxy_learner == 1
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.fault }} fires for the learner {{ $labels.datacenter }}"

@@ -43,6 +43,18 @@ export function addServerGauges(registry: Registry, state: ServerState): void {
       read: () => (report().status === "learning" ? 1 : 0),
     },
     {
+      name: "epoxy_member_learner",
+      help: "For each member, including this one: 1 if it is a learner that is to stay one, and 0 if it votes or is to vote.",
+      labels: ["member", "member_name"],
+      read() {
+        const { members, voters } = report();
+        return (members?.members ?? []).map(({ id, name, voter }) => ({
+          labels: { member: String(id), member_name: name },
+          value: voter || voters.includes(id) ? 0 : 1,
+        }));
+      },
+    },
+    {
       name: "epoxy_workers",
       help: "Workers of this datacenter that have a recent heartbeat in its store. Missing while a worker may still be starting with this server.",
       read: state.workers,

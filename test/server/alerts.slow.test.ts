@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { parse } from "yaml";
 import { blocksOf } from "../support/doc-blocks.ts";
 import {
   DAY,
@@ -539,7 +540,93 @@ test("every alert has a state here", () => {
   );
   // These are in backup-alerts.slow.test.ts.
   reported.add("EpoxyBackupTooOld").add("EpoxyBackupMissing");
+  // It has a test of its own below.
+  reported.add("EpoxyLearnerFault");
   assert.deepEqual([...reported].sort(), [...names].sort());
+});
+
+/** Server `at` reports whether osaka is a learner. */
+function reportsRole(all: Series, at: number, isLearner: boolean): void {
+  set(all, `server-${at}`, {
+    'epoxy_member_learner{member="1",member_name="paris"}': stays(0),
+    'epoxy_member_learner{member="3",member_name="osaka"}': stays(Number(isLearner)),
+  });
+}
+
+/** The pages that the inhibit rule of the guide lets through, as a query. */
+function uninhibitedPages(): string {
+  const block = blocksOf("docs/operating/monitoring.md").find(({ text }) =>
+    text.includes("inhibit_rules"),
+  );
+  const [{ source_matchers, target_matchers, equal }] = parse(block?.text ?? "").inhibit_rules;
+  const firing = (matchers: readonly string[]) => `ALERTS{alertstate="firing", ${matchers}}`;
+  const inhibited = `${firing(target_matchers)} and on (${equal}) ${firing(source_matchers)}`;
+  return `${firing(['severity="page"'])} unless (${inhibited})`;
+}
+
+test("the guide's rule turns the pages of a learner into tickets, and no others", {
+  skip: noPromtool,
+}, () => {
+  const dies = (all: Series) => {
+    stopsAfter(all, "server-3", 2);
+    stopsAfter(all, "worker-3", 2);
+    unheard(all);
+  };
+  const scrapesOnly = (id: number) => (all: Series) => {
+    dies(all);
+    for (const instance of Object.keys(all)) if (!instance.endsWith(`-${id}`)) delete all[instance];
+  };
+  const outage = ["EpoxyDatacenterAway", "EpoxyDown"];
+  const cases: [string, (all: Series) => void, string[], string[]][] = [
+    ["a healthy learner", () => {}, [], []],
+    ["a dead learner", dies, outage, []],
+    ["a voter's Prometheus", scrapesOnly(1), ["EpoxyDatacenterAway"], []],
+    ["the learner's Prometheus", scrapesOnly(3), ["EpoxyDown"], []],
+    [
+      "a dead voter beside a dead learner",
+      (all) => {
+        dies(all);
+        stopsAfter(all, "server-1", 2);
+      },
+      outage,
+      ["EpoxyDown"],
+    ],
+    [
+      "a promotion that one server has missed",
+      (all) => {
+        reportsRole(all, 1, false);
+        dies(all);
+      },
+      [],
+      outage,
+    ],
+    [
+      "a learner that is not ready, and has found a difference",
+      (all) => set(all, "server-3", { ...learner, epoxy_differing_records: stays(1) }),
+      ["EpoxyNotReady"],
+      ["EpoxyRecordsDiffer"],
+    ],
+  ];
+  const pages = uninhibitedPages();
+  const tickets = 'ALERTS{alertname="EpoxyLearnerFault", severity="ticket", datacenter="osaka"}';
+  const check = (label: string, query: string, expected: readonly string[]) => ({
+    expr: `group by (${label}) (${query})`,
+    eval_time: `${MINUTES}m`,
+    exp_samples: expected.map((name) => ({ labels: `{${label}="${name}"}`, value: 1 })),
+  });
+  const tests = cases.map(([name, change, ticketed, paged]) => {
+    const all = healthy();
+    for (const id of [1, 2, 3]) reportsRole(all, id, true);
+    change(all);
+    // The whole time counts, so that no page may fire an evaluation before its ticket.
+    const everPaged = `last_over_time((${pages})[${MINUTES}m:1m])`;
+    return {
+      name,
+      input_series: inputSeries(all),
+      promql_expr_test: [check("fault", tickets, ticketed), check("alertname", everPaged, paged)],
+    };
+  });
+  testRules([rules], tests);
 });
 
 function labelsOf(alert: string, isNamed: boolean): string {

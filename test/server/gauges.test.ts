@@ -113,6 +113,19 @@ test("each lost voter lowers the fault tolerance by one, and a learner does not 
   const voter = scraper(() => cluster.replica(1).report());
   const learner = scraper(() => cluster.replica(4).report());
   assert.deepEqual([await voter("epoxy_learner"), await learner("epoxy_learner")], [0, 1]);
+  const role = (id: number) => `epoxy_member_learner{member="${id}",member_name="dc-${id}"}`;
+  assert.equal(await voter(role(4)), 0, "it is still to be promoted");
+  await cluster
+    .replica(1)
+    .changeMembers(
+      (now) => ({ ...now, members: now.members.map((each) => ({ ...each, voter: false })) }),
+      timeoutMs,
+    );
+  // The voters of the epoch count as such until they are demoted.
+  for (const scrape of [voter, learner]) {
+    await untilIs(scrape, role(4), 1);
+    assert.equal(await scrape(role(1)), 0);
+  }
   for (const [lost, tolerated] of [
     [null, 1],
     [3, 0],
