@@ -3,6 +3,7 @@ import type { Client } from "../epoxy-client/src/client.ts";
 import { NothingHappened, RequestError } from "../epoxy-client/src/core/errors.ts";
 import type { ClusterResponse, Member } from "../epoxy-client/src/core/types.ts";
 import { jsonWith, notEpoxyFailure } from "../epoxy-client/src/transport/outcome.ts";
+import { onlyVoters } from "../health/learners.ts";
 import {
   type Advisory,
   type Database,
@@ -10,6 +11,7 @@ import {
   type MemberReport,
   type OwnView,
   reportedFields,
+  reportedVoters,
   withLeavingVoters,
   withOutlook,
 } from "../health/member.ts";
@@ -44,24 +46,39 @@ type Reached = {
  * The server that the user named gathers each datacenter's own report. The other datacenters get
  * only requests that need no token, to see whether they are reachable from here.
  *
+ * @param isForVoters whether to leave out the learners. They are then not queried, so that a hung
+ *   one causes no delay
  * @throws RequestError if no endpoint responds
  */
 export async function healthOfAll(
   context: Pick<Context, "client" | "endpoints" | "at" | "isGiven">,
+  isForVoters: boolean,
 ): Promise<{ cluster: ClusterResponse; members: Health[] }> {
   const { at, isGiven } = context;
   const { client, cluster } = await memberView(context);
+  const reports = fetchReports(client, isForVoters);
+  const queried = isForVoters ? possibleVoters(cluster, await reports) : cluster.replicas;
   const [reported, reached] = await Promise.all([
-    fetchReports(client),
-    Promise.all(cluster.replicas.map(({ apiUrl }) => reach(at(apiUrl), isGiven(apiUrl)))),
+    reports,
+    Promise.all(queried.map(({ apiUrl }) => reach(at(apiUrl), isGiven(apiUrl)))),
   ]);
-  const members = cluster.replicas.map((member, i) =>
+  const members = queried.map((member, i) =>
     healthOf(member, cluster.clusterId, {
       reached: reached[i] as Reached | RequestError,
       reported: reported.find(({ id }) => id === member.id),
     }),
   );
-  return { cluster, members: withOutlook(withLeavingVoters(members, cluster, reported), reported) };
+  const all = withOutlook(withLeavingVoters(members, cluster, reported), reported);
+  return { cluster, members: isForVoters ? onlyVoters(all) : all };
+}
+
+/** The list of members does not say whether one that is leaving still votes. */
+function possibleVoters(cluster: ClusterResponse, reports: readonly MemberReport[]): Member[] {
+  const voters = reportedVoters(cluster, reports);
+  return cluster.replicas.filter(
+    ({ id, status }) =>
+      status === "active" || (status === "leaving" && (voters?.includes(id) ?? true)),
+  );
 }
 
 function healthOf(
@@ -131,11 +148,14 @@ function identityMismatch(
  * Each datacenter's own report, as gathered by the queried server. Empty if that server does not
  * provide them.
  */
-async function fetchReports(client: Client): Promise<readonly MemberReport[]> {
+async function fetchReports(
+  client: Client,
+  isForVoters: boolean,
+): Promise<readonly MemberReport[]> {
   try {
     return (
       jsonWith<{ datacenters: readonly MemberReport[] }>("datacenters")(
-        await client.raw("/console/overview"),
+        await client.raw(`/console/overview${isForVoters ? "?voters=true" : ""}`),
       )?.datacenters ?? []
     );
   } catch (error) {

@@ -3,6 +3,7 @@ import type { ClusterResponse } from "../epoxy-client/src/core/types.ts";
 import { conditionOf } from "./condition.ts";
 import { coordinatorName } from "./describe-change.ts";
 import { type Finding, failure, finding, warning } from "./finding.ts";
+import { formatIds, formatNames } from "./format.ts";
 import {
   checkLag,
   checkLogBound,
@@ -62,7 +63,7 @@ export function clusterFindings(
     ]),
     ...checkVersions(members),
     checkFormat(cluster, members),
-    ...checkLogBound(cluster, members),
+    ...checkLogBound(cluster),
     ...checkRoomForLog(members),
     ...checkTombstones(cluster),
     ...checkPurging(cluster, members),
@@ -105,7 +106,7 @@ function storesByServers(members: readonly Health[]): Finding[] {
       ready && warnings.length === 0 && advisories.every(({ code }) => SUBJECTS.has(code)),
   );
   return namesByStore(healthy).map(([store, names]) =>
-    finding(store, true, `no problem reported by ${names.join(", ")}`, ""),
+    finding(store, true, `no problem reported by ${formatNames(names)}`, ""),
   );
 }
 
@@ -253,6 +254,8 @@ function checkRunning(name: string, member: Health, { members }: Survey): Findin
   // it is learning.
   const isLearner = member.status === "learning" && !member.votes && member.epoch !== 0;
   const hasFault = isLearner && (condition === "no quorum" || condition === "not ready");
+  // A server measures the round trips to its peers only.
+  const roundTrip = member.roundTripMs === null ? "" : `, ${member.roundTripMs.toFixed(0)} ms`;
   const isAsExpected =
     member.ready ||
     waitsForOthers ||
@@ -262,7 +265,7 @@ function checkRunning(name: string, member: Health, { members }: Survey): Findin
       name,
       isAsExpected,
       member.ready || (isLearner && condition === "ready")
-        ? `${member.status}, ${member.ready ? "ready" : "does not vote"}, ${(member.roundTripMs ?? 0).toFixed(0)} ms`
+        ? `${member.status}, ${member.ready ? "ready" : "does not vote"}${roundTrip}`
         : `${member.status}, not ready: ${member.problems.join("; ")}`,
       `${hasStoreFault(member) ? `start or repair its ${member.store}: ` : ""}see the reasons above, and its server's log`,
     ),
@@ -338,10 +341,10 @@ function checkPeers(
   if (hears === null && untold === null) return [];
   const { heard, silent } = hears ?? { heard: [], silent: [] };
   const parts = [
-    ...(heard.length === 0 ? [] : [`reaches ${heard.join(", ")}`]),
+    ...(heard.length === 0 ? [] : [`reaches ${formatIds(heard)}`]),
     ...(silent.length === 0
       ? []
-      : [`${heard.length === 0 ? "does not reach" : "not"} ${silent.join(", ")}`]),
+      : [`${heard.length === 0 ? "does not reach" : "not"} ${formatIds(silent)}`]),
   ];
   const found = untold === null ? parts.join(", ") || "none" : `not known: ${untold}`;
   return [
@@ -361,7 +364,7 @@ function checkVersions(members: readonly Health[]): Finding[] {
   if (builds.length === 0) return [];
   const replicasByBuild = builds.map(
     (build) =>
-      `${build} (${members.flatMap(({ id, build: its }) => (its === build ? [id] : [])).join(", ")})`,
+      `${build} (${formatIds(members.flatMap(({ id, build: its }) => (its === build ? [id] : [])))})`,
   );
   return [
     finding(
@@ -377,10 +380,15 @@ function checkVersions(members: readonly Health[]): Finding[] {
  * An older format is no problem. It is needed for as long as a datacenter may have to go back to
  * its previous build.
  */
-function checkFormat({ format = 1 }: ClusterResponse, members: readonly Health[]): Finding {
+function checkFormat(
+  { format = 1, replicas }: ClusterResponse,
+  members: readonly Health[],
+): Finding {
   const known = Math.min(...members.map(({ knowsFormat }) => knowsFormat));
   const hint = `${format}. All datacenters know ${known}: once none needs its previous build any more, run \`epoxy members upgrade\``;
-  return finding("format", true, members.length > 0 && known > format ? hint : `${format}`, "");
+  // An upgrade needs the learners too, which `--voters` leaves out.
+  const isOfAll = members.length > 0 && members.length === replicas.length;
+  return finding("format", true, isOfAll && known > format ? hint : `${format}`, "");
 }
 
 /** Never a problem: it reports how much space purging tombstones would free. */

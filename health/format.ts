@@ -1,4 +1,5 @@
-/** Numbers as the commands and the console show them. */
+/** Numbers and lists as the commands and the console show them. */
+import { fixedLimits } from "../protocol/limits.ts";
 
 export function formatCount(count: number): string {
   return count.toLocaleString("en-US", { maximumFractionDigits: count < 10 ? 1 : 0 });
@@ -8,6 +9,26 @@ export function formatCount(count: number): string {
 export function plural(count: number, noun: string): string {
   const shown = formatCount(count);
   return `${shown} ${noun}${shown === "1" ? "" : "s"}`;
+}
+
+/** "a, b, c", or for more names than a cluster can have voters, "a, b, c and 26 more". */
+export function formatNames(names: readonly string[]): string {
+  return names.length > fixedLimits.votersMax
+    ? `${names.slice(0, 3).join(", ")} and ${names.length - 3} more`
+    : names.join(", ");
+}
+
+/** "2, 3, 5-32": a run of five or more ids becomes a range. */
+export function formatIds(ids: readonly number[]): string {
+  const runs: number[][] = [];
+  for (const id of ids) {
+    const run = runs.at(-1);
+    if (run?.at(-1) === id - 1) run.push(id);
+    else runs.push([id]);
+  }
+  return runs
+    .map((run) => (run.length < 5 ? run.join(", ") : `${run[0]}-${run.at(-1)}`))
+    .join(", ");
 }
 
 export function formatBytes(bytes: number): string {

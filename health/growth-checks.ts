@@ -8,10 +8,8 @@ import { type Finding, finding } from "./finding.ts";
 import { formatBytes, plural } from "./format.ts";
 import { describeLag, isFallingBehind } from "./lag.ts";
 import type { Health } from "./member.ts";
-import { describeRetainedLog, describeSpace } from "./space.ts";
+import { describeRetainedLog, describeSpace, isFilling } from "./space.ts";
 
-/** As in the alert EpoxyStoreFilling. */
-const FILLING_SHARE = 0.8;
 /** Purging is advised from this number of tombstones, or this share of the smallest store. */
 const TOMBSTONES_MAX = 100_000;
 const TOMBSTONES_SHARE_MAX = 0.05;
@@ -25,22 +23,18 @@ export function checkLag(name: string, { lag }: Health): Finding[] {
 
 export function checkSpace(name: string, { space }: Health): Finding[] {
   if (space === undefined) return [];
-  const isFilling =
-    space.capacityBytes !== null && space.usedBytes > FILLING_SHARE * space.capacityBytes;
   const remedy =
     'add capacity, because a full store refuses new data (docs/operating/monitoring.md, "Free space in a store")';
   const log = describeRetainedLog(space);
   return [
-    warnIf(isFilling, `${name} space`, describeSpace(space), remedy),
+    warnIf(isFilling(space), `${name} space`, describeSpace(space), remedy),
     ...(log === null ? [] : [finding(`${name} log`, true, log, "")]),
   ];
 }
 
-export function checkLogBound(
-  { format = 1 }: ClusterResponse,
-  members: readonly Health[],
-): Finding[] {
-  if (format >= FIRST_FORMAT.boundedLog || members.length < 2) return [];
+/** A learner counts, because the voters keep the log for it too. */
+export function checkLogBound({ format = 1, replicas }: ClusterResponse): Finding[] {
+  if (format >= FIRST_FORMAT.boundedLog || replicas.length < 2) return [];
   const found = `unbounded in format ${format}, so a long outage of one member fills the stores of the others`;
   const remedy = `run \`epoxy members upgrade\` once every datacenter supports format ${FIRST_FORMAT.boundedLog} and none needs its previous build. Until then, start or remove an absent member before the stores are full`;
   return [warnIf(true, "log", found, remedy)];

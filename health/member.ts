@@ -18,7 +18,12 @@ export const WORKER_REMEDY =
  * A warning that affects neither the summary nor an exit code. `message` has the form "what:
  * remedy".
  */
-export type Advisory = { readonly code: string; readonly message: string };
+export type Advisory = {
+  readonly code: string;
+  readonly message: string;
+  /** The ids of the datacenters that the message names. Older builds omit them. */
+  readonly about?: readonly number[];
+};
 
 export type Health = {
   readonly id: number;
@@ -181,18 +186,25 @@ export function withOutlook(
   });
 }
 
+/** The voters of the newest epoch that the queried server knows. Older servers do not list them. */
+export function reportedVoters(
+  cluster: ClusterResponse,
+  reports: readonly MemberReport[],
+): readonly number[] | undefined {
+  return reports.find(({ id }) => id === cluster.replica.id)?.own?.voters;
+}
+
 /** Marks the leaving members that still vote. */
 export function withLeavingVoters(
   members: readonly Health[],
   cluster: ClusterResponse,
   reports: readonly MemberReport[],
 ): Health[] {
-  const voters = reports.find(({ id }) => id === cluster.replica.id)?.own?.voters;
+  const voters = reportedVoters(cluster, reports);
   return members.map((health) => {
     if (!cluster.replicas.some(({ id, status }) => id === health.id && status === "leaving"))
       return health;
-    // Older servers do not list the voters. A leaving member then counts as one unless it says
-    // otherwise.
+    // Without that list, a leaving member counts as a voter unless it says otherwise.
     return {
       ...health,
       votes:

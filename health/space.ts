@@ -2,6 +2,9 @@
 import { formatBytes, formatEstimate } from "./format.ts";
 import type { LagReport, RetainedLog } from "./lag.ts";
 
+/** As in the alert EpoxyStoreFilling. */
+const FILLING_SHARE = 0.8;
+
 export const CONTENTS = [
   ["values", "values"],
   ["tombstones", "tombstones"],
@@ -44,6 +47,10 @@ export function spaceOf({ figures, contents = null, replication }: SpaceReport):
         retainedLog,
         logBoundBytes: replication?.log.boundBytes ?? null,
       };
+}
+
+export function isFilling({ usedBytes, capacityBytes }: Space): boolean {
+  return capacityBytes !== null && usedBytes > FILLING_SHARE * capacityBytes;
 }
 
 /** "300 MiB of 1 GiB used (estimated: values 40 MiB, …)" */

@@ -3,6 +3,8 @@
  * what that means for writes.
  */
 import { type Condition, conditionOf, VOTING } from "./condition.ts";
+import { formatNames } from "./format.ts";
+import { hasManyLearners } from "./learners.ts";
 import { type Health, hasLostRecords } from "./member.ts";
 
 /**
@@ -52,12 +54,10 @@ function missingWorkers(members: readonly Health[]): string[] {
  */
 function faultsOf(members: readonly Classified[], hasQuorum: boolean): string[] {
   const fault = (applies: (member: Classified) => boolean, singular: string, plural: string) => {
-    const names = members
-      .filter(applies)
-      .map(({ name, votes }) => (votes ? name : `${name} (not a voter)`));
-    return names.length === 0
+    const faulty = members.filter(applies);
+    return faulty.length === 0
       ? []
-      : [`${listed(names, "and")} ${names.length === 1 ? singular : plural}`];
+      : [`${listed(namesWithRoles(faulty), "and")} ${faulty.length === 1 ? singular : plural}`];
   };
   const is = (wanted: Condition, text: string = wanted) =>
     fault(({ condition }) => condition === wanted, `is ${text}`, `are ${text}`);
@@ -100,6 +100,17 @@ function faultsOf(members: readonly Classified[], hasQuorum: boolean): string[] 
       "a PostgreSQL warning",
     ),
     ...has(({ settingsProblems = [] }) => settingsProblems.length > 0, "invalid settings"),
+  ];
+}
+
+/** Many learners share one entry, so that a voter among them is not overlooked. */
+function namesWithRoles(members: readonly Health[]): string[] {
+  if (!hasManyLearners(members))
+    return members.map(({ name, votes }) => (votes ? name : `${name} (not a voter)`));
+  const learners = members.filter(({ votes }) => !votes).map(nameOf);
+  return [
+    ...members.filter(({ votes }) => votes).map(nameOf),
+    `${learners.length} learners (${formatNames(learners)})`,
   ];
 }
 

@@ -6,7 +6,8 @@ import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import type { Member } from "../../epoxy-client/src/core/types.ts";
 import { clusterFindings, type FromServers } from "../../health/checks.ts";
 import { type Finding, failure, finding, warningsAsProblems } from "../../health/finding.ts";
-import { WORKER_REMEDY } from "../../health/member.ts";
+import { hasManyLearners, learnerOf } from "../../health/learners.ts";
+import { type Health, WORKER_REMEDY } from "../../health/member.ts";
 import { type Summary, summarize } from "../../health/summary.ts";
 import { isNodeTooOld, nodeWanted } from "../../scripts/tools.mjs";
 import { certificateProblems, dayOf } from "../../server/access/certificates.ts";
@@ -15,6 +16,7 @@ import { localServerOf, originsOf } from "../config-option.ts";
 import { type Context, withClient } from "../context.ts";
 import { exit, hintOf, tlsHintOf } from "../exit.ts";
 import { healthOfAll, lacksWorker } from "../health.ts";
+import { io } from "../io.ts";
 import { json, line, table } from "../output.ts";
 import { type StoreOptions, storeOption } from "../store-option.ts";
 import { checkStore, checkTemporal } from "./doctor-services.ts";
@@ -23,6 +25,7 @@ type Options = StoreOptions & {
   readonly temporal?: string;
   readonly temporalNamespace?: string;
   readonly strict?: boolean;
+  readonly voters?: boolean;
 };
 
 const certificateTimeoutMs = 3_000;
@@ -62,10 +65,11 @@ export const doctor = withClient<Options>(async (context) => {
       summary,
     });
   else {
+    const rows = io().stdout.isTTY ? sumUpLearners(findings, cluster.members) : findings;
     line(
       table(
         ["", "check", "found"],
-        findings.map((each) => [
+        rows.map((each) => [
           each.ok ? (each.warning === true ? "warn" : "ok") : "BAD",
           each.check,
           each.found,
@@ -82,6 +86,22 @@ export const doctor = withClient<Options>(async (context) => {
   }
   return wrong.length === 0 ? exit.done : exit.error;
 }, localServerOf);
+
+/** Each member has several checks, so those that many learners pass would bury the problems. */
+function sumUpLearners(
+  findings: readonly Finding[],
+  members: readonly Health[],
+): readonly Finding[] {
+  if (!hasManyLearners(members)) return findings;
+  const learners = members.filter(({ votes }) => !votes);
+  const shown = findings.filter((each) => each.fix !== null || !learnerOf(each, members));
+  const failed = shown.map((each) => learnerOf(each, members));
+  const passed = learners.filter((learner) => !failed.includes(learner));
+  return [
+    ...shown,
+    finding("learners", true, `${passed.length} of ${learners.length} pass all checks`, ""),
+  ];
+}
 
 function notChecked(database: string): string {
   const [name, flag] =
@@ -103,11 +123,16 @@ async function checkCluster(
   context: Context<Options>,
   fromServers: FromServers,
 ): Promise<
-  Summary & { readonly findings: readonly Finding[]; readonly databases: readonly string[] }
+  Summary & {
+    readonly findings: readonly Finding[];
+    readonly members: readonly Health[];
+    readonly databases: readonly string[];
+  }
 > {
   try {
-    const { cluster, members } = await healthOfAll(context);
-    const certificates = (await Promise.all(cluster.replicas.map(checkCertificate))).flat();
+    const { cluster, members } = await healthOfAll(context, context.options.voters === true);
+    const judged = cluster.replicas.filter(({ id }) => members.some((each) => each.id === id));
+    const certificates = (await Promise.all(judged.map(checkCertificate))).flat();
     const findings = clusterFindings(cluster, members, { certificates, fromServers });
     if (members.length === 0 && (await lacksWorker(context.client)))
       findings.push(finding("worker", false, "this datacenter has no worker", WORKER_REMEDY));
@@ -115,7 +140,7 @@ async function checkCluster(
       cluster.store ?? "Redis",
       ...members.flatMap(({ store }) => store ?? []),
     ]);
-    return { ...summarize(members), findings, databases: [...databases] };
+    return { ...summarize(members), findings, members, databases: [...databases] };
   } catch (error) {
     if (!(error instanceof RequestError)) throw error;
     const start = `start a server, or give the address of one with --api (tried: ${context.endpoints.join(", ")})`;
@@ -125,6 +150,7 @@ async function checkCluster(
       state: "unavailable",
       text,
       findings: [finding("client API", false, error.message, remedy)],
+      members: [],
       databases: [UNKNOWN_STORE],
     };
   }

@@ -31,6 +31,8 @@ type OverviewDeps = OverviewPart & {
   readonly others: Others;
   /** Whether to bypass the caches for the state of the coordinator. */
   readonly isChanging: boolean;
+  /** Whether to query this member, and so to wait for it. */
+  readonly isWanted: (id: number) => boolean;
 };
 
 export async function overview(
@@ -39,10 +41,11 @@ export async function overview(
     readonly coordinator: number | null;
     readonly replicas: readonly Place[];
   },
-  { self, own, reconfiguration, others, isChanging }: OverviewDeps,
+  { self, own, reconfiguration, others, isChanging, isWanted }: OverviewDeps,
 ): Promise<Omit<Overview, "newestFormat">> {
   others.keepOnly(cluster.replicas);
-  const views = cluster.replicas.map(async (place) => {
+  const places = cluster.replicas.filter(({ id }) => isWanted(id));
+  const views = places.map(async (place) => {
     const { id } = place;
     try {
       if (id === self) return { id, own: await own(isChanging), error: null };

@@ -74,14 +74,17 @@ export function addConsoleRoutes(
     },
   );
   app.get(OWN_PATH, read, () => ownView(deps));
-  app.get("/console/overview", read, async () => {
+  app.get("/console/overview", read, async ({ originalUrl }) => {
     const report = deps.replica.report();
+    // `parseQuery` would refuse other parameters, which this route has always ignored.
+    const isForVoters = new URLSearchParams(originalUrl.split("?")[1]).get("voters") === "true";
     return changes.follow(async (isChanging) => ({
       ...(await overview(clusterView(report, null), {
         self: report.self,
         ...overviewPart,
         others,
         isChanging,
+        isWanted: (id) => !isForVoters || id === report.self || report.voters.some((v) => v === id),
       })),
       newestFormat: deps.formats.newest,
     }));

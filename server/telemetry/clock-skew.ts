@@ -19,18 +19,21 @@ export function clockSkewSeconds(peers: readonly PeerHealth[]): number | null {
 
 /** Peers are given by id and not by name, because `/readyz` needs no token. */
 export function clockAdvisories(peers: readonly PeerHealth[]): Advisory[] {
-  const differences = peers.flatMap(({ id, clockAheadMs: ms }) =>
-    ms == null || Math.abs(ms) <= SKEW_MS_MAX
-      ? []
-      : `${Math.round(Math.abs(ms) / 1_000)} s ${ms > 0 ? "behind" : "ahead of"} datacenter ${id}`,
+  const skewed = peers.flatMap(({ id, clockAheadMs: ms }) =>
+    ms == null || Math.abs(ms) <= SKEW_MS_MAX ? [] : { id, ms },
   );
-  if (differences.length === 0) return [];
+  if (skewed.length === 0) return [];
+  const differences = skewed.map(
+    ({ id, ms }) =>
+      `${Math.round(Math.abs(ms) / 1_000)} s ${ms > 0 ? "behind" : "ahead of"} datacenter ${id}`,
+  );
   const { clocksDifferMs, clocksAgreeMs } = fixedLimits;
   const effect = `Beyond ${clocksDifferMs / 1_000} s, datacenters with a peer secret reject each other's messages. Beyond ${clocksAgreeMs / 60_000} minutes, writes with an idempotency key can fail.`;
   return [
     {
       code: "clockSkew",
       message: `Its clock is ${differences.join(" and ")}: synchronize these clocks by NTP. ${effect}`,
+      about: skewed.map(({ id }) => id),
     },
   ];
 }

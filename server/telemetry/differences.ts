@@ -18,6 +18,7 @@ export function differenceAdvisories({ verification, members }: ReplicaReport): 
     {
       code: "recordsDiffer",
       message: `records in the store of ${names} are corrupt or differ from those of other datacenters: ${remedy}`,
+      about: differing.map(({ id }) => id),
     },
   ];
 }

@@ -5,6 +5,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { assess } from "../../health/assess.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { until } from "../support/steady-cluster.ts";
@@ -178,4 +179,44 @@ test("status --check follows real replicas as they fail one after the other", as
     4,
   );
   assert.equal((await check(gone)).code, 4);
+});
+
+test("a learner finds a cluster with another learner healthy, and --voters queries no learner", async (t) => {
+  const { cluster, places } = await servedCluster(t, {}, { datacenters: 5, voters: 3 });
+  for (const id of [4, 5]) await cluster.join(id);
+  await cluster
+    .replica(1)
+    .changeMembers(
+      (now) => ({ ...now, members: now.members.map((each) => ({ ...each, voter: each.id <= 3 })) }),
+      30_000,
+    );
+  await until("each member reaches its peers, and a learner has only the voters", () =>
+    [4, 4, 4, 3, 3].every((count, i) => {
+      const { peers, learnerProblems } = cluster.replica(i + 1).report();
+      const isWell = peers.every(({ reachable }) => reachable) && !learnerProblems?.length;
+      return isWell && peers.length === count;
+    }),
+  );
+  const at = places[3].apiUrl;
+  const run = (...args: string[]) => runCli([...args, "--api", at], { env });
+  assert.equal((await run("status", "--check")).code, 0);
+  const {
+    cluster: view,
+    members,
+    summary,
+  } = assess(await (await fetch(`${at}/console/overview`, { headers })).json());
+  assert.deepEqual(
+    [view.replicas.map(({ status }) => status).slice(3), members.length, summary.text],
+    [["learning", "learning"], 5, "all 3 voters are ready; writes survive 1 failure"],
+  );
+  assert.doesNotMatch((await run("doctor")).stdout, /^BAD\tdatacenter/m);
+
+  const broken = await startStub(() => "reset");
+  t.after(() => broken.close());
+  places[4] = { apiUrl: broken.url, peerUrl: broken.url };
+  assert.equal((await run("status", "--check", "--voters")).code, 0);
+  assert.doesNotMatch((await run("doctor", "--voters")).stdout, /dc-[45]/);
+  assert.deepEqual(broken.seen, []);
+  assert.equal((await run("status", "--check")).code, 3);
+  assert.notDeepEqual(broken.seen, []);
 });

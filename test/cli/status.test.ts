@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { problemCodesOf } from "../../input/legacy-messages.ts";
+import { clockAdvisories } from "../../server/telemetry/clock-skew.ts";
 import { conflictAdvisories } from "../../server/telemetry/server-conflicts.ts";
 import { runCli, startStub } from "./api-stub.ts";
 
@@ -67,8 +68,9 @@ async function serve(
   });
   const voters = all.filter(({ votes }) => votes).map(({ id }) => id);
   const overview = all.map(({ id, isDown, status, problems, codes, silent = [], own }) => {
+    // Learners are no peers of each other.
     const peers = all
-      .filter((peer) => peer.id !== id)
+      .filter((peer) => peer.id !== id && (peer.votes || voters.includes(id)))
       .map((peer) => ({ id: peer.id, reachable: !peer.isDown && !silent.includes(peer.id) }));
     return isDown
       ? { id, own: null, error: "ECONNREFUSED" }
@@ -102,7 +104,8 @@ async function serve(
   } of all) {
     const stub = await startStub(({ url }) => {
       if (isDown || apiIsDown) return "reset";
-      if (url === "/console/overview") return { status: 200, body: { datacenters: overview } };
+      if (url.startsWith("/console/overview"))
+        return { status: 200, body: { datacenters: overview } };
       if (url !== "/readyz") return { status: 200, body: { ...cluster, replicas, ...more } };
       if (reasons.length === 0)
         return { status: 200, body: { ready: true, id, status, epoch: 4, store, warnings } };
@@ -611,4 +614,79 @@ test("a voter that was left behind adds no fault tolerance until it is in the ne
     (await (await serve(t, [witness, witness, { own: { epoch } }]))("status")).stderr;
   assert.match(await statusIn(3), /one more failure stops writes/);
   assert.doesNotMatch(await statusIn(4), /stops writes|resync/);
+});
+
+const deadLearner = { ...learner, ...down };
+const advising = (code: string, ...about: number[]) => ({
+  own: { advisories: [{ code, message: "it differs: correct it", about }] },
+});
+const seesWrongClock = { own: { advisories: clockAdvisories([{ id: 2, clockAheadMs: 20_000 }]) } };
+const olderAdvisory = {
+  own: { advisories: [{ code: "clockSkew", message: "it is off: set it" }] },
+};
+const stuck = { own: { unexecuted: { instance: "1.7", sinceMs: 20_000, cause: null } } };
+const built = (build: string) => ({ own: { build } });
+
+// The exit codes of `status --check` and `doctor --strict`, without and with --voters.
+for (const [what, datacenters, ofAll, ofVoters, cluster = {}] of [
+  ["several healthy learners", [up, up, up, learner, learner], [0, 0], [0, 0]],
+  ["a dead learner", [up, up, up, deadLearner, learner], [3, 1], [0, 0]],
+  ["a dead learner that is leaving", [up, up, up, { ...down, listed: "leaving" }], [3, 1], [0, 0]],
+  ["a stalled learner", [up, up, up, { ...learner, ...stuck }], [3, 1], [0, 0]],
+  ["a learner that one voter misses", [up, { silent: [4] }, up, learner], [0, 1], [0, 0]],
+  ["a learner's older build", [built("2"), { ...learner, ...built("1") }], [0, 1], [0, 0]],
+  ["a learner's wrong clock", [seesWrongClock, learner], [0, 1], [0, 0]],
+  ["a voter's wrong clock", [seesWrongClock, up, learner], [0, 1], [0, 1]],
+  ["a learner's stale record", [advising("recordsDiffer", 2), learner], [0, 1], [0, 0]],
+  ["a voter's stale record", [advising("recordsDiffer", 2, 3), up, learner], [0, 1], [0, 1]],
+  ["an advisory that names nobody", [olderAdvisory, learner], [0, 1], [0, 1]],
+  ["an unbounded log for a learner", [up, deadLearner], [3, 1], [0, 1], { format: 8 }],
+  ["a dead voter", [up, up, down, learner], [3, 1], [3, 1]],
+  [
+    "a dead voter that is leaving",
+    [up, up, { ...down, listed: "leaving", votes: true }],
+    [3, 1],
+    [3, 1],
+  ],
+  ["a broken link between voters", [misses3, up, up, learner], [3, 1], [3, 1]],
+  ["a lost quorum", [alone, down, down, learner], [4, 1], [4, 1]],
+] as const)
+  test(`the exit codes without and with --voters, for ${what}`, async (t) => {
+    const run = await serve(t, datacenters, cluster);
+    const codes = async (...flags: string[]) => [
+      (await run("status", "--check", ...flags)).code,
+      (await run("doctor", "--strict", ...flags)).code,
+    ];
+    assert.deepEqual([await codes(), await codes("--voters")], [ofAll, ofVoters]);
+  });
+
+test("doctor --voters advises no upgrade of the format, which needs the learners too", async (t) => {
+  const run = await serve(t, [{ own: { processes: [{ format: 10 }] } }, learner]);
+  assert.match((await run("doctor", "--voters")).stdout, /^ok\tformat\t9$/m);
+});
+
+test("a terminal shows the voters first, and of many learners only the faults", async (t) => {
+  const using = (usedBytes: number) => ({
+    own: { figures: { usage: { usedBytes, capacityBytes: 100 } } },
+  });
+  const learners = [
+    ...Array(10).fill(deadLearner),
+    ...Array(18).fill({ ...learner, ...using(10) }),
+    { ...learner, ...using(90) },
+  ];
+  const run = await serve(t, [using(10), up, ...learners, down], {}, true);
+  const { stdout, stderr } = await run("status");
+  assert.match(
+    stdout,
+    /^degraded: dc-32 and 10 learners \(dc-3, dc-4, dc-5 and 7 more\) are down;/,
+  );
+  const ids = stdout.match(/^\d+/gm);
+  assert.deepEqual([ids.length, ids.slice(0, 4)], [32, ["1", "2", "32", "3"]]);
+  assert.deepEqual(stderr.match(/(?<=^store of )[^:]+/gm), ["dc-1", "dc-31"]);
+  const doctor = (await run("doctor")).stdout;
+  assert.equal(doctor.match(/^BAD/gm).length, 11);
+  assert.match(doctor, /peers +reaches 2, 13-31, not 3-12, 32$/m);
+  assert.match(doctor, /^warn +datacenter 31 \(dc-31\) space/m);
+  assert.match(doctor, /^ok +learners +18 of 29 pass all checks$/m);
+  assert.doesNotMatch(doctor, /dc-13/);
 });

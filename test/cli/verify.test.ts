@@ -64,6 +64,7 @@ test("verify, doctor, backup and accept-loss, as more and more stores are damage
     );
     const overview = await (await fetch(`${places[1].apiUrl}/console/overview`)).json();
     const inConsole = assess(overview).problems.filter(({ check }) => check === "stored records");
+    assert.deepEqual(overview.datacenters[0].own.advisories[0].about, [3]);
     assert.equal(inConsole.length, 1, "two servers report it, and the console lists it once");
     assert.match(inConsole[0].found, /store of dc-3 are corrupt or differ/);
     assert.match(await metricsAt(1), /^epoxy_differing_records 1$/m);

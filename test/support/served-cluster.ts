@@ -52,7 +52,7 @@ export async function servedCluster(
     ...report,
     members: report.members && placedIn(report.members),
   });
-  for (const datacenter of [1, 2, 3]) {
+  for (let datacenter = 1; datacenter <= (options?.datacenters ?? 3); datacenter++) {
     const real = cluster.replica(datacenter);
     const replica: Replica = {
       ...real,
