@@ -18,5 +18,6 @@ import "./one-cluster/console/lease-warnings.ts";
 import "./one-cluster/console/consul.ts";
 import "./one-cluster/console/nginx.ts";
 import "./one-cluster/console/leases.ts";
+import "./one-cluster/console/learners.ts";
 import "./one-cluster/console/health.ts";
 import "./one-cluster/console/datacenters.ts";

@@ -12,8 +12,7 @@ type Props = { readonly datacenter: Datacenter };
 const RANDOM_SUFFIX = / \([0-9a-f]+\)$/;
 
 export function DatacenterCard({ datacenter }: Props): JSX.Element {
-  const session = useSession();
-  const { id, name, own, problem, isHere, status } = datacenter;
+  const { id, name, own, problem, isHere } = datacenter;
   const [tone, label] = badgeOf(datacenter);
   const facts = [
     ["Role", roleOf(datacenter)],
@@ -61,13 +60,14 @@ export function DatacenterCard({ datacenter }: Props): JSX.Element {
           </div>
         )}
       </dl>
-      {session.may("admin") && status !== "leaving" && <Actions datacenter={datacenter} />}
+      <Actions datacenter={datacenter} />
     </Card>
   );
 }
 
-function Actions({ datacenter }: Props): JSX.Element {
-  const { id, name, own } = datacenter;
+export function Actions({ datacenter }: Props): JSX.Element | null {
+  const { id, name, own, status } = datacenter;
+  if (!useSession().may("admin") || status === "leaving") return null;
   const button = (label: string, style = ""): JSX.Element => (
     <button
       type="button"
@@ -91,7 +91,7 @@ function Actions({ datacenter }: Props): JSX.Element {
 }
 
 /** The overview's status, except for the two that matter only to membership changes. */
-function badgeOf({ condition, status, health }: Datacenter): readonly [Tone, string] {
+export function badgeOf({ condition, status, health }: Datacenter): readonly [Tone, string] {
   if (status === "leaving") return ["neutral", "Leaving"];
   if (condition === "lostData") return ["bad", "Lost its data"];
   const { tone, label } = verdictOfMember(health);

@@ -7,6 +7,7 @@ import "./datacenters.css";
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { ChangeResponse } from "../../../epoxy-client/src/client.ts";
+import { hasManyLearners } from "../../../health/learners.ts";
 import { useCluster } from "../../core/cluster.ts";
 import { useHealth } from "../../core/health.ts";
 import { hrefOf, navigate, type Route, textParameter } from "../../core/router.ts";
@@ -17,6 +18,7 @@ import { ChangeCard } from "./change-card.tsx";
 import { DatacenterCard } from "./datacenter-card.tsx";
 import { type Datacenter, datacentersOf } from "./datacenters.ts";
 import { JoinDialog } from "./join-dialog.tsx";
+import { LearnerTable } from "./learner-table.tsx";
 import { RemoveDialog } from "./remove-dialog.tsx";
 import { describeTolerance, toleranceOf } from "./tolerance.ts";
 
@@ -43,6 +45,7 @@ export function DatacentersScreen({ route }: { readonly route: Route }): JSX.Ele
     reload();
   };
   const tolerance = toleranceOf(datacenters);
+  const inTable = hasManyLearners(datacenters) ? datacenters.filter(({ votes }) => !votes) : [];
   const add = (
     <button
       type="button"
@@ -60,10 +63,13 @@ export function DatacentersScreen({ route }: { readonly route: Route }): JSX.Ele
       </PageHeader>
       <ChangeCard datacenters={datacenters} accepted={accepted} onAccepted={onAccepted} />
       <div class="datacenter-cards">
-        {datacenters.map((datacenter) => (
-          <DatacenterCard key={datacenter.id} datacenter={datacenter} />
-        ))}
+        {datacenters
+          .filter((each) => !inTable.includes(each))
+          .map((datacenter) => (
+            <DatacenterCard key={datacenter.id} datacenter={datacenter} />
+          ))}
       </div>
+      {inTable.length > 0 && <LearnerTable learners={inTable} />}
       {session.may("admin") && (
         <OpenDialog
           key={JSON.stringify(route)}

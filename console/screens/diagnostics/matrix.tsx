@@ -1,6 +1,7 @@
 /** The round trip from each datacenter to each other one. */
 import type { JSX } from "preact";
 import type { Member } from "../../../epoxy-client/src/core/types.ts";
+import { hasManyLearners } from "../../../health/learners.ts";
 import type { ClusterState } from "../../core/cluster.ts";
 import { formatDuration } from "../../core/format.ts";
 import { Card, Empty } from "../../ui/layout.tsx";
@@ -12,13 +13,16 @@ export function Matrix({
   readonly state: ClusterState;
 }): JSX.Element {
   const { replicas } = cluster;
+  const votes = ({ status }: Member) => status === "active";
+  const isCrowded = hasManyLearners(replicas.map((member) => ({ votes: votes(member) })));
+  const columns = isCrowded ? replicas.filter(votes) : replicas;
   const cell = (from: Member, to: Member) => {
     const peer = datacenters
       .find(({ id }) => id === from.id)
       ?.own?.peers.find(({ id }) => id === to.id);
-    if (peer === undefined) return <span class="muted">not known</span>;
-    if (!peer.reachable)
-      return <Badge tone={to.status === "active" ? "bad" : "neutral"}>no reply</Badge>;
+    if (peer === undefined)
+      return <span class="muted">{votes(from) || votes(to) ? "not known" : "–"}</span>;
+    if (!peer.reachable) return <Badge tone={votes(to) ? "bad" : "neutral"}>no reply</Badge>;
     return peer.roundTripMs === null ? "…" : formatDuration(peer.roundTripMs);
   };
   if (replicas.length < 2) return <Empty>There is no other datacenter.</Empty>;
@@ -29,7 +33,7 @@ export function Matrix({
         <thead>
           <tr>
             <th scope="col">From</th>
-            {replicas.map(({ id, name }) => (
+            {columns.map(({ id, name }) => (
               <th key={id} scope="col" class="number">
                 To {name}
               </th>
@@ -40,7 +44,7 @@ export function Matrix({
           {replicas.map((from) => (
             <tr key={from.id}>
               <th scope="row">{from.name}</th>
-              {replicas.map((to) => (
+              {columns.map((to) => (
                 <td
                   key={to.id}
                   class={to === from ? "number muted self" : "number"}

@@ -1,6 +1,7 @@
 /** The load and the store of each datacenter. */
 import type { JSX } from "preact";
 import type { Assessment } from "../../../health/assess.ts";
+import { hasManyLearners } from "../../../health/learners.ts";
 import type { Figures } from "../../../server/telemetry/figures.ts";
 import type { ClusterState } from "../../core/cluster.ts";
 import { formatBytes, formatCount, formatDuration } from "../../core/format.ts";
@@ -15,18 +16,38 @@ type Props = {
   readonly state: ClusterState;
   readonly latest: Sample | undefined;
 };
+type TableProps = Props & { readonly columns: readonly string[] };
 
 const COLUMNS = ["Writes/s", "Reads/s", "Write p50", "Write p99", "Fast path", "Log lag", "Keys"];
+/** A learner takes no writes. */
+const LEARNER_COLUMNS = ["Reads/s", "Log lag", "Keys"];
 
-export function DatacenterTable({ members, state, latest }: Props): JSX.Element {
+export function DatacenterTables(props: Props): JSX.Element {
+  const { members } = props;
+  if (!hasManyLearners(members)) return <Table {...props} title="Datacenters" columns={COLUMNS} />;
+  const voters = members.filter(({ votes }) => votes);
+  const learners = members.filter(({ votes }) => !votes);
   return (
-    <Card title="Datacenters" actions={<a href={hrefOf("datacenters")}>Details</a>}>
+    <>
+      <Table {...props} title="Voters" members={voters} columns={COLUMNS} />
+      <Table {...props} title="Learners" members={learners} columns={LEARNER_COLUMNS} />
+    </>
+  );
+}
+
+function Table({
+  title,
+  members,
+  ...common
+}: TableProps & { readonly title: string }): JSX.Element {
+  return (
+    <Card title={title} actions={<a href={hrefOf("datacenters")}>Details</a>}>
       <table class="stacked load">
         <thead>
           <tr>
             <th scope="col">Name</th>
             <th scope="col">Health</th>
-            {COLUMNS.map((column) => (
+            {common.columns.map((column) => (
               <th key={column} scope="col" class="number">
                 {column}
               </th>
@@ -36,7 +57,7 @@ export function DatacenterTable({ members, state, latest }: Props): JSX.Element 
         </thead>
         <tbody>
           {members.map((member) => (
-            <Row key={member.id} member={member} state={state} latest={latest} />
+            <Row key={member.id} member={member} {...common} />
           ))}
         </tbody>
       </table>
@@ -48,16 +69,17 @@ function Row({
   member,
   state,
   latest,
-}: Omit<Props, "members"> & { readonly member: Props["members"][number] }): JSX.Element {
+  columns,
+}: Omit<TableProps, "members"> & { readonly member: Props["members"][number] }): JSX.Element {
   const ownOf = (wanted: number | null) => state.datacenters.find(({ id }) => id === wanted)?.own;
   const here = state.cluster.replica.id;
   const figures = ownOf(member.id)?.figures;
   const rates = latest?.rates[member.id];
+  // A learner does not know the lag of another one, but the coordinator's datacenter does.
+  const lagSeenBy = (witness: number | null) =>
+    ownOf(witness)?.peers.find(({ id, reachable }) => id === member.id && reachable)?.lag;
   // Under load, a member that does not count as lagging still trails by a heartbeat.
-  const trails =
-    member.id === here
-      ? 0
-      : ownOf(here)?.peers.find(({ id, reachable }) => id === member.id && reachable)?.lag;
+  const trails = member.id === here ? 0 : (lagSeenBy(here) ?? lagSeenBy(state.cluster.coordinator));
   const lag = member.lag === undefined ? trails : member.lag.instances;
   const shown = (value: number | null | undefined, format = formatCount) =>
     value == null ? "–" : format(value);
@@ -77,9 +99,9 @@ function Row({
       <td>
         <Badge tone={tone}>{label}</Badge>
       </td>
-      {cells.map((cell, i) => (
-        <td key={COLUMNS[i]} class="number" data-label={COLUMNS[i]}>
-          {cell}
+      {columns.map((column) => (
+        <td key={column} class="number" data-label={column}>
+          {cells[COLUMNS.indexOf(column)]}
         </td>
       ))}
       <td>

@@ -2,53 +2,55 @@
 import type { JSX } from "preact";
 import type { Assessment } from "../../../health/assess.ts";
 import { describeLag } from "../../../health/lag.ts";
+import { withNotableSpace } from "../../../health/learners.ts";
 import { CONTENTS, describeRetainedLog } from "../../../health/space.ts";
 import { formatBytes } from "../../core/format.ts";
 import { Sentence } from "../../ui/health.tsx";
 import { Card } from "../../ui/layout.tsx";
+import { MemberList } from "./member-list.tsx";
 
 type Props = { readonly members: Assessment["members"] };
 
 export function LagCard({ members }: Props): JSX.Element | null {
   const rows = [
-    ...members.map(({ name, lag }) => ({
+    ...members.map(({ name, votes, lag }) => ({
       name,
+      votes,
       text: lag && describeLag(lag),
       doneShare: lag?.doneShare,
     })),
-    ...members.map(({ name, space }) => ({
+    ...withNotableSpace(members).map(({ name, votes, space }) => ({
       name,
+      votes,
       text: space && describeRetainedLog(space),
       doneShare: null,
     })),
   ];
-  if (!rows.some(({ text }) => text)) return null;
+  const items = rows.flatMap(({ name, votes, text, doneShare }, i) => {
+    if (!text) return [];
+    const element = (
+      <li key={`${i} ${name}`}>
+        <strong>{name}</strong>
+        <div>
+          <p>
+            <Sentence text={text} />
+          </p>
+          {doneShare != null && <progress aria-label={`Progress of ${name}`} value={doneShare} />}
+        </div>
+      </li>
+    );
+    return [{ votes, element }];
+  });
+  if (items.length === 0) return null;
   return (
     <Card title="Replication lag">
-      <ul class="lagging">
-        {rows.map(
-          ({ name, text, doneShare }, i) =>
-            text && (
-              <li key={`${i} ${name}`}>
-                <strong>{name}</strong>
-                <div>
-                  <p>
-                    <Sentence text={text} />
-                  </p>
-                  {doneShare != null && (
-                    <progress aria-label={`Progress of ${name}`} value={doneShare} />
-                  )}
-                </div>
-              </li>
-            ),
-        )}
-      </ul>
+      <MemberList kind="lagging" items={items} />
     </Card>
   );
 }
 
 export function ContentsCard({ members }: Props): JSX.Element | null {
-  const stores = members.flatMap(({ id, name, space }) =>
+  const stores = withNotableSpace(members).flatMap(({ id, name, space }) =>
     space?.contents == null ? [] : [{ id, name, contents: space.contents }],
   );
   if (stores.length === 0) return null;

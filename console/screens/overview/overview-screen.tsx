@@ -2,13 +2,15 @@ import "./overview.css";
 import type { JSX } from "preact";
 import type { Assessment } from "../../../health/assess.ts";
 import { coordinatorName, describeChange } from "../../../health/describe-change.ts";
+import { learnerOf } from "../../../health/learners.ts";
 import { useCluster } from "../../core/cluster.ts";
 import { useHealth } from "../../core/health.ts";
 import { hrefOf, type Route } from "../../core/router.ts";
 import { useTraffic } from "../../core/use-traffic.ts";
 import { Clause, Sentence, verdictOf } from "../../ui/health.tsx";
 import { Card, Empty, PageHeader } from "../../ui/layout.tsx";
-import { DatacenterTable } from "./datacenter-table.tsx";
+import { DatacenterTables } from "./datacenter-table.tsx";
+import { MemberList } from "./member-list.tsx";
 import { ContentsCard, LagCard } from "./outlook-cards.tsx";
 import { Topology } from "./topology.tsx";
 import { LatencyChart, TrafficChart } from "./traffic-charts.tsx";
@@ -47,7 +49,7 @@ export function OverviewScreen({ route }: { readonly route: Route }): JSX.Elemen
             <TrafficChart samples={samples} />
             <LatencyChart samples={samples} members={members} route={route} />
           </div>
-          <DatacenterTable members={members} state={data} latest={samples.at(-1)} />
+          <DatacenterTables members={members} state={data} latest={samples.at(-1)} />
           <ContentsCard members={members} />
         </>
       )}
@@ -82,25 +84,27 @@ function Headline({
 }
 
 function Problems({ health }: { readonly health: Assessment }): JSX.Element {
+  const items = health.problems.map((problem, i) => ({
+    votes: learnerOf(problem, health.members) === undefined,
+    element: (
+      <li key={`${i} ${problem.check}`}>
+        <strong>{problem.check}</strong>
+        <div>
+          <p>
+            <Clause text={problem.found} />
+          </p>
+          {problem.fix && (
+            <p class="muted">
+              <Sentence text={problem.fix} />
+            </p>
+          )}
+        </div>
+      </li>
+    ),
+  }));
   return (
     <Card title="Problems" actions={<a href={hrefOf("diagnostics")}>All checks</a>}>
-      <ul class="problems">
-        {health.problems.map(({ check, found, fix }, i) => (
-          <li key={`${i} ${check}`}>
-            <strong>{check}</strong>
-            <div>
-              <p>
-                <Clause text={found} />
-              </p>
-              {fix && (
-                <p class="muted">
-                  <Sentence text={fix} />
-                </p>
-              )}
-            </div>
-          </li>
-        ))}
-      </ul>
+      <MemberList kind="problems" items={items} />
     </Card>
   );
 }
