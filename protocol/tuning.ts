@@ -472,7 +472,8 @@ const leases = {
   leaseTurnMs: 1_000,
   /** The commands in one instance that expires leases or deletes their keys. */
   leaseCommandsTogether: 128,
-  leasedKeysDeletedMax: 1_024,
+  /** The keys in one page of deletes, which takes one round trip. */
+  leasedKeysDeletedMax: 2_048,
   /**
    * The pages that the first lease scan after a start reads at once, and the interval between
    * scans.

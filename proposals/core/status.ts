@@ -195,6 +195,14 @@ const SUSPENDED = ["removed", "storeUnsafe", "corrupt", "storageUnverified", "vo
 const NO_OWN_VOTE = ["joining", ...SUSPENDED, "receivingSnapshot", "learner"] as const;
 /** The replica votes, but a command would miss lost records, starve, or wait for a backlog. */
 const NOT_SERVING = ["recordsLost", "backingOff", "farBehind"] as const;
+/** The replica could miss a renewal, or the holder could not get one committed. */
+const NO_LEASE_CLOCK = [
+  ...NO_DATA,
+  ...SUSPENDED,
+  "frozen",
+  "quorumUnconfirmed",
+  ...NOT_SERVING,
+] as const;
 /** The replica is neither a voter nor a learner that serves reads (RECONFIGURE 3d). */
 const NO_READER = ["removed", ...NO_DATA, "unlisted", "suspendedLearner"] as const;
 /** The faults and backlogs for which a load balancer should prefer another datacenter. */
@@ -318,7 +326,9 @@ export const REFUSED_IN = {
    * the renewal. So the lease clock stops during a freeze, and after a pause until a quorum replies
    * (spec/LEASES.md).
    */
-  expireLeases: [...NO_OWN_VOTE, "frozen", "quorumUnconfirmed", ...NOT_SERVING],
+  timeLeases: NO_LEASE_CLOCK,
+  /** A learner times leases only to report how long they have left. */
+  expireLeases: [...NO_LEASE_CLOCK, "learner"],
   /** Closing the buckets of idempotency keys. A learner only reads which ones are closed. */
   closeBuckets: [...NO_DATA, ...SUSPENDED],
   /** A purge begins with a scan, which is wasted without a quorum. */

@@ -43,6 +43,8 @@ export type ClusterStatus = {
   leasePrefix(): string;
   /** Whether this process may expire leases: it votes, reaches a quorum and is not far behind. */
   mayExpire(): boolean;
+  /** Whether the lease clock runs: as `mayExpire`, but also at a learner. */
+  mayTime(): boolean;
   /** When a quorum last replied. Later renewals may not be known here. */
   quorumSeenMs(): number;
   /**
@@ -50,6 +52,12 @@ export type ClusterStatus = {
    * of the reachable voters.
    */
   turnMs(lease: LeaseId): number;
+  /**
+   * For how long another process's deletion of the lease's keys must stall before this one takes
+   * over. The order is that of `turnMs`, except that the first voter comes last, since it would not
+   * wait at all.
+   */
+  takeoverMs(lease: LeaseId): number;
   /**
    * Of the leases that the instance `probe` did not find here, those that the other voters lack
    * too.
@@ -61,6 +69,16 @@ export type ClusterStatus = {
 };
 
 export function createClusterStatus(ctx: Context): ClusterStatus {
+  const reachableVoters = (): readonly ReplicaId[] =>
+    (currentLink(ctx)?.voters ?? []).filter((id) => !suspected(ctx, id));
+
+  function turnMs(lease: LeaseId): number {
+    const reachable = reachableVoters();
+    const place = reachable.indexOf(ctx.identity.replica?.self as ReplicaId);
+    const first = Number.parseInt(lease.slice(-6), 16) % reachable.length;
+    return ((place - first + reachable.length) % reachable.length) * ctx.limits.leaseTurnMs;
+  }
+
   return {
     role: () => roleOf(ctx),
     hasData: () => permits(ctx, "execute"),
@@ -73,13 +91,10 @@ export function createClusterStatus(ctx: Context): ClusterStatus {
     assertHasData: () => assertSnapshotComplete(ctx),
     leasePrefix: () => requireIdentity(ctx).clusterId.slice(0, CLUSTER_DIGITS),
     mayExpire: () => permits(ctx, "expireLeases"),
+    mayTime: () => permits(ctx, "timeLeases"),
     quorumSeenMs: () => quorumSeenMs(ctx),
-    turnMs(lease) {
-      const reachable = (currentLink(ctx)?.voters ?? []).filter((id) => !suspected(ctx, id));
-      const place = reachable.indexOf(ctx.identity.replica?.self as ReplicaId);
-      const first = Number.parseInt(lease.slice(-6), 16) % reachable.length;
-      return ((place - first + reachable.length) % reachable.length) * ctx.limits.leaseTurnMs;
-    },
+    turnMs,
+    takeoverMs: (lease) => turnMs(lease) || reachableVoters().length * ctx.limits.leaseTurnMs,
     endedElsewhere: (leases, probe) => endedElsewhere(ctx, leases, probe),
     unusedElsewhere: (leases) => unusedElsewhere(ctx, leases),
     executedByPeers: () => highestKnown(ctx),

@@ -4,7 +4,8 @@ import type { ClusterStatus } from "./cluster-status.ts";
 
 /**
  * The lease expiry clock (LEASES 8 and 9). It runs only while we are caught up and reach a quorum;
- * otherwise we could expire a lease whose renewal we missed.
+ * otherwise we could expire a lease whose renewal we missed. At a learner it only serves to report
+ * the time that a lease has left.
  */
 export type ExpiryClock = {
   /** Whether `tick` was ever called. A worker never calls it, and tracks no leases. */
@@ -26,7 +27,7 @@ export type ExpiryClock = {
 type Dependencies = Pick<Ports, "clock" | "limits"> & {
   readonly cluster: Pick<
     ClusterStatus,
-    "mayExpire" | "quorumSeenMs" | "executedByPeers" | "hasExecuted"
+    "mayTime" | "quorumSeenMs" | "executedByPeers" | "hasExecuted"
   >;
 };
 
@@ -49,7 +50,7 @@ export function createExpiryClock({ clock, limits, cluster }: Dependencies): Exp
       // On Linux the monotonic clock stops while the machine is suspended.
       const wasPaused = wallMs - tickedWallMs > limits.leaseAbsenceMs;
       tickedWallMs = wallMs;
-      const quorumMs = cluster.mayExpire() ? cluster.quorumSeenMs() : null;
+      const quorumMs = cluster.mayTime() ? cluster.quorumSeenMs() : null;
       if (
         quorumMs === null ||
         wasPaused ||

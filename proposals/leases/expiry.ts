@@ -5,7 +5,7 @@
 
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
-import type { Command, CommandResult, LeaseId } from "../../protocol/types.ts";
+import type { Command, CommandResult, Key, LeaseId } from "../../protocol/types.ts";
 import type { Propose } from "../api.ts";
 import type { Ports } from "../ports.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
@@ -24,9 +24,10 @@ const PROBE_RENEWALS = Number.MAX_SAFE_INTEGER;
 export type Expiry = {
   /**
    * Handles everything that is due, so no backlog builds up at any rate that the cluster can
-   * commit.
+   * commit. It deletes only a page of keys, so that a large lease delays no other one.
+   * @returns whether keys were deleted and more may be left, so the next round is due at once
    */
-  runRound(): Promise<void>;
+  runRound(): Promise<boolean>;
   /**
    * Deletes all keys of a lease whose revocation is executed here (LEASES 12).
    * @throws EpoxyError
@@ -37,11 +38,13 @@ export type Expiry = {
 type Dependencies = Pick<Ports, "store" | "clock" | "limits"> & {
   readonly cluster: Pick<
     ClusterStatus,
+    | "role"
     | "hasData"
     | "supportsLeases"
     | "supportsRelease"
     | "mayExpire"
     | "turnMs"
+    | "takeoverMs"
     | "assertHasData"
     | "endedElsewhere"
     | "unusedElsewhere"
@@ -55,39 +58,59 @@ type Dependencies = Pick<Ports, "store" | "clock" | "limits"> & {
 
 type DeleteLeased = Extract<Command, { kind: "deleteLeased" }>;
 type EndLease = Extract<Command, { kind: "endLease" }>;
+/** One lease's part of a page of keys. If it is full, the lease may have further keys. */
+type Share = { readonly lease: LeaseId; readonly keys: readonly Key[]; readonly isFull: boolean };
 
 export function createExpiry(parts: Dependencies): Expiry {
-  const { limits, cluster, scan } = parts;
+  const { limits, cluster, watch, scan } = parts;
+  /** The latest deletion that this process has running or waiting for each lease. */
+  const deletions = new Map<LeaseId, Promise<unknown>>();
+
+  /** Serializes the deletions of a lease, which would otherwise propose the same deletes. */
+  function serialize<T>(leases: readonly LeaseId[], deletion: () => Promise<T>): Promise<T> {
+    const done: Promise<T> = Promise.allSettled(leases.map((id) => deletions.get(id)))
+      .then(deletion)
+      .finally(() => {
+        for (const id of leases) if (deletions.get(id) === done) deletions.delete(id);
+      });
+    for (const id of leases) deletions.set(id, done);
+    return done;
+  }
+
   return {
     async runRound() {
       scan.resetOnRoleChange();
-      if (!cluster.hasData() || !cluster.supportsLeases()) return;
+      if (!cluster.hasData() || !cluster.supportsLeases()) return false;
+      // A learner that is promoted during the round still has a learner's timers (LEASES 10a).
+      const isVoter = cluster.role() === "voter";
       await scan.scanNext();
-      for (const batch of batches(overdue(parts), limits.leasesEndedAtOnce))
+      for (const batch of batches(isVoter ? overdue(parts) : [], limits.leasesEndedAtOnce))
         if (cluster.mayExpire()) await expire(parts, batch);
-      for (const batch of batches(dueForDeletion(parts), limits.leasesEndedAtOnce))
-        await deleteKeys(parts, batch);
-      await parts.counts.checkpoint();
-      await releaseUnused(parts);
+      let hasMore = false;
+      for (const batch of batches(confirmedFirst(watch), limits.leasesEndedAtOnce)) {
+        const due = (await dueForDeletion(parts, batch)).filter((id) => !deletions.has(id));
+        if (await serialize(due, () => deletePage(parts, due))) hasMore = true;
+      }
+      if (isVoter) {
+        await parts.counts.checkpoint();
+        await releaseUnused(parts);
+      }
+      return hasMore;
     },
-    async deleteAllKeys(lease) {
-      // Clients can revoke any number of leases at once.
-      const propose: Propose = (input) => parts.propose({ ...input, isBulk: true });
-      for (
-        let keys = await deletesOf(parts, [lease]);
-        keys.length > 0;
-        keys = await deletesOf(parts, [lease])
-      )
-        if (!(await proposeDeletes({ ...parts, propose }, keys)))
-          throw new EpoxyError(
-            "notReady",
-            "a key of the lease has no record here: run epoxy verify",
-          );
-      // An empty index proves nothing while the data is being replaced.
-      await cluster.assertHasData();
-      return true;
-    },
+    deleteAllKeys: (lease) => serialize([lease], () => deleteAllKeys(parts, lease)),
   };
+}
+
+async function deleteAllKeys(parts: Dependencies, lease: LeaseId): Promise<true> {
+  // Clients can revoke any number of leases at once.
+  const propose: Propose = (input) => parts.propose({ ...input, isBulk: true });
+  const nextPage = async () => deletesOf(await listPage(parts, [lease]));
+  for (let deletes = await nextPage(); deletes.length > 0; deletes = await nextPage())
+    if (!(await proposeDeletes({ ...parts, propose }, deletes)))
+      throw new EpoxyError("notReady", "a key of the lease has no record here: run epoxy verify");
+  // An empty index proves nothing while the data is being replaced.
+  await parts.cluster.assertHasData();
+  return true;
 }
 
 /**
@@ -169,31 +192,47 @@ async function probe(
     for (const lease of await cluster.endedElsewhere(absent, instance)) watch.confirmEnded(lease);
 }
 
-/**
- * The voter that confirmed the expiry deletes the keys at once, and the others wait for their turn
- * (LEASES 11).
- */
-function dueForDeletion({ cluster, expiryClock, watch }: Dependencies): readonly LeaseId[] {
-  const nowMs = expiryClock.elapsedMs();
-  const mayDelete = cluster.mayExpire();
+function confirmedFirst({ ended }: LeaseWatch): readonly LeaseId[] {
   const confirmed: LeaseId[] = [];
   const others: LeaseId[] = [];
-  for (const [id, { sinceMs, isConfirmed }] of watch.ended) {
-    if (isConfirmed) confirmed.push(id);
-    // A replica that does not vote only drops the leases whose keys the others have deleted.
-    else if (!mayDelete || nowMs - sinceMs >= cluster.turnMs(id)) others.push(id);
-  }
+  for (const [id, { isConfirmed }] of ended) (isConfirmed ? confirmed : others).push(id);
   return [...confirmed, ...others];
 }
 
-async function deleteKeys(parts: Dependencies, due: readonly LeaseId[]): Promise<void> {
-  const commands = await deletesOf(parts, due);
-  const withKeys = new Set(commands.map(({ lease }) => lease));
-  for (const id of due) if (!withKeys.has(id)) parts.watch.dropEnded(id);
-  if (!parts.cluster.mayExpire()) return;
+/**
+ * The voter that confirmed the end of a lease deletes its keys at once. The others follow its
+ * progress in their own index, and take over only if that stops (LEASES 11c).
+ */
+async function dueForDeletion(
+  { store, cluster, expiryClock, watch }: Dependencies,
+  leases: readonly LeaseId[],
+): Promise<readonly LeaseId[]> {
+  await Promise.all(
+    leases.map(async (id) => {
+      if (watch.ended.get(id)?.isConfirmed !== false) return;
+      const [first] = await store.leaseKeys(id, { after: null, limit: 1 });
+      watch.recordProgress(id, first);
+    }),
+  );
+  if (!cluster.mayExpire()) return [];
+  const nowMs = expiryClock.elapsedMs();
+  return leases.filter((id) => {
+    const ended = watch.ended.get(id);
+    if (ended === undefined) return false;
+    return ended.isConfirmed || nowMs - ended.sinceMs >= cluster.takeoverMs(id);
+  });
+}
+
+/** @returns whether a deletion is making progress, and may have keys left */
+async function deletePage(parts: Dependencies, due: readonly LeaseId[]): Promise<boolean> {
+  const page = await listPage(parts, due);
+  const withKeys = new Set(page.flatMap(({ lease, keys }) => (keys.length > 0 ? lease : [])));
   const alive = await findAlive(parts, withKeys);
-  const deletes = commands.filter(({ lease }) => !alive.has(lease));
-  await proposeDeletes(parts, deletes);
+  const ended = page.filter(({ lease }) => !alive.has(lease));
+  let hasMore = false;
+  for (const { lease, keys, isFull } of ended)
+    if (parts.watch.recordProgress(lease, keys[0]) && isFull) hasMore = true;
+  return (await proposeDeletes(parts, deletesOf(ended))) && hasMore;
 }
 
 /**
@@ -231,20 +270,35 @@ async function findAlive(
   return alive;
 }
 
-/** The commands that delete the keys of these ended leases, or the first page of them. */
-async function deletesOf(
+/**
+ * The first keys of each lease. The leases have equal shares of the page, so that a lock waits for
+ * no large lease. What the small ones leave is shared again, so that they slow down no large one.
+ */
+async function listPage(
   { store, limits }: Dependencies,
   leases: readonly LeaseId[],
-): Promise<readonly DeleteLeased[]> {
-  const commands: DeleteLeased[] = [];
-  const limit = Math.ceil(limits.leasedKeysDeletedMax / leases.length);
-  await Promise.all(
-    leases.map(async (lease) => {
-      const keys = await store.leaseKeys(lease, { after: null, limit });
-      for (const key of keys) commands.push({ kind: "deleteLeased", lease, key });
-    }),
+): Promise<readonly Share[]> {
+  const list = (some: readonly LeaseId[], total: number): Promise<Share[]> => {
+    const limit = Math.ceil(total / some.length);
+    return Promise.all(
+      some.map(async (lease) => {
+        const keys = await store.leaseKeys(lease, { after: null, limit });
+        return { lease, keys, isFull: keys.length === limit };
+      }),
+    );
+  };
+  const shares = await list(leases, limits.leasedKeysDeletedMax);
+  const small = shares.filter(({ isFull }) => !isFull);
+  if (small.length === 0) return shares;
+  const large = shares.flatMap(({ lease, isFull }) => (isFull ? lease : []));
+  const left = small.reduce((sum, { keys }) => sum - keys.length, limits.leasedKeysDeletedMax);
+  return [...small, ...(await list(large, left))];
+}
+
+function deletesOf(page: readonly Share[]): readonly DeleteLeased[] {
+  return page.flatMap(({ lease, keys }) =>
+    keys.map((key): DeleteLeased => ({ kind: "deleteLeased", lease, key })),
   );
-  return commands;
 }
 
 /**

@@ -4,6 +4,24 @@ import type { Ports } from "../ports.ts";
 import { createKeyVisitor } from "./key-visitor.ts";
 
 /**
+ * After a recount that finds room, at least this share of `leaseKeysMax` is admitted before the
+ * next one. That amortizes the recounts of a nearly full lease, which may exceed its limit by as
+ * much (LEASES 3a).
+ */
+const SLACK_SHARE = 0.01;
+/** For this long, a lease that was found full refuses new keys without a recount. */
+const FULL_MS = 500;
+
+type Count = {
+  /** How many more keys are admitted without a recount. */
+  room: number;
+  /** When the last recount found the lease full. Null if it did not. */
+  fullAtMs: number | null;
+  /** The running recount, which concurrent requests share. */
+  recount: Promise<void> | null;
+};
+
+/**
  * Estimates how many keys each lease has: the last count from the store, plus the keys that this
  * process has attached since.
  */
@@ -19,15 +37,32 @@ export type KeyCounts = {
   retain(live: ReadonlyMap<LeaseId, unknown>): void;
 };
 
-export function createKeyCounts({ store, limits }: Pick<Ports, "store" | "limits">): KeyCounts {
+type Dependencies = Pick<Ports, "store" | "clock" | "limits">;
+
+export function createKeyCounts({ store, clock, limits }: Dependencies): KeyCounts {
   /** The least recently used lease is first. */
-  const counts = new Map<LeaseId, number>();
+  const counts = new Map<LeaseId, Count>();
   const visitKeys = createKeyVisitor(store);
+
+  async function recount(lease: LeaseId, count: Count): Promise<void> {
+    const max = limits.leaseKeysMax;
+    const room = max - (await store.leaseKeys(lease, { after: null, limit: max })).length;
+    count.room = room > 0 ? Math.max(room, SLACK_SHARE * max) : 0;
+    count.fullAtMs = room > 0 ? null : clock.monotonicMs();
+  }
+
   return {
     async add(lease, keys) {
-      let count = counts.get(lease) ?? 0;
+      const count = counts.get(lease) ?? {
+        room: limits.leaseKeysMax,
+        fullAtMs: null,
+        recount: null,
+      };
+      counts.delete(lease);
+      counts.set(lease, count);
+      if (counts.size > limits.leasesMax) counts.delete(counts.keys().next().value as LeaseId);
       let added = keys.length;
-      if (count >= limits.leaseKeysMax) {
+      if (count.room <= 0) {
         // A key that already has the lease is not added, so it can be rewritten at the limit. Below
         // the limit, every key counts as new, which saves this read (LEASES 3a).
         added = 0;
@@ -35,17 +70,20 @@ export function createKeyCounts({ store, limits }: Pick<Ports, "store" | "limits
           if (state?.lease !== lease) added++;
         });
         if (added === 0) return;
-        count = (await store.leaseKeys(lease, { after: null, limit: limits.leaseKeysMax })).length;
       }
-      counts.delete(lease);
-      counts.set(lease, count + added);
-      if (counts.size > limits.leasesMax) counts.delete(counts.keys().next().value as LeaseId);
-      if (count >= limits.leaseKeysMax)
+      if (count.room <= 0 && clock.monotonicMs() - (count.fullAtMs ?? -Infinity) >= FULL_MS) {
+        count.recount ??= recount(lease, count).finally(() => {
+          count.recount = null;
+        });
+        await count.recount;
+      }
+      if (count.fullAtMs !== null)
         throw new EpoxyError(
           "tooLarge",
           `lease ${lease} has ${limits.leaseKeysMax} keys already: grant another one; nothing was proposed`,
           { lease },
         );
+      count.room -= added;
     },
     retain(live) {
       for (const lease of counts.keys()) if (!live.has(lease)) counts.delete(lease);

@@ -8,7 +8,7 @@
  */
 import { isLongTtl } from "../../protocol/leases.ts";
 import type { Limits } from "../../protocol/limits.ts";
-import type { Change, LeaseCount, LeaseId, LeaseState } from "../../protocol/types.ts";
+import type { Change, Key, LeaseCount, LeaseId, LeaseState } from "../../protocol/types.ts";
 import type { ExpiryClock } from "./expiry-clock.ts";
 
 export type LiveLease = {
@@ -22,8 +22,10 @@ export type LiveLease = {
 };
 
 export type EndedLease = {
-  /** When this process noticed that the lease had expired or was revoked, by the expiry clock. */
+  /** When this process last saw the deletion of its keys make progress, by the expiry clock. */
   readonly sinceMs: number;
+  /** The first key that was left then. Absent until the keys are listed. */
+  readonly firstKey?: Key;
   /**
    * Whether an `endLease` of this process has confirmed it. Until then it is only a hint, and no
    * key is deleted (LEASES 11a).
@@ -63,6 +65,12 @@ export type LeaseWatch = {
   markMissing(id: LeaseId): void;
   /** Like `markMissing`, for a lease whose expiry or revocation is confirmed by consensus. */
   confirmEnded(id: LeaseId): void;
+  /**
+   * Takes the first key that an ended lease has left, and drops a lease without one. Keys are
+   * deleted in order, so another first key shows progress (LEASES 11c).
+   * @returns whether the deletion has made progress, and is not complete
+   */
+  recordProgress(id: LeaseId, firstKey: Key | undefined): boolean;
   dropEnded(id: LeaseId): void;
   /** Moves a lease to the back of `live`, without changing its timer. */
   moveToBack(id: LeaseId): void;
@@ -136,6 +144,14 @@ export function createLeaseWatch(
     confirmEnded(id) {
       stopTimer(id);
       ended.set(id, { sinceMs: expiryClock.elapsedMs(), isConfirmed: true });
+    },
+    recordProgress(id, firstKey) {
+      if (firstKey === undefined) ended.delete(id);
+      const lease = ended.get(id);
+      if (lease === undefined || firstKey === undefined || firstKey === lease.firstKey)
+        return false;
+      ended.set(id, { ...lease, firstKey, sinceMs: expiryClock.upperBoundMs() });
+      return true;
     },
     dropEnded: (id) => void ended.delete(id),
     moveToBack(id) {

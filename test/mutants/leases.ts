@@ -54,9 +54,23 @@ export const leases: readonly Mutant[] = [
   mutant(
     "only the voter that ended a lease deletes its keys",
     "proposals/leases/expiry.ts",
-    "if (!mayDelete || nowMs - sinceMs >= cluster.turnMs(id))",
-    "if (!mayDelete)",
+    " || nowMs - ended.sinceMs >= cluster.takeoverMs(id)",
+    "",
     "sim/leases.slow: H13",
+  ),
+  mutant(
+    "other voters join a deletion that makes progress",
+    "proposals/leases/lease-watch.ts",
+    "{ ...lease, firstKey, sinceMs: expiryClock.upperBoundMs() }",
+    "{ ...lease, firstKey }",
+    "proposals/lease-deletion: step 11c",
+  ),
+  mutant(
+    "a promoted learner expires leases by the timers that it had as a learner",
+    "proposals/leases/expiry.ts",
+    "isVoter ? overdue(parts) : []",
+    "overdue(parts)",
+    "proposals/leases: step 10a",
   ),
   mutant(
     "the holder counts from the response, not from when it sent the request",
@@ -188,7 +202,7 @@ export const leases: readonly Mutant[] = [
     "one round trip: an expiry deletes the keys in the entry of its end",
     "proposals/leases/expiry.ts",
     "const results = await proposeAll(parts, commands);",
-    "const results = await proposeAll(parts, [...commands, ...(await deletesOf(parts, leases))]);",
+    "const results = await proposeAll(parts, [...commands, ...deletesOf(await listPage(parts, leases))]);",
     "client/first-write: step 9",
   ),
   mutant(

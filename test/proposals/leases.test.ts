@@ -10,7 +10,14 @@ import { defaultLimits } from "../../protocol/limits.ts";
 import type { Epoch, InstanceId, Key, LeaseId, ReplicaId } from "../../protocol/types.ts";
 import { standaloneContext } from "../support/standalone-context.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { bytes, createMemoryCluster, formed, kindOf, until } from "../support/virtual-cluster.ts";
+import {
+  bytes,
+  codeOf,
+  createMemoryCluster,
+  formed,
+  kindOf,
+  until,
+} from "../support/virtual-cluster.ts";
 
 const one = 1 as ReplicaId;
 const timeoutMs = 5_000;
@@ -174,6 +181,81 @@ test("step 3a: the keys of a full lease can be rewritten without a recount, and 
   assert.deepEqual([await cluster.read(1, "c"), recounts], ["cc", 0]);
   await assert.rejects(attach("ad"), { code: "tooLarge" });
   assert.equal(recounts, 1);
+});
+
+test("step 3a: writes at the limit share recounts, and a full lease takes keys again after deletes", async (t) => {
+  const max = 1_000;
+  const cluster = await formed(t, { datacenters: 1, limits: { leaseKeysMax: max } });
+  await cluster.process(1).stop();
+  let recounts;
+  const { replica } = await cluster.start(1, {
+    store(store) {
+      recounts = t.mock.method(store, "leaseKeys").mock;
+      return store;
+    },
+  });
+  await until("it serves", () => replica.report().problems.length === 0);
+  const { lease } = await replica.grantLease({ ttlMs: 60_000, idempotencyKey: null, timeoutMs });
+  const attachOf = (key) => ({ kind: "attach", key, lease, expect: null, value: bytes("v") });
+  const attach = (key) => codeOf(cluster.propose(1, attachOf(key)));
+  const remove = (key) => cluster.propose(1, { kind: "delete", key });
+  for (const half of ["a", "b"]) {
+    const commands = Array.from({ length: max / 2 }, (_, i) => attachOf(`${half}/${i}`));
+    await replica.propose({ commands, idempotencyKey: null, timeoutMs });
+  }
+  for (let i = 0; i < 50; i++) {
+    await remove(`a/${i}`);
+    assert.equal(await attach(`c/${i}`), "none");
+  }
+  assert.equal(recounts.callCount(), 5, "one for each hundredth of the limit");
+
+  const refused = await Promise.all(Array.from({ length: 50 }, (_, i) => attach(`d/${i}`)));
+  for (let i = 0; i < 50; i++) refused.push(await attach(`d/${i}`));
+  assert.deepEqual([new Set(refused), recounts.callCount()], [new Set(["tooLarge"]), 6]);
+
+  await remove("b/0");
+  await virtualClock.sleep(500);
+  assert.equal(await attach("d/0"), "none");
+});
+
+test("step 10a: a learner counts a TTL down, and expires nothing early once it is promoted", async (t) => {
+  const cluster = await formed(t, { datacenters: 2, voters: 1, limits: { leaseRescanMs: 0 } });
+  await cluster.process(2).stop();
+  let onScan = async () => {};
+  await cluster.start(2, {
+    store: (store) => ({
+      ...store,
+      async recordIds(kind, page) {
+        if (kind === "lease") await onScan();
+        return store.recordIds(kind, page);
+      },
+    }),
+  });
+  await cluster.join(2);
+  const { lease } = await cluster
+    .replica(1)
+    .grantLease({ ttlMs: 20_000, idempotencyKey: null, timeoutMs });
+  const leftMs = async (datacenter) => (await cluster.replica(datacenter).lease(lease))?.leftMs;
+  await virtualClock.sleep(15_000);
+  assert.ok(Math.abs((await leftMs(2)) - 5_000) < 2_000, `${await leftMs(2)} ms`);
+
+  // The voter's restart leaves the lease overdue at the learner alone.
+  await cluster.process(1).stop();
+  await cluster.start(1);
+  await virtualClock.sleep(12_000);
+  assert.equal(await leftMs(2), 0);
+  // The promotion comes in the middle of a round.
+  await new Promise((resolve) => {
+    onScan = async () => {
+      onScan = async () => {};
+      await cluster.replica(1).changeVoters([1, 2], { timeoutMs });
+      await virtualClock.sleep(1_000);
+      resolve(cluster.replica(2).report().problems);
+    };
+  }).then((problems) => assert.deepEqual(problems, []));
+  await virtualClock.sleep(1_500);
+  assert.ok((await leftMs(2)) > 15_000, `${await leftMs(2)} ms`);
+  await until("the lease has expired", async () => (await leftMs(2)) === undefined);
 });
 
 test("a recount of a lease's keys does not lose the keys of the request that causes it", async (t) => {
