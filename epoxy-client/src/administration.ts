@@ -76,13 +76,17 @@ function createInspection(invoke: Invoke) {
     },
     /**
      * Sends a GET to any path, for requests that have no method here. Throws if the response is an
-     * error.
+     * error. With `preferVoter`, the learners are tried last.
      */
-    async raw(path: string, options: CallOptions = {}): Promise<EndpointResponse> {
-      checkOptions("raw", options, callNames);
+    async raw(
+      path: string,
+      options: CallOptions & { readonly preferVoter?: boolean | undefined } = {},
+    ): Promise<EndpointResponse> {
+      checkOptions("raw", options, { ...callNames, preferVoter: true });
+      const { preferVoter } = options;
       const isTooOld = ({ code }: { readonly code: string }): boolean =>
         code === "notFound" && path.startsWith("/v1/history?");
-      return invoke({ ...get(path, options, (response) => response), isTooOld });
+      return invoke({ ...get(path, options, (response) => response), preferVoter, isTooOld });
     },
   };
 }

@@ -1,13 +1,19 @@
 /** `put` with `ttlMs`, against the real routes and replicas on the virtual clock. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import { exportPrefix } from "../../epoxy-client/src/bulk/export.ts";
 import { NothingHappened, OutcomeUnknown } from "../../epoxy-client/src/client.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { onlyFields } from "../../server/http/fields.ts";
 import type { DepsChange } from "../server/fake-replica.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { virtualDatacenters, withoutFirstWrite } from "../support/virtual-servers.ts";
+import { formed } from "../support/virtual-cluster.ts";
+import {
+  virtualDatacenters,
+  virtualServer,
+  withoutFirstWrite,
+} from "../support/virtual-servers.ts";
 
 const ttlMs = 10_000;
 /** LEASES L3. */
@@ -209,4 +215,36 @@ test("a put with a TTL works with a server that knows neither forKey nor the rel
     assert.equal((await client.put("k", "v", { ttlMs })).version, version);
   await sleep(goneMs);
   assert.equal(await client.get("k"), null);
+});
+
+test("an export that begins at a learner has the time that a key has left", async (t) => {
+  const cluster = await formed(t, { datacenters: 4, voters: 3 });
+  await cluster.join(4);
+  const serve = async (datacenter: number) => {
+    const { replica, store } = cluster.process(datacenter);
+    const { limits, formats } = cluster;
+    return (await virtualServer(t, { limits, formats, replica, store })).url;
+  };
+  const assertLeft = async (expectedMs: number, endpoints: string[], prefix = "invite/") => {
+    const pages: string[] = [];
+    const onPage = (lines: string) => void pages.push(lines);
+    await exportPrefix(virtualClient(t, { endpoints }), { prefix, ttls: true, onPage });
+    assert.ok(Math.abs(JSON.parse(pages[0]).ttlMs - expectedMs) < 2_500, pages[0]);
+  };
+  const voter = await serve(1);
+  await virtualClient(t, { endpoints: [voter] }).put("invite/a", "open", { ttlMs: 60_000 });
+  await sleep(30_000);
+  await assertLeft(30_000, [await serve(4)]);
+  await assertLeft(30_000, [await serve(4), "http://down.test"]);
+
+  await cluster.process(4).stop();
+  await cluster.start(4);
+  await sleep(5_000);
+  const learner = await serve(4);
+  await assertLeft(25_000, [learner, voter]);
+
+  // The voter does not know this lease.
+  cluster.isolate(1);
+  await virtualClient(t, { endpoints: [await serve(2)] }).put("new/a", "open", { ttlMs: 60_000 });
+  await assertLeft(60_000, [learner, voter], "new/");
 });

@@ -9,6 +9,7 @@ import { sizeOf } from "../core/collected.ts";
 import { NothingHappened, RequestError } from "../core/errors.ts";
 import type { KeyResponse, ListResponse } from "../core/types.ts";
 import { mayBeHeld } from "../kv/ttl.ts";
+import { isFromLearner } from "../transport/learners.ts";
 import { jsonWith } from "../transport/outcome.ts";
 
 const PAGE_ENTRIES = 1_000;
@@ -95,12 +96,13 @@ async function exportPages(
   { ttls = false, signal, onPage }: ExportOptions,
 ): Promise<Omit<ExportReport, "stale">> {
   const copies = createCopyFilter();
+  const readTtls = createTtlReader(client, signal);
   let keys = 0;
   let leased = 0;
   for await (const page of pages) {
     const entries = page.flatMap((entry) => copies.copyOf(entry) ?? []);
     keys += entries.length;
-    const ttlsMs = await readTtls(client, ttls ? entries : [], signal);
+    const ttlsMs = await readTtls(ttls ? entries : []);
     leased += entries.filter(({ lease }) => lease !== undefined && !ttlsMs.has(lease)).length;
     await onPage(exportLines(entries, ttlsMs), keys);
   }
@@ -112,30 +114,41 @@ async function exportPages(
 }
 
 /**
- * The remaining time of each lease that is a TTL. A lease with a holder is left out, because a copy
- * of its key, which may be a lock, would have nobody to release it.
+ * Reads the remaining time of each lease that is a TTL. A lease with a holder is left out, because
+ * a copy of its key, which may be a lock, would have nobody to release it.
  */
-async function readTtls(
+function createTtlReader(
   client: Pick<Client, "raw">,
-  entries: readonly KeyResponse[],
   signal: AbortSignal | undefined,
-): Promise<Map<string, number>> {
-  const leases = [
-    ...new Set(entries.flatMap(({ lease }) => (mayBeHeld(lease) ? [] : (lease ?? [])))),
-  ];
-  const ttlsMs = new Map<string, number>();
-  const read = async (lease: string): Promise<void> => {
+): (entries: readonly KeyResponse[]) => Promise<Map<string, number>> {
+  // Voters are preferred, because a learner's countdowns begin again when it restarts. If none
+  // responds, the remaining reads do not wait for them again.
+  let hasVoter = true;
+
+  async function readLeftMs(lease: string, preferVoter: boolean): Promise<number | undefined> {
     try {
-      const response = await client.raw(`/v1/leases/${lease}?limit=1`, { signal });
-      const found = jsonWith<{ leftMs: number }>("leftMs")(response);
-      if (found !== undefined) ttlsMs.set(lease, Math.max(found.leftMs, TTL_MS.min));
+      const response = await client.raw(`/v1/leases/${lease}?limit=1`, { signal, preferVoter });
+      if (isFromLearner(response) && preferVoter) hasVoter = false;
+      return jsonWith<{ leftMs: number }>("leftMs")(response)?.leftMs;
     } catch (error) {
-      const isUnavailable =
-        error instanceof NothingHappened && ["leaseNotFound", "forbidden"].includes(error.code);
-      if (!isUnavailable) throw error;
+      const code = error instanceof NothingHappened ? error.code : null;
+      if (code !== "leaseNotFound" && code !== "forbidden") throw error;
+      // The voter may be behind the learner that listed the key.
+      return code === "leaseNotFound" && preferVoter ? readLeftMs(lease, false) : undefined;
     }
+  }
+
+  return async (entries) => {
+    const leases = [
+      ...new Set(entries.flatMap(({ lease }) => (mayBeHeld(lease) ? [] : (lease ?? [])))),
+    ];
+    const ttlsMs = new Map<string, number>();
+    const read = async (lease: string): Promise<void> => {
+      const leftMs = await readLeftMs(lease, hasVoter);
+      if (leftMs !== undefined) ttlsMs.set(lease, Math.max(leftMs, TTL_MS.min));
+    };
+    for (let at = 0; at < leases.length; at += READS_MAX)
+      await Promise.all(leases.slice(at, at + READS_MAX).map(read));
+    return ttlsMs;
   };
-  for (let at = 0; at < leases.length; at += READS_MAX)
-    await Promise.all(leases.slice(at, at + READS_MAX).map(read));
-  return ttlsMs;
 }

@@ -37,6 +37,8 @@ export type Call<T> = {
    * `shared`, but only a voter can serve it.
    */
   readonly needs?: "local" | "shared" | "bounded" | "optimistic" | "proposal";
+  /** Tries the learners last, although they can serve the read. */
+  readonly preferVoter?: boolean | undefined;
   /** Set if two datacenters may serve the request concurrently (spec/CLIENT.md step 1). */
   readonly hedge?: Exclude<HedgeKind, "reconnect"> | undefined;
   /** The linearizable form of a local read (spec/CLIENT.md step 7a). */

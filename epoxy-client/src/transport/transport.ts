@@ -96,7 +96,7 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
   const maxAttempts = Math.min(transport.maxAttempts, what.maxAttempts ?? Number.POSITIVE_INFINITY);
   if (!Number.isFinite(timeoutMs)) throw badTimeout(timeoutMs);
   const trial = what.effect === "keyed" || what.hedge === "write" ? endpoints.beginWrite() : null;
-  let forVoter = isForVoter(what, transport.readFromLearners);
+  let forVoter = what.preferVoter === true || isForVoter(what, transport.readFromLearners);
   const usualOrder = () =>
     endpoints.order(forVoter ? "voter" : what.needs === "local" ? "localOnly" : "ready");
   const order = trial === null ? usualOrder : () => [...new Set([trial, ...usualOrder()])];
