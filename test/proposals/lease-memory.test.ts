@@ -11,6 +11,7 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import { firstMembers } from "../../protocol/members.ts";
 import type { Epoch, InstanceId, Key, LeaseId, ReplicaId } from "../../protocol/types.ts";
 import { standaloneContext } from "../support/standalone-context.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
 import {
   bytes,
   createMemoryCluster,
@@ -75,6 +76,8 @@ test("step 11a: a voter that reads a partial snapshot deletes no key of a live l
   });
   const { replica } = await cluster.start(1, { store: wrap });
   await until("the server has finished several rounds as a voter", () => rounds > 3);
+  // It first waits for its turn to take over the deletion (step 11c).
+  await virtualClock.sleep(3 * cluster.limits.leaseTurnMs);
   assert.equal(await cluster.read(1, "lock"), "held");
   assert.deepEqual(await replica.renewLease({ lease, timeoutMs }), { ttlMs: HOUR_MS });
 });
