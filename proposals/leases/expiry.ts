@@ -54,6 +54,11 @@ type Dependencies = Pick<Ports, "store" | "clock" | "limits"> & {
   readonly scan: LeaseScan;
   readonly counts: LeaseCounts;
   readonly propose: Propose;
+  /**
+   * The page of deletes that this process has in flight for each lease. There is at most one, since
+   * a second would have the same keys (LEASES 12).
+   */
+  readonly deleting: Map<LeaseId, Promise<unknown>>;
 };
 
 type DeleteLeased = Extract<Command, { kind: "deleteLeased" }>;
@@ -61,22 +66,9 @@ type EndLease = Extract<Command, { kind: "endLease" }>;
 /** One lease's part of a page of keys. If it is full, the lease may have further keys. */
 type Share = { readonly lease: LeaseId; readonly keys: readonly Key[]; readonly isFull: boolean };
 
-export function createExpiry(parts: Dependencies): Expiry {
+export function createExpiry(given: Omit<Dependencies, "deleting">): Expiry {
+  const parts: Dependencies = { ...given, deleting: new Map() };
   const { limits, cluster, watch, scan } = parts;
-  /** The latest deletion that this process has running or waiting for each lease. */
-  const deletions = new Map<LeaseId, Promise<unknown>>();
-
-  /** Serializes the deletions of a lease, which would otherwise propose the same deletes. */
-  function serialize<T>(leases: readonly LeaseId[], deletion: () => Promise<T>): Promise<T> {
-    const done: Promise<T> = Promise.allSettled(leases.map((id) => deletions.get(id)))
-      .then(deletion)
-      .finally(() => {
-        for (const id of leases) if (deletions.get(id) === done) deletions.delete(id);
-      });
-    for (const id of leases) deletions.set(id, done);
-    return done;
-  }
-
   return {
     async runRound() {
       scan.resetOnRoleChange();
@@ -87,17 +79,15 @@ export function createExpiry(parts: Dependencies): Expiry {
       for (const batch of batches(isVoter ? overdue(parts) : [], limits.leasesEndedAtOnce))
         if (cluster.mayExpire()) await expire(parts, batch);
       let hasMore = false;
-      for (const batch of batches(confirmedFirst(watch), limits.leasesEndedAtOnce)) {
-        const due = (await dueForDeletion(parts, batch)).filter((id) => !deletions.has(id));
-        if (await serialize(due, () => deletePage(parts, due))) hasMore = true;
-      }
+      for (const batch of batches(confirmedFirst(watch), limits.leasesEndedAtOnce))
+        if (await deletePage(parts, await dueForDeletion(parts, batch))) hasMore = true;
       if (isVoter) {
         await parts.counts.checkpoint();
         await releaseUnused(parts);
       }
       return hasMore;
     },
-    deleteAllKeys: (lease) => serialize([lease], () => deleteAllKeys(parts, lease)),
+    deleteAllKeys: (lease) => deleteAllKeys(parts, lease),
   };
 }
 
@@ -106,7 +96,8 @@ async function deleteAllKeys(parts: Dependencies, lease: LeaseId): Promise<true>
   const propose: Propose = (input) => parts.propose({ ...input, isBulk: true });
   const nextPage = async () => deletesOf(await listPage(parts, [lease]));
   for (let deletes = await nextPage(); deletes.length > 0; deletes = await nextPage())
-    if (!(await proposeDeletes({ ...parts, propose }, deletes)))
+    if (parts.deleting.has(lease)) await Promise.allSettled([parts.deleting.get(lease)]);
+    else if (!(await proposeDeletes({ ...parts, propose }, deletes)))
       throw new EpoxyError("notReady", "a key of the lease has no record here: run epoxy verify");
   // An empty index proves nothing while the data is being replaced.
   await parts.cluster.assertHasData();
@@ -228,7 +219,7 @@ async function deletePage(parts: Dependencies, due: readonly LeaseId[]): Promise
   const page = await listPage(parts, due);
   const withKeys = new Set(page.flatMap(({ lease, keys }) => (keys.length > 0 ? lease : [])));
   const alive = await findAlive(parts, withKeys);
-  const ended = page.filter(({ lease }) => !alive.has(lease));
+  const ended = page.filter(({ lease }) => !alive.has(lease) && !parts.deleting.has(lease));
   let hasMore = false;
   for (const { lease, keys, isFull } of ended)
     if (parts.watch.recordProgress(lease, keys[0]) && isFull) hasMore = true;
@@ -243,7 +234,11 @@ async function proposeDeletes(
   parts: Dependencies,
   deletes: readonly DeleteLeased[],
 ): Promise<boolean> {
-  const results = await proposeAll(parts, deletes);
+  const proposed = proposeAll(parts, deletes).finally(() => {
+    for (const { lease } of deletes) parts.deleting.delete(lease);
+  });
+  for (const { lease } of deletes) parts.deleting.set(lease, proposed);
+  const results = await proposed;
   if (!results.some((result) => result?.kind === "written" && result.version === 0)) return true;
   await parts.store.integrity.countLost();
   return false;
