@@ -116,7 +116,7 @@ export function createCluster(world: World, options: ClusterOptions): Cluster {
       return datacenter;
     },
     boot(datacenter) {
-      if (datacenter.lost) return;
+      if (datacenter.lost || datacenter.isDown) return;
       for (let servers = running(datacenter).length; servers < options.servers; servers++)
         startProcess(datacenter, "server");
       if (options.worker && running(datacenter, "worker").length === 0)

@@ -128,6 +128,22 @@ const GROUPS = {
     "sent to a voter",
     "bounded read from its store",
   ],
+  /** What the members of sim/learners.ts went through in runs that ended with equal digests. */
+  edge: [
+    "2 learners",
+    "3 learners",
+    "4 learners",
+    "partition between learners",
+    "converged behind a firewall",
+    "revived after a purge",
+    "revived after a truncation",
+    "promoted after a purge",
+    "promoted after a truncation",
+    "removed after a purge",
+    "removed after a truncation",
+    "demoted voter returned after a purge",
+    "demoted voter returned after a truncation",
+  ],
   /** Of the requests that I26 checks. */
   "round trips": ["1", "2", "3"],
   reply: [
@@ -294,6 +310,14 @@ const PER_RUN = ["rule: 24a", "short commit: acknowledged", "short commit: paylo
 export function reachedInRun(counts: Counts): readonly string[] {
   const reached = PER_RUN.filter((name) => counts.has(name));
   return reached.length === PER_RUN.length ? [...reached, "all of these"] : reached;
+}
+
+/**
+ * The events that a long campaign must reach but did not. Each needs several faults to coincide, so
+ * a change of timing could end it unnoticed.
+ */
+export function missingRequired(total: Counts): readonly string[] {
+  return GROUPS.edge.map((name) => `edge: ${name}`).filter((name) => !total.has(name));
 }
 
 /** The counts that show how instances were recovered, for the reports of the other campaigns. */

@@ -65,6 +65,8 @@ export type SimDatacenter = {
   slowStore: { readonly ms: number; readonly untilMs: number };
   /** Whether its storage is permanently lost. */
   lost: boolean;
+  /** While this is set, its processes are not restarted. */
+  isDown: boolean;
   processes: Process[];
   opened: number;
 };
@@ -106,6 +108,7 @@ export function createDatacenter(input: {
     suspendedMs: 0,
     slowStore: { ms: 0, untilMs: 0 },
     lost: false,
+    isDown: false,
     processes: [],
     opened: 0,
   };

@@ -27,6 +27,8 @@ export type LinkControls = {
   partition(from: SimDatacenter, to: SimDatacenter): void;
   heal(from: SimDatacenter, to: SimDatacenter): void;
   healAll(): void;
+  /** Blocks the messages for which `blocks` is true when they are sent. Healing leaves it alone. */
+  setFirewall(blocks: (from: SimDatacenter, to: SimDatacenter) => boolean): void;
   /** Adds `ms` to the latency in this direction, for the rest of the run. */
   slowDown(from: SimDatacenter, to: SimDatacenter, ms: number): void;
   /** The round trip without jitter and faults. */
@@ -74,6 +76,7 @@ export type Links = {
 export function createLinks(deps: LinkDeps, rng: Rng): Links {
   const { world } = deps;
   const blockedLinks = new Set<number>();
+  let firewall = (_from: SimDatacenter, _to: SimDatacenter) => false;
   const limitedLinks = new Map<SimDatacenter, LimitedLinks>();
   const linkId = (from: SimDatacenter, to: SimDatacenter) => from.number * 1024 + to.number;
   const slowLinks = new Map<number, number>();
@@ -114,12 +117,15 @@ export function createLinks(deps: LinkDeps, rng: Rng): Links {
     });
   }
   const passes = (from: SimDatacenter, to: SimDatacenter, loss: number) =>
-    !blockedLinks.has(linkId(from, to)) && !rng.chance(loss);
+    !blockedLinks.has(linkId(from, to)) && !firewall(from, to) && !rng.chance(loss);
 
   const controls: LinkControls = {
     partition: (from, to) => void blockedLinks.add(linkId(from, to)),
     heal: (from, to) => void blockedLinks.delete(linkId(from, to)),
     healAll: () => blockedLinks.clear(),
+    setFirewall(blocks) {
+      firewall = blocks;
+    },
     slowDown: (from, to, ms) => void slowLinks.set(linkId(from, to), ms),
     roundTripMs: (a, b) => oneWayMs(a, b) + oneWayMs(b, a),
     limitBandwidth(datacenter, bytesPerMs) {

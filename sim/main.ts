@@ -1,6 +1,6 @@
 /**
  * `npm run sim`: runs simulator seeds one after another. Exits with code 1 if an invariant was
- * violated.
+ * violated, or if 250 seeds without overrides miss an event of the coverage group `edge`.
  *   --seeds N       how many; default 100
  *   --from S        the first seed; default 1
  *   --replicas N    overrides what the seed draws
@@ -14,15 +14,18 @@
  *   --bounded       adds reads with a bounded age to every run, not to two in five
  *   --outage        adds an outage that outlasts the bound of the log to every run, not to a
  *                   quarter
- *   --learners      adds learners with readers of their own to every run, not to a quarter
+ *   --learners      adds up to four learners with their own readers to every run, not to a quarter
  *   --load          adds an open-loop load on hot keys to every run, not to a few, and checks that
  *                   its requests finish in time
  */
 import { reportCounts } from "../scripts/counts.mjs";
 import { readOptions } from "../scripts/options.mjs";
-import { addCounts, formatCoverage, reachedInRun } from "./coverage.ts";
+import { addCounts, formatCoverage, missingRequired, reachedInRun } from "./coverage.ts";
 import { formatFailure, replayCommand } from "./failure-report.ts";
 import { runSeed } from "./run.ts";
+
+/** So many seeds reach each required event several times. */
+const LONG_CAMPAIGN = 250;
 
 const values = readOptions(import.meta.url, {
   seeds: { type: "string", default: "100" },
@@ -105,5 +108,8 @@ if (undecided.length > 0)
 console.log(
   failed.length === 0 ? "no violations" : `${failed.length} violations:\n${failed.join("\n")}`,
 );
+const isLong = count >= LONG_CAMPAIGN && Object.values(fixed).every((value) => value === undefined);
+const missing = isLong ? missingRequired(coverage) : [];
+if (missing.length > 0) console.log(`required, but never reached: ${missing.join("; ")}`);
 reportCounts({ runs: count, undecided: undecided.length });
-process.exitCode = failed.length === 0 ? 0 : 1;
+process.exitCode = failed.length + missing.length === 0 ? 0 : 1;

@@ -119,7 +119,8 @@ async function stayAway(deps: Deps, mirror: Mirror): Promise<boolean> {
   };
   const isPassed = () =>
     others().every(
-      ({ floor, progress }) => progress === null || !frontierWithin(floor, mirror.executed),
+      ({ datacenter, floor, progress }) =>
+        datacenter.isDown || progress === null || !frontierWithin(floor, mirror.executed),
     );
   const hasOutlasted = await until(deps, AWAY_MS_MAX, isolated(isPassed));
   if (hasOutlasted)

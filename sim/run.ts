@@ -20,8 +20,15 @@ import type { Mirror } from "./invariants/ledger.ts";
 import { createObserver, type Observer } from "./invariants/observer.ts";
 import { checkConsecutive } from "./invariants/order-rules.ts";
 import { verifyProgress } from "./invariants/progress-rules.ts";
+import { checkDeleted } from "./invariants/purge-rules.ts";
 import { verifyVersions } from "./invariants/version-rules.ts";
-import { addLearners, drawLearners, type LearnerPlan, startLearners } from "./learners.ts";
+import {
+  addLearners,
+  countLearners,
+  drawLearners,
+  type LearnerPlan,
+  startLearners,
+} from "./learners.ts";
 import { verifyHistory } from "./linearizable.ts";
 import { drawLoad, type Load, startOpenLoop } from "./open-loop.ts";
 import { drawOutage, type Outage, runOutage } from "./outages.ts";
@@ -200,11 +207,15 @@ function drawPlan(all: Rng, { operations = 200, narrow, ...given }: RunOptions):
   const hasLoad = given.load ?? (drawnLoad && !isLowBandwidth);
   const quiet = rng.chance(0.1);
   const clients = rng.between(4, 24);
+  const learnerRng = all.fork("plan of learners");
+  const drawnLearners = learnerRng.chance(0.25) && !hasLoad;
+  const hasLearners = given.learners ?? drawnLearners;
+  // Purges and outages are likelier beside learners, which are to miss them.
   const dayRng = all.fork("plan of days");
-  const drawnPurges = dayRng.chance(0.3);
+  const drawnPurges = dayRng.chance(hasLearners ? 0.6 : 0.25);
   const purges = given.purgesTombstones ?? drawnPurges;
   const outageRng = all.fork("plan of outage");
-  const drawnOutage = outageRng.chance(0.25) && !hasLoad;
+  const drawnOutage = outageRng.chance(hasLearners ? 0.5 : 0.18) && !hasLoad;
   const outage = (given.outage ?? drawnOutage) ? drawOutage(outageRng) : null;
   const workMs = Math.max(
     rng.pick([1_000, 3_000, 6_000, 12_000]),
@@ -215,10 +226,16 @@ function drawPlan(all: Rng, { operations = 200, narrow, ...given }: RunOptions):
   const losses = rng.chance(0.25) ? rng.between(1, 2) : 0;
   const holderRng = all.fork("plan of holders");
   const drawnServers = rng.chance(0.25) ? 2 : 1;
-  const learnerRng = all.fork("plan of learners");
-  const drawnLearners = learnerRng.chance(0.25) && !hasLoad;
+  const housekeeping = [
+    ...(purges ? ["purge" as const] : []),
+    ...(outage === null ? [] : ["truncation" as const]),
+  ];
+  const replicas = given.replicas ?? 0;
+  const learners = hasLearners ? drawLearners(learnerRng, { replicas, workMs, housekeeping }) : [];
+  // Frequent faults and skipped hours leave little time for a learner to miss a purge.
+  const isMild = learners.some(({ misses }) => misses.length > 0) && learnerRng.chance(0.7);
   return {
-    learners: (given.learners ?? drawnLearners) ? drawLearners(learnerRng, workMs) : [],
+    learners,
     holders: holderRng.chance(0.8) || given.leases === true ? holderRng.between(2, 6) : 0,
     hasBoundedReads: given.bounded ?? all.fork("plan of bounded reads").chance(0.4),
     load: hasLoad ? drawLoad(loadRng) : null,
@@ -240,14 +257,16 @@ function drawPlan(all: Rng, { operations = 200, narrow, ...given }: RunOptions):
       purgesTombstones: purges,
     },
     faults: {
-      everyMs: quiet ? 0 : rng.pick([300, 1_000, 3_000]),
+      everyMs: quiet ? 0 : Math.max(rng.pick([300, 1_000, 3_000]), isMild ? 3_000 : 0),
       reconfigurations,
       losses,
       membersEveryMs: workMs / (reconfigurations + losses + 1),
-      hours: Math.max(
-        rng.chance(0.3) ? rng.between(4, 23) : 0,
-        purges && dayRng.chance(0.5) ? dayRng.between(4, 23) : 0,
-      ),
+      hours: isMild
+        ? 0
+        : Math.max(
+            rng.chance(0.3) ? rng.between(4, 23) : 0,
+            purges && dayRng.chance(0.5) ? dayRng.between(4, 23) : 0,
+          ),
     },
   };
 }
@@ -279,11 +298,12 @@ async function scenario({
   }
   // Only the end of an epoch finds the faults of `drawForming`, and none need follow a learner.
   cluster.faultProfile = CALM;
-  const learners = await addLearners({ world, cluster }, plan.learners);
+  const { ledger } = observer;
+  const learners = await addLearners({ world, cluster, ledger }, plan.learners);
   upgrade.begin(cluster);
   const faulty = plan.faults.everyMs > 0;
   if (faulty) cluster.faultProfile = drawFaultProfile(world.rng.fork("weather"));
-  const injector = startFaults({ world, cluster, ledger: observer.ledger, faults: plan.faults });
+  const injector = startFaults({ world, cluster, ledger, faults: plan.faults });
   const clients = startClients({
     world,
     datacenters: () => cluster.datacenters,
@@ -291,17 +311,17 @@ async function scenario({
     history,
   });
   const stopLearners = startLearners(
-    { world, cluster, clients, workload: plan.workload },
+    { world, cluster, ledger, clients, workload: plan.workload },
     learners,
   );
   const killHolders = startHolders({
     world,
     datacenters: () => cluster.datacenters,
-    trust: observer.ledger.trust,
+    trust: ledger.trust,
     count: plan.holders,
   });
   const days = plan.workload.purgesTombstones
-    ? startDays({ world, datacenters: () => cluster.datacenters, ledger: observer.ledger, clients })
+    ? startDays({ world, datacenters: () => cluster.datacenters, ledger, clients })
     : null;
   const stopReaders = plan.hasBoundedReads
     ? startBoundedReads({
@@ -315,12 +335,12 @@ async function scenario({
     plan.load === null
       ? null
       : startOpenLoop({ world, cluster, load: plan.load, workload: plan.workload, history });
-  const lastBackup = startBackups(world, observer.ledger);
+  const lastBackup = startBackups(world, ledger);
   const endMs = world.schedule.nowMs() + (load === null ? FAULTY_MS : FAULTY_UNDER_LOAD_MS);
   let isOutageOver = plan.outage === null;
   const absentees = learners.length > 0 ? learners.map(({ datacenter }) => datacenter) : undefined;
   if (plan.outage !== null)
-    void runOutage({ world, cluster, ledger: observer.ledger }, plan.outage, absentees).then(() => {
+    void runOutage({ world, cluster, ledger }, plan.outage, absentees).then(() => {
       isOutageOver = true;
     });
   while (
@@ -336,12 +356,12 @@ async function scenario({
   clients.stop();
   days?.stop();
   stopReaders?.();
-  stopLearners();
+  await stopLearners();
   killHolders();
   cluster.faultProfile = CALM;
   injector.stop();
   await pause(world, Math.max(...cluster.datacenters.map(stalledUntilMs)) - world.schedule.nowMs());
-  observer.ledger.calmSinceMs = world.schedule.nowMs();
+  ledger.calmSinceMs = world.schedule.nowMs();
   world.trace.line([], () => "all faults end");
   const isCalm = () => upgrade.isDone() && days?.isDone() !== false;
   const settled = settle(
@@ -355,17 +375,19 @@ async function scenario({
     cluster.datacenters.every(({ suspended }) => suspended.untilMs <= world.schedule.nowMs()) &&
     cluster.drivers.some((driver) => driver.settled && !driver.stopped) &&
     members(cluster, observer).every(
-      ({ replica }) => replica?.epoch === observer.ledger.chain.at(-1)?.epoch,
+      ({ replica }) => replica?.epoch === ledger.chain.at(-1)?.epoch,
     );
   if (load !== null)
     await verifyProgress({
       world,
       load,
       voters: () => voters(cluster, observer),
-      mirrors: observer.ledger.mirrors,
+      mirrors: ledger.mirrors,
       isSettled,
     });
   await settled;
+  for (const mirror of members(cluster, observer)) checkDeleted(ledger, mirror, mirror.keys.keys());
+  if (world.violation === null) countLearners({ world, cluster, ledger }, learners);
   await awaitLeaseExpiry(world, cluster, observer);
   // With f voters down, the slow path takes two round trips to the farthest peer. Over slow links,
   // that exceeds the clients' timeout.

@@ -65,6 +65,10 @@ export type Mirror = {
   floor: Frontier;
   /** The highest executed frontier that it ever had, including before a resync. */
   executed: Frontier;
+  /** The newest epoch that its last snapshot may have instances of. */
+  snapshotEpoch: number;
+  /** The latest purge day whose start it ever had executed. */
+  day: number;
   /** The highest version of each key that it has assigned by executing. */
   readonly versions: Map<string, number>;
   readonly keys: Map<string, KeyState>;
@@ -106,6 +110,14 @@ export type Ledger = {
   readonly removed: Set<ReplicaId>;
   /** The latest purge day whose start some replica has executed. */
   day: number;
+  /** The epoch in which each purge day began. */
+  readonly dayEpochs: Map<number, number>;
+  /** The latest purge day on which a tombstone was purged. */
+  purgedOnDay: number;
+  /** The newest deletion of each key. */
+  readonly deletions: Map<string, { readonly version: number; readonly instance: InstanceId }>;
+  /** Whether a firewall separates these datacenters, which it may do after the faults too. */
+  isCut: (a: SimDatacenter, b: SimDatacenter) => boolean;
   /** The state digest at the end of each epoch, and the datacenter that recorded it first. */
   readonly ends: Map<number, { readonly digest: string; readonly by: number }>;
   /** The process that sent Recover at each ballot. */
@@ -140,6 +152,10 @@ export function createLedger(world: World): Ledger {
     versions: new Map(),
     removed: new Set(),
     day: 0,
+    dayEpochs: new Map(),
+    purgedOnDay: 0,
+    deletions: new Map(),
+    isCut: () => false,
     ends: new Map(),
     coordinators: new Map(),
     trust: emptyTrust(),
@@ -161,6 +177,8 @@ export function createMirror(datacenter: SimDatacenter): Mirror {
     activated: 0,
     floor: [],
     executed: [],
+    snapshotEpoch: 0,
+    day: 0,
     versions: new Map(),
     keys: new Map(),
     onKeys: () => {},

@@ -46,6 +46,7 @@ import {
   nameOf,
 } from "./ledger.ts";
 import { checkExecuted, placeSnapshot } from "./order-rules.ts";
+import { checkDeleted, checkPurge, recordDeletions } from "./purge-rules.ts";
 import { checkVersions } from "./version-rules.ts";
 
 export type Observer = {
@@ -181,8 +182,13 @@ function readTransaction(
   }
   for (const name of drops) if (!dropped.includes(name)) take(name, null);
   for (const record of records) checkUnregistered(ledger, mirror, record);
-  if (puts.some(({ name }) => name[0] === "v")) mirror.onKeys();
-  for (const { id, payload } of known) checkIndexed(ledger, mirror, id, payload);
+  const keys = puts.filter(({ name }) => name[0] === "v").map(({ name }) => name.slice(2));
+  if (keys.length > 0) mirror.onKeys();
+  checkDeleted(ledger, mirror, hasSnapshot ? mirror.keys.keys() : keys);
+  for (const { id, payload } of known) {
+    checkIndexed(ledger, mirror, id, payload);
+    checkPurge(ledger, mirror, id, payload);
+  }
   if (hasSnapshot) placeSnapshot(ledger, mirror);
   if (hasSnapshot) mirror.versions.clear();
   const changes = appends
@@ -197,6 +203,7 @@ function readTransaction(
   for (const change of changes) {
     recordLeaseEnds(ledger.world, ledger.trust, change);
     checkVersions(ledger, mirror, change);
+    recordDeletions(ledger, change);
   }
 }
 
@@ -315,7 +322,7 @@ function takeReplica(ledger: Ledger, mirror: Mirror, after: ReplicaState): void 
     );
 }
 
-/** I22: a replica may resync only if it lacks an instance that no surviving member still has. */
+/** I22: a replica may resync only if it lacks an instance that no reachable member still has. */
 function checkLeftBehind(ledger: Ledger, mirror: Mirror, epoch: number): void {
   const { calmSinceMs, world } = ledger;
   const link = ledger.chain[epoch];
@@ -328,7 +335,11 @@ function checkLeftBehind(ledger: Ledger, mirror: Mirror, epoch: number): void {
   const isCommitted = ({ instances }: Mirror, id: InstanceId) =>
     instances.get(id)?.phase === "committed";
   const others = [...ledger.mirrors.values()].filter(
-    (other) => other !== mirror && !other.datacenter.lost && !ledger.removed.has(nameOf(other)),
+    (other) =>
+      other !== mirror &&
+      !other.datacenter.lost &&
+      !ledger.removed.has(nameOf(other)) &&
+      !ledger.isCut(mirror.datacenter, other.datacenter),
   );
   const lacking = [...idsOf(link.settled, mirror.executed)].filter(
     (id) => !isCommitted(mirror, id),
@@ -378,7 +389,7 @@ function takeChain(ledger: Ledger, mirror: Mirror, { links }: ChainRecord): void
 function takeProgress(ledger: Ledger, mirror: Mirror, after: Progress | null): boolean {
   const before = mirror.progress;
   mirror.progress = after;
-  const allowed = maxFrontier([mirror.floor, truncatable(ledger, mirror)]);
+  const allowed = maxFrontier([mirror.floor, truncatable(ledger, mirror, before === null)]);
   mirror.floor = maxFrontier([mirror.floor, after?.globalFloor ?? []]);
   mirror.executed = maxFrontier([mirror.executed, after?.executed ?? []]);
   if (after === null) {
@@ -421,12 +432,17 @@ function takeProgress(ledger: Ledger, mirror: Mirror, after: Progress | null): b
   return before === null;
 }
 
-/** How far a global floor may pass the other members (TRUNCATION step 3). */
-function truncatable(ledger: Ledger, { chain, replica, progress }: Mirror): Frontier {
+/**
+ * How far a global floor may pass the other members (TRUNCATION steps 3 and 11). A voter's floor
+ * counts the learners too, although its purges do not.
+ */
+function truncatable(ledger: Ledger, mirror: Mirror, isSnapshot: boolean): Frontier {
+  const { chain, replica, progress, snapshotEpoch } = mirror;
   const links = chain.slice(0, replica?.epoch ?? 0).filter(boundsLog);
   if (replica === null || links.length === 0) return [];
-  if (!isVoter(chain, replica.epoch, replica.self)) return progress?.executed ?? [];
-  return liveFrontier(ledger, links);
+  if (isVoter(chain, replica.epoch, replica.self)) return liveFrontier(ledger, links);
+  // A learner may vote in the epoch of its snapshot, so it must activate that epoch first.
+  return isSnapshot || snapshotEpoch <= replica.epoch ? (progress?.executed ?? []) : [];
 }
 
 /** The frontier of K in the newest of these links that a slow quorum has activated. */
@@ -439,7 +455,8 @@ function liveFrontier(ledger: Ledger, links: readonly ChainLink[]): Frontier {
 }
 
 /** I21: all replicas have the same state at the end of an epoch. */
-function takeEnds(ledger: Ledger, mirror: Mirror, { ends }: EndsRecord): void {
+function takeEnds(ledger: Ledger, mirror: Mirror, { ends, snapshotEpoch }: EndsRecord): void {
+  mirror.snapshotEpoch = snapshotEpoch;
   for (const { epoch, digest } of ends) {
     const known = ledger.ends.get(epoch) ?? { digest, by: mirror.datacenter.number };
     ledger.ends.set(epoch, known);
@@ -486,8 +503,10 @@ function takeKey(ledger: Ledger, mirror: Mirror, key: string, state: KeyState | 
 function takeMembers(ledger: Ledger, mirror: Mirror, state: KeyState | null): void {
   if (state?.value == null) return;
   const { members, removed, forgetting } = decodeMembers(state.value);
-  if (forgetting !== undefined && forgetting.day > ledger.day) {
-    ledger.day = forgetting.day;
+  mirror.day = Math.max(mirror.day, forgetting?.day ?? 0);
+  if (mirror.day > ledger.day) {
+    ledger.day = mirror.day;
+    ledger.dayEpochs.set(mirror.day, mirror.replica?.epoch ?? 0);
     ledger.world.coverage.count("tombstone", "day");
   }
   const now = ledger.world.schedule.nowMs();

@@ -34,7 +34,7 @@ export function checkExecuted(ledger: Ledger, mirror: Mirror, ids: readonly Inst
   }
 }
 
-function isExecuted(mirror: Mirror, id: InstanceId): boolean {
+export function isExecuted(mirror: Mirror, id: InstanceId): boolean {
   return (
     (mirror.progress !== null && covers(mirror.progress.executed, id)) ||
     mirror.instances.get(id)?.executed === true
