@@ -41,6 +41,7 @@ import { handleBeginLearning } from "./membership/members.ts";
 import { handleSnapshotChanges, handleSnapshotPage } from "./membership/snapshot.ts";
 import { handleIsFull, IS_FULL_POSITION } from "./membership/stalled-voters.ts";
 import { readLocal } from "./read/local.ts";
+import { hedgeForLearner } from "./recovery/hedge.ts";
 import type { Relay } from "./recovery/relay.ts";
 import { assignIncarnation } from "./recovery/storage-check.ts";
 import type { Backoff } from "./sync/backoff.ts";
@@ -219,6 +220,7 @@ async function dispatch(
     case "sync":
       return parts.syncer.reply(request, header.from);
     case "downloadInstances":
+      hedgeForLearner(ctx, header.from as ReplicaId, request.ranges);
       return { kind: "instances", instances: await committedIn(ctx, request.ranges) };
     case "kvGet":
       return { kind: "kvValue", ...(await readLocal(ctx, request.key)) };

@@ -4,8 +4,10 @@
  * for the failure detector.
  */
 
+import { isVoter } from "../../protocol/chain.ts";
 import { frontierSlot } from "../../protocol/frontier.ts";
 import { instanceId, ownerOf, slotOf } from "../../protocol/ids.ts";
+import type { SlotRange } from "../../protocol/messages.ts";
 import type { InstanceId, InstanceRecord, ReplicaId, Slot } from "../../protocol/types.ts";
 import { valueWeight } from "../../protocol/wire/weight.ts";
 import { type Context, respondedSince, suspected } from "../core/context.ts";
@@ -313,4 +315,21 @@ async function fetchAround(
   );
   fetching.delete(owner);
   return count ?? 0;
+}
+
+/**
+ * Hedges the instances that a learner fetches, without the slots by which `fetchAround` reaches
+ * ahead. Only their owner may have named them to the learner (PROPOSAL 74d).
+ */
+export function hedgeForLearner(ctx: Context, from: ReplicaId, ranges: readonly SlotRange[]): void {
+  const { chain, replica } = ctx.identity;
+  const last = ranges.at(-1);
+  if (last === undefined || replica === null || isVoter(chain, replica.epoch, from)) return;
+  if (!otherVoters(ctx).includes(last.replica)) return;
+  const prefix = frontierSlot(ctx.executed.frontier(), last.replica);
+  const top = Math.min(last.to - ctx.limits.hedgeFetchAhead, prefix + ctx.limits.pageEntriesMax);
+  for (let slot = prefix + 1; slot <= top; slot++) {
+    const id = instanceId(last.replica, slot as Slot);
+    if (isMissing(ctx, id)) ctx.blocked.markUrgent(id);
+  }
 }

@@ -28,6 +28,13 @@ export const learners: readonly Mutant[] = [
     "proposals/learner-reads: second server",
   ),
   mutant(
+    "74d: a voter does not hedge what a learner fetches",
+    "proposals/recovery/hedge.ts",
+    "if (isMissing(ctx, id)) ctx.blocked.markUrgent(id);",
+    "",
+    "proposals/learner-reads: names but cannot send",
+  ),
+  mutant(
     "61: a learner returns a counter after an incomplete round",
     READ,
     'if (hasStatus(ctx, "learner")) throw',

@@ -234,6 +234,21 @@ for (const servers of [1, 2])
     assert.ok(tookMs <= 500, `${tookMs} ms`);
   });
 
+test("74d: a learner reads past a write that its owner names but cannot send", async (t) => {
+  const { cluster, list } = await withLearner(t);
+  // The learner's quorum is 1 and 2.
+  const latencyMs = ({ to }) => (to === 3 ? 80 : 60);
+  cluster.intercept(latencyMs);
+  await virtualClock.sleep(4_000);
+  cluster.intercept((message) => (message.from === 1 ? "lost" : latencyMs(message)));
+  cluster.propose(1, set("k", "new"), 1_000).catch(() => {});
+  await virtualClock.sleep(10);
+  const startMs = virtualClock.monotonicMs();
+  assert.deepEqual(await Promise.all([cluster.read(4, "k"), list()]), ["old", ["old"]]);
+  const tookMs = virtualClock.monotonicMs() - startMs;
+  assert.ok(tookMs <= 1_500, `${tookMs} ms`);
+});
+
 test("74d: a learner's reads start no recovery of healthy writes", async (t) => {
   const { cluster, list } = await withLearner(t);
   let recovers = 0;
