@@ -4,6 +4,7 @@
  */
 import { builtIn, roundTripMs } from "../../../lab/matrix.ts";
 import { defaultLimits } from "../../../protocol/limits.ts";
+import { thresholds } from "../../../protocol/quorum.ts";
 import type { Cell, Result } from "./scene.ts";
 
 const TIGHT_FAULTS = [
@@ -48,6 +49,29 @@ function worstBoundR(cell: Cell, quorumMs: number): number {
     return 8 + 3 * hedgeDelayR(cell) + 2 * RECOVERY_R;
   if (regions.length === 3) return TIGHT_FAULTS.includes(fault) || fault === "store-500" ? 8 : 13;
   return TIGHT_FAULTS.includes(fault) ? 13 : 25;
+}
+
+/**
+ * The worst read at a learner. It waits for the same instances as a read at a voter, after a round
+ * trip for its read index. If only the bad region names one of them, the other voters first hear of
+ * it by the learner's fetch, which adds its hedge delay and a round trip (PROPOSAL 73 and 74d).
+ */
+function worstEdgeBoundMs(cell: Cell): number {
+  const healthy = cell.regions.filter((region) => region !== cell.bad);
+  const quorumMs = (from: string) =>
+    healthy.map((to) => roundTripMs(builtIn, from, to)).sort((a, b) => a - b)[
+      thresholds(cell.regions.length).slow - 1
+    ] as number;
+  const voterMs = Math.max(...healthy.map(quorumMs));
+  const learnerMs = quorumMs(cell.learner as string);
+  const readMs = worstBoundR(cell, voterMs) * voterMs + learnerMs;
+  if (cell.fault === "none") return readMs;
+  const ownerMs = roundTripMs(builtIn, cell.learner as string, cell.bad);
+  const hedgeMs =
+    cell.regions.length === 3
+      ? ownerMs + Math.max(ownerMs / 2, learnerMs)
+      : 2.25 * (ownerMs + learnerMs);
+  return readMs + hedgeMs + learnerMs;
 }
 
 /**
@@ -124,6 +148,8 @@ export const CLIENT_FAULTS = [...CLIENT_BOUNDED_FAULTS, "cut-link", "store-500",
 
 const isOwn = (column: string): boolean => column.startsWith("own");
 
+export const isEdge = (column: string): boolean => column.startsWith("edge");
+
 export function mustSucceed({ fault }: Cell, column: string): boolean {
   return !isOwn(column) || STILL_SERVING.includes(fault);
 }
@@ -152,7 +178,8 @@ export function exceededBounds({ cell, columns, counts }: Result): string[] {
         " ms",
       );
     if (clientMs !== undefined || isOwn(column) || ALL_SLOW.includes(fault)) continue;
-    check(`worst ${column}`, worstR, worstBoundR(cell, worstMs / worstR), " R");
+    if (isEdge(column)) check(`worst ${column}`, worstMs, worstEdgeBoundMs(cell), " ms");
+    else check(`worst ${column}`, worstR, worstBoundR(cell, worstMs / worstR), " R");
     if (column === "write" && hasThree && MEDIAN_FAULTS.includes(fault))
       check("median write", medianR, medianWriteBoundR(cell), " R");
   }

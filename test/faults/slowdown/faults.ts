@@ -53,8 +53,9 @@ export const FAULTS: Readonly<Record<string, (scene: Scene) => void | Promise<vo
   "cpu-all": (scene) => loadCpus(scene, scene.cluster.datacenters, 1.3),
   "stores-100": ({ cluster }) => slowStores(cluster.datacenters, 100),
   large(scene) {
-    for (const region of scene.cluster.datacenters)
-      scene.links.limitUplink(region, BYTES_PER_MS_OF_10_MBIT * scene.healthy.length);
+    const { datacenters } = scene.cluster;
+    for (const region of datacenters)
+      scene.links.limitUplink(region, BYTES_PER_MS_OF_10_MBIT * (datacenters.length - 1));
     repeat(scene, 1_000, () =>
       scene.measure(
         "own",

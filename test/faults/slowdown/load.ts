@@ -61,7 +61,9 @@ export function startSharedWrites(scene: Scene): void {
 }
 
 export async function startLoad(scene: Scene): Promise<void> {
-  const { bad, healthy, arrive, measure } = scene;
+  const { bad, healthy, learner, arrive, measure } = scene;
+  const read = (replica: Replica) => replica.read(SHARED_KEY, "linearizable", TIMEOUT_MS);
+  const list = (replica: Replica) => replica.list(LIST);
   const watchers = healthy.map((region) => ({ region, untilSeen: watchChanges(region) }));
   const startAt = async (region: SimDatacenter) => {
     const start = (
@@ -69,10 +71,9 @@ export async function startLoad(scene: Scene): Promise<void> {
       perSecond: number,
       request: (replica: Replica) => Promise<unknown>,
     ) => arrive(column, region, perSecond, (n) => send(scene, region, n, request));
-    const read = (replica: Replica) => replica.read(SHARED_KEY, "linearizable", TIMEOUT_MS);
     const { lease } = await running(region)[0].replica.grantLease({ ...REQUEST, ttlMs: 15_000 });
     start("read", 5, read);
-    start("list", 2, (replica) => replica.list(LIST));
+    start("list", 2, list);
     start(
       "bounded",
       5,
@@ -90,6 +91,10 @@ export async function startLoad(scene: Scene): Promise<void> {
     );
   };
   await Promise.all(healthy.map(startAt));
+  if (learner !== null) {
+    arrive("edge read", learner, 5, (n) => send(scene, learner, n, read));
+    arrive("edge list", learner, 2, (n) => send(scene, learner, n, list));
+  }
   startSharedWrites(scene);
   arrive("own", bad, 20, (n) => write(scene, bad, n, SHARED_KEY));
   arrive("own fresh", bad, 5, (n) => write(scene, bad, n, `fresh/${bad.number}/${n}`));

@@ -17,12 +17,13 @@
 import { reportCounts } from "../../../scripts/counts.mjs";
 import { readOptions } from "../../../scripts/options.mjs";
 import { addCounts } from "../../../sim/coverage.ts";
-import { CLIENT_FAULTS, exceededBounds } from "./bounds.ts";
+import { CLIENT_FAULTS, exceededBounds, isEdge } from "./bounds.ts";
 import { FAULTS } from "./faults.ts";
 import { runCell, worstOf } from "./run.ts";
 import type { Cell, Result } from "./scene.ts";
 
 const REGIONS = ["CA", "VA", "EU", "OR", "JP"];
+const LEARNER = "BR";
 const REPLICA_COLUMNS = [
   "write",
   "read",
@@ -32,6 +33,8 @@ const REPLICA_COLUMNS = [
   "fresh",
   "watch",
   "renew",
+  "edge read",
+  "edge list",
   "own",
   "own fresh",
 ];
@@ -126,19 +129,22 @@ async function runTable(
   );
   const bads = chosen("bad", REGIONS).filter((bad) => regions.includes(bad));
   if (faults.length === 0 || bads.length === 0 || (throughClient && regions.length > 3)) return;
-  const columns = throughClient ? CLIENT_COLUMNS : REPLICA_COLUMNS;
+  // The learner is left out beside two servers, whose cells take the most time.
+  const learner = throughClient || servers > 1 ? undefined : LEARNER;
+  const columns = (throughClient ? CLIENT_COLUMNS : REPLICA_COLUMNS).filter(
+    (column) => learner !== undefined || !isEdge(column),
+  );
   const isInMs = throughClient || values.ms;
   console.log(
     `\n${regions.join(", ")}; servers in each: ${servers}; bad: ${bads.join(", ")}; worst/median in ${isInMs ? "ms" : "R"}`,
   );
+  const table = { ...common, throughClient, regions, servers, learner };
   printRow(["fault", ...columns]);
   for (const fault of faults) {
     const results: Result[] = [];
     for (const bad of bads)
       for (const seed of seeds)
-        results.push(
-          ...(await runAndCheck({ ...common, throughClient, regions, servers, fault, bad, seed })),
-        );
+        results.push(...(await runAndCheck({ ...table, fault, bad, seed })));
     const total = new Map<string, number>();
     for (const { counts } of results) addCounts(total, counts);
     const counted = [...total].map(([what, times]) => `${what} ${times}`).sort();

@@ -85,11 +85,14 @@ async function measureFault(scene: Scene): Promise<Result> {
   return { cell, columns, counts };
 }
 
-function quorumRoundTripMs({ cell, healthy, roundTripMs }: Scene, region: SimDatacenter): number {
+function quorumRoundTripMs(scene: Scene, region: SimDatacenter): number {
+  const { cell, healthy, learner, roundTripMs } = scene;
   const tripsMs = healthy
     .filter((peer) => peer !== region)
     .map((peer) => roundTripMs(region, peer));
-  return [0, ...tripsMs].sort((a, b) => a - b)[thresholds(cell.regions.length).slow - 1] as number;
+  // A voter is part of its own quorum, and a learner is not.
+  if (region !== learner) tripsMs.push(0);
+  return tripsMs.sort((a, b) => a - b)[thresholds(cell.regions.length).slow - 1] as number;
 }
 
 function figuresOf(requests: readonly Request[], tripMs: number, halfTimeMs: number): Figures {

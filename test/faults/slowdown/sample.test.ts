@@ -11,7 +11,8 @@ import type { Cell } from "./scene.ts";
 const USUAL = { regions: ["CA", "VA", "EU"], bad: "EU", servers: 1, seed: 1, seconds: 3 };
 const FIVE = [...USUAL.regions, "OR", "JP"];
 const SAMPLE: readonly Cell[] = [
-  { ...USUAL, fault: "none" },
+  { ...USUAL, fault: "none", learner: "BR" },
+  { ...USUAL, fault: "no-outbound", learner: "BR", seconds: 2 },
   { ...USUAL, fault: "crash", bad: "CA" },
   { ...USUAL, fault: "cut-link" },
   { ...USUAL, fault: "store-500" },
@@ -28,11 +29,13 @@ const SAMPLE: readonly Cell[] = [
 
 for (const cell of SAMPLE) {
   const { fault, bad, regions, servers, throughClient } = cell;
-  const cluster = `${regions.length} regions with ${servers * regions.length} servers`;
+  const cluster = `${regions.length} regions with ${servers * regions.length} servers${cell.learner ? " and a learner" : ""}`;
   test(`${throughClient ? "the client's calls" : "requests"} stay within their bounds: ${fault} at ${bad}, ${cluster}`, async () => {
     const result = await runCell(cell);
     assert.deepEqual(exceededBounds(result), []);
     assert.ok((result.columns.get("write")?.medianR ?? 0) >= 1, "writes were measured");
+    for (const column of cell.learner === undefined ? [] : ["edge read", "edge list"])
+      assert.ok((result.columns.get(column)?.worstR ?? 0) > 0.5, `${column} was measured`);
   });
 }
 

@@ -5,7 +5,7 @@ import type { Limits } from "../../../protocol/limits.ts";
 import type { PeerRequest } from "../../../protocol/messages.ts";
 import type { InstanceId } from "../../../protocol/types.ts";
 import { type Cluster, createCluster } from "../../../sim/cluster.ts";
-import type { SimDatacenter } from "../../../sim/datacenter.ts";
+import { running, type SimDatacenter } from "../../../sim/datacenter.ts";
 import { createObserver } from "../../../sim/invariants/observer.ts";
 import { createWorld, pause, type World } from "../../../sim/world.ts";
 import { createLinks, type Links } from "./links.ts";
@@ -15,6 +15,8 @@ export type Cell = {
   /** Names from lab/matrix.ts. */
   readonly regions: readonly string[];
   readonly bad: string;
+  /** The region of a learner, which is healthy. */
+  readonly learner?: string | undefined;
   readonly servers: number;
   readonly seed: number;
   /** For how long requests arrive during the fault. */
@@ -52,7 +54,9 @@ export type Scene = {
   readonly cluster: Cluster;
   readonly links: Links;
   readonly bad: SimDatacenter;
+  /** The other voters. */
   readonly healthy: readonly SimDatacenter[];
+  readonly learner: SimDatacenter | null;
   readonly requests: readonly Request[];
   readonly counts: Map<string, number>;
   /** Whether the bad region is out of its load balancer for a restart. */
@@ -75,6 +79,7 @@ export type Scene = {
   ): void;
 };
 
+const JOIN_MS_MAX = 30_000;
 const UNOBSERVED = { datacenterOpened() {}, onRequest() {}, onReply() {} };
 
 export async function formScene(world: World, cell: Cell): Promise<Scene> {
@@ -82,7 +87,8 @@ export async function formScene(world: World, cell: Cell): Promise<Scene> {
   const requests: Request[] = [];
   const counts = new Map<string, number>();
   const count = (what: string) => void counts.set(what, (counts.get(what) ?? 0) + 1);
-  const nameOf = ({ number }: SimDatacenter) => cell.regions[number - 1] as string;
+  const nameOf = ({ number }: SimDatacenter) =>
+    (cell.regions[number - 1] ?? cell.learner) as string;
   const roundTripMs = (a: SimDatacenter, b: SimDatacenter) =>
     lookUpRoundTripMs(builtIn, nameOf(a), nameOf(b));
   const links = createLinks({
@@ -103,6 +109,8 @@ export async function formScene(world: World, cell: Cell): Promise<Scene> {
     watch: cell.isObserved ? createObserver(world) : UNOBSERVED,
   });
   if (!(await cluster.form())) throw new Error("the cluster did not form");
+  const voters = [...cluster.datacenters];
+  const learner = cell.learner === undefined ? null : await addLearner(world, cluster);
   for (const driver of cluster.drivers) driver.stopped = true;
   // A server backs off only once it has seen another one's process heartbeat advance.
   if (cell.servers > 1) await pause(world, 2 * world.limits.processHeartbeatMs);
@@ -119,7 +127,8 @@ export async function formScene(world: World, cell: Cell): Promise<Scene> {
     isDraining: false,
     isOver: false,
     bad: cluster.datacenters[cell.regions.indexOf(cell.bad)] as SimDatacenter,
-    healthy: cluster.datacenters.filter((region) => nameOf(region) !== cell.bad),
+    healthy: voters.filter((region) => nameOf(region) !== cell.bad),
+    learner,
     measure(column, region, response) {
       const request: Request = { column, region, startMs: nowMs(), endMs: null, isOk: false };
       requests.push(request);
@@ -139,6 +148,16 @@ export async function formScene(world: World, cell: Cell): Promise<Scene> {
     },
   };
   return scene;
+}
+
+async function addLearner(world: World, cluster: Cluster): Promise<SimDatacenter> {
+  const learner = cluster.addDatacenter();
+  cluster.desired.wanted.set(learner.number, { voter: false });
+  for (let ms = 0; !running(learner).every(({ replica }) => replica.isLearner()); ms += 100) {
+    if (ms > JOIN_MS_MAX) throw new Error("the learner did not join");
+    await pause(world, 100);
+  }
+  return learner;
 }
 
 /** Runs `body` in virtual time on a new cluster. `seed` determines the world's random choices. */
