@@ -35,4 +35,8 @@ test("clients and gateways at a learner keep their promises until it is removed"
   ]));
 
 test("clients and gateways at a learner keep their promises through its resync and promotion", (t) =>
-  run(t, { faults: 0, resyncs: true, end: "voter" }, ["learner: resynced", "learner: promoted"]));
+  run(t, { faults: 0, resyncs: true, end: "voter", hasSecond: true }, [
+    "learner: a second one behind a firewall",
+    "learner: resynced",
+    "learner: promoted",
+  ]));

@@ -88,8 +88,8 @@ export async function runCampaign(stack: Stack, rng: Rng, plan: Plan): Promise<v
 }
 
 /**
- * Two of the three clients and both gateways prefer the learner. One of each may send it reads that
- * are not linearizable.
+ * Two of the three clients and both gateways prefer a learner. One of each may send it reads that
+ * are not linearizable. If there is a second learner, the other client and gateway prefer that.
  */
 export async function runLearnerRound(
   stack: Stack,
@@ -99,9 +99,11 @@ export async function runLearnerRound(
 ): Promise<void> {
   const { datacenter } = stack.learner;
   await stack.learner.create();
+  const second = (plan.hasSecond && (await stack.learner.createSecond?.())) || datacenter;
+  if (second !== datacenter) stack.count("learner: a second one behind a firewall");
   const edge = { readFromLearners: true, keepAlive: true };
-  const gateways = await stack.startGateways([datacenter, datacenter], [edge]);
-  const clients = [stack.connect(datacenter, edge), stack.connect(datacenter), stack.connect(1)];
+  const gateways = await stack.startGateways([datacenter, second], [edge]);
+  const clients = [stack.connect(datacenter, edge), stack.connect(second), stack.connect(1)];
   await runRound(stack, rng.fork("round"), {
     prefix,
     only,

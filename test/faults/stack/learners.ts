@@ -9,6 +9,8 @@ export type LearnerPlan = {
   /** Whether it is absent for longer than the voters keep their log. */
   readonly resyncs: boolean;
   readonly end: "voter" | "removed";
+  /** Whether there is a second learner, which the first cannot reach. */
+  readonly hasSecond?: boolean;
 };
 
 /** Long enough for the clients' probes to find that the learner is ready again. */
@@ -19,6 +21,7 @@ export function drawLearnerPlan(rng: Rng): LearnerPlan {
     faults: rng.between(1, 3),
     resyncs: rng.chance(0.3),
     end: rng.pick(["voter", "removed"] as const),
+    hasSecond: rng.chance(0.5),
   };
 }
 

@@ -48,6 +48,11 @@ export type Learner = {
   readonly datacenter: number;
   /** Adds it as a learner, or demotes it. */
   create(): Promise<void>;
+  /**
+   * Adds another learner, and resolves with its datacenter. A firewall separates the two until the
+   * first is promoted. Only the simulator has a datacenter to spare.
+   */
+  createSecond?(): Promise<number>;
   /** Resolves when the change is complete. */
   setRole(role: "learner" | "voter" | "removed"): Promise<void>;
   /** Restores the three voters, if later runs use the same cluster. */
@@ -67,7 +72,7 @@ export type Stack = {
   /** Whether tombstones are purged. A key that is created again may then skip versions. */
   readonly purgesTombstones?: boolean;
   /**
-   * Whether a member is lost or receives a snapshot. No tombstone is purged meanwhile
+   * Whether a voter is lost or receives a snapshot. No tombstone is purged meanwhile
    * (spec/TOMBSTONES.md).
    */
   isPurgeHeldUp?(): boolean;

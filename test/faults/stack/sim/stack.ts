@@ -95,7 +95,9 @@ export function createSimStack(world: World, shape: Shape): SimStack {
     isPurgeHeldUp: () =>
       [...observer.ledger.mirrors.values()].some(
         ({ datacenter: { number, lost }, replica }) =>
-          cluster.desired.wanted.has(number) && (lost || replica?.epoch === 0),
+          (cluster.desired.wanted.get(number)?.voter === true ||
+            observer.ledger.chain.at(-1)?.voters.includes(replica?.self)) &&
+          (lost || replica?.epoch === 0),
       ),
     learner: createLearner(world, () => cluster),
     connect: (first, options) =>
@@ -189,13 +191,13 @@ export function createSimStack(world: World, shape: Shape): SimStack {
   };
 }
 
-/** A fourth datacenter, beside the three original voters. */
+/** A fourth datacenter and perhaps a fifth, beside the three original voters. */
 function createLearner(world: World, cluster: () => Cluster): Learner {
   const datacenter = 4;
-  const setRole: Learner["setRole"] = async (role) => {
+  const setRole = async (number: number, role: Parameters<Learner["setRole"]>[0]) => {
     const { desired, datacenters, boot, drive, drivers } = cluster();
-    if (role === "removed") desired.wanted.delete(datacenter);
-    else desired.wanted.set(datacenter, { voter: role === "voter" });
+    if (role === "removed") desired.wanted.delete(number);
+    else desired.wanted.set(number, { voter: role === "voter" });
     for (const old of drivers) old.stopped = true;
     const driver = drive(datacenters[0]);
     do {
@@ -207,14 +209,22 @@ function createLearner(world: World, cluster: () => Cluster): Learner {
   };
   return {
     datacenter,
-    setRole,
+    setRole: (role) => setRole(datacenter, role),
     create() {
       Object.assign(world.limits, PAGES);
       // One wrong clock makes a voter refuse idempotency keys while another one is down.
       for (const each of cluster().datacenters)
         if (Math.abs(each.wallSkewMs) > fixedLimits.clocksAgreeMs) each.wallSkewMs = 0;
       cluster().addDatacenter();
-      return setRole("learner");
+      return setRole(datacenter, "learner");
+    },
+    async createSecond() {
+      const { addDatacenter, desired, network } = cluster();
+      const isEdge = ({ number }: SimDatacenter) => desired.wanted.get(number)?.voter !== true;
+      network.setFirewall((from, to) => isEdge(from) && isEdge(to));
+      const { number } = addDatacenter();
+      await setRole(number, "learner");
+      return number;
     },
   };
 }
