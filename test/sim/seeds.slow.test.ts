@@ -1,6 +1,7 @@
 /** Consecutive seeds of the simulator, and the proof that a seed repeats its run. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { replayCommand } from "../../sim/failure-report.ts";
 import { runSeed } from "../../sim/run.ts";
 import { runNode } from "../support/run-node.ts";
 import { slowSeed } from "../support/seed.ts";
@@ -49,6 +50,29 @@ test("reads at learners are linearizable while these are promoted or removed", a
   const { violation, coverage } = await runSeed(options);
   assert.equal(violation, null);
   assert.ok([...coverage.keys()].some((name) => name.startsWith("learner: served during")));
+});
+
+test("learners converge behind a firewall, and after a purge and a truncation", async () => {
+  const given = {
+    replicas: 3,
+    operations: 60,
+    learners: true,
+    purgesTombstones: true,
+    outage: true,
+  };
+  let missing = [
+    /behind a firewall/,
+    /(?:revived|promoted) after a purge/,
+    /(?:revived|promoted) after a truncation/,
+  ];
+  // Any change of timing moves these events to other seeds, so the test takes the first that do.
+  for (let seed = 5; seed < 25 && missing.length > 0; seed++) {
+    const options = { seed, ...given };
+    const { violation, coverage } = await runSeed(options);
+    assert.equal(violation, null, replayCommand(options));
+    missing = missing.filter((event) => ![...coverage.keys()].some((name) => event.test(name)));
+  }
+  assert.deepEqual(missing, []);
 });
 
 describe("a seed determines its run", () => {
