@@ -1,6 +1,7 @@
 /** A simulated cluster, with controls for membership changes and fault injection. */
 import type { MemoryDisk } from "../proposals/store/memory.ts";
-import { createChecksumCodec, createUnencodedCodec } from "../proposals/store/record-codec.ts";
+import { createUnencodedCodec } from "../proposals/store/record-codec.ts";
+import { type Build, thisBuild } from "./builds.ts";
 import {
   createDatacenter,
   type DatacenterDeps,
@@ -38,6 +39,8 @@ export type ClusterOptions = {
   readonly cacheEntriesMax?: number;
   /** The first datacenter's storage, filled with encoded records by a restore. */
   readonly firstDisk?: MemoryDisk;
+  /** The build of the datacenter with this number. Default: this one. */
+  readonly buildOf?: (number: number) => Build;
   /** Replaces the simulator's network, whose controls then have no effect. */
   readonly peers?: DatacenterDeps["peers"];
   readonly watch: Pick<NetworkDeps, "onRequest" | "onReply"> & {
@@ -100,9 +103,12 @@ export function createCluster(world: World, options: ClusterOptions): Cluster {
     drivers: [],
     faultProfile: CALM,
     addDatacenter() {
-      const codec = options.encodes ? createChecksumCodec(world) : createUnencodedCodec();
+      const number = datacenters.length + 1;
+      const build = options.buildOf?.(number) ?? thisBuild;
+      const codec = options.encodes ? build.createChecksumCodec(world) : createUnencodedCodec();
       const datacenter = createDatacenter({
-        number: datacenters.length + 1,
+        number,
+        build,
         region: rng.between(0, REGIONS - 1),
         codec,
         rate: drawRate(rateRng),

@@ -2,17 +2,16 @@
 
 import type { Replica } from "../proposals/api.ts";
 import type { Clock, Logger, Peers, Ports, Workflows } from "../proposals/ports.ts";
-import { createReplica } from "../proposals/replica.ts";
 import {
   createMemoryDisk,
   type MemoryDisk,
   type MemoryStore,
   type OperationOutcome,
-  openMemoryStore,
 } from "../proposals/store/memory.ts";
 import type { RecordCodec } from "../proposals/store/record-codec.ts";
 import { sleepBy } from "../proposals/timers.ts";
 import type { Limits } from "../protocol/limits.ts";
+import { type Build, thisBuild } from "./builds.ts";
 import type { FaultProfile } from "./fault-profile.ts";
 import type { Rng } from "./random.ts";
 import { short } from "./trace.ts";
@@ -45,6 +44,7 @@ export type SimDatacenter = {
   readonly url: string;
   readonly apiUrl: string;
   readonly region: number;
+  readonly build: Build;
   disk: MemoryDisk;
   codec: RecordCodec;
   /** Added to the wall clock. */
@@ -92,14 +92,16 @@ export function createDatacenter(input: {
   readonly region: number;
   readonly codec: RecordCodec;
   readonly rate?: number;
+  readonly build?: Build;
 }): SimDatacenter {
-  const { number, region, codec, rate = 1 } = input;
+  const { number, region, codec, rate = 1, build = thisBuild } = input;
   const url = `http://dc-${number}.peer`;
   return {
     number,
     url,
     apiUrl: `http://dc-${number}.api`,
     region,
+    build,
     disk: createMemoryDisk(),
     codec,
     wallSkewMs: 0,
@@ -124,7 +126,9 @@ export function running(datacenter: SimDatacenter, role: Role | "any" = "server"
 /** Starts one process on the datacenter's storage. */
 export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, role: Role): Process {
   const { world } = deps;
-  const { limits, formats } = world;
+  const { formats } = world;
+  const { build } = datacenter;
+  const limits = withDefaultsOf(build, world.limits);
   const name = `${datacenter.number}${role === "worker" ? "w" : "s"}${++datacenter.opened}`;
   const rng = world.rng.fork(`process ${name}`);
   const die = (why: string) => {
@@ -134,7 +138,7 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
     world.trace.mix("die", datacenter.number, datacenter.opened);
     world.trace.line([], () => `process ${name} ends: ${why}`);
   };
-  const store = openMemoryStore({
+  const store = build.openMemoryStore({
     limits,
     disk: datacenter.disk,
     codec: datacenter.codec,
@@ -160,7 +164,7 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
     },
   });
   const ports: Ports = {
-    limits: limitsOf(world, name),
+    limits: withDefaultsOf(build, limitsOf(world, name)),
     formats,
     store,
     peers: deps.peers(() => process),
@@ -179,7 +183,7 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
       observe: () => {},
     },
   };
-  const replica = createReplica(ports, {
+  const replica = build.createReplica(ports, {
     build: "sim",
     processName: `${role} ${name}`,
     loops: role === "server" ? "all" : "sync",
@@ -212,6 +216,13 @@ function limitsOf(world: World, name: string): Limits {
   world.coverage.count("build", "without 24a");
   // Inherited rather than copied, because the world's limits change during a run.
   return Object.create(world.limits, { voterCommits: { value: 0 }, stalledAfterMs: { value: 0 } });
+}
+
+/** Adds the limits that only an earlier build has. */
+function withDefaultsOf(build: Build, limits: Limits): Limits {
+  const lacking = Object.entries(build.limits).filter(([name]) => !(name in limits));
+  if (lacking.length === 0) return limits;
+  return Object.assign(Object.create(limits), Object.fromEntries(lacking));
 }
 
 /**

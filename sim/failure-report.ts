@@ -18,6 +18,7 @@ export function replayCommand({
   load,
   outage,
   learners,
+  baseline,
 }: RunOptions): string {
   const more = [
     replicas === undefined ? "" : ` --replicas ${replicas}`,
@@ -30,6 +31,7 @@ export function replayCommand({
     load === true ? " --load" : "",
     outage === true ? " --outage" : "",
     learners === true ? " --learners" : "",
+    baseline === undefined ? "" : ` --baseline ${baseline.commit}`,
   ];
   return `npm run sim -- --seeds 1 --from ${seed}${more.join("")} --trace`;
 }

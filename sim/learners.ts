@@ -46,13 +46,20 @@ const POLL_MS = 50;
 /** Shorter than `quorumLostMs`, so that the learner goes on admitting reads. */
 const UNAWARE_MS_MAX = 2_500;
 
-export function drawLearners(
-  rng: Rng,
-  run: { replicas: number; workMs: number; housekeeping: readonly Housekeeping[] },
-): LearnerPlan[] {
+type Run = {
+  readonly replicas: number;
+  readonly countMin: number;
+  readonly allowsFirewall: boolean;
+  readonly workMs: number;
+  readonly housekeeping: readonly Housekeeping[];
+};
+
+export function drawLearners(rng: Rng, run: Run): LearnerPlan[] {
   // All of them may be promoted.
-  const count = Math.min(rng.between(1, 4), Math.max(1, fixedLimits.votersMax - run.replicas));
-  const cut = rng.pick([null, "partition", "firewall", "firewall"] as const);
+  const free = fixedLimits.votersMax - run.replicas;
+  const count = Math.max(run.countMin, Math.min(rng.between(1, 4), free));
+  const lasting = run.allowsFirewall ? "firewall" : "partition";
+  const cut = rng.pick([null, "partition", lasting, lasting] as const);
   return Array.from({ length: count }, () => {
     const isDemoted = rng.chance(0.3);
     const misses = isDemoted || rng.chance(0.5) ? run.housekeeping : [];

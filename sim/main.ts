@@ -17,9 +17,13 @@
  *   --learners      adds up to four learners with their own readers to every run, not to a quarter
  *   --load          adds an open-loop load on hot keys to every run, not to a few, and checks that
  *                   its requests finish in time
+ *   --baseline COMMIT
+ *                   mixes this build with that commit, and adds at least two learners to every
+ *                   run. The baseline runs the learners in odd seeds, and the voters in even ones
  */
 import { reportCounts } from "../scripts/counts.mjs";
 import { readOptions } from "../scripts/options.mjs";
+import { loadBuild } from "./builds.ts";
 import { addCounts, formatCoverage, missingRequired, reachedInRun } from "./coverage.ts";
 import { formatFailure, replayCommand } from "./failure-report.ts";
 import { runSeed } from "./run.ts";
@@ -41,6 +45,7 @@ const values = readOptions(import.meta.url, {
   learners: { type: "boolean", default: false },
   load: { type: "boolean", default: false },
   forgetting: { type: "boolean", default: false },
+  baseline: { type: "string" },
 });
 const count = Number(values.seeds);
 const from = Number(values.from);
@@ -59,6 +64,10 @@ const fixed = {
   learners: values.learners || undefined,
   load: values.load || undefined,
   purgesTombstones: values.forgetting || undefined,
+  baseline:
+    values.baseline === undefined
+      ? undefined
+      : { commit: values.baseline, build: await loadBuild(values.baseline) },
 };
 
 const startMs = performance.now();

@@ -2,12 +2,7 @@
  * The simulated network: regional latencies, loss, duplication, delay spikes, one-way partitions
  * and bandwidth limits.
  */
-import {
-  type PeerRequestOptions,
-  type PeerResponse,
-  type Peers,
-  PeerUnreachable,
-} from "../proposals/ports.ts";
+import type { PeerRequestOptions, PeerResponse, Peers } from "../proposals/ports.ts";
 import { assert } from "../protocol/assert.ts";
 import type {
   PeerReply,
@@ -16,13 +11,7 @@ import type {
   RequestEnvelope,
 } from "../protocol/messages.ts";
 import type { InstanceId, ReplicaId } from "../protocol/types.ts";
-import {
-  decodeReply,
-  decodeRequest,
-  encodeReply,
-  encodeRequest,
-  LATEST_VERSION,
-} from "../protocol/wire/versioned.ts";
+import { encodeReply, encodeRequest, LATEST_VERSION } from "../protocol/wire/versioned.ts";
 import { type Process, running, type SimDatacenter } from "./datacenter.ts";
 import {
   createLinks,
@@ -59,6 +48,7 @@ export function createNetwork(deps: NetworkDeps): Network {
       return {
         async request(to, request, options) {
           const url = addresses.get(to);
+          const { PeerUnreachable } = process().datacenter.build;
           if (url === undefined) throw new PeerUnreachable(`replica ${to} has no known address`);
           return send(process(), url, to, request, options);
         },
@@ -93,6 +83,7 @@ function createSend(deps: NetworkDeps, rng: Rng, deliver: Deliver) {
     request: PeerRequest,
     { timeoutMs, idleTimeoutMs = timeoutMs, signal }: PeerRequestOptions,
   ): Promise<PeerResponse> {
+    const { PeerUnreachable } = from.datacenter.build;
     return new Promise((resolve, reject) => {
       // A dead process sends nothing, and nobody awaits its promise.
       if (!from.alive) return;
@@ -172,17 +163,20 @@ function createDelivery(deps: NetworkDeps, rng: Rng, { passes, carry }: Links): 
     });
   }
   async function serve(call: Call, target: Process, envelope: RequestEnvelope): Promise<void> {
+    const sender = call.from.datacenter.build.wire;
+    const receiver = target.datacenter.build.wire;
+    const version = Math.min(sender.LATEST_VERSION, receiver.LATEST_VERSION);
     let response: ReplyEnvelope;
     try {
       response = await target.replica.handle(
         deps.encodes
-          ? decodeRequest(LATEST_VERSION, bounded(world, encodeRequest(LATEST_VERSION, envelope)))
+          ? receiver.decodeRequest(version, bounded(world, sender.encodeRequest(version, envelope)))
           : envelope,
       );
       if (deps.encodes)
-        response = decodeReply(
-          LATEST_VERSION,
-          bounded(world, encodeReply(LATEST_VERSION, response)),
+        response = sender.decodeReply(
+          version,
+          bounded(world, receiver.encodeReply(version, response)),
         );
     } catch (error) {
       violate(

@@ -4,6 +4,7 @@ import { thresholds } from "../protocol/quorum.ts";
 import type { Key } from "../protocol/types.ts";
 import { type Backup, startBackups, verifyRestore } from "./backups.ts";
 import { type BoundedRead, startBoundedReads } from "./bounded-reads.ts";
+import { type Build, thisBuild } from "./builds.ts";
 import { type Clients, startClients, type Workload } from "./clients.ts";
 import { type Cluster, createCluster } from "./cluster.ts";
 import { running, type SimDatacenter, stalledUntilMs } from "./datacenter.ts";
@@ -52,6 +53,11 @@ export type RunOptions = {
   readonly load?: boolean | undefined;
   readonly outage?: boolean | undefined;
   readonly learners?: boolean | undefined;
+  /**
+   * An earlier build. With an even seed, the first voters run it. With an odd seed, the learners
+   * and all who join later do.
+   */
+  readonly baseline?: { readonly commit: string; readonly build: Build } | undefined;
   /** The trace is kept as text. */
   readonly keepsLines?: boolean;
 };
@@ -117,7 +123,7 @@ const MEMBERS_SETTLE_MS = 120_000;
 const READERS = 6;
 
 export async function runSeed(options: RunOptions): Promise<RunResult> {
-  const { seed } = options;
+  const { seed, baseline } = options;
   const keepsLines = options.keepsLines ?? false;
   const world = createWorld(`${seed}`, { keepsLines, verifyIntervalMs: 3_000 });
   const { schedule, rng, trace } = world;
@@ -127,10 +133,14 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   const history: Operation[] = [];
   const boundedReads: BoundedRead[] = [];
   const observer = createObserver(world);
+  if (baseline !== undefined)
+    world.coverage.count("build", `the baseline as the ${isOdd(seed) ? "learners" : "voters"}`);
   const cluster = createCluster(world, {
     replicas,
     ...plan,
     isBatched: plan.load?.isBatched,
+    buildOf: (number) =>
+      baseline !== undefined && number > replicas === isOdd(seed) ? baseline.build : thisBuild,
     watch: observer,
   });
 
@@ -194,13 +204,18 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   };
 }
 
+function isOdd(seed: number): boolean {
+  return seed % 2 === 1;
+}
+
 function drawPlan(all: Rng, { operations = 200, narrow, ...given }: RunOptions): Plan {
   const rng = all.fork("plan");
+  const isMixed = given.baseline !== undefined;
   const bandwidthRng = all.fork("plan of lines");
   const drawn = bandwidthRng.chance(0.25);
   const loadRng = all.fork("plan of load");
   // With more replicas, a run under load takes minutes.
-  const drawnLoad = loadRng.chance(0.1) && (given.replicas ?? 0) <= 5;
+  const drawnLoad = loadRng.chance(0.1) && (given.replicas ?? 0) <= 5 && !isMixed;
   // The bound on progress holds below the cluster's capacity, and a link of low bandwidth has next
   // to none.
   const isLowBandwidth = narrow ?? (drawn && given.load !== true);
@@ -209,7 +224,7 @@ function drawPlan(all: Rng, { operations = 200, narrow, ...given }: RunOptions):
   const clients = rng.between(4, 24);
   const learnerRng = all.fork("plan of learners");
   const drawnLearners = learnerRng.chance(0.25) && !hasLoad;
-  const hasLearners = given.learners ?? drawnLearners;
+  const hasLearners = given.learners ?? (drawnLearners || isMixed);
   // Purges and outages are likelier beside learners, which are to miss them.
   const dayRng = all.fork("plan of days");
   const drawnPurges = dayRng.chance(hasLearners ? 0.6 : 0.25);
@@ -230,8 +245,15 @@ function drawPlan(all: Rng, { operations = 200, narrow, ...given }: RunOptions):
     ...(purges ? ["purge" as const] : []),
     ...(outage === null ? [] : ["truncation" as const]),
   ];
-  const replicas = given.replicas ?? 0;
-  const learners = hasLearners ? drawLearners(learnerRng, { replicas, workMs, housekeeping }) : [];
+  const learnerRun = {
+    replicas: given.replicas ?? 0,
+    countMin: isMixed ? 2 : 1,
+    // A firewall needs all learners upgraded.
+    allowsFirewall: !(isMixed && isOdd(given.seed)),
+    workMs,
+    housekeeping,
+  };
+  const learners = hasLearners ? drawLearners(learnerRng, learnerRun) : [];
   // Frequent faults and skipped hours leave little time for a learner to miss a purge.
   const isMild = learners.some(({ misses }) => misses.length > 0) && learnerRng.chance(0.7);
   return {
@@ -242,7 +264,7 @@ function drawPlan(all: Rng, { operations = 200, narrow, ...given }: RunOptions):
     outage,
     servers: given.servers ?? drawnServers,
     worker: rng.chance(0.2),
-    encodes: rng.chance(0.1),
+    encodes: rng.chance(0.1) || isMixed,
     // Dependency chains need links that are long beside the gaps between requests.
     speedup: rng.pick(hasLoad ? [1] : [1, 1, 4, 20]),
     bandwidths: isLowBandwidth ? [null, bandwidthRng.pick([60, 150, 400])] : [null],
