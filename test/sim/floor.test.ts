@@ -1,7 +1,11 @@
-/** When the simulator says that a global floor is above what a member has executed. */
+/**
+ * When the simulator says that a global floor is above what a member has executed, or that a
+ * deleted key has returned.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { createUnencodedCodec } from "../../proposals/store/record-codec.ts";
+import { instanceId } from "../../protocol/ids.ts";
 import { encodeMembers } from "../../protocol/members.ts";
 import type {
   Frontier,
@@ -13,6 +17,7 @@ import type {
 } from "../../protocol/types.ts";
 import { createDatacenter, type SimDatacenter } from "../../sim/datacenter.ts";
 import { createObserver } from "../../sim/invariants/observer.ts";
+import { recordDeletions } from "../../sim/invariants/purge-rules.ts";
 import { createWorld, pause, runUntil, type World } from "../../sim/world.ts";
 
 /** The storage of two members. The second has executed 1.8. */
@@ -60,7 +65,7 @@ function watched() {
   progress(second, 8, []);
   const learnsMembers = () =>
     write(first, "value", "v:", { value: encodeMembers(members), version: 1 });
-  return { world, first, progress, learnsMembers };
+  return { world, ledger: observer.ledger, first, progress, learnsMembers, write };
 }
 
 const frontier = (slot: number): Frontier => [[1 as ReplicaId, slot]] as unknown as Frontier;
@@ -102,4 +107,37 @@ describe("a global floor above what a member has executed", () => {
     progress(first, 10, frontier(10));
     assert.equal(violated(), "floor");
   });
+});
+
+describe("a learner's floor above what another member has executed", () => {
+  for (const [snapshotEpoch, expected] of [
+    [1, null],
+    [2, "floor"],
+  ] as const)
+    test(`is ${expected ? "a" : "no"} violation in epoch 1 with a snapshot of epoch ${snapshotEpoch}`, async () => {
+      const { world, first, progress, learnsMembers, write } = watched();
+      const link = { epoch: 1, voters: [2], format: 9, settled: { frontier: [], listed: [] } };
+      write(first, "chain", "m:chain", { links: [link] });
+      write(first, "ends", "m:ends", { snapshotEpoch, resyncCause: null, ends: [] });
+      progress(first, 9, []);
+      learnsMembers();
+      await passTime(world);
+      progress(first, 9, frontier(9));
+      assert.equal(world.violation?.invariant ?? null, expected);
+    });
+});
+
+test("an earlier value of a key is a violation once its deletion is executed", () => {
+  const { world, ledger, first, progress, write } = watched();
+  const writes = [{ kind: "value", id: "k", record: { value: null, version: 2 } }];
+  recordDeletions(ledger, { instance: instanceId(1, 9), writes });
+  const put = (version: number) =>
+    write(first, "value", "v:k", { value: new Uint8Array(1), version });
+  progress(first, 8, []);
+  put(1);
+  progress(first, 9, []);
+  put(3);
+  assert.equal(world.violation, null);
+  put(1);
+  assert.equal(world.violation?.invariant, "I30");
 });

@@ -45,35 +45,38 @@ test(`npm run sim -- --seeds 3 --from ${slowSeed} --replicas 3 --operations 20 -
   assert.match(output, /round trips: .*\d [1-9]/);
 });
 
-test("reads at learners are linearizable while these are promoted or removed", async () => {
-  const options = { seed: 920_009, replicas: 3, operations: 40, learners: true };
-  const { violation, coverage } = await runSeed(options);
-  assert.equal(violation, null);
-  assert.ok([...coverage.keys()].some((name) => name.startsWith("learner: served during")));
-});
-
-test("learners converge behind a firewall, and after a purge and a truncation", async () => {
-  const given = {
-    replicas: 3,
-    operations: 60,
-    learners: true,
-    purgesTombstones: true,
-    outage: true,
-  };
-  let missing = [
-    /behind a firewall/,
-    /(?:revived|promoted) after a purge/,
-    /(?:revived|promoted) after a truncation/,
-  ];
-  // Any change of timing moves these events to other seeds, so the test takes the first that do.
-  for (let seed = 5; seed < 25 && missing.length > 0; seed++) {
-    const options = { seed, ...given };
+/**
+ * Runs seeds with learners until these coverage events have occurred. Any change of timing moves
+ * them to other seeds, so no fixed seed would keep them.
+ */
+async function reach(events: readonly RegExp[], from: number, given: object): Promise<void> {
+  let missing = events;
+  for (let seed = from; seed < from + 20 && missing.length > 0; seed++) {
+    const options = { seed, replicas: 3, learners: true, ...given };
     const { violation, coverage } = await runSeed(options);
     assert.equal(violation, null, replayCommand(options));
     missing = missing.filter((event) => ![...coverage.keys()].some((name) => event.test(name)));
   }
   assert.deepEqual(missing, []);
-});
+}
+
+test("reads at learners are linearizable while these are promoted or removed", () =>
+  reach([/^learner: served during/], 920_009, {
+    operations: 40,
+    purgesTombstones: false,
+    outage: false,
+  }));
+
+test("learners converge behind a firewall, and after a purge and a truncation", () =>
+  reach(
+    [
+      /behind a firewall/,
+      /(revived|promoted) after a purge/,
+      /(revived|promoted) after a truncation/,
+    ],
+    5,
+    { operations: 60, purgesTombstones: true, outage: true },
+  ));
 
 describe("a seed determines its run", () => {
   for (const seed of [3, 8]) {
