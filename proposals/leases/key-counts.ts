@@ -1,5 +1,5 @@
 import { EpoxyError } from "../../protocol/errors.ts";
-import type { Key, LeaseId } from "../../protocol/types.ts";
+import type { Change, Key, LeaseId } from "../../protocol/types.ts";
 import type { Ports } from "../ports.ts";
 import { createKeyVisitor } from "./key-visitor.ts";
 
@@ -33,6 +33,8 @@ export type KeyCounts = {
    *   is new to it
    */
   add(lease: LeaseId, keys: readonly Key[]): Promise<void>;
+  /** Each key that this process deletes from a full lease makes room for another at once. */
+  onExecuted(change: Change): void;
   /** Drops the counts of all other leases, so that memory follows the live leases. */
   retain(live: ReadonlyMap<LeaseId, unknown>): void;
 };
@@ -77,13 +79,19 @@ export function createKeyCounts({ store, clock, limits }: Dependencies): KeyCoun
         });
         await count.recount;
       }
-      if (count.fullAtMs !== null)
+      if (count.room <= 0 && count.fullAtMs !== null)
         throw new EpoxyError(
           "tooLarge",
           `lease ${lease} has ${limits.leaseKeysMax} keys already: grant another one; nothing was proposed`,
           { lease },
         );
       count.room -= added;
+    },
+    onExecuted({ details }) {
+      for (const { lease } of details?.deleted ?? []) {
+        const count = lease === null ? undefined : counts.get(lease);
+        if (count?.fullAtMs != null) count.room++;
+      }
     },
     retain(live) {
       for (const lease of counts.keys()) if (!live.has(lease)) counts.delete(lease);

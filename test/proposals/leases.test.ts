@@ -214,8 +214,12 @@ test("step 3a: writes at the limit share recounts, and a full lease takes keys a
   assert.deepEqual([new Set(refused), recounts.callCount()], [new Set(["tooLarge"]), 6]);
 
   await remove("b/0");
+  assert.deepEqual([await attach("d/0"), await attach("d/1")], ["none", "tooLarge"]);
+  assert.equal(recounts.callCount(), 6);
+  // Only a recount notices that a key was made permanent.
+  await cluster.propose(1, { kind: "set", key: "b/1", value: bytes("v") });
   await virtualClock.sleep(500);
-  assert.equal(await attach("d/0"), "none");
+  assert.equal(await attach("d/1"), "none");
 });
 
 test("step 10a: a learner counts a TTL down, and expires nothing early once it is promoted", async (t) => {
