@@ -187,7 +187,7 @@ test("step 3a: writes at the limit share recounts, and a full lease takes keys a
   const max = 1_000;
   const cluster = await formed(t, { datacenters: 1, limits: { leaseKeysMax: max } });
   await cluster.process(1).stop();
-  let recounts;
+  let recounts = null;
   const { replica } = await cluster.start(1, {
     store(store) {
       recounts = t.mock.method(store, "leaseKeys").mock;
