@@ -13,7 +13,7 @@ const SLACK_SHARE = 0.01;
 const FULL_MS = 500;
 
 type Count = {
-  /** How many more keys are admitted without a recount. */
+  /** How many more keys are admitted without a recount. Negative if the lease has too many. */
   room: number;
   /** When the last recount found the lease full. Null if it did not. */
   fullAtMs: number | null;
@@ -48,8 +48,10 @@ export function createKeyCounts({ store, clock, limits }: Dependencies): KeyCoun
 
   async function recount(lease: LeaseId, count: Count): Promise<void> {
     const max = limits.leaseKeysMax;
-    const room = max - (await store.leaseKeys(lease, { after: null, limit: max })).length;
-    count.room = room > 0 ? Math.max(room, SLACK_SHARE * max) : 0;
+    const slack = Math.floor(SLACK_SHARE * max);
+    // Counts past the limit, so that a delete makes no room in a lease that exceeds even its slack.
+    const room = max - (await store.leaseKeys(lease, { after: null, limit: 2 * max })).length;
+    count.room = room > 0 ? Math.max(room, slack) : Math.min(0, room + slack);
     count.fullAtMs = room > 0 ? null : clock.monotonicMs();
   }
 

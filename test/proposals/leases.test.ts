@@ -220,6 +220,37 @@ test("step 3a: writes at the limit share recounts, and a full lease takes keys a
   await cluster.propose(1, { kind: "set", key: "b/1", value: bytes("v") });
   await virtualClock.sleep(500);
   assert.equal(await attach("d/1"), "none");
+  // That recount lets the lease exceed its limit, and a delete still makes room.
+  let next = 2;
+  while ((await attach(`d/${next}`)) === "none") next++;
+  await remove("b/2");
+  assert.deepEqual([next, await attach(`d/${next}`)], [11, "none"]);
+});
+
+/** A lease at its limit of 4 keys, which a refusal has found full. */
+async function fullLease(t) {
+  const cluster = await formed(t, { datacenters: 1, limits: { leaseKeysMax: 4 } });
+  const call = { idempotencyKey: null, timeoutMs };
+  const { lease } = await cluster.replica(1).grantLease({ ttlMs: 60_000, ...call });
+  const attachOf = (key) => ({ kind: "attach", key, lease, expect: null, value: bytes("v") });
+  const attach = (...keys) =>
+    codeOf(cluster.replica(1).propose({ commands: keys.map(attachOf), ...call }));
+  assert.deepEqual([await attach("a", "b", "c", "d"), await attach("e")], ["none", "tooLarge"]);
+  return { attach, remove: (key) => cluster.propose(1, { kind: "delete", key }) };
+}
+
+test("step 3a: a delete makes no room in a lease that is still over its limit", async (t) => {
+  const { attach, remove } = await fullLease(t);
+  await remove("a");
+  assert.equal(await attach("e", "f", "g"), "none");
+  await virtualClock.sleep(500);
+  assert.equal(await attach("h"), "tooLarge");
+  for (const key of ["b", "c"]) {
+    await remove(key);
+    assert.equal(await attach("h"), "tooLarge");
+  }
+  await remove("d");
+  assert.equal(await attach("h"), "none");
 });
 
 test("step 10a: a learner counts a TTL down, and expires nothing early once it is promoted", async (t) => {
