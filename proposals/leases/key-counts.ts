@@ -45,6 +45,8 @@ export function createKeyCounts({ store, clock, limits }: Dependencies): KeyCoun
   /** The least recently used lease is first. */
   const counts = new Map<LeaseId, Count>();
   const visitKeys = createKeyVisitor(store);
+  const wasJustFull = ({ fullAtMs }: Count): boolean =>
+    clock.monotonicMs() - (fullAtMs ?? -Infinity) < FULL_MS;
 
   async function recount(lease: LeaseId, count: Count): Promise<void> {
     const max = limits.leaseKeysMax;
@@ -66,7 +68,7 @@ export function createKeyCounts({ store, clock, limits }: Dependencies): KeyCoun
       counts.set(lease, count);
       if (counts.size > limits.leasesMax) counts.delete(counts.keys().next().value as LeaseId);
       let added = keys.length;
-      if (count.room <= 0) {
+      if (count.room <= 0 || wasJustFull(count)) {
         // A key that already has the lease is not added, so it can be rewritten at the limit. Below
         // the limit, every key counts as new, which saves this read (LEASES 3a).
         added = 0;
@@ -75,7 +77,7 @@ export function createKeyCounts({ store, clock, limits }: Dependencies): KeyCoun
         });
         if (added === 0) return;
       }
-      if (count.room <= 0 && clock.monotonicMs() - (count.fullAtMs ?? -Infinity) >= FULL_MS) {
+      if (count.room <= 0 && !wasJustFull(count)) {
         count.recount ??= recount(lease, count).finally(() => {
           count.recount = null;
         });

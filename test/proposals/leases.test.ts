@@ -253,6 +253,13 @@ test("step 3a: a delete makes no room in a lease that is still over its limit", 
   assert.equal(await attach("h"), "none");
 });
 
+test("step 3a: a rewrite does not take the room that a delete has made", async (t) => {
+  const { attach, remove } = await fullLease(t);
+  await remove("a");
+  const codes = [await attach("b"), await attach("e"), await attach("f")];
+  assert.deepEqual(codes, ["none", "none", "tooLarge"]);
+});
+
 test("step 10a: a learner counts a TTL down, and expires nothing early once it is promoted", async (t) => {
   const cluster = await formed(t, { datacenters: 2, voters: 1, limits: { leaseRescanMs: 0 } });
   await cluster.process(2).stop();
