@@ -175,6 +175,30 @@ test("names after an empty leaf are listed", async (t) => {
   assert.equal((await store.stateNames({ prefix: "k", after: null, limit: 1_000 })).length, 397);
 });
 
+test("INTEGRITY 1: the search for lost records writes nothing and expands no leaf, and works in a full Redis", async (t) => {
+  const { redis, open } = await start(t);
+  const store = await open("a");
+  const admin = new Redis(redis.url);
+  t.after(() => admin.disconnect());
+  await store.transact((tx) => tx.put(put("in a leaf", "1", 1)));
+  assert.ok(await store.moveNames(1));
+  await store.transact((tx) => tx.put(put("in the large set", "1", 1)));
+  const lost = ["in a leaf", "in the large set"];
+  for (const key of lost) await admin.del(Buffer.from(`t\xe9st:v:${key}`, "latin1"));
+  const changes = async () => /rdb_changes_since_last_save:(\d+)/.exec(await admin.info())[1];
+  const before = await changes();
+  for (const maxmemory of ["0", "1"]) {
+    await admin.config("SET", "maxmemory", maxmemory);
+    assert.deepEqual(
+      await store.integrity.findLost("value", ["new", "n".repeat(64), ...lost]),
+      lost,
+    );
+  }
+  assert.equal(await changes(), before);
+  await admin.config("SET", "maxmemory", "0");
+  assert.deepEqual(await encodings(redis), ["listpack"]);
+});
+
 test("names move into leaves once their share reaches a threshold, and each step resumes after the last", async (t) => {
   const { redis, open } = await start(t);
   const store = await open("a");

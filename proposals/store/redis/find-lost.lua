@@ -9,12 +9,18 @@ local hasLeaves = true
 for i = from, to - 1, 2 do
   local name = list[i]
   while name do
-    local exactly = '[' .. name
-    local isNamed = call('ZRANGEBYLEX', stateKey, exactly, exactly)[1]
+    -- The ACL has no ZSCORE. This ZADD has the same reply, changes no member, and costs less than
+    -- a range query. A full Redis refuses it, so only its nil is final.
+    local isNamed = redis.pcall('ZADD', stateKey, 'XX', 'INCR', '0', name)
+      and call('ZRANGEBYLEX', stateKey, '[' .. name, '[' .. name)[1]
     if hasLeaves and not isNamed then
       local bound = call('ZRANGEBYLEX', boundsKey, '(' .. name, '+', 'LIMIT', '0', '1')[1]
       hasLeaves = bound
-      isNamed = bound and call('ZRANGEBYLEX', leavesKey .. ':' .. bound, exactly, exactly)[1]
+      local leaf = bound and leavesKey .. ':' .. bound
+      -- Valkey would expand a compact leaf to fit a name above `zset-max-listpack-value`, which
+      -- is 64 by default.
+      isNamed = leaf and (#name > 64 or redis.pcall('ZADD', leaf, 'XX', 'INCR', '0', name))
+        and call('ZRANGEBYLEX', leaf, '[' .. name, '[' .. name)[1]
     end
     -- GETRANGE spares loading a record that exists. MGET also finds none if the key has another
     -- type.
