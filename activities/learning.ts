@@ -58,7 +58,12 @@ export function createLearningActivities(deps: ActivityDeps) {
           id: replicaId(input.id),
           sources: input.sources.map(replicaId),
         };
-        await registerCurrentStorage(replica, request);
+        try {
+          await registerCurrentStorage(replica, request);
+        } catch (error) {
+          if (error instanceof PeerUnreachable && (await replica.reportLearned(request))) return;
+          throw error;
+        }
         failpoint?.("asked to learn");
         await replica.requestLearning(request);
       });

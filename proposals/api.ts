@@ -585,6 +585,11 @@ export type Replica = {
   lag(): Promise<number>;
   /** Reports this replica's status to the coordinator's datacenter, which may be this one. */
   reportStatus(input: { readonly learnId: string }): Promise<void>;
+  /**
+   * Reports to the coordinator here that an edge member has its snapshot, if this replica knows so.
+   * @returns whether it does
+   */
+  reportLearned(input: { readonly id: ReplicaId; readonly learnId: string }): Promise<boolean>;
   /** Forwards an update to the coordinator's datacenter. @throws EpoxyError */
   coordinatorRequest(
     name: string,

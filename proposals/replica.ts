@@ -19,7 +19,7 @@ import { readStore, startLoops, syncStep } from "./loops.ts";
 
 import { bootstrap, changeMembers, loadMembers } from "./membership/members.ts";
 import { changeVoters, renewAddresses, upgradeFormat } from "./membership/reconfigure.ts";
-import { coordinatorOf, expect, reportStatus } from "./membership/report-status.ts";
+import { coordinatorOf, expect, reportLearned, reportStatus } from "./membership/report-status.ts";
 import { sendChain } from "./membership/send-chain.ts";
 import { createParts, type Parts } from "./parts.ts";
 import { handleEnvelope, refusalOf } from "./peer-handler.ts";
@@ -129,6 +129,7 @@ export function createReplica(
     learnPage: parts.learner.learnPage,
     lag: async () => lagBehind(ctx),
     reportStatus: (input) => reportStatus(ctx, input.learnId),
+    reportLearned: ({ id, learnId }) => reportLearned(ctx, id, learnId),
     coordinatorRequest: (name, argument) => coordinatorRequest(ctx, name, argument),
   };
 }

@@ -1,12 +1,13 @@
-/** Reports this replica's status to the coordinator's datacenter, which may be this one. */
+/** Reports a learner's status to the coordinator's datacenter, which may be this one. */
 
 import { EpoxyError, ERRORS, type ErrorCode } from "../../protocol/errors.ts";
 import type { PeerReply, PeerReplyOf } from "../../protocol/messages.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
-import { type Context, membersOf, requireIdentity } from "../core/context.ts";
+import { type Context, edgeMembers, membersOf, requireIdentity } from "../core/context.ts";
 import { REMOVED, UNKNOWN } from "../core/health.ts";
 import { loadIdentity } from "../core/identity.ts";
 import { reportedStatus } from "../core/status.ts";
+import { loadReports } from "../sync/reports.ts";
 import { loadMembers } from "./members.ts";
 
 export async function reportStatus(ctx: Context, learnId: string): Promise<void> {
@@ -24,6 +25,22 @@ export async function reportStatus(ctx: Context, learnId: string): Promise<void>
     { timeoutMs: ctx.limits.peerTimeoutMs },
   );
   expect(reply, "ok", `replica ${coordinator}`);
+}
+
+/**
+ * Reports for an unreachable edge member, which cannot repeat its report to a new coordinator. Only
+ * a member with a complete snapshot activates an epoch (RECONFIGURE 3e).
+ */
+export async function reportLearned(
+  ctx: Context,
+  id: ReplicaId,
+  learnId: string,
+): Promise<boolean> {
+  await loadReports(ctx);
+  const epoch = ctx.health.get(id)?.reported.epoch ?? 0;
+  if (epoch === 0 || !edgeMembers(ctx).includes(id)) return false;
+  await ctx.workflows.replicaStatusChanged({ id, status: "learning", epoch, learnId });
+  return true;
 }
 
 export function coordinatorOf(ctx: Context): ReplicaId {

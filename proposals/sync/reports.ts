@@ -119,7 +119,7 @@ export async function handleReports(ctx: Context): Promise<PeerReply> {
  * The store has the latest capacities, since every server of this replica writes those that it
  * receives.
  */
-async function loadReports(ctx: Context): Promise<void> {
+export async function loadReports(ctx: Context): Promise<void> {
   const [record] = await ctx.store.read("reports", [""]);
   for (const report of ofPeers(ctx, record?.members ?? [])) {
     ctx.health.recordReported(report.replica, report);

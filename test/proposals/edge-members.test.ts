@@ -1,8 +1,11 @@
 /** What learners cost the cluster, alive or dead: TRUNCATION 11 and 12, TOMBSTONES 8 and 11. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { MockActivityEnvironment } from "@temporalio/testing";
+import { createActivities } from "../../activities/index.ts";
 import { builtIn, roundTripMs } from "../../lab/matrix.ts";
 import { frontierWithin } from "../../protocol/frontier.ts";
+import { noLog as log } from "../support/log.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { formed, set, textOf, until } from "../support/virtual-cluster.ts";
 
@@ -185,6 +188,26 @@ test("12: a learner resyncs if edge members replaced all voters while it was awa
   await converged(4, 5);
   await until("it serves", () => cluster.replica(4).report().learnerProblems?.length === 0);
   assert.equal(await cluster.read(4, "gone"), null);
+});
+
+test("RECONFIGURE 3e: a new coordinator waits only for a dead learner that lacks its snapshot", async (t) => {
+  const { cluster, markVoters } = await withEdges(t, 1, { datacenters: 5 });
+  cluster.disableAutoLearn();
+  await cluster.join(5);
+  await markVoters([1, 2, 3]);
+  for (const at of [4, 5]) await cluster.process(at).kill();
+  await cluster.propose(1, set("k", "v"));
+  await virtualClock.sleep(10_000);
+  // This worker has never heard from either learner.
+  const { replica, learned } = await cluster.start(2, { loops: "sync", hasPeerPort: false });
+  const { beginLearning } = createActivities({ replica, log });
+  const ask = (id) =>
+    new MockActivityEnvironment().run(() =>
+      beginLearning({ id, url: `http://site-${id}.test`, learnId: `learn-${id}`, sources: [2] }),
+    );
+  await ask(4);
+  await assert.rejects(ask(5), /is unreachable/);
+  assert.deepEqual(learned, ["learn-4"]);
 });
 
 test("72a: a slow learner does not delay the heartbeats between voters", async (t) => {

@@ -49,6 +49,8 @@ export type Process = {
   readonly fatal: unknown[];
   /** The learning requests that its replica workflow received. */
   readonly learnings: string[];
+  /** The learning requests whose end it has reported to its coordinator. */
+  readonly learned: string[];
   /** Its log messages at error level. */
   readonly errors: string[];
   readonly warnings: string[];
@@ -306,6 +308,7 @@ export async function createMemoryCluster({
     const broken: unknown[] = [];
     fatal.push(broken);
     const learnings: string[] = [];
+    const learned: string[] = [];
     const logged: Pick<Process, "errors" | "warnings" | "infos"> = {
       errors: [],
       warnings: [],
@@ -341,7 +344,7 @@ export async function createMemoryCluster({
         if (autoLearns) void transferSnapshot(() => replica, sources).catch(() => {});
       },
       abortLearning: async () => {},
-      replicaStatusChanged: async () => {},
+      replicaStatusChanged: async ({ learnId }) => void learned.push(learnId),
       coordinatorUpdate: () => Promise.reject(new Error("there is no coordinator here")),
     };
     const replica: Replica = createReplica(
@@ -375,6 +378,7 @@ export async function createMemoryCluster({
       store,
       fatal: broken,
       learnings,
+      learned,
       ...logged,
       hasPeerPort,
       stop: async () => {

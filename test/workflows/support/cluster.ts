@@ -148,6 +148,7 @@ export function fakeReplica(cluster: FakeCluster, self: number): Replica {
       };
       return { ...store, replica: store.replica as ReplicaId, status: "joining", build: "test" };
     },
+    reportLearned: async () => false,
     async requestLearning({ id, url, learnId, sources }) {
       reachable(url);
       cluster.stores.set(url, {
