@@ -19,7 +19,7 @@ const POLL_MS = 1_000;
 /** The statuses after which the same request may succeed. Null is no response. */
 const RETRIED = new Set([null, 429, 502, 503, 504]);
 const NOT_PURGING =
-  "Purging was not turned on, because an existing cluster keeps its setting, and a restored one keeps its backup's. To turn it on: epoxy members purge-tombstones --yes";
+  "Purging was not turned on, because an existing cluster keeps its setting, and a restored one keeps its backup's. Run epoxy members purge-tombstones to see what it changes, and how to turn it on.";
 
 export const init = withClient<Options>(async (context, args) => {
   const datacenters = args

@@ -146,10 +146,10 @@ const purgeEffects = `Deleting a key leaves a tombstone with its version, which 
 Programs can notice this:
 - The version of a deleted key then falls to 0. So expectVersion 0 means "never written, or deleted for over a day".
   A condition with the old version is not met. Watchers get no event.
-- A name that must never be used again needs a mark as its value, not a deletion.
+- A name that must never be used again needs a marker value, not a deletion.
 - The first version of a new key is no longer 1, but above those of all purged tombstones. It rises by at most 1,000 a day.
 - The version of a counter that began with an add may rise by more than one at any add.
-No version of a key ever comes again. Conditions on absence, the tokens of locks and idempotency keys work as before.
+Versions are never reused. Conditions on absence, the tokens of locks and idempotency keys work as before.
 All datacenters must be up, and run this build. This cannot be undone, and all writes pause briefly when it begins.`;
 
 const ALREADY = "This cluster already purges tombstones.";

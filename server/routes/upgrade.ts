@@ -37,7 +37,7 @@ export async function upgradeFormat(
     if (isBegun) return;
     throw new EpoxyError(
       "notReady",
-      `${enablePurging ? "no tombstone is purged" : "the cluster keeps its format"} until every process knows format ${formats.newest}. Not so: ${without.join("; ")}. Start the newer build there, or remove the datacenter. A process that was killed counts for another ${limits.processGoneMs / 1_000} s`,
+      `${enablePurging ? "no tombstone is purged" : "the cluster keeps its format"} until every process knows format ${formats.newest}. Not so: ${without.join("; ")}. Start each such datacenter with this build, or remove it. A process that was killed counts for another ${limits.processGoneMs / 1_000} s`,
     );
   };
   try {

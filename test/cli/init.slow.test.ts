@@ -19,7 +19,7 @@ import {
 
 const all = listOf(1, 2, 3);
 const none = [null, null, null];
-const NOT_PURGING = /Purging was not turned on.*epoxy members purge-tombstones --yes\n/;
+const NOT_PURGING = /Purging was not turned on.*epoxy members purge-tombstones to see/;
 
 test("concurrent runs at every datacenter, with the list in any order, form one cluster", async (t) => {
   const { run, cluster, clusterIds, join, serving } = await waitingDatacenters(t, 3, withoutWait);
