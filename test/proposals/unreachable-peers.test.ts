@@ -47,6 +47,8 @@ async function replicaOne(t: TestContext) {
     members: [{ id: two, peerUrl: url, incarnation: null }],
     removed: [],
   } as never;
+  // A round of heartbeats waits only for voters.
+  ctx.identity.chain = [{ epoch: 1, voters: [1, two], members: ctx.identity.members }] as never;
   const after = async (ms: number) => {
     at.ms += ms;
     await parts.syncer.runRound();
