@@ -180,7 +180,7 @@ const contention = {
   starvedAfterMs: 1_500,
   /** If reads of the store take this long, it suffices that as many are in progress. */
   starvedReadMs: 250,
-  /** The same at any CPU load, once the server has been retrying for `starvedAfterMs`. */
+  /** The same at any CPU load, once the server has been retrying for twice `starvedAfterMs`. */
   contendedReadMs: 100,
   /**
    * It resumes after this time, unless the replica has a backlog or a read of the store takes

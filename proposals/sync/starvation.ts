@@ -30,7 +30,8 @@ export function createStarvationCheck(ctx: Context, probeFromMs = -Infinity): ()
   let probe: "idle" | "running" | "slow" = "idle";
   /** A leaky bucket: it fills while a transaction is being retried, and drains otherwise. */
   let contendedMs = 0;
-  const isContended = (): boolean => contendedMs > limits.starvedAfterMs;
+  // The bursts of conflicts that a standby causes can outlast `starvedAfterMs`.
+  const isContended = (): boolean => contendedMs > 2 * limits.starvedAfterMs;
 
   async function isReadSlow(): Promise<boolean> {
     const startMs = clock.monotonicMs();
@@ -62,7 +63,7 @@ export function createStarvationCheck(ctx: Context, probeFromMs = -Infinity): ()
     observed = new Map(retrying.map((one) => [one, observe(one, observed.get(one), elapsedMs)]));
     contendedMs =
       retrying.length > 0
-        ? Math.min(contendedMs + elapsedMs, 2 * limits.starvedAfterMs)
+        ? Math.min(contendedMs + elapsedMs, 3 * limits.starvedAfterMs)
         : Math.max(contendedMs - elapsedMs, 0);
     const isStoreSlow = probe === "slow";
     if (isStoreSlow) probe = "idle";

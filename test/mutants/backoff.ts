@@ -17,22 +17,22 @@ export const BACKOFF_MUTANTS: readonly Mutant[] = [
   mutant(
     "77a: busy servers keep thrashing",
     STARVATION,
-    "contendedMs > limits.starvedAfterMs",
+    "contendedMs > 2 * limits.starvedAfterMs",
     "false",
     `${BUSY_TEST}two busy servers`,
   ),
   mutant(
     "77a: a busy server backs off without a conflict",
     STARVATION,
-    "contendedMs > limits.starvedAfterMs",
+    "contendedMs > 2 * limits.starvedAfterMs",
     "true",
     `${BUSY_TEST}a busy server without conflicts`,
   ),
   mutant(
     "77a: a burst of conflicts counts as sustained contention",
     STARVATION,
+    "contendedMs > 2 * limits.starvedAfterMs",
     "contendedMs > limits.starvedAfterMs",
-    "contendedMs > 0",
     `${BUSY_TEST}a busy active server`,
   ),
   mutant(

@@ -138,12 +138,15 @@ async function startLoadWithRegionDown(scene: Scene): Promise<void> {
   await pause(world, 6_000);
 }
 
-test("a busy active server does not back off for the conflicts of a standby's reads", () =>
-  withScene("reading standby", CELL, async (scene) => {
-    makeBusy(running(scene.bad));
-    await startLoadWithRegionDown(scene);
-    assert.equal(failedOf(await slowDown(scene, 120, 6_000)).length, 0);
-  }));
+// The length of the bursts depends on the schedule, which follows from the scene's name.
+test("a busy active server does not back off for the conflicts of a standby's reads", async () => {
+  for (const name of ["reading standby", "reading standby 20", "reading standby 42"])
+    await withScene(name, CELL, async (scene) => {
+      makeBusy(running(scene.bad));
+      await startLoadWithRegionDown(scene);
+      assert.equal(failedOf(await slowDown(scene, 120, 6_000)).length, 0, name);
+    });
+});
 
 test("an active server that backs off for its standby costs one failover, and fails no write of a peer", (t) =>
   withScene("failover", CELL, async (scene) => {
