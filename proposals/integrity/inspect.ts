@@ -10,7 +10,7 @@ import { instanceName } from "../../protocol/ids.ts";
 import type { InspectedRecord, PeerReplyOf, PeerRequestOf } from "../../protocol/messages.ts";
 import { ATTACHMENT_PREFIX, RECORDS_END } from "../../protocol/state-names.ts";
 import type { Epoch, LeaseId, ReplicaId } from "../../protocol/types.ts";
-import { allOpen, type Context } from "../core/context.ts";
+import { allOpen, type Context, newestVoters } from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
 import { READ_TOGETHER } from "../core/page-size.ts";
 import { assertPermits, permits, reportedStatus } from "../core/status.ts";
@@ -215,10 +215,6 @@ export async function inspectAt(
 
 export function unverified(reason: string): Unverified {
   return { kind: "unverified", reason, isOlderBuild: false };
-}
-
-export function newestVoters(ctx: Context): readonly ReplicaId[] {
-  return ctx.identity.chain.at(-1)?.voters ?? [];
 }
 
 export function otherVoters(ctx: Context): ReplicaId[] {

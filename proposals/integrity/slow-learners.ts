@@ -4,9 +4,8 @@
  */
 
 import type { ReplicaId } from "../../protocol/types.ts";
-import type { Context } from "../core/context.ts";
+import { type Context, newestVoters } from "../core/context.ts";
 import type { Compared } from "./compare.ts";
-import { newestVoters } from "./inspect.ts";
 
 export type SlowLearners = {
   /** Runs a comparison with those of the peers that have not delayed a recent one. */

@@ -7,7 +7,13 @@ import { frontierSlot, maxFrontier } from "../../protocol/frontier.ts";
 import type { CommittedInstance } from "../../protocol/messages.ts";
 import { heldByOthers } from "../../protocol/truncation.ts";
 import type { Frontier, InstanceId, ReplicaId } from "../../protocol/types.ts";
-import { applyWrites, type Context, requireIdentity, suspected } from "../core/context.ts";
+import {
+  applyWrites,
+  type Context,
+  newestVoters,
+  requireIdentity,
+  suspected,
+} from "../core/context.ts";
 import { undecided } from "../core/read-instances.ts";
 import { touchedBy } from "../execution/touched.ts";
 import { rangesOf } from "../sync/fetch.ts";
@@ -24,7 +30,7 @@ export async function backfillLog(
   prefix: Frontier,
 ): Promise<void> {
   const { self } = requireIdentity(ctx);
-  const voters = ctx.identity.chain.at(-1)?.voters ?? [];
+  const voters = newestVoters(ctx);
   if (!voters.includes(self)) return;
   const [resync] = await ctx.store.read("resync", [""]);
   if (resync?.transfer == null) return;

@@ -9,7 +9,7 @@ import { canActivate } from "../../protocol/cluster.ts";
 import { RESYNC_PREFIX } from "../../protocol/epoch-end.ts";
 import { boundsLog } from "../../protocol/truncation.ts";
 import type { EndsRecord, Epoch, ReplicaId } from "../../protocol/types.ts";
-import { type Context, membersOf, requireIdentity } from "../core/context.ts";
+import { type Context, membersOf, newestVoters, requireIdentity } from "../core/context.ts";
 import { loadIdentity } from "../core/identity.ts";
 import { about } from "../core/log-subject.ts";
 import { hasStatus } from "../core/status.ts";
@@ -224,6 +224,6 @@ function report(ctx: Context, discarded: Discarded): void {
 function sourcesOf(ctx: Context, from: readonly ReplicaId[]): readonly ReplicaId[] {
   const removed = membersOf(ctx)?.removed ?? [];
   const { self } = requireIdentity(ctx);
-  const voters = (ctx.identity.chain.at(-1)?.voters ?? []).filter((id) => id !== self);
+  const voters = newestVoters(ctx).filter((id) => id !== self);
   return [...new Set([...from.filter((id) => !removed.includes(id)), ...voters])];
 }

@@ -7,7 +7,13 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import type { PeerReply } from "../../protocol/messages.ts";
 import type { MemberReport, ReplicaId } from "../../protocol/types.ts";
 import { decodeRecord, encodeRecord } from "../../protocol/wire/records.ts";
-import { type Context, replicationPeers, requireIdentity, suspected } from "../core/context.ts";
+import {
+  type Context,
+  newestVoters,
+  replicationPeers,
+  requireIdentity,
+  suspected,
+} from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
 import { permits } from "../core/status.ts";
 
@@ -59,7 +65,7 @@ function requestDue(ctx: Context, state: State): void {
   if (reachable.join() !== state.reachable) state.dueMs.clear();
   state.reachable = reachable.join();
   const nowMs = ctx.clock.monotonicMs();
-  for (const voter of ctx.identity.chain.at(-1)?.voters ?? []) {
+  for (const voter of newestVoters(ctx)) {
     if (!reachable.includes(voter) || nowMs < (state.dueMs.get(voter) ?? nowMs)) continue;
     state.dueMs.set(voter, nowMs + ctx.limits.peerTimeoutMs);
     fetchReports(ctx, voter).then(
