@@ -7,9 +7,10 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { createClient } from "../../epoxy-client/src/client.ts";
+import { withoutGo, withoutPython } from "../clients/toolchains.ts";
 import { blocksOf, checkOutput } from "../support/doc-blocks.ts";
 import { type FaultyProxy, startFaultyProxy } from "../support/faulty-proxy.ts";
-import { restoredCluster, withoutGo, withoutPython, workFolder } from "./support.ts";
+import { restoredCluster, workFolder } from "./support.ts";
 
 const GUIDES = [
   {

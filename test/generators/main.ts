@@ -9,7 +9,8 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { reportCounts } from "../../scripts/counts.mjs";
 import { outputOf } from "../../scripts/tools.mjs";
-import { restoredCluster, withoutGo, withoutPython, workFolder } from "./support.ts";
+import { withoutGo, withoutPython } from "../clients/toolchains.ts";
+import { restoredCluster, workFolder } from "./support.ts";
 
 const programs = fileURLToPath(new URL("programs", import.meta.url));
 const withoutMaven = outputOf("mvn", "--version") === null && "Java or Maven is not installed";

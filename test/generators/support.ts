@@ -1,7 +1,4 @@
-/**
- * What the tests of generated clients share: a restored cluster, a folder to run commands in, and
- * the reasons to skip.
- */
+/** A restored cluster for generated clients, and a folder to run commands in. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -10,7 +7,7 @@ import { join } from "node:path";
 import { Readable } from "node:stream";
 import type { TestContext } from "node:test";
 import { promisify } from "node:util";
-import { noTelemetry, outputOf } from "../../scripts/tools.mjs";
+import { noTelemetry } from "../../scripts/tools.mjs";
 import { fakeApp } from "../server/fake-replica.ts";
 import { restoreInto } from "../support/restore.ts";
 import { createMemoryCluster, formed } from "../support/steady-cluster.ts";
@@ -20,13 +17,6 @@ import { scaled } from "../support/wait.ts";
 
 /** With an empty cache, Go first compiles its standard library and the generator. */
 const scriptTimeoutMs = scaled(900_000);
-
-export const withoutPython =
-  outputOf("python3", "-c", "import sys, ensurepip; assert sys.version_info >= (3, 11)") === null &&
-  "Python 3.11 or newer, with the module venv, is not installed";
-export const withoutGo =
-  Number(/go1\.(\d+)/.exec(outputOf("go", "version") ?? "")?.[1] ?? 0) < 26 &&
-  "Go 1.26 or newer is not installed";
 
 function serve(t: TestContext, cluster: MemoryCluster, datacenter: number) {
   const { replica, store } = cluster.process(datacenter);
