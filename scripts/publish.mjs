@@ -5,10 +5,10 @@
  * that has other contents. It needs Helm, Skopeo, and Buildah or Docker with buildx.
  *   --from FOLDER         the release
  *   --registry HOST/PATH  gets the image HOST/PATH/epoxy and the chart HOST/PATH/charts/epoxy
- *   --npm-registry URL    gets the package epoxy-client
+ *   --npm-registry URL    gets the packages epoxy-client and epoxy-testing
  *   --only oci|npm        publishes to one registry, and needs only its flag. For npm, it needs no
  *                         other program
- *   --provenance          lets npm attest the package, which works only in a CI system that npm
+ *   --provenance          lets npm attest the packages, which works only in a CI system that npm
  *                         supports. Trusted publishing does so without this flag, where it can
  */
 import { readOptions } from "./options.mjs";
@@ -16,7 +16,7 @@ import { parseFolder, parseRegistry, parseUrl } from "./release/arguments.mjs";
 import { chartUpload } from "./release/chart.mjs";
 import { readRelease } from "./release/files.mjs";
 import { imageUpload } from "./release/image.mjs";
-import { clientUpload } from "./release/packages.mjs";
+import { npmPackages, npmUpload } from "./release/packages.mjs";
 import { requirePrograms } from "./release/programs.mjs";
 import { messageOf } from "./setup/run.mjs";
 import { interruptibly } from "./setup.mjs";
@@ -46,7 +46,7 @@ async function publish(job) {
   const npmRegistry = only === "oci" ? null : parseUrl("--npm-registry", options["npm-registry"]);
   const release = { job, ...(await readRelease(folder)) };
 
-  // The chart needs the image. The client comes last, because npm never accepts a version twice.
+  // The chart needs the image. npm comes last, because it never accepts a version twice.
   /** @type {import("./release/files.mjs").Upload[]} */
   const uploads = [];
   if (registry !== null) {
@@ -55,7 +55,8 @@ async function publish(job) {
     uploads.push(await chartUpload({ ...release, registry }, helm));
   }
   if (npmRegistry !== null)
-    uploads.push(await clientUpload(release, npmRegistry, options.provenance === true));
+    for (const which of npmPackages)
+      uploads.push(await npmUpload(release, which, npmRegistry, options.provenance === true));
   const taken = uploads.filter(({ found }) => found === "other").map(({ name }) => name);
   if (taken.length > 0) {
     throw new Error(

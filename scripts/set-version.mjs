@@ -1,4 +1,4 @@
-// `npm run set-version -- VERSION`: sets the version of both packages, the lock file, the chart and
+// `npm run set-version -- VERSION`: sets the version of all packages, the lock file, the chart and
 // the pages that name it.
 import { places, writeVersion } from "./release/version.mjs";
 import { messageOf, root } from "./setup/run.mjs";

@@ -1,7 +1,8 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 /**
- * `epoxy/testing`: a server for the tests of programs that use Epoxy (docs/guides/testing.md).
- * Test runners load this file themselves, so it imports nothing of the server.
+ * `epoxy-testing` and `epoxy/testing`: a server for the tests of programs that use Epoxy
+ * (docs/guides/testing.md). Test runners load this file themselves, so it imports nothing of the
+ * server.
  */
 import { startInThread } from "./thread-client.ts";
 

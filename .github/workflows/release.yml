@@ -105,7 +105,7 @@ jobs:
           gh release upload "$GITHUB_REF_NAME" ./* --clobber
           gh release edit "$GITHUB_REF_NAME" --draft=false
 
-  # No job waits for this one, so the GitHub release exists even if npm refuses the client.
+  # No job waits for this one, so the GitHub release exists even if npm refuses a package.
   # npm trusts this workflow by its file name, and adds provenance if the repository is public. That needs npm 11.5.1, and Node 24 has a
   # newer one.
   npm:
@@ -126,5 +126,5 @@ jobs:
         with:
           name: release
           path: ${{ runner.temp }}/release
-      - name: Publish the client
+      - name: Publish the client and the test server
         run: npm run release:publish -- --from "$RUNNER_TEMP/release" --only npm --npm-registry "$(npm config get registry)"

@@ -12,7 +12,10 @@ type Options = { readonly port?: string; readonly json?: boolean };
 const KEEPS_NOTHING =
   "This server keeps nothing: its data is in memory, and is lost when it stops.";
 
-export async function devMemory(options: Options): Promise<void> {
+const putGreeting = (url: string) => `${invocationOf("dev").epoxy} --api ${url} put greeting hello`;
+
+/** @param firstCommand what the banner suggests trying against the server at this URL */
+export async function devMemory(options: Options, firstCommand = putGreeting): Promise<void> {
   const port = apiPortOf(options.port);
   const { signal } = stopOnSignals();
   const { url, close } = await startTestServer({ port });
@@ -21,7 +24,7 @@ export async function devMemory(options: Options): Promise<void> {
   if (options.json === true) {
     note(KEEPS_NOTHING);
     json({ datacenters: [{ id: 1, name: "dc-1", status: "active", api: url }], console: url });
-  } else line(banner(url));
+  } else line(banner(url, firstCommand(url)));
   if (!signal.aborted) await once(signal, "abort");
   await close();
 }
@@ -34,12 +37,12 @@ function apiPortOf(given: string | undefined): number {
   return base + portsPerDatacenter;
 }
 
-function banner(url: string): string {
+function banner(url: string, command: string): string {
   return [
     KEEPS_NOTHING,
     "",
     `API and console: ${url}`,
-    `Try in another terminal: ${invocationOf("dev").epoxy} --api ${url} put greeting hello`,
+    `Try in another terminal: ${command}`,
     "Press Ctrl-C to stop the server.",
   ].join("\n");
 }

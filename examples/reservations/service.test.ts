@@ -1,4 +1,4 @@
-/** Two services on one test server. In a project of your own, import from `epoxy/testing`. */
+/** Two services on one test server. In a project of your own, import from `epoxy-testing`. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import type { Server } from "node:http";

@@ -31,6 +31,7 @@ export function filesOf(folder, version) {
   return {
     server: join(folder, `epoxy-${version}.tgz`),
     client: join(folder, `epoxy-client-${version}.tgz`),
+    testing: join(folder, `epoxy-testing-${version}.tgz`),
     chart: join(folder, `epoxy-chart-${version}.tgz`),
     image: (/** @type {string} */ architecture) =>
       join(folder, `epoxy-image-${version}-${architecture}.tar`),
@@ -73,7 +74,7 @@ export async function readRelease(folder) {
   const files = filesOf(folder, version);
   const isListed = (/** @type {string} */ file) => checksums.has(basename(file));
   const built = architectures.filter((architecture) => isListed(files.image(architecture)));
-  if (built.length === 0 || ![files.client, files.chart].every(isListed)) {
+  if (built.length === 0 || ![files.client, files.testing, files.chart].every(isListed)) {
     throw new Error(`${list} does not list a release. Build one with npm run release.`);
   }
   for (const [name, checksum] of checksums) {

@@ -1,4 +1,4 @@
-// Builds the server's archive and the client's package, and publishes the latter.
+// Builds the server's archive and the other npm packages, and publishes the latter.
 import { mkdtempSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { installPackages } from "../setup/packages.mjs";
@@ -6,6 +6,9 @@ import { root, run } from "../setup/run.mjs";
 import { outputOf } from "../tools.mjs";
 import { addLock } from "./add-lock.mjs";
 import { hashOf } from "./files.mjs";
+
+/** The packages that go to npm. Each is `epoxy-NAME`, in the folder of that name. */
+export const npmPackages = /** @type {const} */ (["client", "testing"]);
 
 /**
  * Does the work of npm's lifecycle scripts itself, because a user may have turned them off.
@@ -16,10 +19,12 @@ export async function buildPackages(build) {
   const { job, files } = build;
   await installPackages(job);
   await run(job, [process.execPath, "scripts/build.mjs"]);
-  await run(job, [process.execPath, "epoxy-client/build.mjs"]);
   renameSync(await packWithRepository(build), files.server);
   addLock(files.server);
-  renameSync(await packWithRepository(build, "epoxy-client"), files.client);
+  for (const name of npmPackages) {
+    await run(job, [process.execPath, `epoxy-${name}/build.mjs`]);
+    renameSync(await packWithRepository(build, `epoxy-${name}`), files[name]);
+  }
 }
 
 /**
@@ -64,12 +69,13 @@ async function pack({ job, scratch }, source) {
 
 /**
  * @param {Omit<import("./files.mjs").Release, "registry">} release
+ * @param {(typeof npmPackages)[number]} which
  * @param {string} npmRegistry
  * @param {boolean} withProvenance
  * @returns {Promise<import("./files.mjs").Upload>}
  */
-export async function clientUpload({ job, files, version }, npmRegistry, withProvenance) {
-  const name = `epoxy-client@${version}`;
+export async function npmUpload({ job, files, version }, which, npmRegistry, withProvenance) {
+  const name = `epoxy-${which}@${version}`;
   const flags = ["--registry", npmRegistry, "--loglevel=error"];
   const published = outputOf(
     "npm",
@@ -79,7 +85,7 @@ export async function clientUpload({ job, files, version }, npmRegistry, withPro
     "--prefer-offline=false",
     ...flags,
   );
-  const built = `sha512-${await hashOf(files.client, "sha512", "base64")}`;
+  const built = `sha512-${await hashOf(files[which], "sha512", "base64")}`;
   return {
     name,
     found: published ? (published === built ? "same" : "other") : "nothing",
@@ -87,7 +93,7 @@ export async function clientUpload({ job, files, version }, npmRegistry, withPro
       run(job, [
         "npm",
         "publish",
-        files.client,
+        files[which],
         "--access=public",
         ...flags,
         ...(withProvenance ? ["--provenance"] : []),

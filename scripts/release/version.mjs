@@ -5,15 +5,16 @@ import { join } from "node:path";
 const NUMBER = String.raw`(?:0|[1-9]\d*)\.(?:0|[1-9]\d*)\.(?:0|[1-9]\d*)`;
 /** @param {string} prefix a pattern for the text before the version */
 const after = (prefix) => new RegExp(`(?<=${prefix})${NUMBER}`, "gm");
-const inManifest = after(String.raw`"name": "epoxy(?:-client)?",\s+"version": "`);
+const inManifest = after(String.raw`"name": "epoxy(?:-client|-testing)?",\s+"version": "`);
 /** Only a variable or a file name, so that remarks on older releases stay as they are. */
-const inCommands = after(String.raw`\bVERSION=|\bepoxy-(?:client-|chart-)?`);
+const inCommands = after(String.raw`\bVERSION=|\bepoxy-(?:client-|testing-|chart-)?`);
 
 /** @type {Readonly<Record<string, RegExp>>} */
 export const places = {
   "package.json": inManifest,
   "package-lock.json": inManifest,
   "epoxy-client/package.json": inManifest,
+  "epoxy-testing/package.json": inManifest,
   "deploy/helm/epoxy/Chart.yaml": after("^(?:version|appVersion): "),
   "README.md": after("current release is "),
   "docs/typescript.md": inCommands,

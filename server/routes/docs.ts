@@ -4,6 +4,7 @@
  */
 import swagger, { type StaticDocumentSpec } from "@fastify/swagger";
 import { type FastifyInstance, fastify } from "fastify";
+import { EpoxyError } from "../../protocol/errors.ts";
 
 /** Its button "Execute" writes, so no other site may show the page in a frame. */
 const NO_FRAMES = {
@@ -25,7 +26,14 @@ export function addDocsRoutes(app: FastifyInstance): void {
 }
 
 async function load(app: FastifyInstance): Promise<FastifyInstance> {
-  const { default: swaggerUi } = await import("@fastify/swagger-ui");
+  const { default: swaggerUi } = await import("@fastify/swagger-ui").catch((error) => {
+    // The package epoxy-testing leaves it out.
+    if (error.code !== "ERR_MODULE_NOT_FOUND") throw error;
+    throw new EpoxyError(
+      "notFound",
+      "/docs needs the package @fastify/swagger-ui, which is not installed: read /openapi.json instead",
+    );
+  });
   const page = fastify();
   // All URLs are relative, so that they stay below a proxy's path prefix. The page loads this
   // document from /docs/json.

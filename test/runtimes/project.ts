@@ -25,7 +25,7 @@ import { npmPack } from "../support/npm-pack.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 
-type PackageName = "epoxy" | "epoxy-client";
+type PackageName = "epoxy" | "epoxy-client" | "epoxy-testing";
 export type Project = ReturnType<typeof createProject>;
 
 /**
@@ -101,8 +101,7 @@ function installPackage(name: PackageName, modules: string): void {
   const target = join(modules, name);
   mkdirSync(target, { recursive: true });
   const archive = join(dirname(modules), `${name}.tgz`);
-  archives[name] ??= pack(name);
-  writeFileSync(archive, archives[name]);
+  writeFileSync(archive, archiveOf(name));
   execFileSync("tar", ["-xzf", archive, "-C", target, "--strip-components=1"]);
   rmSync(archive);
   linkDependencies(target, join(root, "node_modules"), modules);
@@ -111,10 +110,20 @@ function installPackage(name: PackageName, modules: string): void {
 /** Packing takes seconds, so a process does it once. */
 const archives: { [Name in PackageName]?: Buffer } = {};
 
+export function archiveOf(name: PackageName): Buffer {
+  archives[name] ??= pack(name);
+  return archives[name];
+}
+
 function pack(name: PackageName): Buffer {
   const scratch = mkdtempSync(join(tmpdir(), "epoxy-pack-"));
   try {
-    return readFileSync(npmPack(name === "epoxy" ? root : copyClientSources(scratch), scratch));
+    const sourceIn = {
+      epoxy: () => root,
+      "epoxy-client": copyClientSources,
+      "epoxy-testing": copyTestingSources,
+    }[name];
+    return readFileSync(npmPack(sourceIn(scratch), scratch));
   } finally {
     rmSync(scratch, { recursive: true, force: true });
   }
@@ -136,6 +145,18 @@ function copyClientSources(target: string): string {
   }
   symlinkSync(join(root, "node_modules"), join(target, "node_modules"));
   return join(target, "epoxy-client");
+}
+
+/** The same for the test server's package, whose build only reads the other folders. */
+function copyTestingSources(target: string): string {
+  const copy = join(target, "epoxy-testing");
+  cpSync(join(root, "epoxy-testing"), copy, {
+    recursive: true,
+    filter: (path) => basename(path) !== "dist",
+  });
+  for (const name of ["cli", "dist", "node_modules", "scripts", "LICENSE"])
+    symlinkSync(join(root, name), join(target, name));
+  return copy;
 }
 
 function linkDependencies(owner: string, from: string, modules: string): void {

@@ -99,8 +99,8 @@ test("publishing to one registry needs only the flag of that registry", (t) => {
 
 test("a build adds only intact images of its version and of another architecture", async (t) => {
   const folder = emptyFolder(t);
-  const { server, client, chart, image } = filesOf(folder, "1.2.3");
-  for (const file of [server, client, chart, image("arm64")]) writeFileSync(file, file);
+  const { server, client, testing, chart, image } = filesOf(folder, "1.2.3");
+  for (const file of [server, client, testing, chart, image("arm64")]) writeFileSync(file, file);
   await writeChecksums(folder);
   const addTo = (version: string, own: string) => imagesToAdd(folder, version, new Set([own]));
   assert.deepEqual(await addTo("1.2.3", "amd64"), [image("arm64")]);
@@ -148,8 +148,8 @@ test("the notes are the version's section of the changelog, which a tag requires
 test("only a whole release with its checksums is read for publishing", async (t) => {
   const folder = emptyFolder(t);
   await assert.rejects(readRelease(folder), /does not list a release/);
-  const { server, client, chart, image } = filesOf(folder, "1.2.3");
-  for (const file of [server, client, chart, image("arm64")]) writeFileSync(file, file);
+  const { server, client, testing, chart, image } = filesOf(folder, "1.2.3");
+  for (const file of [server, client, testing, chart, image("arm64")]) writeFileSync(file, file);
   await writeChecksums(folder);
   const { version, architectures } = await readRelease(folder);
   assert.deepEqual([version, architectures], ["1.2.3", ["arm64"]]);

@@ -36,15 +36,17 @@ test("a new version reaches the packages, the lock file and the chart, but no de
   writeVersion(root, "10.20.30");
 
   assert.equal(readVersion(root), "10.20.30");
-  const [server, client, lock] = [
+  const [server, client, testing, lock] = [
     "package.json",
     "epoxy-client/package.json",
+    "epoxy-testing/package.json",
     "package-lock.json",
   ].map((file) => JSON.parse(read(file)));
   const chart = parse(read("deploy/helm/epoxy/Chart.yaml"));
   const found = [
     server.version,
     client.version,
+    testing.version,
     lock.version,
     lock.packages[""].version,
     chart.version,

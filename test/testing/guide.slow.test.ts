@@ -19,7 +19,7 @@ const files = Object.fromEntries(
 let project: Project;
 let bare: NodeJS.ProcessEnv;
 before(() => {
-  project = createProject({ tools });
+  project = createProject({ packages: ["epoxy", "epoxy-client", "epoxy-testing"], tools });
   project.write(files);
   // Only Node and the test runners are on PATH, and Epoxy's cache of programs is empty.
   const bin = join(project.folder, "bin");
@@ -67,7 +67,7 @@ const underFakeTimers = `
 test("it works under Jest's fake timers, and leaves no open handle", async () => {
   project.write({
     "fake.test.cjs": `
-      const { startTestServer } = require("epoxy/testing");
+      const { startTestServer } = require("epoxy-testing");
       const { createClient } = require("epoxy-client");
       ${callOf("jest.useFakeTimers")};
       test("fake", async () => {${underFakeTimers}});`,
@@ -78,7 +78,7 @@ test("it works under Jest's fake timers, and leaves no open handle", async () =>
 test("it works under Vitest's fake timers", async () => {
   project.write({
     "fake.test.mjs": `
-      import { startTestServer } from "epoxy/testing";
+      import { startTestServer } from "epoxy-testing";
       import { createClient } from "epoxy-client";
       import { expect, test, vi } from "vitest";
       ${callOf("vi.useFakeTimers")};
@@ -108,9 +108,10 @@ test("a hundred servers share one thread, which ends after them, and a later one
   assert.equal(await run("node many.mjs"), "2 200 200 200\n");
 });
 
-test("its types compile in both module formats, and `await using` closes the server", async () => {
-  const text = `
-    import { startTestServer, type TestServer } from "epoxy/testing";
+for (const name of ["epoxy-testing", "epoxy/testing"])
+  test(`the types of ${name} compile in both module formats, and "await using" closes the server`, async () => {
+    const text = `
+    import { startTestServer, type TestServer } from "${name}";
     async function main(): Promise<void> {
       await using server: TestServer = await startTestServer({ port: 0 });
       await server.advanceTime(1, { keep: [] });
@@ -118,9 +119,9 @@ test("its types compile in both module formats, and `await using` closes the ser
       const misspelt = () => server.loseNextResponse({ execute: false });
     }
     void main();`;
-  project.write({ "typed.mts": text, "typed.cts": text });
-  const tsc = join(repository, "node_modules", "typescript", "bin", "tsc");
-  const options = ["--strict", "--module", "node16", "--target", "es2022", "--types", ""];
-  await project.run(process.execPath, [tsc, ...options, "typed.mts", "typed.cts"]);
-  assert.equal((await run("node typed.mjs")) + (await run("node typed.cjs")), "");
-});
+    project.write({ "typed.mts": text, "typed.cts": text });
+    const tsc = join(repository, "node_modules", "typescript", "bin", "tsc");
+    const options = ["--strict", "--module", "node16", "--target", "es2022", "--types", ""];
+    await project.run(process.execPath, [tsc, ...options, "typed.mts", "typed.cts"]);
+    assert.equal((await run("node typed.mjs")) + (await run("node typed.cjs")), "");
+  });

@@ -61,7 +61,7 @@ describe("a release", () => {
   test("has every file, with its checksum, and the image of another machine's build", async () => {
     // This machine cannot run the other architecture, so that build's image has only one file.
     await at.run(`mkdir foreign; cd foreign
-      touch epoxy-${version}.tgz epoxy-chart-${version}.tgz epoxy-client-${version}.tgz
+      touch epoxy-${version}.tgz epoxy-chart-${version}.tgz epoxy-client-${version}.tgz epoxy-testing-${version}.tgz
       container=$(buildah from scratch)
       buildah copy --quiet "$container" ../checkout/LICENSE /
       buildah config --arch ${foreign} "$container"
@@ -74,6 +74,7 @@ describe("a release", () => {
       `client-${version}.tgz`,
       `image-${version}-amd64.tar`,
       `image-${version}-arm64.tar`,
+      `testing-${version}.tgz`,
     ];
     const verified = await at.run("cd release; sha256sum -c SHA256SUMS");
     assert.deepEqual(verified.split("\n"), [
@@ -111,18 +112,20 @@ describe("a release", () => {
     );
   });
 
-  test("has its client published by hand or by the script, and nothing published twice", async () => {
+  test("has its npm packages published by hand or by the script, and nothing published twice", async () => {
     await at.logInToNpm();
     // npm's cache would still list the version after it is unpublished, here and in the next run.
     await at.run("echo prefer-offline=false >> .npmrc");
     const toNpm = async () => outcomesOf(await publishOnly(`npm --npm-registry ${at.npmRegistry}`));
-    const [byHand] = blockOf("CONTRIBUTING.md", "npm login").match(/^npm publish .*/m);
-    await at.run(`cd release; ${byHand.replace("VERSION", version)} --registry ${at.npmRegistry}`);
-    assert.deepEqual(await toNpm(), ["was already"]);
+    for (const byHand of blockOf("CONTRIBUTING.md", "npm login").match(/^npm publish .*/gm))
+      await at.run(
+        `cd release; ${byHand.replace("VERSION", version)} --registry ${at.npmRegistry}`,
+      );
+    assert.deepEqual(await toNpm(), ["was already", "was already"]);
 
     await at.run(`npm unpublish epoxy-client --force --registry ${at.npmRegistry}`);
-    assert.deepEqual(await toNpm(), ["is"]);
-    assert.deepEqual(outcomesOf(await publish()), ["was already", "was already", "was already"]);
+    assert.deepEqual(await toNpm(), ["is", "was already"]);
+    assert.deepEqual(outcomesOf(await publish()), Array(4).fill("was already"));
   });
 
   test("is not replaced by another build of its version", async () => {
