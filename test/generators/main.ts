@@ -1,7 +1,7 @@
 /**
- * `npm run test:generators`: each of four generators, with its default settings, makes a client
- * from /openapi.json. A program of programs/ then uses it on a restored cluster. It downloads the
- * generators, and needs Python, Go, Java and Maven.
+ * `npm run test:generators`: each generator of docs/http-api.md makes a client from /openapi.json.
+ * A program of programs/ then uses it on a restored cluster. It downloads the generators, and needs
+ * Python, Go, Java and Maven.
  */
 
 import assert from "node:assert/strict";
@@ -10,12 +10,17 @@ import { fileURLToPath } from "node:url";
 import { reportCounts } from "../../scripts/counts.mjs";
 import { outputOf } from "../../scripts/tools.mjs";
 import { withoutGo, withoutPython } from "../clients/toolchains.ts";
+import { blocksOf } from "../support/doc-blocks.ts";
 import { restoredCluster, workFolder } from "./support.ts";
 
 const programs = fileURLToPath(new URL("programs", import.meta.url));
 const withoutMaven = outputOf("mvn", "--version") === null && "Java or Maven is not installed";
+const DOCUMENTED_URL = "http://127.0.0.1:7110";
 const VENV = "python3 -m venv .venv; . .venv/bin/activate";
+const documented = (generator: string) =>
+  blocksOf("docs/http-api.md").find(({ text }) => text.includes(generator)).text;
 const openApiGenerator = (language: string) => `
+  curl -fsSO ${DOCUMENTED_URL}/openapi.json
   mvn -q dependency:copy -Dartifact=org.openapitools:openapi-generator-cli:7.27.0 -DoutputDirectory=.
   java -jar openapi-generator-cli-*.jar generate -i openapi.json -g ${language} -o client
   cd client`;
@@ -36,16 +41,14 @@ const GENERATORS = {
   },
   "oapi-codegen": {
     skip: withoutGo,
-    script: `go mod init check
-      go run github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen@v2.9.0 -package main openapi.json > client.go
-      cp "${programs}/oapi-codegen.go" main.go; go mod tidy
+    script: `${documented("oapi-codegen")}
+      cp "${programs}/oapi-codegen.go" main.go
       go run .`,
   },
   "openapi-python-client": {
     skip: withoutPython,
-    script: `${VENV}; pip install openapi-python-client==0.29.1
-      openapi-python-client generate --path openapi.json
-      PYTHONPATH=epoxy-client python "${programs}/openapi-python-client.py"`,
+    script: `${documented("openapi-python-client")}
+      PYTHONPATH=. python "${programs}/openapi-python-client.py"`,
   },
 };
 
@@ -54,8 +57,8 @@ reportCounts({ generators: Object.keys(GENERATORS).length - skipped, skipped });
 
 for (const [name, { skip, script }] of Object.entries(GENERATORS)) {
   test(name, { skip }, async (t) => {
-    const [url] = await restoredCluster(t);
-    const output = await workFolder(t).run(`curl -fsSO ${url}/openapi.json\n${script} ${url}`);
+    const url = await restoredCluster(t);
+    const output = await workFolder(t).run(`${script.replaceAll(DOCUMENTED_URL, url)} ${url}`);
     const [text, binary, proposal, lease = ""] = output.trim().split("\n").slice(-4);
     assert.deepEqual(
       [text, binary, proposal],

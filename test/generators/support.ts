@@ -26,10 +26,10 @@ function serve(t: TestContext, cluster: MemoryCluster, datacenter: number) {
 }
 
 /**
- * The URLs of two datacenters of a cluster that began with a backup, so that its fencing tokens
+ * The URL of a datacenter of a cluster that began with a backup, so that its fencing tokens
  * need more than 32 bits.
  */
-export async function restoredCluster(t: TestContext): Promise<[string, string]> {
+export async function restoredCluster(t: TestContext): Promise<string> {
   useSteadyTimeouts(t);
   const { rawPayload } = await serve(t, await formed(t, { datacenters: 1 }), 1).inject(
     "/v1/backup",
@@ -38,9 +38,7 @@ export async function restoredCluster(t: TestContext): Promise<[string, string]>
   t.after(() => cluster.stop());
   await restoreInto(cluster, { name: "the backup", read: () => Readable.from([rawPayload]) });
   await cluster.form(3);
-  const listen = (datacenter: number) =>
-    serve(t, cluster, datacenter).listen({ host: "127.0.0.1", port: 0 });
-  return [await listen(1), await listen(2)];
+  return serve(t, cluster, 1).listen({ host: "127.0.0.1", port: 0 });
 }
 
 /** A temporary folder, and a function that runs a shell script in it and returns the output. */

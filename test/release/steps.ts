@@ -298,6 +298,7 @@ export const steps: readonly Step[] = [
     limit: "Python and Go.",
     commands: ["npm run test:generators"],
     program: "test/generators/main.ts",
+    reads: ["docs/http-api.md"],
   },
   {
     name: "failover",

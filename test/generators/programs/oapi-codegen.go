@@ -31,6 +31,13 @@ func main() {
 	results := must(client.ProposeWithResponse(ctx, nil, Proposal{Commands: []Command{get, set}})).JSON200.Results
 	fmt.Println("proposal", must(results[0].Value.AsJsonValue0()), *results[1].Version)
 
+	unchanged := &PutKeyParams{IfMatch: new(fmt.Sprintf(`"%d"`, entry.Version))}
+	for _, status := range []int{200, 412} {
+		if put := must(client.PutKeyWithTextBodyWithResponse(ctx, "a/b c", unchanged, "hi")); put.StatusCode() != status {
+			panic(put.Status())
+		}
+	}
+
 	lease := must(client.GrantLeaseWithResponse(ctx, nil, GrantRequest{TtlMs: 600_000})).JSON200
 	must(client.PutKeyWithTextBodyWithResponse(ctx, "leased", &PutKeyParams{EpoxyLease: &lease.Id}, "x"))
 	ttlMs := must(client.RenewLeaseWithResponse(ctx, lease.Id, nil)).JSON200.TtlMs

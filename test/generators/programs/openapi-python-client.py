@@ -20,6 +20,11 @@ results = propose.sync(client=client, body=models.Proposal(commands)).results
 assert results[2].value is None
 print("proposal", results[0].value, results[1].version)
 
+unchanged = f'"{get_key.sync("a/b c", client=client).version}"'
+for status in (200, 412):
+    put = put_key.sync_detailed("a/b c", client=client, body=File(b"hi"), if_match=unchanged)
+    assert put.status_code == status
+
 lease = grant_lease.sync(client=client, body=models.GrantRequest(600_000))
 put_key.sync("leased", client=client, body=File(b"x"), epoxy_lease=lease.id)
 ttl_ms = renew_lease.sync(lease.id, client=client).ttl_ms
