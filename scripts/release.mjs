@@ -1,7 +1,8 @@
 /**
- * `npm run release -- --out FOLDER --registry HOST/PATH`: builds the server's archive, the client's
- * package, the image and the chart, with release notes and checksums. It publishes nothing. It
- * needs Helm, and Buildah or Docker with buildx.
+ * `npm run release -- --out FOLDER --registry HOST/PATH`: builds the server's archive, the packages
+ * of the client and the test server, the Python client's wheel, the image and the chart, with
+ * release notes and checksums. It publishes nothing. It needs Python, Helm, and Buildah or Docker
+ * with buildx.
  *   --out FOLDER          a new folder for the files
  *   --registry HOST/PATH  where the image will be published. The chart's default image is
  *                         HOST/PATH/epoxy
@@ -37,6 +38,7 @@ import { notesOf } from "./release/notes.mjs";
 import { buildPackages } from "./release/packages.mjs";
 import { requirePrograms } from "./release/programs.mjs";
 import { readVersion } from "./release/version.mjs";
+import { buildWheel } from "./release/wheel.mjs";
 import { messageOf, root } from "./setup/run.mjs";
 import { interruptibly } from "./setup.mjs";
 
@@ -72,7 +74,7 @@ async function release(job) {
     other === undefined
       ? []
       : await imagesToAdd(parseFolder("--images-from", other), version, architectures);
-  const { helm, engine } = requirePrograms(["npm", "tar"]);
+  const { helm, engine } = requirePrograms(["npm", "tar"], { withPython: true });
   requireTrackedFiles(root);
 
   // Beside `out`, so that one rename completes the release.
@@ -84,6 +86,7 @@ async function release(job) {
     const build = { job, scratch, files: filesOf(folder, version), version, registry, repository };
     console.log("release  building the packages and the chart");
     await buildPackages(build);
+    await buildWheel(build);
     await buildChart(build, helm);
     for (const architecture of architectures) {
       console.log(`release  building the image for ${architecture}`);

@@ -263,6 +263,14 @@ export function findHelm() {
   return helmCandidates().find((path) => isHelmSupported(outputOf(path, "version") ?? "")) ?? null;
 }
 
+export const pythonWanted = "Python 3.11 or newer with the module venv";
+
+/** Debian's `venv` lacks `ensurepip`, and so cannot create an environment, without python3-venv. */
+export function hasPython() {
+  const check = "import sys, ensurepip; assert sys.version_info >= (3, 11)";
+  return outputOf("python3", "-c", check) !== null;
+}
+
 export function findActionlint() {
   return onPath("actionlint") ?? onPath("actionlint", cacheBin());
 }

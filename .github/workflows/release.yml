@@ -17,7 +17,7 @@ env:
   # The scripts change the owner to lower case.
   REGISTRY: ghcr.io/${{ github.repository_owner }}
 
-# Both runners have Buildah, Skopeo and Helm. Each builds the image of its own architecture, and runs it to check its binaries.
+# Both runners have Buildah, Skopeo, Helm and Python. Each builds the image of its own architecture, and runs it to check its binaries.
 jobs:
   build-arm64:
     runs-on: ubuntu-24.04-arm

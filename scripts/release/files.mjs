@@ -32,6 +32,7 @@ export function filesOf(folder, version) {
     server: join(folder, `epoxy-${version}.tgz`),
     client: join(folder, `epoxy-client-${version}.tgz`),
     testing: join(folder, `epoxy-testing-${version}.tgz`),
+    wheel: join(folder, `epoxy_kv-${version}-py3-none-any.whl`),
     chart: join(folder, `epoxy-chart-${version}.tgz`),
     image: (/** @type {string} */ architecture) =>
       join(folder, `epoxy-image-${version}-${architecture}.tar`),

@@ -15,6 +15,7 @@ export const places = {
   "package-lock.json": inManifest,
   "epoxy-client/package.json": inManifest,
   "epoxy-testing/package.json": inManifest,
+  "clients/python/pyproject.toml": after('^version = "'),
   "deploy/helm/epoxy/Chart.yaml": after("^(?:version|appVersion): "),
   "README.md": after("current release is "),
   "docs/typescript.md": inCommands,

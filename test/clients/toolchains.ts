@@ -6,14 +6,12 @@ import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { root } from "../../scripts/setup/run.mjs";
-import { noTelemetry, outputOf } from "../../scripts/tools.mjs";
+import { hasPython, noTelemetry, outputOf, pythonWanted } from "../../scripts/tools.mjs";
 
 export const pythonClient = join(root, "clients", "python");
 export const goClient = join(root, "clients", "go");
 
-export const withoutPython =
-  outputOf("python3", "-c", "import sys, ensurepip; assert sys.version_info >= (3, 11)") === null &&
-  "Python 3.11 or newer, with the module venv, is not installed";
+export const withoutPython = !hasPython() && `${pythonWanted} is not installed`;
 export const withoutGo =
   Number(/go1\.(\d+)/.exec(outputOf("go", "version") ?? "")?.[1] ?? 0) < 26 &&
   "Go 1.26 or newer is not installed";

@@ -43,7 +43,7 @@ test("a build refuses a wrong tag, an existing folder and missing programs, and 
   assert.match(refusalOf(folder, `${build} .`), /exists\. Delete it/);
   assert.match(
     refusalOf(folder, `${build} out`),
-    /first: npm, tar, Helm 3 or newer, Buildah or Docker with buildx\./,
+    /first: npm, tar, Python 3\.11 or newer with the module venv, Helm 3 or newer, Buildah or Docker with buildx\./,
   );
   assert.deepEqual(readdirSync(folder), []);
 });

@@ -47,6 +47,7 @@ test("a new version reaches the packages, the lock file and the chart, but no de
     server.version,
     client.version,
     testing.version,
+    /^version = "(.*)"$/m.exec(read("clients/python/pyproject.toml"))[1],
     lock.version,
     lock.packages[""].version,
     chart.version,

@@ -1,7 +1,8 @@
 /**
  * `npm run test:publish`: builds a release with npm's scripts turned off, publishes it to
  * registries on loopback, and forms a cluster from what a user downloads. Each test needs the state
- * that the previous ones left. Needs Debian, with Skopeo and the packages of test:deploy.
+ * that the previous ones left. Needs Debian, with Skopeo, python3-venv and the packages of
+ * test:deploy.
  */
 
 import assert from "node:assert/strict";
@@ -80,6 +81,7 @@ describe("a release", () => {
     assert.deepEqual(verified.split("\n"), [
       "NOTES.md: OK",
       ...archives.map((name) => `epoxy-${name}: OK`),
+      `epoxy_kv-${version}-py3-none-any.whl: OK`,
     ]);
     assert.equal(await at.run("cat checkout/package.json"), textOf("package.json").trim());
   });
@@ -232,6 +234,6 @@ describe("a release", () => {
       await at.run("cd from-registry; node --input-type=module", example),
     );
     assert.equal(await at.run(`${fromImage} --api http://${api(2)} get greeting`), "hello");
-    reportCounts({ artifacts: Number(await at.run("ls release/epoxy-* | wc -l")) });
+    reportCounts({ artifacts: Number(await at.run("ls release/epoxy* | wc -l")) });
   });
 });

@@ -27,6 +27,8 @@ export async function startWorkstation() {
   const npmRegistry = `http://127.0.0.1:${port + 2}`;
   const home = `${folder}/tmp/home`;
   const env = {
+    // The wheel's build downloads its backend from the index that this machine uses.
+    ...Object.fromEntries(Object.entries(process.env).filter(([name]) => name.startsWith("PIP_"))),
     PATH: ["/run/programs", dirname(process.execPath), ...programs, systemPath].join(":"),
     HOME: home,
     BUILDAH_FORMAT: "oci",
