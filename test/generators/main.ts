@@ -11,7 +11,8 @@ import { reportCounts } from "../../scripts/counts.mjs";
 import { outputOf } from "../../scripts/tools.mjs";
 import { withoutGo, withoutPython } from "../clients/toolchains.ts";
 import { blocksOf } from "../support/doc-blocks.ts";
-import { restoredCluster, workFolder } from "./support.ts";
+import { workFolder } from "../support/work-folder.ts";
+import { restoredCluster } from "./support.ts";
 
 const programs = fileURLToPath(new URL("programs", import.meta.url));
 const withoutMaven = outputOf("mvn", "--version") === null && "Java or Maven is not installed";

@@ -1,22 +1,11 @@
-/** A restored cluster for generated clients, and a folder to run commands in. */
-import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+/** A restored cluster for generated clients. */
 import { Readable } from "node:stream";
 import type { TestContext } from "node:test";
-import { promisify } from "node:util";
-import { noTelemetry } from "../../scripts/tools.mjs";
 import { fakeApp } from "../server/fake-replica.ts";
 import { restoreInto } from "../support/restore.ts";
 import { createMemoryCluster, formed } from "../support/steady-cluster.ts";
 import { useSteadyTimeouts } from "../support/steady-server.ts";
 import type { MemoryCluster } from "../support/virtual-cluster.ts";
-import { scaled } from "../support/wait.ts";
-
-/** With an empty cache, Go first compiles its standard library and the generator. */
-const scriptTimeoutMs = scaled(900_000);
 
 function serve(t: TestContext, cluster: MemoryCluster, datacenter: number) {
   const { replica, store } = cluster.process(datacenter);
@@ -39,21 +28,4 @@ export async function restoredCluster(t: TestContext): Promise<string> {
   await restoreInto(cluster, { name: "the backup", read: () => Readable.from([rawPayload]) });
   await cluster.form(3);
   return serve(t, cluster, 1).listen({ host: "127.0.0.1", port: 0 });
-}
-
-/** A temporary folder, and a function that runs a shell script in it and returns the output. */
-export function workFolder(t: TestContext) {
-  const folder = mkdtempSync(join(tmpdir(), "epoxy-generated-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
-  const run = (script: string): Promise<string> =>
-    promisify(execFile)("bash", ["-eo", "pipefail", "-c", script], {
-      cwd: folder,
-      env: { ...process.env, ...noTelemetry },
-      timeout: scriptTimeoutMs,
-      signal: t.signal,
-    }).then(
-      ({ stdout }) => stdout,
-      ({ message, stdout }: Error & { stdout: string }) => assert.fail(`${message}\n${stdout}`),
-    );
-  return { folder, run };
 }

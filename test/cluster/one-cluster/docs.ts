@@ -29,7 +29,7 @@ import { cluster } from "./cluster.ts";
 
 const run = promisify(execFile);
 /**
- * The tutorial stops and adds datacenters, so it is tested on a cluster of its own. test/generators
+ * The tutorial stops and adds datacenters, so it is tested on a cluster of its own. test/clients
  * runs the other two.
  */
 const elsewhere = ["docs/tutorial.md", "docs/python.md", "docs/go.md"];
