@@ -1,0 +1,241 @@
+"""The blocking client, which runs an `AsyncClient` on one background thread."""
+
+import asyncio
+import functools
+import ssl
+import threading
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import suppress
+from typing import Concatenate, Literal, ParamSpec, Self, TypeVar
+
+from ._client import AsyncClient
+from ._errors import NothingHappened
+from ._keys import pages
+from ._leases import AsyncLease
+from ._locks import AsyncLock
+from ._results import Entry, Event
+from ._tasks import closed_error
+from ._transport import Token
+from ._watch import AsyncWatch
+from ._wire import Data
+
+P = ParamSpec("P")
+T = TypeVar("T")
+Handle = TypeVar("Handle")
+
+
+class Lease:
+    """A lease that renews itself until it is revoked or lost, or its client is closed."""
+
+    def __init__(self, client: "Client", lease: AsyncLease) -> None:
+        self._client, self._lease = client, lease
+        self.id, self.ttl, self.token_base = lease.id, lease.ttl, lease.token_base
+
+    @property
+    def valid(self) -> bool:
+        """Whether the lease is still held. It reads the clock, so it is right after a pause too."""
+        return self._lease.valid
+
+    @property
+    def lost(self) -> threading.Event:
+        """An event that is set when the lease is lost or revoked."""
+        if self.valid:
+            return self._lease._lost_for_threads
+        # The background thread may not have noticed the loss yet, and a forked child has none.
+        lost = threading.Event()
+        lost.set()
+        return lost
+
+    def revoke(self) -> bool:
+        """Ends the lease, which deletes its keys. After False, it expires by itself instead."""
+        return bool(self._client._run_if_open(self._lease.revoke))
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.revoke()
+
+
+class Lock(Lease):
+    """A held lock or leadership. Send its fencing `token` to the resource that it protects."""
+
+    def __init__(self, client: "Client", lock: AsyncLock) -> None:
+        super().__init__(client, lock)
+        self.token = lock.token
+
+    def release(self) -> bool:
+        """Releases the lock. After False, it expires by itself instead."""
+        return self.revoke()
+
+
+class Watch:
+    """An iterator of events. It ends when any thread closes the watch or its client."""
+
+    def __init__(self, client: "Client", watch: AsyncWatch) -> None:
+        self._client, self._watch = client, watch
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Event:
+        if (event := self.poll(None)) is None:
+            raise StopIteration
+        return event
+
+    def poll(self, timeout: float | None) -> Event | None:
+        """Returns the next event, or None after `timeout` seconds or if the watch is closed."""
+
+        async def next_event() -> Event | None:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(timeout):
+                    return await anext(self._watch, None)
+            return None
+
+        self._client._tasks.check_process()
+        return self._client._run_if_open(next_event)
+
+    def close(self) -> None:
+        self._client._run_if_open(self._watch.close)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+def opening(
+    method: Callable[Concatenate[AsyncClient, P], Awaitable[T]],
+    wrap: Callable[["Client", T], Handle],
+) -> Callable[Concatenate["Client", P], Handle]:
+    """The blocking form of a method, with the same parameters and a wrapped result."""
+
+    @functools.wraps(method, assigned=("__name__", "__doc__"))
+    def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Handle:
+        return wrap(self, self._run(lambda: method(self._client, *args, **kwargs)))
+
+    return call
+
+
+def blocking(
+    method: Callable[Concatenate[AsyncClient, P], Awaitable[T]],
+) -> Callable[Concatenate["Client", P], T]:
+    return opening(method, lambda _, result: result)
+
+
+class Client:
+    """A client that threads can share. It has the options and calls of `AsyncClient`."""
+
+    def __init__(
+        self,
+        endpoints: Sequence[str],
+        *,
+        timeout: float = 10.0,
+        token: Token | None = None,
+        ssl_context: ssl.SSLContext | None = None,
+        read_from_learners: bool = False,
+    ) -> None:
+        self._client = AsyncClient(
+            endpoints,
+            timeout=timeout,
+            token=token,
+            ssl_context=ssl_context,
+            read_from_learners=read_from_learners,
+        )
+        self._tasks = self._client._transport.tasks
+        self._loop = asyncio.new_event_loop()
+        self._stop = asyncio.Event()
+        # The mutex keeps a call from being submitted to a loop that will never run it.
+        self._mutex, self._closed = threading.Lock(), False
+        # A daemon thread lets the interpreter exit even if the client is never closed.
+        self._thread = threading.Thread(target=self._serve, name="epoxy_kv", daemon=True)
+        self._thread.start()
+
+    def _serve(self) -> None:
+        async def serve() -> None:
+            async with self._client:
+                await self._stop.wait()
+
+        with asyncio.Runner(loop_factory=lambda: self._loop) as runner:
+            runner.run(serve())
+
+    def _run(self, start: Callable[[], Awaitable[T]]) -> T:
+        self._tasks.check_process()
+        if threading.current_thread() is self._thread:
+            raise RuntimeError("a token function must not call its own client")
+        results: list[T] = []
+
+        async def work() -> None:
+            results.append(await start())
+
+        def abandon() -> None:
+            for result in results:
+                if isinstance(result, AsyncLease | AsyncWatch):
+                    result._abandon()
+
+        future = None
+        try:
+            with self._mutex:
+                if self._closed:
+                    raise closed_error()
+                future = asyncio.run_coroutine_threadsafe(work(), self._loop)
+            future.result()
+            return results[0]
+        except BaseException:
+            # A KeyboardInterrupt can come just after the work has acquired a lock.
+            if future is not None and (future.cancel() or results):
+                with suppress(RuntimeError):
+                    self._loop.call_soon_threadsafe(abandon)
+            raise
+
+    def _run_if_open(self, start: Callable[[], Awaitable[T]]) -> T | None:
+        try:
+            return None if self._tasks.forked else self._run(start)
+        except NothingHappened as error:
+            if error.code != "closed":
+                raise
+            return None
+
+    get = blocking(AsyncClient.get)
+    get_entry = blocking(AsyncClient.get_entry)
+    put = blocking(AsyncClient.put)
+    delete = blocking(AsyncClient.delete)
+    compare_and_swap = blocking(AsyncClient.compare_and_swap)
+    add = blocking(AsyncClient.add)
+    txn = blocking(AsyncClient.txn)
+    reserve = blocking(AsyncClient.reserve)
+    leader = blocking(AsyncClient.leader)
+    watch = opening(AsyncClient.watch, Watch)
+    lease = opening(AsyncClient.lease, Lease)
+    lock = opening(AsyncClient.lock, Lock)
+    elect = opening(AsyncClient.elect, Lock)
+
+    def list(
+        self,
+        prefix: Data = "",
+        *,
+        read: Literal["local", "linearizable"] | None = None,
+        max_age: float | None = None,
+        page_size: int = 1000,
+    ) -> Iterator[Entry]:
+        """Yields the keys in byte order. Each page is a read of its own, by default a local one."""
+        source = pages(self._client._transport, prefix, read, max_age, page_size)
+        while (page := self._run(lambda: anext(source, None))) is not None:
+            yield from page
+
+    def close(self) -> None:
+        """Ends calls and watches, and revokes leases and locks, except in a forked child."""
+        if self._tasks.forked:
+            return
+        with self._mutex:
+            if not self._closed:
+                self._closed = True
+                self._loop.call_soon_threadsafe(self._stop.set)
+        self._thread.join()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()

@@ -1,0 +1,27 @@
+"""The errors of a call. Steps are those of spec/CLIENT-CONTRACT.md, in every file."""
+
+
+class EpoxyError(Exception):
+    """A call has failed. Catch the two subclasses separately: they need different reactions.
+
+    `code` is one of spec/ERRORS.md, or the client's own: `unreachable`, `timeout`,
+    `connectionLost`, `unexpectedResponse`, `tokenUnavailable`, `held` or `closed`. `reason` is the
+    server's detail of the code. `transient` says that the cause is an outage or an overload.
+    """
+
+    def __init__(
+        self, code: str, message: str, reason: str | None = None, transient: bool = False
+    ) -> None:
+        super().__init__(code, message)
+        self.code, self.message, self.reason, self.transient = code, message, reason, transient
+
+    def __str__(self) -> str:
+        return f"{self.code}: {self.message}"
+
+
+class NothingHappened(EpoxyError):
+    """This call was not applied and never will be, so it is safe to repeat."""
+
+
+class OutcomeUnknown(EpoxyError):
+    """The write may have been applied, or may still be. Do not treat this as a failure."""

@@ -1,0 +1,193 @@
+"""Leases that renew themselves, and keys with a TTL (steps 10, 11 and 13)."""
+
+import asyncio
+import threading
+from contextlib import suppress
+from typing import Self
+
+from ._errors import EpoxyError, NothingHappened, OutcomeUnknown
+from ._keys import read_key
+from ._results import Result, result_of
+from ._tasks import closed_error, now
+from ._transport import Call, Transport
+from ._wire import Data, Json, milliseconds
+
+LOST_AFTER = 0.88
+"""The part of the TTL after which a lease counts as lost. The holder has a tenth left to stop."""
+
+
+async def revoke(transport: Transport, lease: str) -> bool:
+    """Returns whether the lease is known to have ended. Otherwise it expires by itself."""
+    try:
+        await transport.send(Call("lease", f"/v1/leases/{lease}/revoke", {}, "ended", cleanup=True))
+    except EpoxyError as error:
+        return error.code == "leaseNotFound"
+    return True
+
+
+async def renew(transport: Transport, lease: str, ttl: float) -> float:
+    """Returns when the renewal was sent. A short TTL shortens the attempts, to allow failover."""
+    sent, timeout = now(), min(transport.timeout, ttl)
+    await transport.send(Call("lease", f"/v1/leases/{lease}/renew", {}, "ttlMs", timeout=timeout))
+    return sent
+
+
+async def settle(transport: Transport, call: Call, deadline: float) -> Json:
+    """Repeats a grant with its idempotency key until its outcome is known, or until `deadline`."""
+    while True:
+        try:
+            return await transport.send(call)
+        except OutcomeUnknown as error:
+            if not error.transient or now() >= deadline:
+                raise
+        await asyncio.sleep(1)
+
+
+async def grant(
+    transport: Transport, ttl: float, fields: Json, deadline: float = 0
+) -> tuple[Json, float]:
+    """Returns a grant, and the time from which its TTL counts.
+
+    The lease is revoked if its first write fails, or if the caller does not get it.
+    """
+    call = Call("write", "/v1/leases", {"ttlMs": milliseconds(ttl, "ttl"), **fields}, "id")
+    sent, granted = now(), None
+
+    async def undo() -> None:
+        call.cleanup = True
+        with suppress(EpoxyError):
+            await revoke(transport, (granted or await settle(transport, call, now() + ttl))["id"])
+
+    try:
+        granted = await settle(transport, call, deadline)
+        if "firstWrite" in granted and not granted["firstWrite"]["ok"]:
+            transport.tasks.spawn(undo(), cleanup=True)
+            return granted, sent
+        if now() - sent >= ttl / 3:
+            sent = await renew(transport, granted["id"], ttl)
+        if transport.tasks.closed:
+            raise closed_error()
+        return granted, sent
+    except (EpoxyError, asyncio.CancelledError):
+        if granted or call.unknown:
+            transport.tasks.spawn(undo(), cleanup=True)
+        raise
+
+
+async def write_with_ttl(transport: Transport, key: Data, write: Json, ttl: float) -> Result:
+    body = {"ttlMs": milliseconds(ttl, "ttl"), "forKey": True, "firstWrite": write}
+    deadline = now() + transport.timeout
+
+    async def read_previous() -> str | None:
+        with suppress(EpoxyError):
+            entry = await read_key(transport, key, {"read": "local"}, deadline)
+            # The id shows whether a lease was granted for one key (spec/LEASES.md step 2).
+            if entry and entry.lease and entry.lease.startswith("ffffff", 8):
+                return entry.lease
+        return None
+
+    async def release_previous() -> None:
+        if (lease := await previous) not in (None, granted["id"]):
+            path = f"/v1/leases/{lease}/release?keepShort=true"
+            with suppress(EpoxyError):
+                await transport.send(Call("lease", path, {}, "ended", once=True, cleanup=True))
+
+    async with transport.tasks.until_closed():
+        previous = transport.tasks.spawn(read_previous())
+    try:
+        call = Call("write", "/v1/leases", body, "firstWrite", final_reason="leaseLimit")
+        granted = await transport.send(call, deadline)
+    except NothingHappened as error:
+        if error.reason not in ("leaseLimit", "longLeaseLimit"):
+            raise
+        if replaces := await previous:
+            body["replaces"] = replaces
+        granted = await transport.send(Call("write", "/v1/leases", body, "firstWrite"), deadline)
+    if not (result := result_of(granted["firstWrite"])):
+        transport.tasks.spawn(revoke(transport, granted["id"]), cleanup=True)
+    elif granted.get("canRelease"):
+        transport.tasks.spawn(release_previous(), cleanup=True)
+    return result
+
+
+class AsyncLease:
+    """A lease that renews itself until it is revoked or lost, or its client is closed."""
+
+    def __init__(self, transport: Transport, granted: Json, sent: float) -> None:
+        self.id: str = granted["id"]
+        self.ttl: float = granted["ttlMs"] / 1000
+        self.token_base: int = granted["tokenBase"]
+        self._transport, self._sent, self._ended = transport, sent, False
+        self._lost, self._lost_for_threads = asyncio.Event(), threading.Event()
+        self._revocation: asyncio.Task[bool] | None = None
+        self._tasks = [transport.tasks.spawn(self._keep_alive())]
+        transport.tasks.on_close.add(self._abandon)
+
+    @property
+    def valid(self) -> bool:
+        """Whether the lease is still held. It reads the clock, so it is right after a pause too."""
+        if self._seconds_left() <= 0 or self._transport.tasks.forked:
+            self._ended = True
+        return not self._ended
+
+    @property
+    def lost(self) -> asyncio.Event:
+        """An event that is set when the lease is lost or revoked."""
+        if self.valid or self._lost.is_set():
+            return self._lost
+        # No task has noticed the loss yet, and in a forked child none ever will.
+        lost = asyncio.Event()
+        lost.set()
+        return lost
+
+    def _seconds_left(self) -> float:
+        return self._sent + LOST_AFTER * self.ttl - now()
+
+    async def _keep_alive(self) -> None:
+        while self.valid:
+            pause = self._sent + self.ttl / 3 - now()
+            if pause > 0:
+                # The event loop's clock stops during a suspend, so a long sleep could end late.
+                await asyncio.sleep(min(1, pause))
+                continue
+            try:
+                async with asyncio.timeout(self._seconds_left()):
+                    sent = await renew(self._transport, self.id, self.ttl)
+                if self.valid:
+                    self._sent = sent
+            except TimeoutError:
+                break
+            except EpoxyError as error:
+                if error.code == "leaseNotFound":
+                    break
+                await asyncio.sleep(min(1, self.ttl / 10, self._seconds_left()))
+        self._end()
+
+    def _end(self) -> None:
+        self._ended = True
+        self._lost.set()
+        self._lost_for_threads.set()
+        self._transport.tasks.on_close.discard(self._abandon)
+        for task in self._tasks:
+            task.cancel()
+
+    def _abandon(self) -> asyncio.Task[bool]:
+        self._end()
+        if self._revocation is None:
+            work = revoke(self._transport, self.id)
+            self._revocation = self._transport.tasks.spawn(work, cleanup=True)
+        return self._revocation
+
+    async def revoke(self) -> bool:
+        """Ends the lease, which deletes its keys. After False, it expires by itself instead."""
+        if self._transport.tasks.forked or self._transport.tasks.closed:
+            return False
+        # The revocation is a task of its own, so that it outlives a cancelled caller.
+        await asyncio.wait([revocation := self._abandon()])
+        return not revocation.cancelled() and revocation.result()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.revoke()

@@ -1,0 +1,291 @@
+"""Sends a call to the endpoints, with retries, failover and fail-back (steps 2 to 7)."""
+
+import asyncio
+import json
+import random
+import secrets
+import ssl
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from contextlib import aclosing, asynccontextmanager, nullcontext, suppress
+from dataclasses import dataclass
+from typing import Literal
+
+import httpx2
+
+from ._errors import NothingHappened
+from ._outcomes import Failure, failure_of, json_of
+from ._tasks import Tasks, now
+from ._wire import Json, header_value, milliseconds
+
+Token = str | Callable[[], str]
+
+
+@dataclass(eq=False)
+class Endpoint:
+    url: str
+    demoted: bool = False
+    learner: bool = False
+
+
+@dataclass
+class Call:
+    """A request, and the state that its attempts share. Sending it again continues the call."""
+
+    kind: Literal["read", "staleRead", "lease", "write"]
+    """A `staleRead` is optimistic or bounded. A call on a `lease` needs no idempotency key."""
+    path: str
+    body: Json | None
+    expects: str
+    """A field that the JSON of a successful response has."""
+    idempotency_key: str | None = None
+    generated_key: str | None = None
+    unknown: bool = False
+    """Whether an attempt of this write may have been applied."""
+    timeout: float | None = None
+    once: bool = False
+    """Tries each endpoint only once."""
+    cleanup: bool = False
+    """Goes on while the client closes."""
+    final_reason: str = "longLeaseLimit"
+    """A refusal with this reason is not retried."""
+
+
+def backoff() -> Iterator[float]:
+    """Exponential backoff with full jitter."""
+    limit = 0.05
+    while True:
+        yield random.uniform(0, limit)
+        limit = min(1, 2 * limit)
+
+
+def endpoint_of(text: str) -> Endpoint:
+    with suppress(httpx2.InvalidURL, TypeError):
+        url = httpx2.URL(text)
+        extras = url.userinfo or any(character in str(text) for character in "?#, ")
+        if url.scheme in ("http", "https") and url.host and (url.port or 0) < 65536 and not extras:
+            return Endpoint(str(url).rstrip("/"))
+    # The message omits the URL, which may contain a secret.
+    raise ValueError("each endpoint must be a URL like http://host:7110, without a user or a query")
+
+
+class Transport:
+    def __init__(
+        self,
+        endpoints: Sequence[str],
+        timeout: float,
+        token: Token | None,
+        ssl_context: ssl.SSLContext | None,
+        read_from_learners: bool,
+    ) -> None:
+        if isinstance(endpoints, str | bytes):
+            raise TypeError('endpoints must be a list of URLs, like ["http://127.0.0.1:7110"]')
+        self._endpoints = [endpoint_of(url) for url in endpoints]
+        if not self._endpoints:
+            raise ValueError("endpoints must have at least one URL")
+        if milliseconds(timeout, "timeout") == 0:
+            raise ValueError("timeout must be above 0")
+        if token is not None and not callable(token):
+            header_value(token, "the token")
+        if not isinstance(ssl_context, ssl.SSLContext | None):
+            raise TypeError("ssl_context must be an ssl.SSLContext")
+        if ssl_context is None and any(e.url.startswith("https") for e in self._endpoints):
+            ssl_context = ssl.create_default_context()
+        self.tasks = Tasks()
+        self.timeout = timeout
+        self.cluster: str | None = None
+        self._token = token
+        self._read_from_learners = read_from_learners
+        self._time_offset: float | None = None
+        # A limit on connections would queue renewals behind other requests. Idle ones are closed
+        # well before the server's default of 72 s, so that no request races with that close.
+        limits = httpx2.Limits(max_keepalive_connections=100, keepalive_expiry=30)
+        # Unlike httpx2's client, its transport neither resends nor follows redirects. Watches have
+        # their own pool, because a request costs time for each connection in its pool.
+        self._pool, self._watch_pool = (
+            httpx2.AsyncHTTPTransport(verify=ssl_context or True, limits=limits) for _ in range(2)
+        )
+
+    async def close(self) -> None:
+        if not self.tasks.forked:
+            async with self._pool, self._watch_pool:
+                await self.tasks.close(self.timeout)
+
+    def ordered(self, for_voter: bool = False) -> list[Endpoint]:
+        return sorted(self._endpoints, key=lambda e: (for_voter and e.learner, e.demoted))
+
+    def demote(self, endpoint: Endpoint) -> None:
+        async def fail_back() -> None:
+            while endpoint.demoted:
+                await asyncio.sleep(1)
+                endpoint.demoted = not await self.is_ready(endpoint)
+
+        if not endpoint.demoted and not self.tasks.closed:
+            endpoint.demoted = True
+            self.tasks.spawn(fail_back())
+
+    async def is_ready(self, endpoint: Endpoint) -> bool:
+        with suppress(Failure):
+            async with self._exchange(endpoint, "/readyz", None, {}, self.timeout / 3) as response:
+                await response.aread()
+            return response.status_code == 200 or response.headers.get("epoxy-serves") == "reads"
+        return False
+
+    async def send(self, call: Call, deadline: float | None = None) -> Json:
+        """Returns the JSON of the response. The steps of one operation share a `deadline`."""
+        try:
+            async with nullcontext() if call.cleanup else self.tasks.until_closed():
+                return await self._retry(call, deadline)
+        except Failure as failure:
+            raise failure.to_error(call.unknown) from failure.__cause__
+        except NothingHappened as closed:
+            raise Failure(closed.code, closed.message, retry=False).to_error(call.unknown) from None
+
+    async def _retry(self, call: Call, deadline: float | None) -> Json:
+        timeout = call.timeout or self.timeout
+        deadline = deadline or now() + timeout
+        # An attempt with less time than this would only turn a refusal into an unknown outcome.
+        last_start = deadline - timeout / 20
+        for_voter = call.kind != "read" and not (
+            call.kind == "staleRead" and self._read_from_learners
+        )
+        last = Failure("timeout", f"the call took more than {timeout} s")
+        pauses, may_replace_key = backoff(), call.idempotency_key is None
+        tried: set[Endpoint] = set()
+        retry_after = 0.0
+        while now() < last_start:
+            endpoint = next((e for e in self.ordered(for_voter) if e not in tried), None)
+            if endpoint is None:
+                pause = max(next(pauses), retry_after)
+                if call.once or now() + pause >= last_start:
+                    break
+                await asyncio.sleep(pause)
+                tried, retry_after = set(), 0
+                continue
+            was_unknown = call.unknown
+            # Set before the attempt, so that it stays set if the attempt is cancelled.
+            call.unknown = call.kind == "write"
+            try:
+                return await self._attempt(call, endpoint, min(timeout / 3, deadline - now()))
+            except Failure as failure:
+                call.unknown = was_unknown or (call.unknown and failure.unknown)
+                if failure.code == "idempotencyKeyExpired" and may_replace_key and not call.unknown:
+                    call.generated_key, may_replace_key = None, False
+                    continue
+                if not failure.retry or failure.reason == call.final_reason:
+                    raise
+                if failure.reason == "needsVoter" or (
+                    endpoint.learner and for_voter and failure.code == "notReady"
+                ):
+                    for_voter = True
+                    failure.message += " (it is a learner: check that a voter is reachable)"
+                elif failure.demote:
+                    self.demote(endpoint)
+                tried.add(endpoint)
+                last, retry_after = failure, max(retry_after, failure.retry_after)
+        raise last
+
+    async def _attempt(self, call: Call, endpoint: Endpoint, limit: float) -> Json:
+        headers = {"epoxy-timeout-ms": str(max(1, min(60_000, int(900 * limit))))}
+        if call.kind == "write":
+            call.generated_key = call.generated_key or self._new_key()
+            headers["idempotency-key"] = call.idempotency_key or call.generated_key
+        async with self.request(endpoint, call.path, call.body, headers, limit) as response:
+            await response.aread()
+        if call.expects not in (body := json_of(response)):
+            raise failure_of(endpoint.url, response)
+        if call.kind == "staleRead" and endpoint.learner and not self._read_from_learners:
+            message = f"{endpoint.url} serves this read only with read_from_learners"
+            raise Failure("notReady", message, reason="needsVoter")
+        return body
+
+    def _new_key(self) -> str:
+        """An idempotency key that names its hour, once the cluster's time is known (step 4)."""
+        offset = self._time_offset
+        hour = "" if offset is None else f"{int((now() + offset) // 3600)}\t"
+        return hour + secrets.token_hex(10)
+
+    def _authorization(self) -> dict[str, str]:
+        if self._token is None:
+            return {}
+        try:
+            token = self._token() if callable(self._token) else self._token
+            return {"authorization": "Bearer " + header_value(token, "the token")}
+        except Exception as error:
+            message = f"the token function gave no usable token ({type(error).__name__})"
+            raise Failure("tokenUnavailable", message, retry=False) from error
+
+    @asynccontextmanager
+    async def request(
+        self,
+        endpoint: Endpoint,
+        path: str,
+        body: Json | None,
+        headers: dict[str, str],
+        limit: float | None,
+    ) -> AsyncIterator[httpx2.Response]:
+        """Yields a response with the status 200, or raises `Failure` (step 7)."""
+        authorization, started = self._authorization(), now()
+        for may_resend in (True, False):
+            left = limit and limit - (now() - started)
+            async with self._exchange(endpoint, path, body, headers | authorization, left) as got:
+                if got.status_code < 500:
+                    self.cluster = self.cluster or got.headers.get("epoxy-cluster")
+                if got.status_code == 200:
+                    yield got
+                    return
+                await got.aread()
+            sent = authorization
+            if got.status_code == 401 and may_resend:
+                authorization = self._authorization()
+            if authorization == sent:
+                raise failure_of(endpoint.url, got)
+
+    @asynccontextmanager
+    async def _exchange(
+        self,
+        endpoint: Endpoint,
+        path: str,
+        body: Json | None,
+        headers: dict[str, str],
+        limit: float | None,
+    ) -> AsyncIterator[httpx2.Response]:
+        """One HTTP request. Only a watch has no `limit`."""
+        self.tasks.check_process()
+        connecting = False
+
+        async def trace(event: str, _: object) -> None:
+            nonlocal connecting
+            connecting = event.startswith(("connection.connect_tcp", "connection.start_tls"))
+
+        content = None if body is None else json.dumps(body, ensure_ascii=False).encode()
+        if content is not None:
+            headers = headers | {"content-type": "application/json"}
+        if self.cluster is not None:
+            headers = headers | {"epoxy-cluster": self.cluster}
+        method, url = "GET" if body is None else "POST", endpoint.url + path
+        request = httpx2.Request(
+            method, url, headers=headers, content=content, extensions={"trace": trace}
+        )
+        pool = self._watch_pool if limit is None else self._pool
+        try:
+            # The timeouts of httpx2 apply to each read, so they do not bound a slow response.
+            async with (
+                asyncio.timeout(limit),
+                aclosing(await pool.handle_async_request(request)) as response,
+            ):
+                self._observe(endpoint, response)
+                yield response
+        except (httpx2.RequestError, OSError) as error:
+            code = "timeout" if isinstance(error, TimeoutError) else "connectionLost"
+            message = f"no complete response from {endpoint.url}: {error!r}"
+            raise Failure("unreachable" if connecting else code, message, not connecting) from error
+
+    def _observe(self, endpoint: Endpoint, response: httpx2.Response) -> None:
+        if (cluster := response.headers.get("epoxy-cluster")) is None:
+            return
+        if self.cluster not in (None, cluster):
+            message = f"{endpoint.url} is in another cluster: after a restore, create a new client"
+            raise Failure("otherCluster", message, unknown=response.status_code != 421)
+        endpoint.learner = response.headers.get("epoxy-role") == "learner"
+        if (seconds := response.headers.get("epoxy-time", "")).isdecimal():
+            self._time_offset = int(seconds) - now()
