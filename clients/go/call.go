@@ -1,0 +1,134 @@
+package epoxy
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	mathrand "math/rand/v2"
+	"time"
+)
+
+const requestBytesMax = 4 << 20
+
+// request is what a call sends, and what its attempts have found out so far. Passing it to do again
+// continues the call with the same idempotency key.
+type request struct {
+	path    string
+	body    object               // nil for a GET
+	isValid func(*response) bool // tells Epoxy's response from, say, a proxy's login page
+	timeout time.Duration        // 0 for Config.Timeout
+
+	isWrite        bool
+	needsKey       bool // it needs an idempotency key
+	idempotencyKey string
+	isOwnKey       bool
+	mayBeStale     bool // an optimistic or bounded read
+	oneRound       bool // each endpoint is tried only once
+	stopAtLimit    bool // a refusal for the limit on leases is not retried
+
+	unknown             bool // an attempt may have been applied
+	firstSent, lastSent time.Time
+}
+
+// call runs a request that Close cancels.
+func (c *Client) call(ctx context.Context, r *request) (*response, error) {
+	ctx, end, err := c.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	return c.do(ctx, r)
+}
+
+// do retries a request until it has a result, fails for good or times out (steps 2 to 6).
+func (c *Client) do(ctx context.Context, r *request) (*response, error) {
+	var body []byte
+	if r.body != nil {
+		body, _ = json.Marshal(r.body) // bodies have only types that cannot fail
+	}
+	if len(body) > requestBytesMax {
+		// The server could close the connection before its refusal is read.
+		return nil, &Error{Code: "tooLarge", Message: fmt.Sprintf(
+			"the request has %d bytes, but at most %d are allowed", len(body), requestBytesMax)}
+	}
+	timeout := cmp.Or(r.timeout, c.config.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	// A shorter deadline is divided too, but not into parts that a distant endpoint cannot meet.
+	deadline, _ := ctx.Deadline()
+	attemptTimeout := min(timeout/3, max(time.Until(deadline)/3, time.Second))
+	if r.needsKey && r.idempotencyKey == "" {
+		r.idempotencyKey, r.isOwnKey = c.newIdempotencyKey(), true
+	}
+
+	forVoter := r.isWrite || r.mayBeStale && !c.config.ReadFromLearners
+	mayReplaceKey := r.isOwnKey
+	var last *Error
+	var tried []*endpoint
+	var retryAfter time.Duration
+	for round := 0; ctx.Err() == nil; {
+		e := c.next(tried, forVoter)
+		if e == nil && r.oneRound {
+			return nil, withOutcome(last, r.unknown)
+		}
+		if e == nil {
+			sleep(ctx, max(backoff(round), retryAfter))
+			round, tried, retryAfter = round+1, nil, 0
+			continue
+		}
+		result, failure := c.attempt(ctx, e, r, body, attemptTimeout)
+		if failure == nil {
+			return result, nil
+		}
+		r.unknown = r.unknown || r.isWrite && failure.unknown
+		if failure.demote && ctx.Err() != context.Canceled {
+			c.demote(e)
+		}
+		switch {
+		case failure.Code == "leaseNotFound":
+			return nil, failure
+		case failure.Code == "idempotencyKeyExpired" && mayReplaceKey && !r.unknown:
+			r.idempotencyKey, mayReplaceKey = c.newIdempotencyKey(), false
+			continue
+		case !failure.retry, failure.Reason == "leaseLimit" && r.stopAtLimit && !r.unknown:
+			return nil, withOutcome(failure, r.unknown)
+		}
+		// A server's refusal explains more than a network error, and that more than an interruption.
+		if failure.Status != 0 || ctx.Err() == nil && (last == nil || last.Status == 0) {
+			last = failure
+		}
+		tried = append(tried, e)
+		forVoter = forVoter || failure.Reason == "needsVoter"
+		retryAfter = max(retryAfter, failure.retryAfter)
+	}
+	return nil, withOutcome(interrupted(ctx, last), r.unknown)
+}
+
+// newIdempotencyKey names the cluster's hour once that is known, so that the servers can drop the
+// key's record early (step 4).
+func (c *Client) newIdempotencyKey() string {
+	var random [16]byte
+	rand.Read(random[:])
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.serverTime.IsZero() {
+		return fmt.Sprintf("%x", random)
+	}
+	return fmt.Sprintf("%d\t%x", c.serverTime.Add(time.Since(c.serverTimeAt)).Unix()/3600, random[:10])
+}
+
+// backoff is exponential, with full jitter.
+func backoff(failures int) time.Duration {
+	return mathrand.N(min(time.Second, 50*time.Millisecond<<min(failures, 5)))
+}
+
+// sleep returns false if the context has ended.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return ctx.Err() == nil
+}

@@ -1,0 +1,3 @@
+module epoxy.example/epoxy
+
+go 1.24

@@ -1,0 +1,164 @@
+package epoxy
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+// Lock is a held lock or a leadership. Its lease signals the loss, also if another client deletes
+// or overwrites the lock's key. Locks are not reentrant.
+type Lock struct {
+	*Lease
+	// Token is the fencing token, which is higher than that of every earlier holder of the name.
+	Token int64
+}
+
+// Unlock releases the lock by revoking its lease. See [Lease.Revoke].
+func (l *Lock) Unlock(ctx context.Context) error { return l.Revoke(ctx) }
+
+// Lock waits until it holds the lock with this name, and outlasts outages of the cluster. The
+// context bounds only the wait. If it ends first, the lock is not left held.
+// It takes [WithTTL] (15 s by default), [WithOwner] and [WithoutWaiting].
+func (c *Client) Lock(ctx context.Context, name string, opts ...Option) (*Lock, error) {
+	o, err := parseOptions("Lock", opts, "WithTTL", "WithOwner", "WithoutWaiting")
+	if err != nil {
+		return nil, err
+	}
+	return c.acquire(ctx, name, o.owner, o)
+}
+
+// Elect is [Client.Lock] with a value that names the leader, such as its address.
+// It takes [WithTTL] and [WithoutWaiting].
+func (c *Client) Elect(ctx context.Context, name, value string, opts ...Option) (*Lock, error) {
+	o, err := parseOptions("Elect", opts, "WithTTL", "WithoutWaiting")
+	if err != nil {
+		return nil, err
+	}
+	return c.acquire(ctx, name, value, o)
+}
+
+// Leader returns the key of an election, which exists only while there is a leader. To follow the
+// leader, watch that key. It takes the options of [Client.Get].
+func (c *Client) Leader(ctx context.Context, name string, opts ...Option) (Entry, error) {
+	found, err := c.Get(ctx, name, opts...)
+	if markerLimit(found.Value) > 0 {
+		found.Value, found.Exists = "", false
+	}
+	return found, err
+}
+
+// acquire implements steps 12 to 14.
+func (c *Client) acquire(ctx context.Context, name, owner string, o *options) (*Lock, error) {
+	if markerLimit(owner) > 0 {
+		return nil, invalid("the value %q is reserved for semaphores: use another one", owner)
+	}
+	ctx, end, err := c.begin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	newGrant := func() *request {
+		return grantRequest(o.ttl, IsAbsent().on(name, object{"value": wireBytes(owner)}))
+	}
+	mayWait := !o.has("WithoutWaiting")
+	var last *Error
+	// A grant is repeated until its result is known. A new one could wait for our own lock.
+	r := newGrant()
+	defer func() { c.abandon(r) }()
+	for failures := 0; ctx.Err() == nil; {
+		granted, err := c.do(ctx, r)
+		if sent := r.firstSent; err == nil {
+			r = newGrant()
+			if granted.FirstWrite.OK {
+				var lock *Lock
+				if lock, err = c.hold(ctx, name, granted, sent); err == nil {
+					return lock, nil
+				}
+			} else {
+				c.revokeLater(granted.ID)
+				holder := granted.FirstWrite.current(name).Value
+				last = &Error{Code: "held", Message: fmt.Sprintf("%q is held by %.100q", name, holder)}
+				if err = c.awaitRelease(ctx, name, holder, mayWait); err == nil {
+					failures = 0
+					continue
+				} else if err == ErrHeld {
+					return nil, last
+				}
+			}
+		}
+		e := asError(err)
+		if ctx.Err() != nil && last == nil {
+			return nil, err
+		} else if ctx.Err() != nil {
+			break
+		}
+		if !mayWait || !c.isOutage(e) {
+			return nil, err
+		}
+		if last = e; !r.unknown || e.Code == "idempotencyKeyExpired" {
+			r = newGrant()
+		}
+		sleep(ctx, backoff(failures))
+		failures++
+	}
+	return nil, withOutcome(interrupted(ctx, last), r.unknown)
+}
+
+// isOutage says whether a waiter should try again. An endpoint that has never responded is more
+// likely a wrong address than an outage.
+func (c *Client) isOutage(e *Error) bool {
+	if e.Code == "otherCluster" || e.Code == "unreachable" && c.clusterID() == "" {
+		return false
+	}
+	return e.retry || e.Status >= 500 || e.Code == "leaseNotFound" || e.Code == "idempotencyKeyExpired"
+}
+
+// awaitRelease returns nil once the lock may be free, or ErrHeld instead of waiting (step 14).
+func (c *Client) awaitRelease(ctx context.Context, name, holder string, mayWait bool) error {
+	limit := markerLimit(holder)
+	events := c.Watch(ctx, name, WithGapFirst())
+	if limit > 0 {
+		if isGone, err := c.clearMarker(ctx, name, limit); isGone || err != nil {
+			return err
+		}
+		events = c.Watch(ctx, name+slotPrefix, WithPrefix(), WithGapFirst())
+	}
+	if !mayWait {
+		return ErrHeld
+	}
+	for event, err := range events {
+		isFree := false
+		switch {
+		case err != nil:
+		case limit > 0 && event.Type != Put:
+			isFree, err = c.clearMarker(ctx, name, limit)
+		case limit == 0:
+			if event.Type == Gap {
+				event.Entry, err = c.Get(ctx, name)
+			}
+			isFree = !event.Exists || markerLimit(event.Value) > 0
+		}
+		if isFree || err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hold keeps the lease of an acquired lock, and checks its key, because renewals still succeed after
+// another client has written that key (step 15).
+func (c *Client) hold(ctx context.Context, name string, granted *response, sent time.Time) (*Lock, error) {
+	lease, err := c.keep(ctx, granted, sent)
+	if err != nil {
+		return nil, err
+	}
+	c.spawn(func() {
+		for sleep(lease.ctx, 2*time.Second) {
+			if found, err := c.Get(lease.ctx, name); err == nil && found.Lease != lease.id {
+				lease.end(fmt.Errorf("%w: the key %q was deleted or overwritten", ErrLost, name))
+			}
+		}
+	})
+	return &Lock{Lease: lease, Token: granted.TokenBase + granted.FirstWrite.Version}, nil
+}

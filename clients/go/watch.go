@@ -1,0 +1,207 @@
+package epoxy
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"iter"
+	"net/http"
+	"strings"
+	"time"
+)
+
+// EventType says what an [Event] reports.
+type EventType string
+
+const (
+	// Put reports a write.
+	Put EventType = "put"
+	// Delete reports a deletion, also by the end of a lease.
+	Delete EventType = "delete"
+	// Gap reports that changes may be missing. Catch up with a linearizable read or list.
+	Gap EventType = "gap"
+)
+
+// Event is an event of a watch. The entry is the key's new state, and is empty for a [Gap].
+type Event struct {
+	Type EventType
+	ID   string // the position for WithAfter, which is valid in only one datacenter
+	Entry
+}
+
+const (
+	stallTimeout = 5 * time.Second // step 9
+	lineBytesMax = 16 << 20
+)
+
+// Watch iterates over the changes of a key. Its stream opens when the loop starts, and closes when
+// the loop ends. It resumes after a lost connection, and yields a [Gap] after a failover.
+// It takes [WithPrefix], [WithAfter] and [WithGapFirst].
+//
+// It ends only with an error: when the context ends, the client is closed, a server refuses it, or
+// no endpoint has responded for a minute (at the start, for [Config.Timeout]).
+func (c *Client) Watch(ctx context.Context, key string, opts ...Option) iter.Seq2[Event, error] {
+	return func(yield func(Event, error) bool) {
+		o, err := parseOptions("Watch", opts, "WithPrefix", "WithAfter", "WithGapFirst")
+		if err != nil {
+			yield(Event{}, err)
+			return
+		}
+		w := watcher{client: c, path: "/v1/watch?progress=true&key=", after: o.after, yield: yield}
+		if o.has("WithPrefix") {
+			w.path = "/v1/watch?progress=true&prefix="
+		}
+		w.path += escape(key)
+		if w.after == "" && o.has("WithGapFirst") {
+			w.after = "0:0-0"
+		}
+		ctx, unbind := c.bind(ctx)
+		defer unbind()
+		if failure := w.run(ctx); failure != nil {
+			yield(Event{}, withOutcome(failure, false))
+		}
+	}
+}
+
+type watcher struct {
+	client      *Client
+	path, after string
+	yield       func(Event, error) bool
+
+	hasOpened  bool
+	failures   int
+	advancedAt time.Time // of the last progress event or new id
+	giveUpAt   time.Time
+}
+
+// run reconnects and fails over (step 9). It returns nil if the caller has left the loop.
+func (w *watcher) run(ctx context.Context) *Error {
+	c := w.client
+	w.giveUpAt = time.Now().Add(c.config.Timeout)
+	var tried []*endpoint
+	for at := c.next(nil, false); ctx.Err() == nil; w.failures++ {
+		if !w.hasOpened {
+			w.advancedAt = time.Now()
+		}
+		failure := w.stream(ctx, at)
+		switch {
+		case failure == nil:
+			return nil
+		case ctx.Err() != nil:
+			continue
+		case !failure.retry || time.Now().After(w.giveUpAt):
+			return failure
+		case !w.hasOpened: // there is no position to lose yet
+			if failure.demote {
+				c.demote(at)
+			}
+			tried = append(tried, at)
+			if at = c.next(tried, false); at != nil {
+				continue
+			}
+			at, tried = c.next(nil, false), nil
+		}
+		if w.hasOpened && time.Since(w.advancedAt) >= stallTimeout {
+			at, w.advancedAt = w.leave(ctx, at), time.Now()
+		} else {
+			sleep(ctx, max(backoff(w.failures), min(failure.retryAfter, stallTimeout)))
+		}
+	}
+	return interrupted(ctx, nil)
+}
+
+// leave returns another endpoint if one is ready, and otherwise the same one.
+func (w *watcher) leave(ctx context.Context, from *endpoint) *endpoint {
+	for tried := []*endpoint{from}; ; {
+		to := w.client.next(tried, false)
+		if to == nil {
+			return from
+		}
+		if w.client.isReady(ctx, to) {
+			w.client.demote(from)
+			return to
+		}
+		tried = append(tried, to)
+	}
+}
+
+// stream yields the events of one connection (step 8). It returns nil if the caller has left the
+// loop, and otherwise why the stream ended.
+func (w *watcher) stream(outer context.Context, at *endpoint) *Error {
+	ctx, cancel := context.WithCancelCause(outer)
+	defer cancel(nil)
+	stall := time.AfterFunc(stallTimeout-time.Since(w.advancedAt), func() {
+		cancel(errors.New("the watch made no progress"))
+	})
+	defer stall.Stop()
+	advance := func() {
+		w.advancedAt = time.Now()
+		stall.Reset(stallTimeout)
+	}
+
+	path := w.path
+	if w.after != "" {
+		path += "&after=" + escape(w.after)
+	}
+	res, failure := w.client.open(ctx, at, path, http.Header{"Accept": {"text/event-stream"}}, nil)
+	if failure != nil {
+		return failure
+	}
+	defer res.Body.Close()
+	if !strings.HasPrefix(res.Header.Get("Content-Type"), "text/event-stream") {
+		return foreignAnswer(at, res.StatusCode)
+	}
+
+	lines, fields := bufio.NewReader(res.Body), map[string]string{}
+	for ctx.Err() == nil {
+		line, err := readLine(lines, advance)
+		if err != nil {
+			return networkError(ctx, at, err, true)
+		}
+		if line != "" {
+			name, value, _ := strings.Cut(line, ":")
+			fields[name] = strings.TrimPrefix(value, " ")
+			continue
+		}
+		event, data := Event{Type: EventType(fields["event"]), ID: fields["id"]}, fields["data"]
+		clear(fields)
+		if event.ID == "" {
+			continue
+		}
+		if event.Type == Put || event.Type == Delete {
+			var changed wireEntry
+			if json.Unmarshal([]byte(data), &changed) != nil {
+				return foreignAnswer(at, res.StatusCode)
+			}
+			event.Entry = changed.entry()
+		}
+		isForCaller := event.Type == Put || event.Type == Delete || event.Type == Gap
+		if isForCaller {
+			stall.Stop() // a slow caller is no reason to fail over
+			if !w.yield(event, nil) {
+				return nil
+			}
+		}
+		if isForCaller || event.Type == "progress" || event.ID != w.after {
+			w.failures = 0
+			advance()
+		}
+		w.after, w.hasOpened, w.giveUpAt = event.ID, true, time.Now().Add(time.Minute)
+	}
+	return networkError(ctx, at, context.Cause(ctx), true)
+}
+
+// readLine reports each part of a long line, which on a slow link can outlast the stall timeout.
+func readLine(lines *bufio.Reader, onPart func()) (string, error) {
+	var line []byte
+	for len(line) < lineBytesMax {
+		part, err := lines.ReadSlice('\n')
+		line = append(line, part...)
+		if err != bufio.ErrBufferFull {
+			return strings.TrimRight(string(line), "\r\n"), err
+		}
+		onPart()
+	}
+	return "", bufio.ErrTooLong
+}
