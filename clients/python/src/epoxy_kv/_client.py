@@ -105,6 +105,8 @@ class AsyncClient:
         """Writes `value` if the key has the expected value or `Version`. None means absent."""
         check = Check(key, expected).to_json()
         new = None if value is None else encode(value, "a value")
+        if new is None and (ttl is not None or lease is not None):
+            raise ValueError("the value None deletes the key, so it takes neither ttl nor lease")
         if ttl is not None:
             check_ttl_is_alone(lease, idempotency_key)
             return await write_with_ttl(self._transport, key, check | {"value": new}, ttl)

@@ -88,8 +88,11 @@ class Transport:
             header_value(token, "the token")
         if not isinstance(ssl_context, ssl.SSLContext | None):
             raise TypeError("ssl_context must be an ssl.SSLContext")
-        if ssl_context is None and any(e.url.startswith("https") for e in self._endpoints):
-            ssl_context = ssl.create_default_context()
+        if ssl_context is None:
+            ssl_context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            # Loading the system's CAs is slow, so a client without TLS skips it.
+            if any(endpoint.url.startswith("https") for endpoint in self._endpoints):
+                ssl_context.load_default_certs()
         self.tasks = Tasks()
         self.timeout = timeout
         self.cluster: str | None = None
@@ -102,7 +105,7 @@ class Transport:
         # Unlike httpx2's client, its transport neither resends nor follows redirects. Watches have
         # their own pool, because a request costs time for each connection in its pool.
         self._pool, self._watch_pool = (
-            httpx2.AsyncHTTPTransport(verify=ssl_context or True, limits=limits) for _ in range(2)
+            httpx2.AsyncHTTPTransport(verify=ssl_context, limits=limits) for _ in range(2)
         )
 
     async def close(self) -> None:
@@ -251,11 +254,16 @@ class Transport:
     ) -> AsyncIterator[httpx2.Response]:
         """One HTTP request. Only a watch has no `limit`."""
         self.tasks.check_process()
-        connecting = False
+        connecting, task = False, asyncio.current_task()
+        cancellations = task.cancelling() if task else 0
 
         async def trace(event: str, _: object) -> None:
             nonlocal connecting
             connecting = event.startswith(("connection.connect_tcp", "connection.start_tls"))
+            # Older releases of anyio swallow a cancellation that coincides with the connect.
+            is_sending = event == "http11.send_request_headers.started"
+            if is_sending and task and task.cancelling() > cancellations:
+                raise asyncio.CancelledError
 
         content = None if body is None else json.dumps(body, ensure_ascii=False).encode()
         if content is not None:
@@ -263,8 +271,9 @@ class Transport:
         if self.cluster is not None:
             headers = headers | {"epoxy-cluster": self.cluster}
         method, url = "GET" if body is None else "POST", endpoint.url + path
+        extensions = {"trace": trace, "timeout": {"connect": self.timeout}}
         request = httpx2.Request(
-            method, url, headers=headers, content=content, extensions={"trace": trace}
+            method, url, headers=headers, content=content, extensions=extensions
         )
         pool = self._watch_pool if limit is None else self._pool
         try:

@@ -3,6 +3,7 @@
 import base64
 import math
 import re
+from contextlib import suppress
 from typing import Any
 
 Json = dict[str, Any]
@@ -18,10 +19,11 @@ def to_bytes(data: Data, what: str) -> bytes:
 
 def encode(data: Data, what: str) -> str | Json:
     raw = to_bytes(data, what)
-    try:
-        return raw.decode()
-    except UnicodeDecodeError:
-        return {"base64": base64.b64encode(raw).decode()}
+    # JSON needs six bytes for such a control character, so a large value would not fit a request.
+    if not re.search(rb"[\x00-\x07\x0b\x0e-\x1f]", raw):
+        with suppress(UnicodeDecodeError):
+            return raw.decode()
+    return {"base64": base64.b64encode(raw).decode()}
 
 
 def decode(wire: str | Json) -> bytes:

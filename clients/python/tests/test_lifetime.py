@@ -1,0 +1,149 @@
+import asyncio
+import os
+import signal
+import subprocess
+import sys
+import textwrap
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from support import GRANT, WATCH, WRITE, until, unused_url
+
+import epoxy_kv
+from epoxy_kv import AsyncClient, Client, NothingHappened, OutcomeUnknown
+
+
+def start(script, *arguments):
+    prelude = "import asyncio, os, sys, epoxy_kv\nurl, key = sys.argv[1:]\n"
+    command = [sys.executable, "-c", prelude + textwrap.dedent(script), *arguments]
+    env = os.environ | {"PYTHONPATH": str(Path(epoxy_kv.__file__).parents[1])}
+    return subprocess.Popen(command, env=env, stderr=subprocess.PIPE, text=True)
+
+
+def finish(process):
+    with process:
+        try:
+            errors = process.communicate(timeout=120)[1]
+        finally:
+            process.kill()
+    assert process.returncode == 0, errors
+
+
+def test_close_leaves_no_thread_connection_or_lock(db, proxy, key):
+    def threads():
+        return {t for t in threading.enumerate() if "process_request" not in t.name}
+
+    before = threads()
+    with Client([unused_url(), proxy.url.replace("127.0.0.1", "localhost")], timeout=60) as client:
+        lock = client.lock(key, ttl=600)
+        client.watch(key)
+        next(client.list(key, page_size=1))
+    assert threads() <= before
+    assert db.get(key) is None and lock.lost.is_set() and not lock.release()
+    until(lambda: not proxy.connections)
+    client.close()
+    with pytest.raises(NothingHappened, match="closed"):
+        client.get(key)
+
+
+def test_close_leaves_no_task(proxy, key):
+    async def main():
+        async with AsyncClient([unused_url(), proxy.url], timeout=60) as db:
+            await db.lock(key, ttl=600)
+            await db.watch(key)
+            await db.put(f"{key}/ttl", "v", ttl=5)
+        assert asyncio.all_tasks() == {asyncio.current_task()}
+
+    asyncio.run(main())
+    until(lambda: not proxy.connections)
+
+
+def test_close_ends_the_calls_of_other_threads(db, proxied, proxy, key):
+    proxy.next[WRITE] = ["hang"]
+    with db.lock(key, ttl=600), ThreadPoolExecutor() as pool:
+        waiter, writer = pool.submit(proxied.lock, key), pool.submit(proxied.add, f"{key}/n")
+        until(lambda: proxy.seen(WATCH) and proxy.seen(WRITE))
+        proxied.close()
+        errors = [(type(f.exception()), f.exception().code) for f in (waiter, writer)]
+    assert errors == [(NothingHappened, "closed"), (OutcomeUnknown, "closed")]
+
+
+def test_a_client_serves_one_event_loop():
+    db = AsyncClient([unused_url()], timeout=0.05)
+    with pytest.raises(NothingHappened):
+        asyncio.run(db.get("k"))
+    with pytest.raises(RuntimeError, match="another event loop"):
+        asyncio.run(db.get("k"))
+
+
+def test_an_open_client_does_not_block_the_exit(url, key):
+    finish(start("db = epoxy_kv.Client([url], timeout=60); db.lock(key); db.watch(key)", url, key))
+
+
+def test_a_keyboard_interrupt_leaves_no_lock(proxy, key):
+    script = """
+        import signal
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        db = epoxy_kv.Client([url], timeout=600)
+        try:
+            db.lock(key, ttl=600)
+            sys.exit("not interrupted")
+        except KeyboardInterrupt:
+            db.lock(key, wait=100)
+    """
+    proxy.next[GRANT] = ["hang"]
+    process = start(script, proxy.url, key)
+    until(proxy.granted)
+    process.send_signal(signal.SIGINT)
+    finish(process)
+
+
+def test_a_forked_child_leaves_its_parents_lock_alone(proxy, key):
+    script = """
+        with epoxy_kv.Client([url], timeout=60) as db, db.lock(key, ttl=600) as lock:
+            watch = db.watch(key)
+            if os.fork() == 0:
+                assert not lock.valid and lock.lost.wait()
+                for call in (lambda: db.get(key), lambda: next(watch)):
+                    try:
+                        call()
+                        sys.exit("an inherited client worked")
+                    except RuntimeError as error:
+                        assert "fork" in str(error)
+                with epoxy_kv.Client([url], timeout=60) as own:
+                    own.put(key + "/child", "v")
+                watch.close()
+                sys.exit()
+            assert os.wait()[1] == 0
+            assert lock.valid and db.get_entry(key).lease == lock.id
+            db.put(key + "/parent", "v")
+            assert [next(watch).key[-6:] for _ in range(2)] == [b"/child", b"parent"]
+    """
+    finish(start(script, proxy.url, key))
+    assert len(proxy.seen("/revoke")) == 1
+
+
+def test_a_forked_child_cannot_use_an_async_client(proxy, key):
+    script = """
+        import multiprocessing
+
+        async def child(db, lock):
+            assert not lock.valid and await lock.lost.wait() and not await lock.release()
+            await db.close()
+            [error] = await asyncio.gather(db.get(key), return_exceptions=True)
+            assert "fork" in str(error)
+
+        async def main():
+            async with epoxy_kv.AsyncClient([url], timeout=60) as db, db.lock(key, ttl=600) as lock:
+                context = multiprocessing.get_context("fork")
+                process = context.Process(target=lambda: asyncio.run(child(db, lock)))
+                process.start()
+                process.join()
+                assert process.exitcode == 0 and (await db.get_entry(key)).lease == lock.id
+
+        asyncio.run(main())
+    """
+    finish(start(script, proxy.url, key))
+    assert len(proxy.seen("/revoke")) == 1

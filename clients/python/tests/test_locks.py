@@ -1,0 +1,200 @@
+import asyncio
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from support import GRANT, WATCH, WRITE, Reply, lease_exists, until
+
+from epoxy_kv import AsyncClient, Client, NothingHappened, OutcomeUnknown, Put, _leases, _locks
+
+LONG = 600
+"""A TTL that no test outlasts, so that an expiry cannot hide a leak."""
+
+
+@pytest.fixture
+def skip_time(monkeypatch):
+    """Advances the clock of leases, as a suspend of the machine does."""
+
+    def skip(seconds):
+        clock = _leases.now
+        monkeypatch.setattr(_leases, "now", lambda: clock() + seconds)
+
+    return skip
+
+
+def test_a_lease_renews_itself_until_it_is_revoked(db, proxied, proxy, key, skip_time):
+    with proxied.lease(LONG) as lease:
+        proxied.put(key, "v", lease=lease)
+        proxy.next[f"/v1/leases/{lease.id}/renew"] = ["drop"]
+        skip_time(LONG / 2)
+        until(lambda: lease._lease._seconds_left() > LONG / 2)
+        skip_time(LONG / 2)
+        assert lease.valid and not lease.lost.is_set()
+    assert not lease.valid and lease.lost.is_set() and db.get(key) is None
+    with pytest.raises(NothingHappened, match="leaseNotFound"):
+        db.put(key, "v", lease=lease)
+
+
+def test_a_lease_is_lost_before_its_ttl_and_stays_lost(db, skip_time):
+    lease = db.lease(LONG)
+    lost = lease.lost
+    skip_time(0.89 * LONG)
+    assert not lease.valid and lease.lost.is_set()
+    skip_time(-0.89 * LONG)
+    assert lost.wait(120) and not lease.valid
+
+
+def test_a_lease_is_lost_while_its_renewal_hangs(proxied, proxy):
+    proxy.always = lambda request: "hang" if request.route.endswith("/renew") else None
+    assert proxied.lease(2).lost.wait(120)
+
+
+def test_an_ended_lease_is_lost_at_its_next_renewal(proxied, proxy, skip_time):
+    lease = proxied.lease(LONG)
+    proxy.next[f"/v1/leases/{lease.id}/renew"] = [Reply(404, "leaseNotFound")]
+    skip_time(LONG / 2)
+    assert lease.lost.wait(120) and len(proxy.seen("/renew")) == 1
+
+
+def test_a_slow_grant_is_renewed_before_it_is_used(proxied, proxy, key, skip_time):
+    proxy.always = lambda request: skip_time(LONG) if request.route == GRANT else None
+    with proxied.lock(key, ttl=LONG) as lock:
+        assert lock.valid and proxy.seen("/renew")
+
+
+def test_a_free_lock_takes_one_request_each_way(proxied, proxy, key, monkeypatch):
+    monkeypatch.setattr(_locks, "POLL_SECONDS", LONG)
+    with proxied.lock(key, ttl=LONG) as lock:
+        pass
+    assert lock.release()
+    assert [r.route for r in proxy.requests] == [GRANT, f"/v1/leases/{lock.id}/revoke"]
+
+
+def test_holders_exclude_each_other_and_leak_no_lease(proxied, proxy, url, key):
+    log = []
+
+    def hold(_):
+        with proxied.lock(key, ttl=LONG) as lock:
+            log.append(lock.token)
+            time.sleep(0.01)
+            log.append(lock.token)
+
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(hold, range(8)))
+    assert log == sorted(log) and len(set(log)) == 8
+    proxied.close()
+    assert not any(lease_exists(url, lease) for lease in proxy.granted())
+
+
+@pytest.mark.parametrize("wait", [0, 0.2])
+def test_the_wait_has_a_limit(db, proxied, proxy, url, key, wait):
+    with db.lock(key, ttl=LONG), pytest.raises(NothingHappened, match="held"):
+        proxied.lock(key, ttl=LONG, wait=wait)
+    [lease] = proxy.granted()
+    until(lambda: not lease_exists(url, lease))
+
+
+def test_an_election(db, key):
+    assert db.leader(key) is None
+    with db.elect(key, "paris", ttl=LONG), ThreadPoolExecutor() as pool:
+        assert db.leader(key) == b"paris"
+        assert isinstance(pool.submit(db.elect, key, "tokyo", wait=0).exception(), NothingHappened)
+    assert db.leader(key) is None
+
+
+@pytest.mark.parametrize("write", [lambda db, k: db.delete(k), lambda db, k: db.put(k, "locked")])
+def test_a_foreign_write_is_a_loss(db, key, write, monkeypatch):
+    monkeypatch.setattr(_locks, "POLL_SECONDS", 0.05)
+    with db.lock(key, ttl=LONG) as lock:
+        write(db, key)
+        assert lock.lost.wait(120) and not lock.valid
+
+
+def test_asyncio_waits_for_a_loss(url, key):
+    async def main():
+        async with AsyncClient([url], timeout=60) as db, db.elect(key, "me", ttl=LONG) as lock:
+            await db.delete(key)
+            await asyncio.wait_for(lock.lost.wait(), 120)
+            assert not lock.valid
+
+    asyncio.run(main())
+
+
+def test_a_dead_semaphores_marker_is_cleared(db, key):
+    db.put(key, "epoxy-semaphore:500")
+    assert db.leader(key) is None
+    assert db.lock(key, wait=0).release()
+    db.put(key, "epoxy-semaphore:2")
+    assert db.reserve(key, "me")
+    db.put(key, "epoxy-semaphore:501")
+    with pytest.raises(NothingHappened, match="held"):
+        db.lock(key, wait=0)
+
+
+def test_a_lock_waits_for_the_holders_of_a_semaphore(db, proxied, proxy, key):
+    with ThreadPoolExecutor() as pool, db.lease(LONG) as holder:
+        slot = Put(f"{key}/.lock/slot/002", "holder", lease=holder)
+        db.txn([], [Put(key, "epoxy-semaphore:3"), slot])
+        assert not db.reserve(key, "me")
+        waiter = pool.submit(proxied.lock, key, ttl=LONG)
+        until(lambda: sum(bool(request.response) for request in proxy.seen(WRITE)) == 2)
+        assert not waiter.done()
+    assert waiter.result().valid
+
+
+def test_a_waiter_outlasts_an_outage(db, proxy, key):
+    with Client([proxy.url], timeout=60) as client, ThreadPoolExecutor() as pool:
+        with db.lock(key, ttl=LONG):
+            waiter = pool.submit(client.lock, key, ttl=LONG)
+            until(lambda: proxy.seen(WATCH))
+            # Retry-After exceeds the timeout, so the whole call fails.
+            proxy.next[GRANT] = [Reply(503, "noQuorum", headers={"retry-after": 61})] * 2
+            proxy.disconnect()
+        assert waiter.result().valid and not proxy.next[GRANT]
+
+
+def test_a_grant_with_an_unknown_outcome_is_repeated(db, proxied, proxy, key):
+    proxy.next[GRANT] = [Reply(502, headers={"retry-after": 61}, forward=True)]
+    with proxied.lock(key, ttl=LONG) as lock:
+        assert proxy.granted() == {lock.id} == {db.get_entry(key).lease}
+
+
+def test_a_grant_that_was_given_up_is_revoked(db, proxied, proxy, key):
+    proxy.next[GRANT] = ["drop", Reply(403, "forbidden")]
+    with pytest.raises(OutcomeUnknown):
+        proxied.lock(key, ttl=LONG, wait=0)
+    until(lambda: db.get(key) is None)
+
+
+@pytest.mark.parametrize("ending", ["cancel", "close"])
+def test_an_interrupted_acquisition_leaves_no_lock(db, proxy, url, key, ending):
+    async def main():
+        async with AsyncClient([proxy.url], timeout=600) as client:
+            task = asyncio.create_task(client.lock(key, ttl=LONG))
+            await asyncio.to_thread(until, proxy.granted)
+            if ending == "cancel":
+                task.cancel()
+                await asyncio.to_thread(until, lambda: db.get(key) is None)
+        with pytest.raises(asyncio.CancelledError if ending == "cancel" else OutcomeUnknown):
+            await task
+
+    proxy.next[GRANT] = ["hang"]
+    asyncio.run(main())
+    [lease] = proxy.granted()
+    assert db.get(key) is None and not lease_exists(url, lease)
+
+
+def test_a_cancellation_at_any_step_leaves_no_lock(db, url, key):
+    async def cancel_after(steps):
+        async with AsyncClient([url], timeout=60) as client:
+            task = asyncio.create_task(client.lock(f"{key}/{steps}", ttl=LONG))
+            for _ in range(steps):
+                await asyncio.sleep(0)
+            if task.cancel():
+                with pytest.raises(asyncio.CancelledError):
+                    await task
+        assert asyncio.all_tasks() == {asyncio.current_task()}
+
+    for steps in range(1, 40):
+        asyncio.run(cancel_after(steps))
+    assert list(db.list(key, read="linearizable")) == []
