@@ -82,6 +82,24 @@ def test_an_open_client_does_not_block_the_exit(url, key):
     finish(start("db = epoxy_kv.Client([url], timeout=60); db.lock(key); db.watch(key)", url, key))
 
 
+def test_a_client_works_after_the_main_thread_has_ended(db, url, key):
+    script = """
+        import atexit, threading
+        db = epoxy_kv.Client([url], timeout=60)
+        atexit.register(db.close)
+
+        def work():
+            threading.main_thread().join()
+            db.put(key, "v", lease=db.lease(600))
+            db.put(key + "/done", "v")
+
+        threading.Thread(target=work).start()
+    """
+    # Unlike an address, a name is resolved on another thread.
+    finish(start(script, url.replace("127.0.0.1", "localhost"), key))
+    assert [entry.key[-5:] for entry in db.list(key, read="linearizable")] == [b"/done"]
+
+
 def test_a_keyboard_interrupt_leaves_no_lock(proxy, key):
     script = """
         import signal

@@ -2,11 +2,12 @@
 
 import asyncio
 import functools
+import socket
 import ssl
 import threading
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import suppress
-from typing import Concatenate, Literal, ParamSpec, Self, TypeVar
+from typing import Any, Concatenate, Literal, ParamSpec, Self, TypeVar
 
 from ._client import AsyncClient
 from ._errors import NothingHappened
@@ -105,6 +106,15 @@ class Watch:
         self.close()
 
 
+class EventLoop(asyncio.SelectorEventLoop):
+    async def getaddrinfo(self, *args: Any, **kwargs: Any) -> Any:
+        try:
+            return await super().getaddrinfo(*args, **kwargs)
+        except RuntimeError:
+            # Thread pools stop with the main thread, but other threads and atexit still make calls.
+            return socket.getaddrinfo(*args, **kwargs)
+
+
 def opening(
     method: Callable[Concatenate[AsyncClient, P], Awaitable[T]],
     wrap: Callable[["Client", T], Handle],
@@ -144,10 +154,11 @@ class Client:
             read_from_learners=read_from_learners,
         )
         self._tasks = self._client._transport.tasks
-        self._loop = asyncio.new_event_loop()
+        self._loop = EventLoop()
         self._stop = asyncio.Event()
-        # The mutex keeps a call from being submitted to a loop that will never run it.
-        self._mutex, self._closed = threading.Lock(), False
+        # The mutex keeps a call from being submitted to a loop that will never run it. It is
+        # reentrant, because a signal handler may close the client.
+        self._mutex, self._closed = threading.RLock(), False
         # A daemon thread lets the interpreter exit even if the client is never closed.
         self._thread = threading.Thread(target=self._serve, name="epoxy_kv", daemon=True)
         self._thread.start()

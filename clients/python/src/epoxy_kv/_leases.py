@@ -2,7 +2,7 @@
 
 import asyncio
 import threading
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from typing import Self
 
 from ._errors import EpoxyError, NothingHappened, OutcomeUnknown
@@ -40,7 +40,10 @@ async def settle(transport: Transport, call: Call, deadline: float) -> Json:
         except OutcomeUnknown as error:
             if not error.transient or now() >= deadline:
                 raise
-        await asyncio.sleep(1)
+        # If the client closes during the pause, the next round reports the unknown outcome.
+        with suppress(NothingHappened):
+            async with nullcontext() if call.cleanup else transport.tasks.until_closed():
+                await asyncio.sleep(1)
 
 
 async def grant(

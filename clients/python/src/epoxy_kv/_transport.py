@@ -254,16 +254,11 @@ class Transport:
     ) -> AsyncIterator[httpx2.Response]:
         """One HTTP request. Only a watch has no `limit`."""
         self.tasks.check_process()
-        connecting, task = False, asyncio.current_task()
-        cancellations = task.cancelling() if task else 0
+        connecting = False
 
         async def trace(event: str, _: object) -> None:
             nonlocal connecting
             connecting = event.startswith(("connection.connect_tcp", "connection.start_tls"))
-            # Older releases of anyio swallow a cancellation that coincides with the connect.
-            is_sending = event == "http11.send_request_headers.started"
-            if is_sending and task and task.cancelling() > cancellations:
-                raise asyncio.CancelledError
 
         content = None if body is None else json.dumps(body, ensure_ascii=False).encode()
         if content is not None:
@@ -271,9 +266,8 @@ class Transport:
         if self.cluster is not None:
             headers = headers | {"epoxy-cluster": self.cluster}
         method, url = "GET" if body is None else "POST", endpoint.url + path
-        extensions = {"trace": trace, "timeout": {"connect": self.timeout}}
         request = httpx2.Request(
-            method, url, headers=headers, content=content, extensions=extensions
+            method, url, headers=headers, content=content, extensions={"trace": trace}
         )
         pool = self._watch_pool if limit is None else self._pool
         try:
