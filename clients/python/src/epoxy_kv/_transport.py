@@ -88,8 +88,11 @@ class Transport:
             header_value(token, "the token")
         if not isinstance(ssl_context, ssl.SSLContext | None):
             raise TypeError("ssl_context must be an ssl.SSLContext")
-        if ssl_context is None and any(e.url.startswith("https") for e in self._endpoints):
-            ssl_context = ssl.create_default_context()
+        if ssl_context is None:
+            ssl_context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            # Loading the system's CAs is slow, so a client without TLS skips it.
+            if any(endpoint.url.startswith("https") for endpoint in self._endpoints):
+                ssl_context.load_default_certs()
         self.tasks = Tasks()
         self.timeout = timeout
         self.cluster: str | None = None
@@ -102,7 +105,7 @@ class Transport:
         # Unlike httpx2's client, its transport neither resends nor follows redirects. Watches have
         # their own pool, because a request costs time for each connection in its pool.
         self._pool, self._watch_pool = (
-            httpx2.AsyncHTTPTransport(verify=ssl_context or True, limits=limits) for _ in range(2)
+            httpx2.AsyncHTTPTransport(verify=ssl_context, limits=limits) for _ in range(2)
         )
 
     async def close(self) -> None:
