@@ -95,7 +95,7 @@ func (c *Client) do(ctx context.Context, r *request) (*response, error) {
 		case !failure.retry, failure.Reason == "leaseLimit" && r.stopAtLimit && !r.unknown:
 			return nil, withOutcome(failure, r.unknown)
 		}
-		// A server's refusal explains more than a network error, and that more than an interruption.
+		// A refusal explains more than a network error, and both more than an interruption.
 		if failure.Status != 0 || ctx.Err() == nil && (last == nil || last.Status == 0) {
 			last = failure
 		}

@@ -74,9 +74,9 @@ func New(config Config) (*Client, error) {
 	return c, nil
 }
 
-// Close ends all calls and watches with [ErrClosed], releases the client's locks, revokes its
-// leases and closes its connections. A lease that it cannot revoke within the timeout expires by
-// itself, so Close always returns nil.
+// Close ends all calls and watches with [ErrClosed], releases the client's locks and closes its
+// connections. Leases from [Client.Grant] are left to expire. So is a lock that cannot be released
+// within the timeout, and Close therefore always returns nil.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.cancel(ErrClosed)

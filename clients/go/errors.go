@@ -93,7 +93,7 @@ func asError(err error) *Error {
 	return e
 }
 
-// withOutcome sets the outcome of a call from that of all its requests.
+// withOutcome returns a copy of an error, with the outcome of the whole call.
 func withOutcome(err error, unknown bool) error {
 	e := *asError(err)
 	e.unknown = unknown

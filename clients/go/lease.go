@@ -95,10 +95,6 @@ func (c *Client) keep(ctx context.Context, granted *response, sent time.Time) (*
 		for l.Err() == nil {
 			sleep(l.ctx, min(l.untilLoss(), time.Second))
 		}
-		// A lost lease is left to expire, which gives its holder the rest of the TTL to stop.
-		if l.Err() == ErrClosed {
-			c.revokeLater(l.id)
-		}
 	})
 	return l, nil
 }

@@ -88,7 +88,7 @@ func (c *Client) acquire(ctx context.Context, name, owner string, o *options) (*
 			}
 		}
 		e := asError(err)
-		if ctx.Err() != nil && last == nil {
+		if ctx.Err() != nil && (last == nil || e.unknown) {
 			return nil, err
 		} else if ctx.Err() != nil {
 			break
@@ -146,18 +146,22 @@ func (c *Client) awaitRelease(ctx context.Context, name, holder string, mayWait 
 	return nil
 }
 
-// hold keeps the lease of an acquired lock, and checks its key, because renewals still succeed after
-// another client has written that key (step 15).
+// hold keeps the lease of an acquired lock. It also checks the key, because renewals still succeed
+// after another client has written it (step 15).
 func (c *Client) hold(ctx context.Context, name string, granted *response, sent time.Time) (*Lock, error) {
 	lease, err := c.keep(ctx, granted, sent)
 	if err != nil {
-		return nil, err
+		return nil, withOutcome(err, true) // the key was written, and stays until the revocation
 	}
 	c.spawn(func() {
 		for sleep(lease.ctx, 2*time.Second) {
 			if found, err := c.Get(lease.ctx, name); err == nil && found.Lease != lease.id {
 				lease.end(fmt.Errorf("%w: the key %q was deleted or overwritten", ErrLost, name))
 			}
+		}
+		// A lost lock is left to expire, which gives its holder the rest of the TTL to stop.
+		if lease.Err() == ErrClosed {
+			c.revokeLater(lease.id)
 		}
 	})
 	return &Lock{Lease: lease, Token: granted.TokenBase + granted.FirstWrite.Version}, nil

@@ -69,28 +69,31 @@ type watcher struct {
 	path, after string
 	yield       func(Event, error) bool
 
-	hasOpened  bool
-	failures   int
-	advancedAt time.Time // of the last progress event or new id
-	giveUpAt   time.Time
+	hasOpened    bool
+	failures     int
+	advancedAt   time.Time // of the last progress event or new id
+	failingSince time.Time // zero while events arrive, including heartbeats
 }
 
 // run reconnects and fails over (step 9). It returns nil if the caller has left the loop.
 func (w *watcher) run(ctx context.Context) *Error {
 	c := w.client
-	w.giveUpAt = time.Now().Add(c.config.Timeout)
+	w.failingSince = time.Now()
 	var tried []*endpoint
 	for at := c.next(nil, false); ctx.Err() == nil; w.failures++ {
 		if !w.hasOpened {
 			w.advancedAt = time.Now()
 		}
 		failure := w.stream(ctx, at)
+		if w.failingSince.IsZero() {
+			w.failingSince = time.Now()
+		}
 		switch {
 		case failure == nil:
 			return nil
 		case ctx.Err() != nil:
 			continue
-		case !failure.retry || time.Now().After(w.giveUpAt):
+		case !failure.retry, w.hasOpened && time.Since(w.failingSince) > time.Minute:
 			return failure
 		case !w.hasOpened: // there is no position to lose yet
 			if failure.demote {
@@ -99,6 +102,9 @@ func (w *watcher) run(ctx context.Context) *Error {
 			tried = append(tried, at)
 			if at = c.next(tried, false); at != nil {
 				continue
+			}
+			if time.Since(w.failingSince) > c.config.Timeout {
+				return failure
 			}
 			at, tried = c.next(nil, false), nil
 		}
@@ -187,7 +193,7 @@ func (w *watcher) stream(outer context.Context, at *endpoint) *Error {
 			w.failures = 0
 			advance()
 		}
-		w.after, w.hasOpened, w.giveUpAt = event.ID, true, time.Now().Add(time.Minute)
+		w.after, w.hasOpened, w.failingSince = event.ID, true, time.Time{}
 	}
 	return networkError(ctx, at, context.Cause(ctx), true)
 }

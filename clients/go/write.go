@@ -14,7 +14,7 @@ func IsAbsent() Expect { return Expect{object{"expectOneOf": []any{nil}}} }
 // HasValue expects that the key has this value.
 func HasValue(value string) Expect { return Expect{object{"expectOneOf": []any{wireBytes(value)}}} }
 
-// HasVersion expects that the key has this version, which for an absent key is that of its deletion.
+// HasVersion expects that the key has this version. That of a deleted key is its deletion's.
 func HasVersion(version int64) Expect { return Expect{object{"expectVersion": version}} }
 
 // on returns the key with its condition, and with further fields.

@@ -1,0 +1,219 @@
+package epoxy
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// With this TTL nothing expires during a test, so a lease that is gone was revoked.
+var long = WithTTL(time.Hour)
+
+func endsWith(t *testing.T, lease *Lease, targets ...error) {
+	t.Helper()
+	<-lease.Done()
+	equal(t, context.Cause(lease.Context()), lease.Err())
+	for _, target := range targets {
+		if !errors.Is(lease.Err(), target) {
+			t.Fatalf("got %v, want %v", lease.Err(), target)
+		}
+	}
+}
+
+// age makes a lease older, as a suspension of the machine would.
+func age(lease *Lease, by time.Duration) {
+	earlier := lease.renewedAt.Load().Add(-by)
+	lease.renewedAt.Store(&earlier)
+}
+
+func TestLeaseRenewsUntilRevoked(t *testing.T) {
+	ctx, direct, key := setUp(t)
+	p := newProxy(t)
+	p.script("/renew", loseResponse, refuse)
+	granting, cancel := context.WithCancel(ctx)
+	lease := must(connect(t, patient, p.URL).Grant(granting, time.Hour))
+	cancel()
+	must(direct.Put(ctx, key, "v", WithLeaseID(lease.ID())))
+	age(lease, 21*time.Minute)
+	until(func() bool { return lease.untilLoss() > 50*time.Minute })
+	equal(t, len(p.requests("/renew")), 3)
+	equal(t, lease.Err(), nil)
+
+	must(0, lease.Revoke(ctx))
+	endsWith(t, lease, ErrReleased)
+	equal(t, must(direct.Get(ctx, key)).Exists, false)
+	fails(t, errOf(direct.Put(ctx, key, "v", WithLease(lease))), "leaseNotFound", ErrLeaseNotFound)
+}
+
+func TestLeaseLoss(t *testing.T) {
+	ctx, c, _ := setUp(t)
+	revoked := must(c.Grant(ctx, time.Hour))
+	must(c.call(ctx, leaseRequest(revoked.ID(), "revoke")))
+	age(revoked, 21*time.Minute)
+	endsWith(t, revoked, ErrLost, ErrLeaseNotFound)
+
+	suspended := must(c.Grant(ctx, time.Hour))
+	age(suspended, 53*time.Minute)
+	equal(t, errors.Is(suspended.Err(), ErrLost), true)
+	age(suspended, -53*time.Minute) // a late renewal
+	equal(t, errors.Is(suspended.Err(), ErrLost), true)
+
+	p := newProxy(t)
+	cutOff := must(connect(t, patient, p.URL).Grant(ctx, time.Hour))
+	p.set(freeze)
+	age(cutOff, cutOff.untilLoss()-2*time.Second)
+	endsWith(t, cutOff, ErrLost)
+}
+
+func TestLateGrantIsRenewedFirst(t *testing.T) {
+	ctx, _, key := setUp(t)
+	p := newProxy(t)
+	p.script("/v1/leases", func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
+		time.Sleep(2 * time.Second)
+		loseResponse(w, r, forward)
+	})
+	must(connect(t, patient, p.URL).Lock(ctx, key, WithTTL(6*time.Second)))
+	equal(t, len(p.requests("/renew")) > 0, true)
+}
+
+func TestLockExcludes(t *testing.T) {
+	ctx, _, name := setUp(t)
+	p := newProxy(t)
+	c := connect(t, patient, p.URL)
+	var holders, lastToken atomic.Int64
+	var workers sync.WaitGroup
+	for range 4 {
+		workers.Add(1)
+		go func() {
+			defer workers.Done()
+			for range 3 {
+				lock := must(c.Lock(ctx, name, long))
+				if holders.Add(1) != 1 || lastToken.Swap(lock.Token) >= lock.Token {
+					t.Error("two holders, or a token that did not grow")
+				}
+				must(c.Get(ctx, name))
+				holders.Add(-1)
+				must(0, lock.Unlock(ctx))
+			}
+		}()
+	}
+	workers.Wait()
+	c.Close()
+	equal(t, p.liveLeases(), 0)
+}
+
+func TestElection(t *testing.T) {
+	ctx, direct, name := setUp(t)
+	p := newProxy(t)
+	c := connect(t, patient, p.URL)
+	equal(t, must(direct.Leader(ctx, name)).Exists, false)
+	campaign, cancel := context.WithCancel(ctx)
+	leader := must(c.Elect(campaign, name, "paris", long))
+	cancel()
+	equal(t, len(p.requests("/v1/leases")), 1)
+	equal(t, must(direct.Leader(ctx, name)).Value, "paris")
+	fails(t, errOf(c.Lock(ctx, name, long, WithoutWaiting())), "held", ErrHeld, ErrNothingHappened)
+	equal(t, leader.Err(), nil)
+
+	plain := must(c.Grant(ctx, time.Hour))
+	c.Close()
+	endsWith(t, leader.Lease, ErrClosed)
+	endsWith(t, plain, ErrClosed)
+	equal(t, p.liveLeases(), 1) // the plain lease is left to expire
+	lock := must(direct.Lock(ctx, name, long, WithOwner("tokyo"), WithoutWaiting()))
+	equal(t, must(direct.Leader(ctx, name)).Value, "tokyo")
+
+	lock.Unlock(campaign) // a cancelled context does not keep the lock held
+	until(func() bool { return !must(direct.Leader(ctx, name)).Exists })
+}
+
+func TestForeignWriteEndsLock(t *testing.T) {
+	ctx, c, name := setUp(t)
+	deleted, overwritten := must(c.Lock(ctx, name, long)), must(c.Lock(ctx, name+"/2", long))
+	must(c.Delete(ctx, name))
+	must(c.Put(ctx, name+"/2", "locked"))
+	endsWith(t, deleted.Lease, ErrLost)
+	endsWith(t, overwritten.Lease, ErrLost)
+}
+
+func TestLockWaitsForSemaphore(t *testing.T) {
+	ctx, direct, name := setUp(t)
+	slot := must(direct.Grant(ctx, time.Hour))
+	must(direct.Put(ctx, name, "epoxy-semaphore:500"))
+	must(direct.Put(ctx, name+"/.lock/slot/499", "holder", WithLease(slot)))
+	equal(t, must(direct.Leader(ctx, name)).Exists, false)
+	fails(t, errOf(direct.Lock(ctx, name, WithoutWaiting())), "held")
+	equal(t, must(direct.Reserve(ctx, name, "v")), Reservation{Owner: "epoxy-semaphore:500"})
+
+	p := newProxy(t)
+	go func() {
+		until(func() bool { return len(p.requests("/v1/proposals")) >= 2 }) // the second follows the gap
+		must(0, slot.Revoke(context.Background()))
+	}()
+	lock := must(connect(t, patient, p.URL).Lock(ctx, name, long))
+	equal(t, slot.Err(), ErrReleased)
+	must(0, lock.Unlock(ctx))
+
+	must(direct.Put(ctx, name, "epoxy-semaphore:2"))
+	must(direct.Lock(ctx, name, long, WithoutWaiting()))
+}
+
+func TestLockSettlesUnknownGrant(t *testing.T) {
+	ctx, _, name := setUp(t)
+	p := newProxy(t)
+	// The second response ends the call, so that the waiter itself must repeat the grant.
+	p.script("/v1/leases", loseResponse, respond(504, `"code":"outcomeUnknown","shouldRetry":false`))
+	must(connect(t, patient, p.URL).Lock(ctx, name, long))
+	equal(t, p.liveLeases(), 1)
+}
+
+func TestCancelledAcquisitionHoldsNothing(t *testing.T) {
+	ctx, direct, name := setUp(t)
+	for _, isExecuted := range []bool{true, false} {
+		p := newProxy(t)
+		c := connect(t, patient, p.URL)
+		acquiring, cancel := context.WithCancel(ctx)
+		late := make(chan func(), 1)
+		p.script("/v1/leases", func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
+			detached := r.Clone(ctx)
+			deliver := func() { forward(httptest.NewRecorder(), detached) }
+			if isExecuted {
+				deliver()
+				deliver = func() {}
+			}
+			late <- deliver
+			cancel()
+			freeze(w, r, nil)
+		})
+		fails(t, errOf(c.Lock(acquiring, name, long)), "aborted", context.Canceled, ErrOutcomeUnknown)
+		c.Close()
+		(<-late)()
+		equal(t, must(direct.Get(ctx, name)).Exists, false)
+		equal(t, p.liveLeases(), 0)
+	}
+}
+
+func TestWaiterOutlastsOutage(t *testing.T) {
+	ctx, direct, name := setUp(t)
+	holder := must(direct.Lock(ctx, name, long))
+	p := newProxy(t)
+	p.set(respond(503, `"code":"noQuorum"`))
+	go func() {
+		// A new idempotency key shows that a whole call has timed out.
+		until(func() bool {
+			sent := p.requests("/v1/leases")
+			const key = "Idempotency-Key"
+			return len(sent) > 1 && sent[0].header.Get(key) != sent[len(sent)-1].header.Get(key)
+		})
+		p.set(pass)
+		until(func() bool { return len(p.requests("/v1/watch")) > 0 })
+		must(0, holder.Unlock(context.Background()))
+	}()
+	lock := must(connect(t, Config{Timeout: 3 * time.Second}, p.URL).Lock(ctx, name, long))
+	equal(t, lock.Token > holder.Token, true)
+}
