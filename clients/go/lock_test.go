@@ -152,7 +152,8 @@ func TestLockWaitsForSemaphore(t *testing.T) {
 
 	p := newProxy(t)
 	go func() {
-		until(func() bool { return len(p.requests("/v1/proposals")) >= 2 }) // the second follows the gap
+		// The second attempt to clear the marker follows the gap, so the watch is open.
+		until(func() bool { return len(p.requests("/v1/proposals")) >= 2 })
 		must(0, slot.Revoke(context.Background()))
 	}()
 	lock := must(connect(t, patient, p.URL).Lock(ctx, name, long))

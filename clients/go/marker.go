@@ -34,7 +34,7 @@ func (c *Client) clearMarker(ctx context.Context, name string, limit int) (bool,
 	}
 	result, err := c.Txn(ctx, checks, []Op{OpDelete(name)})
 	if err != nil {
-		return false, withOutcome(err, false) // whatever became of the marker, the caller got nothing
+		return false, withOutcome(err, false) // the caller has acquired nothing
 	}
 	return result.OK || result.Failed == 0, nil
 }
