@@ -33,8 +33,10 @@ function openGuide(t: TestContext, page: string, language: string) {
   const variables = `export EPOXY="${unpackRelease(t)}" PATH="$PWD/bin:$PATH"`;
   const shell = (script: string) => run(`${variables}\n${script}`);
   const blocks = blocksOf(page);
+  const example = blocks.find(({ text }) => /^(def test_|func Test)/m.test(text));
   const textIn = (wanted: string) =>
     blocks
+      .filter((block) => block !== example)
       .flatMap((block) => (block.language === wanted && block.how === "run" ? block.text : []))
       .join("\n");
 
@@ -52,8 +54,7 @@ function openGuide(t: TestContext, page: string, language: string) {
       await save(`main.${language}`, textIn(language));
       checkOutput(page, textIn(language), await shell(command));
     },
-    saveTest: (file: string) =>
-      save(file, blocks.find(({ text }) => /^(def test_|func Test)/m.test(text)).text),
+    saveTest: (file: string) => save(file, example.text),
   };
 }
 
