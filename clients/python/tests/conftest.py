@@ -5,7 +5,7 @@ import uuid
 from pathlib import Path
 
 import pytest
-from support import Proxy
+from support import Proxy, fetch
 
 from epoxy_kv import Client
 
@@ -13,7 +13,10 @@ from epoxy_kv import Client
 @pytest.fixture(scope="session")
 def url():
     if "EPOXY_TEST_URL" in os.environ:
-        yield os.environ["EPOXY_TEST_URL"].rstrip("/")
+        given = os.environ["EPOXY_TEST_URL"].rstrip("/")
+        # Without a server, each test would retry until its timeout.
+        assert fetch(given, "/healthz").status == 200
+        yield given
         return
     cli = Path(__file__).parents[3] / "cli" / "epoxy.mjs"
     command = ["node", cli, "dev", "--memory", "--port", "0", "--json"]

@@ -101,8 +101,9 @@ def test_many_watches_block_no_renewal(url, key):
     async def main():
         async with AsyncClient([url], timeout=60) as db:
             watches = [await db.watch(key) for _ in range(120)]
-            lease = await db.lease(6)
+            lease = await db.lease(600)
             granted = lease._sent
+            lease._sent -= 300
             await db.put(key, "v", lease=lease)
             assert {(await anext(watch)).value for watch in watches} == {b"v"}
             await asyncio.to_thread(until, lambda: lease._sent > granted)

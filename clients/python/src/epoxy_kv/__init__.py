@@ -2,7 +2,7 @@
 
 from ._blocking import Client, Lease, Lock, Watch
 from ._client import AsyncClient
-from ._commands import Add, Check, Delete, Get, Put, Version
+from ._commands import Add, Check, Command, Delete, Get, Put, Version
 from ._errors import EpoxyError, NothingHappened, OutcomeUnknown
 from ._leases import AsyncLease
 from ._locks import AsyncLock
@@ -17,6 +17,7 @@ __all__ = [
     "AsyncWatch",
     "Check",
     "Client",
+    "Command",
     "Delete",
     "Entry",
     "EpoxyError",

@@ -1,5 +1,6 @@
 """The checks and commands of a transaction. Single writes use them too."""
 
+from abc import ABC, abstractmethod
 from dataclasses import KW_ONLY, dataclass
 from typing import Protocol
 
@@ -40,8 +41,15 @@ class Check:
         return {"key": key, "expectOneOf": [value]}
 
 
+class Command(ABC):
+    """A `Put`, `Delete`, `Add` or `Get`. With this base, mypy infers the type of a mixed list."""
+
+    @abstractmethod
+    def to_json(self) -> Json: ...
+
+
 @dataclass(frozen=True)
-class Put:
+class Put(Command):
     key: Data
     value: Data
     _: KW_ONLY
@@ -53,7 +61,7 @@ class Put:
 
 
 @dataclass(frozen=True)
-class Delete:
+class Delete(Command):
     key: Data
 
     def to_json(self) -> Json:
@@ -61,7 +69,7 @@ class Delete:
 
 
 @dataclass(frozen=True)
-class Add:
+class Add(Command):
     key: Data
     delta: int = 1
     _: KW_ONLY
@@ -77,11 +85,8 @@ class Add:
 
 
 @dataclass(frozen=True)
-class Get:
+class Get(Command):
     key: Data
 
     def to_json(self) -> Json:
         return {"kind": "get", "key": encode(self.key, "a key")}
-
-
-Command = Put | Delete | Add | Get
