@@ -19,6 +19,11 @@ const campaigns = [
     what: "how much one region's fault delays the others",
     nodeOptions: ["--max-semi-space-size=64"],
   },
+  {
+    name: "clients",
+    folder: "clients",
+    what: "the TypeScript, Python and Go clients under faults",
+  },
   { name: "fuzz", folder: "fuzz", what: "forged peer messages and malformed requests" },
   { name: "cost", folder: "fuzz/cost", what: "inputs whose cost grows faster than their size" },
 ];

@@ -13,9 +13,10 @@ import type { AddressInfo } from "node:net";
 
 /**
  * `hold`: the request is never forwarded. `loseResponse`: the server handles the request, and then
- * the connection breaks. A number: the proxy itself responds with this status.
+ * the connection breaks. `cutResponse`: it breaks in the middle of the body. A number: the proxy
+ * itself responds with this status.
  */
-export type Fault = "none" | "hold" | "loseResponse" | number;
+export type Fault = "none" | "hold" | "loseResponse" | "cutResponse" | number;
 export type FaultyProxy = {
   /** It ends with the prefix. */
   readonly url: string;
@@ -58,12 +59,14 @@ type Options = {
   readonly network?: Network;
   /** The path below which the proxy serves the API, such as `/epoxy`. */
   readonly prefix?: string;
+  /** Sees each request before it is forwarded. */
+  readonly onRequest?: (request: IncomingMessage) => void;
 };
 
 export async function startFaultyProxy(
   t: Ending,
   to: string,
-  { network = loopback, prefix = "" }: Options = {},
+  { network = loopback, prefix = "", onRequest }: Options = {},
 ): Promise<FaultyProxy> {
   const streams = new Set<ServerResponse>();
   const server = createServer((request, response) => {
@@ -75,6 +78,7 @@ export async function startFaultyProxy(
     const path = url.slice(prefix.length);
     const name = `${method} ${path}`;
     proxy.seen.push(name);
+    onRequest?.(request);
     if ("idempotency-key" in headers) proxy.idempotencyKeys.add(headers["idempotency-key"]);
     const fault = proxy.fault(name);
     if (fault === "hold") return;
@@ -89,6 +93,10 @@ export async function startFaultyProxy(
         await proxy.beforeResponse(name);
         if (fault === "loseResponse") return void response.destroy();
         response.writeHead(reply.statusCode ?? 502, reply.headers);
+        if (fault === "cutResponse")
+          return void reply.once("data", (chunk: Buffer) =>
+            response.write(chunk.subarray(0, chunk.length >> 1), () => response.destroy()),
+          );
         // A client must see that its stream is open before the first event.
         if (streams.has(response)) response.flushHeaders();
         reply.pipe(response);

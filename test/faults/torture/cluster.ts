@@ -115,10 +115,14 @@ type Options = {
   readonly signed?: boolean;
   readonly audited?: boolean;
   readonly servers?: number | undefined;
+  /** Their numbers follow those of the voters. */
+  readonly learners?: number;
   /** Whether HAProxy replaces the relays. It needs two servers. */
   readonly haproxy?: boolean;
   /** The launcher of another build, from which some processes run (baseline.ts). */
   readonly baseline?: string | undefined;
+  /** The launcher of another build, from which all processes run. */
+  readonly epoxy?: string | undefined;
   /** The store of each datacenter. Default: Redis. */
   readonly stores?: readonly StoreKind[];
 };
@@ -128,7 +132,7 @@ export async function startTortureCluster(
   datacenters: number,
   options: Options = {},
 ): Promise<TortureCluster> {
-  const { signed = false, servers = 1, haproxy = false } = options;
+  const { signed = false, servers = 1, learners = 0, haproxy = false } = options;
   const folder = mkdtempSync(join(dataRoot, "epoxy-torture-"));
   const failpoints = mkdtempSync(join(tmpdir(), "epoxy-failpoints-"));
   const synced = compileSynced(failpoints);
@@ -156,16 +160,18 @@ export async function startTortureCluster(
     );
   process.env["TORTURE_PEER_SECRET"] = peerSecret;
   process.env["NODE_OPTIONS"] = preloads.map((url) => `--import=${url}`).join(" ");
-  const size = { datacenters, learners: 0, servers, tls: haproxy, port: await freeBase() };
+  const size = { datacenters, learners, servers, tls: haproxy, port: await freeBase() };
   const died: Died[] = [];
   const links = createLinks();
   const haproxies = haproxy ? await createHaproxies(size, folder) : null;
   if (!haproxy)
-    for (let number = 1; number <= datacenters; number++) await openRelay(links, size, number);
+    for (let number = 1; number <= datacenters + learners; number++)
+      await openRelay(links, size, number);
   const abort = new AbortController();
   let local: LocalCluster;
   try {
-    const build = options.baseline === undefined ? {} : { epoxy: mixWith(options.baseline, size) };
+    const epoxy = options.baseline === undefined ? options.epoxy : mixWith(options.baseline, size);
+    const build = epoxy === undefined ? {} : { epoxy };
     // HAProxy needs the certificates that the start writes, and the cluster forms through HAProxy.
     [local] = await Promise.all([
       startCluster(

@@ -1,0 +1,404 @@
+/**
+ * The three clients on a healthy cluster of real processes. EPOXY_TEST_SERVER names a commit or a
+ * built checkout to run the cluster from.
+ */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import type { IncomingMessage } from "node:http";
+import { join } from "node:path";
+import { after, before, describe, type TestContext, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { baselineLauncher } from "../../../bench/etcd/programs.ts";
+import { layoutOf } from "../../../cli/dev/layout.ts";
+import { serverSpec } from "../../../cli/dev/processes.ts";
+import { launcher, packageRoot } from "../../../cli/package-root.ts";
+import { createCa, issue } from "../../../cli/secrets/x509.ts";
+import { withoutGo, withoutPython } from "../../clients/toolchains.ts";
+import { sendOnce } from "../../support/api.ts";
+import { configFolder, loopback } from "../../support/certificates.ts";
+import { startCluster, type TestCluster } from "../../support/cluster.ts";
+import { spawnEpoxy } from "../../support/epoxy-process.ts";
+import { startFaultyProxy } from "../../support/faulty-proxy.ts";
+import { eventually, hangTimeoutMs, scaled, until } from "../../support/wait.ts";
+import {
+  buildDrivers,
+  type Driver,
+  type Handle,
+  type Language,
+  languages,
+  type Request,
+  type Settings,
+  type StartDriver,
+} from "./driver.ts";
+
+const SECURED = 3;
+const LEARNER = 4;
+const HOUR_MS = 3_600_000;
+
+let cluster: TestCluster;
+let start: StartDriver;
+let epoxy = launcher;
+
+type Seen = { readonly idempotencyKey: unknown; text: string };
+
+/** A proxy that records requests. `text` has the method, the path with its query, and the body. */
+async function startRecorder(t: TestContext, datacenter: number) {
+  const requests: Seen[] = [];
+  const onRequest = (request: IncomingMessage) => {
+    const { method, url = "", headers } = request;
+    if (url.startsWith("/readyz")) return;
+    const seen = { idempotencyKey: headers["idempotency-key"], text: `${method} ${url} ` };
+    requests.push(seen);
+    request.on("data", (chunk) => (seen.text += chunk));
+  };
+  const { url } = await startFaultyProxy(t, cluster.api(datacenter).url, { onRequest });
+  return { url, requests };
+}
+
+const startAll = (t: TestContext, settings: Settings) =>
+  languages.map((language) => start(t, language, settings));
+const startAtVoters = (t: TestContext) =>
+  languages.map((language, i) => start(t, language, { endpoints: [cluster.api(1 + (i % 2)).url] }));
+
+function testEach(name: string, run: (t: TestContext, language: Language) => Promise<void>): void {
+  for (const language of languages) test(`${language}: ${name}`, (t) => run(t, language));
+}
+
+async function watch(driver: Driver, key: string): Promise<Handle> {
+  const opened = await driver.call({ op: "watch", key });
+  await until("the watch opens", () => opened.events.length > 0);
+  return opened;
+}
+
+const untilEvent = ({ events }: Handle, value: string | null) =>
+  until(`an event has the value ${value}`, () => events.at(-1)?.value === value);
+
+describe("the client contract", {
+  skip: withoutPython || withoutGo,
+  timeout: scaled(900_000),
+}, () => {
+  before(async () => {
+    const server = process.env["EPOXY_TEST_SERVER"];
+    if (server) epoxy = await baselineLauncher(server, new AbortController().signal);
+    start = await buildDrivers();
+    cluster = await startCluster({ learners: 1, noRestart: true, program: epoxy });
+  });
+  after(() => cluster?.end());
+
+  test("each client reads, lists and watches the bytes that the others write", async (t) => {
+    const drivers = startAtVoters(t);
+    const watches = await Promise.all(drivers.map((driver) => watch(driver, "bytes/")));
+    const everyByte = String.fromCharCode(...Array(256).keys());
+    const lineSeparator = "\xe2\x80\xa8";
+    for (const writer of drivers)
+      for (const bytes of [everyByte, `a/../b?c=%2F+ #${lineSeparator}\r\n`, ""]) {
+        const key = `bytes/${writer.language}/${bytes}`;
+        await writer.call({ op: "put", key, value: bytes });
+        for (const [i, reader] of drivers.entries()) {
+          assert.equal((await reader.call({ op: "get", key })).value, bytes);
+          const { entries } = await reader.call({ op: "list", key, read: "linearizable" });
+          assert.deepEqual([entries?.[0].key, entries?.[0].value], [key, bytes]);
+          await until("the watch yields the key", () => watches[i].events.at(-1)?.key === key);
+          assert.equal(watches[i].events.at(-1)?.value, bytes);
+        }
+      }
+  });
+
+  for (const [kind, options] of Object.entries({
+    lock: {},
+    semaphore: { limit: 2 },
+    "ordered lock": { ordered: true },
+  }))
+    test(`a TypeScript ${kind} and the other locks exclude each other, and their tokens grow`, async (t) => {
+      const [typescript, python, go] = startAtVoters(t);
+      const lock = (driver: Driver, wait = {}) =>
+        driver.call({ op: "lock", key: kind, ...(driver === typescript && options), ...wait });
+      let held = await lock(typescript);
+      for (const next of [python, typescript, go, python, go, typescript]) {
+        await assert.rejects(lock(next, { waitMs: 0 }), { code: "held" });
+        const [acquired] = await Promise.all([lock(next), held.release()]);
+        assert.ok(
+          Number(acquired.token) > Number(held.token),
+          `${next.language}: ${acquired.token} after ${held.token}`,
+        );
+        held = acquired;
+      }
+    });
+
+  test("every client follows the leaders that the others elect", async (t) => {
+    const drivers = startAtVoters(t);
+    const key = "election";
+    const followers = await Promise.all(drivers.map((each) => each.call({ op: "leader", key })));
+    const untilLeader = (name: string | null) =>
+      Promise.all(followers.map((each) => untilEvent(each, name)));
+    for (const candidate of drivers) {
+      await untilLeader(null);
+      const leadership = await candidate.call({ op: "elect", key, value: candidate.language });
+      await untilLeader(candidate.language);
+      await leadership.release();
+    }
+    await untilLeader(null);
+  });
+
+  testEach("with a learner first, writes go to a voter and reads stay", async (t, language) => {
+    const [learner, voter] = [await startRecorder(t, LEARNER), await startRecorder(t, 1)];
+    for (const readFromLearners of [false, true]) {
+      const driver = start(t, language, { endpoints: [learner.url, voter.url], readFromLearners });
+      const key = `edge/${language}`;
+      const endpointsOf = async (request: Request) => {
+        learner.requests.length = voter.requests.length = 0;
+        await (request.op === "watch" ? watch(driver, key) : driver.call({ ...request, key }));
+        return Object.entries({ learner, voter })
+          .flatMap(([name, { requests }]) => (requests.length > 0 ? name : []))
+          .join();
+      };
+      // The learner's refusal tells its role.
+      assert.equal(await endpointsOf({ op: "put", value: "1" }), "learner,voter");
+      const weak = readFromLearners ? "learner" : "voter";
+      for (const [request, expected] of [
+        [{ op: "put", value: "2" }, "voter"],
+        [{ op: "get", read: "local" }, "learner"],
+        [{ op: "get", read: "optimistic" }, weak],
+        [{ op: "get", maxAgeMs: 60_000 }, weak],
+        [{ op: "list" }, "learner"],
+        [{ op: "watch" }, "learner"],
+        [{ op: "lease" }, "voter"],
+      ] as const)
+        assert.equal(
+          await endpointsOf(request),
+          expected,
+          JSON.stringify({ request, readFromLearners }),
+        );
+      // The TypeScript client may hedge a linearizable read.
+      assert.match(await endpointsOf({ op: "get" }), /^learner/);
+    }
+  });
+
+  testEach("the calls take the round trips of docs/round-trips.md", async (t, language) => {
+    const page = readFileSync(join(packageRoot, "docs", "round-trips.md"), "utf8");
+    const rows = [...page.matchAll(/^\| (.*) \| (0|R|\d R) \| .* \|$/gm)];
+    const documented = new Map(
+      rows.flatMap(([, names, cost]) =>
+        names.split(", ").map((name) => [name, cost === "R" ? 1 : Number.parseInt(cost, 10)]),
+      ),
+    );
+    const { url, requests } = await startRecorder(t, 1);
+    const driver = start(t, language, { endpoints: [url] });
+    const isLocal = ({ text }: Seen) =>
+      /^GET \/v1\/watch|(read=|"read": ?")(local|optimistic)|maxAgeMs/.test(text) ||
+      (text.startsWith("GET /v1/kv?") && !text.includes("linearizable"));
+    const put = { op: "put" };
+    /** The name in the page, the call, and a call that precedes it. */
+    const calls: [string, Request, Request?][] = [
+      ["`put`", put],
+      ["`put` with `ttlMs`", { op: "put", ttlMs: 60_000 }],
+      ["`delete`", { op: "delete" }, put],
+      ["`checkAndSet`", { op: "cas", expect: "" }, put],
+      ["`add`", { op: "add", delta: 1 }],
+      ["`txn`", { op: "txn" }],
+      ["`get`", { op: "get" }, put],
+      ['`get` with `read: "local"`', { op: "get", read: "local" }, put],
+      ['`get` with `read: "optimistic"`', { op: "get", read: "optimistic" }, put],
+      ["`get` with `maxAgeMs`", { op: "get", maxAgeMs: 60_000 }, put],
+      ["`list`", { op: "list" }, put],
+      ["`list` with `maxAgeMs`", { op: "list", maxAgeMs: 60_000 }, put],
+      ["linearizable `list`", { op: "list", read: "linearizable" }, put],
+      ["`reserve` of a free key", { op: "reserve", value: "mine" }],
+      [
+        "`reserve` of a taken key",
+        { op: "reserve", value: "mine" },
+        { op: "put", value: "theirs" },
+      ],
+      ["`watch`", { op: "watch" }],
+      ["`leader`", { op: "leader" }, { op: "put", value: "theirs" }],
+      ["`lease`", { op: "lease" }],
+      ["`revokeLease`", { op: "release" }, { op: "lease" }],
+      ["`lock`", { op: "lock" }],
+      ["`elect`", { op: "elect", value: "me" }],
+      ["the release of a lock", { op: "release" }, { op: "lock" }],
+    ];
+    const counted = new Map<string, number>();
+    // A holder's checks and renewals can fall into a call, so the lowest of three counts is taken.
+    for (const round of [1, 2, 3])
+      for (const [i, [name, request, preceding]] of calls.entries()) {
+        const key = `trips/${language}/${round}/${i}/`;
+        const handle = preceding && (await driver.call({ ...preceding, key }));
+        requests.length = 0;
+        const result = (await (request.op === "release"
+          ? handle?.release()
+          : driver.call({ ...request, key }))) as Handle;
+        const isStream = ["watch", "leader"].includes(request.op);
+        if (isStream) await until("the first event arrives", () => result.events.length > 0);
+        const count = requests.filter((each) => !isLocal(each)).length;
+        counted.set(name, Math.min(count, counted.get(name) ?? count));
+        if (isStream || ["lease", "lock", "elect"].includes(request.op)) await result.release();
+      }
+    assert.deepEqual(counted, new Map(calls.map(([name]) => [name, documented.get(name)])));
+  });
+
+  test("idempotency keys name their hour, and are as long as the TypeScript client's", async (t) => {
+    const { url, requests } = await startRecorder(t, 1);
+    const lengths = new Set<number>();
+    for (const driver of startAll(t, { endpoints: [url] })) {
+      const key = `hours/${driver.language}`;
+      // The first response tells the servers' time.
+      await driver.call({ op: "get", key });
+      for (const request of [{ op: "put" }, { op: "put", ttlMs: 60_000 }, { op: "lease" }]) {
+        requests.length = 0;
+        // `Epoxy-Time` is rounded to seconds.
+        const earliestHour = Math.floor((Date.now() - 60_000) / HOUR_MS);
+        await driver.call({ ...request, key });
+        const sent = String(requests.find((each) => each.idempotencyKey)?.idempotencyKey);
+        const hour = Number(/^(\d+)\t[\da-f]+$/.exec(sent)?.[1]);
+        assert.ok(
+          hour === earliestHour || hour === earliestHour + 1,
+          `${driver.language}: ${sent}`,
+        );
+        lengths.add(sent.length);
+      }
+    }
+    assert.equal(lengths.size, 1);
+  });
+
+  test("at a server that requires TLS, a client certificate and a token", async (t) => {
+    const ca = createCa("private");
+    const [server, client] = [issue(ca, loopback), issue(ca, ["a-client"])];
+    const [admin, old, next, limited] = ["admin", "old", "next", "limited"].map(
+      (name) => `the-secret-of-the-${name}-token`,
+    );
+    const files = configFolder(
+      t,
+      {},
+      {
+        ca: ca.cert,
+        cert: client.cert,
+        key: client.key,
+        serverCert: server.cert,
+        serverKey: server.key,
+        admin,
+        limited,
+      },
+    );
+    const file = (name: string) => join(files.folder, name);
+    const accept = (...tokens: string[]) =>
+      files.configure({
+        apiTlsCert: file("serverCert"),
+        apiTlsKey: file("serverKey"),
+        apiTlsCa: file("ca"),
+        tokens: [
+          { scope: "admin", token: admin },
+          { scope: "write", token: limited, prefix: "orders/" },
+          ...tokens.map((token) => ({ scope: "write", token })),
+        ],
+      });
+    accept();
+    const url = await restartServer(t, files.config, ca.cert);
+    const settings = {
+      endpoints: [url],
+      caFile: file("ca"),
+      certFile: file("cert"),
+      keyFile: file("key"),
+      tokenFile: file("admin"),
+    };
+
+    await t.test("a write without one of them fails with `nothing happened`", async (t) => {
+      const write = { op: "put", key: "refused", value: "1" };
+      const lacks = [
+        { caFile: undefined },
+        { certFile: undefined, keyFile: undefined },
+        { tokenFile: undefined },
+      ];
+      await Promise.all(
+        lacks
+          .flatMap((lack) => startAll(t, { ...settings, ...lack }))
+          .map((driver) => assert.rejects(driver.call(write), { outcome: "nothing" })),
+      );
+      assert.equal(await cluster.api(1).value(write.key), null);
+      for (const driver of startAll(t, settings)) await driver.call(write);
+      assert.equal(await cluster.api(1).value(write.key), "1");
+    });
+
+    await t.test("a token for a prefix can write, lock and watch only there", async (t) => {
+      for (const driver of startAll(t, { ...settings, tokenFile: file("limited") })) {
+        const key = `orders/${driver.language}`;
+        const opened = await watch(driver, key);
+        await driver.call({ op: "put", key, value: "1", ttlMs: 60_000 });
+        await untilEvent(opened, "1");
+        await (await driver.call({ op: "lock", key: "orders/lock", waitMs: 0 })).release();
+        for (const op of ["get", "put", "list", "lock"])
+          await assert.rejects(driver.call({ op, key: "other" }), {
+            outcome: "nothing",
+            code: "forbidden",
+          });
+      }
+    });
+
+    await t.test("a lock and a watch outlast the rotation of their token", async (t) => {
+      const key = "rotation/watched";
+      const probe = start(t, "TypeScript", { ...settings, tokenFile: file("probe") });
+      const untilAccepted = (token: string, isAccepted: boolean) => {
+        files.write({ probe: token });
+        const accepts = () =>
+          probe.call({ op: "get", key }).then(
+            () => true,
+            ({ code }) => code !== "unauthorized",
+          );
+        return until("the server reloads its tokens", async () => (await accepts()) === isAccepted);
+      };
+      accept(old, next);
+      await untilAccepted(old, true);
+      files.write({ rotating: old });
+      const drivers = startAll(t, { ...settings, tokenFile: file("rotating") });
+      const ttlMs = scaled(15_000);
+      const locks = await Promise.all(
+        drivers.map((each) => each.call({ op: "lock", key: `rotation/${each.language}`, ttlMs })),
+      );
+      const watches = await Promise.all(drivers.map((each) => watch(each, key)));
+      files.write({ rotating: next });
+      accept(next);
+      await untilAccepted(old, false);
+      await cluster.api(1).put(key, "1");
+      // Only renewals with the new token keep a lock for this long.
+      await sleep(ttlMs);
+      await cluster.api(1).put(key, "2");
+      for (const [i, { language }] of drivers.entries()) {
+        assert.ok((await locks[i].isValid()) && locks[i].events.length === 0, language);
+        await untilEvent(watches[i], "2");
+        assert.deepEqual(
+          watches[i].events.map(({ event }) => event),
+          ["gap", "put", "put"],
+          language,
+        );
+      }
+    });
+  });
+});
+
+/**
+ * `epoxy dev` takes no config file, so this replaces one of its servers.
+ * @returns the URL of the new server, which has TLS
+ */
+async function restartServer(t: TestContext, config: string, ca: string): Promise<string> {
+  cluster.signal("SIGKILL", SECURED, "server");
+  await until("the server has exited", () => cluster.pids(SECURED, "server").length === 0);
+  const layout = layoutOf(
+    { datacenters: 3, learners: 1, servers: 1, port: cluster.port },
+    cluster.folder,
+  );
+  const place = layout.datacenters[SECURED - 1];
+  const { args, env } = serverSpec(
+    { programs: { epoxy, temporal: "" }, layout, place, wan: null, isFormed: true },
+    0,
+  );
+  const server = spawnEpoxy([...args.slice(args.indexOf("server")), "--config", config], {
+    program: epoxy,
+    env,
+  });
+  t.after(() => server.stop("SIGKILL"));
+  const url = cluster.api(SECURED).url.replace("http:", "https:");
+  await eventually("the server is ready", hangTimeoutMs, async () => {
+    assert.equal(server.child.exitCode, null, server.output.stderr);
+    return (await sendOnce(url, "GET", "/readyz", { ca })).status === 200;
+  });
+  return url;
+}

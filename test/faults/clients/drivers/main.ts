@@ -1,0 +1,134 @@
+/** The driver of the TypeScript client. ../README.md has the protocol. */
+import { readFileSync } from "node:fs";
+import { createInterface } from "node:readline";
+import {
+  createClient,
+  fromWire,
+  type LockHandle,
+  RequestError,
+  type WireBytes,
+} from "../../../../epoxy-client/src/client.ts";
+import type { Request, Settings } from "../driver.ts";
+
+const { tokenFile, caFile, certFile, keyFile, ...options }: Settings = JSON.parse(process.argv[2]);
+const read = (file?: string) => (file === undefined ? undefined : () => readFileSync(file, "utf8"));
+const client = createClient({
+  ...options,
+  token: read(tokenFile),
+  ca: read(caFile),
+  cert: read(certFile),
+  key: read(keyFile),
+});
+const handles = new Map<unknown, { isValid?(): boolean; release(): unknown }>();
+
+const send = (id: number, reply: object) => console.log(JSON.stringify({ id, ...reply }));
+const decode = (text = "") => Buffer.from(text, "base64");
+const encode = (bytes?: WireBytes | null) =>
+  bytes == null ? null : Buffer.from(fromWire(bytes)).toString("base64");
+const encodeEntry = (
+  entry: { key?: WireBytes; value?: WireBytes | null; version?: number } | null,
+) => ({
+  key: encode(entry?.key),
+  value: encode(entry?.value),
+  version: entry?.version,
+});
+
+function hold(id: number, held: LockHandle, release: () => unknown): object {
+  handles.set(id, { isValid: () => held.isValid(), release });
+  held.signal.addEventListener("abort", () => send(id, { event: "lost" }));
+  return { token: held.token };
+}
+
+function stream<T>(
+  id: number,
+  items: AsyncIterableIterator<T>,
+  toEvent: (item: T) => object,
+): object {
+  handles.set(id, { release: () => items.return?.() });
+  void (async () => {
+    for await (const item of items) send(id, toEvent(item));
+  })();
+  return {};
+}
+
+async function run(id: number, request: Request): Promise<object> {
+  const { op, key: k, value: v, expect, delta = 0, handle, ...options } = request;
+  const [key, value] = [decode(k), decode(v)];
+  switch (op) {
+    case "get":
+      return encodeEntry(await client.get(key, options));
+    case "put":
+      return client.put(key, value, options);
+    case "delete":
+      return client.delete(key);
+    case "cas": {
+      const { results } = await client.checkAndSet(key, { expectOneOf: [decode(expect)] }, value);
+      return { ok: results[0].ok, version: results[0].version };
+    }
+    case "add":
+      return { ok: (await client.add(key, delta)).results[0].ok };
+    case "txn": {
+      const checks = [{ key, expectOneOf: [null] }];
+      const { results } = await client.txn({ checks, commands: [{ kind: "set", key, value }] });
+      return { ok: results[0].ok };
+    }
+    case "list": {
+      const { entries } = await client.list({ prefix: key, ...(options as { read?: "local" }) });
+      return { entries: entries.map(encodeEntry) };
+    }
+    case "reserve": {
+      const { isMine, owner } = await client.reserve(key, value);
+      return { ok: isMine, value: encode(owner) };
+    }
+    case "lease": {
+      const lease = await client.lease();
+      handles.set(id, { release: () => lease.revoke() });
+      return {};
+    }
+    case "lock":
+      return new Promise((resolve, reject) => {
+        const released: Promise<unknown> = client.lock(
+          key,
+          options,
+          (held) =>
+            new Promise<void>((end) =>
+              resolve(
+                hold(id, held, () => {
+                  end();
+                  return released;
+                }),
+              ),
+            ),
+        );
+        released.catch(reject);
+      });
+    case "elect": {
+      const held = await client.elect(key, value, options);
+      return hold(id, held, () => held.release());
+    }
+    case "watch":
+      return stream(id, client.watch({ prefix: key, gapFirst: true }), ({ event, data }) => ({
+        event,
+        ...encodeEntry(data),
+      }));
+    case "leader":
+      return stream(id, client.leader(key), (name) => ({ event: "leader", value: encode(name) }));
+    case "isValid":
+      return { ok: handles.get(handle)?.isValid?.() };
+    case "release":
+      await handles.get(handle)?.release();
+      return {};
+    default:
+      throw new Error(`there is no op ${op}`);
+  }
+}
+
+createInterface({ input: process.stdin }).on("line", async (line) => {
+  const { id, ...request } = JSON.parse(line);
+  try {
+    send(id, await run(id, request));
+  } catch (error) {
+    if (!(error instanceof RequestError)) throw error;
+    send(id, { error: { outcome: error.outcome, code: error.code, message: error.message } });
+  }
+});

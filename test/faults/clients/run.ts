@@ -1,0 +1,229 @@
+/** One run: the three clients work at once, while their first datacenter has one fault at a time. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { createRng } from "../../../sim/random.ts";
+import { untilServing } from "../../support/api.ts";
+import { freeBase } from "../../support/cluster.ts";
+import { until } from "../../support/wait.ts";
+import { startTortureCluster, type TortureCluster } from "../torture/cluster.ts";
+import { wrongInLogs } from "../torture/logs.ts";
+import { verify } from "../torture/verdict.ts";
+import {
+  buildDrivers,
+  type Driver,
+  type Ending,
+  type Handle,
+  type Language,
+  languages,
+} from "./driver.ts";
+import { faults, heal, type Proxy, startProxy } from "./faults.ts";
+import { checkHoldings, checkWatch } from "./verdict.ts";
+import { acquire, COUNTER, type History, REGISTERS, record, work } from "./workload.ts";
+
+export type FaultName = keyof typeof faults;
+export type Plan = {
+  readonly seed: string;
+  readonly faults: readonly FaultName[];
+  /** A fault lasts at least this long, and until every client has made progress in spite of it. */
+  readonly faultMs: number;
+  /** How many endpoints a client has, from 2 to 4. */
+  readonly endpoints: number;
+  /** The launcher of the servers. Default: this build's. */
+  readonly epoxy?: string | undefined;
+};
+export type Row = {
+  readonly fault: FaultName;
+  readonly language: Language;
+  readonly writePauseMs: number;
+  readonly watchPauseMs: number;
+  readonly isLockKept: boolean;
+  /** From when the datacenter serves again. null: the client did not fail back. */
+  readonly failBackMs: number | null;
+};
+export type Report = {
+  readonly rows: Row[];
+  readonly violations: string[];
+  readonly history: History;
+};
+
+type Client = { readonly driver: Driver; readonly proxy: Proxy; readonly lock: Handle };
+type Run = Report & { readonly cluster: TortureCluster; readonly clients: readonly Client[] };
+
+/** Written at a healthy datacenter, so that a watch always has something to yield. */
+const TICK = "watched/tick";
+
+export async function runClients(t: Ending, plan: Plan): Promise<Report> {
+  const rng = createRng(`clients ${plan.seed}`);
+  const start = await buildDrivers();
+  const cluster = await startTortureCluster(3, { learners: 1, epoxy: plan.epoxy });
+  t.after(() => cluster.end());
+  const others = rng.shuffle([2, 3, 4].slice(0, plan.endpoints - 1)).map((n) => cluster.api(n).url);
+  const history: History = { operations: [], holdings: [] };
+  const port = await freeBase();
+  const clients = await Promise.all(
+    languages.map(async (language, i) => {
+      const proxy = await startProxy(t, cluster.api(1).url, port + i);
+      const driver = start(t, language, { endpoints: [proxy.url, ...others] });
+      await record(history, driver, { op: "put", key: REGISTERS[i], value: language });
+      await record(history, driver, { op: "add", key: COUNTER, delta: i + 1 });
+      return { driver, proxy, lock: await driver.call({ op: "lock", key: `kept/${language}` }) };
+    }),
+  );
+  const run: Run = { cluster, clients, history, rows: [], violations: [] };
+  const fail = (error: Error) => void run.violations.push(error.message);
+
+  const stop = new AbortController();
+  t.after(() => stop.abort());
+  let running = 0;
+  for (const loop of [
+    tick(cluster, stop.signal),
+    ...clients.map(({ driver }) => work(history, driver, rng.fork(driver.language), stop.signal)),
+  ]) {
+    running++;
+    void loop.catch(fail).then(() => running--);
+  }
+  try {
+    for (const fault of rng.shuffle(plan.faults)) await runFault(run, fault, plan.faultMs);
+    await Promise.all(
+      languages.map((language, i) =>
+        pauseHolder(run, start(t, language, { endpoints: others }), clients[(i + 1) % 3].driver),
+      ),
+    );
+  } catch (error) {
+    fail(error as Error);
+  }
+  stop.abort();
+  await until("the last calls return", () => running === 0).catch(fail);
+  for (const { driver } of clients) {
+    for (const key of [...REGISTERS, COUNTER])
+      if ((await record(history, driver, { op: "get", key })) === null)
+        run.violations.push(`${driver.language} could not read ${key} at the end`);
+    if (
+      !history.holdings.some(
+        ({ name, holder }) => name.startsWith("locks/") && holder === driver.language,
+      )
+    )
+      run.violations.push(`${driver.language} never held a shared lock`);
+  }
+  run.violations.push(
+    ...cluster.died.map(({ name, how }) => `${name} crashed (${how})`),
+    ...wrongInLogs(cluster),
+    ...checkHoldings(history.holdings),
+    ...verify(history.operations).violations,
+  );
+  return run;
+}
+
+async function tick(cluster: TortureCluster, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) {
+    await cluster.api(3).put(TICK, `${performance.now()}`);
+    await sleep(200);
+  }
+}
+
+async function runFault(run: Run, fault: FaultName, faultMs: number): Promise<void> {
+  const { cluster, clients, history } = run;
+  const proxies = clients.map(({ proxy }) => proxy);
+  const violation = ({ driver }: Client, what: string) =>
+    void run.violations.push(`${fault}, ${driver.language}: ${what}`);
+  /** Waits for each client, and returns the times, with null where the condition never held. */
+  const untilEach = (what: string, holds: (client: Client, i: number) => boolean) =>
+    Promise.all(
+      clients.map((client, i) =>
+        until(what, () => holds(client, i)).then(
+          () => performance.now(),
+          (error) => violation(client, error.message) ?? null,
+        ),
+      ),
+    );
+  const untilWritesArrive = (what: string) => {
+    const before = proxies.map(({ seen }) => seen.length);
+    const isWrite = (name: string) => /^(PUT|POST \/v1\/proposals)/.test(name);
+    return untilEach(
+      what,
+      ({ proxy }, i) => proxy.seen.slice(before[i]).filter(isWrite).length >= 3,
+    );
+  };
+  const addsOf = ({ driver }: Client) =>
+    history.operations.filter(
+      ({ client, op, status }) => client === driver.language && op === "add" && status === "ok",
+    );
+
+  // An open watch does not fail back, so each fault needs new ones.
+  const watches = await Promise.all(clients.map(watchAtFirst));
+  const untilProgress = (when: string) => {
+    const sinceMs = performance.now();
+    return Promise.all([
+      untilEach(`a write succeeds ${when}`, (client) =>
+        addsOf(client).some(({ startNs }) => Number(startNs) / 1e6 > sinceMs),
+      ),
+      untilEach(`the watch yields a change ${when}`, (_, i) =>
+        watches[i].events.some(({ key, value }) => key === TICK && Number(value) > sinceMs),
+      ),
+    ]);
+  };
+  await untilProgress("before the fault");
+
+  const fromMs = performance.now();
+  await faults[fault](cluster, proxies);
+  await Promise.all([
+    sleep(faultMs),
+    untilProgress("during the fault"),
+    fault.endsWith("responses") && untilWritesArrive("writes meet the fault"),
+  ]);
+  await heal(cluster, proxies);
+  await untilServing(cluster.api(1));
+  const healedMs = performance.now();
+  const backMs = await untilWritesArrive("writes return to the first datacenter");
+  await untilProgress("after the fault");
+
+  const toMs = performance.now();
+  const longestPause = (timesMs: number[]) => {
+    const all = [fromMs, ...timesMs.filter((ms) => fromMs < ms && ms < toMs), toMs];
+    return Math.max(...all.slice(1).map((ms, i) => ms - all[i]));
+  };
+  for (const [i, client] of clients.entries()) {
+    const { events, release } = watches[i];
+    await release();
+    for (const what of checkWatch(events)) violation(client, what);
+    const isLockKept = (await client.lock.isValid()) && client.lock.events.length === 0;
+    if (!isLockKept) violation(client, "the lock is lost");
+    run.rows.push({
+      fault,
+      language: client.driver.language,
+      writePauseMs: longestPause(addsOf(client).map(({ endNs }) => Number(endNs) / 1e6)),
+      watchPauseMs: longestPause(events.filter(({ key }) => key === TICK).map(({ atMs }) => atMs)),
+      isLockKept,
+      failBackMs: backMs[i] === null ? null : backMs[i] - healedMs,
+    });
+  }
+}
+
+/** Opens watches until one is at the first datacenter, which a slow attempt may have demoted. */
+async function watchAtFirst({ driver, proxy }: Client): Promise<Handle> {
+  let watch!: Handle;
+  await until(`${driver.language} watches the first datacenter`, async () => {
+    await watch?.release();
+    const before = proxy.seen.length;
+    watch = await driver.call({ op: "watch", key: "watched/" });
+    await until(`the watch of ${driver.language} opens`, () => watch.events.length > 0);
+    return proxy.seen.slice(before).some((name) => /^GET \/v1\/watch.*watched/.test(name));
+  });
+  return watch;
+}
+
+/** Pauses a holder until its lease has expired, and a client in another language has the lock. */
+async function pauseHolder(
+  { history, violations }: Run,
+  holder: Driver,
+  successor: Driver,
+): Promise<void> {
+  const request = { op: "lock", key: `paused/${holder.language}` };
+  const held = await acquire(history, holder, request);
+  holder.signal("SIGSTOP");
+  await acquire(history, successor, request);
+  // This is the first thing that the holder reads when it resumes.
+  const isValid = held.isValid();
+  holder.signal("SIGCONT");
+  if (await isValid) violations.push(`the lock of ${holder.language} is valid after its pause`);
+  await until(`${holder.language} signals the loss of its lock`, () => held.events.length > 0);
+}

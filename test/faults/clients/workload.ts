@@ -1,0 +1,119 @@
+/** What each client does during the faults, and the record of it. */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Operation } from "../../../sim/checker/history.ts";
+import type { Rng } from "../../../sim/random.ts";
+import { CallFailed, type Driver, type Handle, type Reply, type Request } from "./driver.ts";
+
+export const REGISTERS = ["watched/a", "watched/b", "watched/c"];
+export const COUNTER = "counter";
+const LOCKS = ["locks/a", "locks/b"];
+const REST_MS = 100;
+
+/** The lock was valid at least from `fromMs` to `untilMs`, on this process's monotonic clock. */
+export type Holding = {
+  readonly name: string;
+  readonly holder: string;
+  readonly token: number;
+  readonly fromMs: number;
+  untilMs: number;
+};
+export type History = { readonly operations: Operation[]; readonly holdings: Holding[] };
+
+/** Makes a call on a register or the counter, and adds it to the history. */
+export async function record(
+  { operations }: History,
+  driver: Driver,
+  request: Request,
+): Promise<Reply | null> {
+  const { op, key, value, expect, delta } = request;
+  const call = {
+    get: { op: "get" },
+    put: { op: "set", args: { value } },
+    cas: { op: "checkAndSet", args: { expectOneOf: [expect], newValue: value } },
+    add: { op: "add", args: { delta } },
+  }[op];
+  const startNs = nowNs();
+  const add = (outcome: object) =>
+    operations.push({
+      ...call,
+      ...outcome,
+      client: driver.language,
+      key,
+      startNs,
+      endNs: nowNs(),
+    } as Operation);
+  try {
+    const { ok = true, value, version } = await driver.call(request);
+    add({ status: "ok", result: op === "get" ? { value, version } : { ok, version } });
+    return { ok, value };
+  } catch (error) {
+    if (!(error instanceof CallFailed)) throw error;
+    add({ status: error.outcome === "nothing" ? "fail" : "info" });
+    return null;
+  }
+}
+
+const nowNs = () => Math.round(performance.now() * 1e6);
+
+/** Acquires a lock. Each `isValid` that returns true extends its holding in the history. */
+export async function acquire(
+  { holdings }: History,
+  driver: Driver,
+  request: Request & { readonly key: string },
+): Promise<Handle> {
+  const held = await driver.call(request);
+  const holding = {
+    name: request.key,
+    holder: driver.language,
+    token: held.token as number,
+    fromMs: performance.now(),
+    untilMs: 0,
+  };
+  const isValid = async () => {
+    // The time is taken first, so that the lock was still valid at that time.
+    const askedMs = performance.now();
+    if (!(await held.isValid())) return false;
+    if (holding.untilMs === 0) holdings.push(holding);
+    holding.untilMs = askedMs;
+    return true;
+  };
+  await isValid();
+  return { ...held, isValid };
+}
+
+/** Runs three loops at once, each with one call at a time, until `signal` is aborted. */
+export async function work(
+  history: History,
+  driver: Driver,
+  rng: Rng,
+  signal: AbortSignal,
+): Promise<void> {
+  const seen = new Map<string, string>();
+  const useRegister = async (rng: Rng) => {
+    const op = rng.pick(["get", "put", "cas"]);
+    const key = rng.pick(op === "get" ? [...REGISTERS, COUNTER] : REGISTERS);
+    const value = `${driver.language} ${rng.id()}`;
+    const reply = await record(history, driver, { op, key, value, expect: seen.get(key) ?? "" });
+    if (reply?.ok) seen.set(key, reply.value ?? value);
+  };
+  // Deltas differ, so that an add that is applied twice cannot pass for one with an unknown outcome.
+  const count = (rng: Rng) =>
+    record(history, driver, { op: "add", key: COUNTER, delta: rng.between(1, 1e9) });
+  const useLock = async (rng: Rng) => {
+    const held = await acquire(history, driver, { op: "lock", key: rng.pick(LOCKS) });
+    await sleep(rng.between(0, 3 * REST_MS));
+    await held.isValid();
+    await held.release().catch((error) => {
+      if (!(error instanceof CallFailed)) throw error;
+    });
+  };
+  await Promise.all(
+    [useRegister, count, useLock].map(async (step) => {
+      const own = rng.fork(step.name);
+      while (!signal.aborted) {
+        await step(own);
+        await sleep(own.between(0, 2 * REST_MS));
+      }
+    }),
+  );
+}
