@@ -5,8 +5,8 @@ import { type Fault, type FaultyProxy, startFaultyProxy } from "../../support/fa
 import type { TortureCluster } from "../torture/cluster.ts";
 import type { Ending } from "./driver.ts";
 
-export type Proxy = FaultyProxy & { setListening(isListening: boolean): Promise<unknown> };
-type Inject = (cluster: TortureCluster, proxies: readonly Proxy[]) => unknown;
+export type ClientProxy = FaultyProxy & { setListening(isListening: boolean): Promise<unknown> };
+type Inject = (cluster: TortureCluster, proxies: readonly ClientProxy[]) => unknown;
 
 /** The probes and watches still succeed, so the clients keep returning to the damaged path. */
 const damage =
@@ -30,14 +30,14 @@ export const faults = {
   "cut-responses": damage("cutResponse"),
 } satisfies Record<string, Inject>;
 
-export async function heal(cluster: TortureCluster, proxies: readonly Proxy[]): Promise<void> {
+export async function heal(cluster: TortureCluster, proxies: readonly ClientProxy[]): Promise<void> {
   cluster.heal();
   damage("none")(cluster, proxies);
   await Promise.all(proxies.map((proxy) => proxy.setListening(true)));
 }
 
 /** @param port must not be ephemeral, or a connection could take it while the proxy is closed */
-export async function startProxy(t: Ending, to: string, port: number): Promise<Proxy> {
+export async function startProxy(t: Ending, to: string, port: number): Promise<ClientProxy> {
   let server: Server;
   const setListening = async (isListening: boolean) => {
     if (!isListening) server.close().closeAllConnections();

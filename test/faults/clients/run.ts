@@ -15,7 +15,7 @@ import {
   type Language,
   languages,
 } from "./driver.ts";
-import { faults, heal, type Proxy, startProxy } from "./faults.ts";
+import { faults, heal, type ClientProxy, startProxy } from "./faults.ts";
 import { checkHoldings, checkWatch } from "./verdict.ts";
 import { acquire, COUNTER, type History, REGISTERS, record, work } from "./workload.ts";
 
@@ -45,7 +45,7 @@ export type Report = {
   readonly history: History;
 };
 
-type Client = { readonly driver: Driver; readonly proxy: Proxy; readonly lock: Handle };
+type Client = { readonly driver: Driver; readonly proxy: ClientProxy; readonly lock: Handle };
 type Run = Report & { readonly cluster: TortureCluster; readonly clients: readonly Client[] };
 
 /** Written at a healthy datacenter, so that a watch always has something to yield. */

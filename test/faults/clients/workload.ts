@@ -44,7 +44,7 @@ export async function record(
     } as Operation);
   try {
     const { ok = true, value, version } = await driver.call(request);
-    add({ status: "ok", result: op === "get" ? { value, version } : { ok, version } });
+    add({ status: "ok", result: op === "get" ? { value, version } : { ok, version, ...(!ok && { current: value }) } });
     return { ok, value };
   } catch (error) {
     if (!(error instanceof CallFailed)) throw error;
@@ -94,7 +94,7 @@ export async function work(
     const key = rng.pick(op === "get" ? [...REGISTERS, COUNTER] : REGISTERS);
     const value = `${driver.language} ${rng.id()}`;
     const reply = await record(history, driver, { op, key, value, expect: seen.get(key) ?? "" });
-    if (reply?.ok) seen.set(key, reply.value ?? value);
+    if (reply !== null) seen.set(key, reply.value ?? value);
   };
   // Deltas differ, so that an add that is applied twice cannot pass for one with an unknown outcome.
   const count = (rng: Rng) =>

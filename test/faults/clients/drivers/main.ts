@@ -63,7 +63,8 @@ async function run(id: number, request: Request): Promise<object> {
       return client.delete(key);
     case "cas": {
       const { results } = await client.checkAndSet(key, { expectOneOf: [decode(expect)] }, value);
-      return { ok: results[0].ok, version: results[0].version };
+      const [{ ok, version, current }] = results;
+      return { ok, version, value: encode(current) };
     }
     case "add":
       return { ok: (await client.add(key, delta)).results[0].ok };
