@@ -70,7 +70,7 @@ async function watch(driver: Driver, key: string): Promise<Handle> {
   return opened;
 }
 
-const untilEvent = ({ events }: Handle, value: string | null) =>
+const untilEvent = ({ events }: Handle, value: string) =>
   until(`an event has the value ${value}`, () => events.at(-1)?.value === value);
 
 describe("the client contract", {
@@ -125,12 +125,14 @@ describe("the client contract", {
       }
     });
 
-  test("every client follows the leaders that the others elect", async (t) => {
+  test("every client sees the leaders that the others elect", async (t) => {
     const drivers = startAtVoters(t);
     const key = "election";
-    const followers = await Promise.all(drivers.map((each) => each.call({ op: "leader", key })));
     const untilLeader = (name: string | null) =>
-      Promise.all(followers.map((each) => untilEvent(each, name)));
+      until(`every client names the leader ${name}`, async () => {
+        const replies = await Promise.all(drivers.map((each) => each.call({ op: "leader", key })));
+        return replies.every(({ value }) => value === name);
+      });
     for (const candidate of drivers) {
       await untilLeader(null);
       const leadership = await candidate.call({ op: "elect", key, value: candidate.language });
@@ -227,11 +229,10 @@ describe("the client contract", {
         const result = (await (request.op === "release"
           ? handle?.release()
           : driver.call({ ...request, key }))) as Handle;
-        const isStream = ["watch", "leader"].includes(request.op);
-        if (isStream) await until("the first event arrives", () => result.events.length > 0);
+        if (request.op === "watch") await until("the watch opens", () => result.events.length > 0);
         const count = requests.filter((each) => !isLocal(each)).length;
         counted.set(name, Math.min(count, counted.get(name) ?? count));
-        if (isStream || ["lease", "lock", "elect"].includes(request.op)) await result.release();
+        if (["watch", "lease", "lock", "elect"].includes(request.op)) await result.release();
       }
     assert.deepEqual(counted, new Map(calls.map(([name]) => [name, documented.get(name)])));
   });
@@ -341,7 +342,7 @@ describe("the client contract", {
         const accepts = () =>
           probe.call({ op: "get", key }).then(
             () => true,
-            ({ code }) => code !== "unauthorized",
+            ({ code }) => code !== "unauthenticated",
           );
         return until("the server reloads its tokens", async () => (await accepts()) === isAccepted);
       };

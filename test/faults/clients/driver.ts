@@ -46,9 +46,9 @@ export type Reply = {
   readonly version?: number;
   readonly token?: number;
   readonly entries?: readonly Reply[];
-  readonly event?: "put" | "delete" | "gap" | "leader" | "lost";
+  readonly event?: "put" | "delete" | "gap" | "lost";
 };
-/** A lock, a lease or a stream. */
+/** A lock, a lease or a watch. */
 export type Handle = Reply & {
   /** Grows as the events arrive. `atMs` is on the clock of `performance.now()`. */
   readonly events: readonly (Reply & { readonly atMs: number })[];

@@ -30,7 +30,10 @@ export const faults = {
   "cut-responses": damage("cutResponse"),
 } satisfies Record<string, Inject>;
 
-export async function heal(cluster: TortureCluster, proxies: readonly ClientProxy[]): Promise<void> {
+export async function heal(
+  cluster: TortureCluster,
+  proxies: readonly ClientProxy[],
+): Promise<void> {
   cluster.heal();
   damage("none")(cluster, proxies);
   await Promise.all(proxies.map((proxy) => proxy.setListening(true)));

@@ -15,7 +15,7 @@ import {
   type Language,
   languages,
 } from "./driver.ts";
-import { faults, heal, type ClientProxy, startProxy } from "./faults.ts";
+import { type ClientProxy, faults, heal, startProxy } from "./faults.ts";
 import { checkHoldings, checkWatch } from "./verdict.ts";
 import { acquire, COUNTER, type History, REGISTERS, record, work } from "./workload.ts";
 

@@ -44,7 +44,10 @@ export async function record(
     } as Operation);
   try {
     const { ok = true, value, version } = await driver.call(request);
-    add({ status: "ok", result: op === "get" ? { value, version } : { ok, version, ...(!ok && { current: value }) } });
+    add({
+      status: "ok",
+      result: op === "get" ? { value, version } : { ok, version, ...(!ok && { current: value }) },
+    });
     return { ok, value };
   } catch (error) {
     if (!(error instanceof CallFailed)) throw error;

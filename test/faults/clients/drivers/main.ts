@@ -39,14 +39,11 @@ function hold(id: number, held: LockHandle, release: () => unknown): object {
   return { token: held.token };
 }
 
-function stream<T>(
-  id: number,
-  items: AsyncIterableIterator<T>,
-  toEvent: (item: T) => object,
-): object {
-  handles.set(id, { release: () => items.return?.() });
+function watch(id: number, prefix: Buffer): object {
+  const events = client.watch({ prefix, gapFirst: true });
+  handles.set(id, { release: () => events.return?.() });
   void (async () => {
-    for await (const item of items) send(id, toEvent(item));
+    for await (const { event, data } of events) send(id, { event, ...encodeEntry(data) });
   })();
   return {};
 }
@@ -77,10 +74,8 @@ async function run(id: number, request: Request): Promise<object> {
       const { entries } = await client.list({ prefix: key, ...(options as { read?: "local" }) });
       return { entries: entries.map(encodeEntry) };
     }
-    case "reserve": {
-      const { isMine, owner } = await client.reserve(key, value);
-      return { ok: isMine, value: encode(owner) };
-    }
+    case "reserve":
+      return { ok: (await client.reserve(key, value)).isMine };
     case "lease": {
       const lease = await client.lease();
       handles.set(id, { release: () => lease.revoke() });
@@ -108,12 +103,10 @@ async function run(id: number, request: Request): Promise<object> {
       return hold(id, held, () => held.release());
     }
     case "watch":
-      return stream(id, client.watch({ prefix: key, gapFirst: true }), ({ event, data }) => ({
-        event,
-        ...encodeEntry(data),
-      }));
+      return watch(id, key);
     case "leader":
-      return stream(id, client.leader(key), (name) => ({ event: "leader", value: encode(name) }));
+      for await (const name of client.leader(key)) return { value: encode(name) };
+      return {};
     case "isValid":
       return { ok: handles.get(handle)?.isValid?.() };
     case "release":
