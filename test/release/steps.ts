@@ -225,6 +225,18 @@ export const steps: readonly Step[] = [
     lacks: () => postgres() ?? lacksCompiler(),
   },
   {
+    name: "languages",
+    what: "The TypeScript, Python and Go clients on shared keys and locks, with bounds on their pauses",
+    limit: "Faults at one datacenter, on Redis, without WAN delay.",
+    commands: [
+      "npm run faults -- clients --seed FROM",
+      "npm run faults -- clients --seed FROM --server 88728a75",
+    ],
+    program: "test/faults/clients/main.ts",
+    reads: ["clients/", "test/faults/clients/"],
+    lacks: () => history() ?? programs("python3", "go")(),
+  },
+  {
     name: "outage",
     what: "A region misses ten times its store's capacity, and returns",
     limit: "64 MiB in five minutes, which PostgreSQL may exceed.",

@@ -145,11 +145,12 @@ describe("the client contract", {
   testEach("with a learner first, writes go to a voter and reads stay", async (t, language) => {
     const [learner, voter] = [await startRecorder(t, LEARNER), await startRecorder(t, 1)];
     for (const readFromLearners of [false, true]) {
-      const driver = start(t, language, { endpoints: [learner.url, voter.url], readFromLearners });
+      const settings = { endpoints: [learner.url, voter.url], readFromLearners };
+      const [driver, fresh] = [start(t, language, settings), start(t, language, settings)];
       const key = `edge/${language}`;
-      const endpointsOf = async (request: Request) => {
+      const endpointsOf = async (request: Request, by = driver) => {
         learner.requests.length = voter.requests.length = 0;
-        await (request.op === "watch" ? watch(driver, key) : driver.call({ ...request, key }));
+        await (request.op === "watch" ? watch(by, key) : by.call({ ...request, key }));
         return Object.entries({ learner, voter })
           .flatMap(([name, { requests }]) => (requests.length > 0 ? name : []))
           .join();
@@ -171,6 +172,9 @@ describe("the client contract", {
           expected,
           JSON.stringify({ request, readFromLearners }),
         );
+      // The first response tells the role too, even if it has a value.
+      const first = await endpointsOf({ op: "get", read: "optimistic" }, fresh);
+      assert.equal(first, readFromLearners ? "learner" : "learner,voter");
       // The TypeScript client may hedge a linearizable read.
       assert.match(await endpointsOf({ op: "get" }), /^learner/);
     }
@@ -186,8 +190,9 @@ describe("the client contract", {
     );
     const { url, requests } = await startRecorder(t, 1);
     const driver = start(t, language, { endpoints: [url] });
-    const isLocal = ({ text }: Seen) =>
-      /^GET \/v1\/watch|(read=|"read": ?")(local|optimistic)|maxAgeMs/.test(text) ||
+    const isLocal = ({ text }: Seen, exists: boolean) =>
+      /^GET \/v1\/watch|(read=|"read": ?")local|maxAgeMs/.test(text) ||
+      (exists && text.includes("optimistic")) ||
       (text.startsWith("GET /v1/kv?") && !text.includes("linearizable"));
     const put = { op: "put" };
     /** The name in the page, the call, and a call that precedes it. */
@@ -230,7 +235,7 @@ describe("the client contract", {
           ? handle?.release()
           : driver.call({ ...request, key }))) as Handle;
         if (request.op === "watch") await until("the watch opens", () => result.events.length > 0);
-        const count = requests.filter((each) => !isLocal(each)).length;
+        const count = requests.filter((each) => !isLocal(each, preceding !== undefined)).length;
         counted.set(name, Math.min(count, counted.get(name) ?? count));
         if (["watch", "lease", "lock", "elect"].includes(request.op)) await result.release();
       }

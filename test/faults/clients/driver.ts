@@ -18,6 +18,7 @@ export type Ending = { after(run: () => unknown): void };
 /** The options of the client. The token and the certificates are named by their files. */
 export type Settings = {
   readonly endpoints: readonly string[];
+  readonly timeoutMs?: number;
   readonly readFromLearners?: boolean;
   readonly tokenFile?: string;
   readonly caFile?: string;

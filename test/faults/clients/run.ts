@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { createRng } from "../../../sim/random.ts";
 import { untilServing } from "../../support/api.ts";
 import { freeBase } from "../../support/cluster.ts";
-import { until } from "../../support/wait.ts";
+import { scaled, until } from "../../support/wait.ts";
 import { startTortureCluster, type TortureCluster } from "../torture/cluster.ts";
 import { wrongInLogs } from "../torture/logs.ts";
 import { verify } from "../torture/verdict.ts";
@@ -17,7 +17,15 @@ import {
 } from "./driver.ts";
 import { type ClientProxy, faults, heal, startProxy } from "./faults.ts";
 import { checkHoldings, checkWatch } from "./verdict.ts";
-import { acquire, COUNTER, type History, REGISTERS, record, work } from "./workload.ts";
+import {
+  acquire,
+  COUNTER,
+  createSteps,
+  type History,
+  REGISTERS,
+  record,
+  repeat,
+} from "./workload.ts";
 
 export type FaultName = keyof typeof faults;
 export type Plan = {
@@ -45,7 +53,15 @@ export type Report = {
   readonly history: History;
 };
 
-type Client = { readonly driver: Driver; readonly proxy: ClientProxy; readonly lock: Handle };
+type Client = {
+  readonly driver: Driver;
+  readonly proxy: ClientProxy;
+  /** It is held throughout. */
+  readonly lock: Handle;
+  /** A second client, which cannot fail over, so that the history has failed writes too. */
+  readonly pinned: Driver;
+  readonly pinnedProxy: ClientProxy;
+};
 type Run = Report & { readonly cluster: TortureCluster; readonly clients: readonly Client[] };
 
 /** Written at a healthy datacenter, so that a watch always has something to yield. */
@@ -61,11 +77,14 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
   const port = await freeBase();
   const clients = await Promise.all(
     languages.map(async (language, i) => {
-      const proxy = await startProxy(t, cluster.api(1).url, port + i);
+      const proxy = await startProxy(t, cluster.api(1).url, port + 2 * i);
+      const pinnedProxy = await startProxy(t, cluster.api(1).url, port + 2 * i + 1);
       const driver = start(t, language, { endpoints: [proxy.url, ...others] });
+      const pinned = start(t, language, { endpoints: [pinnedProxy.url], timeoutMs: scaled(2_000) });
       await record(history, driver, { op: "put", key: REGISTERS[i], value: language });
       await record(history, driver, { op: "add", key: COUNTER, delta: i + 1 });
-      return { driver, proxy, lock: await driver.call({ op: "lock", key: `kept/${language}` }) };
+      const lock = await driver.call({ op: "lock", key: `kept/${language}` });
+      return { driver, proxy, lock, pinned, pinnedProxy };
     }),
   );
   const run: Run = { cluster, clients, history, rows: [], violations: [] };
@@ -73,20 +92,20 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
 
   const stop = new AbortController();
   t.after(() => stop.abort());
-  let running = 0;
-  for (const loop of [
-    tick(cluster, stop.signal),
-    ...clients.map(({ driver }) => work(history, driver, rng.fork(driver.language), stop.signal)),
-  ]) {
-    running++;
-    void loop.catch(fail).then(() => running--);
-  }
+  const steps = [
+    () => cluster.api(3).put(TICK, `${performance.now()}`),
+    ...clients.flatMap(({ driver }) => Object.values(createSteps(history, driver))),
+    ...clients.map(({ pinned }) => createSteps(history, pinned).useRegister),
+  ];
+  let running = steps.length;
+  for (const [i, step] of steps.entries())
+    void repeat(step, rng.fork(`${i}`), stop.signal)
+      .catch(fail)
+      .then(() => running--);
   try {
     for (const fault of rng.shuffle(plan.faults)) await runFault(run, fault, plan.faultMs);
     await Promise.all(
-      languages.map((language, i) =>
-        pauseHolder(run, start(t, language, { endpoints: others }), clients[(i + 1) % 3].driver),
-      ),
+      clients.map(({ pinned }, i) => pauseHolder(run, pinned, clients[(i + 1) % 3].driver)),
     );
   } catch (error) {
     fail(error as Error);
@@ -113,16 +132,9 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
   return run;
 }
 
-async function tick(cluster: TortureCluster, signal: AbortSignal): Promise<void> {
-  while (!signal.aborted) {
-    await cluster.api(3).put(TICK, `${performance.now()}`);
-    await sleep(200);
-  }
-}
-
 async function runFault(run: Run, fault: FaultName, faultMs: number): Promise<void> {
   const { cluster, clients, history } = run;
-  const proxies = clients.map(({ proxy }) => proxy);
+  const proxies = clients.flatMap(({ proxy, pinnedProxy }) => [proxy, pinnedProxy]);
   const violation = ({ driver }: Client, what: string) =>
     void run.violations.push(`${fault}, ${driver.language}: ${what}`);
   /** Waits for each client, and returns the times, with null where the condition never held. */
@@ -136,7 +148,7 @@ async function runFault(run: Run, fault: FaultName, faultMs: number): Promise<vo
       ),
     );
   const untilWritesArrive = (what: string) => {
-    const before = proxies.map(({ seen }) => seen.length);
+    const before = clients.map(({ proxy }) => proxy.seen.length);
     const isWrite = (name: string) => /^(PUT|POST \/v1\/proposals)/.test(name);
     return untilEach(
       what,
@@ -165,8 +177,18 @@ async function runFault(run: Run, fault: FaultName, faultMs: number): Promise<vo
 
   const fromMs = performance.now();
   await faults[fault](cluster, proxies);
+  const failure = ["stopped", "partitioned"].includes(fault) ? "fail" : "info";
+  const before = history.operations.length;
   await Promise.all([
     sleep(faultMs),
+    untilEach(`a write of the pinned client has the status ${failure}`, ({ pinned }) =>
+      history.operations
+        .slice(before)
+        .some(
+          ({ client, op, status }) =>
+            client === pinned.language && op !== "get" && status === failure,
+        ),
+    ),
     untilProgress("during the fault"),
     fault.endsWith("responses") && untilWritesArrive("writes meet the fault"),
   ]);

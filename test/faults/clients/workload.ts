@@ -7,7 +7,7 @@ import { CallFailed, type Driver, type Handle, type Reply, type Request } from "
 export const REGISTERS = ["watched/a", "watched/b", "watched/c"];
 export const COUNTER = "counter";
 const LOCKS = ["locks/a", "locks/b"];
-const REST_MS = 100;
+const REST_MS = 200;
 
 /** The lock was valid at least from `fromMs` to `untilMs`, on this process's monotonic clock. */
 export type Holding = {
@@ -84,39 +84,38 @@ export async function acquire(
   return { ...held, isValid };
 }
 
-/** Runs three loops at once, each with one call at a time, until `signal` is aborted. */
-export async function work(
-  history: History,
-  driver: Driver,
+/** The steps of a workload. Each makes its calls one at a time. */
+export function createSteps(history: History, driver: Driver) {
+  const seen = new Map<string, string>();
+  return {
+    async useRegister(rng: Rng) {
+      const op = rng.pick(["get", "put", "cas"]);
+      const key = rng.pick(op === "get" ? [...REGISTERS, COUNTER] : REGISTERS);
+      const value = `${driver.language} ${rng.id()}`;
+      const reply = await record(history, driver, { op, key, value, expect: seen.get(key) ?? "" });
+      if (reply !== null) seen.set(key, reply.value ?? value);
+    },
+    // Deltas differ, so that an add that is applied twice cannot pass for another one.
+    count: (rng: Rng) =>
+      record(history, driver, { op: "add", key: COUNTER, delta: rng.between(1, 1e9) }),
+    async useLock(rng: Rng) {
+      const held = await acquire(history, driver, { op: "lock", key: rng.pick(LOCKS) });
+      await sleep(rng.between(0, REST_MS));
+      await held.isValid();
+      await held.release().catch((error) => {
+        if (!(error instanceof CallFailed)) throw error;
+      });
+    },
+  };
+}
+
+export async function repeat(
+  step: (rng: Rng) => unknown,
   rng: Rng,
   signal: AbortSignal,
 ): Promise<void> {
-  const seen = new Map<string, string>();
-  const useRegister = async (rng: Rng) => {
-    const op = rng.pick(["get", "put", "cas"]);
-    const key = rng.pick(op === "get" ? [...REGISTERS, COUNTER] : REGISTERS);
-    const value = `${driver.language} ${rng.id()}`;
-    const reply = await record(history, driver, { op, key, value, expect: seen.get(key) ?? "" });
-    if (reply !== null) seen.set(key, reply.value ?? value);
-  };
-  // Deltas differ, so that an add that is applied twice cannot pass for one with an unknown outcome.
-  const count = (rng: Rng) =>
-    record(history, driver, { op: "add", key: COUNTER, delta: rng.between(1, 1e9) });
-  const useLock = async (rng: Rng) => {
-    const held = await acquire(history, driver, { op: "lock", key: rng.pick(LOCKS) });
-    await sleep(rng.between(0, 3 * REST_MS));
-    await held.isValid();
-    await held.release().catch((error) => {
-      if (!(error instanceof CallFailed)) throw error;
-    });
-  };
-  await Promise.all(
-    [useRegister, count, useLock].map(async (step) => {
-      const own = rng.fork(step.name);
-      while (!signal.aborted) {
-        await step(own);
-        await sleep(own.between(0, 2 * REST_MS));
-      }
-    }),
-  );
+  while (!signal.aborted) {
+    await step(rng);
+    await sleep(rng.between(0, REST_MS));
+  }
 }

@@ -172,8 +172,10 @@ func main() {
 	var settings struct {
 		epoxy.Config
 		TokenFile, CAFile, CertFile, KeyFile string
+		TimeoutMs                            time.Duration
 	}
 	check(json.Unmarshal([]byte(os.Args[1]), &settings))
+	settings.Timeout = settings.TimeoutMs * time.Millisecond
 	settings.TLS = &tls.Config{}
 	if settings.CAFile != "" {
 		settings.TLS.RootCAs = x509.NewCertPool()

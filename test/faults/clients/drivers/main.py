@@ -17,6 +17,7 @@ if "certFile" in settings:
     tls.load_cert_chain(settings["certFile"], settings["keyFile"])
 client = Client(
     settings["endpoints"],
+    timeout=settings.get("timeoutMs", 10_000) / 1000,
     token=Path(settings["tokenFile"]).read_text if "tokenFile" in settings else None,
     ssl_context=tls,
     read_from_learners=settings.get("readFromLearners", False),
