@@ -3,7 +3,7 @@
  * built checkout to run the cluster from.
  */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { readFileSync, renameSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { join } from "node:path";
 import { after, before, describe, type TestContext, test } from "node:test";
@@ -150,10 +150,15 @@ describe("the client contract", {
       const key = `edge/${language}`;
       const endpointsOf = async (request: Request, by = driver) => {
         learner.requests.length = voter.requests.length = 0;
-        await (request.op === "watch" ? watch(by, key) : by.call({ ...request, key }));
-        return Object.entries({ learner, voter })
+        const opened = await (request.op === "watch"
+          ? watch(by, key)
+          : by.call({ ...request, key }));
+        const names = Object.entries({ learner, voter })
           .flatMap(([name, { requests }]) => (requests.length > 0 ? name : []))
           .join();
+        // Otherwise its renewals would count for a later call.
+        if (request.op === "lease") await opened.release();
+        return names;
       };
       // The learner's refusal tells its role.
       assert.equal(await endpointsOf({ op: "put", value: "1" }), "learner,voter");
@@ -360,7 +365,8 @@ describe("the client contract", {
         drivers.map((each) => each.call({ op: "lock", key: `rotation/${each.language}`, ttlMs })),
       );
       const watches = await Promise.all(drivers.map((each) => watch(each, key)));
-      files.write({ rotating: next });
+      files.write({ next });
+      renameSync(file("next"), file("rotating"));
       accept(next);
       await untilAccepted(old, false);
       await cluster.api(1).put(key, "1");

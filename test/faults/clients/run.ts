@@ -1,4 +1,4 @@
-/** One run: the three clients work at once, while their first datacenter has one fault at a time. */
+/** One run: the three clients work at once, while their first datacenter has fault after fault. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { createRng } from "../../../sim/random.ts";
 import { untilServing } from "../../support/api.ts";
