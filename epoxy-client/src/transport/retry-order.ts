@@ -35,7 +35,10 @@ export type RetryOrderInput = {
 };
 
 const roundBackoff: JitteredBackoff = { firstMs: 50, maxMs: 1_000, jitter: "full" };
-/** Each endpoint gets an equal share of the time left, but at least this much. */
+/**
+ * Each endpoint gets an equal share of the time left, but at least this much. Only the last of a
+ * round gets more than a third, so two endpoints fail over as fast as three.
+ */
 const shareMsMin = 3_000;
 /**
  * No retry round starts this close to the deadline. Its attempts would rarely get a response, and
@@ -72,7 +75,8 @@ export function createRetryOrder(
       const url = round.shift();
       const leftMs = deadlineMs - runtime.nowMs();
       if (url === undefined || leftMs <= 0 || signal?.aborted === true) return null;
-      const shareMs = isOnce ? leftMs : Math.max(shareMsMin, leftMs / (round.length + 1));
+      const shares = isOnce || round.length === 0 ? 1 : Math.max(3, round.length + 1);
+      const shareMs = Math.max(shareMsMin, leftMs / shares);
       return { url, timeoutMs: Math.max(1, Math.round(Math.min(leftMs, shareMs))) };
     },
     tryLast(url) {
