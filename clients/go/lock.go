@@ -117,12 +117,12 @@ func (c *Client) isOutage(e *Error) bool {
 // awaitRelease returns nil once the lock may be free, or ErrHeld instead of waiting (step 14).
 func (c *Client) awaitRelease(ctx context.Context, name, holder string, mayWait bool) error {
 	limit := markerLimit(holder)
-	events := c.Watch(ctx, name, WithGapFirst())
+	events := c.watch(ctx, name, true, WithGapFirst())
 	if limit > 0 {
 		if isGone, err := c.clearMarker(ctx, name, limit); isGone || err != nil {
 			return err
 		}
-		events = c.Watch(ctx, name+slotPrefix, WithPrefix(), WithGapFirst())
+		events = c.watch(ctx, name+slotPrefix, true, WithPrefix(), WithGapFirst())
 	}
 	if !mayWait {
 		return ErrHeld

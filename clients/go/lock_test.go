@@ -218,3 +218,22 @@ func TestWaiterOutlastsOutage(t *testing.T) {
 	lock := must(connect(t, Config{Timeout: 3 * time.Second}, p.URL).Lock(ctx, name, long))
 	equal(t, lock.Token > holder.Token, true)
 }
+
+func TestWaiterWithRefusedWatch(t *testing.T) {
+	ctx, direct, name := setUp(t)
+	holder := must(direct.Lock(ctx, name, long))
+	p := newProxy(t)
+	p.set(func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
+		if r.URL.Path != "/v1/watch" {
+			forward(w, r)
+			return
+		}
+		if len(p.requests("/v1/watch")) == 2 {
+			must(0, holder.Unlock(ctx))
+		}
+		respond(429, `"code":"overloaded"`)(w, r, nil)
+	})
+	// With this timeout, the watch does not give up during the test.
+	must(connect(t, Config{Timeout: time.Hour}, p.URL).Lock(ctx, name, long))
+	equal(t, len(p.requests("/v1/watch")), 2)
+}

@@ -33,6 +33,7 @@ type Event struct {
 const (
 	stallTimeout = 5 * time.Second // step 9
 	lineBytesMax = 16 << 20
+	gapFirst     = "0:0-0" // no datacenter has this position
 )
 
 // Watch iterates over the changes of a key. Its stream opens when the loop starts, and closes when
@@ -40,21 +41,28 @@ const (
 // It takes [WithPrefix], [WithAfter] and [WithGapFirst].
 //
 // It ends only with an error: when the context ends, the client is closed, a server refuses it, or
-// no endpoint has responded for a minute (at the start, for [Config.Timeout]).
+// no endpoint has responded for a minute (without a position yet, for [Config.Timeout]).
 func (c *Client) Watch(ctx context.Context, key string, opts ...Option) iter.Seq2[Event, error] {
+	return c.watch(ctx, key, false, opts...)
+}
+
+func (c *Client) watch(
+	ctx context.Context, key string, isWaiter bool, opts ...Option,
+) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		o, err := parseOptions("Watch", opts, "WithPrefix", "WithAfter", "WithGapFirst")
 		if err != nil {
 			yield(Event{}, err)
 			return
 		}
-		w := watcher{client: c, path: "/v1/watch?progress=true&key=", after: o.after, yield: yield}
+		w := watcher{client: c, path: "/v1/watch?progress=true&key=", after: o.after,
+			isWaiter: isWaiter, yield: yield}
 		if o.has("WithPrefix") {
 			w.path = "/v1/watch?progress=true&prefix="
 		}
 		w.path += escape(key)
 		if w.after == "" && o.has("WithGapFirst") {
-			w.after = "0:0-0"
+			w.after = gapFirst
 		}
 		ctx, unbind := c.bind(ctx)
 		defer unbind()
@@ -67,9 +75,9 @@ func (c *Client) Watch(ctx context.Context, key string, opts ...Option) iter.Seq
 type watcher struct {
 	client      *Client
 	path, after string
+	isWaiter    bool
 	yield       func(Event, error) bool
 
-	hasOpened    bool
 	failures     int
 	advancedAt   time.Time // of the last progress event or new id
 	failingSince time.Time // zero while events arrive, including heartbeats
@@ -78,10 +86,10 @@ type watcher struct {
 // run reconnects and fails over (step 9). It returns nil if the caller has left the loop.
 func (w *watcher) run(ctx context.Context) *Error {
 	c := w.client
-	w.failingSince = time.Now()
+	w.failingSince, w.advancedAt = time.Now(), time.Now()
 	var tried []*endpoint
 	for at := c.next(nil, false); ctx.Err() == nil; w.failures++ {
-		if !w.hasOpened {
+		if !w.hasPosition() {
 			w.advancedAt = time.Now()
 		}
 		failure := w.stream(ctx, at)
@@ -93,9 +101,12 @@ func (w *watcher) run(ctx context.Context) *Error {
 			return nil
 		case ctx.Err() != nil:
 			continue
-		case !failure.retry, w.hasOpened && time.Since(w.failingSince) > time.Minute:
+		case failure.Status == 429 && w.isWaiter && !w.yield(Event{Type: Gap}, nil):
+			// At the limit on watchers, a waiter finds the release by the read that follows a gap.
+			return nil
+		case !failure.retry, w.hasPosition() && time.Since(w.failingSince) > time.Minute:
 			return failure
-		case !w.hasOpened: // there is no position to lose yet
+		case !w.hasPosition():
 			if failure.demote {
 				c.demote(at)
 			}
@@ -108,14 +119,20 @@ func (w *watcher) run(ctx context.Context) *Error {
 			}
 			at, tried = c.next(nil, false), nil
 		}
-		if w.hasOpened && time.Since(w.advancedAt) >= stallTimeout {
-			at, w.advancedAt = w.leave(ctx, at), time.Now()
-		} else {
-			sleep(ctx, max(backoff(w.failures), min(failure.retryAfter, stallTimeout)))
+		pause := max(backoff(w.failures), failure.retryAfter)
+		sleep(ctx, min(pause, stallTimeout-time.Since(w.advancedAt)))
+		if w.hasPosition() && time.Since(w.advancedAt) >= stallTimeout {
+			to := w.leave(ctx, at)
+			if to == at && failure.Code == "otherCluster" {
+				return failure
+			}
+			at, w.advancedAt = to, time.Now()
 		}
 	}
 	return interrupted(ctx, nil)
 }
+
+func (w *watcher) hasPosition() bool { return w.after != "" && w.after != gapFirst }
 
 // leave returns another endpoint if one is ready, and otherwise the same one.
 func (w *watcher) leave(ctx context.Context, from *endpoint) *endpoint {
@@ -193,7 +210,7 @@ func (w *watcher) stream(outer context.Context, at *endpoint) *Error {
 			w.failures = 0
 			advance()
 		}
-		w.after, w.hasOpened, w.failingSince = event.ID, true, time.Time{}
+		w.after, w.failingSince = event.ID, time.Time{}
 	}
 	return networkError(ctx, at, context.Cause(ctx), true)
 }

@@ -116,3 +116,31 @@ func TestWatchesDoNotBlockRenewals(t *testing.T) {
 		equal(t, next().Lease, lease.ID())
 	}
 }
+
+func TestWatchWithAPositionStays(t *testing.T) {
+	ctx, direct, key := setUp(t)
+	next, _ := open(t, direct, key)
+	must(direct.Put(ctx, key, "1"))
+	must(direct.Put(ctx, key, "2"))
+	p, other := newProxy(t), newProxy(t)
+	p.script("/v1/watch", respond(502, ""))
+	for event, err := range connect(t, patient, p.URL, other.URL).Watch(ctx, key, WithAfter(next().ID)) {
+		equal(t, must(event, err).Value, "2")
+		break
+	}
+	equal(t, len(other.requests("")), 0)
+}
+
+func TestWatchEndsAfterARestore(t *testing.T) {
+	ctx, _, key := setUp(t)
+	p := newProxy(t)
+	var last error
+	for _, last = range connect(t, patient, p.URL).Watch(ctx, key, WithGapFirst()) {
+		p.script("/v1/watch", func(w http.ResponseWriter, r *http.Request, _ http.HandlerFunc) {
+			w.Header().Set("Retry-After", "5") // uses up the time for which the watch stays
+			respond(421, `"code":"otherCluster"`)(w, r, nil)
+		}, respond(421, `"code":"otherCluster"`), refuse)
+		p.CloseClientConnections()
+	}
+	fails(t, last, "otherCluster", ErrNothingHappened)
+}
