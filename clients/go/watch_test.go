@@ -134,12 +134,13 @@ func TestWatchWithAPositionStays(t *testing.T) {
 func TestWatchEndsAfterARestore(t *testing.T) {
 	ctx, _, key := setUp(t)
 	p := newProxy(t)
+	restored := func(w http.ResponseWriter, r *http.Request, _ http.HandlerFunc) {
+		w.Header().Set("Retry-After", "5") // uses up the time for which the watch stays
+		respond(421, `"code":"otherCluster"`)(w, r, nil)
+	}
 	var last error
 	for _, last = range connect(t, patient, p.URL).Watch(ctx, key, WithGapFirst()) {
-		p.script("/v1/watch", func(w http.ResponseWriter, r *http.Request, _ http.HandlerFunc) {
-			w.Header().Set("Retry-After", "5") // uses up the time for which the watch stays
-			respond(421, `"code":"otherCluster"`)(w, r, nil)
-		}, respond(421, `"code":"otherCluster"`), refuse)
+		p.script("/v1/watch", restored, restored, refuse)
 		p.CloseClientConnections()
 	}
 	fails(t, last, "otherCluster", ErrNothingHappened)
