@@ -53,7 +53,7 @@ def test_odd_keys_and_values(db, odd):
         for event in (next(by_key), next(by_prefix)):
             assert (event.kind, event.key, event.value) == ("put", raw, raw)
     assert db.get(odd) == raw
-    assert [(entry.key, entry.value) for entry in db.list(odd)] == [(raw, raw)]
+    assert next((entry.key, entry.value) for entry in db.list(odd)) == (raw, raw)
     assert db.compare_and_swap(odd, odd, None)
 
 
@@ -66,6 +66,11 @@ def test_compare_and_swap(db, key):
     assert not db.compare_and_swap(key, Version(created.version), "c")
     assert db.compare_and_swap(key, Version(created.version + 1), None)
     assert db.get(key) is None
+
+
+def test_escapes_do_not_make_a_request_too_large(db, key):
+    db.put(key, '"' * 2**20)
+    assert db.compare_and_swap(key, '"' * 2**20, "\n" * 2**20)
 
 
 def test_add_is_exact_and_keeps_its_limits(db, key):

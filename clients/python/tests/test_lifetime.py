@@ -90,7 +90,7 @@ def test_a_client_works_after_the_main_thread_has_ended(db, url, key):
 
         def work():
             threading.main_thread().join()
-            db.put(key, "v", lease=db.lease(600))
+            db.lock(key, ttl=600)
             db.put(key + "/done", "v")
 
         threading.Thread(target=work).start()

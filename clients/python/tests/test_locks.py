@@ -1,9 +1,10 @@
 import asyncio
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from support import GRANT, WATCH, WRITE, Reply, lease_exists, until
+from support import GRANT, READ, WATCH, WRITE, Reply, lease_exists, until
 
 from epoxy_kv import AsyncClient, Client, NothingHappened, OutcomeUnknown, Put, _leases, _locks
 
@@ -57,9 +58,19 @@ def test_an_ended_lease_is_lost_at_its_next_renewal(proxied, proxy, skip_time):
 
 
 def test_a_slow_grant_is_renewed_before_it_is_used(proxied, proxy, key, skip_time):
-    proxy.always = lambda request: skip_time(LONG) if request.route == GRANT else None
+    # The first renewal is as slow as the grant.
+    proxy.always = lambda _: skip_time(LONG) if len(proxy.requests) < 2 else None
     with proxied.lock(key, ttl=LONG) as lock:
-        assert lock.valid and proxy.seen("/renew")
+        assert lock.valid and len(proxy.seen("/renew")) == 2
+
+
+def test_a_lock_that_was_written_but_not_renewed_has_an_unknown_outcome(
+    db, proxied, proxy, key, skip_time
+):
+    proxy.always = lambda r: skip_time(LONG) if r.route == GRANT else Reply(403, "forbidden")
+    with pytest.raises(OutcomeUnknown, match="forbidden"):
+        proxied.lock(key, ttl=LONG)
+    assert db.get(key) == b"locked"
 
 
 def test_a_free_lock_takes_one_request_each_way(proxied, proxy, key, monkeypatch):
@@ -108,6 +119,39 @@ def test_a_foreign_write_is_a_loss(db, key, write, monkeypatch):
     with db.lock(key, ttl=LONG) as lock:
         write(db, key)
         assert lock.lost.wait(120) and not lock.valid
+
+
+def test_locks_share_their_reads(db, proxied, proxy, key, monkeypatch):
+    monkeypatch.setattr(_locks, "POLL_SECONDS", 0.05)
+    monkeypatch.setattr(_locks, "READ_KEYS_MAX", 4)
+    locks = [proxied.lock(f"{key}/{n}", ttl=LONG) for n in range(8)]
+    until(lambda: any(len(request.body["keys"]) == 4 for request in proxy.seen(READ)))
+    assert max(len(request.body["keys"]) for request in proxy.seen(READ)) == 4
+    proxy.always = lambda r: Reply(413, "tooLarge") if len(r.body.get("keys", ())) > 1 else None
+    db.delete(f"{key}/5")
+    assert locks[5].lost.wait(120) and sum(lock.valid for lock in locks) == 7
+
+
+def test_a_name_that_is_acquired_again_has_one_valid_holder(db, key):
+    first = db.lock(key, ttl=LONG)
+    db.delete(key)
+    second = db.lock(key, ttl=LONG)
+    assert first.lost.wait(120) and second.valid
+
+
+def test_renewals_and_revocations_are_limited(db, proxy, key, monkeypatch):
+    async def main():
+        async with AsyncClient([proxy.url], timeout=600) as client:
+            transport = client._transport
+            transport.renewals, transport.revocations = asyncio.Semaphore(1), asyncio.Semaphore(1)
+            locks = [await client.lock(f"{key}/{n}", ttl=LONG) for n in range(6)]
+            proxy.always = lambda _: connections.append(len(proxy.connections))
+            await asyncio.gather(*(_leases.renew(transport, lock.id, LONG) for lock in locks))
+
+    monkeypatch.setattr(_locks, "POLL_SECONDS", LONG)
+    connections = []
+    asyncio.run(main())
+    assert connections == [1] * 12 and list(db.list(key, read="linearizable")) == []
 
 
 def test_asyncio_waits_for_a_loss(url, key):
@@ -198,3 +242,37 @@ def test_a_cancellation_at_any_step_leaves_no_lock(db, url, key):
     for steps in range(1, 40):
         asyncio.run(cancel_after(steps))
     assert list(db.list(key, read="linearizable")) == []
+
+
+def test_a_waiter_whose_watch_is_refused_gets_the_lock(db, proxied, proxy, key):
+    proxy.always = lambda request: Reply(429, "overloaded") if request.route == WATCH else None
+    with ThreadPoolExecutor() as pool:
+        with db.lock(key, ttl=LONG):
+            waiter = pool.submit(proxied.lock, key, ttl=LONG, wait=120)
+            until(lambda: len(proxy.seen(WATCH)) > 1)
+        assert waiter.result().valid and len(proxy.seen(GRANT)) == 2
+
+
+def test_close_ends_a_waiter_that_backs_off(proxied, proxy, key, monkeypatch):
+    backing_off = threading.Event()
+    monkeypatch.setattr(_locks, "backoff", lambda: (backing_off.set() or LONG for _ in range(1)))
+    proxied.get(key)
+    proxy.next[GRANT] = [Reply(503, "noQuorum", headers={"retry-after": 61})]
+    with ThreadPoolExecutor() as pool:
+        waiter = pool.submit(proxied.lock, key)
+        assert backing_off.wait(120)
+        proxied.close()
+        with pytest.raises(NothingHappened, match="closed"):
+            waiter.result()
+
+
+def test_close_leaves_a_plain_lease_to_expire(proxied, url):
+    lease = proxied.lease(LONG)
+    lost = lease.lost
+    proxied.close()
+    assert lost.is_set() and not lease.valid and lease_exists(url, lease.id)
+
+
+def test_a_marker_cannot_be_reserved(db, key):
+    with pytest.raises(ValueError, match="reserved for semaphores"):
+        db.reserve(key, "epoxy-semaphore:2")

@@ -236,7 +236,7 @@ class Client:
             yield from page
 
     def close(self) -> None:
-        """Ends calls and watches, and revokes leases and locks, except in a forked child."""
+        """Ends calls and watches, and releases locks. Other leases are left to expire."""
         if self._tasks.forked:
             return
         with self._mutex:

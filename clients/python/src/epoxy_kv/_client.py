@@ -7,7 +7,7 @@ from typing import Literal, Self
 from ._commands import Add, Check, Command, Delete, LeaseHandle, Put, Version, lease_field
 from ._keys import pages, propose, read_key
 from ._leases import AsyncLease, grant, write_with_ttl
-from ._locks import AsyncLock, acquire, limit_in, reserve
+from ._locks import AsyncLock, LockPoller, acquire, limit_in, reserve
 from ._results import Entry, Reservation, Result
 from ._tasks import Opening
 from ._transport import Token, Transport
@@ -43,6 +43,7 @@ class AsyncClient:
         read_from_learners: bool = False,
     ) -> None:
         self._transport = Transport(endpoints, timeout, token, ssl_context, read_from_learners)
+        self._poller = LockPoller(self._transport)
 
     async def get(
         self, key: Data, *, read: ReadMode | None = None, max_age: float | None = None
@@ -194,7 +195,7 @@ class AsyncClient:
 
         Raises `NothingHappened` with the code `held` if the lock is still held after `wait`.
         """
-        return Opening(acquire(self._transport, name, owner, ttl, wait))
+        return Opening(acquire(self._transport, self._poller, name, owner, ttl, wait))
 
     def elect(
         self, name: Data, value: Data, *, ttl: float = 15.0, wait: float | None = None
@@ -208,7 +209,7 @@ class AsyncClient:
         return value if limit_in(value) is None else None
 
     async def close(self) -> None:
-        """Ends calls and watches, and revokes leases and locks, except in a forked child."""
+        """Ends calls and watches, and releases locks. Other leases are left to expire."""
         await self._transport.close()
 
     async def __aenter__(self) -> Self:

@@ -17,13 +17,20 @@ NOT_APPLIED = {
 async def read_key(
     transport: Transport, key: Data, mode: Json, deadline: float | None = None
 ) -> Entry | None:
+    [entry] = await read_keys(transport, [key], mode, deadline)
+    return entry
+
+
+async def read_keys(
+    transport: Transport, keys: list[Data], mode: Json, deadline: float | None = None
+) -> list[Entry | None]:
     """A read with a `deadline` prepares a write, so it tries each endpoint only once."""
     is_stale = mode.get("read") not in ("linearizable", "local")
-    body = {"keys": [encode(key, "a key")], **mode}
+    body = {"keys": [encode(key, "a key") for key in keys], **mode}
     call = Call("staleRead" if is_stale else "read", "/v1/reads", body, "entries")
     call.once = deadline is not None
-    [entry] = (await transport.send(call, deadline))["entries"]
-    return None if entry["value"] is None else entry_of(entry)
+    entries = (await transport.send(call, deadline))["entries"]
+    return [None if entry["value"] is None else entry_of(entry) for entry in entries]
 
 
 async def pages(

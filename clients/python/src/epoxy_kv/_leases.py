@@ -18,17 +18,22 @@ LOST_AFTER = 0.88
 
 async def revoke(transport: Transport, lease: str) -> bool:
     """Returns whether the lease is known to have ended. Otherwise it expires by itself."""
+    call = Call("lease", f"/v1/leases/{lease}/revoke", {}, "ended", cleanup=True)
+    deadline = now() + transport.timeout
     try:
-        await transport.send(Call("lease", f"/v1/leases/{lease}/revoke", {}, "ended", cleanup=True))
-    except EpoxyError as error:
-        return error.code == "leaseNotFound"
+        async with transport.revocations:
+            await transport.send(call, deadline)
+    except EpoxyError:
+        return False
     return True
 
 
 async def renew(transport: Transport, lease: str, ttl: float) -> float:
     """Returns when the renewal was sent. A short TTL shortens the attempts, to allow failover."""
-    sent, timeout = now(), min(transport.timeout, ttl)
-    await transport.send(Call("lease", f"/v1/leases/{lease}/renew", {}, "ttlMs", timeout=timeout))
+    path, timeout = f"/v1/leases/{lease}/renew", min(transport.timeout, ttl)
+    async with transport.tasks.until_closed(), transport.renewals:
+        sent = now()
+        await transport.send(Call("lease", path, {}, "ttlMs", timeout=timeout))
     return sent
 
 
@@ -66,14 +71,17 @@ async def grant(
         if "firstWrite" in granted and not granted["firstWrite"]["ok"]:
             transport.tasks.spawn(undo(), cleanup=True)
             return granted, sent
-        if now() - sent >= ttl / 3:
+        while now() - sent >= ttl / 3:
             sent = await renew(transport, granted["id"], ttl)
         if transport.tasks.closed:
             raise closed_error()
         return granted, sent
-    except (EpoxyError, asyncio.CancelledError):
+    except (EpoxyError, asyncio.CancelledError) as error:
         if granted or call.unknown:
             transport.tasks.spawn(undo(), cleanup=True)
+        if granted and "firstWrite" in granted and isinstance(error, NothingHappened):
+            # The key was written, and stays until the revocation.
+            raise OutcomeUnknown(error.code, error.message, error.reason, error.transient) from None
         raise
 
 
@@ -123,8 +131,8 @@ class AsyncLease:
         self._transport, self._sent, self._ended = transport, sent, False
         self._lost, self._lost_for_threads = asyncio.Event(), threading.Event()
         self._revocation: asyncio.Task[bool] | None = None
-        self._tasks = [transport.tasks.spawn(self._keep_alive())]
-        transport.tasks.on_close.add(self._abandon)
+        self._task = transport.tasks.spawn(self._keep_alive())
+        transport.tasks.on_close.add(self._on_close)
 
     @property
     def valid(self) -> bool:
@@ -170,9 +178,11 @@ class AsyncLease:
         self._ended = True
         self._lost.set()
         self._lost_for_threads.set()
-        self._transport.tasks.on_close.discard(self._abandon)
-        for task in self._tasks:
-            task.cancel()
+        self._transport.tasks.on_close.discard(self._on_close)
+        self._task.cancel()
+
+    def _on_close(self) -> None:
+        self._end()
 
     def _abandon(self) -> asyncio.Task[bool]:
         self._end()

@@ -7,7 +7,7 @@ from contextlib import suppress
 
 from ._commands import Check, Delete, LeaseHandle, lease_field
 from ._errors import EpoxyError, NothingHappened
-from ._keys import NOT_APPLIED, propose, read_key
+from ._keys import NOT_APPLIED, propose, read_key, read_keys
 from ._leases import AsyncLease, grant
 from ._results import Event, Reservation, result_of
 from ._tasks import now
@@ -17,12 +17,19 @@ from ._wire import Data, Json, encode, milliseconds, to_bytes
 
 LINEARIZABLE = {"read": "linearizable"}
 POLL_SECONDS = 2.0
+READ_KEYS_MAX = 512
 
 
 def limit_in(value: bytes | None) -> int | None:
     """The number of slots that a semaphore's marker names, or None for any other value."""
     marker = re.fullmatch(rb"epoxy-semaphore:([1-9]\d{0,2})", value or b"")
     return int(marker[1]) if marker and int(marker[1]) <= 500 else None
+
+
+def encode_owner(owner: Data) -> str | Json:
+    if limit_in(to_bytes(owner, "a value")) is not None:
+        raise ValueError("this value is reserved for semaphores: choose another one")
+    return encode(owner, "a value")
 
 
 async def clear_marker(
@@ -46,21 +53,53 @@ class AsyncLock(AsyncLease):
     def __init__(self, transport: Transport, granted: Json, sent: float, name: bytes) -> None:
         super().__init__(transport, granted, sent)
         self.token: int = self.token_base + granted["firstWrite"]["version"]
-        self._tasks.append(transport.tasks.spawn(self._poll(name)))
+        self._name = name
 
-    async def _poll(self, name: bytes) -> None:
-        """Renewals succeed even after a foreign write, so only a read shows one (step 15)."""
-        while self.valid:
-            await asyncio.sleep(POLL_SECONDS)
-            with suppress(EpoxyError):
-                entry = await read_key(self._transport, name, LINEARIZABLE)
-                if entry is None or entry.lease != self.id:
-                    break
-        self._end()
+    def _on_close(self) -> None:
+        self._abandon()
 
     async def release(self) -> bool:
         """Releases the lock. After False, it expires by itself instead."""
         return await self.revoke()
+
+
+class LockPoller:
+    """Renewals succeed even after a foreign write, so only a read shows one (step 15).
+
+    The locks of a client share their reads, which would otherwise crowd out the renewals.
+    """
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+        self._locks: list[AsyncLock] = []
+
+    def add(self, lock: AsyncLock) -> AsyncLock:
+        if not self._locks:
+            self._transport.tasks.spawn(self._run())
+        self._locks.append(lock)
+        return lock
+
+    async def _run(self) -> None:
+        while self._locks:
+            await asyncio.sleep(POLL_SECONDS)
+            self._locks = [lock for lock in self._locks if lock.valid]
+            await self._check(self._locks.copy())
+
+    async def _check(self, locks: list[AsyncLock]) -> None:
+        if not locks:
+            return
+        if len(locks) <= READ_KEYS_MAX:
+            try:
+                entries = await read_keys(self._transport, [x._name for x in locks], LINEARIZABLE)
+                for lock, entry in zip(locks, entries, strict=True):
+                    if entry is None or entry.lease != lock.id:
+                        lock._end()
+                return
+            except EpoxyError as error:
+                # Large values or a forbidden key must not hide the loss of another lock.
+                if error.code not in ("tooLarge", "forbidden") or len(locks) == 1:
+                    return
+        await asyncio.gather(self._check(locks[::2]), self._check(locks[1::2]))
 
 
 async def until_free(transport: Transport, name: bytes, limit: int | None) -> None:
@@ -75,23 +114,22 @@ async def until_free(transport: Transport, name: bytes, limit: int | None) -> No
         return state is None or state.value is None or limit_in(state.value) is not None
 
     keys = {"key": name} if limit is None else {"prefix": name + b"/.lock/slot/"}
-    await follow(transport, keys, GAP_FIRST, is_free)
+    # A server at its limit on watchers may refuse the watch for good, so a failure counts as a gap.
+    await follow(transport, keys, GAP_FIRST, is_free, lambda _: is_free(Event("gap", "")))
 
 
 async def acquire(
-    transport: Transport, key: Data, owner: Data, ttl: float, wait: float | None
+    transport: Transport, poller: LockPoller, key: Data, owner: Data, ttl: float, wait: float | None
 ) -> AsyncLock:
     name = to_bytes(key, "a name")
-    if limit_in(to_bytes(owner, "a value")) is not None:
-        raise ValueError("this value is reserved for semaphores: choose another one")
-    write = Check(name, None).to_json() | {"value": encode(owner, "a value")}
+    write = Check(name, None).to_json() | {"value": encode_owner(owner)}
     deadline = math.inf if wait is None else now() + milliseconds(wait, "wait") / 1000
     pauses = backoff()
     while True:
         try:
             granted, sent = await grant(transport, ttl, {"firstWrite": write}, deadline)
             if result := result_of(granted["firstWrite"]):
-                return AsyncLock(transport, granted, sent, name)
+                return poller.add(AsyncLock(transport, granted, sent, name))
             limit = limit_in(result.value)
             if limit is not None and await clear_marker(transport, name, limit):
                 continue
@@ -104,12 +142,13 @@ async def acquire(
                         await until_free(transport, name, limit)
                 except TimeoutError:
                     break
-        except NothingHappened as error:
+        except EpoxyError as error:
             # A client that has never reached its cluster is probably misconfigured.
             is_outage = error.transient and transport.cluster is not None
             if not (is_outage or error.code == "leaseNotFound") or now() >= deadline:
                 raise
-            await asyncio.sleep(next(pauses))
+            async with transport.tasks.until_closed():
+                await asyncio.sleep(next(pauses))
     raise NothingHappened("held", f"another client still holds {key!r} after {wait} s")
 
 
@@ -117,7 +156,7 @@ async def reserve(
     transport: Transport, key: Data, value: Data, lease: LeaseHandle | str | None
 ) -> Reservation:
     name, mine = to_bytes(key, "a key"), to_bytes(value, "a value")
-    offered = encode(mine, "a value")
+    offered = encode_owner(mine)
     expected = [None] if lease is None else [None, offered]
     command = {"kind": "checkAndSet", "key": encode(name, "a key"), "expectOneOf": expected}
     command |= {"newValue": offered, **lease_field(lease)}

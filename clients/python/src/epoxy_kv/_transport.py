@@ -96,6 +96,9 @@ class Transport:
         self.tasks = Tasks()
         self.timeout = timeout
         self.cluster: str | None = None
+        # A pool's cost is quadratic in its concurrent requests, and all leases can be due at once.
+        # Renewals have a limit of their own, because an overloaded server sheds revocations.
+        self.renewals, self.revocations = asyncio.Semaphore(100), asyncio.Semaphore(50)
         self._token = token
         self._read_from_learners = read_from_learners
         self._time_offset: float | None = None

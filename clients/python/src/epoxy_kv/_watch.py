@@ -56,9 +56,9 @@ async def follow(
     keys: dict[str, bytes],
     position: str | None,
     deliver: Callable[[Event | None], Awaitable[bool]],
-    on_failure: Callable[[Failure], object] = lambda _: None,
+    on_failure: Callable[[Failure], Awaitable[bool | None]],
 ) -> None:
-    """Delivers events until `deliver` returns true. None stands for progress without an event."""
+    """Delivers events until a callback returns true. None stands for progress without an event."""
     time = asyncio.get_running_loop().time
     endpoint, pauses = transport.ordered()[0], backoff()
     move_at = time() + STALL_SECONDS
@@ -91,7 +91,6 @@ async def follow(
             failure = caught
             if not failure.retry:
                 raise failure.to_error() from failure.__cause__
-        on_failure(failure)
         # Without a position, a move costs no gap.
         if time() >= move_at or position in (None, GAP_FIRST):
             for other in transport.ordered():
@@ -103,6 +102,8 @@ async def follow(
                 if failure.code == "otherCluster":
                     raise failure.to_error()
             move_at = time() + STALL_SECONDS
+        if await on_failure(failure):
+            return
         await asyncio.sleep(min(max(next(pauses), failure.retry_after), move_at - time()))
 
 
@@ -134,7 +135,7 @@ class AsyncWatch:
             return watch
 
     async def _run(self, transport: Transport, keys: dict[str, bytes], after: str | None) -> None:
-        def on_failure(failure: Failure) -> None:
+        async def on_failure(failure: Failure) -> None:
             self._failure = failure
 
         try:

@@ -1,6 +1,7 @@
 """Checks arguments, and converts them to and from the JSON of the HTTP API (step 1)."""
 
 import base64
+import json
 import math
 import re
 from contextlib import suppress
@@ -19,10 +20,10 @@ def to_bytes(data: Data, what: str) -> bytes:
 
 def encode(data: Data, what: str) -> str | Json:
     raw = to_bytes(data, what)
-    # JSON needs six bytes for such a control character, so a large value would not fit a request.
-    if not re.search(rb"[\x00-\x07\x0b\x0e-\x1f]", raw):
-        with suppress(UnicodeDecodeError):
-            return raw.decode()
+    with suppress(UnicodeDecodeError):
+        # An escape takes up to six bytes, so text with many of them would not fit a request.
+        if len(json.dumps(text := raw.decode(), ensure_ascii=False)) <= len(text) * 4 / 3 + 64:
+            return text
     return {"base64": base64.b64encode(raw).decode()}
 
 
