@@ -5,7 +5,7 @@ class EpoxyError(Exception):
     """A call has failed. Catch the two subclasses separately: they need different reactions.
 
     `code` is one of spec/ERRORS.md, or the client's own: `unreachable`, `timeout`,
-    `connectionLost`, `unexpectedResponse`, `tokenUnavailable`, `held` or `closed`. `reason` is the
+    `connectionLost`, `foreignAnswer`, `tokenUnavailable`, `held` or `closed`. `reason` is the
     server's detail of the code. `transient` says that the cause is an outage or an overload.
     """
 

@@ -149,7 +149,7 @@ async def acquire(
                 raise
             async with transport.tasks.until_closed():
                 await asyncio.sleep(next(pauses))
-    raise NothingHappened("held", f"another client still holds {key!r} after {wait} s")
+    raise NothingHappened("held", f"{key!r} is still held after {wait} s")
 
 
 async def reserve(

@@ -48,7 +48,8 @@ def failure_of(url: str, response: httpx2.Response) -> Failure:
     """Classifies a complete response that lacks the expected result."""
     status, error = response.status_code, json_of(response).get("error")
     if not isinstance(error, dict) or not isinstance(error.get("code"), str):
-        error = {"code": "unexpectedResponse", "message": "the body is not a response of Epoxy"}
+        code = "foreignAnswer" if status < 300 else f"http{status}"
+        error = {"code": code, "message": "the body is not a response of Epoxy"}
     message = f"{url} responded with {status}: {error.get('message')}"
     failure = Failure(error["code"], message, reason=error.get("reason"))
     if (seconds := response.headers.get("retry-after", "")).isdecimal():
