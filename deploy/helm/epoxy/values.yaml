@@ -44,6 +44,17 @@ auditLog: false
 shutdownDelaySeconds: 5
 # Whether API clients must present a certificate from the CA in ca.crt, in addition to a token.
 requireClientCertificates: false
+# Services that authenticate with a JWT, in addition to the Secret's tokens (docs/operating/identities.md). Give every release the same list.
+# The first entry restarts the pod. Later changes, also of `keySets`, reach the running pod.
+#   - scope: write
+#     prefix: carts/ # optional, as are name, idempotencyNamespace and watchers
+#     issuer: https://kubernetes.default.svc.cluster.local
+#     audience: epoxy
+#     subject: system:serviceaccount:shop:cart
+#     keySet: paris # a name in `keySets`. Or give `jwksUrl`, the HTTPS address of the issuer's key set
+identities: []
+# The public keys of issuers, as JSON Web Key Sets by name.
+keySets: {}
 # More variables for the server and the worker (docs/configuration.md), as in a container's `env`. Each replaces the chart's variable of
 # the same name.
 extraEnv: []

@@ -21,6 +21,9 @@ import {
 import { kinds, schemaErrors } from "./schema.ts";
 
 const from = (cidr: string) => [{ ipBlock: { cidr } }];
+const identity = { scope: "read", issuer: "https://a.test", audience: "epoxy", subject: "cart" };
+const keySets = { paris: { keys: [{ kty: "RSA", n: "AQAB", e: "AQAB" }] } };
+const withIdentity = (fields: object) => ({ identities: [{ ...identity, ...fields }], keySets });
 const valueSets = {
   defaults: {},
   everything: {
@@ -96,6 +99,7 @@ const valueSets = {
     networkPolicy: { clients: from("10.1.0.0/16"), monitoring: from("10.3.0.0/16") },
     serviceMonitor: { enabled: true },
   },
+  identities: withIdentity({ keySet: "paris", watchers: 1_000_000 }),
   formed: { initJob: { enabled: false }, podDisruptionBudget: { maxUnavailable: 1 } },
 };
 
@@ -227,7 +231,13 @@ describe("the chart", { skip: noHelm }, () => {
 
   test("the values of an older chart, as --reuse-values passes them, render the same", async () => {
     assert.deepEqual(
-      await render({ initJob: null, listenAddress: null, consulGateway: null }),
+      await render({
+        initJob: null,
+        listenAddress: null,
+        consulGateway: null,
+        identities: null,
+        keySets: null,
+      }),
       rendered.defaults,
     );
     const consulGateway = {
@@ -238,6 +248,18 @@ describe("the chart", { skip: noHelm }, () => {
       service: null,
     };
     assert.deepEqual(await render({ consulGateway }), rendered.consul);
+  });
+
+  test("only identities add a config file, so that a user's own one stays in effect", async () => {
+    assert.doesNotMatch(JSON.stringify(rendered.defaults), /EPOXY_CONFIG|identities/);
+    assert.deepEqual(await render({ keySets }), rendered.defaults);
+    const own = { name: "EPOXY_CONFIG", value: "/etc/epoxy/secret/epoxy.json" };
+    assert.equal(envOf(epoxyOf(await render({ extraEnv: [own] }))).EPOXY_CONFIG, own.value);
+    await assert.rejects(render({ ...valueSets.identities, extraEnv: [own] }), {
+      stderr: /move the identities into/,
+    });
+    const { data } = first(rendered.identities, "ConfigMap");
+    assert.match(data["epoxy.json"], /"watchers": 1000000\n/);
   });
 
   test("the Consul gateway is off by default and in restore mode, and changes no other object", () => {
@@ -570,6 +592,32 @@ describe("the chart", { skip: noHelm }, () => {
       { peerService: { spec: { publishNotReadyAddresses: false } } },
       /publishNotReadyAddresses/,
     ],
+    ["an identity without keys", withIdentity({}), /keySet|oneOf/],
+    [
+      "an identity with two sources of keys",
+      withIdentity({ keySet: "paris", jwksUrl: "https://a.test/jwks" }),
+      /identities/,
+    ],
+    ["an identity with an unknown key set", withIdentity({ keySet: "lyon" }), /keySet lyon/],
+    [
+      "an identity with an empty subject",
+      withIdentity({ keySet: "paris", subject: "" }),
+      /subject/,
+    ],
+    ["keys without TLS", withIdentity({ jwksUrl: "http://a.test/jwks" }), /jwksUrl/],
+    ["a static token in the values", withIdentity({ keySet: "paris", token: "a" }), /token/],
+    [
+      "an admin identity with a prefix",
+      withIdentity({ keySet: "paris", scope: "admin", prefix: "a/" }),
+      /prefix/,
+    ],
+    [
+      "a key set that kubectl failed to get",
+      { ...valueSets.identities, keySets: { paris: null } },
+      /paris/,
+    ],
+    ["a private key", { keySets: { paris: { keys: [{ kty: "EC", d: "AQAB" }] } } }, /keySets/],
+    ["a symmetric key", { keySets: { paris: { keys: [{ kty: "oct", k: "AQAB" }] } } }, /kty/],
     ["keeping no backup", { backup: { keep: 0 } }, /keep/],
   ];
   for (const [what, values, message] of refused)

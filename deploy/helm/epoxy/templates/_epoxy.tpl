@@ -46,11 +46,17 @@ env:
   {{- if eq .name "EPOXY_BOOTSTRAP" }}
   {{- fail "extraEnv has EPOXY_BOOTSTRAP, with which an emptied volume would start a second cluster: remove it, the init Job forms the cluster" }}
   {{- end }}
+  {{- if and (eq .name "EPOXY_CONFIG") $.Values.identities }}
+  {{- fail "extraEnv has EPOXY_CONFIG, which would replace the config file with `identities`: move the identities into the `tokens` of your own file" }}
+  {{- end }}
   - {{ toJson . }}
   {{- end }}
 resources: {{- toYaml .Values.resources | nindent 2 }}
 volumeMounts:
   {{- include "epoxy.mounts" . | nindent 2 }}
+  {{- if .Values.identities }}
+  - { name: identities, mountPath: /etc/epoxy/identities, readOnly: true }
+  {{- end }}
   {{- if and .Values.restoreMode .Values.backup.existingClaim }}
   - { name: backup, mountPath: /backup, readOnly: true }
   {{- end }}
@@ -85,6 +91,9 @@ volumeMounts:
 - { name: EPOXY_ADMIN_TOKEN_FILE, value: /etc/epoxy/secret/admin-token }
 - { name: EPOXY_WRITE_TOKEN_FILE, value: /etc/epoxy/secret/write-token }
 - { name: EPOXY_READ_TOKEN_FILE, value: /etc/epoxy/secret/read-token }
+{{- if .Values.identities }}
+- { name: EPOXY_CONFIG, value: /etc/epoxy/identities/epoxy.json }
+{{- end }}
 - { name: EPOXY_PEER_TLS_CERT, value: /etc/epoxy/secret/tls.crt }
 - { name: EPOXY_PEER_TLS_KEY, value: /etc/epoxy/secret/tls.key }
 - { name: EPOXY_PEER_TLS_CA, value: /etc/epoxy/secret/ca.crt }

@@ -49,6 +49,9 @@ spec:
           secret:
             secretName: {{ quote .Values.existingSecret }}
             defaultMode: 288 # 0440
+        {{- if .Values.identities }}
+        - { name: identities, configMap: { name: {{ include "epoxy.fullname" . }}-identities } }
+        {{- end }}
         {{- if $hasValkey }}
         {{- include "epoxy.valkeyVolumes" . | nindent 8 }}
         {{- end }}
