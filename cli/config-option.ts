@@ -36,11 +36,11 @@ export function localServerOf({ config }: Pick<Flags, "config">): GlobalOptions 
   const readFile = readSettingsFile;
   const secrets = createSecretVariables(origins.environment, readFile, ignored.problems);
   const { tokens } = readSecrets({ ...origins, readFile, secrets }, ignored).settings;
-  const admin = tokens.find(({ scope }) => scope === "admin");
+  const admin = tokens.find(({ scope, token }) => scope === "admin" && token !== undefined)?.token;
   try {
     return {
       api: [candidatesOf("apiUrl", origins)[0]?.value ?? listenUrl(origins)],
-      ...(admin && { fallbackToken: admin.token.reveal() }),
+      ...(admin && { fallbackToken: admin.reveal() }),
     };
   } catch (error) {
     throw error instanceof InputError ? new UsageError(error.message) : error;

@@ -122,7 +122,7 @@ function guardRequests(
     refuseOtherClusters(replica),
     refuseUnknownRoutes(app),
     ignoreTypeOfEmptyBody,
-    requireToken(app, deps.tokens),
+    requireToken(app, deps.tokens, deps.checkJwt),
     refuseOtherSites(deps),
     requireWholeBody,
     refuseIgnoredHeaders,

@@ -13,6 +13,8 @@ import type { Problem, ProblemCode } from "../protocol/codes.ts";
 import { defaultFormats, type Formats } from "../protocol/format.ts";
 import { defaultLimits, type Limits } from "../protocol/limits.ts";
 import { type Hosts, hostname } from "./access/hosts.ts";
+import { followIssuerKeys } from "./access/issuer-keys.ts";
+import { createJwtCheck } from "./access/jwt.ts";
 import { live } from "./access/live.ts";
 import { buildName } from "./build-name.ts";
 import { systemClock, systemRandom } from "./clock.ts";
@@ -307,6 +309,13 @@ function failStop(error: Error, log: Components["log"]): never {
     "an invariant is violated, which is a bug of Epoxy: this process ends, and is safe to start again",
   );
   process.exit(70);
+}
+
+/** Starts to follow the keys of the identities, for a process that serves HTTP. */
+export function acceptJwts({ liveSettings, log }: Components, signal: AbortSignal) {
+  const deps = { ...liveSettings, clock: systemClock, log, signal };
+  const keys = followIssuerKeys(deps);
+  return { checkJwt: createJwtCheck({ ...deps, keys }), keyProblems: keys.problems };
 }
 
 /** The names under which the ports of this datacenter are reached. */

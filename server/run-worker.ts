@@ -6,6 +6,7 @@ import { once } from "node:events";
 import type { Problem } from "../protocol/codes.ts";
 import { systemClock, systemRandom } from "./clock.ts";
 import {
+  acceptJwts,
   assemble,
   bounded,
   type Components,
@@ -43,7 +44,7 @@ export async function runWorker(
   // Temporal is not contacted before this replica has an identity. Until then it counts as
   // reachable.
   let temporalIsReachable = true;
-  const app = await listenForMetrics(components, durability, () => temporalIsReachable);
+  const app = await listenForMetrics(components, durability, () => temporalIsReachable, stopping);
   onStarted?.();
   const onTemporal = (isReachable: boolean) => {
     temporalIsReachable = isReachable;
@@ -71,6 +72,7 @@ async function listenForMetrics(
   components: Components,
   durability: () => readonly Problem[],
   temporalIsReachable: () => boolean,
+  stopping: AbortSignal,
 ) {
   const { settings, liveSettings, replica, store, log, metrics } = components;
   if (settings.metricsListen === null) return null;
@@ -83,6 +85,7 @@ async function listenForMetrics(
     random: systemRandom,
     metrics: metrics.registry,
     ...components.liveSettings,
+    ...acceptJwts(components, stopping),
     hosts: hostsOf(settings),
     storeAdvisories: components.safetyCheck.advisories,
     readyProblems: () => [

@@ -16,7 +16,10 @@ import { addHealthRoutes, type HealthDeps } from "./routes/health.ts";
 
 export function buildWorkerApp(
   deps: HealthDeps &
-    Pick<AppDeps, "log" | "random" | "tokens" | "allowedOrigins" | "hosts" | "requestTimeoutMs">,
+    Pick<
+      AppDeps,
+      "log" | "random" | "tokens" | "checkJwt" | "allowedOrigins" | "hosts" | "requestTimeoutMs"
+    >,
   tls: Live<Tls | null> = live(null),
 ): FastifyInstance {
   const app = createApp(deps, tls, { forceCloseConnections: true });
@@ -25,7 +28,7 @@ export function buildWorkerApp(
     forbidCaching,
     requireOneHost,
     refuseUnknownRoutes(app),
-    requireToken(app, deps.tokens),
+    requireToken(app, deps.tokens, deps.checkJwt),
     refuseOtherSites(deps),
   ]);
   addHealthRoutes(app, deps);

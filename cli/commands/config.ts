@@ -27,11 +27,19 @@ export async function check(options: Flags & { readonly json?: boolean }): Promi
     wanOneWayMs,
     peerSecrets,
     tokens,
+    jwksFiles,
     warnings,
     files: _,
     ...plain
   } = settingsOf(flags);
   const { connection, namespace } = connectionSettings(plain.temporal);
+  const keySets = new Map(jwksFiles);
+  const identities = tokens
+    .filter(({ token }) => token === undefined)
+    .map(({ scope, issuer, audience, subject, jwksFile, jwksUrl }) => {
+      const keys = keySets.get(jwksFile ?? "")?.length;
+      return { scope, issuer, audience, subject, jwksFile, jwksUrl, keys };
+    });
   const shown = {
     ...plain,
     temporal: {
@@ -53,6 +61,7 @@ export async function check(options: Flags & { readonly json?: boolean }): Promi
       })) ?? null,
     peerSecrets: peerSecrets.length,
     tokens: tokens.length,
+    ...(identities.length === 0 ? {} : { identities }),
     wanOneWayMs: Object.fromEntries(wanOneWayMs),
   };
   // A process starts despite these, so the exit code stays 0: unit files run this command before

@@ -4,10 +4,10 @@
  */
 
 import { hash, timingSafeEqual } from "node:crypto";
-import type { FastifyInstance } from "fastify";
+import type { FastifyInstance, FastifyRequest } from "fastify";
 import { unwrapped } from "../../input/unwrapped.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
-import type { Guard } from "./guards.ts";
+import type { Guard, Route } from "./guards.ts";
 import type { Live } from "./live.ts";
 import type { Secret } from "./secret.ts";
 
@@ -38,9 +38,32 @@ type TokenAttributes = {
   /** The most watch streams that the token may have open at one server. */
   readonly watchers?: number | undefined;
 };
-/** The same token may be listed several times, with different permissions. */
-export type ApiToken = Permission & TokenAttributes & { readonly token: Secret };
-export type TokenPermissions = readonly (Permission & TokenAttributes)[];
+type Entry = Permission & TokenAttributes & Partial<Claims>;
+type Claims = { readonly issuer: string; readonly audience: string; readonly subject: string };
+type KeySource = { readonly jwksFile?: string; readonly jwksUrl?: string };
+/** An entry for the JWTs that have these claims, and are signed with a key of its one source. */
+export type Identity = Entry & Claims & KeySource & { readonly token?: undefined };
+/** The same token or identity may be listed several times, with different permissions. */
+export type ApiToken = (Entry & KeySource & { readonly token: Secret }) | Identity;
+/** The configured entries that a token matches. */
+export type TokenPermissions = readonly Entry[] & {
+  /** Absent for a static token. */
+  readonly jwt?: {
+    /** It includes the allowed clock skew. */
+    readonly expiresAtMs: number;
+    /** False once the token has expired, or the key that signed it has been removed. */
+    isValid(): boolean;
+  };
+};
+/**
+ * Returns a promise unless the token is cached, and null if no identity is configured.
+ * @throws EpoxyError unauthenticated, notReady, overloaded
+ */
+export type JwtCheck = (token: string) => TokenPermissions | Promise<TokenPermissions> | null;
+
+export function keySourceOf({ jwksFile, jwksUrl }: Identity): string {
+  return jwksUrl ?? (jwksFile as string);
+}
 
 const EVERYTHING: TokenPermissions = [{ scope: "admin" }];
 
@@ -56,17 +79,32 @@ declare module "fastify" {
  * that scope. Unless the route `checksKeys`, the token must have the scope for all keys. Without
  * configured tokens every route is open, and only hosts.ts guards against cross-site requests.
  */
-export function requireToken(app: FastifyInstance, tokens: Live<readonly ApiToken[]>): Guard {
-  const permissionsOf = createTokenCheck(tokens);
+export function requireToken(
+  app: FastifyInstance,
+  tokens: Live<readonly ApiToken[]>,
+  checkJwt?: JwtCheck,
+): Guard {
+  const permissionsOf = createTokenCheck(tokens, checkJwt);
   // Fastify shares the initial value between requests. Routes without a scope never read it.
   app.decorateRequest("permissions", null as unknown as TokenPermissions);
-  return (request, _reply, { scope, checksKeys = false, auditsBody = false }) => {
-    if (scope === undefined) return;
-    request.permissions = permissionsOf(request.headers.authorization);
-    if (auditsBody && request.audit !== undefined) return;
-    if (checksKeys) checkScope(request.permissions, scope);
-    else checkPermission(request.permissions, scope, "");
+  return (request, _reply, route) => {
+    if (route.scope === undefined) return;
+    const found = permissionsOf(request.headers.authorization);
+    return found instanceof Promise
+      ? found.then(authorize.bind(null, request, route))
+      : authorize(request, route, found);
   };
+}
+
+function authorize(
+  request: FastifyRequest,
+  { scope = "admin", checksKeys = false, auditsBody = false }: Route,
+  permissions: TokenPermissions,
+): undefined {
+  request.permissions = permissions;
+  if (auditsBody && request.audit !== undefined) return;
+  if (checksKeys) checkScope(permissions, scope);
+  else checkPermission(permissions, scope, "");
 }
 
 /** Whether the permissions grant `scope` for this key, or for all keys with this prefix. */
@@ -110,12 +148,12 @@ export function checkScope(permissions: TokenPermissions, scope: Scope): void {
     throw new EpoxyError("forbidden", `this needs a token of scope ${scope}`);
 }
 
-/** Identifies a token to operators without its secret: by its name, or else by its first entry. */
+/** Identifies a token to operators without its secret: by its name, subject or first entry. */
 export function describeToken([first]: TokenPermissions): string {
   if (first === undefined || first === EVERYTHING[0]) return "no token";
-  const { name, scope, prefix = "" } = first;
+  const { name, subject, scope, prefix = "" } = first;
   const keys = prefix === "" ? "" : ` for ${textOf(prefix.slice(0, DESCRIBED_PREFIX_BYTES))}`;
-  return name ?? `${scope} token${keys}`;
+  return name ?? subject ?? `${scope} token${keys}`;
 }
 
 function includes(permission: Permission, scope: Scope): boolean {
@@ -144,11 +182,13 @@ function textOf(bytes: string): string {
  */
 function createTokenCheck(
   tokens: Live<readonly ApiToken[]>,
-): (authorization: string | undefined) => TokenPermissions {
+  checkJwt: JwtCheck | undefined,
+): (authorization: string | undefined) => TokenPermissions | Promise<TokenPermissions> {
   const sha256 = (text: string): Buffer => hash("sha256", text, "buffer");
   const hashesOf = (spelling: (text: string) => string) =>
     tokens
       .now()
+      .filter((entry) => entry.token !== undefined)
       .map((permission) => ({ permission, hash: sha256(spelling(permission.token.reveal())) }));
   const hashAll = () => ({ exact: hashesOf((text) => text), withoutQuotes: hashesOf(unwrapped) });
   let known = hashAll();
@@ -163,15 +203,16 @@ function createTokenCheck(
       .map(({ permission }) => permission);
   };
   return (authorization) => {
-    if (known.exact.length === 0) return EVERYTHING;
+    if (tokens.now().length === 0) return EVERYTHING;
     const given = /^Bearer ([\x21-\x7e]+)$/i.exec(withoutAttributes(authorization ?? ""))?.[1];
-    if (given === undefined || given.length > TOKEN_CHARACTERS_MAX)
+    if (given === undefined)
       throw new EpoxyError("unauthenticated", "a token is needed: Authorization: Bearer TOKEN");
     const exact = matching(given, known.exact);
     const permissions =
       exact.length === 0 ? matching(unwrapped(given), known.withoutQuotes) : exact;
-    if (permissions.length === 0)
-      throw new EpoxyError("unauthenticated", "this token is not known here");
-    return permissions;
+    // A static token may look like a JWT, so it comes first.
+    const found = permissions.length > 0 ? permissions : checkJwt?.(unwrapped(given));
+    if (found == null) throw new EpoxyError("unauthenticated", "this token is not known here");
+    return found;
   };
 }

@@ -11,7 +11,7 @@ import type { Hosts } from "../access/hosts.ts";
 import type { Live } from "../access/live.ts";
 import type { Origins } from "../access/origins.ts";
 import type { Secret } from "../access/secret.ts";
-import type { ApiToken, Scope } from "../access/tokens.ts";
+import type { ApiToken, JwtCheck, Scope } from "../access/tokens.ts";
 import type { AuditLog } from "../telemetry/audit-log.ts";
 import type { Figures } from "../telemetry/figures.ts";
 import type { Outlook } from "../telemetry/outlook.ts";
@@ -76,6 +76,8 @@ export type AppDeps = {
    * --insecure.
    */
   readonly tokens: Live<readonly ApiToken[]>;
+  /** Without it, the identities in `tokens` accept no token. */
+  readonly checkJwt?: JwtCheck;
   readonly allowedOrigins: Origins;
   /**
    * Why the last reload was refused, and why the certificates in use fail the handshake test. They

@@ -182,6 +182,7 @@ function beginEntry(
       const idempotencyKey = headers["idempotency-key"]?.toString();
       const fields = {
         tokenName: permissions?.[0]?.name ?? null,
+        subject: permissions?.[0]?.subject,
         ...client,
         operation: `${operation.method} ${operation.route}`,
         outcome,

@@ -50,7 +50,7 @@ export function addConsoleRoutes(
   const read = { config: { scope: "read" as const }, schema: { hide: true } };
   const readSomeKeys = { ...read, config: { ...read.config, checksKeys: true as const } };
   app.get("/console/session", readSomeKeys, async ({ permissions }) =>
-    sessionView(deps.replica, permissions),
+    sessionView(deps.replica, permissions, deps.clock.wallMs()),
   );
   app.get(
     "/console/keys",

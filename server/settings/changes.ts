@@ -14,6 +14,7 @@ export type Followed = Settings & { readonly temporalTls: TemporalTls | null };
 
 export const RELOADABLE = [
   "tokens",
+  "jwksFiles",
   "allowedOrigins",
   "apiTls",
   "peerTls",
@@ -34,6 +35,7 @@ export function reloaded(running: Reloadable, next: Followed): Reloadable {
     isSameMode(running[port], next[port]) ? next[port] : running[port];
   return {
     tokens: next.tokens,
+    jwksFiles: next.jwksFiles,
     allowedOrigins: next.allowedOrigins,
     apiTls: tlsOf("apiTls"),
     peerTls: tlsOf("peerTls"),
@@ -62,6 +64,7 @@ function fixedAtStartup(settings: Followed): Record<string, unknown> {
   // By exclusion, so that a new setting is reported without a change here.
   const {
     tokens,
+    jwksFiles,
     allowedOrigins,
     replicas,
     files,
@@ -137,7 +140,9 @@ export function refuseBrokenTemporal(running: Reloadable, next: Reloadable): voi
  */
 export function refuseJoinedSecrets(running: Reloadable, next: Reloadable): void {
   const secretsOf = ({ tokens, peerSecrets }: Reloadable) =>
-    new Set([...tokens.map(({ token }) => token), ...peerSecrets].map((each) => each.reveal()));
+    new Set(
+      [...tokens.flatMap(({ token }) => token ?? []), ...peerSecrets].map((each) => each.reveal()),
+    );
   const before = secretsOf(running);
   const after = secretsOf(next);
   for (const secret of after) {

@@ -12,6 +12,7 @@ import { MEMBER_NAME, MEMBER_URL_CHARACTERS_MAX } from "../../protocol/parse-mem
 import { PEER_SECRETS_MAX } from "../access/peer-signatures.ts";
 import { SCOPES } from "../access/tokens.ts";
 import { isHttpUrl } from "../http/http-url.ts";
+import { entryProblem } from "./identities.ts";
 import { KINDS, Text } from "./kinds.ts";
 import { DECLARATIONS, type Setting } from "./table.ts";
 
@@ -42,7 +43,12 @@ const ReplicaEntry = Type.Object(
 const TokenEntry = Type.Object(
   {
     scope: Type.Enum([...SCOPES]),
-    token: Text,
+    token: Type.Optional(Text),
+    issuer: Type.Optional(Text),
+    audience: Type.Optional(Text),
+    subject: Type.Optional(Text),
+    jwksFile: Type.Optional(Text),
+    jwksUrl: Type.Optional(Text),
     prefix: Type.Optional(Type.String()),
     name: Type.Optional(Text),
     idempotencyNamespace: Type.Optional(Text),
@@ -88,7 +94,14 @@ export function readConfigFile(path: string, readFile: ReadFile, problems: strin
     return {};
   }
   const validator = Compile(FileSchema);
-  if (validator.Check(json)) return json;
+  if (validator.Check(json)) {
+    const wrong = (json.tokens ?? []).flatMap((entry, at) => {
+      const problem = entryProblem(entry);
+      return problem === null ? [] : [`config file ${path}: tokens.${at} ${problem}`];
+    });
+    problems.push(...wrong.slice(0, 20));
+    return wrong.length === 0 ? json : {};
+  }
   const errors = validator
     .Errors(withFewReplicas(json))[1]
     .filter(({ keyword }) => keyword !== "additionalProperties");

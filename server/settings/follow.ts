@@ -31,6 +31,7 @@ const POLL_MS = 2_000;
 const RECHECK_MS = 60_000;
 const LOGGED_AS = {
   tokens: "tokens",
+  jwksFiles: "the keys in a jwksFile",
   allowedOrigins: "allowedOrigins",
   apiTls: "the API's certificate",
   peerTls: "the certificate for peers",
@@ -57,6 +58,7 @@ export function followSettings(input: Input) {
   const settings = withTemporalTls(input.settings, input);
   const values = {
     tokens: live(settings.tokens),
+    jwksFiles: live(settings.jwksFiles),
     allowedOrigins: live(settings.allowedOrigins),
     apiTls: live(settings.apiTls),
     peerTls: live(settings.peerTls),

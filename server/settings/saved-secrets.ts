@@ -8,6 +8,7 @@ import { PEER_SECRET_BYTES_MIN, PEER_SECRETS_MAX } from "../access/peer-signatur
 import { Secret } from "../access/secret.ts";
 import {
   type ApiToken,
+  type Identity,
   isWellFormedToken,
   SCOPES,
   TOKEN_CHARACTERS_MAX,
@@ -179,9 +180,9 @@ function apiTokens(
     ...named,
     ...(file.tokens ?? []).map((entry) => ({ ...entry, source: FROM_FILE })),
   ];
-  const all = given.filter(({ token }) => !lacksToken(token));
+  const all = given.filter(({ token = "" }) => !lacksToken(token));
   const ignored = new Set(
-    given.filter(({ token }) => lacksToken(token)).map(({ source }) => source),
+    given.filter(({ token = "" }) => lacksToken(token)).map(({ source }) => source),
   );
   // A server without any token would accept every request.
   for (const source of ignored)
@@ -190,7 +191,14 @@ function apiTokens(
         `${missingTokenMessage(source)}. No other token remains, so the API would be open`,
       );
     else warnings.push(missingTokenMessage(source));
-  const values = all.map(({ scope, token, prefix = "", source, ...attributes }) => {
+  const values = all.map(({ scope, token, prefix = "", source, ...fields }): ApiToken => {
+    if (scope === "admin" && prefix !== "")
+      problems.push(
+        "a token of scope admin is for everything: leave its prefix out, or give it the scope read or write",
+      );
+    const entry = { scope, prefix: Buffer.from(prefix).toString("latin1"), ...fields };
+    // `readConfigFile` has checked the fields of an identity.
+    if (token === undefined) return entry as Identity;
     const text = token.trim();
     const what = `the ${scope} token${source.endsWith("_FILE") ? ` in ${source}` : ""}`;
     const hint =
@@ -203,16 +211,7 @@ function apiTokens(
       );
     if (text.length > TOKEN_CHARACTERS_MAX)
       problems.push(`${what} has ${text.length} characters; at most ${TOKEN_CHARACTERS_MAX}`);
-    if (scope === "admin" && prefix !== "")
-      problems.push(
-        "a token of scope admin is for everything: leave its prefix out, or give it the scope read or write",
-      );
-    return {
-      scope,
-      token: new Secret(text),
-      prefix: Buffer.from(prefix).toString("latin1"),
-      ...attributes,
-    };
+    return { ...entry, token: new Secret(text) };
   });
   return {
     values: resolveAttributes(values, { problems, warnings }),

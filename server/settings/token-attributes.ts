@@ -3,7 +3,7 @@
  * token.
  */
 import { unwrapped } from "../../input/unwrapped.ts";
-import type { ApiToken } from "../access/tokens.ts";
+import { type ApiToken, keySourceOf } from "../access/tokens.ts";
 import { SETTINGS } from "./table.ts";
 
 const ATTRIBUTE = /^[A-Za-z0-9][\w.@-]{0,62}$/;
@@ -16,7 +16,7 @@ export function resolveAttributes(
   entries: readonly ApiToken[],
   { problems, warnings }: Diagnostics,
 ): ApiToken[] {
-  const secrets = new Set(entries.map(secretOf));
+  const secrets = new Set(entries.map(credentialOf));
   const collect = (field: "name" | "idempotencyNamespace"): Map<string, string> => {
     const found = new Map<string, string>();
     for (const entry of entries) {
@@ -29,9 +29,9 @@ export function resolveAttributes(
         );
       if (secrets.has(value))
         problems.push(`${what} is itself a token: choose one that is no secret`);
-      if ((found.get(secretOf(entry)) ?? value) !== value)
+      if ((found.get(credentialOf(entry)) ?? value) !== value)
         problems.push(`${what} differs between its entries: give it only one`);
-      found.set(secretOf(entry), value);
+      found.set(credentialOf(entry), value);
     }
     return found;
   };
@@ -41,9 +41,9 @@ export function resolveAttributes(
   if (names.size + namespaces.size + caps.size === 0) return [...entries];
   const tokens = entries.map((entry) => ({
     ...entry,
-    name: names.get(secretOf(entry)),
-    idempotencyNamespace: namespaces.get(secretOf(entry)),
-    watchers: caps.get(secretOf(entry)),
+    name: names.get(credentialOf(entry)),
+    idempotencyNamespace: namespaces.get(credentialOf(entry)),
+    watchers: caps.get(credentialOf(entry)),
   }));
   // These two catch a rotation in which the new token lacks the namespace of the old one.
   const byName = new Map(tokens.map((each) => [each.name, each.idempotencyNamespace]));
@@ -80,16 +80,16 @@ function collectCaps(entries: readonly ApiToken[], problems: string[]): Map<stri
     const what = `the attribute watchers of a token of scope ${scope}`;
     if (!(watchers >= 1 && watchers <= max))
       problems.push(`${what} must be a whole number from 1 to ${max}`);
-    else if ((caps.get(secretOf(entry)) ?? watchers) !== watchers)
+    else if ((caps.get(credentialOf(entry)) ?? watchers) !== watchers)
       problems.push(`${what} differs between its entries: give it only one`);
-    else caps.set(secretOf(entry), watchers);
+    else caps.set(credentialOf(entry), watchers);
   }
   return caps;
 }
 
 /** Whether a token, or one of the same name, has another namespace in `after`. */
 export function changesNamespace(before: readonly ApiToken[], after: readonly ApiToken[]): boolean {
-  return [secretOf, ({ name }: ApiToken) => name].some((idOf) => {
+  return [credentialOf, ({ name }: ApiToken) => name].some((idOf) => {
     const known = new Map(before.map((each) => [idOf(each), each]));
     known.delete(undefined);
     return after.some(
@@ -98,8 +98,13 @@ export function changesNamespace(before: readonly ApiToken[], after: readonly Ap
   });
 }
 
-function secretOf({ token }: ApiToken): string {
-  return unwrapped(token.reveal());
+/**
+ * The same for all entries of one token or identity. Issuers may share a name, so an identity
+ * includes its key source. No token has a space, so the two kinds cannot collide.
+ */
+function credentialOf(entry: ApiToken): string {
+  if (entry.token !== undefined) return unwrapped(entry.token.reveal());
+  return ` ${JSON.stringify([entry.issuer, entry.audience, entry.subject, keySourceOf(entry)])}`;
 }
 
 function permissionOf({ scope, prefix }: ApiToken): string {

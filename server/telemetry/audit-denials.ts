@@ -11,7 +11,7 @@ const ADDRESSES_MAX = 100;
 
 /** @returns a function that counts a denial, and returns whether it gets no line of its own */
 export function aggregateDenials(
-  write: (fields: object) => void,
+  write: (fields: Record<string, unknown>) => void,
   clock: Pick<Clock, "after">,
 ): (address: string | null) => boolean {
   let denials = 0;

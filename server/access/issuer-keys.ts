@@ -1,0 +1,104 @@
+/**
+ * The current keys of each `jwksFile` and `jwksUrl`. URLs are fetched on a schedule, so that no
+ * request causes a fetch, and the last good keys outlast an outage of the issuer.
+ */
+import { once } from "node:events";
+import type { IncomingMessage } from "node:http";
+import { get } from "node:https";
+import { isDeepStrictEqual } from "node:util";
+import type { Clock, Logger } from "../../proposals/ports.ts";
+import { JWKS_BYTES_MAX, type KeySet, parseJwks } from "./jwks.ts";
+import { type Live, live } from "./live.ts";
+import type { ApiToken } from "./tokens.ts";
+
+const FETCH_EVERY_MS = 60_000;
+const FETCH_TIMEOUT_MS = 10_000;
+
+/** By `jwksFile` or `jwksUrl`. A URL is absent until it has been fetched. */
+export type IssuerKeys = Live<ReadonlyMap<string, KeySet>>;
+
+type Input = {
+  readonly tokens: Live<readonly ApiToken[]>;
+  readonly jwksFiles: Live<readonly (readonly [string, KeySet])[]>;
+  readonly clock: Pick<Clock, "after" | "sleep">;
+  readonly log: Logger;
+  /** Stops the fetches. */
+  readonly signal: AbortSignal;
+};
+type Remote = { keys: KeySet | null; problem: string | null };
+
+/** `problems` has a sentence for each URL whose last fetch failed. */
+export function followIssuerKeys(input: Input): IssuerKeys & { problems(): string[] } {
+  const { tokens, jwksFiles, clock, log, signal } = input;
+  const remotes = new Map<string, Remote>();
+  const current = live<ReadonlyMap<string, KeySet>>(new Map());
+  const publish = () => {
+    const next = new Map(jwksFiles.now());
+    for (const [url, { keys }] of remotes) if (keys !== null) next.set(url, keys);
+    if (!isDeepStrictEqual(next, current.now())) current.set(next);
+  };
+  const keepFetching = async (url: string, remote: Remote) => {
+    while (remotes.get(url) === remote && !signal.aborted) {
+      try {
+        const keys = parseJwks(await download(url, input));
+        if (remote.problem !== null || !isDeepStrictEqual(keys, remote.keys))
+          log.info({ jwksUrl: url, keys: keys.length }, "the keys of an issuer were fetched");
+        Object.assign(remote, { keys, problem: null });
+        publish();
+      } catch (error) {
+        const effect = remote.keys === null ? "its tokens get 503" : "its last keys stay in use";
+        const problem = `the jwksUrl ${url} cannot be fetched, so ${effect}: ${reasonOf(error)}`;
+        if (problem !== remote.problem && !signal.aborted) log.warn({}, problem);
+        remote.problem = problem;
+      }
+      await clock.sleep(FETCH_EVERY_MS, signal);
+    }
+  };
+  const followUrls = () => {
+    const urls = new Set(tokens.now().flatMap(({ jwksUrl }) => jwksUrl ?? []));
+    for (const url of remotes.keys()) if (!urls.has(url)) remotes.delete(url);
+    for (const url of urls) {
+      if (remotes.has(url)) continue;
+      const remote = { keys: null, problem: null };
+      remotes.set(url, remote);
+      void keepFetching(url, remote);
+    }
+    publish();
+  };
+  tokens.onChange(followUrls);
+  jwksFiles.onChange(publish);
+  followUrls();
+  return { ...current, problems: () => [...remotes.values()].flatMap((one) => one.problem ?? []) };
+}
+
+/** Stops reading beyond the size limit, which `parseJwks` reports. It follows no redirect. */
+async function download(url: string, { clock, signal }: Input): Promise<Buffer> {
+  const headers = { accept: "application/jwk-set+json, application/json", "user-agent": "epoxy" };
+  const request = get(url, { headers, signal, rejectUnauthorized: true });
+  // Errors before the response reject `once`. Later ones end the response's stream.
+  request.on("error", () => undefined);
+  const cancel = clock.after(FETCH_TIMEOUT_MS, () =>
+    request.destroy(new Error(`no response within ${FETCH_TIMEOUT_MS / 1_000} s`)),
+  );
+  try {
+    const [response] = (await once(request, "response")) as [IncomingMessage];
+    if (response.statusCode !== 200) throw new Error(`the status is ${response.statusCode}`);
+    const chunks: Buffer[] = [];
+    let bytes = 0;
+    for await (const chunk of response as AsyncIterable<Buffer>) {
+      chunks.push(chunk);
+      bytes += chunk.length;
+      if (bytes > JWKS_BYTES_MAX) break;
+    }
+    return Buffer.concat(chunks);
+  } finally {
+    cancel();
+    request.destroy();
+  }
+}
+
+/** The error for a host with several addresses has no message. */
+function reasonOf(error: unknown): string {
+  const { message, code } = error as NodeJS.ErrnoException;
+  return (message || String(code)).slice(0, 200);
+}

@@ -1,0 +1,48 @@
+/** Validates the entries of `tokens` that accept JWTs, and reads their key files. */
+import { dirname, resolve } from "node:path";
+import { whyUnreadable } from "../../input/unreadable.ts";
+import { type KeySet, parseJwks } from "../access/jwks.ts";
+import type { ApiToken } from "../access/tokens.ts";
+
+const CLAIMS = ["issuer", "audience", "subject"] as const;
+const KEY_SOURCES = ["jwksFile", "jwksUrl"] as const;
+
+type Entry = { readonly [K in "token" | (typeof CLAIMS | typeof KEY_SOURCES)[number]]?: string };
+
+/** Why the entry is neither a static token nor an identity; null if it is one of them. */
+export function entryProblem(entry: Entry): string | null {
+  const has = (field: keyof Entry) => entry[field] !== undefined;
+  const first = [...CLAIMS, ...KEY_SOURCES].find(has);
+  if (has("token"))
+    return first === undefined ? null : `has both token and ${first}: make two entries of it`;
+  if (first === undefined) return "must have either token, or issuer, audience and subject";
+  const missing = CLAIMS.filter((field) => !has(field));
+  if (missing.length > 0) return `must also have ${missing.join(" and ")}`;
+  if (KEY_SOURCES.filter(has).length !== 1) return "must have either jwksFile or jwksUrl";
+  if (entry.jwksUrl === undefined) return null;
+  const url = URL.canParse(entry.jwksUrl) ? new URL(entry.jwksUrl) : null;
+  return url?.protocol === "https:" && url.username + url.password === ""
+    ? null
+    : "must have a jwksUrl like https://host/path, without user or password";
+}
+
+/** A relative path begins at the folder of the config file. */
+export function readJwksFiles(
+  tokens: readonly ApiToken[],
+  configFile: string | null,
+  readFile: (path: string) => Uint8Array,
+  problems: string[],
+) {
+  const keySets: (readonly [string, KeySet])[] = [];
+  const paths: string[] = [];
+  for (const name of new Set(tokens.flatMap(({ jwksFile }) => jwksFile ?? []))) {
+    const path = resolve(dirname(configFile ?? ""), name);
+    paths.push(path);
+    try {
+      keySets.push([name, parseJwks(readFile(path))]);
+    } catch (error) {
+      problems.push(`jwksFile ${path}: ${whyUnreadable(error)}`);
+    }
+  }
+  return { keySets, paths };
+}
