@@ -98,6 +98,23 @@ async function findOrInstall(): Promise<Programs> {
   };
 }
 
+/**
+ * The programs of a control plane without a node, which needs no namespaces and no system package.
+ *
+ * @throws Error if they are missing, and cannot be installed
+ */
+export async function findControlPlane() {
+  const names = ["etcd", "kube-apiserver", "kubectl"] as const;
+  const missing = names.filter((name) => locate(name) === null);
+  if (missing.length > 0) {
+    const manager = findCondaManager();
+    if (manager === null)
+      throw new Error(`put ${missing.join(", ")} on PATH, or one of ${condaManagers.join(", ")}`);
+    await install(manager, missing);
+  }
+  return Object.fromEntries(names.map((name) => [name, locate(name) as string]));
+}
+
 /** The cache comes first, because it has the versions that the tests were written for. */
 function locate(name: Name): string | null {
   if (name === "temporal") return findTemporal();
