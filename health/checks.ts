@@ -32,6 +32,7 @@ const clockAheadSecondsMax = 2;
 const SUBJECTS: ReadonlyMap<string, string> = new Map([
   ["clockSkew", "clock skew"],
   ["serversConflict", "servers"],
+  ["jwksUnavailable", "identities"],
 ]);
 
 export function clusterFindings(

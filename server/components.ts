@@ -315,7 +315,7 @@ function failStop(error: Error, log: Components["log"]): never {
 export function acceptJwts({ liveSettings, log }: Components, signal: AbortSignal) {
   const deps = { ...liveSettings, clock: systemClock, log, signal };
   const keys = followIssuerKeys(deps);
-  return { checkJwt: createJwtCheck({ ...deps, keys }), keyProblems: keys.problems };
+  return { checkJwt: createJwtCheck({ ...deps, keys }), keyAdvisories: keys.advisories };
 }
 
 /** The names under which the ports of this datacenter are reached. */

@@ -27,7 +27,7 @@ export function addGuards(app: FastifyInstance, guards: readonly Guard[]): void 
     const route = request.routeOptions.config;
     try {
       for (let at = from; at < guards.length; at++) {
-        const result = guards[at](request, reply, route);
+        const result = (guards[at] as Guard)(request, reply, route);
         if (result instanceof Promise) resume(result, at + 1, request, reply, done);
         if (result !== undefined) return;
       }

@@ -6,7 +6,7 @@ import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
 import { get } from "node:https";
 import { isDeepStrictEqual } from "node:util";
-import type { Clock, Logger } from "../../proposals/ports.ts";
+import type { Advisory, Clock, Logger } from "../../proposals/ports.ts";
 import { JWKS_BYTES_MAX, type KeySet, parseJwks } from "./jwks.ts";
 import { type Live, live } from "./live.ts";
 import type { ApiToken } from "./tokens.ts";
@@ -27,8 +27,8 @@ type Input = {
 };
 type Remote = { keys: KeySet | null; problem: string | null };
 
-/** `problems` has a sentence for each URL whose last fetch failed. */
-export function followIssuerKeys(input: Input): IssuerKeys & { problems(): string[] } {
+/** `advisories` has one for each URL whose last fetch failed. */
+export function followIssuerKeys(input: Input): IssuerKeys & { advisories(): Advisory[] } {
   const { tokens, jwksFiles, clock, log, signal } = input;
   const remotes = new Map<string, Remote>();
   const current = live<ReadonlyMap<string, KeySet>>(new Map());
@@ -46,9 +46,9 @@ export function followIssuerKeys(input: Input): IssuerKeys & { problems(): strin
         Object.assign(remote, { keys, problem: null });
         publish();
       } catch (error) {
-        const effect = remote.keys === null ? "its tokens get 503" : "its last keys stay in use";
-        const problem = `the jwksUrl ${url} cannot be fetched, so ${effect}: ${reasonOf(error)}`;
-        if (problem !== remote.problem && !signal.aborted) log.warn({}, problem);
+        const problem = reasonOf(error);
+        if (problem !== remote.problem && !signal.aborted)
+          log.warn({ jwksUrl: url, error: problem }, describeOutage(url, remote));
         remote.problem = problem;
       }
       await clock.sleep(FETCH_EVERY_MS, signal);
@@ -68,7 +68,22 @@ export function followIssuerKeys(input: Input): IssuerKeys & { problems(): strin
   tokens.onChange(followUrls);
   jwksFiles.onChange(publish);
   followUrls();
-  return { ...current, problems: () => [...remotes.values()].flatMap((one) => one.problem ?? []) };
+  const advisories = () =>
+    [...remotes]
+      .filter(([, { problem }]) => problem !== null)
+      .map(
+        ([url, remote]): Advisory => ({
+          code: "jwksUnavailable",
+          message: `${describeOutage(url, remote)}: the server's log says why`,
+        }),
+      );
+  return { ...current, advisories };
+}
+
+/** It names only the host, since `/readyz` shows advisories without a token. */
+function describeOutage(url: string, { keys }: Remote): string {
+  const effect = keys === null ? "its tokens get 503" : "its last keys stay in use";
+  return `the jwksUrl at ${new URL(url).host} cannot be fetched, so ${effect}`;
 }
 
 /** Stops reading beyond the size limit, which `parseJwks` reports. It follows no redirect. */

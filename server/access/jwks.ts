@@ -31,7 +31,7 @@ export function parseJwks(bytes: Uint8Array): KeySet {
   if (keys.length > KEYS_MAX) throw new InputError(`it has more than ${KEYS_MAX} keys`);
   if (keys.some((key) => "d" in key || "k" in key || "priv" in key))
     throw new InputError("it has a private or symmetric key: it must have only public keys");
-  const usable = keys.filter(isUsable).map((key) => JSON.stringify(key));
+  const usable = keys.flatMap((key) => normalized(key) ?? []).sort();
   if (usable.length === 0)
     throw new InputError(
       `it has no public key for signatures: RSA of at least ${RSA_BITS_MIN} bits, P-256, P-384, P-521 or Ed25519`,
@@ -49,15 +49,18 @@ function keysIn(text: string): JsonWebKey[] {
   throw new InputError('it is not a JSON Web Key Set, like {"keys":[…]}');
 }
 
-function isUsable(key: JsonWebKey): boolean {
+/** Keeps only the fields that verification needs; null if the key is not usable for it. */
+function normalized(key: JsonWebKey): string | null {
+  const { kid, alg, use = "sig", key_ops: operations = ["verify"] } = key;
   const algorithms = ALGORITHMS_OF.get(key.crv ?? key.kty) ?? [];
-  const { alg = algorithms[0], use = "sig", key_ops: operations = ["verify"] } = key;
-  if (!algorithms.includes(alg as string) || use !== "sig") return false;
-  if (!Array.isArray(operations) || !operations.includes("verify")) return false;
+  const verifies = use === "sig" && Array.isArray(operations) && operations.includes("verify");
+  if (!verifies || !algorithms.includes((alg ?? algorithms[0]) as string)) return null;
+  if (kid !== undefined && typeof kid !== "string") return null;
   try {
-    const { asymmetricKeyDetails } = createPublicKey({ key, format: "jwk" });
-    return (asymmetricKeyDetails?.modulusLength ?? RSA_BITS_MIN) >= RSA_BITS_MIN;
+    const imported = createPublicKey({ key, format: "jwk" });
+    if ((imported.asymmetricKeyDetails?.modulusLength ?? RSA_BITS_MIN) < RSA_BITS_MIN) return null;
+    return JSON.stringify({ ...imported.export({ format: "jwk" }), kid, alg: alg ?? undefined });
   } catch {
-    return false;
+    return null;
   }
 }

@@ -165,7 +165,7 @@ function entriesFor(claims: JWTPayload, identities: readonly Identity[]): Identi
 
 /** `jose` checks only what it is asked to. */
 function optionsFor(entries: readonly Identity[], nowMs: number) {
-  const [{ issuer, audience, subject }] = entries;
+  const { issuer, audience, subject } = entries[0] as Identity;
   return {
     issuer,
     audience,

@@ -98,7 +98,7 @@ export function requireToken(
 
 function authorize(
   request: FastifyRequest,
-  { scope = "admin", checksKeys = false, auditsBody = false }: Route,
+  { scope = "admin", checksKeys, auditsBody }: Route,
   permissions: TokenPermissions,
 ): undefined {
   request.permissions = permissions;

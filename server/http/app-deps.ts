@@ -116,6 +116,7 @@ export type AppDeps = {
    */
   readonly readyProblems: () => readonly Problem[];
   readonly storeAdvisories?: () => readonly Advisory[];
+  readonly keyAdvisories?: () => readonly Advisory[];
   /**
    * Whether the server is shutting down. Responses then close their connection, so that clients
    * reconnect through their load balancer.

@@ -5,6 +5,7 @@ import { clientLearners } from "./client-learners.ts";
 import { consul } from "./consul.ts";
 import { finishedWrites } from "./finished-writes.ts";
 import { hedging } from "./hedging.ts";
+import { identities } from "./identities.ts";
 import { integrity } from "./integrity.ts";
 import { keys } from "./keys.ts";
 import { knownPitfalls } from "./known-pitfalls.ts";
@@ -46,5 +47,6 @@ export const mutants: readonly Mutant[] = [
   ...clientHedging,
   ...clientLearners,
   ...consul,
+  ...identities,
   ...stack,
 ];

@@ -13,6 +13,8 @@ export type Watchers = {
    */
   admit(permissions: TokenPermissions, stop: AbortController): () => void;
   endAll(): void;
+  /** Also ends later watches, such as one whose token is still being verified. */
+  close(): void;
 };
 
 export function createWatchers({
@@ -20,9 +22,13 @@ export function createWatchers({
   onWatchers,
 }: Pick<AppDeps, "limits" | "onWatchers">): Watchers {
   const open = new Set<AbortController>();
-  /** By the first entry of each token. A reload replaces the entries, but also ends all watches. */
+  /** By the first entry of each token or identity. A reload replaces them, but ends all watches. */
   const byEntry = new Map<unknown, number>();
   const byDescription = new Map<string, number>();
+  let isClosed = false;
+  const endAll = () => {
+    for (const stop of open) stop.abort();
+  };
   return {
     admit(permissions, stop) {
       const [entry] = permissions;
@@ -43,6 +49,7 @@ export function createWatchers({
         addTo(byDescription, description, step);
         onWatchers?.(open.size, byDescription);
       };
+      if (isClosed) stop.abort();
       open.add(stop);
       count(1);
       return () => {
@@ -50,8 +57,10 @@ export function createWatchers({
         count(-1);
       };
     },
-    endAll() {
-      for (const stop of open) stop.abort();
+    endAll,
+    close() {
+      isClosed = true;
+      endAll();
     },
   };
 }

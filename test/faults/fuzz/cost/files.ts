@@ -8,6 +8,7 @@ import { jsonValuesOf } from "../../../../input/json-values.ts";
 import { uncompressed } from "../../../../input/uncompressed.ts";
 import { parseMatrix } from "../../../../lab/matrix.ts";
 import { fixedLimits } from "../../../../protocol/limits.ts";
+import { parseJwks } from "../../../../server/access/jwks.ts";
 import { certificatesIn, markerProblem, pemText } from "../../../../server/access/pem.ts";
 import { checkBackup } from "../../../../server/backup/read.ts";
 import { CONFIG_FILE_FIELDS, readConfigFile } from "../../../../server/settings/config-file.ts";
@@ -110,6 +111,7 @@ export function fileTargets(): Target[] {
   const entry = { key: "a", value: { base64: "MQ==" }, version: 1 };
   const member = { name: "a", peerUrl: "http://a.test", apiUrl: "http://a.test" };
   const tokens = [{ scope: "read", prefix: "a", file: "a" }];
+  const identity = { issuer: "a", audience: "a", subject: "a", jwksUrl: "https://a.test" };
   const secrets = [`${"a".repeat(64)}\n#`];
   return [
     targetOf("import of Epoxy", readImport, ['{"key":"', [{ ...entry, lease }]]),
@@ -129,6 +131,11 @@ export function fileTargets(): Target[] {
     targetOf("config", readConfig, [
       '{"name":',
       [{ [CONFIG_FILE_FIELDS[0] as string]: "a", replicas: [member], tokens }],
+      [{ tokens: [{ scope: "read", ...identity }] }],
+    ]),
+    targetOf("JWKS", parseJwks, [
+      '{"keys":',
+      [{ keys: [{ kty: "RSA", kid: "a", n: "w".repeat(344), e: "AQAB", key_ops: ["verify"] }] }],
     ]),
     targetOf("tokens", (file) => readSecretFile("EPOXY_ADMIN_TOKEN_FILE", file), secrets),
     targetOf("peer secrets", (file) => readSecretFile("EPOXY_PEER_SECRET_FILE", file), secrets),

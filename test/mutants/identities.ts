@@ -1,0 +1,70 @@
+import { type Mutant, mutant } from "./mutant.ts";
+
+const JWT = "server/access/jwt.ts";
+
+/** docs/operating/reference.md, "JWTs": each mutant omits a rule of their verification. */
+export const identities: readonly Mutant[] = [
+  mutant(
+    "the keys of one entry verify a token for all entries of its issuer",
+    JWT,
+    "entries.filter((entry) => signers.has(keySourceOf(entry)))",
+    "entries.filter(() => signers.size > 0)",
+    "server/jwt: only its own keys",
+  ),
+  mutant(
+    "an entry grants a token for another audience",
+    JWT,
+    'entries.length === 0 ? "no entry of its subject has its audience" : entries',
+    'entries.length === 0 ? "no entry of its subject has its audience" : ofSubject',
+    "server/jwt: only its own keys",
+  ),
+  mutant(
+    "a cached token never expires",
+    JWT,
+    " && clock.wallMs() < known.jwt.expiresAtMs",
+    "",
+    "server/jwt: verified once",
+  ),
+  mutant(
+    "a removed key stays in the cache of tokens",
+    JWT,
+    "for (const source of [tokens, keys])",
+    "for (const source of [tokens])",
+    "server/jwt: rotation",
+  ),
+  mutant(
+    "a verification outlives the removal of its entry",
+    JWT,
+    "if (state !== began) return verify(screen(token), id);",
+    "",
+    "server/jwt: during its verification",
+  ),
+  mutant(
+    "a server with only identities is open",
+    "server/access/tokens.ts",
+    "if (tokens.now().length === 0) return EVERYTHING;",
+    "if (known.exact.length === 0) return EVERYTHING;",
+    "server/jwt: every route",
+  ),
+  mutant(
+    "a watch outlives its token",
+    "server/routes/watch/watch.ts",
+    "if (watcher.jwt?.isValid() === false) return;",
+    "",
+    "server/jwt: a watch ends",
+  ),
+  mutant(
+    "a failed fetch discards the last good keys",
+    "server/access/issuer-keys.ts",
+    "remote.problem = problem;",
+    "Object.assign(remote, { keys: null, problem }); publish();",
+    "server/jwt: outage",
+  ),
+  mutant(
+    "a request goes on after its connection has closed",
+    "server/access/guards.ts",
+    "request.socket.writable === false",
+    "false",
+    "server/jwt: closes during",
+  ),
+];

@@ -1,0 +1,480 @@
+/** Identities: their settings, their keys and the verification of their JWTs. */
+import assert from "node:assert/strict";
+import { generateKeyPairSync } from "node:crypto";
+import { once } from "node:events";
+import { globalAgent } from "node:https";
+import { connect } from "node:net";
+import { join } from "node:path";
+import { test } from "node:test";
+import { decodeJwt, SignJWT, UnsecuredJWT } from "jose";
+import { localServerOf } from "../../cli/config-option.ts";
+import { sleepBy } from "../../proposals/timers.ts";
+import { followIssuerKeys } from "../../server/access/issuer-keys.ts";
+import { JWKS_BYTES_MAX } from "../../server/access/jwks.ts";
+import { CACHED_MAX, createJwtCheck, PENDING_MAX } from "../../server/access/jwt.ts";
+import { followSettings } from "../../server/settings/follow.ts";
+import { loadSettings } from "../../server/settings/settings.ts";
+import { buildWorkerApp } from "../../server/worker-app.ts";
+import { assertFields, recordAudit, recordRoutes } from "../support/audit.ts";
+import { configFolder } from "../support/certificates.ts";
+import { blocksOf } from "../support/doc-blocks.ts";
+import { IDENTITY, serveJwks, testIssuer } from "../support/issuer.ts";
+import { steadyClock } from "../support/steady-clock.ts";
+import { until } from "../support/steady-cluster.ts";
+import { useSteadyTimeouts } from "../support/steady-server.ts";
+import { fakeApp, fakeChanges, fakeDeps } from "./fake-replica.ts";
+
+const [issuer, other] = [testIssuer(), testIssuer()];
+const ENTRY = { scope: "write", ...IDENTITY, jwksFile: "keys.json" };
+const jwksOf = (...issuers) => JSON.stringify({ keys: issuers.flatMap(({ jwks }) => jwks.keys) });
+const FILES = { "keys.json": jwksOf(issuer), "other.json": jwksOf(other) };
+const bearer = (token) => ({ authorization: `Bearer ${token}` });
+
+/** It moves only in `advance`, so it can be used with real sockets. */
+function manualClock() {
+  let nowMs = Math.floor(Date.now() / 1_000) * 1_000;
+  const timers = new Set();
+  const after = (ms, run) => {
+    const timer = { dueMs: nowMs + ms, run };
+    timers.add(timer);
+    return () => timers.delete(timer);
+  };
+  const advance = (ms) => {
+    nowMs += ms;
+    for (const timer of [...timers]) if (timer.dueMs <= nowMs && timers.delete(timer)) timer.run();
+  };
+  return { wallMs: () => nowMs, after, sleep: sleepBy(after), advance, timers };
+}
+
+/** A server that follows real files. */
+function serve(t, tokens = [ENTRY], change = {}) {
+  useSteadyTimeouts(t);
+  const folder = configFolder(t, { tokens }, FILES);
+  const logged = [];
+  const record = (fields, message) => void logged.push({ ...fields, message });
+  const log = { debug: record, info: record, warn: record, error: record };
+  const stop = new AbortController();
+  t.after(() => stop.abort());
+  const { signal } = stop;
+  const again = () => loadSettings({ flags: { config: folder.config }, environment: {} });
+  const settings = followSettings({ settings: again(), again, log, pollMs: 3_600_000, signal });
+  const clock = manualClock();
+  const keys = followIssuerKeys({ ...settings, clock, log, signal });
+  const checkJwt = createJwtCheck({ ...settings, keys, clock, log });
+  const deps = {
+    tokens: settings.tokens,
+    checkJwt,
+    keyAdvisories: keys.advisories,
+    clock: { ...steadyClock, wallMs: clock.wallMs },
+    ...change,
+  };
+  const { app, replica } = fakeApp(deps);
+  t.after(() => app.close());
+  const session = (token) => app.inject({ url: "/console/session", headers: bearer(token) });
+  return {
+    ...{ app, replica, deps, clock, keys, logged, checkJwt, session },
+    status: async (token) => (await session(token)).statusCode,
+    inSeconds: (seconds) => clock.wallMs() / 1_000 + seconds,
+    reload(files) {
+      folder.write(files);
+      process.emit("SIGHUP");
+      return settings.settingsProblems();
+    },
+  };
+}
+
+/** Holds every check of a signature until `release` is called. */
+function holdVerifications(t) {
+  const verify = crypto.subtle.verify.bind(crypto.subtle);
+  let release = () => {};
+  const released = new Promise((resolve) => {
+    release = resolve;
+  });
+  const { mock } = t.mock.method(crypto.subtle, "verify", (...given) =>
+    released.then(() => verify(...given)),
+  );
+  const begun = (count = 1) => until("a verification begins", () => mock.callCount() >= count);
+  return { release, begun, count: () => mock.callCount() };
+}
+
+test("each kind of bad token is refused, and the log says why without the token", async (t) => {
+  const rsa = testIssuer("RS256");
+  const server = serve(t, [ENTRY, { ...ENTRY, subject: "staging", jwksFile: "other.json" }]);
+  await server.reload({ "keys.json": jwksOf(issuer, rsa) });
+  const { inSeconds } = server;
+  const claims = decodeJwt(await issuer.sign());
+  const [{ kid }] = issuer.jwks.keys;
+  const withSecret = (secret) =>
+    new SignJWT(claims).setProtectedHeader({ alg: "HS256", kid }).sign(Buffer.from(secret));
+  const ownKeys = await serveJwks(t, other.jwks);
+  const named = { jwk: other.jwks.keys[0], jku: ownKeys.url, x5u: ownKeys.url, kid: undefined };
+  for (const [reason, made] of [
+    [/has expired/, issuer.sign({ exp: inSeconds(-60) })],
+    [/not valid yet/, issuer.sign({ nbf: inSeconds(1_000) })],
+    [/no expiry/, issuer.sign({ exp: undefined })],
+    [/no expiry/, issuer.sign({ exp: "never" })],
+    [/asymmetric/, new UnsecuredJWT(claims).encode()],
+    [/asymmetric/, withSecret(issuer.publicKey.export({ type: "spki", format: "pem" }))],
+    [/its key id/, other.sign()],
+    [/signature is wrong/, other.sign({}, { kid })],
+    [/signature is wrong/, other.sign({}, named)],
+    [/its issuer$/, issuer.sign({ iss: `${IDENTITY.issuer}/` })],
+    [/its audience/, issuer.sign({ aud: "epoxy2" })],
+    [/its audience/, issuer.sign({ aud: undefined })],
+    [/its subject$/, issuer.sign({ sub: `${IDENTITY.subject}s` })],
+    [/its subject$/, issuer.sign({ sub: [IDENTITY.subject] })],
+    [/its subject$/, issuer.sign({ sub: "\n\u202e".repeat(500) })],
+    [/malformed/, issuer.sign({ nbf: "soon" })],
+    [/4096 characters/, issuer.sign({ more: "x".repeat(4_096) })],
+    [/nor a JWT/, "a-mistyped-static-token"],
+  ]) {
+    const token = await made;
+    assert.equal(await server.status(token), 401, String(reason));
+    const line = JSON.stringify(server.logged.at(-1));
+    assert.match(server.logged.at(-1).reason, reason);
+    assert.match(line, /^[ -~]{1,500}$/);
+    assert.ok(
+      token.split(".").every((part) => part === "" || !line.includes(part)),
+      line,
+    );
+    // Ends the window in which refusals are aggregated, without moving the time.
+    for (const timer of server.clock.timers) timer.dueMs = 0;
+    server.clock.advance(0);
+  }
+  assert.equal(ownKeys.fetches, 0);
+  for (const good of [
+    issuer.sign({ exp: inSeconds(-59), nbf: inSeconds(-100) }),
+    issuer.sign({ nbf: inSeconds(60), aud: ["vault", "epoxy"] }),
+    issuer.sign({}, { kid: undefined }),
+    rsa.sign(),
+  ])
+    assert.equal(await server.status(await good), 200);
+});
+
+test("every route, the multiplexed stream and the worker refuse a bad token", async (t) => {
+  const routes = recordRoutes(t);
+  const { app, deps, replica } = serve(t, [{ ...ENTRY, scope: "admin" }]);
+  await app.ready();
+  const ofServer = routes.splice(0);
+  const worker = buildWorkerApp(fakeDeps(deps));
+  await worker.ready();
+  const forged = bearer(await other.sign({}, { kid: issuer.jwks.keys[0].kid }));
+  assert.ok(ofServer.filter(({ scope }) => scope !== undefined).length > 40);
+  for (const [target, list] of [
+    [app, ofServer],
+    [worker, routes],
+  ])
+    for (const { method, url, name } of list.filter(({ scope }) => scope !== undefined))
+      for (const headers of [forged, {}])
+        assert.equal((await target.inject({ method, url, headers })).statusCode, 401, name);
+
+  const good = bearer(await issuer.sign());
+  assert.equal((await worker.inject({ url: "/metrics", headers: good })).statusCode, 200);
+  const payload = { requests: [{ method: "PUT", path: "/v1/kv/a", body: "1", headers: good }] };
+  const multiplex = (headers) =>
+    app.inject({ method: "POST", url: "/v1/joined", headers, payload });
+  assert.equal((await multiplex(forged)).statusCode, 401);
+  assert.deepEqual(replica.proposed, []);
+  assert.equal((await multiplex(good)).json().status, 200);
+});
+
+test("an entry grants what only its own keys and claims verify", async (t) => {
+  const { auditLog, one } = recordAudit();
+  const { app, session, replica, inSeconds } = serve(
+    t,
+    [
+      { ...ENTRY, prefix: "production/", name: "cart", idempotencyNamespace: "cart" },
+      { ...ENTRY, scope: "read", prefix: "shared/" },
+      { ...ENTRY, prefix: "staging/", jwksFile: "other.json", name: "staging" },
+      { ...ENTRY, scope: "admin", audience: "epoxy-admin" },
+    ],
+    { auditLog },
+  );
+  const prefixesOf = async (token) =>
+    (await session(token)).json().permissions.map(({ prefix }) => prefix);
+  assert.deepEqual(await prefixesOf(await issuer.sign()), ["production/", "shared/"]);
+  assert.deepEqual(await prefixesOf(await other.sign()), ["staging/"]);
+  const { subject } = IDENTITY;
+  assertFields((await session(await issuer.sign({ exp: inSeconds(10) }))).json(), {
+    tokenName: "cart",
+    subject,
+    expiresInMs: 70_000,
+  });
+
+  const put = async (signer) => {
+    const headers = { ...bearer(await signer.sign()), "idempotency-key": "once" };
+    await app.inject({ method: "PUT", url: "/v1/kv/production/a", headers, payload: "1" });
+    return one();
+  };
+  assertFields(await put(other), { outcome: "denied", status: 403, tokenName: "staging", subject });
+  assertFields(await put(issuer), { outcome: "ok", tokenName: "cart", subject });
+  await put(issuer);
+  const [first, retry] = replica.proposed.map(({ idempotencyKey }) => idempotencyKey);
+  assert.match(first, /^.[\w-]{43}$/);
+  assert.equal(retry, first, "a rotated token has the same namespace");
+});
+
+test("a JWT is verified once until it expires, and a static one never", async (t) => {
+  const { release, count } = holdVerifications(t);
+  release();
+  const fixed = await issuer.sign({ exp: 1 });
+  const { status, clock, inSeconds } = serve(t, [ENTRY, { scope: "read", token: fixed }]);
+  assert.deepEqual([await status(fixed), count()], [200, 0]);
+  const token = await issuer.sign({ exp: inSeconds(600) });
+  assert.deepEqual(await Promise.all([status(token), status(token)]), [200, 200]);
+  clock.advance(659_999);
+  assert.deepEqual([await status(`"${token}"`), count()], [200, 1]);
+  clock.advance(1);
+  assert.equal(await status(token), 401);
+});
+
+test("the cache forgets its oldest token", async (t) => {
+  // Signing and verifying so many tokens would take seconds.
+  t.mock.method(crypto.subtle, "verify", async () => true);
+  const { checkJwt } = serve(t);
+  const [signed] = /.*\./.exec(await issuer.sign());
+  const tokenAt = (at) => signed + String(at).padStart(8, "0");
+  for (let at = 0; at <= CACHED_MAX; at++) await checkJwt(tokenAt(at));
+  assert.deepEqual(
+    [1, 0].map((at) => checkJwt(tokenAt(at)) instanceof Promise),
+    [false, true],
+  );
+});
+
+test("a flood of forged tokens is bounded, and locks out no known one", async (t) => {
+  const { status, checkJwt, logged, clock } = serve(t);
+  const [known, fresh] = [await issuer.sign(), await issuer.sign()];
+  await status(known);
+  const { release, begun, count } = holdVerifications(t);
+  const [signed] = /.*\./.exec(known);
+  const flood = Promise.allSettled(
+    Array.from({ length: PENDING_MAX }, (_, at) => checkJwt(signed + String(at).padStart(8, "0"))),
+  );
+  await begun(2);
+  assert.deepEqual([await status(known), await status(fresh), count()], [200, 429, 2]);
+  release();
+  assert.ok((await flood).every(({ reason }) => reason.code === "unauthenticated"));
+  assert.deepEqual([await status(fresh), logged.length], [200, 10]);
+  clock.advance(60_000);
+  const leftOut = PENDING_MAX - 9;
+  assertFields(logged[10], { leftOut, reasons: { "its signature is wrong": leftOut } });
+});
+
+for (const [what, files] of [
+  ["entry", { "epoxy.json": JSON.stringify({ tokens: [{ ...ENTRY, subject: "another" }] }) }],
+  ["key", { "keys.json": jwksOf(other) }],
+])
+  test(`a token whose ${what} is removed during its verification is refused`, async (t) => {
+    const { status, reload } = serve(t);
+    const { release, begun } = holdVerifications(t);
+    const token = await issuer.sign();
+    const waiting = status(token);
+    await begun();
+    assert.deepEqual(await reload(files), []);
+    release();
+    assert.deepEqual([await waiting, await status(token)], [401, 401]);
+  });
+
+async function serveWatches(t, tokens) {
+  const store = fakeChanges();
+  const seen = { counts: [], byToken: {} };
+  const onWatchers = (count, byToken) => {
+    seen.counts.push(count);
+    seen.byToken = Object.fromEntries(byToken);
+  };
+  const server = serve(t, tokens, { store, onWatchers });
+  const url = await server.app.listen({ host: "127.0.0.1", port: 0 });
+  const watch = (token) =>
+    fetch(`${url}/v1/watch`, { headers: { ...bearer(token), connection: "close" } });
+  /** Returns after each watcher has polled the store again. */
+  const polled = async () => {
+    const { mock } = t.mock.method(store, "changes");
+    store.push({ instance: 2 ** 32 + 1, writes: [] });
+    await until("the watchers poll", () => mock.callCount() > 2);
+    mock.restore();
+  };
+  return { ...server, seen, watch, polled, port: Number(new URL(url).port) };
+}
+
+test("a watch ends when its token expires, and the cap counts across rotations", async (t) => {
+  const { watch, polled, seen, clock, inSeconds } = await serveWatches(t, [
+    { ...ENTRY, watchers: 2 },
+  ]);
+  const short = await watch(await issuer.sign({ exp: inSeconds(600) }));
+  await watch(await issuer.sign({ exp: inSeconds(30 * 86_400) }));
+  assert.equal((await watch(await issuer.sign())).status, 429);
+  assert.deepEqual(seen.byToken, { [IDENTITY.subject]: 2 });
+  clock.advance(659_999);
+  await polled();
+  assert.deepEqual(seen.counts, [1, 2]);
+  clock.advance(1);
+  await until("the watch ends", () => seen.counts.length > 2);
+  assert.doesNotMatch(await short.text(), /event: (cut|gap)/);
+  await polled();
+  assert.deepEqual(seen.counts, [1, 2, 1]);
+});
+
+test("a rotation of keys ends only the watches of a removed key", async (t) => {
+  const { watch, polled, seen, status, reload } = await serveWatches(t, [ENTRY]);
+  const [before, after] = [await issuer.sign(), await other.sign()];
+  const old = await watch(before);
+  assert.equal(await status(after), 401);
+  assert.deepEqual(await reload({ "keys.json": jwksOf(other, issuer) }), []);
+  await watch(after);
+  assert.match((await reload({ "keys.json": "" })).join(), /keys.json: it is not a JSON Web Key/);
+  await polled();
+  assert.deepEqual([await status(before), seen.counts], [200, [1, 2]]);
+
+  await reload({ "keys.json": jwksOf(other) });
+  assert.deepEqual([await status(before), await status(after)], [401, 200]);
+  await old.text();
+  await polled();
+  assert.deepEqual(seen.counts, [1, 2, 1]);
+});
+
+test("a connection that closes during the verification leaves nothing behind", async (t) => {
+  const { app, port, seen, status, replica } = await serveWatches(t, [ENTRY]);
+  const { release, begun } = holdVerifications(t);
+  const token = await issuer.sign();
+  const head = (line) => `${line} HTTP/1.1\r\nhost: a\r\nauthorization: Bearer ${token}\r\n`;
+  const accepted = once(app.server, "connection");
+  const aborted = connect(port, "127.0.0.1");
+  aborted.write(`${head("GET /v1/watch")}\r\n`);
+  const [socket] = await accepted;
+  await begun();
+  aborted.destroy();
+  await once(socket, "close");
+
+  const malformed = connect(port, "127.0.0.1");
+  malformed.write(`${head("PUT /v1/kv/a")}transfer-encoding: chunked\r\n\r\n1\r\na\r\nzz\r\n`);
+  const response = (await malformed.toArray()).join("");
+  assert.deepEqual(response.match(/HTTP\/1.1 \d+/g), ["HTTP/1.1 400"]);
+  release();
+  assert.equal(await status(token), 200);
+  assert.deepEqual([seen.counts, replica.proposed], [[], []]);
+});
+
+test("a shutdown does not wait for a watch whose token was being verified", async (t) => {
+  const { app, watch } = await serveWatches(t, [ENTRY]);
+  const { release, begun } = holdVerifications(t);
+  const waiting = watch(await issuer.sign());
+  await begun();
+  const closed = app.close();
+  await until("the server stops listening", () => !app.server.listening);
+  release();
+  assert.equal(await (await waiting).text(), "");
+  await closed;
+});
+
+test("the last good keys outlast an outage, and no request causes a fetch", async (t) => {
+  const served = await serveJwks(t, issuer.jwks);
+  const working = served.respond;
+  const { app, status, session, clock, logged, keys, reload } = serve(t, [
+    { ...ENTRY, jwksFile: undefined, jwksUrl: served.url },
+  ]);
+  const settled = (error) => until(`${error}`, () => error.test(JSON.stringify(logged.at(-1))));
+  const fetchAgain = (respond, error) => {
+    served.respond = respond;
+    clock.advance(60_000);
+    return settled(error);
+  };
+  const advisories = async () => {
+    const ready = await app.inject({ url: "/readyz" });
+    assert.equal(ready.statusCode, 200);
+    return JSON.stringify(ready.json().advisories);
+  };
+  await settled(/certificate/);
+  const refused = await session(await issuer.sign());
+  assert.deepEqual([refused.statusCode, refused.json().error.code], [503, "notReady"]);
+  assert.equal(await status(await issuer.sign({ sub: "another" })), 401);
+  assert.match(await advisories(), /jwksUnavailable.*get 503/);
+
+  // NODE_EXTRA_CA_CERTS is read only when a process starts.
+  globalAgent.options.ca = served.ca;
+  t.after(() => delete globalAgent.options.ca);
+  await fetchAgain(working, /were fetched/);
+  assert.equal(await advisories(), undefined);
+  const elsewhere = await serveJwks(t, other.jwks);
+  for (const [respond, error] of [
+    [(_, response) => response.writeHead(500).end(), /status is 500/],
+    [(_, response) => response.writeHead(302, { location: elsewhere.url }).end(), /status is 302/],
+    [(_, response) => response.end("<html>"), /not a JSON Web Key Set/],
+    [(_, response) => response.end('{"keys":[]}'), /no public key/],
+    [(_, response) => response.write(" ".repeat(JWKS_BYTES_MAX + 1)), /more than 262144 bytes/],
+    [() => clock.advance(10_000), /no response within 10 s/],
+    [(_, response) => response.write("{", () => response.destroy()), /aborted|hang up|ECONNRESET/],
+  ]) {
+    await fetchAgain(respond, error);
+    assert.match(await advisories(), /last keys stay/);
+    assert.equal(await status(await issuer.sign()), 200);
+    assert.equal(await status(await other.sign()), 401);
+  }
+  assert.deepEqual([served.fetches, elsewhere.fetches], [8, 0]);
+
+  await fetchAgain((_, response) => response.end(jwksOf(other)), /were fetched/);
+  assert.deepEqual(
+    [await status(await issuer.sign()), await status(await other.sign())],
+    [401, 200],
+  );
+  await reload({ "epoxy.json": JSON.stringify({ tokens: [ENTRY] }) });
+  clock.advance(60_000);
+  assert.deepEqual([await status(await issuer.sign()), served.fetches], [200, 9]);
+  assert.deepEqual([...keys.now().keys()], ["keys.json"]);
+});
+
+test("a wrong entry or key file is refused", (t) => {
+  const { config, configure, write } = configFolder(t, {}, FILES);
+  const load = (...tokens) => {
+    configure({ tokens });
+    return loadSettings({ flags: { config }, environment: {} });
+  };
+  const url = (jwksUrl) => ({ jwksFile: undefined, jwksUrl });
+  for (const [change, message] of [
+    [{ audience: undefined, subject: undefined }, /tokens.0 must also have audience and subject/],
+    [{ subject: "" }, /tokens.0.subject/],
+    [{ jwksFile: undefined }, /either jwksFile or jwksUrl/],
+    [{ jwksUrl: "https://issuer.test" }, /either jwksFile or jwksUrl/],
+    [{ token: "a-static-token-too" }, /both token and issuer/],
+    [url("http://issuer.test"), /jwksUrl like https/],
+    [url("https://user:password@issuer.test"), /without user or password/],
+    [{ jwksFile: "absent.json" }, /absent.json: no such file/],
+    [{ scope: "admin", prefix: "a/" }, /admin is for everything/],
+    [{ jwksUri: "a" }, /did you mean jwksUrl/],
+  ])
+    assert.throws(() => load({ ...ENTRY, ...change }), message);
+  assert.throws(() => load({ scope: "read" }), /either token, or issuer/);
+  for (const [field, a, b] of [
+    ["name", "a", "b"],
+    ["idempotencyNamespace", "a", "b"],
+    ["watchers", 1, 2],
+  ])
+    assert.throws(() => load({ ...ENTRY, [field]: a }, { ...ENTRY, [field]: b }), /differs/);
+
+  const jwk = { format: "jwk" };
+  const [key] = issuer.jwks.keys;
+  const small = generateKeyPairSync("rsa", { modulusLength: 1_024 }).publicKey.export(jwk);
+  for (const [keys, message] of [
+    [undefined, /not a JSON Web Key Set/],
+    [[null], /not a JSON Web Key Set/],
+    [[key, issuer.privateKey.export(jwk)], /private or symmetric/],
+    [[key, { kty: "oct", k: "c2VjcmV0" }], /private or symmetric/],
+    [[small, { ...key, use: "enc" }, { ...key, x: "AA" }, { ...key, alg: "HS256" }], /no public/],
+    [Array(101).fill(key), /more than 100 keys/],
+  ]) {
+    write({ "keys.json": JSON.stringify({ keys }) });
+    assert.throws(() => load(ENTRY), message);
+  }
+});
+
+test("the documented identity lets a server listen on a public address", (t) => {
+  const { text } = blocksOf("docs/configuration.md").find(({ text }) => text.includes("jwksFile"));
+  const { tokens } = JSON.parse(text);
+  const { config, folder, configure } = configFolder(t, { tokens });
+  issuer.entry(join(folder, tokens[0].jwksFile));
+  const flags = { config, apiListen: "0.0.0.0:7110", apiUrl: "https://epoxy.test" };
+  assert.ok(loadSettings({ flags, environment: {} }).files.includes(join(folder, "paris.json")));
+
+  const admin = { ...ENTRY, scope: "admin" };
+  configure({ tokens: [admin, { scope: "admin", token: "the-static-admin-token" }] });
+  assert.equal(localServerOf({ config }).fallbackToken, "the-static-admin-token");
+});
