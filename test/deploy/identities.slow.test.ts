@@ -92,9 +92,9 @@ for (const [name, variables] of Object.entries({
   test(`with ${name}, the config file adds an identity to the static tokens`, async (t) => {
     const issuer = testIssuer();
     const etc = await etcEpoxy(t);
-    const { text } = blockWith("jwksFile");
-    etc.write(variables.EPOXY_CONFIG, text);
-    etc.write(JSON.parse(text).tokens[0].jwksFile, JSON.stringify(issuer.jwks));
+    const { keySet: jwksFile, ...entry } = identities[0];
+    etc.write(variables.EPOXY_CONFIG, JSON.stringify({ tokens: [{ ...entry, jwksFile }] }));
+    etc.write(join(variables.EPOXY_CONFIG, "..", jwksFile), JSON.stringify(issuer.jwks));
     const { put } = await startDeployed(t, etc, { ...variables, EPOXY_NAME: "paris" });
     assert.equal(await put("carts/ada", await issuer.sign(cart)), 200);
   });

@@ -54,7 +54,10 @@ export async function startDeployed(t: TestContext, etc: Etc, variables: Texts) 
     await server.stop("SIGKILL");
     await redis.stop();
   });
-  const log = () => server.output.stdout + server.output.stderr;
+  let logged = "";
+  for (const stream of [server.child.stdout, server.child.stderr])
+    stream.on("data", (chunk) => (logged += chunk));
+  const log = () => logged;
 
   /** The status of a write. */
   async function put(key: string, token: string): Promise<number> {

@@ -13,7 +13,7 @@ import { parse } from "yaml";
 import { onPath } from "../../scripts/tools.mjs";
 import { goClient, installPythonClient, withoutGo, withoutPython } from "../clients/toolchains.ts";
 import { temporaryFolder } from "../support/dev-process.ts";
-import { blocksOf, checkPrinted, repository } from "../support/doc-blocks.ts";
+import { blocksOf, checkPrinted, repository, spansOf } from "../support/doc-blocks.ts";
 import { killAtExit } from "../support/leftovers.ts";
 import { freePorts } from "../support/ports.ts";
 import { hangTimeoutMs, until } from "../support/wait.ts";
@@ -141,13 +141,16 @@ test("a service account's token from a real Kubernetes API server", {
     await kubectl("paris", "create serviceaccount blog");
     await kubectl("staging", "create namespace shop");
     await kubectl("staging", "create serviceaccount cart");
-    for (const token of [
-      await tokenOf("paris", "blog --audience epoxy"),
-      await tokenOf("paris", "cart --audience vault"),
-      await tokenOf("paris", "cart"),
-      await tokenOf("staging"),
+    const unknownKey = spansOf(PAGE).find((span) => span.startsWith("no key"));
+    for (const [token, reason] of [
+      [await tokenOf("paris", "blog --audience epoxy"), "has its subject"],
+      [await tokenOf("paris", "cart --audience vault"), "has its audience"],
+      [await tokenOf("paris", "cart"), "has its audience"],
+      [await tokenOf("staging"), unknownKey],
     ]) {
+      const before = log().length;
       assert.equal(await put("carts/a", token), 401);
+      await until(`the log says "${reason}"`, () => log().includes(reason, before));
       assert.ok(!log().includes(token.split(".")[2]));
     }
   });

@@ -6,8 +6,10 @@ import { join } from "node:path";
 import { before, describe, test } from "node:test";
 import { parse } from "yaml";
 import { unknownVariables } from "../../../server/settings/unknown-variables.ts";
+import { configFolder } from "../../support/certificates.ts";
 import { textOf } from "../../support/doc-blocks.ts";
 import { assertGatewayServes } from "../gateway-process.ts";
+import { blockWith } from "../identities-guide.ts";
 import {
   chart,
   datacenters,
@@ -260,6 +262,15 @@ describe("the chart", { skip: noHelm }, () => {
     });
     const { data } = first(rendered.identities, "ConfigMap");
     assert.match(data["epoxy.json"], /"watchers": 1000000\n/);
+  });
+
+  test("Helm resolves the YAML anchors in the guide's identities", async (t) => {
+    const { text } = blockWith("&cart");
+    const file = join(configFolder(t, {}, { "values.yaml": text }).folder, "values.yaml");
+    const { paris } = keySets;
+    const values = { ...required, keySets: { paris, tokyo: paris, osaka: paris } };
+    const manifests = await helm(["template", chart, "--kube-version=1.29.0", "-f", file], values);
+    assert.equal(manifests.match(/"prefix": "carts\/"/g).length, 3);
   });
 
   test("the Consul gateway is off by default and in restore mode, and changes no other object", () => {
