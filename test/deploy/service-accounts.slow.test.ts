@@ -88,6 +88,7 @@ async function startClusters(t: TestContext, programs: Record<string, string>, n
 test("a service account's token from a real Kubernetes API server", {
   skip: noHelm || withoutZsh || (onPath("jq") === null && "jq is missing"),
 }, async (t) => {
+  if (process.platform !== "linux") return t.skip("needs Linux, as kube-apiserver does");
   const programs = await findControlPlane().catch((error: Error) => error);
   if (programs instanceof Error) return t.skip(`Kubernetes is missing: ${programs.message}`);
   const names = [...REGIONS, "staging"];
