@@ -5,7 +5,7 @@
  *   --store LIST   the databases to install: redis (the default), postgres, or redis,postgres
  *   --test-tools   also installs what `npm run test:slow` uses: PostgreSQL, PgBouncer, Patroni,
  *                  Helm, Compose, Consul, OpenTofu, Traefik, actionlint, and with apt-get Chromium,
- *                  nginx, Apache, HAProxy, promtool, zsh and curl
+ *                  nginx, Apache, HAProxy, promtool, zsh, curl and jq
  */
 import { setMaxListeners } from "node:events";
 import { constants } from "node:os";

@@ -16,6 +16,7 @@ function missingTestTools() {
     prometheus: onPath("promtool"),
     zsh: onPath("zsh"),
     curl: onPath("curl"),
+    jq: onPath("jq"),
   };
   return Object.entries(found).flatMap(([name, path]) => (path === null ? name : []));
 }
