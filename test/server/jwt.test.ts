@@ -15,6 +15,7 @@ import { CACHED_MAX, createJwtCheck, PENDING_MAX } from "../../server/access/jwt
 import { followSettings } from "../../server/settings/follow.ts";
 import { loadSettings } from "../../server/settings/settings.ts";
 import { buildWorkerApp } from "../../server/worker-app.ts";
+import { runCli } from "../cli/api-stub.ts";
 import { assertFields, recordAudit, recordRoutes } from "../support/audit.ts";
 import { configFolder } from "../support/certificates.ts";
 import { blocksOf } from "../support/doc-blocks.ts";
@@ -466,13 +467,18 @@ test("a wrong entry or key file is refused", (t) => {
   }
 });
 
-test("the documented identity lets a server listen on a public address", (t) => {
+test("the documented identities let a server listen on a public address", async (t) => {
   const { text } = blocksOf("docs/configuration.md").find(({ text }) => text.includes("jwksFile"));
   const { tokens } = JSON.parse(text);
   const { config, folder, configure } = configFolder(t, { tokens });
   issuer.entry(join(folder, tokens[0].jwksFile));
   const flags = { config, apiListen: "0.0.0.0:7110", apiUrl: "https://epoxy.test" };
   assert.ok(loadSettings({ flags, environment: {} }).files.includes(join(folder, "paris.json")));
+
+  const { stdout } = await runCli(["--json", "config", "check", "--config", config]);
+  const [pod, job] = JSON.parse(stdout).identities;
+  assertFields(pod, { subject: tokens[0].subject, keys: 1 });
+  assertFields(job, { jwksUrl: tokens[1].jwksUrl });
 
   const admin = { ...ENTRY, scope: "admin" };
   configure({ tokens: [admin, { scope: "admin", token: "the-static-admin-token" }] });
