@@ -18,7 +18,10 @@ import { sendOnce } from "../../support/api.ts";
 import { configFolder, loopback } from "../../support/certificates.ts";
 import { startCluster, type TestCluster } from "../../support/cluster.ts";
 import { spawnEpoxy } from "../../support/epoxy-process.ts";
+import { acceptedFor } from "../../support/expiry.ts";
 import { startFaultyProxy } from "../../support/faulty-proxy.ts";
+import { IDENTITY, serveJwks, testIssuer } from "../../support/issuer.ts";
+import { secretVolume } from "../../support/secret-volume.ts";
 import { eventually, hangTimeoutMs, scaled, until } from "../../support/wait.ts";
 import {
   buildDrivers,
@@ -39,7 +42,7 @@ let cluster: TestCluster;
 let start: StartDriver;
 let epoxy = launcher;
 
-type Seen = { readonly idempotencyKey: unknown; text: string };
+type Seen = { readonly idempotencyKey: unknown; readonly token?: string; text: string };
 
 /** A proxy that records requests. `text` has the method, the path with its query, and the body. */
 async function startRecorder(t: TestContext, datacenter: number) {
@@ -47,12 +50,13 @@ async function startRecorder(t: TestContext, datacenter: number) {
   const onRequest = (request: IncomingMessage) => {
     const { method, url = "", headers } = request;
     if (url.startsWith("/readyz")) return;
-    const seen = { idempotencyKey: headers["idempotency-key"], text: `${method} ${url} ` };
+    const token = headers.authorization?.replace("Bearer ", "");
+    const seen = { idempotencyKey: headers["idempotency-key"], token, text: `${method} ${url} ` };
     requests.push(seen);
     request.on("data", (chunk) => (seen.text += chunk));
   };
-  const { url } = await startFaultyProxy(t, cluster.api(datacenter).url, { onRequest });
-  return { url, requests };
+  const proxy = await startFaultyProxy(t, cluster.api(datacenter).url, { onRequest });
+  return Object.assign(proxy, { requests });
 }
 
 const startAll = (t: TestContext, settings: Settings) =>
@@ -384,13 +388,135 @@ describe("the client contract", {
       }
     });
   });
+
+  test("at a server that accepts JWTs", {
+    skip: process.env["EPOXY_TEST_SERVER"] && "that server may not know identities",
+  }, async (t) => {
+    const issuer = testIssuer();
+    const down = await serveJwks(t, issuer.jwks);
+    down.respond = (_request, response) => response.writeHead(503).end();
+    const files = configFolder(t, {});
+    const entry = (fields = {}) => issuer.entry(join(files.folder, "jwks.json"), fields);
+    files.configure({
+      tokens: [
+        entry(),
+        entry({ subject: "isolated", idempotencyNamespace: "isolated" }),
+        entry({ subject: "keyless", jwksFile: undefined, jwksUrl: down.url }),
+      ],
+    });
+    await restartServer(t, files.config);
+    const volume = secretVolume(t, { token: await issuer.sign() });
+    const tokenFile = volume.environment["token"];
+    const rotate = async (claims = {}) => {
+      const token = await issuer.sign(claims);
+      volume.update({ token });
+      return token;
+    };
+    /** A client whose requests to the server are recorded. The other voters have no tokens. */
+    const connect = async (t: TestContext, language: Language, ...others: string[]) => {
+      const proxy = await startRecorder(t, SECURED);
+      const driver = start(t, language, { endpoints: [proxy.url, ...others], tokenFile });
+      return { language, proxy, driver };
+    };
+
+    await t.test("a watch, a lock and a waiter outlast the expiry of their token", async (t) => {
+      const key = "expiry/watched";
+      const holder = start(t, "Go", { endpoints: [cluster.api(1).url] });
+      const warm = await Promise.all(
+        languages.map(async (language) => {
+          const client = await connect(t, language);
+          await client.driver.call({ op: "get", key });
+          const awaited = await holder.call({ op: "lock", key: `expiry/awaited/${language}` });
+          return { ...client, awaited };
+        }),
+      );
+      const ttlMs = scaled(15_000);
+      const old = await rotate(acceptedFor(ttlMs));
+      const watchesOf = ({ requests }: { requests: Seen[] }, token: string) =>
+        requests.filter((each) => each.token === token && each.text.startsWith("GET /v1/watch"));
+      const clients = await Promise.all(
+        warm.map(async (client) => {
+          const { language, driver, proxy } = client;
+          const lock = await driver.call({ op: "lock", key: `expiry/kept/${language}`, ttlMs });
+          const opened = await watch(driver, key);
+          const waiting = driver.call({ op: "lock", key: `expiry/awaited/${language}` });
+          await until("the waiter watches", () => watchesOf(proxy, old).length === 2);
+          return { ...client, lock, opened, waiting };
+        }),
+      );
+      const next = await rotate();
+      const values: string[] = [];
+      const write = async () => {
+        values.push(`${values.length}`);
+        await cluster.api(1).run({ kind: "set", key, value: values.at(-1) });
+      };
+      // No stream opens until the last write is done, so only a watch that resumes yields it.
+      for (const { proxy } of clients)
+        proxy.fault = (name) => (name.startsWith("GET /v1/watch") ? 503 : "none");
+      await until("the streams end", async () => {
+        await write();
+        return clients.every(({ proxy }) => proxy.streams() === 0);
+      });
+      await write();
+      for (const { proxy } of clients) proxy.fault = () => "none";
+      for (const { language, proxy, lock, opened, awaited, waiting } of clients) {
+        await untilEvent(opened, `${values.at(-1)}`);
+        assert.deepEqual(
+          opened.events.map(({ event, value }) => (event === "put" ? value : event)),
+          ["gap", ...values],
+          language,
+        );
+        await awaited.release();
+        assert.ok(Number((await waiting).token) > Number(awaited.token), language);
+        const resumed = watchesOf(proxy, next).find(({ text }) => text.includes("awaited"));
+        assert.match(`${resumed?.text}`, /after=(?!0(:|%3A)0-0)/, language);
+        // Only renewals with the new token have kept the lock for this long.
+        assert.ok((await lock.isValid()) && lock.events.length === 0, language);
+      }
+    });
+
+    await t.test("a retry with the next token applies at most once", async (t) => {
+      for (const language of languages) {
+        const { driver, proxy } = await connect(t, language);
+        for (const sub of [IDENTITY.subject, "isolated"]) {
+          const key = `retried/${language}/${sub}`;
+          const tokens = [await rotate({ sub })];
+          proxy.requests.length = 0;
+          proxy.fault = (name) =>
+            name.startsWith("GET") || tokens.length > 1 ? "none" : "loseResponse";
+          proxy.beforeResponse = async (name) =>
+            proxy.fault(name) === "none" || tokens.push(await rotate({ sub }));
+          assert.ok((await driver.call({ op: "add", key, delta: 1 })).ok);
+          assert.deepEqual([...new Set(proxy.requests.map(({ token }) => token))], tokens, key);
+          assert.equal(await cluster.api(1).value(key), "1", key);
+        }
+      }
+    });
+
+    await t.test("a write and a watch leave a server that lacks the issuer's keys", async (t) => {
+      await rotate({ sub: "keyless" });
+      for (const language of languages) {
+        const key = `keyless/${language}`;
+        const [watcher, writer] = [
+          await connect(t, language, cluster.api(1).url),
+          await connect(t, language, cluster.api(1).url),
+        ];
+        const opened = await watch(watcher.driver, key);
+        await writer.driver.call({ op: "put", key, value: "1" });
+        await untilEvent(opened, "1");
+        for (const { proxy } of [watcher, writer]) assert.ok(proxy.requests.length > 0, language);
+      }
+      const headers = { authorization: `Bearer ${readFileSync(tokenFile, "utf8")}` };
+      assert.equal((await cluster.api(SECURED).put("keyless", "1", { headers })).status, 503);
+    });
+  });
 });
 
 /**
  * `epoxy dev` takes no config file, so this replaces one of its servers.
- * @returns the URL of the new server, which has TLS
+ * @returns the URL of the new server, which has TLS if `ca` is given
  */
-async function restartServer(t: TestContext, config: string, ca: string): Promise<string> {
+async function restartServer(t: TestContext, config: string, ca?: string): Promise<string> {
   cluster.signal("SIGKILL", SECURED, "server");
   await until("the server has exited", () => cluster.pids(SECURED, "server").length === 0);
   const layout = layoutOf(
@@ -407,7 +533,7 @@ async function restartServer(t: TestContext, config: string, ca: string): Promis
     env,
   });
   t.after(() => server.stop("SIGKILL"));
-  const url = cluster.api(SECURED).url.replace("http:", "https:");
+  const url = cluster.api(SECURED).url.replace("http:", ca === undefined ? "http:" : "https:");
   await eventually("the server is ready", hangTimeoutMs, async () => {
     assert.equal(server.child.exitCode, null, server.output.stderr);
     return (await sendOnce(url, "GET", "/readyz", { ca })).status === 200;

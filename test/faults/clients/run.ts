@@ -16,6 +16,7 @@ import {
   languages,
 } from "./driver.ts";
 import { type ClientProxy, faults, heal, startProxy } from "./faults.ts";
+import { adminApi, requireIdentity } from "./identities.ts";
 import { checkHoldings, checkWatch } from "./verdict.ts";
 import {
   acquire,
@@ -70,8 +71,11 @@ const TICK = "watched/tick";
 export async function runClients(t: Ending, plan: Plan): Promise<Report> {
   const rng = createRng(`clients ${plan.seed}`);
   const start = await buildDrivers();
-  const cluster = await startTortureCluster(3, { learners: 1, epoxy: plan.epoxy });
+  // The servers of another build may not know identities.
+  const configured = plan.epoxy === undefined;
+  const cluster = await startTortureCluster(3, { learners: 1, epoxy: plan.epoxy, configured });
   t.after(() => cluster.end());
+  const token = configured && { tokenFile: await requireIdentity(t, cluster) };
   const others = rng.shuffle([2, 3, 4].slice(0, plan.endpoints - 1)).map((n) => cluster.api(n).url);
   const history: History = { operations: [], holdings: [] };
   const port = await freeBase();
@@ -79,8 +83,8 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
     languages.map(async (language, i) => {
       const proxy = await startProxy(t, cluster.api(1).url, port + 2 * i);
       const pinnedProxy = await startProxy(t, cluster.api(1).url, port + 2 * i + 1);
-      const driver = start(t, language, { endpoints: [proxy.url, ...others] });
-      const pinned = start(t, language, { endpoints: [pinnedProxy.url], timeoutMs: scaled(2_000) });
+      const driver = start(t, language, { ...token, endpoints: [proxy.url, ...others] });
+      const pinned = start(t, language, { ...token, endpoints: [pinnedProxy.url], timeoutMs: scaled(2_000) });
       await record(history, driver, { op: "put", key: REGISTERS[i], value: language });
       await record(history, driver, { op: "add", key: COUNTER, delta: i + 1 });
       const lock = await driver.call({ op: "lock", key: `kept/${language}` });
@@ -93,7 +97,7 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
   const stop = new AbortController();
   t.after(() => stop.abort());
   const steps = [
-    () => cluster.api(3).put(TICK, `${performance.now()}`),
+    () => adminApi(cluster, 3).put(TICK, `${performance.now()}`),
     ...clients.flatMap(({ driver }) => Object.values(createSteps(history, driver))),
     ...clients.map(({ pinned }) => createSteps(history, pinned).useRegister),
   ];
@@ -193,7 +197,7 @@ async function runFault(run: Run, fault: FaultName, faultMs: number): Promise<vo
     fault.endsWith("responses") && untilWritesArrive("writes meet the fault"),
   ]);
   await heal(cluster, proxies);
-  await untilServing(cluster.api(1));
+  await untilServing(adminApi(cluster, 1));
   const healedMs = performance.now();
   const backMs = await untilWritesArrive("writes return to the first datacenter");
   await untilProgress("after the fault");

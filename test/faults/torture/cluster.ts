@@ -31,6 +31,7 @@ export type Target = Part | { readonly server: number };
 /** What the datacenters of a signed cluster share. */
 export const peerSecret = "the secret of a cluster that is tortured";
 const AUDIT_FILE = "audit.log";
+const CONFIG_FILE = "epoxy.json";
 
 export type TortureCluster = {
   readonly datacenters: readonly number[];
@@ -75,6 +76,8 @@ export type TortureCluster = {
   readonly buildsFile: string;
   /** The audit log that all its processes share, if it was started with `audited`. */
   readonly auditFile: string;
+  /** The config file that all its processes reload, if it was started with `configured`. */
+  readonly configFile: string;
   /** Ends every fault: heals the links, and resumes or restarts all processes. */
   heal(): void;
   /**
@@ -114,6 +117,7 @@ export function serversOf(cluster: TortureCluster, which = cluster.datacenters):
 type Options = {
   readonly signed?: boolean;
   readonly audited?: boolean;
+  readonly configured?: boolean;
   readonly servers?: number | undefined;
   /** Their numbers follow those of the voters. */
   readonly learners?: number;
@@ -159,6 +163,11 @@ export async function startTortureCluster(
       "data:text/javascript,process.env.EPOXY_PEER_SECRET=process.env.TORTURE_PEER_SECRET",
     );
   process.env["TORTURE_PEER_SECRET"] = peerSecret;
+  if (options.configured) {
+    process.env["TORTURE_CONFIG"] = join(failpoints, CONFIG_FILE);
+    writeFileSync(process.env["TORTURE_CONFIG"], "{}");
+    preloads.push("data:text/javascript,process.env.EPOXY_CONFIG=process.env.TORTURE_CONFIG");
+  }
   process.env["NODE_OPTIONS"] = preloads.map((url) => `--import=${url}`).join(" ");
   const size = { datacenters, learners, servers, tls: haproxy, port: await freeBase() };
   const died: Died[] = [];
@@ -285,6 +294,7 @@ function handleOf(
     },
     buildsFile,
     auditFile: join(failpoints, AUDIT_FILE),
+    configFile: join(failpoints, CONFIG_FILE),
     heal,
     untilReady: (withinMs, which = datacenters) =>
       eventually(`datacenters ${which.join(", ")} are ready`, withinMs, async () =>

@@ -8,6 +8,7 @@ import { peerSecret, type TortureCluster } from "./cluster.ts";
 
 const never: readonly (readonly [string, RegExp])[] = [
   ["the peer secret", new RegExp(peerSecret)],
+  ["a JWT", /eyJ[\w-]+\.eyJ/],
   // As load.ts makes them, `dc-1.0#7`: as text, as bytes in JSON, and in base64.
   ["a value", /(?:dc-\d+\.\d+|again-\d+)#\d+|"0":100,"1":99,"2":45,|\[100,99,45,|"ZGMt/],
   [
