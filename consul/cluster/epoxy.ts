@@ -77,7 +77,7 @@ export type Epoxy = {
   permissionsOf(
     token: string | null,
     timeoutMs: number,
-  ): Promise<Pick<SessionView, "permissions" | "tokenName">>;
+  ): Promise<Pick<SessionView, "permissions" | "tokenName" | "subject" | "expiresInMs">>;
 };
 
 export function connect(options: ClientOptions<Credential>, ports: Ports, log: FailureLog): Epoxy {
@@ -189,7 +189,7 @@ export function connect(options: ClientOptions<Credential>, ports: Ports, log: F
       return format >= FIRST_FORMAT.permanent;
     },
     async permissionsOf(token, timeoutMs) {
-      const asCaller = { ...transports.local, token: () => token, sentTokens: new Map() };
+      const asCaller = callerTransport(transports.local, token);
       return call(asCaller, get<SessionView>("/console/session", "permissions", timeoutMs));
     },
   };
@@ -227,4 +227,21 @@ function localTransport(transport: Transport, quorum: Quorum): Transport {
       : [...new Set([...endpoints.order().slice(0, 1), ...nearest])];
   };
   return { ...transport, readFromLearners: true, endpoints: { ...endpoints, order } };
+}
+
+/**
+ * A server that lacks the keys for one caller's JWT still serves all other callers, so its refusal
+ * does not demote it (spec/CONSUL.md step 14).
+ */
+function callerTransport(transport: Transport, token: string | null): Transport {
+  const { endpoints } = transport;
+  const report: Endpoints["report"] = (url, health) => {
+    if (health !== "localOnly") endpoints.report(url, health);
+  };
+  return {
+    ...transport,
+    endpoints: { ...endpoints, report },
+    token: () => token,
+    sentTokens: new Map(),
+  };
 }

@@ -30,26 +30,26 @@ export function createTokenCache(epoxy: Epoxy, changes: Changes): LookUpToken {
   /** The oldest are first. */
   const cache = new Map<
     string | null,
-    { readonly ageMs: () => number; readonly permissions: ReturnType<LookUpToken> }
+    { readonly ageMs: () => number; readonly found: ReturnType<typeof lookUp> }
   >();
-  const lookUp: LookUpToken = async (token) => {
+  const lookUp = async (token: string | null) => {
     try {
-      const { permissions, tokenName: name } = await epoxy.permissionsOf(
-        token,
-        changes.readTimeoutMs(),
-      );
-      return permissions.map(({ scope, prefix }) => ({
+      const view = await epoxy.permissionsOf(token, changes.readTimeoutMs());
+      const { tokenName: name, subject, expiresInMs = Number.POSITIVE_INFINITY } = view;
+      const permissions = view.permissions.map(({ scope, prefix }) => ({
         name,
+        ...(subject === undefined ? {} : { subject }),
         scope,
         prefix: Buffer.from(fromWire(prefix)).toString("latin1"),
       }));
+      return { permissions, expiresInMs };
     } catch (error) {
       if (error instanceof RequestError && error.status === 401) return null;
       cache.delete(token);
       throw error;
     }
   };
-  return (given) => {
+  return async (given) => {
     const token =
       given !== null && given.length <= TOKEN_CHARACTERS_MAX && /^[\x21-\x7e]+$/.test(given)
         ? given
@@ -60,10 +60,11 @@ export function createTokenCache(epoxy: Epoxy, changes: Changes): LookUpToken {
     }
     const entry = cache.get(token) ?? {
       ageMs: epoxy.runtime.stopwatch(),
-      permissions: lookUp(token),
+      found: lookUp(token),
     };
     cache.set(token, entry);
-    return entry.permissions;
+    const found = await entry.found;
+    return found !== null && entry.ageMs() < found.expiresInMs ? found.permissions : null;
   };
 }
 

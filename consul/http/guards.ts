@@ -33,7 +33,10 @@ export function createAuthenticator(
   return async (request, reply) => {
     const permissions = await lookUp(tokenOf(request));
     if (permissions === null)
-      throw new Refusal(403, "ACL not found: give one of Epoxy's API tokens in X-Consul-Token");
+      throw new Refusal(
+        403,
+        "ACL not found: give one of Epoxy's API tokens in X-Consul-Token, or a JWT that has not expired",
+      );
     // A cluster without tokens takes any text for an administrator's token.
     if (!hasPermission(permissions, "admin", "") || (await lookUp(null)) === null)
       return permissions;

@@ -129,17 +129,23 @@ export async function serveQuery(
     waitMs,
     signal: left.signal,
   });
-  // The token may have been revoked or narrowed during the wait.
-  if (given !== 0 && !isWithin(request.permissions, await deps.authenticate(request, reply)))
-    throw new Refusal(
-      500,
-      "The token lost permissions while the query was blocked: retry the request",
-    );
+  if (given !== 0) await checkTokenAgain(deps, reply);
   if (body !== null) reserveUntilSent(deps, reply, body, body.length);
   withQueryHeaders(deps, reply, isStale).raw.setHeader("X-Consul-Index", index);
   return body === null ? reply.code(404).send() : reply.type(type).send(body);
 }
 
-function isWithin(before: TokenPermissions, now: TokenPermissions): boolean {
-  return before.every(({ prefix = "" }) => hasPermission(now, "read", prefix));
+/** The token may have expired, or been revoked or narrowed, during the wait. @throws Refusal */
+async function checkTokenAgain(deps: RouteDeps, reply: FastifyReply): Promise<void> {
+  const before = reply.request.permissions;
+  const now = await deps.authenticate(reply.request, reply).catch((error: unknown) => {
+    // The caller may have the next JWT by now, but a lock's holder retries only after a 500.
+    if (error instanceof Refusal && before[0]?.subject !== undefined) return [];
+    throw error;
+  });
+  if (!before.every(({ prefix = "" }) => hasPermission(now, "read", prefix)))
+    throw new Refusal(
+      500,
+      "The token expired or lost permissions while the query was blocked: retry the request",
+    );
 }

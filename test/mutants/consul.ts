@@ -248,6 +248,27 @@ export const consul: readonly Mutant[] = [
     "consul/access: revoked",
   ),
   mutant(
+    "Consul: the cache outlasts a JWT",
+    "consul/http/access.ts",
+    "entry.ageMs() < found.expiresInMs",
+    "true",
+    "consul/identities: does not outlast",
+  ),
+  mutant(
+    "Consul: a blocked query outlasts its JWT",
+    "consul/http/request.ts",
+    "?.subject !== undefined) return [];",
+    "?.subject !== undefined) return before;",
+    "consul/identities: gets no data",
+  ),
+  mutant(
+    "Consul: a JWT without keys demotes the endpoint",
+    "consul/cluster/epoxy.ts",
+    'if (health !== "localOnly") endpoints.report',
+    "endpoints.report",
+    "consul/identities: moves no other request",
+  ),
+  mutant(
     "Consul: destroy revokes any lease",
     "consul/http/session-routes.ts",
     "if (record !== null) await sessions.destroy(record);",
