@@ -6,6 +6,7 @@ import { createContext } from "preact";
 import { useContext } from "preact/hooks";
 import { type Client, createClient, type WireBytes } from "../../epoxy-client/src/client.ts";
 import { queryOf } from "../../epoxy-client/src/core/bytes.ts";
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { jsonOf } from "../../epoxy-client/src/transport/outcome.ts";
 import type { SessionView } from "../../server/console/session-view.ts";
 import { startsWith } from "./bytes.ts";
@@ -53,6 +54,11 @@ export function storedToken(): string | null {
 export function storeToken(token: string | null): void {
   if (token === null) sessionStorage.removeItem(TOKEN_ITEM);
   else sessionStorage.setItem(TOKEN_ITEM, token);
+}
+
+/** A tab's token never changes, so no retry can succeed once it has expired or was revoked. */
+export function isTokenRefused(error: unknown): boolean {
+  return error instanceof RequestError && error.code === "unauthenticated";
 }
 
 /** @throws RequestError with status 401 if the server needs a token, or another one */

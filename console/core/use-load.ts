@@ -1,5 +1,6 @@
 /** Loads the data of a view, once or periodically. */
 import { useEffect, useState } from "preact/hooks";
+import { isTokenRefused } from "./session.ts";
 
 export type Loaded<T> = {
   /**
@@ -45,6 +46,7 @@ export function useLoad<T>(
             data: last.identity === identity ? last.data : undefined,
             error,
           }));
+        if (isTokenRefused(error)) return;
       }
       if (everyMs !== undefined && !signal.aborted) timer = setTimeout(runWhenVisible, everyMs);
     };

@@ -4,7 +4,7 @@
  */
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { WatchEvent, WatchOptions } from "../../epoxy-client/src/client.ts";
-import { useSession } from "./session.ts";
+import { isTokenRefused, useSession } from "./session.ts";
 
 export type WatchState = { readonly isLive: boolean; readonly error: unknown };
 
@@ -43,6 +43,7 @@ export function useWatch(
           }
         } catch (error) {
           if (!signal.aborted) setState({ isLive: false, error });
+          if (isTokenRefused(error)) return;
         }
         await new Promise((resolve) => setTimeout(resolve, REOPEN_MS));
       }

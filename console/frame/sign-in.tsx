@@ -19,7 +19,9 @@ export function SignIn({ error, hasToken, onToken }: Props): JSX.Element {
         {isRefusedByProxy(error) ? (
           <ErrorNotice error={error} />
         ) : (
-          hasToken && <Notice tone="bad">This server does not know that token.</Notice>
+          hasToken && (
+            <Notice tone="bad">This server does not know that token, or it has expired.</Notice>
+          )
         )}
         <label class="field">
           Token

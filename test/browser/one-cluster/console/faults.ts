@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import type { Key } from "../../../../protocol/types.ts";
 import { noBrowser } from "../../../support/browser.ts";
@@ -39,12 +40,16 @@ describe("an open console whose server changes", { skip: noBrowser }, () => {
   });
 
   test("after a restore, and after its token was revoked, the tab says what to do", async (t) => {
-    const { shown } = await openBehindProxy(t, "#/leases");
+    const { shown, proxy } = await openBehindProxy(t, "#/leases");
     await shown.sees("There are no leases");
     await shown.page.setExtraHTTPHeaders({ "epoxy-cluster": "0123456789abcdef" });
     await shown.sees("restored from a backup: reload the page");
     await shown.page.setExtraHTTPHeaders({ authorization: "Bearer a-token-that-was-revoked" });
     await shown.sees("reload the page to sign in again");
+    // Each poll ends at its first refusal.
+    proxy.seen.length = 0;
+    await sleep(6_000);
+    assert.deepEqual(proxy.seen, [...new Set(proxy.seen)]);
   });
 
   test("a key is read again until that succeeds", async (t) => {
