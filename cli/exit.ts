@@ -107,6 +107,7 @@ export function hintOf(error: unknown, command = ""): string | null {
     return `${reading.has(command) ? "" : "Nothing was written by this attempt. "}\`epoxy status\` shows which datacenters are reachable.`;
   if (reasonOf(error) === "clientCertificate")
     return "Give a certificate from that CA with --cert-file FILE and --key-file FILE, or EPOXY_CERT_FILE and EPOXY_KEY_FILE.";
-  if (error.status === 401) return "Give a token with --token-file FILE or EPOXY_TOKEN.";
+  if (error.status === 401)
+    return "Give a token with --token-file FILE or EPOXY_TOKEN. If a JWT has expired, get a new one: a running command rereads its token file.";
   return null;
 }

@@ -2,16 +2,26 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { launcher } from "../../cli/package-root.ts";
 import { createCa, issue } from "../../cli/secrets/x509.ts";
 import { buildApp } from "../../server/app.ts";
 import { fakeDeps } from "../server/fake-replica.ts";
 import { loopback } from "../support/certificates.ts";
+import { spawnEpoxy } from "../support/epoxy-process.ts";
+import { identityDeps } from "../support/expiry.ts";
+import { startFaultyProxy } from "../support/faulty-proxy.ts";
+import { testIssuer } from "../support/issuer.ts";
+import { freePort } from "../support/ports.ts";
 import { followVolume, secretVolume } from "../support/secret-volume.ts";
+import { servedCluster } from "../support/served-cluster.ts";
+import { steadyClock } from "../support/steady-clock.ts";
 import { formed } from "../support/steady-cluster.ts";
-import { bytes } from "../support/virtual-cluster.ts";
-import { eventually, hangTimeoutMs } from "../support/wait.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { bytes, set } from "../support/virtual-cluster.ts";
+import { eventually, hangTimeoutMs, until } from "../support/wait.ts";
 
 function credentialsOf(name: string) {
   const ca = createCa(name);
@@ -123,4 +133,66 @@ test("epoxy lock and epoxy watch outlast a rotation of their token, certificate 
   assert.deepEqual(await volume.reload({ EPOXY_WRITE_TOKEN_FILE: tokens }), []);
   await untilWatched("config/last");
   assert.equal(watch.child.exitCode, null, watch.output);
+});
+
+test("commands and the gateway outlast the expiry of the JWT in their token file", async (t) => {
+  // The tokens expire by the virtual clock, which stands still until this test advances it.
+  const { deps, sign } = await identityDeps();
+  const [old, next, last] = [await sign(60_000), await sign(3_600_000), await sign(3_600_000)];
+  const clock = { ...steadyClock, wallMs: virtualClock.wallMs };
+  const { cluster, places } = await servedCluster(t, { ...deps, clock }, { datacenters: 1 });
+  const writers = new Set<unknown>();
+  const proxy = await startFaultyProxy(t, places[0].apiUrl, {
+    onRequest: ({ url, headers }) => url === "/v1/proposals" && writers.add(headers.authorization),
+  });
+  const files = secretVolume(t, { EPOXY_TOKEN_FILE: old });
+  const start = (args: string[], env: object = files.environment) => {
+    const running = spawnEpoxy(args, { env: { ...env, EPOXY_API: proxy.url } });
+    t.after(() => running.stop("SIGKILL"));
+    return running;
+  };
+  const run = (...args: string[]) => start(["--timeout", "60", ...args]);
+  const done = join(dirname(files.environment["EPOXY_TOKEN_FILE"]), "done");
+  const job = 'echo began; until test -e "$0"; do sleep 0.1; done';
+  const lock = run("lock", "--ttl", "600", "nightly", "--", "sh", "-c", job, done);
+  const watch = run("watch", "--json", "config/");
+  const stale = start(["watch", "config/"], { EPOXY_TOKEN: old });
+  const address = `127.0.0.1:${await freePort()}`;
+  start(["consul-gateway", `--listen=${address}`]);
+  const atGateway = (token: string) => fetch(`http://${address}/v1/kv/config/b?raw&token=${token}`);
+  await until("the job runs", () => lock.output.stdout.includes("began"));
+  await eventually("all serve", hangTimeoutMs, async () => {
+    await cluster.propose(1, set("config/a", "1"));
+    const isWatched = [watch, stale].every(({ output }) => output.stdout.includes("config/a"));
+    return isWatched && (await atGateway(next)).status === 404;
+  });
+
+  files.update({ EPOXY_TOKEN_FILE: next });
+  await virtualClock.sleep(62_000);
+  await cluster.propose(1, set("config/b", "2"));
+  await until("the watch resumes", () => watch.output.stdout.includes("config/b"));
+  assert.doesNotMatch(watch.output.stdout, /"gap"/);
+  assert.notEqual(await stale.exited, 0);
+  assert.doesNotMatch(stale.output.stdout, /config\/b/);
+  assert.match(stale.output.stderr, /If a JWT has expired, get a new one/);
+  await until("the gateway reads", async () => (await (await atGateway(next)).text()) === "2");
+  assert.equal((await atGateway(await testIssuer().sign({}, { kid: undefined }))).status, 403);
+
+  const isWrite = (request: string) => request.startsWith("POST /v1/proposals");
+  proxy.fault = (request) => (isWrite(request) ? "loseResponse" : "none");
+  proxy.beforeResponse = (request) => {
+    if (!isWrite(request)) return;
+    files.update({ EPOXY_TOKEN_FILE: last });
+    proxy.fault = () => "none";
+  };
+  const add = run("add", "counter", "1");
+  assert.equal(await add.exited, 0, add.output.stderr);
+  assert.deepEqual([...writers], [`Bearer ${next}`, `Bearer ${last}`]);
+  const read = (key: string) => cluster.replica(1).read(key, "linearizable", hangTimeoutMs);
+  assert.equal((await read("counter")).version, 1);
+
+  assert.notEqual((await read("nightly")).value, null);
+  writeFileSync(done, "");
+  assert.equal(await lock.exited, 0, lock.output.stderr);
+  assert.equal((await read("nightly")).value, null, "the lock is released");
 });

@@ -3,9 +3,12 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { live } from "../../server/access/live.ts";
 import { Secret } from "../../server/access/secret.ts";
-import { virtualClient } from "../support/clients.ts";
+import { virtualAgent, virtualClient, virtualRuntime } from "../support/clients.ts";
+import { identityDeps } from "../support/expiry.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { virtualDatacenters, virtualStub } from "../support/virtual-servers.ts";
+
+const LIFETIME_MS = 10_000;
 
 const writers = (...texts: string[]) =>
   texts.map((text) => ({ scope: "write" as const, token: new Secret(text) }));
@@ -77,4 +80,76 @@ test("a token function that fails sends nothing, and does not hide an unknown ou
     connect(() => texts.shift() ?? assert.fail("the file is gone")).put("a", "1"),
     { name: "OutcomeUnknown" },
   );
+});
+
+async function withExpiry(t: TestContext) {
+  const { deps, sign } = await identityDeps();
+  const [old, next] = [await sign(LIFETIME_MS), await sign(3_600_000)];
+  const responses = new Set<string>();
+  const { urlOf } = await virtualDatacenters(t, deps, (app) =>
+    app.addHook("onResponse", async ({ url }, { statusCode }) => {
+      responses.add(`${url} ${statusCode}`);
+    }),
+  );
+  const runtime = virtualRuntime(t);
+  const agent = virtualAgent(runtime);
+  const current = { token: old };
+  const streams: string[] = [];
+  const client = virtualClient(
+    t,
+    { endpoints: [urlOf(1), urlOf(2)], token: () => current.token },
+    {
+      runtime,
+      agent: {
+        ...agent,
+        openStream: (request) => streams.push(request.url) && agent.openStream(request),
+      },
+    },
+  );
+  const other = virtualClient(t, { endpoints: [urlOf(3)], token: next });
+  const expiresInMs = () => deps.checkJwt(old).jwt.expiresAtMs - virtualClock.wallMs();
+  return { client, other, current, next, streams, responses, urlOf, expiresInMs };
+}
+
+test("a watch and a cache resume where their JWT expired, even if it was replaced late", async (t) => {
+  const { client, other, current, next, streams, urlOf, expiresInMs } = await withExpiry(t);
+  const cache = await client.cache("config/");
+  const watch = client.watch({ prefix: "config/", gapFirst: true });
+  await watch.next();
+  // This is 59 s after the token's `exp`, and within the allowed clock skew.
+  virtualClock.after(expiresInMs() - 1_000, () => (current.token = next));
+  for (let version = 1; version <= 12; version++) {
+    const event = watch.next();
+    await other.put("config/a", "1");
+    assert.equal((await event).value.data?.version, version);
+    await virtualClock.sleep(LIFETIME_MS / 10);
+  }
+  assert.equal(cache.get("config/a")?.version, 12);
+  assert.equal(streams.length, 4);
+  for (const url of streams.slice(2))
+    assert.ok(url.startsWith(urlOf(1)) && /after=(?!0(:|%3A)0-0)/.test(url), url);
+});
+
+test("a watch whose JWT is not replaced ends with an error, and yields nothing newer", async (t) => {
+  const { client, other, expiresInMs } = await withExpiry(t);
+  const watch = client.watch({ gapFirst: true });
+  await watch.next();
+  const ended = assert.rejects(watch.next(), { name: "NothingHappened", code: "unauthenticated" });
+  await virtualClock.sleep(expiresInMs());
+  await other.put("secret", "1");
+  await ended;
+});
+
+test("multiplexed writes whose JWT expires on the way are resent, and apply once", async (t) => {
+  const { client, other, current, next, responses, expiresInMs } = await withExpiry(t);
+  await client.put("warm", "1");
+  virtualClock.after(expiresInMs(), () => (current.token = next));
+  await virtualClock.sleep(expiresInMs() - 10);
+  const keys = ["a", "b", "c"];
+  const adds = [];
+  for (let ms = 0; ms < 20; ms++, await virtualClock.sleep(1))
+    adds.push(...keys.map((key) => client.add(key, 1)));
+  await Promise.all(adds);
+  for (const key of keys) assert.equal((await other.get(key))?.version, 20);
+  assert.ok(responses.has("/v1/joined 200") && responses.has("/v1/joined 401"));
 });

@@ -84,7 +84,11 @@ export async function runClients(t: Ending, plan: Plan): Promise<Report> {
       const proxy = await startProxy(t, cluster.api(1).url, port + 2 * i);
       const pinnedProxy = await startProxy(t, cluster.api(1).url, port + 2 * i + 1);
       const driver = start(t, language, { ...token, endpoints: [proxy.url, ...others] });
-      const pinned = start(t, language, { ...token, endpoints: [pinnedProxy.url], timeoutMs: scaled(2_000) });
+      const pinned = start(t, language, {
+        ...token,
+        endpoints: [pinnedProxy.url],
+        timeoutMs: scaled(2_000),
+      });
       await record(history, driver, { op: "put", key: REGISTERS[i], value: language });
       await record(history, driver, { op: "add", key: COUNTER, delta: i + 1 });
       const lock = await driver.call({ op: "lock", key: `kept/${language}` });
