@@ -32,13 +32,18 @@ export type ClientTls = { readonly ca?: string; readonly cert?: string; readonly
 export function followCredentials(
   options: CredentialOptions,
 ): Pick<ClientOptions<Credential>, "token" | keyof ClientTls> {
-  const token = follow(() => tokenOf(options));
+  const token = followToken(options);
   const tls = follow(() => tlsOf(options));
   const names = Object.keys(tls()) as (keyof ClientTls)[];
   return {
     token: token() === null ? null : () => token() ?? "",
     ...Object.fromEntries(names.map((name) => [name, () => tls()[name] ?? ""])),
   };
+}
+
+/** @throws UsageError */
+export function followToken(options: CredentialOptions): () => string | null {
+  return follow(() => tokenOf(options));
 }
 
 /**

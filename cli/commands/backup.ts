@@ -7,7 +7,8 @@ import type { Command } from "commander";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { quantity } from "../../input/quantity.ts";
 import { whyUnreadable } from "../../input/unreadable.ts";
-import { clientOptions, globalOptions } from "../context.ts";
+import { followToken, tlsOf } from "../client-credentials.ts";
+import { endpointOptions, globalOptions } from "../context.ts";
 import { CommandError, exit, messageOf } from "../exit.ts";
 import { io } from "../io.ts";
 import { json, line, note } from "../output.ts";
@@ -32,7 +33,10 @@ export async function backup(
   command: Command,
 ): Promise<void> {
   const options = globalOptions(command);
-  const { endpoints, token, timeoutMs: _, ...tls } = clientOptions(options);
+  const { endpoints } = endpointOptions(options);
+  // A download may outlast its token.
+  const token = followToken(options);
+  const tls = tlsOf(options);
   const place = await placeOf(file, 1);
   const name = file === "-" ? "standard output" : file;
   const target = place.kind === "file" ? fileTarget(place, strict) : streamTarget(place);
@@ -48,7 +52,7 @@ export async function backup(
     let coming: Download | null = null;
     try {
       coming = await download(
-        { url, token, tls },
+        { url, token: token(), tls },
         { allowsStale, incomplete, showsProgress: options.json !== true, isClean: target.isClean },
       );
       const { head, keys } = await target.keep(coming.chunks, url);
@@ -69,7 +73,7 @@ export async function backup(
         );
       }
       io().exitCode = exit.done;
-      if (confirms) await confirm({ url, token, tls }, head);
+      if (confirms) await confirm({ url, token: token(), tls }, head);
       return;
     } catch (error) {
       // The exit code is that of the last address, whether or not earlier ones were tried again.

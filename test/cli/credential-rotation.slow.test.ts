@@ -137,7 +137,7 @@ test("epoxy lock and epoxy watch outlast a rotation of their token, certificate 
 
 test("commands and the gateway outlast the expiry of the JWT in their token file", async (t) => {
   // The tokens expire by the virtual clock, which stands still until this test advances it.
-  const { deps, sign } = await identityDeps();
+  const { deps, sign } = await identityDeps([{ scope: "admin" }]);
   const [old, next, last] = [await sign(60_000), await sign(3_600_000), await sign(3_600_000)];
   const clock = { ...steadyClock, wallMs: virtualClock.wallMs };
   const { cluster, places } = await servedCluster(t, { ...deps, clock }, { datacenters: 1 });
@@ -190,6 +190,16 @@ test("commands and the gateway outlast the expiry of the JWT in their token file
   assert.deepEqual([...writers], [`Bearer ${next}`, `Bearer ${last}`]);
   const read = (key: string) => cluster.replica(1).read(key, "linearizable", hangTimeoutMs);
   assert.equal((await read("counter")).version, 1);
+
+  files.update({ EPOXY_TOKEN_FILE: await sign(60_000) });
+  proxy.beforeResponse = (request) => {
+    if (!request.startsWith("GET /v1/backup")) return;
+    files.update({ EPOXY_TOKEN_FILE: last });
+    return virtualClock.sleep(62_000);
+  };
+  const backup = run("backup", `${done}.backup`);
+  assert.deepEqual([await backup.exited, backup.output.stderr], [0, ""]);
+  assert.ok(proxy.seen.includes("POST /v1/backup/confirm"));
 
   assert.notEqual((await read("nightly")).value, null);
   writeFileSync(done, "");

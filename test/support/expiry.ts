@@ -15,7 +15,7 @@ export function acceptedFor(ms: number, nowMs = Date.now()): { exp: number } {
 }
 
 /**
- * The real check of JWTs, for servers in virtual time. The subject `keyless` has an entry without keys.
+ * The real check of JWTs, for servers in virtual time. The entry of `keyless` has no keys.
  *
  * Signatures are made and verified in other threads, for which the virtual clock does not wait. So
  * `sign` also puts its token into the cache, and a test calls it before it starts any timer.
