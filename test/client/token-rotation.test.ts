@@ -153,3 +153,21 @@ test("multiplexed writes whose JWT expires on the way are resent, and apply once
   for (const key of keys) assert.equal((await other.get(key))?.version, 20);
   assert.ok(responses.has("/v1/joined 200") && responses.has("/v1/joined 401"));
 });
+
+for (const expiryMs of [8_000, 9_000, 10_000])
+  test(`CLIENT 9b: a JWT that expires ${expiryMs} ms into a partition does not hold a watch there`, async (t) => {
+    const { deps, sign } = await identityDeps();
+    const partitionAtMs = virtualClock.wallMs() + 5_000;
+    const [old, next] = [await sign(5_000 + expiryMs), await sign(3_600_000)];
+    const { urlOf, cluster } = await virtualDatacenters(t, deps);
+    let token = old;
+    const client = virtualClient(t, { endpoints: [1, 2, 3].map(urlOf), token: () => token });
+    const watch = client.watch({ gapFirst: true });
+    await watch.next();
+    token = next;
+    const moved = watch.next();
+    await virtualClock.sleep(partitionAtMs - virtualClock.wallMs());
+    cluster.isolate(1);
+    assert.equal((await moved).value.event, "gap");
+    assert.ok(virtualClock.wallMs() - partitionAtMs <= 13_000);
+  });

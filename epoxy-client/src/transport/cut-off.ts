@@ -7,7 +7,8 @@ import type { Runtime } from "../core/runtime.ts";
 /**
  * `failing`: how long the probes must fail in a row, because a move costs a gap, and a short
  * partition only delays the events. `apart`: the pause between them. `shared`: how long a result
- * serves the client's other watches.
+ * serves the client's other watches. A positive one serves for `failing`, so that a watch that was
+ * reconnecting meanwhile, as after the expiry of its token, does not start the detection again.
  */
 export const cutOffMs = { failing: 5_000, apart: 1_000, shared: 2_000 };
 
@@ -43,8 +44,11 @@ export function createCutOffDetector(
   return (url) => {
     if (runtime.nowMs() >= (expiriesMs.get(url) ?? Number.NEGATIVE_INFINITY)) {
       expiriesMs.set(url, Number.POSITIVE_INFINITY);
-      const share = () => expiriesMs.set(url, runtime.nowMs() + cutOffMs.shared);
-      results.set(url, detect(url).finally(share));
+      const share = (isCutOff: boolean) => {
+        expiriesMs.set(url, runtime.nowMs() + (isCutOff ? cutOffMs.failing : cutOffMs.shared));
+        return isCutOff;
+      };
+      results.set(url, detect(url).then(share));
     }
     return results.get(url) as Promise<boolean>;
   };

@@ -10,8 +10,8 @@ import { scaled, until } from "../../support/wait.ts";
 import type { TortureCluster } from "../torture/cluster.ts";
 import type { Ending } from "./driver.ts";
 
-/** Shorter than a fault of the campaign, so that every watch outlives its token. */
-const LIFETIME_MS = scaled(10_000);
+/** Shorter than a fault of the campaign, and longer than the failover that it measures. */
+const LIFETIME_MS = scaled(15_000);
 const ROTATION_MS = 1_000;
 const ADMIN_TOKEN = "the-token-of-the-campaign-itself";
 
