@@ -32,6 +32,8 @@ export type ProcessOptions = {
   readonly processName: string;
   /** Records previous values only while a watcher requests them. */
   readonly omitPreviousValues?: boolean;
+  /** The maximum age of the changes in the stream. Default: none. */
+  readonly changesAgeMaxMs?: number | null;
   /** Whether all voters must verify the storage after a restart, instead of a quorum. */
   readonly strictStorageCheck?: boolean;
   /**
@@ -65,6 +67,7 @@ export function createContext(ports: Ports, options: ProcessOptions, upcalls: Up
     build: options.build,
     processName: options.processName,
     omitPreviousValues: options.omitPreviousValues ?? false,
+    changesAgeMaxMs: options.changesAgeMaxMs ?? null,
     strictStorageCheck: options.strictStorageCheck ?? false,
     stop,
     ...failures,

@@ -261,6 +261,7 @@ function replicaOptions(
     // Containers may share the name of their machine, and each has a process 1.
     processName: `${role} ${process.pid} on ${machineName()} (${systemRandom.id().slice(0, 6)})`,
     omitPreviousValues: settings.omitPreviousValues,
+    changesAgeMaxMs: settings.changesAgeMaxMs,
     strictStorageCheck: settings.strictStorageCheck,
     peerOverrides: new Map(settings.peerOverrides.map(({ name, peerUrl }) => [name, peerUrl])),
     loops: role === "server" ? "all" : "sync",

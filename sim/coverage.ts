@@ -107,6 +107,7 @@ const GROUPS = {
     "hour over",
   ],
   tombstone: ["day", "purged"],
+  change: ["expired"],
   backup: ["taken at rest", "taken while keys changed", "restored", "restored with a floor"],
   lease: ["granted", "renewed", "lost", "died", "ended by its holder", "lock taken"],
   "bounded read": [

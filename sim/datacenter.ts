@@ -1,6 +1,7 @@
 /** A simulated datacenter: its storage, its clocks and its processes. */
 
 import type { Replica } from "../proposals/api.ts";
+import { closedHourOf } from "../proposals/idempotency/closed-hours.ts";
 import type { Clock, Logger, Peers, Ports, Workflows } from "../proposals/ports.ts";
 import {
   createMemoryDisk,
@@ -10,6 +11,7 @@ import {
 } from "../proposals/store/memory.ts";
 import type { RecordCodec } from "../proposals/store/record-codec.ts";
 import { sleepBy } from "../proposals/timers.ts";
+import { BUCKET_MS } from "../protocol/conflict.ts";
 import type { Limits } from "../protocol/limits.ts";
 import { type Build, thisBuild } from "./builds.ts";
 import type { FaultProfile } from "./fault-profile.ts";
@@ -123,6 +125,26 @@ export function running(datacenter: SimDatacenter, role: Role | "any" = "server"
   );
 }
 
+/** KEYS 13: by the true time, an hour is over for the maximum age before its changes expire. */
+function withExpiryCheck(world: World, datacenter: SimDatacenter, store: MemoryStore): MemoryStore {
+  return {
+    ...store,
+    expireChanges(upTo, session) {
+      const { disk, codec, number } = datacenter;
+      const bytes = disk.changes[upTo - disk.trimmed - 1];
+      const change = bytes === undefined ? null : codec.decodeChange(bytes);
+      if (change !== null) {
+        const endMs = ((closedHourOf(change) ?? Infinity) + 1) * BUCKET_MS;
+        const nowMs = WALL_START_MS + world.schedule.nowMs() + world.passedMs;
+        if (nowMs - endMs < (world.changesAgeMaxMs ?? 0))
+          violate(world, "maximum age", `datacenter ${number} lets change ${upTo} expire early`);
+        world.coverage.count("change", "expired");
+      }
+      store.expireChanges(upTo, session);
+    },
+  };
+}
+
 /** Starts one process on the datacenter's storage. */
 export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, role: Role): Process {
   const { world } = deps;
@@ -166,7 +188,7 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
   const ports: Ports = {
     limits: withDefaultsOf(build, limitsOf(world, name)),
     formats,
-    store,
+    store: world.changesAgeMaxMs === null ? store : withExpiryCheck(world, datacenter, store),
     peers: deps.peers(() => process),
     clock: createClock(deps, datacenter, () => process, rng),
     random: rng,
@@ -188,6 +210,7 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
     processName: `${role} ${name}`,
     loops: role === "server" ? "all" : "sync",
     verifyIntervalMs: world.verifyIntervalMs,
+    changesAgeMaxMs: world.changesAgeMaxMs,
     onFatal: (error) => violate(world, "assert", error.message),
   });
   const process: Process = {

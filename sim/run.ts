@@ -1,5 +1,6 @@
 /** Runs one seed, from an empty world to a verdict. The run is fully deterministic. */
 
+import { BUCKET_MS } from "../protocol/conflict.ts";
 import { thresholds } from "../protocol/quorum.ts";
 import type { Key } from "../protocol/types.ts";
 import { type Backup, startBackups, verifyRestore } from "./backups.ts";
@@ -130,6 +131,9 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   const replicas = options.replicas ?? rng.pick([3, 3, 4, 5, 5, 7]);
   const plan = drawPlan(rng, { ...options, replicas });
   world.olderShare = rng.fork("builds").pick([0, 0, 0, 0.4]);
+  // Less than a day passes in a run, so the age is below the setting's minimum.
+  if (plan.faults.hours > 0)
+    world.changesAgeMaxMs = rng.fork("age").pick([null, BUCKET_MS, 3 * BUCKET_MS]);
   const history: Operation[] = [];
   const boundedReads: BoundedRead[] = [];
   const observer = createObserver(world);

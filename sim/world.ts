@@ -32,6 +32,8 @@ export type World = {
   olderShare: number;
   /** The interval of the background comparison in new servers. At 0 it is off. */
   verifyIntervalMs: number;
+  /** The maximum age of changes in new processes. */
+  changesAgeMaxMs: number | null;
   /**
    * Whether a learner has got a snapshot that lacks a key and has no digest. Its data then really
    * differs, until it resyncs.
@@ -67,6 +69,7 @@ export function createWorld(
     olderShare: 0,
     hasDefectiveSnapshot: false,
     verifyIntervalMs,
+    changesAgeMaxMs: null,
     passedMs: 0,
     hoursPassedAtMs: Number.NEGATIVE_INFINITY,
     violation: null,

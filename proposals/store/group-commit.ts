@@ -115,6 +115,8 @@ export type Committer = {
   begin(): number;
   /** Called before each run of a step. @throws EpoxyError notReady if the session has ended */
   assertSession(session: number): void;
+  /** See `Store.expireChanges`. */
+  expireChanges(upTo: number, session: number | null): void;
   counter(): number;
   stats(): { readonly transactions: number; readonly batches: number };
 };
@@ -140,6 +142,8 @@ type Pipeline = CommitterParts &
     isPumpScheduled: boolean;
     /** The highest batch counter that the backend has reported. */
     counter: number;
+    /** The trim that the next batch with a change carries. */
+    expired: { readonly upTo: number; readonly session: number | null } | null;
     /** How many batches were sent, which is also the number of the last one. */
     batches: number;
     transactions: number;
@@ -156,10 +160,14 @@ export function createCommitter(parts: CommitterParts): Committer {
     heldBack: [],
     isPumpScheduled: false,
     counter,
+    expired: null,
     batches: 0,
     transactions: 0,
   };
   return {
+    expireChanges(upTo, session) {
+      pipeline.expired = { upTo, session };
+    },
     commit(attempt, mayWaitMs, usesReserve) {
       const { checks } = attempt.transaction;
       if (checks.length === 0 && !transactionWrites(attempt.transaction))
@@ -238,7 +246,7 @@ function windowOf({ sent, batches }: Pipeline): number {
 }
 
 async function send(pipeline: Pipeline, taken: readonly Pending[]): Promise<void> {
-  const { backend, sent } = pipeline;
+  const { backend, sent, expired } = pipeline;
   const number = ++pipeline.batches;
   for (const one of taken) advance(one, "sent");
   sent.set(number, taken);
@@ -248,8 +256,19 @@ async function send(pipeline: Pipeline, taken: readonly Pending[]): Promise<void
       number,
       usesReserve,
       transactions: taken.map(({ attempt }) => attempt.transaction),
+      expiredUpTo:
+        expired !== null && expired.session === backend.session() ? expired.upTo : undefined,
     });
     sent.delete(number);
+    // A batch that lost its race has trimmed nothing, and an idle cluster's next one is an hour away.
+    if (
+      expired !== null &&
+      taken.some(
+        ({ attempt }, i) =>
+          attempt.transaction.appends.length > 0 && outcome.failed[i]?.length === 0,
+      )
+    )
+      pipeline.expired = null;
     applyOutcome(pipeline, taken, outcome);
   } catch (error) {
     sent.delete(number);

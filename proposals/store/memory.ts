@@ -25,7 +25,7 @@ import { VALUE_PREFIX } from "./keys.ts";
 import { FIRST_MARK } from "./loss-mark.ts";
 import { createChecksumCodec, hasTag, type RecordCodec } from "./record-codec.ts";
 import { storageFull } from "./reserve.ts";
-import { changesBoundBytes } from "./retention.ts";
+import { changesBoundBytes, TRIM_STEP_BYTES } from "./retention.ts";
 import { createStore, type StoreOptions, type TransactionalStore } from "./transaction.ts";
 
 /** How many batches a claim lasts at most. There is no clock here, unlike in Redis. */
@@ -312,6 +312,7 @@ function execute(disk: MemoryDisk, processId: string, batch: Batch): BatchOutcom
     disk.recordsBytes += recordBytes(FIRST_MARK.name, FIRST_MARK.bytes);
   }
   let applied = false;
+  const last = disk.trimmed + disk.changes.length;
   if (disk.claim !== null && disk.claim.batches-- <= 0) disk.claim = null;
   const isOurs = disk.claim?.processId === processId;
   const failed = batch.transactions.map((transaction) => {
@@ -332,6 +333,8 @@ function execute(disk: MemoryDisk, processId: string, batch: Batch): BatchOutcom
     return stale;
   });
   if (applied) disk.counter++;
+  if (batch.expiredUpTo !== undefined && disk.trimmed + disk.changes.length > last)
+    trimExpired(disk, Math.min(batch.expiredUpTo, last));
   const outcome = { counter: disk.counter, failed, ...(lost.length > 0 && { lost }) };
   if (canWrite) remembered.set(place, { number: batch.number, outcome });
   return outcome;
@@ -394,6 +397,15 @@ function append(disk: MemoryDisk, entry: Uint8Array): void {
     disk.changesBytes -= disk.changes[surplus++]?.length ?? 0;
   disk.changes.splice(0, surplus);
   disk.trimmed += surplus;
+}
+
+function trimExpired(disk: MemoryDisk, upTo: number): void {
+  const bytesMin = disk.changesBytes - TRIM_STEP_BYTES;
+  let count = 0;
+  while (disk.trimmed + count < upTo && disk.changesBytes > bytesMin)
+    disk.changesBytes -= disk.changes[count++]?.length ?? 0;
+  disk.changes.splice(0, count);
+  disk.trimmed += count;
 }
 
 export function recordBytes(name: string, bytes: Uint8Array | undefined): number {

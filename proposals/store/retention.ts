@@ -1,14 +1,14 @@
 /** How much of the change stream a store keeps (proposals/store/README.md, "The change stream"). */
 
 /**
- * The stream is never trimmed by age, so without this bound the rewrites of one key would fill a
- * small store for good.
+ * By default the stream is not trimmed by age, so without this bound the rewrites of one key would
+ * fill a small store for good.
  */
 const CAPACITY_SHARE = 1 / 2;
 
 /**
- * A lower bound takes effect by this many bytes in each batch. Deleting a million entries at once
- * could exceed the command timeout.
+ * A lower bound or a maximum age takes effect by this many bytes in each batch. Deleting a million
+ * entries at once could exceed the command timeout.
  */
 export const TRIM_STEP_BYTES = 16 * 1024 * 1024;
 

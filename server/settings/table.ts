@@ -133,6 +133,13 @@ export const SETTINGS = {
     ...toggle,
     help: "keep overwritten values for rollback only while a watch or an import requests them",
   },
+  changesAgeMaxMs: {
+    kind: "milliseconds",
+    min: 86_400_000,
+    max: 3_650 * 86_400_000,
+    arg: "<ms>",
+    help: "drop deleted and overwritten values after this long, such as 30d; at least 1d",
+  },
   config: { inFile: false, arg: "<file>", help: "a JSON file with the same settings" },
   logLevel: {
     kind: "logLevel",

@@ -11,6 +11,7 @@ import { knownPitfalls } from "./known-pitfalls.ts";
 import { learners } from "./learners.ts";
 import { leases } from "./leases.ts";
 import { lists } from "./lists.ts";
+import { maximumAge } from "./maximum-age.ts";
 import type { Mutant } from "./mutant.ts";
 import { predecessors } from "./predecessors.ts";
 import { progress } from "./progress.ts";
@@ -43,6 +44,7 @@ export const mutants: readonly Mutant[] = [
   ...keys,
   ...tombstones,
   ...undelete,
+  ...maximumAge,
   ...clientHedging,
   ...clientLearners,
   ...consul,

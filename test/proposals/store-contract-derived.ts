@@ -159,6 +159,52 @@ export function derivedTests(check: CheckFn): void {
     assert.deepEqual([await store.isTrimmed("0-10"), await store.isTrimmed("0-20")], [true, false]);
   });
 
+  check("expired changes go with the next append, and no others", async ({ open }) => {
+    const bound = { changesBytesMax: 1_500_000 };
+    const [store, other] = [await open(bound), await open(bound)];
+    const append = (to, count = 1, size = 1) =>
+      to.transact((tx) => {
+        for (let i = 0; i < count; i++)
+          tx.append({ instance: id(1, 1), writes: [put("a", "x".repeat(size), 1)] });
+      });
+    await append(store, 20);
+    store.expireChanges(11, store.session() + 1);
+    await append(store);
+    store.expireChanges(11, store.session());
+    await store.transact(putAll(put("a", "1", 1)));
+    // The expired changes are less than a thousandth of the stream, which has grown since.
+    await append(other, 1, 1_000_000);
+    assert.equal(await store.firstPosition(), 1);
+    await append(store, 2);
+    assert.equal(await other.firstPosition(), 12);
+    assert.equal(await other.changes("0-10", 1), null);
+    assert.equal((await other.changes("0-11", 99)).changes.length, 13);
+    store.expireChanges(24, store.session());
+    await append(store);
+    assert.equal(await other.firstPosition(), 25);
+    // The totals are still right, so the bound on the bytes trims neither early nor late.
+    await append(other, 2, 700_000);
+    assert.equal(await other.firstPosition(), 25);
+    await append(other, 1, 700_000);
+    assert.ok((await other.firstPosition()) > 25);
+  });
+
+  check("expired changes go in steps", async ({ open }) => {
+    const store = await open();
+    const append = (size: number) =>
+      store.transact((tx) =>
+        tx.append({ instance: id(1, 1), writes: [put("a", "x".repeat(size), 1)] }),
+      );
+    for (let i = 0; i < 20; i++) await append(1024 * 1024);
+    const firsts = [];
+    for (let step = 0; step < 2; step++) {
+      store.expireChanges(20, store.session());
+      await append(1);
+      firsts.push(await store.firstPosition());
+    }
+    assert.deepEqual(firsts, [17, 21]);
+  });
+
   check("the stream of changes is bounded in bytes, too", async ({ open }) => {
     const store = await open({ changesBytesMax: 20_000 });
     const change = (position: number, size: number): Change => ({

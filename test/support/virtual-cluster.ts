@@ -150,6 +150,7 @@ export async function createMemoryCluster({
   busyShare = () => 0,
   learns = true,
   omitPreviousValues = false,
+  changesAgeMaxMs = null,
   strictStorageCheck = false,
   limits: overrides,
   newestFormat = defaultFormats.newest,
@@ -170,6 +171,7 @@ export async function createMemoryCluster({
    */
   readonly learns?: boolean;
   readonly omitPreviousValues?: boolean;
+  readonly changesAgeMaxMs?: number | null;
   readonly strictStorageCheck?: boolean;
   readonly limits?: Partial<Limits>;
   /** The newest format that the processes support. */
@@ -366,6 +368,7 @@ export async function createMemoryCluster({
         loops,
         verifyIntervalMs,
         omitPreviousValues,
+        changesAgeMaxMs,
         strictStorageCheck,
         onFatal: (error) => broken.push(error),
       },

@@ -25,7 +25,7 @@ import type { Link } from "./link.ts";
 import { readRecords } from "./reads.ts";
 import type { Call, Session } from "./session.ts";
 import { split } from "./split.ts";
-import type { Verdict } from "./write-functions.ts";
+import { trimExpired, type Verdict } from "./write-functions.ts";
 
 /**
  * Serialization failure, deadlock and lock timeout. The database has rolled back, and the same call
@@ -130,7 +130,11 @@ async function write(
           ...commitArguments(part, options, weightMax),
         ],
     );
-    const row = await call(link, session, calls, options);
+    const trim =
+      batch.expiredUpTo === undefined || folded.appends.length === 0
+        ? undefined
+        : trimExpired(session.dialect, batch.expiredUpTo);
+    const row = await call(link, session, { calls, trim }, options);
     if ("cause" in row)
       return acknowledge(link, batch, await resolveDoubt(link, batch, row.cause, options));
     const verdict = row[0] as Verdict;
@@ -185,13 +189,13 @@ function unsafe(problems: readonly string[]): EpoxyError {
 async function call(
   link: Link,
   session: Session,
-  calls: readonly Call[],
+  { calls, trim }: { readonly calls: readonly Call[]; readonly trim: string | undefined },
   { resendMs }: WriterOptions,
 ): Promise<Row | { cause: unknown }> {
   const deadlineMs = performance.now() + resendMs;
   for (let attempt = 0; ; attempt++) {
     try {
-      return await session.write("commit_1", calls);
+      return await session.write("commit_1", calls, trim);
     } catch (cause) {
       const code = codeOf(cause);
       // A full disk during the commit itself is a PANIC, and its outcome is unknown.

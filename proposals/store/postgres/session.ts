@@ -47,9 +47,10 @@ export type Session = Omit<Handshake, "problems"> & {
    * Calls one of the write functions with the session's identity, after all earlier writes have
    * returned. The calls share one transaction, which is rolled back at the first verdict other than
    * `applied`.
+   * @param statement follows the calls in their transaction, if all are applied
    * @returns the last response
    */
-  write(name: string, calls: readonly Call[]): Promise<Row>;
+  write(name: string, calls: readonly Call[], statement?: string): Promise<Row>;
   /** A failure ends the session. A retry of a single read would break their order. */
   readonly read: Read;
   readonly scan: Read;
@@ -150,6 +151,7 @@ async function inTransaction(
   { writer, standbyWait }: Parts,
   calls: readonly Call[],
   run: (send: Query, call: Call) => Promise<Row>,
+  statement: string | undefined,
 ): Promise<Row> {
   await writer.query("BEGIN");
   // Otherwise a process that is paused or partitioned between two calls would keep `head` locked,
@@ -161,6 +163,7 @@ async function inTransaction(
       row = await run(writer.write, call);
       if (row[0] !== "applied") break;
     }
+    if (row[0] === "applied" && statement !== undefined) await writer.write(statement, []);
   } catch (error) {
     // This fails only if the connection is lost, which rolls back too.
     await writer.query("ROLLBACK").catch(() => undefined);
@@ -204,14 +207,14 @@ function createSession(parts: Parts): Session {
     readsResume = done.catch(() => undefined);
     return done;
   };
-  const write = async (name: string, calls: readonly Call[]): Promise<Row> => {
+  const write: Session["write"] = async (name, calls, statement) => {
     const run = async (send: Query, call: Call) => {
       const all = [history.processId, number, serverId, ...call()];
       return (await send(textOfCall(name, all), all))[0] ?? [];
     };
-    const row = await (calls.length === 1
+    const row = await (calls.length === 1 && statement === undefined
       ? run(standbyWait.commit, calls[0] as Call)
-      : withoutReads(() => inTransaction(parts, calls, run)));
+      : withoutReads(() => inTransaction(parts, calls, run, statement)));
     if (row[0] === "applied") confirmed = Number(row[1]);
     return row;
   };
@@ -260,7 +263,7 @@ function createSession(parts: Parts): Session {
       (await standbyWait.isVerified(query, dialect))
         ? []
         : inTurn(() => standbyWait.check(dialect, serverId)),
-    write: (name, calls) => inTurn(() => write(name, calls)),
+    write: (name, calls, statement) => inTurn(() => write(name, calls, statement)),
     read: readBy((text, values) => readsResume.then(() => reader.query(text, values)).catch(fail)),
     scan: readBy(scanner),
     query: scanner,

@@ -5,6 +5,7 @@
  */
 import { CLAIM_MS, DIGEST_MODULUS } from "../backend.ts";
 import { TAG_BYTES } from "../record-codec.ts";
+import { TRIM_STEP_BYTES } from "../retention.ts";
 import { type Dialect, lockGate, nodeIsInStep } from "./dialect.ts";
 import { DATA, LOG } from "./layout.ts";
 import { unsafeSettings } from "./settings.ts";
@@ -228,4 +229,20 @@ function appendChanges(s: string): string {
         h_oldest := keep;
       END IF;
     END IF;`;
+}
+
+/**
+ * Deletes one step of the changes up to a position, while `commit_1` has `head` locked. This is a
+ * statement, because a new function would not reach an existing schema. A lower `weight_max` would
+ * not do: it trims a thousandth too much or nothing, and other processes change the total weight.
+ */
+export function trimExpired({ s }: Dialect, upTo: number): string {
+  const head = (column: string): string => `(SELECT ${column} FROM ${s}.head WHERE id = 1)`;
+  return `
+    WITH kept AS (
+      SELECT place, start FROM ${s}.changes WHERE place >= ${head("oldest")}
+        AND (place > ${upTo} OR start >= ${head("trimmed")} + ${TRIM_STEP_BYTES} OR place = ${head("newest")}) ORDER BY place LIMIT 1
+    ), deleted AS (
+      DELETE FROM ${s}.changes WHERE place >= ${head("oldest")} AND place < (SELECT place FROM kept)
+    ) UPDATE ${s}.head SET oldest = kept.place, trimmed = kept.start FROM kept WHERE id = 1`;
 }

@@ -285,6 +285,20 @@ while batch[at] do
         -- that, because a Redis user that was set up for an older build may use no other command
         -- for it.
         local lastDeleted
+        -- In place of true, `changesState` can be the id up to which the changes have expired. The
+        -- first append deletes one step of them.
+        if changesState ~= true then
+          local bytesMin = keptBytes - TRIM_STEP_BYTES
+          repeat
+            local from = lastDeleted and '(' .. lastDeleted or '-'
+            local expired = call('XRANGE', changesKey, from, changesState, 'COUNT', '8')
+            for j = 1, #expired do
+              keptCount, keptBytes = keptCount - 1, keptBytes - #expired[j][2][2]
+              lastDeleted, isKeptStale = expired[j][1], true
+            end
+          until #expired == 0 or keptBytes <= bytesMin
+          changesState = true
+        end
         while keptCount > CHANGES_MAX or keptBytes > keptBytesMax do
           isKeptStale = true
           local oldest =

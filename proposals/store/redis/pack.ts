@@ -49,7 +49,11 @@ export function packBatch(
   writeString(writer, `${number % BATCHES_REMEMBERED}`);
   writeBoolean(writer, wasSent);
   writeBoolean(writer, writesAnything(batch));
-  writeBoolean(writer, transactions.some(changesState));
+  // One value serves for both, so that batches without a trim need none for it.
+  const isStateChanged = transactions.some(changesState);
+  if (isStateChanged && batch.expiredUpTo !== undefined)
+    writeString(writer, `0-${batch.expiredUpTo}`);
+  else writeBoolean(writer, isStateChanged);
   if (batch.changesBytesMax === undefined) writeBoolean(writer, false);
   else writeNumber(writer, batch.changesBytesMax);
   const missed = missedBy(transactions);

@@ -10,6 +10,7 @@
 
 import { setImmediate as othersTurn } from "node:timers/promises";
 import { changeBytes, sumOf } from "../../../proposals/core/page-size.ts";
+import { closedHourOf } from "../../../proposals/idempotency/closed-hours.ts";
 import { createSemaphore } from "../../../proposals/semaphore.ts";
 import { createStop } from "../../../proposals/stop.ts";
 import { instanceName } from "../../../protocol/ids.ts";
@@ -95,6 +96,8 @@ export function createRecentChanges(
         sumOf(changes.map(({ change }) => changeBytes(change))) >= limits.watchPageBytes;
       if (!isFull) newest = changes.at(-1)?.position ?? position;
       if (changes.length === 0) return [];
+      // Otherwise the cache of a quiet cluster would serve changes that are past their maximum age.
+      if (changes.some(({ change }) => closedHourOf(change) !== null)) kept.clear();
       const stream = streamName(deps);
       const watched = changes.map((one, i) =>
         toWatched(one.change, {
