@@ -3,7 +3,7 @@
  * local clock (spec/KEYS.md).
  */
 import { BUCKETS_PER_HOUR, bucketName, timestampHour } from "./conflict.ts";
-import type { Idempotency, IdempotencyRecord, View } from "./types.ts";
+import type { Change, Idempotency, IdempotencyRecord, View } from "./types.ts";
 
 /**
  * A plain key's record of hour H matches retries up to hour H + 25: 24 hours for retries, and one
@@ -73,4 +73,10 @@ export function mayDropRecord(
       if (view.get("bucket", bucketName(hour, bucket)) === null) return false;
   }
   return true;
+}
+
+/** The hour that a change closes. Null if it closes none. */
+export function closedHourOf({ writes }: Change): number | null {
+  const bucket = writes.findLast(({ kind }) => kind === "bucket");
+  return bucket === undefined ? null : Number(bucket.id.split(".")[0]);
 }

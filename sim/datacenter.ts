@@ -1,7 +1,6 @@
 /** A simulated datacenter: its storage, its clocks and its processes. */
 
 import type { Replica } from "../proposals/api.ts";
-import { closedHourOf } from "../proposals/idempotency/closed-hours.ts";
 import type { Clock, Logger, Peers, Ports, Workflows } from "../proposals/ports.ts";
 import {
   createMemoryDisk,
@@ -12,6 +11,7 @@ import {
 import type { RecordCodec } from "../proposals/store/record-codec.ts";
 import { sleepBy } from "../proposals/timers.ts";
 import { BUCKET_MS } from "../protocol/conflict.ts";
+import { closedHourOf } from "../protocol/idempotency.ts";
 import type { Limits } from "../protocol/limits.ts";
 import { type Build, thisBuild } from "./builds.ts";
 import type { FaultProfile } from "./fault-profile.ts";

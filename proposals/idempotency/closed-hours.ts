@@ -1,7 +1,7 @@
 /** Which hours of idempotency keys are closed (spec/KEYS.md). */
 import { BUCKET_MS, BUCKETS_PER_HOUR, bucketName, timestampHour } from "../../protocol/conflict.ts";
 import type { Limits } from "../../protocol/limits.ts";
-import type { Change, Write } from "../../protocol/types.ts";
+import type { Write } from "../../protocol/types.ts";
 import type { Ports, Store } from "../ports.ts";
 
 /** The newest hour that may be closed at this time. */
@@ -29,16 +29,6 @@ export function firstClosedHour(wallMs: number, limits: Limits): Write[] {
     id: bucketName(hour, bucket),
     record: { closed: true },
   }));
-}
-
-/** The hour that a change closes. Null if it closes none. */
-export function closedHourOf({ writes }: Change): number | null {
-  const bucket = writes.findLast(({ kind }) => kind === "bucket");
-  return bucket === undefined ? null : hourOf(bucket.id);
-}
-
-function hourOf(bucket: string): number {
-  return Number(bucket.split(".")[0]);
 }
 
 /** The newest hour up to which all idempotency buckets are closed, as executed here. */
@@ -90,5 +80,5 @@ export function createClosedHours({
  */
 async function firstHour(store: Store): Promise<number | null> {
   const [name] = await store.recordIds("bucket", { after: null, limit: 1 });
-  return name === undefined ? null : hourOf(name);
+  return name === undefined ? null : Number(name.split(".")[0]);
 }

@@ -2,8 +2,8 @@
  * Reads the change stream (proposals/store/README.md, "The change stream"). One change can have
  * `encodedBytesMax`.
  */
-import { EpoxyError } from "../../protocol/errors.ts";
 import type { Change, InstanceId } from "../../protocol/types.ts";
+import { parsePosition, writePosition } from "../core/position.ts";
 import type { BackwardPage, Store } from "../ports.ts";
 import { createSemaphore } from "../semaphore.ts";
 import { GAP, REPLACED } from "./attempt.ts";
@@ -172,22 +172,4 @@ function decodeAll(
     changes.push(change);
   }
   return changes;
-}
-
-/**
- * The position of a stream entry as Redis writes it. Here the first part is always 0, and the
- * second counts up.
- */
-export function writePosition(position: number): string {
-  return `0-${position}`;
-}
-
-export function parsePosition(text: string): number {
-  const match = /^0-(\d{1,15})$/.exec(text);
-  if (match === null)
-    throw new EpoxyError(
-      "badRequest",
-      `not a position in the changes: ${JSON.stringify(text.slice(0, 40))}`,
-    );
-  return Number(match[1]);
 }

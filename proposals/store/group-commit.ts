@@ -260,7 +260,7 @@ async function send(pipeline: Pipeline, taken: readonly Pending[]): Promise<void
         expired !== null && expired.session === backend.session() ? expired.upTo : undefined,
     });
     sent.delete(number);
-    // A batch that lost its race has trimmed nothing, and an idle cluster's next one is an hour away.
+    // An aborted append has trimmed nothing, so its retry must carry the trim.
     if (
       expired !== null &&
       taken.some(

@@ -4,15 +4,16 @@
  * single clock can close an hour early.
  */
 import { BUCKET_MS } from "../../protocol/conflict.ts";
+import { closedHourOf } from "../../protocol/idempotency.ts";
 import type { Change } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
 import { changeBytes, READ_TOGETHER } from "../core/page-size.ts";
-import { type ClosedHours, closedHourOf } from "../idempotency/closed-hours.ts";
-import { parsePosition, writePosition } from "../store/change-stream.ts";
-import { TRIM_STEP_BYTES } from "../store/retention.ts";
+import { parsePosition, writePosition } from "../core/position.ts";
 
+/** A step reads about as much as one batch trims. */
+const STEP_BYTES = 16 * 1024 * 1024;
 /** The cost of a skipped entry. It ends a step that chases the trim of a busy stream. */
-const SKIP_BYTES = TRIM_STEP_BYTES / 32;
+const SKIP_BYTES = STEP_BYTES / 32;
 
 type Checkpoint = { readonly hour: number; readonly atMs: number | undefined };
 
@@ -29,9 +30,10 @@ type Scan = {
   end: number;
 };
 
+/** @param closedHour the newest closed hour, or null while it is not known */
 export function createExpiryStep(
   ctx: Pick<Context, "store" | "clock">,
-  closedHours: Pick<ClosedHours, "newest">,
+  closedHour: () => number | null,
   ageMs: number,
 ): () => Promise<void> {
   const { store, clock } = ctx;
@@ -40,12 +42,12 @@ export function createExpiryStep(
   const isYoung = (atMs: number | undefined): boolean =>
     atMs !== undefined && atMs <= clock.wallMs() && atMs > clock.wallMs() - ageMs;
   const isExpired = ({ hour, atMs }: Checkpoint): boolean =>
-    ((closedHours.newest() ?? 0) - hour) * BUCKET_MS >= ageMs && !isYoung(atMs);
+    ((closedHour() ?? 0) - hour) * BUCKET_MS >= ageMs && !isYoung(atMs);
 
-  /** Scans on to the first checkpoint that has not expired, for at most one step of the trim. */
+  /** Scans on to the first checkpoint that has not expired, for at most `STEP_BYTES`. */
   async function advance(scan: Scan): Promise<void> {
     let page: Change[] = [];
-    for (let limit = 1, bytesLeft = TRIM_STEP_BYTES; ; ) {
+    for (let limit = 1, bytesLeft = STEP_BYTES; ; ) {
       if (scan.checkpoint !== null) {
         if (!isExpired(scan.checkpoint)) return;
         scan.expired = scan.position;

@@ -8,9 +8,9 @@
  */
 import type { KeyEntry, ListInput } from "../../proposals/api.ts";
 import { changeBytes, READ_TOGETHER } from "../../proposals/core/page-size.ts";
+import { parsePosition, writePosition } from "../../proposals/core/position.ts";
 import { storeTimeout } from "../../proposals/read/read.ts";
 import { createSemaphore } from "../../proposals/semaphore.ts";
-import { parsePosition, writePosition } from "../../proposals/store/change-stream.ts";
 import { within } from "../../proposals/timers.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";

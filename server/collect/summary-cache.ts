@@ -2,9 +2,10 @@
  * Summarizes ranges of keys from cached blocks, which the change stream invalidates (spec/CONSUL.md
  * step 6a).
  */
+
+import { parsePosition } from "../../proposals/core/position.ts";
 import { singleFlight } from "../../proposals/core/single-flight.ts";
 import { createSemaphore } from "../../proposals/semaphore.ts";
-import { parsePosition } from "../../proposals/store/change-stream.ts";
 import { streamName } from "../changes/search.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { type Block, type Blocks, createBlocks, type Summarized } from "./blocks.ts";

@@ -8,7 +8,7 @@ export const maximumAge: readonly Mutant[] = [
   mutant(
     "changes expire by the replica's own clock",
     SCAN,
-    "((closedHours.newest() ?? 0) - hour) * BUCKET_MS >= ageMs && ",
+    "((closedHour() ?? 0) - hour) * BUCKET_MS >= ageMs && ",
     "",
     "server/maximum-age: one wrong clock",
   ),
@@ -45,7 +45,7 @@ export const maximumAge: readonly Mutant[] = [
     COMMITTER,
     " && expired.session === backend.session()",
     "",
-    "proposals/store-memory: expired changes",
+    "proposals/store-memory",
   ),
   mutant(
     "the cache of watches serves expired changes",

@@ -120,7 +120,10 @@ test("Redis keeps no deleted value after the documented time", async (t) => {
     "1",
   ]);
   const admin = new Redis(redis.url);
-  t.after(() => (admin.disconnect(), redis.stop()));
+  t.after(() => {
+    admin.disconnect();
+    return redis.stop();
+  });
   const readers = {
     string: ["GET"],
     hash: ["HGETALL"],

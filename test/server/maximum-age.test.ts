@@ -102,17 +102,23 @@ function withStream() {
   const spied = {
     ...store,
     session: () => state.session,
-    changes: (...args) => (state.reads++, store.changes(...args)),
+    changes: (...args) => {
+      state.reads++;
+      return store.changes(...args);
+    },
     expireChanges: (upTo) => store.expireChanges(upTo, store.session()),
   };
   const clock = { wallMs: () => 1_000 * HOUR_MS };
-  const step = createExpiryStep({ store: spied, clock }, { newest: () => 998 }, DAY_MS);
+  const step = createExpiryStep({ store: spied, clock }, () => 998, DAY_MS);
   const change = (write, hour) => ({
     instance: id(1, 1),
     writes: [write],
     ...(hour !== undefined && { details: { atMs: hour * HOUR_MS, deleted: [] } }),
   });
-  const append = (...entries) => store.transact((tx) => entries.forEach((one) => tx.append(one)));
+  const append = (...entries) =>
+    store.transact((tx) => {
+      for (const one of entries) tx.append(one);
+    });
   return {
     disk,
     state,

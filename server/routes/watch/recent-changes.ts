@@ -10,9 +10,9 @@
 
 import { setImmediate as othersTurn } from "node:timers/promises";
 import { changeBytes, sumOf } from "../../../proposals/core/page-size.ts";
-import { closedHourOf } from "../../../proposals/idempotency/closed-hours.ts";
 import { createSemaphore } from "../../../proposals/semaphore.ts";
 import { createStop } from "../../../proposals/stop.ts";
+import { closedHourOf } from "../../../protocol/idempotency.ts";
 import { instanceName } from "../../../protocol/ids.ts";
 import type { Limits } from "../../../protocol/limits.ts";
 import type { Change, Key } from "../../../protocol/types.ts";
