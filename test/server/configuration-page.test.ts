@@ -159,6 +159,7 @@ function inFile(text: string): unknown {
 
 function sampleOf(field: string): string {
   if (field === "peerOverrides") return "paris=http://127.0.0.1:1";
+  if (field === "changesAgeMaxMs") return "2592000000";
   if (field.endsWith("Ms") || field === "watchersMax") return "1500";
   if (field === "auditLog") return "stdout";
   if (field === "storeCapacity") return "50GiB";
