@@ -26,6 +26,7 @@ export const expectedOutcomes: readonly string[] = [
   "state checked: a backup",
   "pruning import: ok",
   "rollback: ok",
+  "maximum age: changes expired",
   "audit: write found",
   "bounded get: local",
   "hedge off: clients",

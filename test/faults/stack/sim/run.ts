@@ -1,5 +1,6 @@
 /** One seed of the whole-stack campaign in the simulator. The same seed is the same run. */
 
+import { BUCKET_MS } from "../../../../protocol/conflict.ts";
 import { fixedLimits } from "../../../../protocol/limits.ts";
 import { EAGER_BACKOFF, EAGER_BACKOFF_CHANCE, tune } from "../../../../sim/tuning.ts";
 import { createWorld, pause, violate, type World } from "../../../../sim/world.ts";
@@ -15,6 +16,11 @@ const SCALE = 256;
 const HANGS_MS = 900_000;
 /** Simulated work takes no time, so a slow store makes the queue. */
 const FLOOD = { writers: 32, writtenKeys: 4, checkedKeys: 256, storeMs: 200 };
+/**
+ * Changes expire only as hours are closed (KEYS 13). So the clocks first jump by `hours`, which the
+ * cluster then closes one by one while the workload runs.
+ */
+const EXPIRY = { ageMs: 20_000, hours: 1_000 };
 
 type Options = {
   readonly keepsLines?: boolean /** Drawn from the seed unless given. */;
@@ -65,12 +71,14 @@ export async function runStackSeed(
     learner: hasLearner ? drawLearnerPlan(learnerRng) : undefined,
     flood: hasFlood && shape.servers === 1 ? FLOOD : undefined,
   };
-  world.trace.line([], () => JSON.stringify({ shape, plan }));
+  const expiresChanges = world.rng.fork("age").chance(0.3) && !shape.purgesTombstones;
+  if (expiresChanges) world.changesAgeMaxMs = EXPIRY.ageMs;
+  world.trace.line([], () => JSON.stringify({ shape, plan, expiresChanges }));
   const untune = tune(world, {
     rng: null,
     keepsStacks: keepsLines,
     isLowBandwidth: isLarge,
-    daysPass: shape.purgesTombstones,
+    daysPass: shape.purgesTombstones || expiresChanges,
   });
   if (isLarge) world.limits.encodedBytesMax /= SCALE;
   if (shape.servers > 1 && world.rng.fork("backoff").chance(EAGER_BACKOFF_CHANCE))
@@ -78,7 +86,14 @@ export async function runStackSeed(
   try {
     await simulate(world, shape, async (stack) => {
       if (shape.purgesTombstones) await startPurging(world, stack.cluster);
+      if (expiresChanges) {
+        world.passedMs += EXPIRY.hours * BUCKET_MS;
+        world.hoursPassedAtMs = world.schedule.nowMs();
+        // The replicas take the jump for a pause, and need a moment to reach each other again.
+        await pause(world, EXPIRY.ageMs / 4);
+      }
       await runCampaign(stack, world.rng.fork("campaign"), plan);
+      if (world.coverage.counts().has("change: expired")) count("maximum age: changes expired");
       for (
         let waitedMs = 0;
         stack.servers.openConnections() > 0 && waitedMs < 15_000;
