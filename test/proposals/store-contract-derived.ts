@@ -205,6 +205,16 @@ export function derivedTests(check: CheckFn): void {
     assert.deepEqual(firsts, [17, 21]);
   });
 
+  check("the marks of a snapshot do not delay the trim by age", async ({ open }) => {
+    const store = await open();
+    const append = (entry) => store.transact((tx) => tx.append(entry));
+    const change = { instance: id(1, 1), writes: [put("a", "1", 1)] };
+    for (const entry of [null, null, null, change, change]) await append(entry);
+    store.expireChanges(4, store.session());
+    await append(change);
+    assert.equal(await store.firstPosition(), 5);
+  });
+
   check("the stream of changes is bounded in bytes, too", async ({ open }) => {
     const store = await open({ changesBytesMax: 20_000 });
     const change = (position: number, size: number): Change => ({

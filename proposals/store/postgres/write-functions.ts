@@ -238,10 +238,12 @@ function appendChanges(s: string): string {
  */
 export function trimExpired({ s }: Dialect, upTo: number): string {
   const head = (column: string): string => `(SELECT ${column} FROM ${s}.head WHERE id = 1)`;
+  // The marks of a snapshot are empty, but each weighs a whole step. So a step begins after them.
+  const from = `(SELECT start FROM ${s}.changes WHERE place >= ${head("oldest")} AND length(body) > 0 ORDER BY place LIMIT 1)`;
   return `
     WITH kept AS (
       SELECT place, start FROM ${s}.changes WHERE place >= ${head("oldest")}
-        AND (place > ${upTo} OR start >= ${head("trimmed")} + ${TRIM_STEP_BYTES} OR place = ${head("newest")}) ORDER BY place LIMIT 1
+        AND (place > ${upTo} OR start >= ${from} + ${TRIM_STEP_BYTES} OR place = ${head("newest")}) ORDER BY place LIMIT 1
     ), deleted AS (
       DELETE FROM ${s}.changes WHERE place >= ${head("oldest")} AND place < (SELECT place FROM kept)
     ) UPDATE ${s}.head SET oldest = kept.place, trimmed = kept.start FROM kept WHERE id = 1`;
