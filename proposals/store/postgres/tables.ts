@@ -52,10 +52,12 @@ export function tableStatements(dialect: Dialect): string[] {
     `CREATE TABLE ${s}.open_instances (member bytea, ${key("member")}) ${highChurn(100)}`,
     // `start` is the sum of the weights of all earlier changes.
     `CREATE TABLE ${s}.changes (place int8, start int8 NOT NULL, body bytea NOT NULL, ${key("place")}) ${highChurn(100)}`,
-    // Compression would run while `head` is locked.
+    // Compression would run while `head` is locked. The planner's statistics would keep samples of
+    // values after they are deleted.
     ...(isNative
       ? ["log", "data", "changes"].map(
-          (table) => `ALTER TABLE ${s}.${table} ALTER body SET STORAGE EXTERNAL`,
+          (table) =>
+            `ALTER TABLE ${s}.${table} ALTER body SET STORAGE EXTERNAL, ALTER body SET STATISTICS 0`,
         )
       : []),
     ...(engine === "citus" ? citusStatements(s) : []),
