@@ -92,6 +92,8 @@ async function download(url: string, { clock, signal }: Input): Promise<Buffer> 
   const request = get(url, { headers, signal, rejectUnauthorized: true });
   // Errors before the response reject `once`. Later ones end the response's stream.
   request.on("error", () => undefined);
+  // After a 101, Node closes the request without a response or an error.
+  request.on("close", () => request.emit("error", new Error("it closed without a response")));
   const cancel = clock.after(FETCH_TIMEOUT_MS, () =>
     request.destroy(new Error(`no response within ${FETCH_TIMEOUT_MS / 1_000} s`)),
   );

@@ -101,6 +101,9 @@ export function createJwtCheck({ tokens, keys, clock, log }: Input): JwtCheck {
       throw [...sources].every((source) => began.keys.has(source))
         ? refuse(reason, claims)
         : refuse("the keys of its entry have not been fetched", claims, "notReady");
+    // Otherwise the namespace of a retry would depend on which keys its server has at that time.
+    if (new Set(granted.map((entry) => entry.idempotencyNamespace)).size > 1)
+      throw refuse("its entries differ in their idempotencyNamespace", claims);
     const isValid = () =>
       clock.wallMs() < expiresAtMs &&
       [...signers].every(([source, json]) => keys.now().get(source)?.includes(json));

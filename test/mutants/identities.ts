@@ -19,6 +19,13 @@ export const identities: readonly Mutant[] = [
     "server/jwt: only its own keys",
   ),
   mutant(
+    "a token has the namespace of whichever entry verifies it first",
+    JWT,
+    "entry.idempotencyNamespace)).size > 1",
+    "entry.idempotencyNamespace)).size > 2",
+    "server/jwt: different namespaces",
+  ),
+  mutant(
     "a cached token never expires",
     JWT,
     " && clock.wallMs() < known.jwt.expiresAtMs",

@@ -29,6 +29,7 @@ const [issuer, other] = [testIssuer(), testIssuer()];
 const ENTRY = { scope: "write", ...IDENTITY, jwksFile: "keys.json" };
 const jwksOf = (...issuers) => JSON.stringify({ keys: issuers.flatMap(({ jwks }) => jwks.keys) });
 const FILES = { "keys.json": jwksOf(issuer), "other.json": jwksOf(other) };
+const UPGRADE = { connection: "upgrade", upgrade: "websocket" };
 const bearer = (token) => ({ authorization: `Bearer ${token}` });
 
 /** It moves only in `advance`, so it can be used with real sockets. */
@@ -215,6 +216,18 @@ test("an entry grants what only its own keys and claims verify", async (t) => {
   assert.equal(retry, first, "a rotated token has the same namespace");
 });
 
+test("a token whose entries have different namespaces is refused", async (t) => {
+  const { status, reload, logged } = serve(t, [
+    { ...ENTRY, idempotencyNamespace: "cart" },
+    { ...ENTRY, jwksFile: "other.json" },
+  ]);
+  const token = await issuer.sign();
+  assert.equal(await status(token), 200);
+  await reload({ "other.json": jwksOf(issuer) });
+  assert.equal(await status(token), 401);
+  assert.match(logged.at(-1).reason, /idempotencyNamespace/);
+});
+
 test("a JWT is verified once until it expires, and a static one never", async (t) => {
   const { release, count } = holdVerifications(t);
   release();
@@ -399,6 +412,7 @@ test("the last good keys outlast an outage, and no request causes a fetch", asyn
   for (const [respond, error] of [
     [(_, response) => response.writeHead(500).end(), /status is 500/],
     [(_, response) => response.writeHead(302, { location: elsewhere.url }).end(), /status is 302/],
+    [(_, response) => response.writeHead(101, UPGRADE).end(), /closed without a response/],
     [(_, response) => response.end("<html>"), /not a JSON Web Key Set/],
     [(_, response) => response.end('{"keys":[]}'), /no public key/],
     [(_, response) => response.write(" ".repeat(JWKS_BYTES_MAX + 1)), /more than 262144 bytes/],
@@ -410,7 +424,7 @@ test("the last good keys outlast an outage, and no request causes a fetch", asyn
     assert.equal(await status(await issuer.sign()), 200);
     assert.equal(await status(await other.sign()), 401);
   }
-  assert.deepEqual([served.fetches, elsewhere.fetches], [8, 0]);
+  assert.deepEqual([served.fetches, elsewhere.fetches], [9, 0]);
 
   await fetchAgain((_, response) => response.end(jwksOf(other)), /were fetched/);
   assert.deepEqual(
@@ -419,7 +433,7 @@ test("the last good keys outlast an outage, and no request causes a fetch", asyn
   );
   await reload({ "epoxy.json": JSON.stringify({ tokens: [ENTRY] }) });
   clock.advance(60_000);
-  assert.deepEqual([await status(await issuer.sign()), served.fetches], [200, 9]);
+  assert.deepEqual([await status(await issuer.sign()), served.fetches], [200, 10]);
   assert.deepEqual([...keys.now().keys()], ["keys.json"]);
 });
 
