@@ -9,6 +9,7 @@ import { drawLearnerPlan } from "../learners.ts";
 import type { Tally } from "../tally.ts";
 import { startPurging } from "./purges.ts";
 import { createSimStack, type Shape, type SimStack } from "./stack.ts";
+import { PAGES } from "./storage.ts";
 
 /** In runs with large values, the size limits are smaller by this factor: see sim/tuning.ts. */
 const SCALE = 256;
@@ -81,6 +82,8 @@ export async function runStackSeed(
     daysPass: shape.purgesTombstones || expiresChanges,
   });
   if (isLarge) world.limits.encodedBytesMax /= SCALE;
+  // Closed hours add 16 records a second, which is about all that pages of four can transfer.
+  if (expiresChanges) Object.assign(world.limits, PAGES);
   if (shape.servers > 1 && world.rng.fork("backoff").chance(EAGER_BACKOFF_CHANCE))
     Object.assign(world.limits, EAGER_BACKOFF);
   try {
