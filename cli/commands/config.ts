@@ -36,9 +36,10 @@ export async function check(options: Flags & { readonly json?: boolean }): Promi
   const keySets = new Map(jwksFiles);
   const identities = tokens
     .filter(({ token }) => token === undefined)
-    .map(({ scope, issuer, audience, subject, jwksFile, jwksUrl }) => {
+    .map(({ scope, prefix, name, issuer, audience, subject, jwksFile, jwksUrl }) => {
       const keys = keySets.get(jwksFile ?? "")?.length;
-      return { scope, issuer, audience, subject, jwksFile, jwksUrl, keys };
+      const text = prefix && Buffer.from(prefix, "latin1").toString();
+      return { scope, prefix: text, name, issuer, audience, subject, jwksFile, jwksUrl, keys };
     });
   const shown = {
     ...plain,

@@ -18,6 +18,9 @@ export function entryProblem(entry: Entry): string | null {
   if (first === undefined) return "must have either token, or issuer, audience and subject";
   const missing = CLAIMS.filter((field) => !has(field));
   if (missing.length > 0) return `must also have ${missing.join(" and ")}`;
+  const inexact = CLAIMS.find((field) => /^\s|[\s*]$/.test(entry[field] ?? ""));
+  if (inexact !== undefined)
+    return `must have the exact ${inexact} of the tokens, without a wildcard or surrounding spaces`;
   if (KEY_SOURCES.filter(has).length !== 1) return "must have either jwksFile or jwksUrl";
   if (entry.jwksUrl === undefined) return null;
   const url = URL.canParse(entry.jwksUrl) ? new URL(entry.jwksUrl) : null;

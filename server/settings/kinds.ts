@@ -81,8 +81,9 @@ function parseMilliseconds(text: string, context: Context): number {
   const { what, min = 0, max = 2 ** 31 - 1, problems } = context;
   const ms = parseDuration(text, "ms") ?? Number.NaN;
   if (Number.isInteger(ms) && ms >= min && ms <= max) return ms;
+  const example = min > 5_000 ? "30d" : "5s";
   problems.push(
-    `${what} must be a whole number from ${min} to ${max}, or a duration such as 5s: ${JSON.stringify(text.slice(0, 40))}`,
+    `${what} must be a whole number from ${min} to ${max}, or a duration such as ${example}: ${JSON.stringify(text.slice(0, 40))}`,
   );
   return 0;
 }

@@ -167,7 +167,7 @@ test("PostgreSQL keeps no deleted value after the documented time", async (t) =>
   const sampled = "SELECT tablename FROM pg_stats WHERE schemaname = 'epoxy' AND attname = 'body'";
   await sql(postgres.url, "ANALYZE epoxy.changes, epoxy.log, epoxy.data");
   assert.deepEqual(await sql(postgres.url, sampled), []);
-  await sql(postgres.url, "VACUUM FULL epoxy.changes, epoxy.log, epoxy.data");
+  await sql(postgres.url, "VACUUM (FULL, ANALYZE) epoxy.changes, epoxy.log, epoxy.data");
   await sql(postgres.adminUrl, "CHECKPOINT");
   const files = readdirSync(join(postgres.data, "base"), { recursive: true, withFileTypes: true });
   assert.ok(!inFiles(files.flatMap((one) => (one.isFile() ? join(one.parentPath, one.name) : []))));

@@ -447,6 +447,8 @@ test("a wrong entry or key file is refused", (t) => {
   for (const [change, message] of [
     [{ audience: undefined, subject: undefined }, /tokens.0 must also have audience and subject/],
     [{ subject: "" }, /tokens.0.subject/],
+    [{ subject: "system:serviceaccount:shop:*" }, /exact subject/],
+    [{ issuer: "https://issuer.test " }, /exact issuer/],
     [{ jwksFile: undefined }, /either jwksFile or jwksUrl/],
     [{ jwksUrl: "https://issuer.test" }, /either jwksFile or jwksUrl/],
     [{ token: "a-static-token-too" }, /both token and issuer/],
