@@ -10,8 +10,9 @@ import { inScene, type Scene } from "./scene.ts";
 const page = readFileSync(new URL("../../docs/round-trips.md", import.meta.url), "utf8");
 const SECTIONS = {
   "The client": clientCalls,
-  "The command line": commandCalls,
   "The Consul gateway": gatewayCalls,
+  // Last, because virtual time passes while a command loads, which shifts all later timers.
+  "The command line": commandCalls,
 };
 const HOMES = { voter: 1, learner: 4 };
 /** They take no part in a program's requests for data, or are older names of other methods. */
