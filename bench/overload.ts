@@ -23,8 +23,8 @@ import {
   type Sent,
   type Throttle,
 } from "../epoxy-client/src/transport/throttle.ts";
-import { quantile } from "../lab/quantile.ts";
 import { readOptions } from "../scripts/options.mjs";
+import { quantile } from "../sim/lab/quantile.ts";
 
 const options = readOptions(import.meta.url, {
   factor: { type: "string", default: "2" },

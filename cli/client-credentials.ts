@@ -3,7 +3,7 @@
  * environment.
  */
 import type { ClientOptions, Credential } from "../epoxy-client/src/client.ts";
-import { whyUnreadable } from "../input/unreadable.ts";
+import { whyUnreadable } from "../lib/input/unreadable.ts";
 import { certificatesIn, keyFor, pemText } from "../server/access/pem.ts";
 import { readSettingsFile } from "../server/settings/read-file.ts";
 import { lacksToken, parseTokenLine, secretLinesOf } from "../server/settings/secret-lines.ts";

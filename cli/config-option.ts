@@ -2,7 +2,7 @@
  * `--config` of the commands that work on one datacenter. They ignore `EPOXY_CONFIG`, because a
  * script that inherits it from a server's environment must not act on that server by accident.
  */
-import { InputError } from "../input/input-error.ts";
+import { InputError } from "../lib/input/input-error.ts";
 import { readConfigFile } from "../server/settings/config-file.ts";
 import { listenUrl } from "../server/settings/local-api.ts";
 import { readSettingsFile } from "../server/settings/read-file.ts";

@@ -14,8 +14,8 @@ import {
   textOf,
 } from "../epoxy-client/src/client.ts";
 import { hedgesAnyway } from "../epoxy-client/src/transport/hedging.ts";
-import { unwrapped } from "../input/unwrapped.ts";
-import { quoteUrl, withoutUser } from "../input/without-user.ts";
+import { unwrapped } from "../lib/input/unwrapped.ts";
+import { quoteUrl, withoutUser } from "../lib/input/without-user.ts";
 import { unknownVariables } from "../server/settings/unknown-variables.ts";
 import {
   type ClientTls,

@@ -4,7 +4,7 @@
  */
 import type { Client } from "../epoxy-client/src/client.ts";
 import type { Member } from "../epoxy-client/src/core/types.ts";
-import { describeStep, stepsInProgress } from "../health/change-steps.ts";
+import { describeStep, stepsInProgress } from "../lib/health/change-steps.ts";
 import { integer } from "./context.ts";
 import { UsageError } from "./exit.ts";
 

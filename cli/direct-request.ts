@@ -2,9 +2,9 @@
  * A request to one address, without the client's retries and failover. Its response is streamed.
  */
 import { Agent, type Dispatcher } from "undici";
-import { lookup } from "../dns/lookup.ts";
 import { type Failure, NothingHappened } from "../epoxy-client/src/core/errors.ts";
 import { parseFailure } from "../epoxy-client/src/transport/outcome.ts";
+import { lookup } from "../lib/dns/lookup.ts";
 import type { ClientTls } from "./client-credentials.ts";
 
 /** The server sends data more often than this. */

@@ -1,6 +1,6 @@
 /** Exit codes, errors and hints. Scripts rely on the numbers. */
 import { RequestError } from "../epoxy-client/src/core/errors.ts";
-import { isUnknownPath, reasonOf } from "../input/legacy-messages.ts";
+import { isUnknownPath, reasonOf } from "../lib/input/legacy-messages.ts";
 
 export const exit = {
   done: 0,

@@ -3,7 +3,7 @@
  * runs. For any other, the error names the equivalent, because a guess could write the wrong data.
  */
 import type { Command } from "commander";
-import { shellWord } from "../input/shell-word.ts";
+import { shellWord } from "../lib/input/shell-word.ts";
 import { UsageError } from "./exit.ts";
 import { note, quote } from "./output.ts";
 

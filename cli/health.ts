@@ -3,7 +3,7 @@ import type { Client } from "../epoxy-client/src/client.ts";
 import { NothingHappened, RequestError } from "../epoxy-client/src/core/errors.ts";
 import type { ClusterResponse, Member } from "../epoxy-client/src/core/types.ts";
 import { jsonWith, notEpoxyFailure } from "../epoxy-client/src/transport/outcome.ts";
-import { onlyVoters } from "../health/learners.ts";
+import { onlyVoters } from "../lib/health/learners.ts";
 import {
   type Advisory,
   type Database,
@@ -14,8 +14,8 @@ import {
   reportedVoters,
   withLeavingVoters,
   withOutlook,
-} from "../health/member.ts";
-import { problemCodesOf } from "../input/legacy-messages.ts";
+} from "../lib/health/member.ts";
+import { problemCodesOf } from "../lib/input/legacy-messages.ts";
 import type { Context } from "./context.ts";
 import { tlsHintOf } from "./exit.ts";
 import { memberView } from "./member-view.ts";

@@ -8,7 +8,7 @@ import { type FileHandle, mkdtemp, open, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Readable } from "node:stream";
-import { whyUnreadable } from "../input/unreadable.ts";
+import { whyUnreadable } from "../lib/input/unreadable.ts";
 import { CommandError } from "./exit.ts";
 import { io } from "./io.ts";
 import { type Place, placeOf } from "./output-file.ts";

@@ -13,7 +13,7 @@ import { closeSync, constants as files, openSync } from "node:fs";
 import { constants } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isatty } from "node:tty";
-import { type Backoff, backoffMs } from "../retry/backoff.ts";
+import { type Backoff, backoffMs } from "../lib/retry/backoff.ts";
 import { CommandError } from "./exit.ts";
 import { type Guard, startGuard } from "./job-guard.ts";
 import { announcedTo, type Launch, type Stdio } from "./job-launch.ts";

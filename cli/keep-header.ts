@@ -4,8 +4,8 @@ import { toWire } from "../epoxy-client/src/core/bytes.ts";
 import { NothingHappened } from "../epoxy-client/src/core/errors.ts";
 import type { TxnJson } from "../epoxy-client/src/core/types.ts";
 import { flagsOf, withHeader, withoutHeader } from "../epoxy-client/src/history/consul-header.ts";
-import { consulValueOf } from "../input/consul-entries.ts";
-import { encodeConsulValue, SESSIONS } from "../input/consul-value.ts";
+import { consulValueOf } from "../lib/input/consul-entries.ts";
+import { encodeConsulValue, SESSIONS } from "../lib/input/consul-value.ts";
 import { CommandError } from "./exit.ts";
 
 /** A value to write, and the check that its transaction needs if a session holds the key. */

@@ -2,8 +2,8 @@
 
 import { once } from "node:events";
 import { fromWire, textOf, toWire, type WireBytes } from "../epoxy-client/src/core/bytes.ts";
-import { consulValueOf, describeHeader } from "../input/consul-entries.ts";
-import { inJson } from "../input/json-lines.ts";
+import { consulValueOf, describeHeader } from "../lib/input/consul-entries.ts";
+import { inJson } from "../lib/input/json-lines.ts";
 import { type Io, io, type Output } from "./io.ts";
 import { widthOf } from "./text-width.ts";
 

@@ -1,5 +1,5 @@
 /** Durations and times on the command line. */
-import { parseDuration, parseTime, UNIT_MS } from "../input/time.ts";
+import { parseDuration, parseTime, UNIT_MS } from "../lib/input/time.ts";
 import { UsageError } from "./exit.ts";
 
 const UNITS = { milliseconds: "ms", seconds: "s", days: "d" } as const;

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { nearestName } from "../input/nearest-name.ts";
+import { nearestName } from "../lib/input/nearest-name.ts";
 
 /**
  * Ends with a usage error that suggests the nearest subcommand of `parent`.

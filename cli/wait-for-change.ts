@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Client } from "../epoxy-client/src/client.ts";
 import { RequestError } from "../epoxy-client/src/core/errors.ts";
 import type { ClusterResponse, MemberStatus } from "../epoxy-client/src/core/types.ts";
-import { stepsInProgress } from "../health/change-steps.ts";
+import { stepsInProgress } from "../lib/health/change-steps.ts";
 import { CommandError } from "./exit.ts";
 
 export type Goal =

@@ -14,7 +14,7 @@ const useBundledJsonc = {
   name: "use bundled jsonc",
   setup({ onResolve }) {
     onResolve({ filter: /^\.\/jsonc\.ts$/ }, () => ({
-      path: join(root, "input", "jsonc-browser.ts"),
+      path: join(root, "lib", "input", "jsonc-browser.ts"),
     }));
   },
 };

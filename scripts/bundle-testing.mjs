@@ -26,7 +26,7 @@ export async function bundleTesting(outdir) {
   const [{ metafile }] = await Promise.all([
     build({
       ...common,
-      entryPoints: ["testing/thread.ts"],
+      entryPoints: ["server/test-server/thread.ts"],
       outfile: join(outdir, "thread.js"),
       format: "esm",
       // It reads its pages from its own folder, and is loaded only for /docs.
@@ -38,7 +38,7 @@ export async function bundleTesting(outdir) {
     }),
     build({
       ...common,
-      entryPoints: ["testing/index.ts"],
+      entryPoints: ["server/test-server/index.ts"],
       outfile: join(outdir, "index.cjs"),
       format: "cjs",
       define: { "import.meta.url": "moduleUrl" },

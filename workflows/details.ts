@@ -1,7 +1,7 @@
 /** The details that an operator reads in Temporal's UI, in Markdown. Pure. */
 
 import type { ClusterView } from "../activities/view.ts";
-import { type StepFailureCause, stepFailureCauseOf } from "../input/legacy-messages.ts";
+import { type StepFailureCause, stepFailureCauseOf } from "../lib/input/legacy-messages.ts";
 import type { StageCode } from "../protocol/codes.ts";
 import { stepRefusals } from "../protocol/errors.ts";
 import type { HistoryEntry, LearnProgress, Reconfiguration, ReplicaProgress } from "./messages.ts";

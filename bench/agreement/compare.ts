@@ -1,7 +1,7 @@
 /** Compares the lab's predictions with measurements of real processes, setting by setting. */
-import { builtIn, roundTripMs } from "../../lab/matrix.ts";
-import { runSetting } from "../../lab/run.ts";
-import { defaults } from "../../lab/setting.ts";
+import { builtIn, roundTripMs } from "../../sim/lab/matrix.ts";
+import { runSetting } from "../../sim/lab/run.ts";
+import { defaults } from "../../sim/lab/setting.ts";
 
 /** The share of writes that go to one hot key, and the number of closed-loop clients per region. */
 export type Case = { readonly conflicts: number; readonly clients: number };
@@ -31,7 +31,7 @@ export function majorityRoundTripMs(placement: readonly string[], from: string):
 
 /**
  * @param overheadMs the cost of a request and its response beyond network latency, as in
- *   lab/setting.ts
+ *   sim/lab/setting.ts
  */
 export async function compare(
   measured: Measured,

@@ -11,9 +11,9 @@
 
 import { runLoad } from "../../cli/bench/load.ts";
 import { startBenchCluster } from "../../cli/bench/local-cluster.ts";
-import { builtIn, parseRegions } from "../../lab/matrix.ts";
-import { quantile } from "../../lab/quantile.ts";
 import { readOptions } from "../../scripts/options.mjs";
+import { builtIn, parseRegions } from "../../sim/lab/matrix.ts";
+import { quantile } from "../../sim/lab/quantile.ts";
 import { type CpuUse, cpuUseOf } from "../run-queue.ts";
 import {
   type Case,

@@ -4,7 +4,7 @@
  */
 
 import type { Region } from "../../cli/dev/wan.ts";
-import { round } from "../../lab/svg.ts";
+import { round } from "../../sim/lab/svg.ts";
 import { latencyMs, type Series, seriesOf } from "./figures.ts";
 import { limitMs, type RegionPart, regionNames, regionParts, regionsOf } from "./network.ts";
 import type { Results } from "./results.ts";

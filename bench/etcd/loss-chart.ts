@@ -2,7 +2,7 @@
  * Draws the write latency over time as an SVG, with a row for each fault: Epoxy beside etcd with
  * the fault at its leader and at a follower.
  */
-import { round } from "../../lab/svg.ts";
+import { round } from "../../sim/lab/svg.ts";
 import { formatNumber } from "../paired/report.ts";
 import { median } from "../paired/rounds.ts";
 import {

@@ -1,7 +1,7 @@
 /** Measures `lock` of Epoxy's client, as go/locks.go measures etcd's recipe. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { createClient } from "../../epoxy-client/src/client.ts";
-import { quantile } from "../../lab/quantile.ts";
+import { quantile } from "../../sim/lab/quantile.ts";
 import type { Latencies, Load, LoadEvent, Measured } from "./load.ts";
 
 type Client = ReturnType<typeof createClient>;

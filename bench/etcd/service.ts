@@ -9,7 +9,7 @@ import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import type { createClient } from "../../epoxy-client/src/client.ts";
-import { quantile } from "../../lab/quantile.ts";
+import { quantile } from "../../sim/lab/quantile.ts";
 import type { Load, Measured } from "./load.ts";
 import { runLocks } from "./service-locks.ts";
 

@@ -1,6 +1,6 @@
 /** The style and the SVG elements that the charts share. */
 
-import { round } from "../../lab/svg.ts";
+import { round } from "../../sim/lab/svg.ts";
 
 /**
  * The picture has its own background, because a page's theme may differ from the colour scheme of

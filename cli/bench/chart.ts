@@ -1,5 +1,5 @@
 /** Draws two charts in one SVG: latency by datacenter and run, and throughput against latency. */
-import { axes, colorOf, escaped, round, svgStart } from "../../lab/svg.ts";
+import { axes, colorOf, escaped, round, svgStart } from "../../sim/lab/svg.ts";
 import type { LoadResult } from "./load.ts";
 
 export type ChartedRun = { readonly name: string; readonly result: LoadResult };

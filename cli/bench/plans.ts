@@ -1,5 +1,5 @@
 /** The benchmarks of `epoxy bench`, each as a series of runs. */
-import { quantity } from "../../input/quantity.ts";
+import { quantity } from "../../lib/input/quantity.ts";
 import { read, setCommands, zipfKeys } from "./keys.ts";
 import type { MakeRequest } from "./load.ts";
 

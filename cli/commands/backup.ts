@@ -5,8 +5,8 @@
 
 import type { Command } from "commander";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
-import { quantity } from "../../input/quantity.ts";
-import { whyUnreadable } from "../../input/unreadable.ts";
+import { quantity } from "../../lib/input/quantity.ts";
+import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import { followToken, tlsOf } from "../client-credentials.ts";
 import { endpointOptions, globalOptions } from "../context.ts";
 import { CommandError, exit, messageOf } from "../exit.ts";

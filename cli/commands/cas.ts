@@ -1,6 +1,6 @@
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import type { Expect } from "../../epoxy-client/src/core/types.ts";
-import { consulValueOf, describeHeader } from "../../input/consul-entries.ts";
+import { consulValueOf, describeHeader } from "../../lib/input/consul-entries.ts";
 import { integer, keyOf, withClient } from "../context.ts";
 import { UsageError } from "../exit.ts";
 import { note, quote, readInput } from "../output.ts";

@@ -1,4 +1,4 @@
-import { withoutUser } from "../../input/without-user.ts";
+import { withoutUser } from "../../lib/input/without-user.ts";
 import { describeCertificate } from "../../server/access/certificates.ts";
 import { ConfigError, loadSettings, type Settings } from "../../server/settings/settings.ts";
 import type { Flags } from "../../server/settings/sources.ts";

@@ -3,7 +3,7 @@
  * which is loaded when it runs.
  */
 import { type Command, InvalidArgumentError, Option } from "commander";
-import { entryFormats } from "../../input/entry-formats.ts";
+import { entryFormats } from "../../lib/input/entry-formats.ts";
 import { collect, withClientOptions } from "../client-options.ts";
 import { WatchCommand } from "./watch-arguments.ts";
 

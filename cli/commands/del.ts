@@ -1,6 +1,6 @@
 import type { Client } from "../../epoxy-client/src/client.ts";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
-import { quantity } from "../../input/quantity.ts";
+import { quantity } from "../../lib/input/quantity.ts";
 import { keyOf, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, exitCodeOf, UsageError } from "../exit.ts";
 import { printable } from "../import/diff.ts";

@@ -1,6 +1,6 @@
 /** `epoxy dev --memory`: the test server, for programs in any language. */
 import { once } from "node:events";
-import { startTestServer } from "../../testing/index.ts";
+import { startTestServer } from "../../server/test-server/index.ts";
 import { integer } from "../context.ts";
 import { invocationOf } from "../dev/invocation.ts";
 import { defaultPort, portsPerDatacenter } from "../dev/layout.ts";

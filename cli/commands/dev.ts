@@ -1,4 +1,4 @@
-import { quantity } from "../../input/quantity.ts";
+import { quantity } from "../../lib/input/quantity.ts";
 import { integer } from "../context.ts";
 import { type LocalCluster, startCluster } from "../dev/cluster.ts";
 import { invocationOf } from "../dev/invocation.ts";

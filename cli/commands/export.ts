@@ -1,7 +1,7 @@
 import { exportPrefix, exportSnapshot } from "../../epoxy-client/src/bulk/export.ts";
 import type { ListOptions } from "../../epoxy-client/src/client.ts";
-import { exportHeader, exportTrailer } from "../../input/export-frames.ts";
-import { quantity } from "../../input/quantity.ts";
+import { exportHeader, exportTrailer } from "../../lib/input/export-frames.ts";
+import { quantity } from "../../lib/input/quantity.ts";
 import { keyOf, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
 import { io } from "../io.ts";

@@ -1,7 +1,7 @@
 import { fromWire, toWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import type { ReadMode } from "../../epoxy-client/src/core/types.ts";
-import { consulValueOf, describeHeader } from "../../input/consul-entries.ts";
+import { consulValueOf, describeHeader } from "../../lib/input/consul-entries.ts";
 import { keyOf, maxAgeOf, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
 import { io } from "../io.ts";

@@ -10,10 +10,15 @@ import type { Client, WireBytes } from "../../epoxy-client/src/client.ts";
 import { fromWire, toShortWire } from "../../epoxy-client/src/core/bytes.ts";
 import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import { heapLimitBytes } from "../../epoxy-client/src/core/heap.ts";
-import type { Entry } from "../../input/entry-formats.ts";
-import { adviceAfter, type ImportCounts, nameOf, writeEntries } from "../../input/import-writes.ts";
-import { quantity } from "../../input/quantity.ts";
-import { RepeatedKeys, repeatedKeysWarning } from "../../input/repeated-keys.ts";
+import type { Entry } from "../../lib/input/entry-formats.ts";
+import {
+  adviceAfter,
+  type ImportCounts,
+  nameOf,
+  writeEntries,
+} from "../../lib/input/import-writes.ts";
+import { quantity } from "../../lib/input/quantity.ts";
+import { RepeatedKeys, repeatedKeysWarning } from "../../lib/input/repeated-keys.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { type Context, integer, keyOf, refuseGarbled, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";

@@ -1,19 +1,19 @@
 import { readFileSync, writeFileSync } from "node:fs";
-import { decodeText } from "../../input/decode.ts";
-import { whyUnreadable } from "../../input/unreadable.ts";
-import { drawChart } from "../../lab/chart.ts";
+import { decodeText } from "../../lib/input/decode.ts";
+import { whyUnreadable } from "../../lib/input/unreadable.ts";
+import { drawChart } from "../../sim/lab/chart.ts";
 import {
   builtIn,
   LabInputError,
   type Matrix,
   parseMatrix,
   parseRegions,
-} from "../../lab/matrix.ts";
-import type { LabReport, Percentiles } from "../../lab/report.ts";
-import { runRevisited } from "../../lab/revisited.ts";
-import { runSetting } from "../../lab/run.ts";
-import { defaults, type ProtocolName, protocolNames, type Setting } from "../../lab/setting.ts";
-import { checkRule, rules } from "../../lab/thrifty.ts";
+} from "../../sim/lab/matrix.ts";
+import type { LabReport, Percentiles } from "../../sim/lab/report.ts";
+import { runRevisited } from "../../sim/lab/revisited.ts";
+import { runSetting } from "../../sim/lab/run.ts";
+import { defaults, type ProtocolName, protocolNames, type Setting } from "../../sim/lab/setting.ts";
+import { checkRule, rules } from "../../sim/lab/thrifty.ts";
 import { integer, numberOf } from "../context.ts";
 import { exit, UsageError } from "../exit.ts";
 import { io } from "../io.ts";

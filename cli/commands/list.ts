@@ -2,7 +2,7 @@ import type { Client, ListOptions } from "../../epoxy-client/src/client.ts";
 import { fromWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import type { KeyResponse, ListResponse, Served } from "../../epoxy-client/src/core/types.ts";
-import { quantity } from "../../input/quantity.ts";
+import { quantity } from "../../lib/input/quantity.ts";
 import { type Context, integer, keyOf, maxAgeOf, withClient } from "../context.ts";
 import { type ExitCode, exit, UsageError } from "../exit.ts";
 import { createJsonList } from "../json-list.ts";

@@ -1,7 +1,7 @@
 /** `epoxy lock-status`: who holds a lock or semaphore, and who waits for it. */
 
 import type { Client } from "../../epoxy-client/src/client.ts";
-import { consulValueOf, describeHeader, headerOf } from "../../input/consul-entries.ts";
+import { consulValueOf, describeHeader, headerOf } from "../../lib/input/consul-entries.ts";
 import { keyOf, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
 import { line, note, json as printJson, quote, showShort, showStored, table } from "../output.ts";

@@ -1,9 +1,9 @@
 /** Saves the history of a datacenter's lost keys before their loss is accepted (INTEGRITY 7a). */
 import { type FileHandle, open, rm } from "node:fs/promises";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
-import { isUnknownPath } from "../../input/legacy-messages.ts";
-import { quantity } from "../../input/quantity.ts";
-import { whyUnreadable } from "../../input/unreadable.ts";
+import { isUnknownPath } from "../../lib/input/legacy-messages.ts";
+import { quantity } from "../../lib/input/quantity.ts";
+import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import type { LostHistoryResponse } from "../../server/routes/schemas/verify.ts";
 import { request, type Server } from "../direct-request.ts";
 import { CommandError, UsageError } from "../exit.ts";

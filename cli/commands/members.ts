@@ -5,7 +5,7 @@ import type {
   ClusterResponse,
   NewMember,
 } from "../../epoxy-client/src/core/types.ts";
-import { describeChange } from "../../health/describe-change.ts";
+import { describeChange } from "../../lib/health/describe-change.ts";
 import { type Context, checkUrl, defaultApi, withClient } from "../context.ts";
 import { datacenterId } from "../datacenter-id.ts";
 import { type ExitCode, exit, messageOf, UsageError } from "../exit.ts";

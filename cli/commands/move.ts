@@ -22,8 +22,8 @@ import {
   slashWarning,
 } from "../../epoxy-client/src/bulk/move-warnings.ts";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
-import { InputError } from "../../input/input-error.ts";
-import { quantity } from "../../input/quantity.ts";
+import { InputError } from "../../lib/input/input-error.ts";
+import { quantity } from "../../lib/input/quantity.ts";
 import { type Context, keyOf, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
 import { absence, drained, json, line, note, showKey } from "../output.ts";

@@ -1,5 +1,5 @@
-import { parseRegions } from "../../lab/matrix.ts";
-import { type Latency, rankPlacements } from "../../lab/plan.ts";
+import { parseRegions } from "../../sim/lab/matrix.ts";
+import { type Latency, rankPlacements } from "../../sim/lab/plan.ts";
 import { integer, numberOf } from "../context.ts";
 import { UsageError } from "../exit.ts";
 import { json, line, table } from "../output.ts";

@@ -3,7 +3,7 @@
  * can start.
  */
 
-import { quantity } from "../../input/quantity.ts";
+import { quantity } from "../../lib/input/quantity.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { checkBackup, type Source } from "../../server/backup/read.ts";
 import {

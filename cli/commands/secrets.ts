@@ -4,7 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { shellWord } from "../../input/shell-word.ts";
+import { shellWord } from "../../lib/input/shell-word.ts";
 import { dayOf } from "../../server/access/certificates.ts";
 import { certificatesIn } from "../../server/access/pem.ts";
 import { CommandError, UsageError } from "../exit.ts";

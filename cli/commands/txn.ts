@@ -1,8 +1,8 @@
 import type { TxnJson } from "../../epoxy-client/src/core/types.ts";
-import { decodeText } from "../../input/decode.ts";
-import { parseJson } from "../../input/json.ts";
-import { unknownName } from "../../input/nearest-name.ts";
-import { whyUnreadable } from "../../input/unreadable.ts";
+import { decodeText } from "../../lib/input/decode.ts";
+import { parseJson } from "../../lib/input/json.ts";
+import { unknownName } from "../../lib/input/nearest-name.ts";
+import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import { withClient } from "../context.ts";
 import { CommandError, UsageError } from "../exit.ts";
 import { readInput } from "../output.ts";

@@ -20,8 +20,8 @@ import { tmpdir } from "node:os";
 import { dirname, isAbsolute, join } from "node:path";
 import type { DeletedKey } from "../../epoxy-client/src/bulk/undelete.ts";
 import type { Spool } from "../../epoxy-client/src/bulk/undelete-all.ts";
-import { InputError } from "../../input/input-error.ts";
-import { whyUnreadable } from "../../input/unreadable.ts";
+import { InputError } from "../../lib/input/input-error.ts";
+import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import { CommandError } from "../exit.ts";
 import { io } from "../io.ts";
 

@@ -9,7 +9,7 @@ import {
 } from "../../epoxy-client/src/bulk/undelete.ts";
 import { type UndeleteReport, undeleteAll } from "../../epoxy-client/src/bulk/undelete-all.ts";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
-import { quantity } from "../../input/quantity.ts";
+import { quantity } from "../../lib/input/quantity.ts";
 import { type Context, keyOf, withClient } from "../context.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import { createJsonList, type JsonList } from "../json-list.ts";

@@ -4,8 +4,8 @@
 
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { jsonWith } from "../../epoxy-client/src/transport/outcome.ts";
-import { isUnknownField, isUnknownPath } from "../../input/legacy-messages.ts";
-import { quantity } from "../../input/quantity.ts";
+import { isUnknownField, isUnknownPath } from "../../lib/input/legacy-messages.ts";
+import { quantity } from "../../lib/input/quantity.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { VerifyResponse } from "../../server/routes/schemas/verify.ts";
 import { type Context, withClient } from "../context.ts";

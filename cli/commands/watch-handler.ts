@@ -5,7 +5,7 @@
 import { closeSync } from "node:fs";
 import { fromWire, textOf, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import type { BatchEvent, ProgressEvent, WatchEvent } from "../../epoxy-client/src/core/types.ts";
-import { inJson } from "../../input/json-lines.ts";
+import { inJson } from "../../lib/input/json-lines.ts";
 import { refuseGarbled } from "../context.ts";
 import { findExecutable } from "../executable.ts";
 import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";

@@ -14,7 +14,7 @@ import {
 } from "../../epoxy-client/src/client.ts";
 import { type Runtime, systemRuntime } from "../../epoxy-client/src/core/runtime.ts";
 import { isOutage, outageBackoff } from "../../epoxy-client/src/locks/outages.ts";
-import { backoffMs } from "../../retry/backoff.ts";
+import { backoffMs } from "../../lib/retry/backoff.ts";
 import { messageOf } from "../exit.ts";
 import { note } from "../output.ts";
 import type { HandlerEvent } from "./watch-handler.ts";

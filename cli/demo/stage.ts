@@ -1,7 +1,7 @@
 /** The state that the steps of the demo share, and the functions that print. */
 
 import { type Client, createClient } from "../../epoxy-client/src/client.ts";
-import { quantile } from "../../lab/quantile.ts";
+import { quantile } from "../../sim/lab/quantile.ts";
 import type { LocalCluster } from "../dev/cluster.ts";
 import { apiUrl, type DatacenterPlace } from "../dev/layout.ts";
 

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { ReadOptions } from "../../epoxy-client/src/client.ts";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import type { ClusterResponse, ProposalResponse } from "../../epoxy-client/src/core/types.ts";
-import { quantity } from "../../input/quantity.ts";
+import { quantity } from "../../lib/input/quantity.ts";
 import { apiUrl, host, peerUrl } from "../dev/layout.ts";
 import { clusterName, namespace } from "../dev/processes.ts";
 import { launcher } from "../package-root.ts";

@@ -1,6 +1,6 @@
 /** How the user ran this program, so that messages suggest commands that work for them. */
 import { basename } from "node:path";
-import { shellWord } from "../../input/shell-word.ts";
+import { shellWord } from "../../lib/input/shell-word.ts";
 import { launcher } from "../package-root.ts";
 
 export type Invocation = {

@@ -1,6 +1,6 @@
 /** What `epoxy dev`, its subcommands and the demo print for people. */
-import { quantity } from "../../input/quantity.ts";
-import { shellWord } from "../../input/shell-word.ts";
+import { quantity } from "../../lib/input/quantity.ts";
+import { shellWord } from "../../lib/input/shell-word.ts";
 import { table } from "../output.ts";
 import { directCommand, type Invocation } from "./invocation.ts";
 import { defaultPort } from "./layout.ts";

@@ -5,7 +5,7 @@
 
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import type { ClusterResponse } from "../../epoxy-client/src/core/types.ts";
-import { quantity } from "../../input/quantity.ts";
+import { quantity } from "../../lib/input/quantity.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import { UsageError } from "../exit.ts";
 import type { LocalCluster, Say } from "./cluster.ts";

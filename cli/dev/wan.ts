@@ -1,6 +1,6 @@
 /** The regions of `epoxy dev --wan`, and the delays between them. */
-import { quantity } from "../../input/quantity.ts";
-import { builtIn, roundTripMs as matrixRoundTripMs } from "../../lab/matrix.ts";
+import { quantity } from "../../lib/input/quantity.ts";
+import { builtIn, roundTripMs as matrixRoundTripMs } from "../../sim/lab/matrix.ts";
 import { UsageError } from "../exit.ts";
 
 /** The regions of `epoxy lab` whose round trips were measured. */

@@ -7,7 +7,7 @@ import type { Client } from "../../epoxy-client/src/client.ts";
 import { fromWire, toShortWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import type { SimpleCommandJson, TxnJson } from "../../epoxy-client/src/core/types.ts";
-import { inGroups } from "../../input/import-writes.ts";
+import { inGroups } from "../../lib/input/import-writes.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { CommandError, exit } from "../exit.ts";
 import { quote } from "../output.ts";

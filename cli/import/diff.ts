@@ -3,7 +3,7 @@
 import { type StructuredPatchHunk, structuredPatch } from "diff";
 import { fromWire, textOf, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import { flagsOf, withoutHeader } from "../../epoxy-client/src/history/consul-header.ts";
-import { quantity } from "../../input/quantity.ts";
+import { quantity } from "../../lib/input/quantity.ts";
 
 /**
  * Bounds the quadratic search for common lines. With more changed lines, the whole value is one

@@ -1,14 +1,14 @@
 /** Reads an export of Epoxy, Consul or etcd, and finds out whether it is complete. */
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { exhaustedHeapMib } from "../../epoxy-client/src/core/heap.ts";
-import { EntryDecoder, STALE_EXPORT } from "../../input/entries.ts";
-import type { Entry, EntryFormat, Fields } from "../../input/entry-formats.ts";
-import { InputError } from "../../input/input-error.ts";
-import { NotJsonAtAll } from "../../input/json.ts";
-import { jsonValuesOf } from "../../input/json-values.ts";
-import { repeatedKeysWarning } from "../../input/repeated-keys.ts";
-import { uncompressed } from "../../input/uncompressed.ts";
-import { whyUnreadable } from "../../input/unreadable.ts";
+import { EntryDecoder, STALE_EXPORT } from "../../lib/input/entries.ts";
+import type { Entry, EntryFormat, Fields } from "../../lib/input/entry-formats.ts";
+import { InputError } from "../../lib/input/input-error.ts";
+import { NotJsonAtAll } from "../../lib/input/json.ts";
+import { jsonValuesOf } from "../../lib/input/json-values.ts";
+import { repeatedKeysWarning } from "../../lib/input/repeated-keys.ts";
+import { uncompressed } from "../../lib/input/uncompressed.ts";
+import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { keyOf } from "../context.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";

@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync, readlinkSync, realpathSync, statSync } from "node:fs";
 import { dirname, join, relative, sep } from "node:path";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
-import { whyUnreadable } from "../../input/unreadable.ts";
+import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import { printable } from "./diff.ts";

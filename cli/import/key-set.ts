@@ -9,8 +9,8 @@ import {
 } from "../../epoxy-client/src/core/bytes.ts";
 import { exhaustedHeapMib } from "../../epoxy-client/src/core/heap.ts";
 import { isLock } from "../../epoxy-client/src/history/is-lock.ts";
-import { joinsName } from "../../input/entry-formats.ts";
-import { quantity } from "../../input/quantity.ts";
+import { joinsName } from "../../lib/input/entry-formats.ts";
+import { quantity } from "../../lib/input/quantity.ts";
 import { UsageError } from "../exit.ts";
 import type { Problem } from "./problems.ts";
 

@@ -7,8 +7,8 @@ import { areSame, lengthOf, type WireBytes } from "../../epoxy-client/src/core/b
 import type { KeyResponse, TxnJson } from "../../epoxy-client/src/core/types.ts";
 import { isLock, isReserved } from "../../epoxy-client/src/history/is-lock.ts";
 import { mayBeHeld } from "../../epoxy-client/src/kv/ttl.ts";
-import { consulValueOf, createCopyFilter } from "../../input/consul-entries.ts";
-import { sizeOf } from "../../input/entry-formats.ts";
+import { consulValueOf, createCopyFilter } from "../../lib/input/consul-entries.ts";
+import { sizeOf } from "../../lib/input/entry-formats.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import { createHolderCheck, keepingHeader } from "../keep-header.ts";
 import { quote } from "../output.ts";

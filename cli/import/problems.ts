@@ -2,7 +2,7 @@
  * Signs that the source of an import is incomplete, stale, or not the intended one. They are
  * warnings, or errors with `--strict-source`.
  */
-import { quantity } from "../../input/quantity.ts";
+import { quantity } from "../../lib/input/quantity.ts";
 import { note } from "../output.ts";
 
 type FolderCode =

@@ -1,7 +1,7 @@
 /** Prints what an import has done, or in a dry run would do. */
 
 import { fromWire, toWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
-import { quantity } from "../../input/quantity.ts";
+import { quantity } from "../../lib/input/quantity.ts";
 import { createJsonList } from "../json-list.ts";
 import { drained, json, line, note, showKey } from "../output.ts";
 import { diffOf, printable } from "./diff.ts";

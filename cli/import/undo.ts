@@ -1,8 +1,8 @@
 /** Warns of an import that destroys much, and says how far it can be undone. */
 import type { FullClient } from "../../epoxy-client/src/client.ts";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
-import { quantity } from "../../input/quantity.ts";
-import { shellWord } from "../../input/shell-word.ts";
+import { quantity } from "../../lib/input/quantity.ts";
+import { shellWord } from "../../lib/input/shell-word.ts";
 import type { Context } from "../context.ts";
 import { inBase64, note, quote } from "../output.ts";
 import { type Batch, isUndoable } from "./apply.ts";

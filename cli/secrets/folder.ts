@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import { whyUnreadable } from "../../input/unreadable.ts";
+import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import { validityProblems } from "../../server/access/certificates.ts";
 import { certificatesIn, privateKeyIn } from "../../server/access/pem.ts";
 import { secretLinesOf } from "../../server/settings/secret-lines.ts";

@@ -2,8 +2,9 @@
  * The policy of `epoxy start`: when the server and the worker are restarted, and in which order
  * they stop. It does no I/O itself.
  */
+
+import { type Backoff, backoffMs } from "../../lib/retry/backoff.ts";
 import type { Clock, Logger } from "../../proposals/ports.ts";
-import { type Backoff, backoffMs } from "../../retry/backoff.ts";
 import { type FromChild, ROLES, type Role, type ToChild } from "./messages.ts";
 
 const RESTART_BACKOFF: Backoff = { firstMs: 500, maxMs: 10_000 };

@@ -1,7 +1,7 @@
 /** Makes it safe to press a button again after an unknown outcome. */
 import { useRef } from "preact/hooks";
 import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
-import { hexOf } from "../../input/bytes.ts";
+import { hexOf } from "../../lib/input/bytes.ts";
 
 type WithKey = <T>(request: unknown, send: (idempotencyKey: string) => Promise<T>) => Promise<T>;
 

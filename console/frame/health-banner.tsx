@@ -3,8 +3,8 @@
  */
 import type { JSX } from "preact";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
-import type { Assessment } from "../../health/assess.ts";
-import { describeChange } from "../../health/describe-change.ts";
+import type { Assessment } from "../../lib/health/assess.ts";
+import { describeChange } from "../../lib/health/describe-change.ts";
 import { useCluster } from "../core/cluster.ts";
 import { useHealth } from "../core/health.ts";
 import { hrefOf } from "../core/router.ts";

@@ -1,7 +1,7 @@
 /** The flags and lock state that the Consul gateway has stored with a value. */
 import type { JSX } from "preact";
-import { type ConsulHeader, describeHeader } from "../../input/consul-entries.ts";
-import type { ConsulValue } from "../../input/consul-value.ts";
+import { type ConsulHeader, describeHeader } from "../../lib/input/consul-entries.ts";
+import type { ConsulValue } from "../../lib/input/consul-value.ts";
 
 type Props = { readonly header: ConsulHeader | ConsulValue | null | undefined };
 

@@ -2,7 +2,7 @@
  * The sessions and their locks, as the watch reports them. It only finds work: every release checks
  * the records themselves.
  */
-import { CONSUL_PREFIX } from "../../input/consul-value.ts";
+import { CONSUL_PREFIX } from "../../lib/input/consul-value.ts";
 import { LOCKS, lockOf, SESSIONS, type Stored } from "../rules/records.ts";
 import type { Changes } from "./changes.ts";
 import { type Epoxy, TIMEOUT_MS } from "./epoxy.ts";

@@ -11,7 +11,7 @@ import {
   mostInformative,
 } from "../../epoxy-client/src/transport/outcome.ts";
 import { call, type Transport } from "../../epoxy-client/src/transport/transport.ts";
-import { CONSUL_PREFIX } from "../../input/consul-value.ts";
+import { CONSUL_PREFIX } from "../../lib/input/consul-value.ts";
 import { type FailureLog, logAndReturn } from "../../server/telemetry/dropped-errors.ts";
 import { Refusal } from "../rules/refusal.ts";
 

@@ -6,7 +6,7 @@ import type {
   SimpleCommandJson,
   TxnJson,
 } from "../../epoxy-client/src/core/types.ts";
-import { CONSUL_PREFIX } from "../../input/consul-value.ts";
+import { CONSUL_PREFIX } from "../../lib/input/consul-value.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { keysOf, type Plan, planRelease, type View, type Write } from "../rules/plans.ts";
 import {

@@ -1,7 +1,7 @@
 /** Turns each failure into the status and the text that Consul's clients expect. */
 import type { FastifyError, FastifyReply, FastifyRequest } from "fastify";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
-import { isUnknownField } from "../../input/legacy-messages.ts";
+import { isUnknownField } from "../../lib/input/legacy-messages.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { tooLarge } from "../rules/bodies.ts";
 import { Refusal } from "../rules/refusal.ts";

@@ -1,7 +1,7 @@
 /** `/v1/kv/` and `/v1/txn`. */
 
 import type { FastifyInstance, FastifyReply } from "fastify";
-import type { ConsulValue } from "../../input/consul-value.ts";
+import type { ConsulValue } from "../../lib/input/consul-value.ts";
 import { folderOf } from "../../server/collect/folders.ts";
 import { type ReadMode, TIMEOUT_MS } from "../cluster/epoxy.ts";
 import { listPages } from "../cluster/lists.ts";

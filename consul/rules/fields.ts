@@ -4,7 +4,7 @@
  */
 import { parse } from "lossless-json";
 import { isWellFormed } from "../../epoxy-client/src/core/bytes.ts";
-import { CONSUL_PREFIX } from "../../input/consul-value.ts";
+import { CONSUL_PREFIX } from "../../lib/input/consul-value.ts";
 import { KEY_BYTES_MAX } from "./limits.ts";
 import { quote, Refusal } from "./refusal.ts";
 

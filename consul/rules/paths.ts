@@ -3,7 +3,7 @@
  * `app/./db`.
  */
 import { posix } from "node:path";
-import { CONSUL_PREFIX } from "../../input/consul-value.ts";
+import { CONSUL_PREFIX } from "../../lib/input/consul-value.ts";
 
 const ROOT = "/v1/kv/";
 

@@ -2,7 +2,7 @@
  * What a Consul transaction, or the release of an ended session's lock, writes to Epoxy
  * (spec/CONSUL.md steps 3, 4 and 12).
  */
-import { type ConsulValue, encodeConsulValue } from "../../input/consul-value.ts";
+import { type ConsulValue, encodeConsulValue } from "../../lib/input/consul-value.ts";
 import { keyIndex } from "./indexes.ts";
 import { itemOf, LOCKS, lockOf, SESSIONS, type Stored, sessionOf } from "./records.ts";
 import { applyVerb, type KeyState, type Operation } from "./verbs.ts";

@@ -10,7 +10,7 @@ import {
   LOCKS,
   ROOT_FENCE,
   SESSIONS,
-} from "../../input/consul-value.ts";
+} from "../../lib/input/consul-value.ts";
 
 export { LOCKS, ROOT_FENCE, SESSIONS };
 

@@ -1,5 +1,5 @@
 /** The effect of each of Consul's KV verbs on one key. */
-import type { ConsulValue } from "../../input/consul-value.ts";
+import type { ConsulValue } from "../../lib/input/consul-value.ts";
 import type { Lock, Session } from "./records.ts";
 
 export const READ_VERBS = [

@@ -1,5 +1,5 @@
 /** Builds a client from its parts, over a given transport and clock. */
-import { withoutUser } from "../../input/without-user.ts";
+import { withoutUser } from "../../lib/input/without-user.ts";
 import { createAdministration } from "./administration.ts";
 import { type Bytes, kindOf, type WireBytes } from "./core/bytes.ts";
 import { checkOptions, maxAttemptsOf, type Names } from "./core/options.ts";

@@ -5,7 +5,7 @@ import type { Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
 import { createClient } from "../../epoxy-client/src/client.ts";
-import { startTestServer } from "../../testing/index.ts";
+import { startTestServer } from "../../server/test-server/index.ts";
 import { createDatabase } from "./database.ts";
 import { createHost } from "./host.ts";
 import { createService } from "./service.ts";

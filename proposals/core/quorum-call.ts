@@ -1,8 +1,8 @@
+import { type Backoff, backoffMs } from "../../lib/retry/backoff.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import type { PeerReply, PeerRequest } from "../../protocol/messages.ts";
 import type { ReplicaId, Value } from "../../protocol/types.ts";
 import { valueWeight } from "../../protocol/wire/weight.ts";
-import { type Backoff, backoffMs } from "../../retry/backoff.ts";
 import { createStop, type StopSignal } from "../stop.ts";
 import { takeLinks } from "./chain.ts";
 import { type Context, respondedSince, suspected } from "./context.ts";

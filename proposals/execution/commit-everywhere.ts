@@ -3,10 +3,11 @@
  * member gets it by catch-up: the instance stays in the log until the advertised floor of every
  * member has passed it, or the log is truncated.
  */
+
+import { type Backoff, backoffMs } from "../../lib/retry/backoff.ts";
 import { includesId } from "../../protocol/deps.ts";
 import type { CommittedInstance } from "../../protocol/messages.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
-import { type Backoff, backoffMs } from "../../retry/backoff.ts";
 import { busyMs } from "../core/batch-delay.ts";
 import { type Context, replicationPeers, suspected } from "../core/context.ts";
 import { timeFor } from "../core/quorum-call.ts";

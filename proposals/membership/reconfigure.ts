@@ -3,6 +3,7 @@
  * times, and while another one runs it (spec/RECONFIGURE.md).
  */
 
+import { type Backoff, backoffMs, type JitteredBackoff } from "../../lib/retry/backoff.ts";
 import { linkOf, makeLink } from "../../protocol/chain.ts";
 import { chooseClose, reserveCloseBallot } from "../../protocol/cluster.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
@@ -20,7 +21,6 @@ import type {
   ReplicaId,
   Settled,
 } from "../../protocol/types.ts";
-import { type Backoff, backoffMs, type JitteredBackoff } from "../../retry/backoff.ts";
 import { fetchChain, learnChain, takeLinks } from "../core/chain.ts";
 import {
   applyStep,

@@ -3,9 +3,9 @@
  * Temporal (TRUNCATION 6).
  */
 
+import { type Backoff, backoffMs } from "../../lib/retry/backoff.ts";
 import { isStorageFull } from "../../protocol/errors.ts";
 import type { ReplicaId, ResyncTransfer } from "../../protocol/types.ts";
-import { type Backoff, backoffMs } from "../../retry/backoff.ts";
 import type { Context } from "../core/context.ts";
 import { about } from "../core/log-subject.ts";
 import { roundTripMs } from "../core/round-trips.ts";

@@ -2,10 +2,11 @@
  * Finds out what the instances of a read index touch, so that a reader can skip those that write
  * only other keys (PROPOSAL 60 and 61b).
  */
+
+import { type Backoff, backoffMs } from "../../lib/retry/backoff.ts";
 import { footprints } from "../../protocol/conflict.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import type { Access, Epoch, Footprint, InstanceId, InstanceRecord } from "../../protocol/types.ts";
-import { type Backoff, backoffMs } from "../../retry/backoff.ts";
 import type { Context } from "../core/context.ts";
 import { readInstances } from "../core/read-instances.ts";
 import { hasStatus } from "../core/status.ts";

@@ -3,9 +3,10 @@
  * The waits only keep recoveries from preempting an owner or each other: ballots make them safe at
  * any time. These functions are pure, and recovery-schedule.ts gathers their inputs.
  */
+
+import { backoffMs, type JitteredBackoff } from "../../lib/retry/backoff.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import type { Ballot, ReplicaId } from "../../protocol/types.ts";
-import { backoffMs, type JitteredBackoff } from "../../retry/backoff.ts";
 import { beyondMs } from "../core/quorum-call.ts";
 
 /** What this process remembers about an instance that is not decided here. */

@@ -1,7 +1,7 @@
 /** Validates a JSON Web Key Set (RFC 7517), which holds the public keys of an issuer of JWTs. */
 import { createPublicKey, type JsonWebKey } from "node:crypto";
-import { decodeText } from "../../input/decode.ts";
-import { InputError } from "../../input/input-error.ts";
+import { decodeText } from "../../lib/input/decode.ts";
+import { InputError } from "../../lib/input/input-error.ts";
 
 export const JWKS_BYTES_MAX = 256 * 1024;
 /** A token without a key id is tried with every key. */

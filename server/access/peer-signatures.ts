@@ -10,7 +10,7 @@ import {
   randomInt,
   timingSafeEqual,
 } from "node:crypto";
-import { unwrapped } from "../../input/unwrapped.ts";
+import { unwrapped } from "../../lib/input/unwrapped.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { ReplicaId } from "../../protocol/types.ts";

@@ -3,7 +3,7 @@
  * PEM.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
-import { decodeText, encodingOf } from "../../input/decode.ts";
+import { decodeText, encodingOf } from "../../lib/input/decode.ts";
 import { Secret } from "./secret.ts";
 
 export type Chain = readonly [X509Certificate, ...X509Certificate[]];

@@ -5,7 +5,7 @@
 
 import { hash, timingSafeEqual } from "node:crypto";
 import type { FastifyInstance, FastifyRequest } from "fastify";
-import { unwrapped } from "../../input/unwrapped.ts";
+import { unwrapped } from "../../lib/input/unwrapped.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { Guard, Route } from "./guards.ts";
 import type { Live } from "./live.ts";

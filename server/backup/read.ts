@@ -5,7 +5,7 @@ import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { text } from "node:stream/consumers";
 import { StringDecoder } from "node:string_decoder";
-import { whyUnreadable } from "../../input/unreadable.ts";
+import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import type { BackupEntry } from "../../proposals/backup/take.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { VERSIONS_OF_A_RESTORE } from "../../protocol/members.ts";

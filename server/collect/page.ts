@@ -2,7 +2,7 @@
  * A page of a collect: the live keys of a range, and then the summary of its keys and tombstones
  * (spec/CONSUL.md step 7a).
  */
-import { CONSUL_PREFIX } from "../../input/consul-value.ts";
+import { CONSUL_PREFIX } from "../../lib/input/consul-value.ts";
 import type { KeyEntry, ListInput } from "../../proposals/api.ts";
 import { assertSnapshotComplete } from "../../proposals/read/local.ts";
 import { fixedLimits } from "../../protocol/limits.ts";

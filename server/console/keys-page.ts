@@ -3,8 +3,8 @@
  * values, and no values.
  */
 
-import { type ConsulHeader, headerOf } from "../../input/consul-entries.ts";
-import { decodeConsulValue } from "../../input/consul-value.ts";
+import { type ConsulHeader, headerOf } from "../../lib/input/consul-entries.ts";
+import { decodeConsulValue } from "../../lib/input/consul-value.ts";
 import type { KeyEntry } from "../../proposals/api.ts";
 import { FIRST_PAGE_SIZE, nextPageSize, sumOf } from "../../proposals/core/page-size.ts";
 import { fixedLimits } from "../../protocol/limits.ts";

@@ -3,7 +3,7 @@
  * them too late.
  */
 
-import { quantity } from "../../input/quantity.ts";
+import { quantity } from "../../lib/input/quantity.ts";
 import type { Clock } from "../../proposals/ports.ts";
 import { createSemaphore } from "../../proposals/semaphore.ts";
 import { EpoxyError } from "../../protocol/errors.ts";

@@ -9,7 +9,7 @@ import type {
   FastifyReply,
   FastifyRequest,
 } from "fastify";
-import { unknownName } from "../../input/nearest-name.ts";
+import { unknownName } from "../../lib/input/nearest-name.ts";
 import { about } from "../../proposals/core/log-subject.ts";
 import { type Random, StoreInDoubt } from "../../proposals/ports.ts";
 import { EpoxyError, ERRORS, type ErrorCode } from "../../protocol/errors.ts";

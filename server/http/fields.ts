@@ -1,5 +1,5 @@
 /** Checks a JSON body by hand. A missing or unknown field is a 400 that says where. */
-import { unknownName } from "../../input/nearest-name.ts";
+import { unknownName } from "../../lib/input/nearest-name.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { expected, unknownField } from "./json.ts";
 

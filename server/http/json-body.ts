@@ -5,9 +5,9 @@
 
 import { isUtf8 } from "node:buffer";
 import type { FastifyInstance } from "fastify";
-import { decodeText } from "../../input/decode.ts";
-import { InputError } from "../../input/input-error.ts";
-import { parseJson } from "../../input/json.ts";
+import { decodeText } from "../../lib/input/decode.ts";
+import { InputError } from "../../lib/input/input-error.ts";
+import { parseJson } from "../../lib/input/json.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Guard } from "../access/guards.ts";

@@ -4,7 +4,7 @@
  */
 import { TLSSocket } from "node:tls";
 import { buildConnector } from "undici";
-import { lookupOrLastKnown } from "../../dns/lookup.ts";
+import { lookupOrLastKnown } from "../../lib/dns/lookup.ts";
 import { closeOnCaRemoval } from "../access/ca-removal.ts";
 import { secureOptions, type Tls } from "../access/certificates.ts";
 import type { Live } from "../access/live.ts";

@@ -4,7 +4,7 @@
  */
 
 import type { Pool } from "undici";
-import { quantity } from "../../input/quantity.ts";
+import { quantity } from "../../lib/input/quantity.ts";
 import {
   type Clock,
   type Meter,

@@ -10,11 +10,11 @@
 import type { KeyObject } from "node:crypto";
 import type { Duplex } from "node:stream";
 import type { Pool } from "undici";
+import { type Backoff, backoffMs } from "../../lib/retry/backoff.ts";
 import type { Clock } from "../../proposals/ports.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { RequestHeader } from "../../protocol/messages.ts";
 import { SUPPORTED_VERSIONS } from "../../protocol/wire/versioned.ts";
-import { type Backoff, backoffMs } from "../../retry/backoff.ts";
 import type { Live } from "../access/live.ts";
 import { signPeerRequest, streamKey } from "../access/peer-signatures.ts";
 import type { Secret } from "../access/secret.ts";

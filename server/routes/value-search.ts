@@ -2,7 +2,7 @@
  * A search in values. Values have no index, so each request filters one full page of the prefix,
  * which bounds its cost.
  */
-import { decodeConsulValue } from "../../input/consul-value.ts";
+import { decodeConsulValue } from "../../lib/input/consul-value.ts";
 import type { KeyEntry, ListInput, ListPage } from "../../proposals/api.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { expected } from "../http/json.ts";

@@ -1,12 +1,12 @@
 /** The config file of a server or worker: JSON with the fields of docs/configuration.md. */
 import { type Static, type TSchema, Type } from "typebox";
 import { Compile } from "typebox/schema";
-import { decodeText } from "../../input/decode.ts";
-import { InputError } from "../../input/input-error.ts";
-import { parseJson } from "../../input/json.ts";
-import { nearestName } from "../../input/nearest-name.ts";
-import { whyUnreadable } from "../../input/unreadable.ts";
-import { quoteUrl } from "../../input/without-user.ts";
+import { decodeText } from "../../lib/input/decode.ts";
+import { InputError } from "../../lib/input/input-error.ts";
+import { parseJson } from "../../lib/input/json.ts";
+import { nearestName } from "../../lib/input/nearest-name.ts";
+import { whyUnreadable } from "../../lib/input/unreadable.ts";
+import { quoteUrl } from "../../lib/input/without-user.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { MEMBER_NAME, MEMBER_URL_CHARACTERS_MAX } from "../../protocol/parse-member.ts";
 import { PEER_SECRETS_MAX } from "../access/peer-signatures.ts";

@@ -1,6 +1,6 @@
 /** Validates the entries of `tokens` that accept JWTs, and reads their key files. */
 import { dirname, resolve } from "node:path";
-import { whyUnreadable } from "../../input/unreadable.ts";
+import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import { type KeySet, parseJwks } from "../access/jwks.ts";
 import type { ApiToken } from "../access/tokens.ts";
 

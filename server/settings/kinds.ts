@@ -1,6 +1,6 @@
 /** The kinds of settings: how the text of each is parsed, and its JSON type in the config file. */
 import { type TSchema, Type } from "typebox";
-import { parseDuration } from "../../input/time.ts";
+import { parseDuration } from "../../lib/input/time.ts";
 import { MEMBER_NAME } from "../../protocol/parse-member.ts";
 import { TOKEN_CHARACTERS_MAX } from "../access/tokens.ts";
 import { parseAuditLog } from "../telemetry/audit-log.ts";

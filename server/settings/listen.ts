@@ -3,7 +3,7 @@
  * load those.
  */
 import { isIP } from "node:net";
-import { quoteUrl } from "../../input/without-user.ts";
+import { quoteUrl } from "../../lib/input/without-user.ts";
 
 export type Listen = { readonly host: string; readonly port: number };
 

@@ -3,10 +3,10 @@
  * wrong settings do not fail it.
  */
 import { readFileSync } from "node:fs";
-import { decodeText } from "../../input/decode.ts";
-import { InputError } from "../../input/input-error.ts";
-import { parseJson } from "../../input/json.ts";
-import { whyUnreadable } from "../../input/unreadable.ts";
+import { decodeText } from "../../lib/input/decode.ts";
+import { InputError } from "../../lib/input/input-error.ts";
+import { parseJson } from "../../lib/input/json.ts";
+import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import type { ConfigFile } from "./config-file.ts";
 import { parseListen } from "./listen.ts";
 import { createSources, type Environment, type Flags, type Origins, variable } from "./sources.ts";

@@ -1,5 +1,5 @@
 /** Parses `allowedOrigins` into the form that access/origins.ts matches. */
-import { quoteUrl } from "../../input/without-user.ts";
+import { quoteUrl } from "../../lib/input/without-user.ts";
 
 type Diagnostics = { readonly problems: string[]; readonly warnings: string[] };
 

@@ -1,6 +1,6 @@
 /** Finds and reads the files that settings name. */
 import { dirname, resolve } from "node:path";
-import { whyUnreadable } from "../../input/unreadable.ts";
+import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import type { ReadFile } from "./config-file.ts";
 import { FROM_FILE } from "./sources.ts";
 import type { Setting } from "./table.ts";

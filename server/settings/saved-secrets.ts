@@ -2,8 +2,8 @@
  * Reads the peer secrets, the API's tokens, the passphrases of keys and Temporal's API key from the
  * environment and files.
  */
-import { decodeText, encodingOf } from "../../input/decode.ts";
-import { whyUnreadable } from "../../input/unreadable.ts";
+import { decodeText, encodingOf } from "../../lib/input/decode.ts";
+import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import { PEER_SECRET_BYTES_MIN, PEER_SECRETS_MAX } from "../access/peer-signatures.ts";
 import { Secret } from "../access/secret.ts";
 import {

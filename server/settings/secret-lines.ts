@@ -1,6 +1,6 @@
 /** The format of a file of secrets: one secret per line, with blank lines and comments. */
-import { decodeText } from "../../input/decode.ts";
-import { InputError } from "../../input/input-error.ts";
+import { decodeText } from "../../lib/input/decode.ts";
+import { InputError } from "../../lib/input/input-error.ts";
 
 /** The secrets of a file, without their line ends. @throws InputError */
 export function secretLinesOf(bytes: Uint8Array): string[] {

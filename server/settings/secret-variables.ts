@@ -1,5 +1,5 @@
 /** Reads a secret from its variable, or from the file that the same name with `_FILE` points to. */
-import { whyUnreadable } from "../../input/unreadable.ts";
+import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import { isWellFormedToken } from "../access/tokens.ts";
 import type { ReadFile } from "./config-file.ts";
 import { commentsOf, linesOf, withoutComments } from "./secret-lines.ts";

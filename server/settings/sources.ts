@@ -1,5 +1,5 @@
 /** Finds each setting in the flags, the environment or the config file, in this order. */
-import { unwrapped } from "../../input/unwrapped.ts";
+import { unwrapped } from "../../lib/input/unwrapped.ts";
 import type { ConfigFile } from "./config-file.ts";
 import {
   type Declaration,

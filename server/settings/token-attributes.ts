@@ -2,7 +2,7 @@
  * Validates the attributes of tokens. No message quotes an invalid one, since it may be a misplaced
  * token.
  */
-import { unwrapped } from "../../input/unwrapped.ts";
+import { unwrapped } from "../../lib/input/unwrapped.ts";
 import { type ApiToken, keySourceOf } from "../access/tokens.ts";
 import { SETTINGS } from "./table.ts";
 

@@ -1,4 +1,4 @@
-import { nearestName } from "../../input/nearest-name.ts";
+import { nearestName } from "../../lib/input/nearest-name.ts";
 import { DECLARATIONS, variableOf } from "./table.ts";
 
 const PREFIX = "EPOXY_";

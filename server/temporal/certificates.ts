@@ -4,7 +4,7 @@
  */
 import { createPrivateKey, type X509Certificate } from "node:crypto";
 import { type ConfigDataSource, loadClientConfigProfile } from "@temporalio/envconfig";
-import { whyUnreadable } from "../../input/unreadable.ts";
+import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import { type TemporalTls, validityProblems } from "../access/certificates.ts";
 import { certificatesIn } from "../access/pem.ts";
 import { Secret } from "../access/secret.ts";

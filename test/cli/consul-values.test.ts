@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fenceOf } from "../../consul/rules/records.ts";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
-import { encodeConsulValue } from "../../input/consul-value.ts";
+import { encodeConsulValue } from "../../lib/input/consul-value.ts";
 import { steadyClient } from "../support/clients.ts";
 import { testServer } from "../support/served-cluster.ts";
 import { runCli, startStub } from "./api-stub.ts";

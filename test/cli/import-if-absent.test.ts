@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
-import { encodeConsulValue } from "../../input/consul-value.ts";
+import { encodeConsulValue } from "../../lib/input/consul-value.ts";
 import { virtualCli } from "./virtual-cli.ts";
 
 async function served(t) {

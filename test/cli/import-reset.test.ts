@@ -1,7 +1,7 @@
 /** An export comes back as it was: under its own prefix or another one, and with its TTLs. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { TTL_MS } from "../../input/entry-formats.ts";
+import { TTL_MS } from "../../lib/input/entry-formats.ts";
 import { defaultLimits, fixedLimits } from "../../protocol/limits.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { DAY_MS, importStage } from "./import-stage.ts";

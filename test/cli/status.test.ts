@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { problemCodesOf } from "../../input/legacy-messages.ts";
+import { problemCodesOf } from "../../lib/input/legacy-messages.ts";
 import { clockAdvisories } from "../../server/telemetry/clock-skew.ts";
 import { conflictAdvisories } from "../../server/telemetry/server-conflicts.ts";
 import { runCli, startStub } from "./api-stub.ts";

@@ -12,8 +12,8 @@ import { escapeControls, quote, showShort, table } from "../../cli/output.ts";
 import { launcher } from "../../cli/package-root.ts";
 import { buildProgram } from "../../cli/program.ts";
 import { createWaitLine } from "../../cli/wait-line.ts";
-import { inJson } from "../../input/json-lines.ts";
-import { quantity } from "../../input/quantity.ts";
+import { inJson } from "../../lib/input/json-lines.ts";
+import { quantity } from "../../lib/input/quantity.ts";
 import { runCli, startStub } from "./api-stub.ts";
 
 /** Those that do something, with the words that call them. */

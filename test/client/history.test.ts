@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { readHistory } from "../../epoxy-client/src/history/history.ts";
 import { rollBack } from "../../epoxy-client/src/history/rollback.ts";
-import { encodeConsulValue } from "../../input/consul-value.ts";
+import { encodeConsulValue } from "../../lib/input/consul-value.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { virtualDatacenters, virtualStub } from "../support/virtual-servers.ts";

@@ -4,7 +4,7 @@ import { type TestContext, test } from "node:test";
 import { applyMove, previewMove } from "../../epoxy-client/src/bulk/move.ts";
 import type { Move } from "../../epoxy-client/src/bulk/move-plan.ts";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
-import { encodeConsulValue } from "../../input/consul-value.ts";
+import { encodeConsulValue } from "../../lib/input/consul-value.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualDatacenters, virtualServer } from "../support/virtual-servers.ts";

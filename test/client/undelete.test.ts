@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { findDeleted, restore } from "../../epoxy-client/src/bulk/undelete.ts";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
-import { encodeConsulValue } from "../../input/consul-value.ts";
+import { encodeConsulValue } from "../../lib/input/consul-value.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { until } from "../support/virtual-cluster.ts";

@@ -5,7 +5,7 @@ import { parseSession } from "../../consul/rules/bodies.ts";
 import { keyIndex, prefixIndex, summaryOf } from "../../consul/rules/indexes.ts";
 import { planRelease } from "../../consul/rules/plans.ts";
 import { applyVerb, NO_ARGUMENTS } from "../../consul/rules/verbs.ts";
-import { decodeConsulValue, encodeConsulValue } from "../../input/consul-value.ts";
+import { decodeConsulValue, encodeConsulValue } from "../../lib/input/consul-value.ts";
 import { TOKEN_BASE_MAX } from "../../protocol/tokens.ts";
 import { fc } from "../support/fast-check.ts";
 

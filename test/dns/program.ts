@@ -1,7 +1,7 @@
 /** Runs the calls of a test in a process whose resolver is name-server.c. */
 import dns from "node:dns";
 import { promisify } from "node:util";
-import { lookup, lookupOrLastKnown } from "../../dns/lookup.ts";
+import { lookup, lookupOrLastKnown } from "../../lib/dns/lookup.ts";
 
 export const calls = {
   lookup: (host: string, options = {}) => promisify(lookup)(host, options),

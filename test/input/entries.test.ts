@@ -9,10 +9,10 @@ import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
 import { numberedKey } from "../../epoxy-client/src/locks/lock-keys.ts";
-import { type DecodeOptions, EntryDecoder } from "../../input/entries.ts";
-import { type EntryBytes, isBase64 } from "../../input/entry-formats.ts";
-import { jsonValuesOf } from "../../input/json-values.ts";
-import { uncompressed } from "../../input/uncompressed.ts";
+import { type DecodeOptions, EntryDecoder } from "../../lib/input/entries.ts";
+import { type EntryBytes, isBase64 } from "../../lib/input/entry-formats.ts";
+import { jsonValuesOf } from "../../lib/input/json-values.ts";
+import { uncompressed } from "../../lib/input/uncompressed.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 
 type Options = Partial<DecodeOptions> & { readonly chunkBytes?: number };
@@ -359,7 +359,7 @@ test("base64 is accepted exactly if it is canonical", () => {
 });
 
 test("the decoder needs nothing from Node", async () => {
-  const entryPoints = [fileURLToPath(new URL("../../input/entries.ts", import.meta.url))];
+  const entryPoints = [fileURLToPath(new URL("../../lib/input/entries.ts", import.meta.url))];
   const { outputFiles } = await build({
     entryPoints,
     bundle: true,

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fromWire, toShortWire } from "../../epoxy-client/src/core/bytes.ts";
 import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
-import { type ImportCommand, writeEntries } from "../../input/import-writes.ts";
-import { RepeatedKeys } from "../../input/repeated-keys.ts";
+import { type ImportCommand, writeEntries } from "../../lib/input/import-writes.ts";
+import { RepeatedKeys } from "../../lib/input/repeated-keys.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 
 /** Returns the requests to a server that refuses those with more than `acceptedMax` commands. */

@@ -1,10 +1,10 @@
 /** Files as users save them are read, or refused with the position and cause, and never quoted. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { decodeText } from "../../input/decode.ts";
-import { InputError } from "../../input/input-error.ts";
-import { parseJson } from "../../input/json.ts";
-import { nearestName, unknownName } from "../../input/nearest-name.ts";
+import { decodeText } from "../../lib/input/decode.ts";
+import { InputError } from "../../lib/input/input-error.ts";
+import { parseJson } from "../../lib/input/json.ts";
+import { nearestName, unknownName } from "../../lib/input/nearest-name.ts";
 import { fc } from "../support/fast-check.ts";
 
 const bytes = (...parts: (string | number[])[]) =>

@@ -1,5 +1,5 @@
 /**
- * Releases up to 0.3.0 match messages with the patterns of input/legacy-messages.ts. So each
+ * Releases up to 0.3.0 match messages with the patterns of lib/input/legacy-messages.ts. So each
  * message of today's servers must yield the code that is sent with it, and that code must hold when
  * the message is reworded.
  */
@@ -9,14 +9,14 @@ import { test } from "node:test";
 import { hintOf } from "../../cli/exit.ts";
 import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import { isOutage } from "../../epoxy-client/src/locks/outages.ts";
-import { describeChange } from "../../health/describe-change.ts";
+import { describeChange } from "../../lib/health/describe-change.ts";
 import {
   isUnknownField,
   isUnknownPath,
   problemCodesOf,
   reasonOf,
   stepsOf,
-} from "../../input/legacy-messages.ts";
+} from "../../lib/input/legacy-messages.ts";
 import { PROBLEM_CODES, STAGE_CODES } from "../../protocol/codes.ts";
 import { storeProblems } from "../../server/components.ts";
 import { detailLine, STAGE_TEXTS } from "../../workflows/details.ts";
@@ -154,15 +154,15 @@ test("no other module matches a message of Epoxy", () => {
     String.raw`${text}\s*\??\.(includes|startsWith|endsWith|indexOf|split|match|replace)\(|\.(test|exec)\(\s*[\w.]*${text}\b`,
   );
   const allowed = [
-    /^input\/legacy-messages\.ts$/,
+    /^lib\/input\/legacy-messages\.ts$/,
     // The messages of Redis, PostgreSQL, Commander and Consul's API.
     /^proposals\/store\/(redis|postgres)\/|^cli\/run\.ts$|^consul\/http\/kv-routes\.ts$/,
     // These only lay out a message for display.
     /^console\/screens\/keys\/read-import\.ts$/,
-    /^(console\/ui\/notice\.tsx|health\/finding\.ts|server\/store\/open\.ts|server\/settings\/store\.ts)$/,
+    /^(console\/ui\/notice\.tsx|lib\/health\/finding\.ts|server\/store\/open\.ts|server\/settings\/store\.ts)$/,
   ];
   const found =
-    "activities cli console consul dns epoxy-client/src examples health input proposals protocol retry server workflows"
+    "activities cli console consul epoxy-client/src examples lib proposals protocol server workflows"
       .split(" ")
       .flatMap((folder) =>
         readdirSync(new URL(folder, root), { recursive: true }).map((name) => `${folder}/${name}`),
@@ -171,7 +171,7 @@ test("no other module matches a message of Epoxy", () => {
         (path) =>
           /\.tsx?$/.test(path) && !/node_modules|\.test\.ts$/.test(path) && match.test(read(path)),
       );
-  assert.ok(found.includes("input/legacy-messages.ts"));
+  assert.ok(found.includes("lib/input/legacy-messages.ts"));
   assert.deepEqual(
     found.filter((path) => !allowed.some((each) => each.test(path))),
     [],

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Line, linesOf } from "../../input/lines.ts";
+import { type Line, linesOf } from "../../lib/input/lines.ts";
 
 /** The lines of text that comes in pieces of `size` bytes. */
 async function read(bytes: Uint8Array, size: number): Promise<Line[]> {

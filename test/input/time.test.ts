@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { parseDuration, parseTime } from "../../input/time.ts";
+import { parseDuration, parseTime } from "../../lib/input/time.ts";
 
 test("a duration has fractions, several units and their long names", () => {
   const valid = {

@@ -1,8 +1,8 @@
 /** The chart has one cell per region and workload, with a solid and a dashed line per protocol. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { drawChart } from "../../lab/chart.ts";
-import type { LabReport } from "../../lab/report.ts";
+import { drawChart } from "../../sim/lab/chart.ts";
+import type { LabReport } from "../../sim/lab/report.ts";
 
 const line = { p50: 60, p90: 70, p99: 120, p999: 130 };
 

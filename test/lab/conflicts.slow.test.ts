@@ -1,8 +1,8 @@
 /** The lab under conflicts: every protocol is safe, and a seed repeats its figures. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { runSetting } from "../../lab/run.ts";
-import { isShipped, protocolNames } from "../../lab/setting.ts";
+import { runSetting } from "../../sim/lab/run.ts";
+import { isShipped, protocolNames } from "../../sim/lab/setting.ts";
 import { setting } from "./short-run.ts";
 
 describe("under conflicts, late messages and reads every run is safe", () => {

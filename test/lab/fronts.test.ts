@@ -4,10 +4,10 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createGate } from "../../lab/gate.ts";
-import { builtIn, roundTripMs } from "../../lab/matrix.ts";
-import { dueMs } from "../../lab/queuing.ts";
-import { defaults } from "../../lab/setting.ts";
+import { createGate } from "../../sim/lab/gate.ts";
+import { builtIn, roundTripMs } from "../../sim/lab/matrix.ts";
+import { dueMs } from "../../sim/lab/queuing.ts";
+import { defaults } from "../../sim/lab/setting.ts";
 
 test("writes that arrive while one of their key is in flight form the next wave, and other keys do not wait", async () => {
   const gate = createGate();

@@ -4,12 +4,12 @@
  */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { builtIn, LabInputError, parseMatrix, roundTripMs } from "../../lab/matrix.ts";
-import { quorumMs } from "../../lab/plan.ts";
-import type { LabReport } from "../../lab/report.ts";
-import { runSetting } from "../../lab/run.ts";
-import { checkOrders, checkRealTime } from "../../lab/safety-check.ts";
-import type { Operation, ProtocolName } from "../../lab/setting.ts";
+import { builtIn, LabInputError, parseMatrix, roundTripMs } from "../../sim/lab/matrix.ts";
+import { quorumMs } from "../../sim/lab/plan.ts";
+import type { LabReport } from "../../sim/lab/report.ts";
+import { runSetting } from "../../sim/lab/run.ts";
+import { checkOrders, checkRealTime } from "../../sim/lab/safety-check.ts";
+import type { Operation, ProtocolName } from "../../sim/lab/setting.ts";
 import { five, setting } from "./short-run.ts";
 
 function assertWrites(report: LabReport, expected: (region: string) => number): void {

@@ -4,11 +4,11 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { builtIn, LabInputError } from "../../lab/matrix.ts";
-import { latencyOf, rankPlacements } from "../../lab/plan.ts";
-import { runSetting } from "../../lab/run.ts";
-import { defaults } from "../../lab/setting.ts";
-import { checkRule, rules } from "../../lab/thrifty.ts";
+import { builtIn, LabInputError } from "../../sim/lab/matrix.ts";
+import { latencyOf, rankPlacements } from "../../sim/lab/plan.ts";
+import { runSetting } from "../../sim/lab/run.ts";
+import { defaults } from "../../sim/lab/setting.ts";
+import { checkRule, rules } from "../../sim/lab/thrifty.ts";
 
 const input = {
   matrix: builtIn,

@@ -2,8 +2,8 @@
  * The setting of a short run of the lab in five regions. `share` is the share of conflicting
  * writes.
  */
-import { builtIn } from "../../lab/matrix.ts";
-import { defaults, type ProtocolName, type Setting } from "../../lab/setting.ts";
+import { builtIn } from "../../sim/lab/matrix.ts";
+import { defaults, type ProtocolName, type Setting } from "../../sim/lab/setting.ts";
 
 export const five = ["CA", "VA", "EU", "OR", "JP"];
 

@@ -2,17 +2,18 @@
  * A healthy cluster in virtual time, on the links of the slowdown matrix. CPUs and stores take no
  * time, so only the waits for other regions and for timers are measured.
  */
-import { builtIn, roundTripMs } from "../../lab/matrix.ts";
+
 import type { Peers } from "../../proposals/ports.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import { type Cluster, createCluster } from "../../sim/cluster.ts";
 import { type Process, running } from "../../sim/datacenter.ts";
+import { builtIn, roundTripMs } from "../../sim/lab/matrix.ts";
 import { createWorld, pause, type World } from "../../sim/world.ts";
 import { createLinks } from "../faults/slowdown/links.ts";
 import type { Servers } from "../faults/stack/sim/servers.ts";
 
 export type Setting = {
-  /** Names from lab/matrix.ts. The datacenters are numbered from 1, the voters first. */
+  /** Names from sim/lab/matrix.ts. The datacenters are numbered from 1, the voters first. */
   readonly voters?: readonly string[];
   readonly learners?: readonly string[];
   readonly servers?: number;

@@ -15,17 +15,12 @@ export const root = fileURLToPath(new URL("../..", import.meta.url));
  */
 const freePaths: string[] = [];
 const COPIED = [
-  "dns",
-  "retry",
-  "input",
+  "lib",
   "protocol",
   "proposals",
   "sim",
-  "lab",
   "server",
-  "testing",
   "epoxy-client/src",
-  "health",
   "consul",
   "cli",
   "deploy",

@@ -3,12 +3,12 @@
  */
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
-import { builtIn, roundTripMs } from "../../lab/matrix.ts";
 import type { Replica } from "../../proposals/api.ts";
 import type { Clock, Store } from "../../proposals/ports.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { RequestEnvelope } from "../../protocol/messages.ts";
 import type { Key, ReplicaId } from "../../protocol/types.ts";
+import { builtIn, roundTripMs } from "../../sim/lab/matrix.ts";
 import { createRng } from "../../sim/random.ts";
 import { seed } from "../support/seed.ts";
 import { copyMemoryDisk } from "../support/storage-copy.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { backoffMs } from "../../retry/backoff.ts";
+import { backoffMs } from "../../lib/retry/backoff.ts";
 
 const policy = { firstMs: 50, maxMs: 300 };
 

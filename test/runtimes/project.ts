@@ -136,7 +136,7 @@ function pack(name: PackageName): Buffer {
  * @returns the folder of the copied package
  */
 function copyClientSources(target: string): string {
-  const sources = ["epoxy-client", "dns", "input", "protocol", "retry", "scripts"];
+  const sources = ["epoxy-client", "lib", "protocol", "scripts"];
   for (const name of [...sources, "LICENSE", "package.json", "tsconfig.json"]) {
     cpSync(join(root, name), join(target, name), {
       recursive: true,

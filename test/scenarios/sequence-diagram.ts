@@ -2,7 +2,7 @@
  * Draws a recorded schedule as an SVG: a lifeline for each replica, an arrow for each message, and
  * a box for what a line of the script did or expected.
  */
-import { escaped, round, svgStart } from "../../lab/svg.ts";
+import { escaped, round, svgStart } from "../../sim/lab/svg.ts";
 import { overlaps, type Point, rectangleAt, type Shape, textWidth } from "./geometry.ts";
 import type { Arrow, Box, Drawing } from "./picture.ts";
 

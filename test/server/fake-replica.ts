@@ -28,8 +28,8 @@ import { type AppDeps, buildApp } from "../../server/app.ts";
 import { systemRandom } from "../../server/clock.ts";
 import { buildPeerApp, type PeerAppDeps } from "../../server/peers/port.ts";
 import { createQueryHandler } from "../../server/routes/peer-queries.ts";
-import { noMeter, standaloneDeps } from "../../testing/app-deps.ts";
-import { withSchemaCache } from "../../testing/schema-cache.ts";
+import { noMeter, standaloneDeps } from "../../server/test-server/app-deps.ts";
+import { withSchemaCache } from "../../server/test-server/schema-cache.ts";
 import { steadyClock } from "../support/steady-clock.ts";
 import { useSteadyTimeouts } from "../support/steady-server.ts";
 

@@ -6,8 +6,8 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { Registry } from "prom-client";
-import { describeStep } from "../../health/change-steps.ts";
-import { describeLag, isFallingBehind, lagOf } from "../../health/lag.ts";
+import { describeStep } from "../../lib/health/change-steps.ts";
+import { describeLag, isFallingBehind, lagOf } from "../../lib/health/lag.ts";
 import { createStop } from "../../proposals/stop.ts";
 import { createContentsEstimator } from "../../server/store/contents.ts";
 import { addOutlookGauges } from "../../server/telemetry/outlook.ts";

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Redis } from "ioredis";
-import { problemCodesOf } from "../../input/legacy-messages.ts";
+import { problemCodesOf } from "../../lib/input/legacy-messages.ts";
 import { storeProblems } from "../../server/components.ts";
 import { openStore } from "../../server/store/open.ts";
 import { createSafetyCheck, keepChecking } from "../../server/store/safety-check.ts";

@@ -1,7 +1,7 @@
 /** The search in values of `GET /v1/kv`, of the console, and of `epoxy list --contains`. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { encodeConsulValue } from "../../input/consul-value.ts";
+import { encodeConsulValue } from "../../lib/input/consul-value.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { runCli } from "../cli/api-stub.ts";
 import { steadyClient, virtualClient } from "../support/clients.ts";

@@ -8,7 +8,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { systemClock } from "../../server/clock.ts";
-import { startMemoryServer } from "../../testing/memory-server.ts";
+import { startMemoryServer } from "../../server/test-server/memory-server.ts";
 
 setFlagsFromString("--expose-gc");
 const gc = runInNewContext("gc");

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { after, before, describe, type TestContext, test } from "node:test";
 import { createClient } from "../../epoxy-client/src/client.ts";
 import "../../examples/reservations/service.test.ts";
-import { startTestServer, type TestServer } from "../../testing/index.ts";
+import { startTestServer, type TestServer } from "../../server/test-server/index.ts";
 import { apiAt, bodyOf, errorCodeOf } from "../support/api.ts";
 import { hangTimeoutMs } from "../support/wait.ts";
 import { describeContract } from "./contract.ts";

@@ -11,11 +11,9 @@ const PROGRAMS = ["test/types/program-of-0-3-0.ts", "test/types/program-of-0-4-0
 const COPIED = [
   "package.json",
   "tsconfig.json",
-  "dns",
+  "lib",
   "epoxy-client/src",
-  "input",
   "protocol",
-  "retry",
   ...PROGRAMS,
 ];
 const CALLER = `

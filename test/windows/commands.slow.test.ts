@@ -8,7 +8,7 @@ import { planImport } from "../../cli/import/plan.ts";
 import { withIo } from "../../cli/io.ts";
 import { run } from "../../cli/run.ts";
 import { createImportReader } from "../../epoxy-client/src/bulk/import-reads.ts";
-import { writeEntries } from "../../input/import-writes.ts";
+import { writeEntries } from "../../lib/input/import-writes.ts";
 import { TOLD } from "./interleave.ts";
 import { testWindows } from "./keys.ts";
 

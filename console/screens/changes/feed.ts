@@ -7,7 +7,7 @@ import {
   consulValueOf,
   headerOf,
   isConsulRecord,
-} from "../../../input/consul-entries.ts";
+} from "../../../lib/input/consul-entries.ts";
 import { lineOf } from "../../core/bytes.ts";
 
 export const ROWS_MAX = 200;

@@ -1,7 +1,7 @@
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { WatchEvent, WireBytes } from "../../../epoxy-client/src/client.ts";
 import { RequestError } from "../../../epoxy-client/src/core/errors.ts";
-import { reasonOf } from "../../../input/legacy-messages.ts";
+import { reasonOf } from "../../../lib/input/legacy-messages.ts";
 import { useWatch, type WatchState } from "../../core/use-watch.ts";
 import { Feed, type Row } from "./feed.ts";
 

@@ -7,7 +7,7 @@ import "./datacenters.css";
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { ChangeResponse } from "../../../epoxy-client/src/client.ts";
-import { hasManyLearners } from "../../../health/learners.ts";
+import { hasManyLearners } from "../../../lib/health/learners.ts";
 import { useCluster } from "../../core/cluster.ts";
 import { useHealth } from "../../core/health.ts";
 import { hrefOf, navigate, type Route, textParameter } from "../../core/router.ts";

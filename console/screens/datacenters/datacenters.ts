@@ -1,6 +1,6 @@
 /** Combines the list of members with each datacenter's own report. */
 import type { Member } from "../../../epoxy-client/src/client.ts";
-import type { Assessment } from "../../../health/assess.ts";
+import type { Assessment } from "../../../lib/health/assess.ts";
 import type { OwnView } from "../../../server/console/others.ts";
 import type { ReconfigurationView } from "../../../server/http/app-deps.ts";
 import type { ClusterState } from "../../core/cluster.ts";

@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
-import { consulValueOf } from "../../../input/consul-entries.ts";
+import { consulValueOf } from "../../../lib/input/consul-entries.ts";
 import { API_URL, storedToken, useSession } from "../../core/session.ts";
 import { Dialog } from "../../ui/dialog.tsx";
 import { curlCommands } from "./curl.ts";

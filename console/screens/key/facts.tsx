@@ -2,7 +2,7 @@
 import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
 import { fromWire } from "../../../epoxy-client/src/core/bytes.ts";
-import { consulValueOf } from "../../../input/consul-entries.ts";
+import { consulValueOf } from "../../../lib/input/consul-entries.ts";
 import { formatBytes } from "../../core/format.ts";
 import { hrefOf } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";

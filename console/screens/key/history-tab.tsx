@@ -7,8 +7,8 @@ import {
   type HistoryEntry,
   readHistoryPage,
 } from "../../../epoxy-client/src/history/history.ts";
-import { consulValueOf, isConsulRecord } from "../../../input/consul-entries.ts";
-import type { ConsulValue } from "../../../input/consul-value.ts";
+import { consulValueOf, isConsulRecord } from "../../../lib/input/consul-entries.ts";
+import type { ConsulValue } from "../../../lib/input/consul-value.ts";
 import { formatBytes, formatDateTime, formatHour } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";

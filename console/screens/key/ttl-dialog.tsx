@@ -5,7 +5,7 @@ import type { WireBytes } from "../../../epoxy-client/src/client.ts";
 import { NothingHappened, OutcomeUnknown } from "../../../epoxy-client/src/core/errors.ts";
 import { isLock } from "../../../epoxy-client/src/history/is-lock.ts";
 import { mayBeHeld } from "../../../epoxy-client/src/kv/ttl.ts";
-import { parseDuration } from "../../../input/time.ts";
+import { parseDuration } from "../../../lib/input/time.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { labelOf } from "../../core/bytes.ts";
 import { useSession } from "../../core/session.ts";

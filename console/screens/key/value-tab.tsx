@@ -3,7 +3,7 @@ import { useMemo } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
 import type { ListResponse } from "../../../epoxy-client/src/core/types.ts";
 import { withoutHeader } from "../../../epoxy-client/src/history/consul-header.ts";
-import { isConsulRecord } from "../../../input/consul-entries.ts";
+import { isConsulRecord } from "../../../lib/input/consul-entries.ts";
 import { binaryOf, fromBinary, labelOf } from "../../core/bytes.ts";
 import { hrefOf } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";

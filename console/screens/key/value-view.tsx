@@ -3,7 +3,7 @@ import type { ComponentChildren, JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { fromWire, type WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
 import { withoutHeader } from "../../../epoxy-client/src/history/consul-header.ts";
-import { consulValueOf } from "../../../input/consul-entries.ts";
+import { consulValueOf } from "../../../lib/input/consul-entries.ts";
 import { lineOf } from "../../core/bytes.ts";
 import { copyText } from "../../core/clipboard.ts";
 import { saveFile } from "../../core/download.ts";

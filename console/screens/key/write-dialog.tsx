@@ -12,7 +12,7 @@ import {
   withHeader,
   withoutHeader,
 } from "../../../epoxy-client/src/history/consul-header.ts";
-import { consulValueOf } from "../../../input/consul-entries.ts";
+import { consulValueOf } from "../../../lib/input/consul-entries.ts";
 import { labelOf } from "../../core/bytes.ts";
 import { useAction } from "../../core/use-action.ts";
 import { ConsulNote } from "../../ui/consul.tsx";

@@ -1,5 +1,5 @@
 /** What an import writes. */
-import type { Entry, EntryFormat } from "../../../input/entry-formats.ts";
+import type { Entry, EntryFormat } from "../../../lib/input/entry-formats.ts";
 
 /** After decompression. The tab holds all entries in memory. */
 export const IMPORT_BYTES_MAX: number = 32 * 1024 * 1024;

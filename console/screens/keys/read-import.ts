@@ -1,10 +1,10 @@
 /** Validates a whole import file with the parsers of `epoxy import`. Loaded on demand. */
-import { decompressed } from "../../../input/compression.ts";
-import { EntryDecoder } from "../../../input/entries.ts";
-import type { Entry, EntryBytes } from "../../../input/entry-formats.ts";
-import { InputError } from "../../../input/input-error.ts";
-import { jsonValuesOf } from "../../../input/json-values.ts";
-import { repeatedKeysWarning } from "../../../input/repeated-keys.ts";
+import { decompressed } from "../../../lib/input/compression.ts";
+import { EntryDecoder } from "../../../lib/input/entries.ts";
+import type { Entry, EntryBytes } from "../../../lib/input/entry-formats.ts";
+import { InputError } from "../../../lib/input/input-error.ts";
+import { jsonValuesOf } from "../../../lib/input/json-values.ts";
+import { repeatedKeysWarning } from "../../../lib/input/repeated-keys.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { binaryOf, labelOf } from "../../core/bytes.ts";
 import { formatBytes } from "../../core/format.ts";

@@ -2,7 +2,7 @@ import type { JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { obstacles } from "../../../epoxy-client/src/bulk/undelete.ts";
 import { type UndeleteReport, undeleteAll } from "../../../epoxy-client/src/bulk/undelete-all.ts";
-import { parseTime } from "../../../input/time.ts";
+import { parseTime } from "../../../lib/input/time.ts";
 import { labelOf } from "../../core/bytes.ts";
 import { formatDateTime, plural } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";

@@ -1,8 +1,8 @@
 /** The holders and waiters of a lock, a semaphore or a leadership. */
 import type { JSX } from "preact";
 import type { WireBytes } from "../../../epoxy-client/src/client.ts";
-import { consulValueOf } from "../../../input/consul-entries.ts";
-import type { ConsulValue } from "../../../input/consul-value.ts";
+import { consulValueOf } from "../../../lib/input/consul-entries.ts";
+import type { ConsulValue } from "../../../lib/input/consul-value.ts";
 import { labelOf } from "../../core/bytes.ts";
 import { formatCount } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";

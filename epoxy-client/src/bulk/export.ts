@@ -1,9 +1,9 @@
 /** The export that the command and the console share. */
 
-import { createCopyFilter } from "../../../input/consul-entries.ts";
-import { TTL_MS } from "../../../input/entry-formats.ts";
-import { exportLines } from "../../../input/json-lines.ts";
-import { quantity } from "../../../input/quantity.ts";
+import { createCopyFilter } from "../../../lib/input/consul-entries.ts";
+import { TTL_MS } from "../../../lib/input/entry-formats.ts";
+import { exportLines } from "../../../lib/input/json-lines.ts";
+import { quantity } from "../../../lib/input/quantity.ts";
 import type { Client, FullClient, ListOptions } from "../client.ts";
 import { sizeOf } from "../core/collected.ts";
 import { NothingHappened, RequestError } from "../core/errors.ts";

@@ -2,9 +2,9 @@
  * The reads of `epoxy cp` and `epoxy mv`: the source in pages that fit into one request, and the
  * destination of each key.
  */
-import { concat, hexOf, utf8Length } from "../../../input/bytes.ts";
-import { CONSUL_PREFIX } from "../../../input/consul-value.ts";
-import { InputError } from "../../../input/input-error.ts";
+import { concat, hexOf, utf8Length } from "../../../lib/input/bytes.ts";
+import { CONSUL_PREFIX } from "../../../lib/input/consul-value.ts";
+import { InputError } from "../../../lib/input/input-error.ts";
 import type { Client } from "../client.ts";
 import { fromWire, queryOf, toWire, type WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";

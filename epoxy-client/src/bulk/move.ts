@@ -4,7 +4,7 @@
  * so neither holds more than a page. No state is kept between runs: each key moves in one
  * transaction, and a second run finds only the keys that are left.
  */
-import { InputError } from "../../../input/input-error.ts";
+import { InputError } from "../../../lib/input/input-error.ts";
 import { areSame, fromWire, type WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import { keyBytesMax } from "../locks/lock-keys.ts";

@@ -4,7 +4,7 @@
  * ends before the first write, and the values wait in a spool that survives an interruption
  * (spec/KEYS.md, "Deleted values").
  */
-import { hexOf, utf8Length } from "../../../input/bytes.ts";
+import { hexOf, utf8Length } from "../../../lib/input/bytes.ts";
 import type { Client } from "../client.ts";
 import { fromWire } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";

@@ -1,5 +1,5 @@
 /** The memory that a call takes for the entries that it collects. */
-import { quantity } from "../../../input/quantity.ts";
+import { quantity } from "../../../lib/input/quantity.ts";
 import { lengthOf, type WireBytes } from "./bytes.ts";
 import { NothingHappened } from "./errors.ts";
 import { exhaustedHeapMib } from "./heap.ts";

@@ -1,5 +1,5 @@
 /** Checks the options of calls. */
-import { nearestName } from "../../../input/nearest-name.ts";
+import { nearestName } from "../../../lib/input/nearest-name.ts";
 import { kindOf } from "./bytes.ts";
 import { isStrictMode, reportMisuse } from "./strict-mode.ts";
 

@@ -2,8 +2,8 @@
  * Shows, edits and restores a value apart from the Consul gateway's header (spec/CONSUL.md step 1).
  */
 
-import { consulValueOf } from "../../../input/consul-entries.ts";
-import { encodeConsulValue } from "../../../input/consul-value.ts";
+import { consulValueOf } from "../../../lib/input/consul-entries.ts";
+import { encodeConsulValue } from "../../../lib/input/consul-value.ts";
 import { fromWire, toWire, type WireBytes } from "../core/bytes.ts";
 
 export function withoutHeader<Stored extends WireBytes | null>(stored: Stored): Stored | WireBytes {

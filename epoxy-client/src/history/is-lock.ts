@@ -2,7 +2,7 @@
  * Recognizes the keys of locks, which only their holders may write. Copies, moves and undeletes
  * skip them.
  */
-import { consulValueOf, isConsulLock, isConsulRecord } from "../../../input/consul-entries.ts";
+import { consulValueOf, isConsulLock, isConsulRecord } from "../../../lib/input/consul-entries.ts";
 import type { WireBytes } from "../core/bytes.ts";
 import { mayBeHeld } from "../kv/ttl.ts";
 import { defaultOwner, limitIn, parseLockKey } from "../locks/lock-keys.ts";

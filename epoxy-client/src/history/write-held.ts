@@ -3,8 +3,8 @@
  * delete it (spec/CONSUL.md step 12a).
  */
 
-import { consulValueOf } from "../../../input/consul-entries.ts";
-import { CONSUL_PREFIX, encodeConsulValue } from "../../../input/consul-value.ts";
+import { consulValueOf } from "../../../lib/input/consul-entries.ts";
+import { CONSUL_PREFIX, encodeConsulValue } from "../../../lib/input/consul-value.ts";
 import { toWire, type WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import type { Expect, TxnJson } from "../core/types.ts";

@@ -2,7 +2,7 @@
  * Deletes all keys with a prefix. No request of a call can delete a key that was written after the
  * call returned.
  */
-import { quantity } from "../../../input/quantity.ts";
+import { quantity } from "../../../lib/input/quantity.ts";
 import { type Bytes, queryOf, toBytes, type WireBytes } from "../core/bytes.ts";
 import { NothingHappened, OutcomeUnknown, RequestError } from "../core/errors.ts";
 import { checkOptions, type Names } from "../core/options.ts";

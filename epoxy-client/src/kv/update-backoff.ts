@@ -3,7 +3,7 @@
  * region. All delays are in units of the last write's latency, which suits one datacenter as well
  * as several regions (spec/CLIENT.md, "Contended updates").
  */
-import { backoffMs } from "../../../retry/backoff.ts";
+import { backoffMs } from "../../../lib/retry/backoff.ts";
 import type { Runtime } from "../core/runtime.ts";
 
 /**

@@ -3,7 +3,7 @@
  * 24).
  */
 
-import { backoffMs } from "../../../retry/backoff.ts";
+import { backoffMs } from "../../../lib/retry/backoff.ts";
 import type { WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import type { KeyResponse, TxnJson } from "../core/types.ts";

@@ -3,7 +3,7 @@
  * waits out other holders and outages.
  */
 
-import { backoffMs } from "../../../retry/backoff.ts";
+import { backoffMs } from "../../../lib/retry/backoff.ts";
 import { kindOf, type WireBytes } from "../core/bytes.ts";
 import { callOptionsOf } from "../kv/commands.ts";
 import type { LeaseOptions } from "../kv/leases.ts";

@@ -3,7 +3,7 @@
  * wait for a lock.
  */
 
-import { backoffMs } from "../../../retry/backoff.ts";
+import { backoffMs } from "../../../lib/retry/backoff.ts";
 import { areSame, type WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import { startReadTimeout } from "../core/read-timeout.ts";

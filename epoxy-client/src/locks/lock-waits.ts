@@ -3,7 +3,7 @@
  * marker of an unused semaphore.
  */
 
-import { backoffMs } from "../../../retry/backoff.ts";
+import { backoffMs } from "../../../lib/retry/backoff.ts";
 import type { WireBytes } from "../core/bytes.ts";
 import { NothingHappened, RequestError } from "../core/errors.ts";
 import type { KeyResponse, ProposalResponse, TxnJson } from "../core/types.ts";

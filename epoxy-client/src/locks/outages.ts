@@ -3,8 +3,8 @@
  * backoff between attempts.
  */
 
-import { reasonOf } from "../../../input/legacy-messages.ts";
-import type { JitteredBackoff } from "../../../retry/backoff.ts";
+import { reasonOf } from "../../../lib/input/legacy-messages.ts";
+import type { JitteredBackoff } from "../../../lib/retry/backoff.ts";
 import { RequestError } from "../core/errors.ts";
 import { isNotEpoxy } from "../transport/outcome.ts";
 

@@ -3,7 +3,7 @@
  * (spec/CLIENT.md step 10).
  */
 
-import { type Backoff, backoffMs } from "../../../retry/backoff.ts";
+import { type Backoff, backoffMs } from "../../../lib/retry/backoff.ts";
 import type { WireBytes } from "../core/bytes.ts";
 import type { Found, ReadKeyOptions } from "../kv/keys.ts";
 import { pinnedTo } from "../transport/endpoints.ts";

@@ -11,7 +11,7 @@
  * 12 and 13).
  */
 
-import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
+import { backoffMs, type JitteredBackoff } from "../../../lib/retry/backoff.ts";
 import { clusterIdOf, type OwnCluster } from "./cluster-id.ts";
 import { createCutOffDetector } from "./cut-off.ts";
 import { exchange, type Ports, type Received } from "./http.ts";

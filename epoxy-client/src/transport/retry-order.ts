@@ -1,6 +1,6 @@
 /** The retry order of one call: every endpoint once per round, with a backoff between rounds. */
 
-import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
+import { backoffMs, type JitteredBackoff } from "../../../lib/retry/backoff.ts";
 import type { Runtime } from "../core/runtime.ts";
 
 export type AttemptTarget = {

@@ -3,7 +3,7 @@
  * result or error the call ends with.
  */
 
-import { isUnknownField } from "../../../input/legacy-messages.ts";
+import { isUnknownField } from "../../../lib/input/legacy-messages.ts";
 import { NothingHappened, OutcomeUnknown, type RequestError } from "../core/errors.ts";
 import { type OwnCluster, otherCluster, otherClusterCode } from "./cluster-id.ts";
 import type { Endpoints, Health } from "./endpoints.ts";

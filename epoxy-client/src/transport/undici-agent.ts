@@ -4,7 +4,7 @@
  */
 import { createSecureContext, type SecureContext } from "node:tls";
 import { buildConnector, type Dispatcher, Agent as Undici } from "undici";
-import { lookupOrLastKnown } from "../../../dns/lookup.ts";
+import { lookupOrLastKnown } from "../../../lib/dns/lookup.ts";
 import { onAbort } from "../core/waiting.ts";
 import { type Agent, httpUrl, type Received } from "./http.ts";
 import type { NoResponseReason } from "./pending.ts";

@@ -6,7 +6,7 @@
  * bounded age ensures wherever the page is served.
  */
 
-import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
+import { backoffMs, type JitteredBackoff } from "../../../lib/retry/backoff.ts";
 import type { Bytes, WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import type { ListResponse } from "../core/types.ts";

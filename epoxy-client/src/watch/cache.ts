@@ -4,7 +4,7 @@
  * its old contents until then.
  */
 
-import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
+import { backoffMs, type JitteredBackoff } from "../../../lib/retry/backoff.ts";
 import { areSame, type Bytes, toBytes, toWire, type WireBytes } from "../core/bytes.ts";
 import { checkHeap, sizeOf } from "../core/collected.ts";
 import { NothingHappened } from "../core/errors.ts";

@@ -3,8 +3,8 @@
  * change stream.
  */
 
-import { isUnknownField } from "../../../input/legacy-messages.ts";
-import { quantity } from "../../../input/quantity.ts";
+import { isUnknownField } from "../../../lib/input/legacy-messages.ts";
+import { quantity } from "../../../lib/input/quantity.ts";
 import { fromWire, queryOf, toWire, type WireBytes } from "../core/bytes.ts";
 import { checkHeap, sizeOf } from "../core/collected.ts";
 import { NothingHappened, type RequestError } from "../core/errors.ts";

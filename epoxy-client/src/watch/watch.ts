@@ -3,7 +3,7 @@
  * event.
  */
 
-import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
+import { backoffMs, type JitteredBackoff } from "../../../lib/retry/backoff.ts";
 import { type Bytes, queryOf, toBytes, type WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import { forwardAbort, interruptible } from "../core/interruptible.ts";

@@ -4,9 +4,9 @@
  * server that the voters have not yet verified (decision 28).
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { backoffMs, type JitteredBackoff } from "../../../lib/retry/backoff.ts";
 import { assert } from "../../../protocol/assert.ts";
 import { EpoxyError, isStorageFull } from "../../../protocol/errors.ts";
-import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
 import { StoreInDoubt } from "../../ports.ts";
 import {
   type Batch,

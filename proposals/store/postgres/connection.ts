@@ -4,7 +4,7 @@
  */
 import { Socket } from "node:net";
 import pg from "pg";
-import { lookup } from "../../../dns/lookup.ts";
+import { lookup } from "../../../lib/dns/lookup.ts";
 import { NO_RESPONSE } from "./errors.ts";
 import { negotiateTls, type Ssl } from "./tls.ts";
 import type { PostgresAddress } from "./url.ts";

@@ -5,9 +5,9 @@
  * link stops for good when it is closed, or finds that this process was restored from a snapshot.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { type Backoff, backoffMs } from "../../../lib/retry/backoff.ts";
 import { EpoxyError } from "../../../protocol/errors.ts";
 import type { Limits } from "../../../protocol/limits.ts";
-import { type Backoff, backoffMs } from "../../../retry/backoff.ts";
 import type { DatabaseStoreOptions } from "../database.ts";
 import { checkDurability, checkTimelines, readHead } from "./checks.ts";
 import { connect, type Query } from "./connection.ts";

@@ -3,7 +3,7 @@
  * continue meanwhile.
  */
 
-import { backoffMs, type JitteredBackoff } from "../../../retry/backoff.ts";
+import { backoffMs, type JitteredBackoff } from "../../../lib/retry/backoff.ts";
 import type { Logger } from "../../ports.ts";
 import { type Connection, connect, type Query } from "./connection.ts";
 import type { Dialect } from "./dialect.ts";

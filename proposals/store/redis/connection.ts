@@ -1,7 +1,7 @@
 /** Creates the ioredis clients of the store. */
 import { connect, isIP, type Socket } from "node:net";
 import { AbstractConnector, Redis, type RedisOptions } from "ioredis";
-import { lookup } from "../../../dns/lookup.ts";
+import { lookup } from "../../../lib/dns/lookup.ts";
 
 /**
  * ioredis listens for only the first error of each socket. A TLS socket can emit a second one, such

@@ -5,10 +5,10 @@
 
 import { randomBytes } from "node:crypto";
 import type { Redis } from "ioredis";
+import { type Backoff, backoffMs } from "../../../lib/retry/backoff.ts";
 import { EpoxyError } from "../../../protocol/errors.ts";
 import { defaultFormats } from "../../../protocol/format.ts";
 import { defaultLimits, fixedLimits } from "../../../protocol/limits.ts";
-import { type Backoff, backoffMs } from "../../../retry/backoff.ts";
 import { type Backend, type EntryRange, NO_ENTRIES, SHORT_BYTES } from "../backend.ts";
 import type { DatabaseStore, Evictions } from "../database.ts";
 import { recordName, SETS } from "../keys.ts";

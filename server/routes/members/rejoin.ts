@@ -2,7 +2,7 @@
  * `POST /v1/cluster/rejoin`: removes a member that has lost its data, and adds a new replica at the
  * same addresses.
  */
-import { shellWord } from "../../../input/shell-word.ts";
+import { shellWord } from "../../../lib/input/shell-word.ts";
 import { EpoxyError } from "../../../protocol/errors.ts";
 import type { Member } from "../../../protocol/types.ts";
 import type { Candidate, Others } from "../../console/others.ts";

@@ -1,6 +1,6 @@
 /** Counts the open watch streams of this server, and enforces its limit and each token's cap. */
 
-import { quantity } from "../../../input/quantity.ts";
+import { quantity } from "../../../lib/input/quantity.ts";
 import { EpoxyError } from "../../../protocol/errors.ts";
 import { describeToken, type TokenPermissions } from "../../access/tokens.ts";
 import type { AppDeps } from "../../http/app-deps.ts";

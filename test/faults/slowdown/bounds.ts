@@ -2,9 +2,10 @@
  * What each cell must keep to. R is the round trip from a request's region to its nearest quorum
  * without the bad region.
  */
-import { builtIn, roundTripMs } from "../../../lab/matrix.ts";
+
 import { defaultLimits } from "../../../protocol/limits.ts";
 import { thresholds } from "../../../protocol/quorum.ts";
+import { builtIn, roundTripMs } from "../../../sim/lab/matrix.ts";
 import type { Cell, Result } from "./scene.ts";
 
 const TIGHT_FAULTS = [

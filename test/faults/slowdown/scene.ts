@@ -1,18 +1,18 @@
 /** The cluster of one cell, with the default limits, and the recording of its requests. */
 import assert from "node:assert/strict";
-import { builtIn, roundTripMs as lookUpRoundTripMs } from "../../../lab/matrix.ts";
 import type { Limits } from "../../../protocol/limits.ts";
 import type { PeerRequest } from "../../../protocol/messages.ts";
 import type { InstanceId } from "../../../protocol/types.ts";
 import { type Cluster, createCluster } from "../../../sim/cluster.ts";
 import { running, type SimDatacenter } from "../../../sim/datacenter.ts";
 import { createObserver } from "../../../sim/invariants/observer.ts";
+import { builtIn, roundTripMs as lookUpRoundTripMs } from "../../../sim/lab/matrix.ts";
 import { createWorld, pause, type World } from "../../../sim/world.ts";
 import { createLinks, type Links } from "./links.ts";
 
 export type Cell = {
   readonly fault: string;
-  /** Names from lab/matrix.ts. */
+  /** Names from sim/lab/matrix.ts. */
   readonly regions: readonly string[];
   readonly bad: string;
   /** The region of a learner, which is healthy. */

@@ -5,8 +5,8 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { Redis } from "ioredis";
-import { quantile } from "../../../lab/quantile.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";
+import { quantile } from "../../../sim/lab/quantile.ts";
 import { sql } from "../../support/postgres-admin.ts";
 import type { Run } from "./case.ts";
 import { parts, type TortureCluster } from "./cluster.ts";

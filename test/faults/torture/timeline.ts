@@ -1,7 +1,7 @@
 /**
  * A chart of one run: the responses per second, their highest latency, and the faults above them.
  */
-import { escaped } from "../../../lab/svg.ts";
+import { escaped } from "../../../sim/lab/svg.ts";
 import type { Result } from "./result.ts";
 
 const width = 900;

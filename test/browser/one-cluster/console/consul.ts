@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { toWire } from "../../../../epoxy-client/src/core/bytes.ts";
-import { encodeConsulValue } from "../../../../input/consul-value.ts";
+import { encodeConsulValue } from "../../../../lib/input/consul-value.ts";
 import { noBrowser } from "../../../support/browser.ts";
 import { clientAt } from "../../../support/console-client.ts";
 import { openConsole } from "../../../support/console-page.ts";

@@ -4,7 +4,7 @@
  */
 import type { Client } from "../../../../epoxy-client/src/client.ts";
 import { jsonOf } from "../../../../epoxy-client/src/transport/outcome.ts";
-import { assess } from "../../../../health/assess.ts";
+import { assess } from "../../../../lib/health/assess.ts";
 import { type Actor, attempt, eventually, type Work } from "../workload/work.ts";
 
 type Shown = {

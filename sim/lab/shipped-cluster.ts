@@ -2,10 +2,10 @@
  * The shipped protocol: the replicas of proposals/ on memory stores, with the simulator's
  * invariants checked at each write.
  */
-import { type PeerResponse, type Peers, PeerUnreachable } from "../proposals/ports.ts";
-import { createUnencodedCodec } from "../proposals/store/record-codec.ts";
-import { instanceName } from "../protocol/ids.ts";
-import type { PeerRequest, RequestEnvelope } from "../protocol/messages.ts";
+import { type PeerResponse, type Peers, PeerUnreachable } from "../../proposals/ports.ts";
+import { createUnencodedCodec } from "../../proposals/store/record-codec.ts";
+import { instanceName } from "../../protocol/ids.ts";
+import type { PeerRequest, RequestEnvelope } from "../../protocol/messages.ts";
 import type {
   Bytes,
   Change,
@@ -13,20 +13,20 @@ import type {
   InstanceRecord,
   Key,
   ReplicaId,
-} from "../protocol/types.ts";
-import { encodeReply, encodeRequest, LATEST_VERSION } from "../protocol/wire/versioned.ts";
+} from "../../protocol/types.ts";
+import { encodeReply, encodeRequest, LATEST_VERSION } from "../../protocol/wire/versioned.ts";
 import {
   createDatacenter,
   openProcess,
   type Process,
   running,
   type SimDatacenter,
-} from "../sim/datacenter.ts";
-import { type Desired, startDriver } from "../sim/driver.ts";
-import { CALM } from "../sim/fault-profile.ts";
-import { createObserver } from "../sim/invariants/observer.ts";
-import { createTemporal } from "../sim/temporal.ts";
-import { pause, type World, within } from "../sim/world.ts";
+} from "../datacenter.ts";
+import { type Desired, startDriver } from "../driver.ts";
+import { CALM } from "../fault-profile.ts";
+import { createObserver } from "../invariants/observer.ts";
+import { createTemporal } from "../temporal.ts";
+import { pause, type World, within } from "../world.ts";
 import { oneWay } from "./delay.ts";
 import { createGate } from "./gate.ts";
 import { dueMs } from "./queuing.ts";

@@ -1,5 +1,5 @@
 /** The checks of `epoxy doctor` and the console that need no I/O. */
-import type { ClusterResponse } from "../epoxy-client/src/core/types.ts";
+import type { ClusterResponse } from "../../epoxy-client/src/core/types.ts";
 import { conditionOf } from "./condition.ts";
 import { coordinatorName } from "./describe-change.ts";
 import { type Finding, failure, finding, warning } from "./finding.ts";

@@ -1,7 +1,7 @@
 /** Adapts the shipped owner's fast-path decision to the lab's integer ids. */
-import { concludePreAccepts } from "../protocol/owner.ts";
-import { thresholds } from "../protocol/quorum.ts";
-import type { Deps, InstanceId, ReplicaId } from "../protocol/types.ts";
+import { concludePreAccepts } from "../../protocol/owner.ts";
+import { thresholds } from "../../protocol/quorum.ts";
+import type { Deps, InstanceId, ReplicaId } from "../../protocol/types.ts";
 
 /**
  * The dependencies of a fast-path commit after these replies, or null if there is none. The owner's

@@ -1,13 +1,13 @@
 /** What the routes need besides a replica, in a process without settings, Temporal or metrics. */
-import type { Meter } from "../proposals/ports.ts";
-import { EpoxyError } from "../protocol/errors.ts";
-import { defaultFormats } from "../protocol/format.ts";
-import { defaultLimits, fixedLimits } from "../protocol/limits.ts";
-import { live } from "../server/access/live.ts";
-import { systemRandom } from "../server/clock.ts";
-import type { AppDeps } from "../server/http/app-deps.ts";
-import { REQUEST_TIMEOUT_MS } from "../server/http/listen.ts";
-import { createConnectPeer } from "../server/peers/connect.ts";
+import type { Meter } from "../../proposals/ports.ts";
+import { EpoxyError } from "../../protocol/errors.ts";
+import { defaultFormats } from "../../protocol/format.ts";
+import { defaultLimits, fixedLimits } from "../../protocol/limits.ts";
+import { live } from "../access/live.ts";
+import { systemRandom } from "../clock.ts";
+import type { AppDeps } from "../http/app-deps.ts";
+import { REQUEST_TIMEOUT_MS } from "../http/listen.ts";
+import { createConnectPeer } from "../peers/connect.ts";
 
 export const noMeter: Meter = { count: () => {}, observe: () => {} };
 

@@ -2,7 +2,7 @@
  * One setting, from an empty world to its report. The same setting gives the same report, to the
  * bit.
  */
-import { createWorld, pause, runUntil, type World } from "../sim/world.ts";
+import { createWorld, pause, runUntil, type World } from "../world.ts";
 import { LabInputError } from "./matrix.ts";
 import { createModelCluster, modelOf } from "./model-cluster.ts";
 import { type LabReport, summarize } from "./report.ts";

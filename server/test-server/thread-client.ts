@@ -9,9 +9,11 @@ import { Worker } from "node:worker_threads";
 import type { Control, ThreadCall, ThreadMessage } from "./messages.ts";
 
 const here = fileURLToPath(import.meta.url);
+/** This module runs compiled in `dist/server/test-server/`, or in a bundle beside the thread's. */
+const BUNDLES = here.endsWith("thread-client.js") ? "../../testing-bundle" : ".";
 const THREAD_FILE = join(
   dirname(here),
-  here.endsWith(".ts") ? "thread-from-source.mjs" : "../testing-bundle/thread.js",
+  here.endsWith(".ts") ? "thread-from-source.mjs" : `${BUNDLES}/thread.js`,
 );
 
 type Done = Extract<ThreadMessage, { kind: "done" }>;

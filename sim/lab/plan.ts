@@ -2,7 +2,7 @@
  * The placement planner. It ranks every placement of datacenters by its users' expected latency,
  * without simulating.
  */
-import { thresholds } from "../protocol/quorum.ts";
+import { thresholds } from "../../protocol/quorum.ts";
 import { LabInputError, type Matrix, roundTripMs } from "./matrix.ts";
 
 export type PlanInput = {

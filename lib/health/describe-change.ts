@@ -1,8 +1,8 @@
 /**
  * Describes the membership change in progress, for `status`, `doctor`, `members` and the console.
  */
-import type { ClusterResponse } from "../epoxy-client/src/core/types.ts";
-import type { StageCode } from "../protocol/codes.ts";
+import type { ClusterResponse } from "../../epoxy-client/src/core/types.ts";
+import type { StageCode } from "../../protocol/codes.ts";
 import { describeStep, stepsInProgress } from "./change-steps.ts";
 
 /** The text for operators of each stage. Other stages are shown in the coordinator's words. */

@@ -1,6 +1,6 @@
 /** Runs a protocol model over a simulated network, and checks that all replicas decide the same. */
-import type { Rng } from "../sim/random.ts";
-import type { Schedule } from "../sim/schedule.ts";
+import type { Rng } from "../random.ts";
+import type { Schedule } from "../schedule.ts";
 import { oneWay } from "./delay.ts";
 import type { Actor, Command, Decided, Io, Model } from "./model.ts";
 import { accord } from "./protocols/accord.ts";

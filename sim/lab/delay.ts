@@ -1,5 +1,5 @@
 /** Message latency. */
-import type { Rng } from "../sim/random.ts";
+import type { Rng } from "../random.ts";
 import { roundTripMs } from "./matrix.ts";
 import type { Setting } from "./setting.ts";
 

@@ -1,5 +1,5 @@
 /** Round-trip times between regions: built-in public measurements, or a file of the same form. */
-import { parseJson } from "../input/json.ts";
+import { parseJson } from "../../lib/input/json.ts";
 
 /**
  * Round trips in milliseconds by pair of regions. A missing direction uses the opposite one, and

@@ -1,9 +1,9 @@
 /** The worker thread that runs the servers of `startTestServer`. */
 import { type MessagePort, parentPort } from "node:worker_threads";
-import { EpoxyError } from "../protocol/errors.ts";
-import { asObject, onlyFields } from "../server/http/fields.ts";
-import { expected } from "../server/http/json.ts";
-import { ListenError } from "../server/http/listen.ts";
+import { EpoxyError } from "../../protocol/errors.ts";
+import { asObject, onlyFields } from "../http/fields.ts";
+import { expected } from "../http/json.ts";
+import { ListenError } from "../http/listen.ts";
 import { type MemoryServer, startMemoryServer } from "./memory-server.ts";
 import type { ThreadMessage, ThreadRequest } from "./messages.ts";
 

@@ -5,7 +5,7 @@
  * and compares with them. It only delays messages, so it cannot affect safety. All clocks agree
  * here.
  */
-import { thresholds } from "../protocol/quorum.ts";
+import { thresholds } from "../../protocol/quorum.ts";
 import { oneWay } from "./delay.ts";
 import type { Setting } from "./setting.ts";
 

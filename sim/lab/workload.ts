@@ -1,6 +1,6 @@
 /** Generates the clients' requests. */
-import type { Rng } from "../sim/random.ts";
-import { pause, type World } from "../sim/world.ts";
+import type { Rng } from "../random.ts";
+import { pause, type World } from "../world.ts";
 import { oneWay } from "./delay.ts";
 import type { Cluster, Operation, Setting, Workload } from "./setting.ts";
 

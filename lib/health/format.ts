@@ -1,5 +1,5 @@
 /** Numbers and lists as the commands and the console show them. */
-import { fixedLimits } from "../protocol/limits.ts";
+import { fixedLimits } from "../../protocol/limits.ts";
 
 export function formatCount(count: number): string {
   return count.toLocaleString("en-US", { maximumFractionDigits: count < 10 ? 1 : 0 });

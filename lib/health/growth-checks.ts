@@ -2,8 +2,8 @@
  * The checks of lag and of what fills the stores. They give at most warnings, so they do not change
  * the exit code of `epoxy doctor`.
  */
-import type { ClusterResponse } from "../epoxy-client/src/core/types.ts";
-import { FIRST_FORMAT } from "../protocol/format.ts";
+import type { ClusterResponse } from "../../epoxy-client/src/core/types.ts";
+import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { type Finding, finding } from "./finding.ts";
 import { formatBytes, plural } from "./format.ts";
 import { describeLag, isFallingBehind } from "./lag.ts";

@@ -2,11 +2,11 @@
  * Replaces the response to a write with 504 `outcomeUnknown`. It wraps the replica instead of the
  * routes, so that it hits one write even among multiplexed requests.
  */
-import type { Replica } from "../proposals/api.ts";
-import { EpoxyError } from "../protocol/errors.ts";
-import type { Command, Key } from "../protocol/types.ts";
-import { asObject, onlyFields } from "../server/http/fields.ts";
-import { bytesFromJson, expected } from "../server/http/json.ts";
+import type { Replica } from "../../proposals/api.ts";
+import { EpoxyError } from "../../protocol/errors.ts";
+import type { Command, Key } from "../../protocol/types.ts";
+import { asObject, onlyFields } from "../http/fields.ts";
+import { bytesFromJson, expected } from "../http/json.ts";
 
 type Loss = { readonly prefix: string; readonly executed: boolean };
 type ResponseLoss = {

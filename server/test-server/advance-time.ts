@@ -2,12 +2,12 @@
  * Lets time pass for leases. The replica's clock stays as it is: the replica would take a jump for
  * a process pause, which does not count against leases, and requests in flight would time out.
  */
-import type { Parts } from "../proposals/parts.ts";
-import { EpoxyError } from "../protocol/errors.ts";
-import { fixedLimits } from "../protocol/limits.ts";
-import type { LeaseId } from "../protocol/types.ts";
-import { asList, asObject, onlyFields } from "../server/http/fields.ts";
-import { expected, leaseFromJson } from "../server/http/json.ts";
+import type { Parts } from "../../proposals/parts.ts";
+import { EpoxyError } from "../../protocol/errors.ts";
+import { fixedLimits } from "../../protocol/limits.ts";
+import type { LeaseId } from "../../protocol/types.ts";
+import { asList, asObject, onlyFields } from "../http/fields.ts";
+import { expected, leaseFromJson } from "../http/json.ts";
 
 /** Bounds the proposals in flight, which the replica would otherwise refuse. */
 const LEASES_AT_ONCE = 128;

@@ -2,9 +2,9 @@
  * The health of one datacenter. "Here" is the machine of the command, or for the console the server
  * that it came from.
  */
-import type { ClusterResponse, Member } from "../epoxy-client/src/core/types.ts";
+import type { ClusterResponse, Member } from "../../epoxy-client/src/core/types.ts";
+import type { ProblemCode } from "../../protocol/codes.ts";
 import { problemCodesOf } from "../input/legacy-messages.ts";
-import type { ProblemCode } from "../protocol/codes.ts";
 import { type Lag, lagOf } from "./lag.ts";
 import { type Space, type SpaceReport, spaceOf } from "./space.ts";
 import { type Progress, type Stall, stallsOf } from "./stalls.ts";

@@ -3,17 +3,17 @@
  */
 import type { AddressInfo } from "node:net";
 import type { FastifyInstance } from "fastify";
-import { createParts } from "../proposals/parts.ts";
-import { type Clock, type Peers, PeerUnreachable, type Ports } from "../proposals/ports.ts";
-import { createReplica, type ReplicaOptions } from "../proposals/replica.ts";
-import { createMemoryDisk, openMemoryStore } from "../proposals/store/memory.ts";
-import { defaultFormats } from "../protocol/format.ts";
-import { defaultLimits } from "../protocol/limits.ts";
-import { buildApp } from "../server/app.ts";
-import { buildName } from "../server/build-name.ts";
-import { systemClock, systemRandom } from "../server/clock.ts";
-import { listen } from "../server/http/listen.ts";
-import { createLogger } from "../server/telemetry/log.ts";
+import { createParts } from "../../proposals/parts.ts";
+import { type Clock, type Peers, PeerUnreachable, type Ports } from "../../proposals/ports.ts";
+import { createReplica, type ReplicaOptions } from "../../proposals/replica.ts";
+import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
+import { defaultFormats } from "../../protocol/format.ts";
+import { defaultLimits } from "../../protocol/limits.ts";
+import { buildApp } from "../app.ts";
+import { buildName } from "../build-name.ts";
+import { systemClock, systemRandom } from "../clock.ts";
+import { listen } from "../http/listen.ts";
+import { createLogger } from "../telemetry/log.ts";
 import { advanceTime } from "./advance-time.ts";
 import { noMeter, refuseMembershipChange, standaloneDeps } from "./app-deps.ts";
 import { createResponseLoss } from "./lost-responses.ts";

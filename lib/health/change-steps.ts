@@ -1,5 +1,5 @@
 /** The present step of each datacenter that the coordinator changes. */
-import type { ClusterResponse, ReconfigurationStep } from "../epoxy-client/src/core/types.ts";
+import type { ClusterResponse, ReconfigurationStep } from "../../epoxy-client/src/core/types.ts";
 import { stepsOf } from "../input/legacy-messages.ts";
 import { quantity } from "../input/quantity.ts";
 

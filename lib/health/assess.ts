@@ -2,7 +2,11 @@
  * The health of a cluster from one server's overview alone. A browser cannot reach the other
  * datacenters, as the commands do.
  */
-import type { ClusterResponse, Member, Reconfiguration } from "../epoxy-client/src/core/types.ts";
+import type {
+  ClusterResponse,
+  Member,
+  Reconfiguration,
+} from "../../epoxy-client/src/core/types.ts";
 import { checkNameOf, clusterFindings } from "./checks.ts";
 import { type Condition, conditionOf } from "./condition.ts";
 import { type Finding, finding, warningsAsProblems } from "./finding.ts";
