@@ -61,6 +61,7 @@ export async function paste(
   assert.equal(code, 0, `a command has ${signal === null ? "failed" : "timed out"}:${report}`);
   // A failed history expansion drops its line, and leaves the exit status as it was.
   assert.doesNotMatch(stderr, /\bzsh: /, `zsh has refused a line:${report}`);
-  assert.equal(outputs.at(-2), "the end", `a command has read the lines after it:${report}`);
+  // A background job may write at any time, also beside the output of the last line.
+  assert.match(outputs.at(-2), /the end/, `a command has read the lines after it:${report}`);
   return outputs.slice(1, -2);
 }
