@@ -86,7 +86,7 @@ test("messages signed as by version 0.1.0 are accepted, under one shared size li
     async () => (await whole(asBefore(signedBy(secret)))) === 503,
   );
   assert.equal(await statusOf(begin(port, unended)), 503);
-  assert.equal(await whole(signedBy(secret)), 200, "whoever sends the hash is not bounded");
+  assert.equal(await whole(signedBy(secret)), 200, "a peer that sends the hash is not bounded");
 
   strangers[0]?.destroy();
   await until(
