@@ -5,25 +5,11 @@ import { handOver } from "./run-after-setup.mjs";
 import { root } from "./setup/run.mjs";
 import { setup } from "./setup.mjs";
 
-const withPostgres = ["stores", "capacity", "ageing", "outage", "snapshot", "verify"];
-const names = [
-  "overload",
-  "leases",
-  "memory",
-  "footprint",
-  "etcd",
-  "instructions",
-  "console",
-  "consul",
-  "consul-lists",
-  "everyday",
-  "catch-up",
-  ...withPostgres,
-];
+const withPostgres = ["stores", "capacity", "outage"];
+const names = ["overload", "memory", "etcd", "instructions", "consul", ...withPostgres];
 
 const given = process.argv.slice(2);
-const [first = "", ...rest] =
-  given[0] === "import" ? ["everyday", "--import", ...given.slice(1)] : given;
+const [first = "", ...rest] = given;
 const [name, args] = names.includes(first) ? [first, rest] : ["throughput", given];
 await setup({ stores: withPostgres.includes(name) ? ["redis", "postgres"] : ["redis"] });
 handOver([

@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { measureCatchUp } from "../../bench/catch-up/measure.ts";
+import { measureCatchUp } from "../support/catch-up.ts";
 import { backlogLimits } from "../../sim/limits.ts";
 
 for (const [what, workload] of [

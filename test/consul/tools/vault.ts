@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { hash } from "node:crypto";
 import { type TestContext, test } from "node:test";
-import { writeTombstones } from "../../../bench/consul/write-tombstones.ts";
+import { writeTombstones } from "./write-tombstones.ts";
 import { integer } from "../../../cli/context.ts";
 import { startCluster } from "../../../cli/dev/cluster.ts";
 import { apiUrl, consulUrl } from "../../../cli/dev/layout.ts";

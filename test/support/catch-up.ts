@@ -13,7 +13,7 @@ import type { ChainLink, Epoch, ReplicaId } from "../../protocol/types.ts";
 import { type Cluster, createCluster } from "../../sim/cluster.ts";
 import { type Process, running, type SimDatacenter } from "../../sim/datacenter.ts";
 import { createWorld, pause, runUntil, type World } from "../../sim/world.ts";
-import { createLog, type Log, type Workload } from "./log.ts";
+import { createLog, type Log, type Workload } from "./catch-up-log.ts";
 
 const STORE_MS = 4;
 const POLL_MS = 100;
@@ -36,10 +36,7 @@ export type Backlog = Workload & {
  * instances that the peers sent in pages.
  */
 type Counts = { lookups: number; listed: number; fetched: number };
-export type Cost = Readonly<Counts> & {
-  readonly cpuSeconds: number;
-  readonly virtualSeconds: number;
-};
+export type Cost = Readonly<Counts> & { readonly virtualSeconds: number };
 
 export async function measureCatchUp(backlog: Backlog): Promise<Cost> {
   const world = createWorld("catch-up", { limits: backlog.limits ?? {} });
@@ -87,7 +84,6 @@ async function catchUp(world: World, cluster: Cluster, backlog: Backlog): Promis
     own.replica.handle({ header: first.replica.header(0), requests: [request] });
 
   const startMs = world.schedule.nowMs();
-  const startCpu = process.cpuUsage();
   const elapsedMs = (): number => world.schedule.nowMs() - startMs;
   served.length = instances;
   while ((await own.replica.lag()) === 0) await pause(world, POLL_MS);
@@ -108,10 +104,8 @@ async function catchUp(world: World, cluster: Cluster, backlog: Backlog): Promis
       void send({ kind: "commit", ...log.at(served.length++) });
     await pause(world, POLL_MS);
   }
-  const { user, system } = process.cpuUsage(startCpu);
   return {
     ...served.counts,
-    cpuSeconds: (user + system) / 1e6,
     virtualSeconds: elapsedMs() / 1_000,
   };
 }

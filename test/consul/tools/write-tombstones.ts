@@ -1,6 +1,6 @@
 /** Leaves the tombstones of many keys. */
-import type { Client } from "../../epoxy-client/src/client.ts";
-import type { SimpleCommandJson } from "../../epoxy-client/src/core/types.ts";
+import type { Client } from "../../../epoxy-client/src/client.ts";
+import type { SimpleCommandJson } from "../../../epoxy-client/src/core/types.ts";
 
 const KEYS_TOGETHER = 250;
 
