@@ -1,5 +1,5 @@
-// `npm run test:postgres -- 18`: runs the tests of PostgreSQL with this major version. If the
-// machine lacks it, it comes from conda-forge.
+// `node scripts/test-postgres.mjs 18`, in the release step `postgres`: runs the tests of PostgreSQL
+// with this major version. If the machine lacks it, it comes from conda-forge.
 import { existsSync, rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { handOver } from "./run-after-setup.mjs";
@@ -12,7 +12,7 @@ import { findPostgres, outputOf, postgresCacheFolder } from "./tools.mjs";
 const [major = ""] = process.argv.slice(2);
 const cached = join(postgresCacheFolder(), `postgres-${major}`);
 if (!/^\d+$/.test(major))
-  fail("give a major version of PostgreSQL, as in npm run test:postgres -- 18");
+  fail("give a major version of PostgreSQL, as in node scripts/test-postgres.mjs 18");
 const bin = findPostgres(Number(major)) ?? cached;
 if (!existsSync(bin)) {
   const manager =
@@ -26,7 +26,7 @@ if (!existsSync(bin)) {
   rmSync(cached, { force: true });
   symlinkSync(installed, cached);
 }
-console.log(`test:postgres  ${outputOf(join(bin, "postgres"), "--version")}`);
+console.log(`test-postgres  ${outputOf(join(bin, "postgres"), "--version")}`);
 // A part of a path, because "postgres" would select only the folder of that name.
 handOver([process.execPath, join(root, "scripts", "test.mjs"), "--slow", "postgre"], {
   ...process.env,
@@ -38,6 +38,6 @@ handOver([process.execPath, join(root, "scripts", "test.mjs"), "--slow", "postgr
  * @returns {never}
  */
 function fail(message) {
-  console.error(`test:postgres: ${message}`);
+  console.error(`test-postgres: ${message}`);
   process.exit(2);
 }

@@ -1,5 +1,5 @@
-# Builds and publishes a release when its tag is pushed. It needs no secret. CONTRIBUTING.md describes the first publication.
-# This workflow is untried: `npm run test:publish` runs its two scripts on one architecture, against registries on loopback, and without
+# Builds and publishes a release when its tag is pushed. It needs no secret. docs/releasing.md describes the first publication.
+# This workflow is untried: the release step `publish` runs its two scripts on one architecture, against registries on loopback, and without
 # trusted publishing.
 # After a failure, re-run only the failed jobs: a new build has other checksums, and cannot replace what is already published.
 name: Release

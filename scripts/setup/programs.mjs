@@ -194,7 +194,7 @@ export const consulClients = [
   consulClient("Traefik", "traefik", "traefik", "3.7"),
 ];
 
-/** Only `npm run test:vault` needs it, and installs it. */
+/** Only the release step `failover` needs it, and installs it. */
 export const vault = consulClient("Vault", "vault", "vault", "2.0");
 
 /**

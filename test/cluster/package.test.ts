@@ -1,6 +1,6 @@
 /**
  * The package as others get it: packed, and unpacked beside its declared dependencies alone.
- * `npm run test:install` has npm do it all.
+ * The release step `install` has npm do it all.
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";

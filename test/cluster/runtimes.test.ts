@@ -1,4 +1,4 @@
-/** The cheap runtimes and tools. `npm run test:runtimes` adds Next.js and more versions. */
+/** The cheap runtimes and tools. The release step `runtimes` adds Next.js and more versions. */
 import { describeRuntimes } from "../runtimes/runtimes.ts";
 
 describeRuntimes();

@@ -1,7 +1,7 @@
 /**
- * `npm run test:generators`: each generator of docs/http-api.md makes a client from /openapi.json.
- * A program of programs/ then uses it on a restored cluster. It downloads the generators, and needs
- * Python, Go, Java and Maven.
+ * The release step `generators`: each generator of docs/http-api.md makes a client from
+ * /openapi.json. A program of programs/ then uses it on a restored cluster. It downloads the
+ * generators, and needs Python, Go, Java and Maven.
  */
 
 import assert from "node:assert/strict";

@@ -1,38 +1,35 @@
 /**
  * `npm run test:release`: runs what `.ci/run` leaves out, on a committed checkout. Each command
- * appends a record to test/release/records.jsonl, and the table of docs/testing.md follows. A
- * command that has passed or failed for this version is not repeated. It exits with 1 if one of its
- * steps failed, with 4 if one has not run, and with 3 if one is incomplete or was interrupted.
+ * appends a record to .epoxy/release/records.jsonl, and is not repeated once it has passed or
+ * failed for this version. Only a run without --step writes the table of docs/testing.md. It exits
+ * with 1 if one of its steps failed, with 4 if one has not run, and with 3 if one is incomplete or
+ * was interrupted.
  *   --step NAME     runs only this step (repeatable)
- *   --affected      also repeats each command that a change since its commit can affect
- *   --again         repeats the named steps in any case
- *   --minutes N     starts no command after this time; 0 only writes the table, and lists the
- *                   affected steps
+ *   --failed        also repeats the commands that have failed, but not those that have passed
+ *   --again         repeats all commands of the named steps
+ *   --minutes N     starts no command after this time, so 0 only reports the records
  *   --from SEED     the first seed of the campaigns; by default it follows from the version
  *   --times N       multiplies the seeds of the campaigns
- *   --results FILE  keeps the records in this file and the logs beside it, and changes no tracked
- *                   file
- *   --save          has no effect
+ *   --results FILE  keeps the records in this file, and the logs beside it
  */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { readOptions } from "../../scripts/options.mjs";
 import { repository, textOf } from "../support/doc-blocks.ts";
-import { affecting, changedSince, git } from "./changes.ts";
-import { appendRecord, currentVersions, RECORDS, readRecords } from "./records.ts";
+import { changedSince, git } from "./changes.ts";
+import { appendRecord, currentVersions, RECORDS, type RunRecord, readRecords } from "./records.ts";
 import { runCommand } from "./run.ts";
 import { type Command, commandsOf, type Step, steps } from "./steps.ts";
-import { newestRecord, PAGE, tableOf, withTable, worstVerdict } from "./table.ts";
+import { newestRecord, PAGE, tableOf, unfixedFailures, withTable, worstVerdict } from "./table.ts";
 
 const options = readOptions(import.meta.url, {
   step: { type: "string", multiple: true, default: [] },
-  affected: { type: "boolean", default: false },
+  failed: { type: "boolean", default: false },
   again: { type: "boolean", default: false },
   minutes: { type: "string", default: "Infinity" },
   from: { type: "string" },
   times: { type: "string", default: "1" },
   results: { type: "string" },
-  save: { type: "boolean" },
 });
 const names = steps.map(({ name }) => name);
 for (const name of options.step)
@@ -50,7 +47,7 @@ const volume = {
   times: Number(options.times),
 };
 const file = options.results === undefined ? join(repository, RECORDS) : resolve(options.results);
-const logs = options.results === undefined ? join(repository, ".epoxy", "release") : dirname(file);
+const logs = dirname(file);
 mkdirSync(logs, { recursive: true });
 const endMs = performance.now() + 60_000 * Number(options.minutes);
 const stopping = new AbortController();
@@ -74,20 +71,20 @@ const inMemory = due.filter(({ step }) => step.isInMemory);
 await Promise.all([drain(inMemory), drain(inMemory)]);
 await drain(due.filter(({ step }) => !step.isInMemory));
 
-const table = writeTable();
-// The table is about the release's own seeds.
-if (options.results === undefined) console.log(`\n${table}\n`);
-for (const step of chosen) {
-  const files = [...new Set(runs.filter((run) => run.step === step).flatMap(changesOf))];
-  const more = files.length > 3 ? ` and ${files.length - 3} more` : "";
-  if (files.length > 0)
-    console.log(
-      `${step.name} can be affected by later changes to ${files.slice(0, 3).join(", ")}${more}`,
-    );
+const records = currentRecords();
+// Whoever runs a single step may lack the records of the others, and would erase their results.
+if (options.step.length === 0) {
+  const page = join(repository, PAGE);
+  writeFileSync(page, withTable(readFileSync(page, "utf8"), tableOf(steps, release, records)));
 }
-const verdicts = chosen.map((step) =>
-  worstVerdict(runs.filter((run) => run.step === step).map(recordOf)),
-);
+const verdicts = chosen.map((step) => {
+  const own = runs.filter((run) => run.step === step);
+  const verdict = own.some((run) => hasFailed(run, records))
+    ? "failed"
+    : worstVerdict(own.map(({ command }) => newestRecord(records, command)));
+  console.log(`${step.name}: ${verdict}`);
+  return verdict;
+});
 // An earlier pass does not stand in for a repetition that did not finish.
 if (due.some((run) => !finished.has(run.command))) verdicts.push("incomplete");
 const exitCodes = Object.entries({ failed: 1, "not run": 4, incomplete: 3, interrupted: 3 });
@@ -95,23 +92,21 @@ process.exitCode = exitCodes.find(([verdict]) => verdicts.includes(verdict))?.[1
 
 type Run = Command & { readonly step: Step };
 
-function recordOf({ command }: Run) {
-  const current = readRecords(file).filter((record) => record.release === release);
-  return newestRecord(current, command);
+function currentRecords(): RunRecord[] {
+  return readRecords(file).filter((record) => record.release === release);
 }
 
-function changesOf(run: Run): string[] {
-  const record = recordOf(run);
-  if (record === undefined || record.lacks !== undefined) return [];
-  return affecting(run.step, changedSince(record.commit));
+function hasFailed({ command }: Run, records: readonly RunRecord[]): boolean {
+  return unfixedFailures(records).some((record) => record.command === command);
 }
 
 function isDue(run: Run): boolean {
-  const verdict = recordOf(run)?.verdict;
+  const records = currentRecords();
+  const verdict = newestRecord(records, run.command)?.verdict;
   return (
     options.again ||
     (verdict !== "passed" && verdict !== "failed") ||
-    (options.affected && changesOf(run).length > 0)
+    (options.failed && hasFailed(run, records))
   );
 }
 
@@ -126,21 +121,12 @@ async function drain(queue: Run[]): Promise<void> {
     const record = await runCommand(step, command, setting);
     appendRecord(file, record);
     if (record.verdict === "passed" || record.verdict === "failed") finished.add(record.command);
-    writeTable();
     const detail =
       record.lacks === undefined ? `${record.seconds} s` : `the machine lacks ${record.lacks}`;
     console.log(
       `${record.verdict === "passed" ? "✔" : "✖"} ${step.name}: ${record.verdict}, ${detail}`,
     );
   }
-}
-
-function writeTable(): string {
-  const table = tableOf(steps, release, readRecords(file));
-  const page = join(repository, PAGE);
-  if (options.results === undefined)
-    writeFileSync(page, withTable(readFileSync(page, "utf8"), table));
-  return table;
 }
 
 function refuse(message: string): never {

@@ -1,5 +1,5 @@
 /**
- * The evidence of releases: one line of JSON for each run of a command. Records are only ever
+ * The evidence of a release: one line of JSON for each run of a command. Records are only ever
  * appended.
  */
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
@@ -8,7 +8,8 @@ import { join } from "node:path";
 import type { Counts } from "../../scripts/counts.mjs";
 import { findPostgres, findRedis, findTemporal, outputOf } from "../../scripts/tools.mjs";
 
-export const RECORDS = "test/release/records.jsonl";
+/** Git ignores the file. It is attached to the release instead. */
+export const RECORDS = ".epoxy/release/records.jsonl";
 
 export type Verdict = "passed" | "failed" | "incomplete" | "interrupted" | "not run";
 export type RunRecord = {

@@ -7,11 +7,10 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { suites } from "../faults/torture/catalog.ts";
 import { repository, textOf } from "../support/doc-blocks.ts";
-import { affecting, git } from "./changes.ts";
-import { RECORDS, verdictOf } from "./records.ts";
+import { verdictOf } from "./records.ts";
 import { runCommand } from "./run.ts";
 import { commandsOf, steps } from "./steps.ts";
-import { tableOf } from "./table.ts";
+import { PAGE, tableOf } from "./table.ts";
 
 const { scripts, version } = JSON.parse(textOf("package.json"));
 const step = {
@@ -34,7 +33,7 @@ const record = (command, verdict, commit = "aaaa", more = {}) => {
   };
 };
 const cellsOf = (...records) =>
-  tableOf([step], "0.4.0", records).split("\n")[2].split(" | ").slice(2, 4).join(" | ");
+  tableOf([step], "0.4.0", records).split("\n")[2].split(" | ")[2];
 
 test("each release has its own seeds, and no two commands of a step share one", () => {
   assert.deepEqual([first, second], ["run 400000 10", "run 400010 10"]);
@@ -60,18 +59,18 @@ test("a command has passed only if it succeeded, reported a figure, and skipped 
   assert.equal(verdictOf(0, { tests: 4, skipped: 1 }, true), "passed");
 });
 
-test("a step has passed only if all its commands have, and its row has their commits and limits", () => {
-  assert.equal(cellsOf(), " | **not run**");
-  assert.equal(cellsOf(record(first, "passed", "aaaa", { release: "0.3.0" })), " | **not run**");
+test("a step has passed only if all its commands have, and its row sums their counts", () => {
+  assert.equal(cellsOf(), "**not run**");
+  assert.equal(cellsOf(record(first, "passed", "aaaa", { release: "0.3.0" })), "**not run**");
   assert.equal(
     cellsOf(record(first, "not run", "aaaa", { lacks: "Citus", counts: {} })),
-    " | **not run**: the machine lacked Citus",
+    "**not run**: the machine lacked Citus",
   );
-  assert.equal(cellsOf(record(first, "passed")), "aaaa | **incomplete**: 10 runs");
+  assert.equal(cellsOf(record(first, "passed")), "**incomplete**: 10 runs");
   const undecided = record(second, "passed", "bbbb", { counts: { runs: 10, undecided: 1 } });
   assert.equal(
     cellsOf(record(first, "passed"), undecided),
-    "aaaa, bbbb | passed: 20 runs, 1 undecided",
+    "passed: 20 runs, 1 undecided",
   );
 });
 
@@ -79,20 +78,20 @@ test("a failure stays in the table until its command passes at another commit", 
   const failed = [record(first, "passed"), record(second, "failed")];
   assert.equal(
     cellsOf(...failed, record(second, "interrupted", "bbbb")),
-    "aaaa | **failed**: 20 runs",
+    "**failed**: 20 runs",
   );
   assert.equal(
     cellsOf(...failed, record(second, "passed", "bbbb")),
-    "aaaa, bbbb | passed: 20 runs",
+    "passed: 20 runs",
   );
   assert.equal(
     cellsOf(...failed, record(second, "passed")),
-    "aaaa | passed: 20 runs; **failed** at aaaa",
+    "passed: 20 runs; **failed** in 1 other run",
   );
   const passed = [record(first, "passed"), record(second, "passed")];
   assert.equal(
     cellsOf(...passed, record("run 7 10", "failed", "cccc")),
-    "aaaa | passed: 20 runs; **failed** at cccc",
+    "passed: 20 runs; **failed** in 1 other run",
   );
 });
 
@@ -121,50 +120,32 @@ test("a record has the counts of the command itself, and not those of a program 
   assert.equal(readFileSync(join(logs, log), "utf8"), "its output\n");
 });
 
-test("an earlier pass does not make an unfinished repetition succeed", (t) => {
+/** Reports the step `audit` from these records, without starting its command. */
+function reportOf(t, ...verdicts) {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-release-"));
   t.after(() => rmSync(folder, { recursive: true }));
   const results = join(folder, "records.jsonl");
-  writeFileSync(
-    results,
-    JSON.stringify(
-      record("node scripts/audit.mjs", "passed", "HEAD", { release: version, step: "audit" }),
-    ),
+  const records = verdicts.map(([verdict, commit]) =>
+    record("node scripts/audit.mjs", verdict, commit, { release: version, step: "audit" }),
   );
-  const words = [
-    "--import",
-    "tsx",
-    "test/release/main.ts",
-    "--step",
-    "audit",
-    "--minutes",
-    "0",
-    "--results",
-    results,
-  ];
-  const exitCodeOf = (...more) =>
-    spawnSync(process.execPath, [...words, ...more], { cwd: repository }).status;
-  assert.deepEqual([exitCodeOf(), exitCodeOf("--again")], [0, 3]);
+  writeFileSync(results, records.map((each) => JSON.stringify(each)).join("\n"));
+  const words = "--import tsx test/release/main.ts --step audit --minutes 0 --results".split(" ");
+  return (...more) =>
+    spawnSync(process.execPath, [...words, results, ...more], { cwd: repository }).status;
+}
+
+test("an earlier pass does not make an unfinished repetition succeed, and one step leaves the page alone", (t) => {
+  const page = textOf(PAGE);
+  const exitCodeOf = reportOf(t, ["passed", "aaaa"]);
+  assert.deepEqual([exitCodeOf(), exitCodeOf("--failed"), exitCodeOf("--again")], [0, 0, 3]);
+  assert.equal(textOf(PAGE), page);
 });
 
-test("a change affects the steps that can load it", () => {
-  const files = [
-    "biome.json",
-    "README.md",
-    "sim/faults.ts",
-    "protocol/owner.ts",
-    "proposals/store/redis/store.ts",
-    "deploy/redis/redis.conf",
-  ];
-  const [simulator, upgrade, install] = ["simulator", "upgrade", "install"].map((name) =>
-    steps.find((each) => each.name === name),
+test("a pass after a failure succeeds only on another commit", (t) => {
+  const exitCodes = ["aaaa", "bbbb"].map((commit) =>
+    reportOf(t, ["failed", "aaaa"], ["passed", commit])(),
   );
-  assert.deepEqual(affecting(simulator, files), files.slice(2, 4));
-  assert.deepEqual(affecting(upgrade, files), files.slice(3));
-  assert.deepEqual(affecting(install, files), files.slice(1));
-  const ofBench = ["bench/results/etcd-faults.json", "bench/outage.ts"];
-  assert.deepEqual(affecting({ program: "bench/outage.ts" }, ofBench), ["bench/outage.ts"]);
-  assert.deepEqual(affecting(install, ofBench), ofBench);
+  assert.deepEqual(exitCodes, [1, 0]);
 });
 
 test("every case of the fault campaign runs once with a single build, except the soaks", () => {
@@ -176,16 +157,9 @@ test("every case of the fault campaign runs once with a single build, except the
   );
 });
 
-test("every script, program and page of a step exists", () => {
-  for (const { commands, program, reads = [] } of steps) {
-    for (const script of commands.join(" ").match(/(?<=npm run )\S+/g) ?? [])
-      assert.ok(script in scripts, script);
-    for (const path of [program ?? [], reads].flat())
-      assert.ok(existsSync(join(repository, path)), path);
-  }
-});
-
-test("no record was ever edited or removed", () => {
-  const changes = `${git("log", "--numstat", "--format=", "--", RECORDS)}\n${git("diff", "--numstat", "HEAD", "--", RECORDS)}`;
-  assert.deepEqual(changes.match(/^\d+\t[1-9].*/gm), null);
+test("every script and program of a step exists", () => {
+  const commands = steps.flatMap(({ commands }) => commands).join(" ");
+  for (const script of commands.match(/(?<=npm run )\S+/g)) assert.ok(script in scripts, script);
+  for (const path of commands.match(/\S+\.(ts|mjs)\b/g))
+    assert.ok(existsSync(join(repository, path)), path);
 });

@@ -26,17 +26,13 @@ export type Step = {
   /** What a pass does not show. */
   readonly limit: string;
   /**
-   * Each runs whole, and makes one record. `FROM` stands for its first seed, and `SEEDS` for their
-   * number.
+   * Each runs whole, and makes one record. It is split at spaces, without a shell. `FROM` stands
+   * for its first seed, and `SEEDS` for their number.
    */
   readonly commands: readonly string[];
   /** For each command; default 1. */
   readonly seeds?: number;
-  /** Its test program. Without one, it reads all tests. */
-  readonly program?: string;
-  /** The pages that it runs, and the folders whose code it loads without importing it. */
-  readonly reads?: readonly string[];
-  /** It runs in one process, and only the code that its program imports. */
+  /** It runs in one process without real timeouts, so two such commands may run at once. */
   readonly isInMemory?: boolean;
   readonly maySkip?: boolean;
   /** What this machine lacks for it, or null. */
@@ -83,8 +79,7 @@ function advisories(): string | null {
 }
 
 const previous = releases.at(-1);
-const STACK = "test/faults/stack/main.ts";
-const TORTURE = "test/faults/torture/main.ts";
+const TSX = "node --import tsx";
 const onProcesses = (stores: string, servers: number) =>
   `npm run faults -- stack --processes --stores ${stores} --servers ${servers} --seeds SEEDS --from FROM`;
 
@@ -105,7 +100,6 @@ export const steps: readonly Step[] = [
     limit: "A voter that is lost just before an epoch that needs it is restarted.",
     commands: Array(2).fill("npm run sim -- --seeds SEEDS --from FROM"),
     seeds: 250,
-    program: "sim/main.ts",
     isInMemory: true,
   },
   {
@@ -114,7 +108,6 @@ export const steps: readonly Step[] = [
     limit: "With membership changes, a wrong clock is corrected when the faults end.",
     commands: Array(2).fill("npm run faults -- stack --seeds SEEDS --from FROM"),
     seeds: 60,
-    program: STACK,
     isInMemory: true,
   },
   {
@@ -122,7 +115,6 @@ export const steps: readonly Step[] = [
     what: "The matrix of one bad region",
     limit: "One seed. Most [bounds](#the-protocol) are measured.",
     commands: ["npm run faults -- slowdown --seeds SEEDS --from FROM"],
-    program: "test/faults/slowdown/main.ts",
     isInMemory: true,
   },
   {
@@ -130,7 +122,6 @@ export const steps: readonly Step[] = [
     what: "Orders of events in small clusters",
     limit: "Large bounds get a minute each.",
     commands: ["env SEED=FROM npm run explore"],
-    program: "test/explore/main.ts",
     isInMemory: true,
   },
   {
@@ -150,32 +141,28 @@ export const steps: readonly Step[] = [
       "35da3269 postgres",
       `${previous} redis 2`,
       `${previous} postgres 2`,
-    ].map((words) => `npm run test:upgrade -- ${words}`),
-    program: "test/deploy/install/upgrade.ts",
+    ].map((words) => `${TSX} test/deploy/install/upgrade.ts ${words}`),
     lacks: () => history() ?? postgres(),
   },
   {
     name: "old-clients",
     what: "Each release's client: keys, TTLs, locks, watches and caches",
     limit: "No faults.",
-    commands: ["npm run test:old-clients"],
-    program: "test/deploy/install/old-clients.ts",
+    commands: [`${TSX} test/deploy/install/old-clients.ts`],
     lacks: history,
   },
   {
     name: "older-temporal",
     what: "A `--data` folder of 0.4.0 and Temporal CLI 1.5.1 opens with the current Temporal",
     limit: "One key, and one datacenter that joins.",
-    commands: ["node --import tsx test/release/older-temporal.ts"],
-    program: "test/release/older-temporal.ts",
+    commands: [`${TSX} test/release/older-temporal.ts`],
     lacks: () => history() ?? programs("go")(),
   },
   {
     name: "install",
     what: "`npm start` and `npm test` on fresh clones with Node 20 and 26, `npm test` with Node 22, and installation with npm 10 to 12",
     limit: "Linux only.",
-    commands: ["npm run test:install", "npm run test:node -- 22"],
-    reads: ["README.md", "docs/operating/install.md", "docs/typescript.md"],
+    commands: [`${TSX} --test test/deploy/install/main.ts`, "npm run test:node -- 22"],
     maySkip: true,
     lacks: conda,
   },
@@ -183,24 +170,14 @@ export const steps: readonly Step[] = [
     name: "runtimes",
     what: "The packed client in Node 20 to 26, Bun, Deno, workerd, Next.js, Jest, Vitest and TypeScript 5",
     limit: "Pinned versions on one machine, and no hosting platform.",
-    commands: ["npm run test:runtimes"],
-    program: "test/runtimes/main.ts",
-    reads: ["docs/typescript.md"],
+    commands: [`${TSX} test/runtimes/main.ts`],
   },
   {
     name: "publish",
     what: "Building, publishing and installing the release",
     limit:
       "Loopback registries, without trusted publishing. The base image and the arm64 image are stand-ins.",
-    commands: ["npm run test:publish"],
-    reads: [
-      "test/deploy/",
-      "docs/operating/install.md",
-      "docs/typescript.md",
-      "epoxy-client/README.md",
-      "CONTRIBUTING.md",
-    ],
-    program: "test/deploy/publish/main.ts",
+    commands: [`${TSX} --test test/deploy/publish/main.ts`],
     lacks: programs("buildah", "skopeo"),
   },
   {
@@ -208,7 +185,6 @@ export const steps: readonly Step[] = [
     what: "`npm audit` of the packages that ship, including those in the console",
     limit: "Only advisories known on that day. The base image is not audited.",
     commands: ["node scripts/audit.mjs"],
-    program: "scripts/audit.mjs",
     lacks: advisories,
   },
   {
@@ -221,7 +197,6 @@ export const steps: readonly Step[] = [
       onProcesses("redis,postgres,redis", 2),
     ],
     seeds: 3,
-    program: STACK,
     lacks: () => postgres() ?? lacksCompiler(),
   },
   {
@@ -232,8 +207,6 @@ export const steps: readonly Step[] = [
       "npm run faults -- clients --seed FROM",
       "npm run faults -- clients --seed FROM --server 88728a75",
     ],
-    program: "test/faults/clients/main.ts",
-    reads: ["clients/", "test/faults/clients/"],
     lacks: () => history() ?? programs("python3", "go")(),
   },
   {
@@ -241,7 +214,6 @@ export const steps: readonly Step[] = [
     what: "A region misses ten times its store's capacity, and returns",
     limit: "64 MiB in five minutes, which PostgreSQL may exceed.",
     commands: ["npm run bench -- outage"],
-    program: "bench/outage.ts",
     lacks: postgres,
   },
   {
@@ -262,7 +234,6 @@ export const steps: readonly Step[] = [
         "--param stopSeconds=5 --param keys=200000 --param handovers=10",
       ),
     ],
-    program: TORTURE,
     lacks: () => postgres() ?? allCases.map(({ needs }) => needs?.()).find(Boolean) ?? null,
   },
   {
@@ -270,14 +241,13 @@ export const steps: readonly Step[] = [
     what: "Partial faults beside servers of the previous release",
     limit: "Redis only.",
     commands: [torture(casesOf("partial"), `--baseline ${previous}`, "baseline")],
-    program: TORTURE,
     lacks: history,
   },
   {
     name: "postgres",
     what: `The store's tests on PostgreSQL ${postgresMajorMin} and ${postgresMajor}`,
     limit: "Those of Citus are skipped.",
-    commands: [postgresMajorMin, postgresMajor].map((major) => `npm run test:postgres -- ${major}`),
+    commands: [postgresMajorMin, postgresMajor].map((major) => `node scripts/test-postgres.mjs ${major}`),
     maySkip: true,
     lacks: conda,
   },
@@ -293,14 +263,7 @@ export const steps: readonly Step[] = [
     name: "guides",
     what: "The systemd, Kubernetes and Compose guides",
     limit: "Linux namespaces on one machine.",
-    commands: ["npm run test:guide", "npm run test:deploy", "npm run test:compose"],
-    program: "test/deploy/guide/main.ts",
-    reads: [
-      "test/deploy/",
-      ...["install", "members", "recovery", "kubernetes", "compose"].map(
-        (page) => `docs/operating/${page}.md`,
-      ),
-    ],
+    commands: [`${TSX} test/deploy/guide/main.ts`, `${TSX} test/deploy/kubernetes/main.ts`, `${TSX} test/deploy/compose/main.ts`],
     lacks: () =>
       isRoot() ? (programs("debootstrap", "systemd-nspawn")() ?? containers()) : "root",
   },
@@ -308,17 +271,13 @@ export const steps: readonly Step[] = [
     name: "generators",
     what: "Clients generated from OpenAPI",
     limit: "Python and Go.",
-    commands: ["npm run test:generators"],
-    program: "test/generators/main.ts",
-    reads: ["docs/http-api.md"],
+    commands: [`${TSX} --test test/generators/main.ts`],
   },
   {
     name: "failover",
     what: "Patroni and Vault fail over between gateways",
     limit: "No WAN delay. Patroni's replicas use memory stores.",
-    commands: ["npm run test:patroni", "npm run test:vault"],
-    program: "test/consul/tools/patroni.ts",
-    reads: ["docs/guides/consul.md", "test/support/"],
+    commands: [`${TSX} test/consul/tools/patroni.ts`, `${TSX} test/consul/tools/vault.ts`],
     lacks: () =>
       findPatroni() === null
         ? "Patroni"
@@ -329,14 +288,12 @@ export const steps: readonly Step[] = [
     what: "Forged peer messages and malformed requests",
     limit: "Not guided by coverage. CPU time is checked, but not latency.",
     commands: ["npm run faults -- fuzz --seed FROM"],
-    program: "test/faults/fuzz/main.ts",
   },
   {
     name: "cost",
     what: "Cost grows no faster than input",
     limit: "A long block is no failure.",
     commands: ["npm run faults -- cost"],
-    program: "test/faults/fuzz/cost/main.ts",
   },
   {
     name: "mutants",

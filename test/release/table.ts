@@ -2,11 +2,12 @@
  * The table of a release, from its records. A step has passed only if the newest run of each of its
  * commands has.
  */
+import { quantity } from "../../lib/input/quantity.ts";
 import type { RunRecord, Verdict } from "./records.ts";
 import { commandsOf, type Step } from "./steps.ts";
 
 export const PAGE = "docs/testing.md";
-const HEADER = "| Step | What it tests | Commit | Result | Limit |";
+const HEADER = "| Step | What it tests | Result | Limit |";
 const WORST_FIRST: readonly Verdict[] = [
   "failed",
   "interrupted",
@@ -34,9 +35,6 @@ export function worstVerdict(records: readonly (RunRecord | undefined)[]): Verdi
   return WORST_FIRST.find((verdict) => verdicts.includes(verdict)) ?? "not run";
 }
 
-const commitsOf = (records: readonly RunRecord[]) =>
-  [...new Set(records.map(({ commit }) => commit.slice(0, 8)))].join(", ");
-
 function countsOf(records: readonly RunRecord[]): string {
   const sums = new Map<string, number>();
   for (const { counts } of records)
@@ -47,10 +45,15 @@ function countsOf(records: readonly RunRecord[]): string {
     .join(", ");
 }
 
-/** A pass at the same commit is only a retry, and one with other seeds is another test. */
-function isFixed(failure: RunRecord, records: readonly RunRecord[]): boolean {
-  const newest = newestRecord(records, failure.command);
-  return newest?.verdict === "passed" && newest.commit !== failure.commit;
+/**
+ * The failures whose command has not passed on another commit since. A pass on the same commit is
+ * only a retry, and one with other seeds is another test.
+ */
+export function unfixedFailures(records: readonly RunRecord[]): RunRecord[] {
+  return records.filter(({ verdict, command, commit }) => {
+    const newest = newestRecord(records, command);
+    return verdict === "failed" && (newest.verdict !== "passed" || newest.commit === commit);
+  });
 }
 
 function rowOf(step: Step, release: string, records: readonly RunRecord[]): string {
@@ -62,14 +65,12 @@ function rowOf(step: Step, release: string, records: readonly RunRecord[]): stri
   const details = [countsOf(ran), lacks && `the machine lacked ${lacks}`]
     .filter(Boolean)
     .join("; ");
-  const failures = own.filter(
-    (record) => record.verdict === "failed" && !newest.includes(record) && !isFixed(record, own),
-  );
+  const { length } = unfixedFailures(own).filter((record) => !newest.includes(record));
   const result = [verdict === "passed" ? verdict : `**${verdict}**`, details]
     .filter(Boolean)
     .join(": ");
-  const others = failures.length === 0 ? "" : `; **failed** at ${commitsOf(failures)}`;
-  return `| \`${step.name}\` | ${step.what} | ${commitsOf(ran)} | ${result}${others} | ${step.limit} |`;
+  const others = length === 0 ? "" : `; **failed** in ${quantity(length, "other run")}`;
+  return `| \`${step.name}\` | ${step.what} | ${result}${others} | ${step.limit} |`;
 }
 
 export function tableOf(
@@ -79,7 +80,7 @@ export function tableOf(
 ): string {
   return [
     HEADER,
-    "| --- | --- | --- | --- | --- |",
+    "| --- | --- | --- | --- |",
     ...steps.map((step) => rowOf(step, release, records)),
   ].join("\n");
 }

@@ -1,4 +1,4 @@
-/** `npm run test:runtimes`: all the runtimes and tools that docs/typescript.md lists. */
+/** The release step `runtimes`: all the runtimes and tools that docs/typescript.md lists. */
 import { reportCounts } from "../../scripts/counts.mjs";
 import { describeRuntimes } from "./runtimes.ts";
 

@@ -1,6 +1,6 @@
 /**
- * What building and publishing refuse before they do any work. `npm run test:publish` builds and
- * publishes.
+ * What building and publishing refuse before they do any work. The release step `publish` builds
+ * and publishes.
  */
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";

@@ -1,6 +1,6 @@
 /**
  * Where the set-up takes its programs from. Shell scripts stand in for the package managers, which
- * need the network: `npm run test:install` runs a real one.
+ * need the network: the release step `install` runs a real one.
  */
 import assert from "node:assert/strict";
 import { execFileSync, spawn, spawnSync } from "node:child_process";

@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url";
 /**
  * The words after the language of a fence say what the tests do with the block:
  * nothing (it is run), `stays up` (its commands are started and run beside what follows),
- * `not run: WHY` (its syntax is checked), `on MACHINE` (`npm run test:guide` runs it there).
+ * `not run: WHY` (its syntax is checked), `on MACHINE` (the release step `guides` runs it there).
  * A fence `text output` holds what the block before it prints.
  */
 export type Block = {

@@ -1,7 +1,7 @@
 /**
- * `npm run test:patroni`: three datacenters, each with a replica, a gateway and a Patroni node with
- * the guide's settings. The replicas and gateways run in this process. They use the real clock,
- * because Patroni does, so an overloaded machine can cause a failover.
+ * A part of the release step `failover`: three datacenters, each with a replica, a gateway and a
+ * Patroni node with the guide's settings. The replicas and gateways run in this process. They use
+ * the real clock, because Patroni does, so an overloaded machine can cause a failover.
  */
 
 import assert from "node:assert/strict";

@@ -1,7 +1,8 @@
 /**
- * `npm run test:vault [-- --tokens N]`: two Vault nodes with the guide's settings, on the gateways
- * of two datacenters of a local cluster. The standby takes over after the deletions of N expired
- * tokens, by default 300000. Vault comes from conda-forge.
+ * `node --import tsx test/consul/tools/vault.ts [--tokens N]`, in the release step `failover`: two
+ * Vault nodes with the guide's settings, on the gateways of two datacenters of a local cluster. The
+ * standby takes over after the deletions of N expired tokens, by default 300000. Vault comes from
+ * conda-forge.
  */
 
 import assert from "node:assert/strict";

@@ -1,4 +1,4 @@
-/** What the chart renders and refuses. `npm run test:deploy` installs it. */
+/** What the chart renders and refuses. The release step `guides` installs it. */
 import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

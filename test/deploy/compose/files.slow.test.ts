@@ -1,6 +1,6 @@
 /**
  * Validates the compose files with the real Compose, which needs no engine for that.
- * `npm run test:deploy` runs them.
+ * The release step `guides` runs them.
  */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";

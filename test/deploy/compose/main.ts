@@ -1,6 +1,6 @@
 /**
- * `npm run test:compose`: builds the image, and carries out docs/operating/compose.md on Docker
- * engines of its own.
+ * A part of the release step `guides`: builds the image, and carries out docs/operating/compose.md
+ * on Docker engines of its own.
  */
 import { reportCounts } from "../../../scripts/counts.mjs";
 import { buildImages } from "../node/index.ts";

@@ -1,6 +1,6 @@
 /**
- * `npm run test:install`: both packages as npm installs them from a tarball and from a git URL, in
- * empty projects. Needs the registry.
+ * The release step `install`: both packages as npm installs them from a tarball and from a git URL,
+ * in empty projects. Needs the registry.
  */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";

@@ -1,8 +1,8 @@
 /**
- * `npm run test:old-clients`: the client of each earlier release uses keys, TTLs, locks, watches
- * and caches on a cluster of this build, in its newest format. Today's client takes the other part
- * of each scenario, at another datacenter. A release runs those that it has calls for. Today's
- * client also runs all scenarios on a cluster of the previous release.
+ * The release step `old-clients`: the client of each earlier release uses keys, TTLs, locks,
+ * watches and caches on a cluster of this build, in its newest format. Today's client takes the
+ * other part of each scenario, at another datacenter. A release runs those that it has calls for.
+ * Today's client also runs all scenarios on a cluster of the previous release.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";

@@ -1,5 +1,5 @@
 /**
- * `npm run test:upgrade [-- COMMIT [STORE [SERVERS]]]`: a rolling upgrade of a real earlier build,
+ * X: a rolling upgrade of a real earlier build,
  * by default the first release on Redis. With several servers in a datacenter, both builds serve
  * from one store for a while. Every process is restarted from this build, back from the earlier
  * one, and from this one again. Then the cluster gets the newest format and a lock. Meanwhile

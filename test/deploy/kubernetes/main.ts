@@ -1,6 +1,6 @@
 /**
- * `npm run test:deploy`: builds the image, starts a Kubernetes node of its own, and carries out
- * docs/operating/kubernetes.md on it.
+ * `node --import tsx test/deploy/kubernetes/main.ts`, in the release step `guides`: builds the
+ * image, starts a Kubernetes node of its own, and carries out docs/operating/kubernetes.md on it.
  *
  *   --attach      uses the node that `node --import tsx test/deploy/node/main.ts up` keeps, and
  *                 leaves the releases there

@@ -1,5 +1,5 @@
 /**
- * The steps of `npm run test:deploy`. Each continues with the cluster that the previous one left.
+ * The steps of main.ts. Each continues with the cluster that the previous one left.
  */
 import assert from "node:assert/strict";
 import { eventually } from "../../support/wait.ts";

@@ -1,8 +1,8 @@
 /**
- * `npm run test:publish`: builds a release with npm's scripts turned off, publishes it to
+ * The release step `publish`: builds a release with npm's scripts turned off, publishes it to
  * registries on loopback, and forms a cluster from what a user downloads. Each test needs the state
  * that the previous ones left. Needs Debian, with Skopeo, python3-venv and the packages of
- * test:deploy.
+ * the step `guides`.
  */
 
 import assert from "node:assert/strict";

@@ -23,11 +23,7 @@ const endings: (() => unknown)[] = [];
 const t = { after: (run: () => unknown) => void endings.push(run) };
 let targets = 0;
 let findings = 0;
-/**
- * The longest block of each slow target, in the form of a count, so that the record of a release
- * names the target.
- */
-const blocks: Record<string, number> = {};
+let slow = 0;
 console.log("longest block   runs  target");
 // One group at a time, since the background work of a replica would count for the targets of
 // another group.
@@ -41,13 +37,12 @@ for (const targetsOf of [routeTargets, peerTargets, fileTargets]) {
     for (const finding of found) console.log(`    FINDING ${finding}`);
     targets++;
     findings += found.length;
-    if (isSlow) blocks[`ms in ${target.name}`] = Math.round(blockMs);
+    if (isSlow) slow++;
   }
   for (const end of endings.splice(0).reverse()) await end();
 }
-const slow = Object.keys(blocks).length;
 console.log(
   `${targets} targets, ${findings} findings, ${slow} targets with a block of more than ${SLOW_BLOCK_MS} ms`,
 );
-reportCounts({ targets, [`blocked the event loop over ${SLOW_BLOCK_MS} ms`]: slow, ...blocks });
+reportCounts({ targets, [`blocked the event loop over ${SLOW_BLOCK_MS} ms`]: slow });
 process.exitCode = findings > 0 || targets === 0 ? 1 : 0;
