@@ -41,6 +41,8 @@ test("each release has its own seeds, and no two commands of a step share one", 
     { command: "run 7 30", seeds: [7, 36] },
     { command: "run 37 30", seeds: [37, 66] },
   ]);
+  const fixed = { ...step, commands: ["run FROM SEEDS", "run FROM --seeds 4"] };
+  assert.deepEqual(commandsOf(fixed, { release: "0.4.0", from: 7 })[1].seeds, [17, 20]);
 });
 
 test("a command has passed only if it succeeded, reported a figure, and skipped nothing that it is for", () => {

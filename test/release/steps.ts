@@ -49,7 +49,7 @@ export function commandsOf(
   const { from = 10_000_000 * major + 100_000 * minor + 1_000 * patch, times = 1 } = volume;
   return commands.map((command, nth) => {
     if (!command.includes("FROM")) return { command };
-    const count = command.includes("SEEDS") ? seeds * times : 1;
+    const count = command.includes("SEEDS") ? seeds * times : Number(/--seeds (\d+)/.exec(command)?.[1] ?? 1);
     const first = from + nth * seeds * times;
     return {
       command: command.replace("FROM", `${first}`).replace("SEEDS", `${count}`),
@@ -96,11 +96,15 @@ const allCases = suites.flatMap(({ cases }) => cases);
 export const steps: readonly Step[] = [
   {
     name: "simulator",
-    what: "Simulated clusters under random faults",
+    what: "Simulated clusters under random faults, also mixed with the previous release",
     limit: "A voter that is lost just before an epoch that needs it is restarted.",
-    commands: Array(2).fill("npm run sim -- --seeds SEEDS --from FROM"),
+    commands: [
+      ...Array(2).fill("npm run sim -- --seeds SEEDS --from FROM"),
+      `npm run sim -- --seeds 40 --from FROM --baseline ${previous}`,
+    ],
     seeds: 250,
     isInMemory: true,
+    lacks: history,
   },
   {
     name: "client",
@@ -135,12 +139,14 @@ export const steps: readonly Step[] = [
   {
     name: "upgrade",
     what: "Rolling upgrades from each release and back, without a failed request, and then `epoxy verify`",
-    limit: "PostgreSQL only from 0.2.0 and the previous release.",
+    limit: "PostgreSQL only from 0.2.0 and the last two releases. Two learners only from the last release.",
     commands: [
-      ...releases.slice(0, -1),
+      // The words are the commit, the store, the servers of each datacenter, and the learners.
+      `${previous} redis 1 2`,
+      `${previous} postgres 1 2`,
+      ...releases.slice(-2).flatMap((commit) => [`${commit} redis 2`, `${commit} postgres 2`]),
+      ...releases.slice(0, -2),
       "35da3269 postgres",
-      `${previous} redis 2`,
-      `${previous} postgres 2`,
     ].map((words) => `${TSX} test/deploy/install/upgrade.ts ${words}`),
     lacks: () => history() ?? postgres(),
   },

@@ -106,9 +106,9 @@ export function apiAt(url: string, send: typeof sendOnce = sendOnce) {
         throw new Error(`${url} GET ${key} (${mode}): ${response.status} ${response.text}`);
       return response.text;
     },
-    async isReady(): Promise<boolean> {
+    async isReady(path = "/readyz"): Promise<boolean> {
       try {
-        return (await call("GET", "/readyz", { timeoutMs: scaled(1_000) })).status === 200;
+        return (await call("GET", path, { timeoutMs: scaled(1_000) })).status === 200;
       } catch {
         return false;
       }

@@ -2,7 +2,7 @@
  * The release step `old-clients`: the client of each earlier release uses keys, TTLs, locks,
  * watches and caches on a cluster of this build, in its newest format. Today's client takes the
  * other part of each scenario, at another datacenter. A release runs those that it has calls for.
- * Today's client also runs all scenarios on a cluster of the previous release.
+ * Today's client also runs all scenarios on clusters of the last two releases.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -159,8 +159,8 @@ test("the clients of earlier releases", async (t) => {
   reportCounts({ scenarios: count });
 });
 
-test("today's client on the servers of the previous release", async (t) => {
-  const cluster = await startCluster({ program: join(builtAt(releases.at(-1)), "cli/epoxy.mjs") });
+for (const commit of releases.slice(-2)) test(`today's client on the servers of ${commit}`, async (t) => {
+  const cluster = await startCluster({ program: join(builtAt(commit), "cli/epoxy.mjs") });
   const [old, current] = [1, 2].map((n) => today.createClient({ endpoints: [cluster.api(n).url] }));
   t.after(() => Promise.all([old.close(), current.close()]).finally(() => cluster.end()));
   for (const [name, { run }] of Object.entries(scenarios))

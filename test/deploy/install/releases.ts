@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { root } from "../../../scripts/setup/run.mjs";
 
-/** 0.1.0, a build between it and 0.2.0, 0.2.0, 0.3.0 and 0.4.0. */
-export const releases = ["45021fa", "c018463", "35da3269", "74b961ca", "cb59a565"];
+/** 0.1.0, a build between it and 0.2.0, 0.2.0, 0.3.0, 0.4.0 and 0.5.0. */
+export const releases = ["45021fa", "c018463", "35da3269", "74b961ca", "cb59a565", "88728a75"];
 
 /** A checkout of the commit with its build. It is kept for the next time. */
 export function builtAt(name: string): string {
@@ -21,7 +21,7 @@ export function builtAt(name: string): string {
   mkdirSync(checkout, { recursive: true });
   const archive = execFileSync("git", ["archive", id], { cwd: root, maxBuffer: 2 ** 30 });
   execFileSync("tar", ["-x", "-C", checkout], { input: archive });
-  // The versions of the packages are the same since the first release.
+  // This build has the packages of every earlier release.
   symlinkSync(join(root, "node_modules"), join(checkout, "node_modules"));
   execFileSync(process.execPath, [join(checkout, "scripts", "build.mjs")], {
     cwd: checkout,

@@ -1,10 +1,12 @@
 /**
- * X: a rolling upgrade of a real earlier build,
- * by default the first release on Redis. With several servers in a datacenter, both builds serve
- * from one store for a while. Every process is restarted from this build, back from the earlier
- * one, and from this one again. Then the cluster gets the newest format and a lock. Meanwhile
- * programs with the earlier client library and with this one read and write: no request may fail,
- * no acknowledged write may be lost, and `epoxy verify` must find no difference.
+ * `node --import tsx test/deploy/install/upgrade.ts [COMMIT [STORE [SERVERS [LEARNERS]]]]`, in the
+ * release step `upgrade`: a rolling upgrade of a real earlier build, by default the first release
+ * on Redis, with three voters and no learner. With several servers in a datacenter, both builds
+ * serve from one store for a while. Every process is restarted from this build, back from the
+ * earlier one, and from this one again. Then the cluster gets the newest format and a lock.
+ * Meanwhile programs with the earlier client library and with this one read and write at every
+ * datacenter: no request may fail, no acknowledged write may be lost, and `epoxy verify` must find
+ * no difference.
  */
 
 import assert from "node:assert/strict";
@@ -29,7 +31,10 @@ const root = fileURLToPath(new URL("../../..", import.meta.url));
 const installed = ["package.json", "cli/epoxy.mjs", "scripts/build.mjs", "dist", "deploy"];
 const keysEach = 5;
 
-const [commit = "45021fa", store, servers] = process.argv.slice(2);
+const [commit = "45021fa", store, servers, learnerCount] = process.argv.slice(2);
+const voters = [1, 2, 3];
+const learners = Array.from({ length: Number(learnerCount ?? 0) }, (_, i) => voters.length + 1 + i);
+const datacenters = [...voters, ...learners];
 const folder = mkdtempSync(join(tmpdir(), "epoxy-upgrade-"));
 const place = join(folder, "installed");
 let cluster: TestCluster | null = null;
@@ -42,16 +47,19 @@ try {
     data: join(folder, "data"),
     store,
     servers: servers && Number(servers),
+    learners: learnerCount && learners.length,
     env: withRedisOnPath(),
   });
+  for (const learner of learners) await untilReady(cluster, learner, 1);
   const load = startLoad(cluster, [createClient, (await import(clientOf(earlier))).createClient]);
-  for (const [name, from] of [
-    ["this build", root],
-    [commit, earlier],
-    ["this build", root],
+  // The learners are upgraded last, and then first, since an operator may choose either order.
+  for (const [name, from, order] of [
+    ["this build", root, datacenters],
+    [commit, earlier, datacenters],
+    ["this build", root, [...learners, ...voters]],
   ] as const) {
     install(from);
-    for (const datacenter of [1, 2, 3]) await restart(cluster, datacenter, load.answered);
+    for (const datacenter of order) await restart(cluster, datacenter, load.answered);
     console.log(`all processes are of ${name}: ${load.answered()} requests so far`);
   }
   const { api } = cluster;
@@ -69,9 +77,9 @@ try {
   await client.close();
   const written = await load.stop();
   for (const [key, value] of written)
-    for (const datacenter of [1, 2, 3])
+    for (const datacenter of datacenters)
       assert.equal(await api(datacenter).value(key), value, `${key} at dc-${datacenter}`);
-  for (const datacenter of [1, 2, 3]) {
+  for (const datacenter of datacenters) {
     const { entries } = bodyOf(
       await api(datacenter).request("GET", "/v1/kv?prefix=upgrade/&read=linearizable"),
       200,
@@ -84,7 +92,11 @@ try {
   }
   const verify = [join(place, "cli", "epoxy.mjs"), "verify", "--api", api(1).url];
   const { stdout } = await promisify(execFile)(process.execPath, verify);
-  assert.match(stdout, /records checked in dc-1, dc-2, dc-3: no differences/);
+  assert.deepEqual(
+    /records checked in (.*): no differences/.exec(stdout)?.[1].split(", ").sort(),
+    datacenters.map((datacenter) => `dc-${datacenter}`),
+    stdout,
+  );
   console.log(`epoxy verify: ${stdout.trim()}`);
   console.log(
     `format ${defaultFormats.newest} and a lock; ${load.answered()} requests succeeded, and none failed`,
@@ -126,10 +138,11 @@ function install(from: string): void {
  * SIGTERM to its worker and server; `epoxy dev` starts them again, from what is installed by then.
  */
 async function restart(
-  { pids, api }: TestCluster,
+  cluster: TestCluster,
   datacenter: number,
   answered: () => number,
 ): Promise<void> {
+  const { pids } = cluster;
   const { length } = pids(datacenter, "worker", "server");
   const [first, ...others] = pids(datacenter, "server");
   for (const old of [[first, ...pids(datacenter, "worker")], ...others.map((pid) => [pid])]) {
@@ -139,27 +152,40 @@ async function restart(
       return now.length === length && now.every((pid) => !old.includes(pid));
     });
     for (let server = 1; server <= 1 + others.length; server++)
-      await eventually(`server ${server} of dc-${datacenter} is ready`, hangTimeoutMs, () =>
-        api(datacenter, server).isReady(),
-      );
+      await untilReady(cluster, datacenter, server);
     const before = answered();
     await eventually(
       "the builds serve side by side",
       hangTimeoutMs,
-      () => others.length === 0 || answered() > before + 300,
+      () => (others.length === 0 && learners.length === 0) || answered() > before + 300,
     );
   }
 }
 
-/** At each datacenter one program with each of these client libraries. */
+/** A learner is never ready for writes. */
+function untilReady({ api }: TestCluster, datacenter: number, server: number) {
+  const path = learners.includes(datacenter) ? "/readyz?for=reads" : "/readyz";
+  return eventually(`server ${server} of dc-${datacenter} is ready`, hangTimeoutMs, () =>
+    api(datacenter, server).isReady(path),
+  );
+}
+
+/**
+ * At each datacenter one program with each of these client libraries. Those at a learner read from
+ * it, and write at the voters.
+ */
 function startLoad({ api }: TestCluster, libraries: readonly (typeof createClient)[]) {
   const written = new Map<string, string>();
   let responded = 0;
   let isOver = false;
-  const programs = [1, 2, 3].flatMap((datacenter) =>
+  const programs = datacenters.flatMap((datacenter) =>
     libraries.map(async (create, library) => {
       const endpoints = [0, 1, 2].map((i) => api(((datacenter - 1 + i) % 3) + 1).url);
-      const client = create({ endpoints, timeoutMs: 20_000, triesMax: 50 });
+      const atLearner = learners.includes(datacenter) && {
+        endpoints: [api(datacenter).url, ...endpoints],
+        readFromLearners: true,
+      };
+      const client = create({ endpoints, timeoutMs: 20_000, triesMax: 50, ...atLearner });
       for (let i = 0; !isOver; i++, responded++) {
         const key = `upgrade/${datacenter}/${library}/${i % keysEach}`;
         if (i % 3 === 2) await client.get(key);
