@@ -155,11 +155,21 @@ export function mustSucceed({ fault }: Cell, column: string): boolean {
   return !isOwn(column) || STILL_SERVING.includes(fault);
 }
 
-/** One line for each bound that the cell exceeds. */
-export function exceededBounds({ cell, columns, counts }: Result): string[] {
+/** One line for each kind of failed request, and for lost leases. No seed may have any. */
+export function failuresIn({ cell, columns, counts }: Result): string[] {
+  const requests = [...columns]
+    .filter(([column]) => mustSucceed(cell, column))
+    .map(([column, { failed }]) => [`failed or unfinished ${column}`, failed] as const);
+  const leases = ["lost leases", "lock errors"].map((what) => [what, counts.get(what) ?? 0] as const);
+  return [...requests, ...leases].flatMap(([what, count]) => (count > 0 ? [`${what}: ${count}`] : []));
+}
+
+/** One line for each failure, and for each bound that the cell exceeds. */
+export function exceededBounds(result: Result): string[] {
+  const { cell, columns, counts } = result;
   const { fault } = cell;
   const hasThree = cell.regions.length === 3;
-  const exceeded: string[] = [];
+  const exceeded = failuresIn(result);
   const check = (what: string, value: number, bound: number, unit = "") => {
     if (value > bound)
       exceeded.push(
@@ -168,8 +178,7 @@ export function exceededBounds({ cell, columns, counts }: Result): string[] {
   };
   const counted = (what: string) => counts.get(what) ?? 0;
 
-  for (const [column, { worstMs, worstR, medianR, failed }] of columns) {
-    if (mustSucceed(cell, column)) check(`failed or unfinished ${column}`, failed, 0);
+  for (const [column, { worstMs, worstR, medianR }] of columns) {
     const clientMs = CLIENT_BOUNDS_MS[column];
     if (clientMs !== undefined && hasThree && CLIENT_BOUNDED_FAULTS.includes(fault))
       check(
@@ -184,7 +193,6 @@ export function exceededBounds({ cell, columns, counts }: Result): string[] {
     if (column === "write" && hasThree && MEDIAN_FAULTS.includes(fault))
       check("median write", medianR, medianWriteBoundR(cell), " R");
   }
-  for (const what of ["lost leases", "lock errors"]) check(what, counted(what), 0);
   // These are the only messages that hedging adds.
   if (fault === "none") for (const what of ["recovered", "fetches"]) check(what, counted(what), 0);
   if (ALL_SLOW.includes(fault))

@@ -13,11 +13,13 @@
  *   --limits JSON             overrides limits of protocol/limits.ts
  *   --ms                      prints milliseconds, as the client's part always does
  *   --observe                 also checks the simulator's invariants
+ *   --failures-only           checks only for failed requests and lost leases, because a new seed
+ *                             may exceed a measured bound
  */
 import { reportCounts } from "../../../scripts/counts.mjs";
 import { readOptions } from "../../../scripts/options.mjs";
 import { addCounts } from "../../../sim/coverage.ts";
-import { CLIENT_FAULTS, exceededBounds, isEdge } from "./bounds.ts";
+import { CLIENT_FAULTS, exceededBounds, failuresIn, isEdge } from "./bounds.ts";
 import { FAULTS } from "./faults.ts";
 import { runCell, worstOf } from "./run.ts";
 import type { Cell, Result } from "./scene.ts";
@@ -52,6 +54,7 @@ const values = readOptions(import.meta.url, {
   limits: { type: "string" },
   ms: { type: "boolean", default: false },
   observe: { type: "boolean", default: false },
+  "failures-only": { type: "boolean", default: false },
 });
 
 function refuse(message: string): never {
@@ -110,7 +113,7 @@ async function runAndCheck(cell: Cell): Promise<Result[]> {
   const fail = (why: string) => failures.push(`${why}\n  ${commandOf(cell)}`);
   try {
     const result = await runCell(cell);
-    const exceeded = exceededBounds(result);
+    const exceeded = values["failures-only"] ? failuresIn(result) : exceededBounds(result);
     if (exceeded.length > 0) fail(exceeded.join("; "));
     return [result];
   } catch (error) {
@@ -156,6 +159,7 @@ async function runTable(
   }
 }
 
+console.log(`seeds: ${seeds.join(", ")}`);
 // Capturing the stack traces of rejected requests takes a tenth of the time.
 if (!values.observe) Error.stackTraceLimit = 0;
 for (const part of chosen("parts", ["replicas", "client"]))

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { exceededBounds } from "./bounds.ts";
+import { exceededBounds, failuresIn } from "./bounds.ts";
 import { runCell } from "./run.ts";
 import type { Cell } from "./scene.ts";
 
@@ -52,4 +52,15 @@ test("a crash exceeds the bounds if recovery waits for the failure detector", as
     limits: { hedgeAfterMs: 60_000 },
   });
   assert.match(exceededBounds(result).join("\n"), /^worst write: [\d.]+ R, bound 8 R$/m);
+});
+
+test("a failed request and a lost lease are failures, and a slow request is none", () => {
+  const column = (failed) => ({ worstMs: 6_000, worstR: 100, medianR: 1, failed });
+  const result = {
+    cell: { ...USUAL, fault: "crash" },
+    columns: new Map(Object.entries({ write: column(2), read: column(0), own: column(9) })),
+    counts: new Map([["lost leases", 1]]),
+  };
+  assert.deepEqual(failuresIn(result), ["failed or unfinished write: 2", "lost leases: 1"]);
+  assert.deepEqual(exceededBounds(result).slice(0, 2), failuresIn(result));
 });
