@@ -90,7 +90,6 @@ await runBenchmark(async (signal) => {
         keys: count,
         folder: join(root, `keys-${count}`),
         port,
-        store: "postgres",
       });
       const all: Peaks[] = [];
       for (const phase of phases) {

@@ -1,6 +1,6 @@
 /**
- * Starts a local cluster that has the data set. On PostgreSQL, shared_buffers is a tenth of its
- * size.
+ * Starts a local cluster on PostgreSQL that has the data set. Its shared_buffers is a tenth of
+ * that size.
  */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,7 +8,6 @@ import { type LocalCluster, startCluster } from "../../cli/dev/cluster.ts";
 import { until } from "../../cli/dev/join.ts";
 import { type DatacenterPlace, layoutOf, storeFolder, storeUrl } from "../../cli/dev/layout.ts";
 import { portIsTaken, storeSpec } from "../../cli/dev/processes.ts";
-import type { StoreKind } from "../../cli/dev/stores.ts";
 import { type Died, supervise } from "../../cli/dev/supervised.ts";
 import { createWatchdog } from "../../cli/dev/watchdog.ts";
 import { CommandError } from "../../cli/exit.ts";
@@ -31,7 +30,6 @@ type Wanted = {
   readonly keys: number;
   readonly folder: string;
   readonly port: number;
-  readonly store: StoreKind;
 };
 
 /** As in deploy/postgres. A local cluster has less. */
@@ -42,7 +40,7 @@ const timeoutMs = 3_600_000;
 const buffersKiBMin = 1_024;
 
 export async function startLoadedCluster(scope: Scope, wanted: Wanted): Promise<LoadedCluster> {
-  const { keys, folder, port, store } = wanted;
+  const { keys, folder, port } = wanted;
   const dying = new AbortController();
   const signal = AbortSignal.any([scope.signal, dying.signal]);
   const onDied = ({ name, how, tail }: Died) =>
@@ -64,7 +62,7 @@ export async function startLoadedCluster(scope: Scope, wanted: Wanted): Promise<
     startCluster(
       {
         datacenters: 1,
-        stores: [store],
+        stores: ["postgres"],
         port,
         data: folder,
         postgresSettings,
@@ -76,7 +74,6 @@ export async function startLoadedCluster(scope: Scope, wanted: Wanted): Promise<
     (started) => started.stop(),
   );
   const first = cluster.layout.datacenters[0] as DatacenterPlace;
-  if (store === "redis") return { cluster, first, keys, signal };
   const settings =
     "SELECT current_setting('server_version'), pg_size_bytes(current_setting('shared_buffers'))";
   const [[version, buffers] = []] = await inspectPostgres(storeUrl(first)).query(settings);
@@ -93,11 +90,11 @@ export async function startLoadedCluster(scope: Scope, wanted: Wanted): Promise<
  */
 async function restore(
   scope: Scope,
-  { keys, folder, port, store }: Wanted,
+  { keys, folder, port }: Wanted,
   onDied: (died: Died) => void,
 ): Promise<number> {
   const layout = layoutOf(
-    { datacenters: 1, learners: 0, servers: 1, port, stores: [store] },
+    { datacenters: 1, learners: 0, servers: 1, port, stores: ["postgres"] },
     folder,
   );
   const place = layout.datacenters[0] as DatacenterPlace;
@@ -128,8 +125,7 @@ async function restore(
   );
   console.log(`restore: ${took}`);
   // Otherwise autovacuum would do this during the measurements.
-  if (store === "postgres")
-    await inspectPostgres(storeUrl(place), timeoutMs).query("VACUUM (ANALYZE)");
+  await inspectPostgres(storeUrl(place), timeoutMs).query("VACUUM (ANALYZE)");
   const bytes = await database.usedBytes();
   await running.stop();
   return bytes;

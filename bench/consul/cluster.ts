@@ -23,12 +23,9 @@ export type Send = (
 /** The first datacenter's native API, and its gateway with that one's URL and process id. */
 export type Apis = {
   readonly native: Send;
-  readonly nativeUrl: string;
   readonly gateway: Send;
   readonly url: string;
   readonly pid: number;
-  /** The gateway, the server and the store. */
-  readonly pids: readonly number[];
 };
 
 export async function startApis(
@@ -40,16 +37,12 @@ export async function startApis(
   const { place, pids } = cluster.datacenters()[0] as Datacenter;
   const url = consulUrl(place);
   await untilReady([url], scope.signal);
-  const nativeUrl = apiUrl(place);
   const pid = pids().consul as number;
-  const all = [pid, ...pids().server, pids().store as number];
   return {
-    native: connect(scope, nativeUrl),
-    nativeUrl,
+    native: connect(scope, apiUrl(place)),
     gateway: connect(scope, url),
     url,
     pid,
-    pids: all,
   };
 }
 

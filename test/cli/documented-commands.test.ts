@@ -15,11 +15,16 @@ import {
 import { commentsOf, npxFault } from "../support/shell-text.ts";
 
 /** These pages describe only the `epoxy` command. The others also mention the flags of scripts. */
-const manual = ["README.md", "SECURITY.md", ...docPages];
+const manual = [
+  "README.md",
+  "SECURITY.md",
+  ...docPages.filter((page) => page !== "docs/releasing.md"),
+];
 const pages = [
   ...manual,
   "ARCHITECTURE.md",
   "CONTRIBUTING.md",
+  "docs/releasing.md",
   "examples/reservations/README.md",
   "test/faults/torture/README.md",
 ];

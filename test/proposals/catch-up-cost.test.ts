@@ -5,8 +5,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { measureCatchUp } from "../support/catch-up.ts";
 import { backlogLimits } from "../../sim/limits.ts";
+import { measureCatchUp } from "../support/catch-up.ts";
 
 for (const [what, workload] of [
   ["with uneven rates", {}],

@@ -32,8 +32,7 @@ const record = (command, verdict, commit = "aaaa", more = {}) => {
     ...more,
   };
 };
-const cellsOf = (...records) =>
-  tableOf([step], "0.4.0", records).split("\n")[2].split(" | ")[2];
+const cellsOf = (...records) => tableOf([step], "0.4.0", records).split("\n")[2].split(" | ")[2];
 
 test("each release has its own seeds, and no two commands of a step share one", () => {
   assert.deepEqual([first, second], ["run 400000 10", "run 400010 10"]);
@@ -70,22 +69,13 @@ test("a step has passed only if all its commands have, and its row sums their co
   );
   assert.equal(cellsOf(record(first, "passed")), "**incomplete**: 10 runs");
   const undecided = record(second, "passed", "bbbb", { counts: { runs: 10, undecided: 1 } });
-  assert.equal(
-    cellsOf(record(first, "passed"), undecided),
-    "passed: 20 runs, 1 undecided",
-  );
+  assert.equal(cellsOf(record(first, "passed"), undecided), "passed: 20 runs, 1 undecided");
 });
 
 test("a failure stays in the table until its command passes at another commit", () => {
   const failed = [record(first, "passed"), record(second, "failed")];
-  assert.equal(
-    cellsOf(...failed, record(second, "interrupted", "bbbb")),
-    "**failed**: 20 runs",
-  );
-  assert.equal(
-    cellsOf(...failed, record(second, "passed", "bbbb")),
-    "passed: 20 runs",
-  );
+  assert.equal(cellsOf(...failed, record(second, "interrupted", "bbbb")), "**failed**: 20 runs");
+  assert.equal(cellsOf(...failed, record(second, "passed", "bbbb")), "passed: 20 runs");
   assert.equal(
     cellsOf(...failed, record(second, "passed")),
     "passed: 20 runs; **failed** in 1 other run",

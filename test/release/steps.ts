@@ -49,7 +49,9 @@ export function commandsOf(
   const { from = 10_000_000 * major + 100_000 * minor + 1_000 * patch, times = 1 } = volume;
   return commands.map((command, nth) => {
     if (!command.includes("FROM")) return { command };
-    const count = command.includes("SEEDS") ? seeds * times : Number(/--seeds (\d+)/.exec(command)?.[1] ?? 1);
+    const count = command.includes("SEEDS")
+      ? seeds * times
+      : Number(/--seeds (\d+)/.exec(command)?.[1] ?? 1);
     const first = from + nth * seeds * times;
     return {
       command: command.replace("FROM", `${first}`).replace("SEEDS", `${count}`),
@@ -139,7 +141,8 @@ export const steps: readonly Step[] = [
   {
     name: "upgrade",
     what: "Rolling upgrades from each release and back, without a failed request, and then `epoxy verify`",
-    limit: "PostgreSQL only from 0.2.0 and the last two releases. Two learners only from the last release.",
+    limit:
+      "PostgreSQL only from 0.2.0 and the last two releases. Two learners only from the last release.",
     commands: [
       // The words are the commit, the store, the servers of each datacenter, and the learners.
       `${previous} redis 1 2`,
@@ -225,7 +228,8 @@ export const steps: readonly Step[] = [
   {
     name: "torture",
     what: "Crashes, power loss, partitions, corruption, wrong clocks and membership changes",
-    limit: "One short run of each case. Power loss is emulated.",
+    limit:
+      "One short run of each case. Power loss is emulated. With seven datacenters on two cores, a change of voters [can exceed its bound](measured.md#membership-changes).",
     commands: [
       torture(casesOf("outages", "partial")),
       torture(casesOf("crashes", "pauses", "corruption", "stores", "settings"), "--seconds 15"),
@@ -253,7 +257,9 @@ export const steps: readonly Step[] = [
     name: "postgres",
     what: `The store's tests on PostgreSQL ${postgresMajorMin} and ${postgresMajor}`,
     limit: "Those of Citus are skipped.",
-    commands: [postgresMajorMin, postgresMajor].map((major) => `node scripts/test-postgres.mjs ${major}`),
+    commands: [postgresMajorMin, postgresMajor].map(
+      (major) => `node scripts/test-postgres.mjs ${major}`,
+    ),
     maySkip: true,
     lacks: conda,
   },
@@ -269,7 +275,11 @@ export const steps: readonly Step[] = [
     name: "guides",
     what: "The systemd, Kubernetes and Compose guides",
     limit: "Linux namespaces on one machine.",
-    commands: [`${TSX} test/deploy/guide/main.ts`, `${TSX} test/deploy/kubernetes/main.ts`, `${TSX} test/deploy/compose/main.ts`],
+    commands: [
+      `${TSX} test/deploy/guide/main.ts`,
+      `${TSX} test/deploy/kubernetes/main.ts`,
+      `${TSX} test/deploy/compose/main.ts`,
+    ],
     lacks: () =>
       isRoot() ? (programs("debootstrap", "systemd-nspawn")() ?? containers()) : "root",
   },

@@ -7,7 +7,11 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { repository } from "../support/doc-blocks.ts";
 
-const PROGRAMS = ["test/types/program-of-0-3-0.ts", "test/types/program-of-0-4-0.ts"];
+const PROGRAMS = [
+  "test/types/program-of-0-3-0.ts",
+  "test/types/program-of-0-4-0.ts",
+  "test/types/program-of-0-5-0.ts",
+];
 const COPIED = [
   "package.json",
   "tsconfig.json",

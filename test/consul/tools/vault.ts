@@ -8,7 +8,6 @@
 import assert from "node:assert/strict";
 import { hash } from "node:crypto";
 import { type TestContext, test } from "node:test";
-import { writeTombstones } from "./write-tombstones.ts";
 import { integer } from "../../../cli/context.ts";
 import { startCluster } from "../../../cli/dev/cluster.ts";
 import { apiUrl, consulUrl } from "../../../cli/dev/layout.ts";
@@ -24,6 +23,7 @@ import { eventually, scaled } from "../../support/wait.ts";
 import { startGateways } from "./gateways.ts";
 import { blockWith, tokenOf } from "./guide.ts";
 import { createShell } from "./shell.ts";
+import { writeTombstones } from "./write-tombstones.ts";
 
 const CLUSTER_PORT = 19_700;
 const LEASES = "vault/sys/expire/id/";

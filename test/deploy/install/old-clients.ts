@@ -159,10 +159,13 @@ test("the clients of earlier releases", async (t) => {
   reportCounts({ scenarios: count });
 });
 
-for (const commit of releases.slice(-2)) test(`today's client on the servers of ${commit}`, async (t) => {
-  const cluster = await startCluster({ program: join(builtAt(commit), "cli/epoxy.mjs") });
-  const [old, current] = [1, 2].map((n) => today.createClient({ endpoints: [cluster.api(n).url] }));
-  t.after(() => Promise.all([old.close(), current.close()]).finally(() => cluster.end()));
-  for (const [name, { run }] of Object.entries(scenarios))
-    await t.test(name, () => run({ old, current, library: today, prefix: `${name}/` }));
-});
+for (const commit of releases.slice(-2))
+  test(`today's client on the servers of ${commit}`, async (t) => {
+    const cluster = await startCluster({ program: join(builtAt(commit), "cli/epoxy.mjs") });
+    const [old, current] = [1, 2].map((n) =>
+      today.createClient({ endpoints: [cluster.api(n).url] }),
+    );
+    t.after(() => Promise.all([old.close(), current.close()]).finally(() => cluster.end()));
+    for (const [name, { run }] of Object.entries(scenarios))
+      await t.test(name, () => run({ old, current, library: today, prefix: `${name}/` }));
+  });

@@ -119,7 +119,7 @@ describe("a release", () => {
     // npm's cache would still list the version after it is unpublished, here and in the next run.
     await at.run("echo prefer-offline=false >> .npmrc");
     const toNpm = async () => outcomesOf(await publishOnly(`npm --npm-registry ${at.npmRegistry}`));
-    for (const byHand of blockOf("CONTRIBUTING.md", "npm login").match(/^npm publish .*/gm))
+    for (const byHand of blockOf("docs/releasing.md", "npm login").match(/^npm publish .*/gm))
       await at.run(
         `cd release; ${byHand.replace("VERSION", version)} --registry ${at.npmRegistry}`,
       );

@@ -160,8 +160,12 @@ export function failuresIn({ cell, columns, counts }: Result): string[] {
   const requests = [...columns]
     .filter(([column]) => mustSucceed(cell, column))
     .map(([column, { failed }]) => [`failed or unfinished ${column}`, failed] as const);
-  const leases = ["lost leases", "lock errors"].map((what) => [what, counts.get(what) ?? 0] as const);
-  return [...requests, ...leases].flatMap(([what, count]) => (count > 0 ? [`${what}: ${count}`] : []));
+  const leases = ["lost leases", "lock errors"].map(
+    (what) => [what, counts.get(what) ?? 0] as const,
+  );
+  return [...requests, ...leases].flatMap(([what, count]) =>
+    count > 0 ? [`${what}: ${count}`] : [],
+  );
 }
 
 /** One line for each failure, and for each bound that the cell exceeds. */
