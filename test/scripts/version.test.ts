@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { parse } from "yaml";
 import { places, readVersion, writeVersion } from "../../scripts/release/version.mjs";
 import { temporalVersion } from "../../scripts/setup/programs.mjs";
-import { repository, textOf } from "../support/doc-blocks.ts";
+import { allPages, repository, textOf } from "../support/doc-blocks.ts";
 
 const files = Object.keys(places);
 const { version } = JSON.parse(textOf("package.json"));
@@ -20,6 +20,16 @@ function copyOfPlaces(t) {
 
 test("every file that names the version has that of package.json", () => {
   assert.equal(readVersion(repository), version);
+});
+
+test("no other page has a version in a command, where it would go stale", () => {
+  const inCommands = places["docs/typescript.md"];
+  const others = allPages.filter((page) => !files.includes(page) && page !== "CHANGELOG.md");
+  assert.deepEqual(
+    others.filter((page) => textOf(page).match(inCommands) !== null),
+    [],
+    "add these pages to scripts/release/version.mjs",
+  );
 });
 
 test("the chart and the compose files have the set-up's version of Temporal", () => {

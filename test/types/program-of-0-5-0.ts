@@ -4,13 +4,13 @@
  */
 import { type ClientMethods, createClient } from "../../epoxy-client/src/client.ts";
 
-export const connect = (fetchToken: () => Promise<string>) =>
+export const connect = (readToken: () => string) =>
   createClient({
     endpoints: ["http://127.0.0.1:7110"],
-    token: fetchToken,
+    token: readToken,
     readFromLearners: true,
     writeMethod: "POST",
   });
 
 /** Declaration files that TypeScript generates from a program can name this type. */
-export const declared: ClientMethods<"base"> = connect(async () => "token");
+export const declared: ClientMethods<"base"> = connect(() => "token");
