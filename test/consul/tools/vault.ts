@@ -1,13 +1,13 @@
 /**
- * `npm run test:vault [-- --tokens N]`: two Vault nodes with the guide's settings, on the gateways
- * of two datacenters of a local cluster. The standby takes over after the deletions of N expired
- * tokens, by default 300000. Vault comes from conda-forge.
+ * `node --import tsx test/consul/tools/vault.ts [--tokens N]`, in the release step `failover`: two
+ * Vault nodes with the guide's settings, on the gateways of two datacenters of a local cluster. The
+ * standby takes over after the deletions of N expired tokens, by default 300000. Vault comes from
+ * conda-forge.
  */
 
 import assert from "node:assert/strict";
 import { hash } from "node:crypto";
 import { type TestContext, test } from "node:test";
-import { writeTombstones } from "../../../bench/consul/write-tombstones.ts";
 import { integer } from "../../../cli/context.ts";
 import { startCluster } from "../../../cli/dev/cluster.ts";
 import { apiUrl, consulUrl } from "../../../cli/dev/layout.ts";
@@ -23,6 +23,7 @@ import { eventually, scaled } from "../../support/wait.ts";
 import { startGateways } from "./gateways.ts";
 import { blockWith, tokenOf } from "./guide.ts";
 import { createShell } from "./shell.ts";
+import { writeTombstones } from "./write-tombstones.ts";
 
 const CLUSTER_PORT = 19_700;
 const LEASES = "vault/sys/expire/id/";

@@ -1,8 +1,8 @@
 /**
- * `npm run test:publish`: builds a release with npm's scripts turned off, publishes it to
+ * The release step `publish`: builds a release with npm's scripts turned off, publishes it to
  * registries on loopback, and forms a cluster from what a user downloads. Each test needs the state
  * that the previous ones left. Needs Debian, with Skopeo, python3-venv and the packages of
- * test:deploy.
+ * the step `guides`.
  */
 
 import assert from "node:assert/strict";
@@ -119,7 +119,7 @@ describe("a release", () => {
     // npm's cache would still list the version after it is unpublished, here and in the next run.
     await at.run("echo prefer-offline=false >> .npmrc");
     const toNpm = async () => outcomesOf(await publishOnly(`npm --npm-registry ${at.npmRegistry}`));
-    for (const byHand of blockOf("CONTRIBUTING.md", "npm login").match(/^npm publish .*/gm))
+    for (const byHand of blockOf("docs/releasing.md", "npm login").match(/^npm publish .*/gm))
       await at.run(
         `cd release; ${byHand.replace("VERSION", version)} --registry ${at.npmRegistry}`,
       );
