@@ -5,7 +5,6 @@
 
 import type { Registry } from "prom-client";
 import type { SampledContents } from "../../proposals/store/database.ts";
-import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { addGauges, type Sample } from "./gauge.ts";
 import type { Replication } from "./replication.ts";
 
@@ -59,7 +58,7 @@ export function addOutlookGauges(registry: Registry, outlook: () => Outlook): vo
     },
     {
       name: "epoxy_log_bound_bytes",
-      help: `The size at which that log is truncated, so that those members need a snapshot. Missing below format ${FIRST_FORMAT.boundedLog}, where it is unbounded.`,
+      help: "The size at which that log is truncated, so that those members need a snapshot.",
       read: ofLog("boundBytes"),
     },
     {

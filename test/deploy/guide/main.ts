@@ -1,9 +1,9 @@
 /**
  * `npm run test:guide`: runs the systemd guides in containers, as an operator would. A fence says
- * where its block runs: `on paris and tokyo`, `on every machine`, `on a workstation` or
- * `on an older installation`. `while tokyo is off` cuts that machine's power for the block, and
- * `while tokyo is lost` for the rest of the guides. `at 10.6.0.1` first moves the machine to that
- * address. Needs root on Debian, with debootstrap and systemd-container.
+ * where its block runs: `on paris and tokyo`, `on every machine`, `on a workstation` or, in
+ * docs/compatibility.md, `on an older installation`. `while tokyo is off` cuts that machine's power
+ * for the block, and `while tokyo is lost` for the rest of the guides. `at 10.6.0.1` first moves
+ * the machine to that address. Needs root on Debian, with debootstrap and systemd-container.
  */
 
 import assert from "node:assert/strict";
@@ -120,7 +120,7 @@ function pack(version: string): string {
 async function carryOut(block: Block): Promise<void> {
   const [, names = "", address, down, how] =
     /^(.*?)(?: at (\S+))?(?: while (\w+) is (off|lost))?$/.exec(block.where ?? "") ?? [];
-  if ([EVERYWHERE, TEMPORAL, OLDER].includes(names)) return;
+  if ([EVERYWHERE, TEMPORAL].includes(names)) return;
   if (names === WORKSTATION) return play({ name: WORKSTATION, run: runOnWorkstation }, block);
   if (down !== undefined) await machineOf(down).cutPower();
   if (down !== undefined && how === "lost") lost.add(down);
@@ -169,7 +169,8 @@ async function checkOlderInstallation(): Promise<void> {
   assertServes(lima, ["epoxy-server", "epoxy-worker"], upgraded);
   play(
     lima,
-    blocks.find(({ where }) => where === OLDER) ?? assert.fail(`no block is for ${OLDER}`),
+    blocksOf("docs/compatibility.md").find(({ where }) => where === OLDER) ??
+      assert.fail(`no block is for ${OLDER}`),
   );
   assertServes(lima, ["epoxy"], upgraded);
 }
