@@ -96,7 +96,7 @@ export function addServerGauges(registry: Registry, state: ServerState): void {
     },
     {
       name: "epoxy_last_backup_timestamp_seconds",
-      help: "When the last complete backup of this datacenter began, stale ones excluded. 0 if it has had none.",
+      help: "When the last confirmed backup of this datacenter began. 0 if it has had none.",
       read() {
         const takenAtMs = state.lastBackupMs();
         return takenAtMs === null ? null : takenAtMs / 1_000;
