@@ -1,9 +1,9 @@
 /**
  * `npm run test:guide`: runs the systemd guides in containers, as an operator would. A fence says
- * where its block runs: `on paris and tokyo`, `on every machine`, `on a workstation` or, in
- * docs/compatibility.md, `on an older installation`. `while tokyo is off` cuts that machine's power
- * for the block, and `while tokyo is lost` for the rest of the guides. `at 10.6.0.1` first moves
- * the machine to that address. Needs root on Debian, with debootstrap and systemd-container.
+ * where its block runs: `on paris and tokyo`, `on every machine`, `on a workstation` or
+ * `on an older installation`. `while tokyo is off` cuts that machine's power for the block, and
+ * `while tokyo is lost` for the rest of the guides. `at 10.6.0.1` first moves the machine to that
+ * address. Needs root on Debian, with debootstrap and systemd-container.
  */
 
 import assert from "node:assert/strict";
