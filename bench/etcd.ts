@@ -22,8 +22,8 @@
  *                       cluster has its rounds in a row, and the default is --pairs 3
  *   --baseline COMMIT   also measure the build of this commit, in the same rounds
  *   --pairs N           the rounds; default 5
- *   --seconds N         of each run on one machine; 1.5 times as long across regions, 2.5 times
- *                       after a loss, and 4 times for a lock's hand-over; default 2
+ *   --seconds N         of each run, which follows a ramp of a fifth of that time. A region's fault
+ *                       lasts half as long; default 10
  *   --warmup-writes N   from 64 clients; default 100000. The other workloads are warmed up with a
  *                       share of this count
  *   --warmup-single N   writes from one client; default 20000

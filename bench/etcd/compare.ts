@@ -51,7 +51,7 @@ const portOffsets: Record<CandidateId, number> = { etcd: 0, epoxy: 10, baseline:
 /** The types of tmpfs and ramfs, on which a sync costs nothing. */
 const memoryFileSystems = [0x01021994, 0x858458f6];
 /** The longest wait for a cluster to become idle, for each second of `--seconds`. */
-const idleTimeoutMsPerSecond = 2_500;
+const idleTimeoutMsPerSecond = 1_000;
 
 export async function compare(settings: Settings, signal: AbortSignal): Promise<Results> {
   checkMachine();

@@ -80,9 +80,9 @@ export function lossTimingOf(seconds: number, fault: Fault): LossTiming {
     contendedIntervalMs: 100,
     timeoutMs: fault === "slow disk" ? slowDisk.timeoutMs : 1_000,
     bucketMs,
-    rampMs: inBuckets(0.5),
-    beforeMs: inBuckets(0.5),
-    afterMs: inBuckets(2.5),
+    rampMs: inBuckets(0.1),
+    beforeMs: inBuckets(0.1),
+    afterMs: inBuckets(0.5),
   };
 }
 

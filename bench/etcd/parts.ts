@@ -41,18 +41,12 @@ export type Sitting = {
 };
 type Turn = Pick<Run, "part" | "round" | "leader"> & { readonly candidate: Candidate };
 
-/** A request across regions takes long, so a run needs more time for its percentiles. */
-const regionsTimeFactor = 1.5;
-/** Each hand-over takes more than a second to set up. */
-const handOverTimeFactor = 4;
-/** A server's first bounded reads are linearizable, until its first barrier has completed. */
-const boundedRampSeconds = 1;
+/** The share of `--seconds` for which a load runs before it is measured. */
+const rampShare = 0.2;
 /** The batches of one count of bytes, for each second of `--seconds`. */
-const countedBatchesPerSecond = 6;
-/** /proc counts CPU time in ticks of 10 ms, of which an idle cluster uses few. */
-const idleTimeFactor = 5;
+const countedBatchesPerSecond = 1.2;
 /** The writes that warm up a restarted member, for each second of `--seconds`. */
-const rewarmWritesPerSecond = 250;
+const rewarmWritesPerSecond = 50;
 /** The warm-up has no delays, so a waiter begins its watch sooner. */
 const warmUpHoldMs = 50;
 
@@ -60,10 +54,6 @@ const warmUpHoldMs = 50;
 export async function measureMachine(sitting: Sitting): Promise<void> {
   const { candidates, settings, results } = sitting;
   const { pairs, seconds } = settings;
-  const timed = (workload: Workload) => ({
-    rampSeconds: rampSecondsOf(workload, seconds / 8),
-    seconds,
-  });
   const workloadsOf = ({ id, hasBoundedReads }: Candidate) =>
     Object.values<Workload>(onMachine).filter(({ etcdCounterpart, readMode }) =>
       id === "etcd" ? etcdCounterpart === undefined : readMode !== "bounded" || hasBoundedReads,
@@ -81,11 +71,11 @@ export async function measureMachine(sitting: Sitting): Promise<void> {
     await candidate.takeTurn(0, async () => {
       usage.push({
         candidate: candidate.id,
-        idleCpuPercent: await candidate.idleCpuPercent(idleTimeFactor * seconds),
+        idleCpuPercent: await candidate.idleCpuPercent(seconds),
         serverMiB: [],
       });
       for (const workload of [single, writes64])
-        sitting.record(await run(sitting, turnOf(candidate, "cold"), workload, timed(workload)));
+        sitting.record(await run(sitting, turnOf(candidate, "cold"), workload));
       await warmUp(sitting, "machine", candidate, [
         writes64,
         ...workloadsOf(candidate).filter((each) => each !== writes64),
@@ -96,7 +86,7 @@ export async function measureMachine(sitting: Sitting): Promise<void> {
     for (const candidate of inTurn(candidates, round)) {
       await candidate.takeTurn(0, async () => {
         for (const workload of workloadsOf(candidate))
-          sitting.record(await run(sitting, turnOf(candidate, round), workload, timed(workload)));
+          sitting.record(await run(sitting, turnOf(candidate, round), workload));
         usage
           .find((each) => each.candidate === candidate.id)
           ?.serverMiB.push(...candidate.serverMiB());
@@ -229,10 +219,7 @@ async function runAcross(
   regions: readonly Region[],
   workload: Workload,
 ): Promise<Run> {
-  const timeFactor = workload.operation === "hand-over" ? handOverTimeFactor : regionsTimeFactor;
-  const seconds = timeFactor * sitting.settings.seconds;
-  const rampSeconds = rampSecondsOf(workload, seconds / 10);
-  const measured = await run(sitting, turn, workload, { rampSeconds, seconds });
+  const measured = await run(sitting, turn, workload);
   // Local and bounded reads need no quorum.
   if (workload.readMode === undefined) checkDelayed(measured, regions);
   return measured;
@@ -312,10 +299,6 @@ export async function measureLoss(
   }
 }
 
-function rampSecondsOf({ readMode }: Workload, usualSeconds: number): number {
-  return Math.max(usualSeconds, readMode === "bounded" ? boundedRampSeconds : 0);
-}
-
 async function warmUp(
   sitting: Sitting,
   part: Part,
@@ -334,10 +317,10 @@ async function warmUp(
 }
 
 async function run(
-  { results, progress }: Sitting,
+  { results, progress, settings }: Sitting,
   turn: Turn,
   workload: Workload,
-  length: Length,
+  length: Length = { rampSeconds: rampShare * settings.seconds, seconds: settings.seconds },
 ): Promise<Run> {
   const { part, candidate, round, leader } = turn;
   const measured = await candidate.run(workload, length);

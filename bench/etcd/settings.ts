@@ -60,7 +60,7 @@ export function settingsOf(options: Options): Settings {
     only,
     baseline: options.baseline ?? null,
     pairs: integer("--pairs", options.pairs ?? defaults.pairs, { min: 1, max: 100 }),
-    seconds: numberOf("--seconds", options.seconds ?? "2", 0.1, 600),
+    seconds: numberOf("--seconds", options.seconds ?? "10", 0.1, 600),
     warmUp: {
       writes: integer("--warmup-writes", options["warmup-writes"] ?? warmUp.writes, countRange),
       single:

@@ -88,7 +88,7 @@ export function lossOf(
     round,
     fault: "kill",
     lost: "VA",
-    timing: lossTimingOf(0.08, "kill"),
+    timing: lossTimingOf(0.4, "kill"),
     electionTimeoutMs: 1_400,
     cpuPercent: 30,
     survivors,
