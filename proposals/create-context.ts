@@ -12,7 +12,6 @@ import { createInFlight } from "./core/in-flight.ts";
 import { createPauseDetector } from "./core/pauses.ts";
 import { createProgressCache } from "./core/progress-cache.ts";
 import { createReadiness } from "./core/readiness.ts";
-import { slowQuorumMs } from "./core/round-trips.ts";
 import { singleFlight } from "./core/single-flight.ts";
 import { hasStatus, permits } from "./core/status.ts";
 import { createUnexecuted } from "./core/unexecuted.ts";
@@ -74,7 +73,7 @@ export function createContext(ports: Ports, options: ProcessOptions, upcalls: Up
     identity,
     votingGuard,
     health: createHealthTracker({ ...ports, identity }),
-    pauses: createPauseDetector(ports, () => slowQuorumMs(ctx)),
+    pauses: createPauseDetector(ports),
     readiness: createReadiness(() => ctx),
     inFlight: createInFlight(ports),
     waiters: createWaiters({ ...ports, ...failures, stop, poll: (ids) => pollAwaited(ctx, ids) }),

@@ -6,7 +6,6 @@ import { capacities, timeouts } from "./public-limits.ts";
 
 const PEER_TIMEOUT_MS = 2_000;
 const PROCESS_HEARTBEAT_MS = 5_000;
-const MAY_WAIT_MS = 20;
 const LEASE_TIME_MS = 250;
 
 /** How requests share messages and connections. These cannot be overridden. */
@@ -126,8 +125,6 @@ const execution = {
   openScanMax: 20_000,
   progressPageMax: 128,
   progressEveryMs: 50,
-  /** How long storing the progress takes without a stall, since that write is deferred. */
-  progressExpectedMs: MAY_WAIT_MS,
   /** All results of one instance. As with `resultsBytesMax`, changing it changes the protocol. */
   sharedResultsBytesMax: 16 * 1024 * 1024,
 } as const;
@@ -154,11 +151,6 @@ const recovery = {
   hedgeEveryMs: 20,
   /** How often a hedge checks whether the conflicting instances that it waits for are decided. */
   hedgeConflictPollMs: 50,
-  /**
-   * The longest time without hedges after a stall of this process. By then the sweep is in charge
-   * of the instances that the stall made late.
-   */
-  hedgeSuspendedMsMax: timeouts.ownerTimeoutMs,
   /**
    * How long an owner's instances are fetched without a delay after its Commits did not arrive. By
    * then the failure detector has noticed a cut link.
@@ -361,7 +353,7 @@ const store = {
    * A write that no client waits for is made durable together with one that a client waits for, or
    * after this time.
    */
-  mayWaitMs: MAY_WAIT_MS,
+  mayWaitMs: 20,
   /**
    * A store counts as unreachable after this time without a read of the identity. Each heartbeat
    * reads it, so the timeout is that of the failure detector.
@@ -489,8 +481,6 @@ const processes = {
   processGoneMs: 3 * PROCESS_HEARTBEAT_MS,
   /** How often a process checks whether it was paused. */
   pauseCheckMs: 250,
-  /** A timer or store operation that is this late is a stall, because it could cause a hedge. */
-  stallMsMin: timeouts.hedgeAfterMs,
   /** The background loops wake at multiples of this time. */
   loopTickMs: 50,
   /** The same once the replica has had nothing to execute for `idleAfterMs`. */

@@ -22,25 +22,14 @@ export type PauseDetector = {
    * @returns the monotonic time
    */
   tick(): number;
-  /**
-   * Runs a sleep or a store operation. If it takes much longer than `expectedMs`, this process has
-   * stalled: it was paused, perhaps only briefly, or its store is slow.
-   */
-  timed<T>(work: () => Promise<T>, expectedMs?: number): Promise<T>;
-  /** Whether a stall is in progress, or its backlog of messages may remain (PROPOSAL 75). */
-  isStalled(): boolean;
 };
 
-/** @param roundTripMs the round trip to the nearest quorum. A shorter delay is no stall. */
-export function createPauseDetector(
-  { clock, limits }: Pick<Ports, "clock" | "limits">,
-  roundTripMs: () => number,
-): PauseDetector {
+export function createPauseDetector({
+  clock,
+  limits,
+}: Pick<Ports, "clock" | "limits">): PauseDetector {
   /** `suspendedMs` is the uptime minus the monotonic time, which on Linux stops in a suspend. */
   const ticked = { monotonicMs: Infinity, wallMs: -Infinity, suspendedMs: Infinity };
-  const inFlight = new Set<{ readonly dueMs: number }>();
-  let stalledUntilMs = -Infinity;
-  const isStall = (lateMs: number): boolean => lateMs > limits.stallMsMin && lateMs > roundTripMs();
 
   const detector: Writable<PauseDetector> = {
     fromMs: -Infinity,
@@ -62,24 +51,6 @@ export function createPauseDetector(
       ticked.monotonicMs = nowMs;
       ticked.wallMs = wallMs;
       return nowMs;
-    },
-    async timed(work, expectedMs = 0) {
-      const operation = { dueMs: clock.monotonicMs() + expectedMs };
-      inFlight.add(operation);
-      try {
-        return await work();
-      } finally {
-        inFlight.delete(operation);
-        const nowMs = clock.monotonicMs();
-        const lateMs = nowMs - operation.dueMs;
-        // The backlog of messages grows with the length of the stall.
-        const backlogMs = Math.min(2 * lateMs, limits.hedgeSuspendedMsMax);
-        if (isStall(lateMs)) stalledUntilMs = Math.max(stalledUntilMs, nowMs + backlogMs);
-      }
-    },
-    isStalled() {
-      const nowMs = clock.monotonicMs();
-      return nowMs < stalledUntilMs || [...inFlight].some(({ dueMs }) => isStall(nowMs - dueMs));
     },
   };
   return detector;

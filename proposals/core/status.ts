@@ -23,7 +23,6 @@ import type { Context } from "./context.ts";
 import { JOINING } from "./context.ts";
 import { lagBehind } from "./lag.ts";
 import { hasRecentQuorum, quorumProblem } from "./reachable.ts";
-import { slowQuorumMs } from "./round-trips.ts";
 
 type Definition = {
   readonly holds: (ctx: Context) => boolean;
@@ -53,12 +52,10 @@ export type Status =
   | "votesLost"
   | "noQuorum"
   | "quorumUnconfirmed"
-  | "quorumOverdue"
   | "backingOff"
   | "farBehind"
   | "catchingUp"
-  | "lagging"
-  | "stalled";
+  | "lagging";
 
 export const STATUSES: Readonly<Record<Status, Definition>> = {
   // Membership (spec/RECONFIGURE.md).
@@ -158,10 +155,6 @@ export const STATUSES: Readonly<Record<Status, Definition>> = {
   noQuorum: { holds: hasLostQuorum, message: noQuorumMessage },
   /** No quorum has responded for `quorumLostMs`, for whatever reason. */
   quorumUnconfirmed: { holds: (ctx) => !hasRecentQuorum(ctx, ctx.limits.quorumLostMs) },
-  /** A quorum's replies to the last heartbeat are overdue. */
-  quorumOverdue: {
-    holds: (ctx) => !hasRecentQuorum(ctx, ctx.limits.syncEveryMs + slowQuorumMs(ctx)),
-  },
 
   // The progress of this process.
 
@@ -182,8 +175,6 @@ export const STATUSES: Readonly<Record<Status, Definition>> = {
   },
   /** A peer is more than `laggingAbove` instances ahead of it. */
   lagging: { holds: (ctx) => lagBehind(ctx) > ctx.limits.laggingAbove },
-  /** One of its timers or store operations is overdue, or just was. */
-  stalled: { holds: (ctx) => ctx.pauses.isStalled() },
 };
 
 const NO_DATA = ["joining", "receivingSnapshot"] as const;
@@ -318,9 +309,9 @@ export const REFUSED_IN = {
    * To a process with a fault of its own, every owner looks late. A drain, a resync and a catch-up
    * fetch and recover by their own rules (PROPOSAL 75).
    */
-  hedge: ["stalled", ...NO_DATA, "draining", ...SUSPENDED, "catchingUp", "lagging"],
+  hedge: [...NO_DATA, "draining", ...SUSPENDED, "catchingUp", "lagging"],
   /** A hedge's ballot stalls a healthy owner, unless a quorum completes the recovery at once. */
-  preemptOwner: ["stalled", "quorumOverdue"],
+  preemptOwner: ["quorumUnconfirmed"],
   /**
    * Time counts against a lease only while its holder could renew it, and this process would see
    * the renewal. So the lease clock stops during a freeze, and after a pause until a quorum replies

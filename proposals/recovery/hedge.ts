@@ -78,7 +78,7 @@ export function createHedger(ctx: Context, parts: Dependencies): Hedger {
       const ms = Math.ceil(
         Math.min(longestMs, ...leftMs.map((left) => (left > 0 ? left : limits.hedgeEveryMs))),
       );
-      await ctx.pauses.timed(() => clock.sleep(ms, stop.signal), ms);
+      await clock.sleep(ms, stop.signal);
     },
   };
 }
@@ -177,7 +177,7 @@ async function hedgeOwner(
   if (!silent && ctx.clock.busyShare() >= ctx.limits.overloadFromShare) return;
   if (bypassed) void fetchAround(ctx, state, owner, ids);
 
-  const records = await ctx.pauses.timed(() => readUndecided(ctx, late));
+  const records = await readUndecided(ctx, late);
   const hedged = [...records].filter(
     ([id, record]) => graceMs(ctx, owner, record) <= waitedMs(ctx, id) - afterMs,
   );
