@@ -123,7 +123,7 @@ export function withClient<Options = Record<string, unknown>>(
 }
 
 /** @throws UsageError if `--base64` was given and the text is not base64 */
-export function keyOf(text: string, { base64 }: { readonly base64?: boolean }): Bytes {
+export function parseKeyArgument(text: string, { base64 }: { readonly base64?: boolean }): Bytes {
   if (base64 !== true) return text;
   const bytes = Buffer.from(text, "base64");
   // Buffer ignores characters that are not base64.
@@ -269,7 +269,7 @@ export function numberOf(name: string, text: string, min: number, max: number): 
 }
 
 /** The option `--max-age`, in the client's form. @throws UsageError */
-export function maxAgeOf({ maxAge }: { readonly maxAge?: string }): number | undefined {
+export function parseMaxAgeOption({ maxAge }: { readonly maxAge?: string }): number | undefined {
   return maxAge === undefined ? undefined : millisecondsOf("--max-age", maxAge, 0, 3_600);
 }
 

@@ -38,7 +38,11 @@ export async function request(
     .request({ origin, path: pathname + search, ...content, ...limits })
     .catch((error: Error) => {
       const message = `cannot reach ${url} (${error.message}): check the address, and the server there`;
-      throw refused(url, { code: "unreachable", message, status: null, details: {} }, error);
+      throw nothingHappenedAt(
+        url,
+        { code: "unreachable", message, status: null, details: {} },
+        error,
+      );
     });
   const { statusCode: status, headers: given } = response;
   if (status !== 200) {
@@ -47,7 +51,7 @@ export async function request(
       given["location"] === undefined
         ? "without a reason"
         : `it redirects to ${given["location"]}, so use that address`;
-    throw refused(url, {
+    throw nothingHappenedAt(url, {
       ...failure,
       code: code ?? `http${status}`,
       message: `${url} responded with ${status}: ${message ?? elsewhere}`,
@@ -57,7 +61,7 @@ export async function request(
   return response.body;
 }
 
-export function refused(
+export function nothingHappenedAt(
   endpoint: string,
   failure: Omit<Failure, "endpoint">,
   cause?: Error,

@@ -1,6 +1,6 @@
 /** Exit codes, errors and hints. Scripts rely on the numbers. */
 import { RequestError } from "../epoxy-client/src/core/errors.ts";
-import { isUnknownPath, reasonOf } from "../lib/input/legacy-messages.ts";
+import { errorReason, isUnknownPath } from "../lib/input/legacy-messages.ts";
 
 export const exit = {
   done: 0,
@@ -105,7 +105,7 @@ export function hintOf(error: unknown, command = ""): string | null {
     return "Nothing was changed, and reads and writes still work. If the coordinator's datacenter is lost for good, let another one take over: epoxy --api URL members takeover, with the URL of that other one.";
   if (error.status === 503)
     return `${reading.has(command) ? "" : "Nothing was written by this attempt. "}\`epoxy status\` shows which datacenters are reachable.`;
-  if (reasonOf(error) === "clientCertificate")
+  if (errorReason(error) === "clientCertificate")
     return "Give a certificate from that CA with --cert-file FILE and --key-file FILE, or EPOXY_CERT_FILE and EPOXY_KEY_FILE.";
   if (error.status === 401)
     return "Give a token with --token-file FILE or EPOXY_TOKEN. If a JWT has expired, get a new one: a running command rereads its token file.";

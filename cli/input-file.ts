@@ -11,7 +11,7 @@ import type { Readable } from "node:stream";
 import { whyUnreadable } from "../lib/input/unreadable.ts";
 import { CommandError } from "./exit.ts";
 import { io } from "./io.ts";
-import { type Place, placeOf } from "./output-file.ts";
+import { type Place, resolvePlace } from "./output-file.ts";
 
 /** `read` begins at the start of the file each time. */
 export type Source = {
@@ -23,7 +23,7 @@ export type Source = {
 
 /** @param file a path, or `-` for standard input. @throws CommandError */
 export async function openSource(file: string): Promise<Source> {
-  const place = await placeOf(file, 0);
+  const place = await resolvePlace(file, 0);
   if (place.kind === "file")
     return {
       name: file,

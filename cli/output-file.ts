@@ -28,7 +28,7 @@ const LINKS_MAX = 40;
  * @throws UsageError if the name is not UTF-8, CommandError if it is a folder. Any other problem
  *   shows when the file is opened
  */
-export async function placeOf(file: string, standard: 0 | 1): Promise<Place> {
+export async function resolvePlace(file: string, standard: 0 | 1): Promise<Place> {
   if (file === "-") return { kind: "descriptor", fd: standard };
   refuseGarbled([file]);
   let path = file;

@@ -1,7 +1,7 @@
 /** The store of a command that opens it without a server, such as `doctor` and `restore`. */
 import { readSettingsFile } from "../server/settings/read-file.ts";
 import { createSecretVariables } from "../server/settings/secret-variables.ts";
-import { readStore, type StoreSettings } from "../server/settings/store.ts";
+import { readStoreSettings, type StoreSettings } from "../server/settings/store.ts";
 import { originsOf } from "./config-option.ts";
 import { UsageError } from "./exit.ts";
 import { note } from "./output.ts";
@@ -32,7 +32,7 @@ export function storeOption({ config, store, redis, failover }: StoreOptions): {
   const problems: string[] = [];
   const warnings: string[] = [];
   const secrets = createSecretVariables(origins.environment, readSettingsFile, problems);
-  const found = readStore({ ...origins, secrets }, { problems, warnings });
+  const found = readStoreSettings({ ...origins, secrets }, { problems, warnings });
   if (found === null && problems.length > 0) throw new UsageError(problems.join("; "));
   for (const warning of warnings) note(`epoxy: ${warning}`);
   return { store: found, problems };

@@ -15,7 +15,7 @@ export type WaitLine = { say(text: string): void; clear(): void; done(): void };
  * The progress of a long command. Only a terminal shows it, since a line for each page would flood
  * a log.
  */
-export function createProgressLine(isWanted = true): WaitLine {
+export function createTerminalLine(isWanted = true): WaitLine {
   return isWanted && io().stderr.isTTY
     ? createWaitLine(io().stderr)
     : { say: () => {}, clear: () => {}, done: () => {} };

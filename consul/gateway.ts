@@ -11,7 +11,7 @@ import { REQUEST_TIMEOUT_MS } from "../server/http/listen.ts";
 import { API_CLIENTS } from "../server/http/tls.ts";
 import type { AuditLog } from "../server/telemetry/audit-log.ts";
 import { createChanges } from "./cluster/changes.ts";
-import { connect } from "./cluster/epoxy.ts";
+import { connectToEpoxy } from "./cluster/epoxy.ts";
 import { createLockIndex } from "./cluster/lock-index.ts";
 import { createQueries } from "./cluster/queries.ts";
 import { createReads } from "./cluster/reads.ts";
@@ -67,7 +67,7 @@ export function buildGateway(options: GatewayOptions, ports: Ports): Gateway {
     connectionTimeout: IDLE_TIMEOUT_MS,
     return503OnClosing: false,
   });
-  const epoxy = connect(options.client, ports, log);
+  const epoxy = connectToEpoxy(options.client, ports, log);
   const changes = createChanges(epoxy, log);
   const index = createLockIndex(epoxy, changes);
   const reaper = createReaper(epoxy, changes, index, log);

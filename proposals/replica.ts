@@ -10,12 +10,12 @@ import { allOpen, type Context, clusterFormat, requireIdentity } from "./core/co
 import { stopOrLog } from "./core/failures.ts";
 import { loadIdentity, requestHeader } from "./core/identity.ts";
 import { highestKnown, lagBehind } from "./core/lag.ts";
-import { assertPermits, errorOf, isLearner, refusingStatus } from "./core/status.ts";
+import { assertPermits, isLearner, refusalError, refusingStatus } from "./core/status.ts";
 import type { ProcessOptions } from "./create-context.ts";
 import { keepPrevious } from "./execution/previous.ts";
 import { acceptLoss } from "./integrity/accept-loss.ts";
 import { scanStore } from "./integrity/inspect.ts";
-import { readStore, startLoops, syncStep } from "./loops.ts";
+import { reloadReplica, startLoops, syncStep } from "./loops.ts";
 
 import { bootstrap, changeMembers, loadMembers } from "./membership/members.ts";
 import { changeVoters, renewAddresses, upgradeFormat } from "./membership/reconfigure.ts";
@@ -77,7 +77,7 @@ export function createReplica(
     recover: (id, timeoutMs) => recoverNow(parts, id, timeoutMs),
     report: () => report(parts),
     async reportNow() {
-      await within(ctx.clock, ctx.limits.syncEveryMs, readStore(parts)).catch(
+      await within(ctx.clock, ctx.limits.syncEveryMs, reloadReplica(parts)).catch(
         stopOrLog(ctx, "the store could not be read for a report"),
       );
       return report(parts);
@@ -147,7 +147,7 @@ function whileServing<Methods extends Record<string, Method>>(
       const status = refusingStatus(ctx, "serveClients");
       return status === null
         ? method(...args)
-        : Promise.reject(errorOf(ctx, status, "serveClients"));
+        : Promise.reject(refusalError(ctx, status, "serveClients"));
     };
   return Object.fromEntries(
     Object.entries(methods).map(([name, method]) => [name, guarded(method)]),

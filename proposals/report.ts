@@ -19,9 +19,9 @@ import type { Status } from "./core/status.ts";
 import {
   hasStatus,
   isLearner,
-  messageOf,
   NOT_ACTIVE,
   REFUSED_IN,
+  refusalMessage,
   reportedStatus,
 } from "./core/status.ts";
 import type { Parts } from "./parts.ts";
@@ -134,6 +134,6 @@ function problemsOf(ctx: Context, statuses: readonly Unready[]): Problem[] {
   }
   return found.map((status) => ({
     code: REASONS[status].code,
-    message: messageOf(ctx, status, "beReady"),
+    message: refusalMessage(ctx, status, "beReady"),
   }));
 }

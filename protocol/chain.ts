@@ -4,7 +4,7 @@
  */
 
 import { assert } from "./assert.ts";
-import { type Formats, knownNumbers, mayFollow, numberOf, withFormat } from "./format.ts";
+import { type Formats, knownNumbers, mayFollow, storedFormatNumber, withFormat } from "./format.ts";
 import { frontierWithin } from "./frontier.ts";
 import { fixedLimits } from "./limits.ts";
 import { membersText } from "./members.ts";
@@ -57,7 +57,7 @@ type Next = {
 
 /** Makes a link that can follow `previous`. It is not decided yet (RECONFIGURE 7). */
 export function makeLink(input: Next, hash: Hash): ChainLink {
-  const { previous, settled, members, format = numberOf(previous) } = input;
+  const { previous, settled, members, format = storedFormatNumber(previous) } = input;
   const voters = [...new Set(input.voters)].sort((a, b) => a - b);
   assert(
     voters.length >= 1 && voters.length <= fixedLimits.votersMax,
@@ -86,7 +86,7 @@ function hashed(link: Omit<ChainLink, "hash">, hash: Hash): ChainLink {
 
 /** The text that a link's hash is made from: every field except the hash, in a fixed order. */
 export function linkText(link: Omit<ChainLink, "hash">): string {
-  return titleText(numberOf(link)) + fieldsText(link);
+  return titleText(storedFormatNumber(link)) + fieldsText(link);
 }
 
 /** The text is a JSON list, and this is its start. */

@@ -75,7 +75,7 @@ export type FreezeReply =
   | RefusedByEpoch;
 
 /**
- * From now on this replica starts nothing new in `epoch`. `report` fixes Rep after the caller has
+ * From now on this replica starts nothing new in `epoch`. `fixReport` fixes Rep after the caller has
  * listed the records (RECONFIGURE 4).
  */
 export function freeze(view: View, epoch: Epoch): Step<FreezeReply> {
@@ -97,7 +97,7 @@ export function freeze(view: View, epoch: Epoch): Step<FreezeReply> {
  * the executed prefix. An instance that is executed in between is then in the list or in the prefix
  * (RECONFIGURE 5).
  */
-export function report(
+export function fixReport(
   view: View,
   { epoch, reported }: { readonly epoch: Epoch; readonly reported: Settled },
 ): Step<{ readonly reported: Settled }> {

@@ -84,19 +84,19 @@ const PURGING = 1_000;
  * The format of the cluster in the epoch of this link. Without a link only format 1 may be used.
  */
 export function formatOf(link: Pick<ChainLink, "format"> | null): number {
-  return numberOf(link) % PURGING;
+  return storedFormatNumber(link) % PURGING;
 }
 
 /** Whether tombstones are purged in the epoch of this link (TOMBSTONES 1). */
 export function purgesTombstones(link: Pick<ChainLink, "format"> | null): boolean {
-  return numberOf(link) > PURGING;
+  return storedFormatNumber(link) > PURGING;
 }
 
 /**
  * The format number as it appears in the link's hash and in the stored chain, including the purge
  * flag.
  */
-export function numberOf(link: Pick<ChainLink, "format"> | null): number {
+export function storedFormatNumber(link: Pick<ChainLink, "format"> | null): number {
   return link?.format ?? 1;
 }
 

@@ -210,7 +210,7 @@ async function call(
   if (operation.response.kind !== "unknown") operation.endMs = world.schedule.nowMs();
 }
 
-export function keyOf(number: number): Key {
+export function keyByNumber(number: number): Key {
   return `k${number}` as Key;
 }
 
@@ -254,7 +254,7 @@ function nameHour(
 }
 
 export function drawList(rng: Rng, { keys }: Workload): Extract<ClientRequest, { kind: "list" }> {
-  const after = rng.chance(0.2) ? keyOf(rng.between(1, keys)) : null;
+  const after = rng.chance(0.2) ? keyByNumber(rng.between(1, keys)) : null;
   return { kind: "list", prefix: rng.pick(["k", "c", ""]), after, limit: rng.pick([2, 100]) };
 }
 
@@ -262,7 +262,7 @@ export function drawList(rng: Rng, { keys }: Workload): Extract<ClientRequest, {
 export function drawKey(rng: Rng, { keys }: Workload, counter: boolean): Key {
   const hot = Math.max(1, Math.floor(keys / 5));
   const number = rng.chance(0.7) ? rng.between(1, hot) : rng.between(1, keys);
-  return counter ? (`c${number}` as Key) : keyOf(number);
+  return counter ? (`c${number}` as Key) : keyByNumber(number);
 }
 
 function drawCommand(rng: Rng, workload: Workload, value: string): Command {

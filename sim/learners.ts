@@ -11,7 +11,7 @@ import type { Cluster } from "./cluster.ts";
 import { running, type SimDatacenter } from "./datacenter.ts";
 import { hold } from "./faults.ts";
 import type { ClientRequest } from "./history.ts";
-import { type Ledger, type Mirror, nameOf } from "./invariants/ledger.ts";
+import { type Ledger, type Mirror, replicaIdOf } from "./invariants/ledger.ts";
 import type { Rng } from "./random.ts";
 import { pause, violate, type World } from "./world.ts";
 
@@ -186,7 +186,7 @@ function recordMissed(deps: Dependencies, { datacenter, missed }: Learner): void
   const { ledger } = deps;
   const mirror = ledger.mirrors.get(datacenter.number) as Mirror;
   // The other membership changes may have come first.
-  if (ledger.removed.has(nameOf(mirror)) || votes(deps, datacenter)) return;
+  if (ledger.removed.has(replicaIdOf(mirror)) || votes(deps, datacenter)) return;
   if (ledger.purgedOnDay > mirror.day) missed.add("purge");
   for (const { datacenter: other, floor } of ledger.mirrors.values())
     if (votes(deps, other) && !frontierWithin(floor, mirror.executed)) missed.add("truncation");
@@ -194,7 +194,7 @@ function recordMissed(deps: Dependencies, { datacenter, missed }: Learner): void
 
 /** Whether it votes in the newest epoch, of which it may not know yet. */
 function votes({ ledger }: Dependencies, { number }: SimDatacenter): boolean {
-  const self = nameOf(ledger.mirrors.get(number) as Mirror);
+  const self = replicaIdOf(ledger.mirrors.get(number) as Mirror);
   return ledger.chain.at(-1)?.voters.includes(self) ?? false;
 }
 

@@ -16,7 +16,7 @@ import { type Faults, startFaults } from "./faults.ts";
 import type { ClientRequest, Operation } from "./history.ts";
 import { startHolders, TTL_MS_MAX } from "./holders.ts";
 import { verifyBoundedReads } from "./invariants/age-rules.ts";
-import { type OpenSince, overdue, unfinished } from "./invariants/convergence.ts";
+import { type OpenSince, overdue, whyNotConverged } from "./invariants/convergence.ts";
 import { leaseLeft } from "./invariants/lease-rules.ts";
 import type { Mirror } from "./invariants/ledger.ts";
 import { createObserver, type Observer } from "./invariants/observer.ts";
@@ -479,7 +479,7 @@ export async function settle(
     const all = members(cluster, observer);
     const old = overdue(since, all, { nowMs: now, maxMs: SETTLE_MS });
     if (old !== null) return violate(world, "I19", old.message, old.ids);
-    const left = unfinished(observer.ledger, all);
+    const left = whyNotConverged(observer.ledger, all);
     // A request in flight may still create an instance, which must finish too.
     if (left === null && driver?.settled === true && isQuiet()) return;
     if (now - startMs > membersMs)

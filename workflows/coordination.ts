@@ -124,7 +124,7 @@ export function patchPlan(c: Coordination): void {
 }
 
 /** A replica's datacenter, for the summaries in Temporal's UI. */
-export function nameOf(c: Coordination, id: number): string {
+export function datacenterName(c: Coordination, id: number): string {
   return c.state.view?.members.members.find((m) => m.id === id)?.name ?? `replica ${id}`;
 }
 

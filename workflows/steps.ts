@@ -12,9 +12,9 @@ import { OPTIONS, retryUntilDone, type StepFailure, StepRefused, tryBriefly } fr
 import {
   addHistory,
   type Coordination,
+  datacenterName,
   type Fiber,
   inTurn,
-  nameOf,
   patchPlan,
   plannable,
   refresh,
@@ -90,7 +90,7 @@ async function runStep(c: Coordination, fiber: Fiber, step: NextStep): Promise<v
     case "demote":
       return requestVoterChange(c, fiber, "leave", step.id);
     case "markLeaving":
-      return change(c, fiber, "leaving", `mark ${nameOf(c, step.id)} as leaving`, (a) =>
+      return change(c, fiber, "leaving", `mark ${datacenterName(c, step.id)} as leaving`, (a) =>
         a.updateMember({ id: step.id, fields: { leaving: true } }),
       );
     case "handOver":
@@ -135,7 +135,7 @@ async function waitWhileReachable(
   };
   await poll();
   if (isOver(c, fiber, step)) return;
-  const summary = `wait for the new voters before ${nameOf(c, id)} steps down`;
+  const summary = `wait for the new voters before ${datacenterName(c, id)} steps down`;
   for (
     let pollMs = c.timing.pollFirstMs;
     !isOver(c, fiber, step);
@@ -144,7 +144,9 @@ async function waitWhileReachable(
     if (!(await condition(() => isOver(c, fiber, step), pollMs, { summary }))) await poll();
   if (isReachable(plannable(c).view, id)) return;
   // Just after a restart or a partition, the failure detector suspects healthy peers too.
-  await sleep(c.timing.pollFirstMs, { summary: `confirm that ${nameOf(c, id)} is unreachable` });
+  await sleep(c.timing.pollFirstMs, {
+    summary: `confirm that ${datacenterName(c, id)} is unreachable`,
+  });
   await poll();
 }
 
@@ -165,7 +167,7 @@ async function waitForSuccessor(
     "waiting",
     `waits for replica ${to}, which will have the coordinator next, but does not answer`,
   );
-  const summary = `wait until ${nameOf(c, to)} responds, to hand the coordinator over`;
+  const summary = `wait until ${datacenterName(c, to)} responds, to hand the coordinator over`;
   if (await condition(() => isOver(c, fiber, step), c.timing.pollMaxMs, { summary })) return;
   await refresh(c, (failure) => setError(c, fiber, failure));
 }
@@ -328,12 +330,19 @@ async function requestVoterChange(
  */
 async function handOver(c: Coordination, fiber: Fiber, to: number): Promise<void> {
   try {
-    await change(c, fiber, "handingOver", `hand the coordinator over to ${nameOf(c, to)}`, (a) => {
-      c.handingOver = true;
-      const waiting = waitingOf(c.state.desired);
-      const pending = waiting.wanted.length === 0 ? [] : [{ name: "goOnWith", argument: waiting }];
-      return a.handOver({ to, wanted: stayingMembers(plannable(c)), pending });
-    });
+    await change(
+      c,
+      fiber,
+      "handingOver",
+      `hand the coordinator over to ${datacenterName(c, to)}`,
+      (a) => {
+        c.handingOver = true;
+        const waiting = waitingOf(c.state.desired);
+        const pending =
+          waiting.wanted.length === 0 ? [] : [{ name: "goOnWith", argument: waiting }];
+        return a.handOver({ to, wanted: stayingMembers(plannable(c)), pending });
+      },
+    );
   } catch (error) {
     if (!(error instanceof StepRefused) || error.code !== stepRefusals.withoutTemporal) throw error;
     // A datacenter without its Temporal cannot coordinate. It counts as unreachable until the
@@ -367,7 +376,7 @@ async function drop(c: Coordination, fiber: Fiber, id: number): Promise<void> {
       a.abortLearning({ id, learnId: learnIdOf(member) }),
     );
   }
-  await change(c, fiber, "leaving", `remove ${nameOf(c, id)} from the members`, (a) =>
+  await change(c, fiber, "leaving", `remove ${datacenterName(c, id)} from the members`, (a) =>
     a.dropMember({ id }),
   );
   addHistory(c, `replica ${id} is gone`);

@@ -7,7 +7,7 @@ import { stepRefusals } from "../protocol/errors.ts";
 import { OPTIONS, retryUntilDone, type StepFailure, StepRefused } from "./calls.ts";
 import {
   type Coordination,
-  nameOf,
+  datacenterName,
   patchPlan,
   plannable,
   refresh,
@@ -98,7 +98,7 @@ async function changeTo(
     }
   };
   const { clusterId, epoch } = plannable(c).view;
-  const summary = `change the voters to ${voters.map((id) => nameOf(c, id)).join(", ")} (epoch ${epoch + 1})`;
+  const summary = `change the voters to ${voters.map((id) => datacenterName(c, id)).join(", ")} (epoch ${epoch + 1})`;
   const scope = new CancellationScope();
   const activity = scope.run(() =>
     retryUntilDone({

@@ -33,7 +33,7 @@ export type PlanOptions = {
   readonly prefix: string;
 };
 
-export function plan(kind: Kind, options: PlanOptions): PlannedRun[] {
+export function planRuns(kind: Kind, options: PlanOptions): PlannedRun[] {
   const { clientsEach, ratePerSecond, prefix, keys, commands } = options;
   const value = "v".repeat(options.valueBytes);
   const run = (

@@ -11,7 +11,7 @@ import { clientOptions, globalOptions } from "../context.ts";
 import { request } from "../direct-request.ts";
 import { UsageError } from "../exit.ts";
 import { json, line, note } from "../output.ts";
-import { createProgressLine } from "../wait-line.ts";
+import { createTerminalLine } from "../wait-line.ts";
 import { saveLostHistory } from "./lost-history.ts";
 import { explainOlderServer } from "./verify.ts";
 
@@ -46,7 +46,7 @@ export async function acceptLoss(
     const body = await request(server, "/v1/verify/accept-loss", {}).catch(removeIfRefused);
     return (await body.json()) as AcceptLossResponse;
   };
-  const progress = createProgressLine(options.json !== true);
+  const progress = createTerminalLine(options.json !== true);
   let response = await send();
   const isNeeded = response.status !== "notNeeded";
   try {

@@ -1,4 +1,4 @@
-import { keyOf, withClient } from "../context.ts";
+import { parseKeyArgument, withClient } from "../context.ts";
 import { UsageError } from "../exit.ts";
 import { printProposal } from "./print-proposal.ts";
 
@@ -17,7 +17,7 @@ export const add = withClient<Options>(async ({ client, options, json }, [key = 
     ...(min === undefined ? {} : { min: int64Of("--min", min) }),
     ...(max === undefined ? {} : { max: int64Of("--max", max) }),
   };
-  const response = await client.add(keyOf(key, options), int64Of("N", text), {
+  const response = await client.add(parseKeyArgument(key, options), int64Of("N", text), {
     ...limits,
     idempotencyKey,
   });

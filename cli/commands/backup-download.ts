@@ -3,10 +3,10 @@
 import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import { staleByDefault } from "../../server/backup/mark-stale.ts";
 import type { Head } from "../../server/backup/write.ts";
-import { type Body, refused, request, type Server } from "../direct-request.ts";
+import { type Body, nothingHappenedAt, request, type Server } from "../direct-request.ts";
 import { messageOf } from "../exit.ts";
 import { note } from "../output.ts";
-import { createProgressLine } from "../wait-line.ts";
+import { createTerminalLine } from "../wait-line.ts";
 
 type Chunks = AsyncIterable<Uint8Array>;
 /** `end` must be called, even if writing failed: it closes the connection. */
@@ -26,7 +26,7 @@ export async function download(
   const { url } = server;
   const path = incomplete ? "/v1/backup?incomplete=true" : "/v1/backup";
   const body = await (allowsStale || incomplete ? request(server, path) : getFresh(server));
-  const progress = createProgressLine(showsProgress);
+  const progress = createTerminalLine(showsProgress);
   async function* received() {
     let bytes = 0;
     try {
@@ -38,7 +38,11 @@ export async function download(
     } catch (error) {
       const kept = isClean() ? "Nothing of it was kept: try" : "Try";
       const message = `the backup from ${url} broke off (${(error as Error).message}). ${kept} again, or choose another datacenter with --api URL`;
-      throw refused(url, { code: "brokenOff", message, status: null, details: {} }, error as Error);
+      throw nothingHappenedAt(
+        url,
+        { code: "brokenOff", message, status: null, details: {} },
+        error as Error,
+      );
     }
   }
   const end = () => {
@@ -52,7 +56,7 @@ export async function download(
  * Reports a saved backup for the server's metrics. Never rejects, because the backup is good either
  * way.
  */
-export async function confirm(server: Server, head: Head): Promise<void> {
+export async function reportSavedBackup(server: Server, head: Head): Promise<void> {
   // Servers up to 0.3.0 have neither this field nor the route.
   if (head.stale !== false) return;
   try {
@@ -74,7 +78,7 @@ async function getFresh(server: Server): Promise<Body> {
   const page = await request(server, "/v1/kv?read=linearizable&limit=1&keysOnly=true").catch(
     (error: unknown) => {
       if (!isUnknownParameter(error)) throw error;
-      throw refused(server.url, {
+      throw nothingHappenedAt(server.url, {
         ...error,
         message: `${server.url} is too old to confirm that it is up to date: upgrade it`,
       });

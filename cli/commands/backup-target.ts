@@ -6,7 +6,12 @@ import { readdir, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import type { Writable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { type Backup, checkBackup, createReader, readHead } from "../../server/backup/read.ts";
+import {
+  type Backup,
+  checkBackup,
+  createBackupParser,
+  readBackupHead,
+} from "../../server/backup/read.ts";
 import type { Head } from "../../server/backup/write.ts";
 import { CommandError, exit } from "../exit.ts";
 import { io } from "../io.ts";
@@ -54,7 +59,7 @@ export function fileTarget(
       try {
         // Best effort, since the folder may be writable but not readable.
         await removeAbandoned(path).catch(() => {});
-        const before = await readHead(path);
+        const before = await readBackupHead(path);
         await pipeline(chunks, createWriteStream(part, { flush: true, mode: mode ?? MODE_OF_NEW }));
         const found = await checkBackup({
           name: `what ${from} sent`,
@@ -91,7 +96,7 @@ type Replacement = {
 
 /** @throws CommandError if `isStrict` and the file is a backup of another cluster */
 async function mayReplace(path: string, { head, before, isStrict }: Replacement): Promise<boolean> {
-  const current = await readHead(path);
+  const current = await readBackupHead(path);
   if (current === null) return true;
   // The older file may have the only copy of the lost records.
   if (head.incomplete === true)
@@ -124,7 +129,7 @@ export function streamTarget(place: Exclude<Place, { kind: "file" }>): Target {
     proviso: ". Every byte was checked before it was written, but could not be read back",
     isClean: () => !hasBytes,
     async keep(chunks, from) {
-      const reader = createReader(`what ${from} sent`);
+      const reader = createBackupParser(`what ${from} sent`);
       async function* checked() {
         for await (const chunk of chunks) {
           reader.take(chunk);

@@ -12,8 +12,8 @@ import { endpointOptions, globalOptions } from "../context.ts";
 import { CommandError, exit, messageOf } from "../exit.ts";
 import { io } from "../io.ts";
 import { json, line, note } from "../output.ts";
-import { placeOf } from "../output-file.ts";
-import { confirm, type Download, download } from "./backup-download.ts";
+import { resolvePlace } from "../output-file.ts";
+import { type Download, download, reportSavedBackup } from "./backup-download.ts";
 import { fileTarget, streamTarget } from "./backup-target.ts";
 
 /**
@@ -37,7 +37,7 @@ export async function backup(
   // A download may outlast its token.
   const token = followToken(options);
   const tls = tlsOf(options);
-  const place = await placeOf(file, 1);
+  const place = await resolvePlace(file, 1);
   const name = file === "-" ? "standard output" : file;
   const target = place.kind === "file" ? fileTarget(place, strict) : streamTarget(place);
   // If the reader of a pipe ends early, this process ends, and the backup is not complete. So the
@@ -73,7 +73,7 @@ export async function backup(
         );
       }
       io().exitCode = exit.done;
-      if (confirms) await confirm({ url, token: token(), tls }, head);
+      if (confirms) await reportSavedBackup({ url, token: token(), tls }, head);
       return;
     } catch (error) {
       // The exit code is that of the last address, whether or not earlier ones were tried again.

@@ -3,7 +3,7 @@ import { inspectStore } from "../../server/store/open.ts";
 import { type ChartedRun, drawChart } from "../bench/chart.ts";
 import { runLoad } from "../bench/load.ts";
 import { type BenchCluster, startBenchCluster } from "../bench/local-cluster.ts";
-import { type Kind, type PlannedRun, plan } from "../bench/plans.ts";
+import { type Kind, type PlannedRun, planRuns } from "../bench/plans.ts";
 import { openRawClient } from "../bench/raw-client.ts";
 import { type Context, clientOptions, integer, numberOf, withClient } from "../context.ts";
 import { parseStore } from "../dev/stores.ts";
@@ -65,7 +65,7 @@ export const bench = (kind: Kind) => withClient<Options>((context) => run(kind, 
 /** @throws UsageError, CommandError; RequestError if the cluster to measure does not respond */
 async function run(kind: Kind, context: Context<Options>): Promise<ExitCode> {
   const { options } = context;
-  const runs = plan(kind, {
+  const runs = planRuns(kind, {
     clientsEach: options.clients
       .split(",")
       .map((each) => integer("--clients", each, { min: 1, max: 10_000 })),

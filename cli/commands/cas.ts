@@ -1,7 +1,7 @@
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import type { Expect } from "../../epoxy-client/src/core/types.ts";
 import { consulValueOf, describeHeader } from "../../lib/input/consul-entries.ts";
-import { integer, keyOf, withClient } from "../context.ts";
+import { integer, parseKeyArgument, withClient } from "../context.ts";
 import { UsageError } from "../exit.ts";
 import { note, quote, readInput } from "../output.ts";
 import { printProposal } from "./print-proposal.ts";
@@ -26,7 +26,7 @@ export const cas = withClient<Options>(
     if ((options.value === undefined) === (options.delete !== true))
       throw new UsageError("give either --value VALUE or --delete");
     const value = options.value === "-" ? await readInput("-") : (options.value ?? null);
-    const key = keyOf(text, options);
+    const key = parseKeyArgument(text, options);
     if (value !== null && (options.keepTtl || options.keepConsulHeader))
       return printProposal(await rewrite(client, key, expect, value, options), json);
     const mayOverwrite = value !== null && (options.expect ?? options.version) !== undefined;

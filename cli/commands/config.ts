@@ -20,7 +20,7 @@ export function settingsOf(flags: Flags, role: "server" | "worker" = "server"): 
   }
 }
 
-export async function check(options: Flags & { readonly json?: boolean }): Promise<void> {
+export async function checkConfig(options: Flags & { readonly json?: boolean }): Promise<void> {
   const { json: asJson, ...flags } = options;
   const {
     storeUrl,

@@ -1,7 +1,7 @@
 import type { Client } from "../../epoxy-client/src/client.ts";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { quantity } from "../../lib/input/quantity.ts";
-import { keyOf, withClient } from "../context.ts";
+import { parseKeyArgument, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, exitCodeOf, UsageError } from "../exit.ts";
 import { printable } from "../import/diff.ts";
 import { io } from "../io.ts";
@@ -19,7 +19,7 @@ type Options = {
 };
 
 export const del = withClient<Options>(async ({ client, options, json: asJson }, [text = ""]) => {
-  const key = keyOf(text, options);
+  const key = parseKeyArgument(text, options);
   if (options.prefix === true) return deletePrefix(client, key, options, asJson);
   if (options.dryRun === true)
     throw new UsageError("--dry-run needs --prefix. To see one key, use epoxy get");

@@ -8,7 +8,7 @@ import { clusterFindings, type FromServers } from "../../lib/health/checks.ts";
 import { type Finding, failure, finding, warningsAsProblems } from "../../lib/health/finding.ts";
 import { hasManyLearners, learnerOf } from "../../lib/health/learners.ts";
 import { type Health, WORKER_REMEDY } from "../../lib/health/member.ts";
-import { type Summary, summarize } from "../../lib/health/summary.ts";
+import { type Summary, summarizeHealth } from "../../lib/health/summary.ts";
 import { isNodeTooOld, nodeWanted } from "../../scripts/tools.mjs";
 import { certificateProblems, dayOf } from "../../server/access/certificates.ts";
 import { candidatesOf } from "../../server/settings/sources.ts";
@@ -140,7 +140,7 @@ async function checkCluster(
       cluster.store ?? "Redis",
       ...members.flatMap(({ store }) => store ?? []),
     ]);
-    return { ...summarize(members), findings, members, databases: [...databases] };
+    return { ...summarizeHealth(members), findings, members, databases: [...databases] };
   } catch (error) {
     if (!(error instanceof RequestError)) throw error;
     const start = `start a server, or give the address of one with --api (tried: ${context.endpoints.join(", ")})`;

@@ -2,11 +2,11 @@ import { exportPrefix, exportSnapshot } from "../../epoxy-client/src/bulk/export
 import type { ListOptions } from "../../epoxy-client/src/client.ts";
 import { exportHeader, exportTrailer } from "../../lib/input/export-frames.ts";
 import { quantity } from "../../lib/input/quantity.ts";
-import { keyOf, withClient } from "../context.ts";
+import { parseKeyArgument, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
 import { io } from "../io.ts";
 import { drained, note, write } from "../output.ts";
-import { createProgressLine } from "../wait-line.ts";
+import { createTerminalLine } from "../wait-line.ts";
 
 type Options = Pick<ListOptions, "read"> & {
   readonly base64?: boolean;
@@ -16,8 +16,8 @@ type Options = Pick<ListOptions, "read"> & {
 };
 
 export const exportKeys = withClient<Options>(async ({ client, options, json: asJson }, [text]) => {
-  const progress = createProgressLine(!io().stdout.isTTY);
-  const prefix = text === undefined ? undefined : keyOf(text, options);
+  const progress = createTerminalLine(!io().stdout.isTTY);
+  const prefix = text === undefined ? undefined : parseKeyArgument(text, options);
   let written = 0;
   // The newline of a page is held back, so that `import --prune` can tell an export that failed or
   // was killed from a complete one.

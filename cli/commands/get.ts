@@ -2,7 +2,7 @@ import { fromWire, toWire, type WireBytes } from "../../epoxy-client/src/core/by
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import type { ReadMode } from "../../epoxy-client/src/core/types.ts";
 import { consulValueOf, describeHeader } from "../../lib/input/consul-entries.ts";
-import { keyOf, maxAgeOf, withClient } from "../context.ts";
+import { parseKeyArgument, parseMaxAgeOption, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
 import { io } from "../io.ts";
 import { absence, json, note, show, write } from "../output.ts";
@@ -25,11 +25,11 @@ export const get = withClient<{
   readonly maxAge?: string;
   readonly base64?: boolean;
 }>(async ({ client, options, json: asJson }, [text = ""]) => {
-  const key = keyOf(text, options);
+  const key = parseKeyArgument(text, options);
   try {
     const found = await client.get(key, {
       read: options.read,
-      maxAgeMs: maxAgeOf(options),
+      maxAgeMs: parseMaxAgeOption(options),
       mustExist: true,
     });
     if (asJson) json(found);

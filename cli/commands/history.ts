@@ -9,7 +9,7 @@ import {
   readHistory,
 } from "../../epoxy-client/src/history/history.ts";
 import { type RollbackResponse, rollBack } from "../../epoxy-client/src/history/rollback.ts";
-import { integer, keyOf, withClient } from "../context.ts";
+import { integer, parseKeyArgument, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
 import { createJsonList } from "../json-list.ts";
 import { json, line, note, quote, type Row, showStored, table } from "../output.ts";
@@ -40,7 +40,7 @@ export const history = withClient<Options>(
     const version =
       options.version === undefined ? undefined : versionOf("--version", options.version, 1);
     const preview = !isJson && version === undefined;
-    const found = await readHistory(client, keyOf(text, options), {
+    const found = await readHistory(client, parseKeyArgument(text, options), {
       limit,
       version,
       preview,
@@ -96,7 +96,7 @@ export const rollback = withClient<Options>(
     const ifVersion =
       options.ifVersion === undefined ? undefined : versionOf("--if-version", options.ifVersion, 0);
     const { permanent, leased } = options;
-    const result = await rollBack(client, keyOf(text, options), to, {
+    const result = await rollBack(client, parseKeyArgument(text, options), to, {
       ifVersion,
       permanent,
       leased,

@@ -13,18 +13,18 @@ import { heapLimitBytes } from "../../epoxy-client/src/core/heap.ts";
 import type { Entry } from "../../lib/input/entry-formats.ts";
 import {
   adviceAfter,
+  canonicalName,
   type ImportCounts,
-  nameOf,
   writeEntries,
 } from "../../lib/input/import-writes.ts";
 import { quantity } from "../../lib/input/quantity.ts";
 import { RepeatedKeys, repeatedKeysWarning } from "../../lib/input/repeated-keys.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
-import { type Context, integer, keyOf, refuseGarbled, withClient } from "../context.ts";
+import { type Context, integer, parseKeyArgument, refuseGarbled, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
 import { applyPlan, type Batch, batchesOf, writesWithTtl } from "../import/apply.ts";
 import { readBackup } from "../import/backup.ts";
-import { type ExportOptions, entriesOf, readExport } from "../import/export-file.ts";
+import { type ExportOptions, readExport, readExportEntries } from "../import/export-file.ts";
 import { readFolder } from "../import/folder.ts";
 import { binaryName, type KeySet, leaveOutLocks, type Name } from "../import/key-set.ts";
 import { type Action, planImport, type Step } from "../import/plan.ts";
@@ -41,7 +41,7 @@ import {
 import { optionAsPrefix, wrongNames } from "../import/wrong-names.ts";
 import { openSource, type Source } from "../input-file.ts";
 import { json, line, note } from "../output.ts";
-import { createProgressLine } from "../wait-line.ts";
+import { createTerminalLine } from "../wait-line.ts";
 
 type Options = ExportOptions & {
   readonly ifAbsent?: boolean;
@@ -83,8 +83,8 @@ export const importKeys = withClient<Options>(async (context, [file = "-"]) => {
       "--only is empty: give at least one character. For a whole backup, use epoxy restore",
     );
   refuseGarbled([options.prefix ?? "", options.only ?? "", options.stripPrefix ?? ""]);
-  const prefix = binaryName(keyOf(options.prefix ?? "", options));
-  const only = binaryName(keyOf(options.only ?? "", options));
+  const prefix = binaryName(parseKeyArgument(options.prefix ?? "", options));
+  const only = binaryName(parseKeyArgument(options.only ?? "", options));
   if (options.prune && !(options.overwrite && prefix.endsWith("/")))
     throw new UsageError(
       "--prune deletes keys, so it needs --overwrite and a --prefix that ends with /",
@@ -206,7 +206,7 @@ async function writePlan(
   batches: readonly Batch[],
   isJson: boolean,
 ): Promise<void> {
-  const progress = createProgressLine(!isJson);
+  const progress = createTerminalLine(!isJson);
   const total = batches.reduce((sum, { steps }) => sum + steps.length, writesWithTtl(plan).length);
   let applied = 0;
   try {
@@ -244,7 +244,7 @@ async function importStream(
   { client, options, json: isJson }: Context<Options>,
   source: Source,
 ): Promise<ExitCode> {
-  const progress = createProgressLine(!isJson);
+  const progress = createTerminalLine(!isJson);
   const ifAbsent = keepsExisting(options);
   const warnings: string[] = [];
   const problems = optionAsPrefix(options.prefix);
@@ -253,13 +253,13 @@ async function importStream(
   let total = 0;
   let leased = 0;
   let repeated = 0;
-  async function check(findings: Parameters<typeof entriesOf>[2]): Promise<void> {
+  async function check(findings: Parameters<typeof readExportEntries>[2]): Promise<void> {
     let index = 0;
     leased = 0;
-    for await (const entries of entriesOf(source, options, findings)) {
+    for await (const entries of readExportEntries(source, options, findings)) {
       for (const { key, isLeased } of entries)
         if (isLeased) leased++;
-        else repeats.add(nameOf(key, encoding), index++);
+        else repeats.add(canonicalName(key, encoding), index++);
       progress.say(`${quantity(index + leased, "key")} checked`);
     }
     total = index + leased;
@@ -268,14 +268,17 @@ async function importStream(
     let index = 0;
     const isWritten = ({ key, isLeased }: Entry): boolean => {
       if (isLeased) return false;
-      const name = nameOf(key, encoding);
+      const name = canonicalName(key, encoding);
       const isSuperseded = repeats.isSuperseded(name, index++);
       repeated += Number(isSuperseded);
       // The last value counts. Without a condition, it simply overwrites the others.
       return !ifAbsent || (!isSuperseded && repeats.covers(name));
     };
     for (; ; index = 0) {
-      for await (const entries of entriesOf(source, options, { warnings: [], problems: [] }))
+      for await (const entries of readExportEntries(source, options, {
+        warnings: [],
+        problems: [],
+      }))
         yield entries.filter(isWritten);
       if (!ifAbsent || !repeats.nextRound()) return;
       await check({ warnings: [], problems: [] });
@@ -287,7 +290,7 @@ async function importStream(
     noteProblems(problems);
     refuse(strictRefusal(problems, options));
     const read = createImportReader(client, {
-      prefix: keyOf(options.prefix ?? "", options),
+      prefix: parseKeyArgument(options.prefix ?? "", options),
       keyCount: total,
     });
     await writeEntries(toWrite(), {

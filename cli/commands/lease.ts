@@ -9,7 +9,10 @@ type Listed = { readonly id: string; readonly ttlMs: number; readonly leftMs: nu
 type Page = { readonly leases: readonly Listed[]; readonly cursor: string | null };
 
 /** The option `--ttl`, in the client's form. @throws UsageError */
-export function ttlOf(ttl: string | undefined, name = "--ttl"): { readonly ttlMs?: number } {
+export function parseTtlOption(
+  ttl: string | undefined,
+  name = "--ttl",
+): { readonly ttlMs?: number } {
   return ttl === undefined
     ? {}
     : { ttlMs: millisecondsOf(name, ttl, 2, fixedLimits.leaseTtlMsMax / 1_000) };
@@ -21,7 +24,7 @@ export const grant = withClient<{ readonly ttl?: string }>(
       throw new UsageError("give the TTL once: as an argument, or with --ttl");
     // It is not renewed after the client is closed.
     const { id, ttlMs, tokenBase } = await client.lease(
-      ttl === undefined ? ttlOf(options.ttl) : ttlOf(ttl, "the TTL"),
+      ttl === undefined ? parseTtlOption(options.ttl) : parseTtlOption(ttl, "the TTL"),
     );
     if (json) printJson({ id, ttlMs, tokenBase });
     else line(id);

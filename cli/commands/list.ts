@@ -3,7 +3,13 @@ import { fromWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import type { KeyResponse, ListResponse, Served } from "../../epoxy-client/src/core/types.ts";
 import { quantity } from "../../lib/input/quantity.ts";
-import { type Context, integer, keyOf, maxAgeOf, withClient } from "../context.ts";
+import {
+  type Context,
+  integer,
+  parseKeyArgument,
+  parseMaxAgeOption,
+  withClient,
+} from "../context.ts";
 import { type ExitCode, exit, UsageError } from "../exit.ts";
 import { createJsonList } from "../json-list.ts";
 import {
@@ -16,7 +22,7 @@ import {
   showShort,
   showStored,
 } from "../output.ts";
-import { createProgressLine } from "../wait-line.ts";
+import { createTerminalLine } from "../wait-line.ts";
 
 const pageEntries = 1_000;
 
@@ -48,16 +54,16 @@ async function listKeys(
   { client, options, json: isJson }: Context<Options>,
   text: string | undefined,
 ): Promise<ExitCode> {
-  const limit = limitOf(options);
+  const limit = parseLimitOption(options);
   const { read, delimiter } = options;
   const [prefix, contains] = [text, options.contains].map((given) =>
-    given === undefined ? undefined : keyOf(given, options),
+    given === undefined ? undefined : parseKeyArgument(given, options),
   );
   if (contains?.length === 0)
     throw new UsageError("--contains is empty: give the text to search for");
-  const query = { prefix, contains, read, maxAgeMs: maxAgeOf(options), delimiter };
+  const query = { prefix, contains, read, maxAgeMs: parseMaxAgeOption(options), delimiter };
   const pagesWith = (keysOnly: boolean) => {
-    const pages = pagesOf(client, { ...query, keysOnly }, limit);
+    const pages = listUpToLimit(client, { ...query, keysOnly }, limit);
     return contains === undefined ? pages : withProgress(pages);
   };
   if (options.countOnly === true) {
@@ -75,7 +81,7 @@ async function listKeys(
 }
 
 /** @throws UsageError */
-export function limitOf({ limit }: Pick<Options, "limit">): number {
+export function parseLimitOption({ limit }: Pick<Options, "limit">): number {
   return limit === undefined
     ? Number.POSITIVE_INFINITY
     : integer("--limit", limit, { min: 1, max: 1_000_000_000 });
@@ -89,7 +95,7 @@ async function countOf(pages: AsyncIterable<Page>): Promise<number> {
 
 /** A search may read many pages without a match. */
 async function* withProgress(pages: AsyncIterable<Page>): AsyncGenerator<Page> {
-  const progress = createProgressLine();
+  const progress = createTerminalLine();
   let searched = 0;
   try {
     for await (const page of pages) {
@@ -104,7 +110,7 @@ async function* withProgress(pages: AsyncIterable<Page>): AsyncGenerator<Page> {
   }
 }
 
-export async function* pagesOf(
+export async function* listUpToLimit(
   client: Client,
   query: ListOptions,
   limit = Number.POSITIVE_INFINITY,

@@ -2,13 +2,13 @@
 
 import type { Client } from "../../epoxy-client/src/client.ts";
 import { consulValueOf, describeHeader, headerOf } from "../../lib/input/consul-entries.ts";
-import { keyOf, withClient } from "../context.ts";
+import { parseKeyArgument, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
 import { line, note, json as printJson, quote, showShort, showStored, table } from "../output.ts";
 
 export const lockStatus = withClient<{ readonly base64?: boolean }>(
   async ({ client, options, json }, [key = ""]) => {
-    const status = await client.lockStatus(keyOf(key, options));
+    const status = await client.lockStatus(parseKeyArgument(key, options));
     const [first] = status.holders;
     const consul = first?.lease === null ? consulValueOf(first.owner) : null;
     // Consul keeps a key after its release, so the key alone is no holder.

@@ -21,7 +21,7 @@ import { type Job, startJob } from "../job.ts";
 import type { Stdio } from "../job-launch.ts";
 import { note, quote } from "../output.ts";
 import { millisecondsOf } from "../time-option.ts";
-import { ttlOf } from "./lease.ts";
+import { parseTtlOption } from "./lease.ts";
 
 type Options = {
   readonly wait?: string;
@@ -73,7 +73,7 @@ export const lock = withClient<Options>(async ({ client, options }, [key = "", .
   try {
     const lockOptions = {
       ...waitMs,
-      ...ttlOf(options.ttl),
+      ...parseTtlOption(options.ttl),
       ...mode,
       signal: waiting.signal,
       onRetry: createWaitReporter(key),

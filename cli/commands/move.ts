@@ -24,10 +24,10 @@ import {
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { InputError } from "../../lib/input/input-error.ts";
 import { quantity } from "../../lib/input/quantity.ts";
-import { type Context, keyOf, withClient } from "../context.ts";
+import { type Context, parseKeyArgument, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
 import { absence, drained, json, line, note, showKey } from "../output.ts";
-import { createProgressLine } from "../wait-line.ts";
+import { createTerminalLine } from "../wait-line.ts";
 
 type Options = {
   readonly [Name in "prefix" | "overwrite" | "ifAbsent" | "leased" | "dryRun" | "base64"]?: boolean;
@@ -50,8 +50,8 @@ async function run(
 ): Promise<ExitCode> {
   const { client, options } = context;
   const move: Move = {
-    from: toWire(keyOf(source, options)),
-    to: toWire(keyOf(destination, options)),
+    from: toWire(parseKeyArgument(source, options)),
+    to: toWire(parseKeyArgument(destination, options)),
     isPrefix: options.prefix === true,
     isCopy,
     ifExists: options.overwrite ? "overwrite" : options.ifAbsent ? "skip" : "refuse",
@@ -90,7 +90,7 @@ async function run(
   if (context.json) json(report);
   if (totalOf(report) === 0 && !move.isPrefix)
     throw new CommandError(
-      `${absence(keyOf(source, options))}. For a folder, give --prefix`,
+      `${absence(parseKeyArgument(source, options))}. For a folder, give --prefix`,
       exit.conditionNotMet,
     );
   const details = `${overwritten > 0 ? `, ${overwritten} overwritten` : ""}${same > 0 ? `, ${quantity(same, "was there already", "were there already")}` : ""}`;
@@ -141,7 +141,7 @@ async function withProgress<T>(
   { json: isJson }: Context<Options>,
   work: (say: (text: string) => void) => Promise<T>,
 ): Promise<T> {
-  const progress = createProgressLine(!isJson);
+  const progress = createTerminalLine(!isJson);
   return work(progress.say).finally(progress.done);
 }
 

@@ -80,7 +80,7 @@ export function registerProcessCommands(program: Command): void {
       "\nExamples:\n  epoxy config check --config epoxy.json\n  EPOXY_NAME=paris epoxy config check --json",
     )
     .action(async (_options, command: Command) =>
-      (await import("./config.ts")).check(command.opts()),
+      (await import("./config.ts")).checkConfig(command.opts()),
     );
   const gateway = withClientOptions(program.command("consul-gateway"))
     .description(

@@ -1,11 +1,11 @@
 import type { Bytes, Client, Condition, WriteOptions } from "../../epoxy-client/src/client.ts";
 import type { WriteResponse } from "../../epoxy-client/src/core/types.ts";
 import { writtenAs } from "../../epoxy-client/src/kv/commands.ts";
-import { conditionOf, expectOf } from "../../epoxy-client/src/kv/keys.ts";
-import { integer, keyOf, withClient } from "../context.ts";
+import { checkCondition, expectOf } from "../../epoxy-client/src/kv/keys.ts";
+import { integer, parseKeyArgument, withClient } from "../context.ts";
 import { CommandError, exit } from "../exit.ts";
 import { json, line, readInput } from "../output.ts";
-import { ttlOf } from "./lease.ts";
+import { parseTtlOption } from "./lease.ts";
 import { type KeepOptions, rewrite } from "./rewrite.ts";
 
 type Options = {
@@ -20,9 +20,9 @@ type PutOptions = Options & KeepOptions & { readonly lease?: string; readonly tt
 
 export const put = withClient<PutOptions>(
   async ({ client, options, json: asJson }, [text = "", value = ""]) => {
-    const key = keyOf(text, options);
+    const key = parseKeyArgument(text, options);
     const given = conditions(options);
-    const ttl = ttlOf(options.ttl);
+    const ttl = parseTtlOption(options.ttl);
     const bytes = value === "-" ? await readInput("-") : value;
     const response = await (options.keepConsulHeader
       ? putKeepingHeader(client, key, bytes, given)
@@ -40,7 +40,7 @@ async function putKeepingHeader(
   value: Bytes,
   condition: Condition,
 ): Promise<WriteResponse> {
-  const expect = expectOf(conditionOf(condition)) ?? null;
+  const expect = expectOf(checkCondition(condition)) ?? null;
   const { results, instance } = await rewrite(client, key, expect, value, {
     keepConsulHeader: true,
   });

@@ -18,7 +18,7 @@ import { openSource } from "../input-file.ts";
 import { io } from "../io.ts";
 import { json, line, note } from "../output.ts";
 import { type StoreOptions, storeOption } from "../store-option.ts";
-import { createProgressLine } from "../wait-line.ts";
+import { createTerminalLine } from "../wait-line.ts";
 
 /**
  * Far more than the changes of one key between a backup and its restore, and far less than the
@@ -72,7 +72,7 @@ async function restoreFrom(source: Source, { file, store, raise, isJson }: Given
     note(
       `Warning: this backup is marked as stale, and may lack writes that were acknowledged long before ${head.takenAt}. Check whether another backup has newer data before you form the cluster.`,
     );
-  const progress = createProgressLine(!isJson);
+  const progress = createTerminalLine(!isJson);
   let reported = 0;
   const onProgress = (written: number): void => {
     if (written - reported < 1_000) return;

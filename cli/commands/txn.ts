@@ -13,7 +13,7 @@ const FIELDS = ["checks", "commands", "kind"];
 
 export const txn = withClient<{ readonly idempotencyKey?: string }>(
   async ({ client, options, json }, [file = "-"]) => {
-    const { checks, commands } = txnOf(await readJson(file));
+    const { checks, commands } = parseTxn(await readJson(file));
     const response = await client.txn(
       { checks, commands },
       { idempotencyKey: options.idempotencyKey },
@@ -23,7 +23,7 @@ export const txn = withClient<{ readonly idempotencyKey?: string }>(
 );
 
 /** @throws UsageError */
-export function txnOf(
+export function parseTxn(
   parsed: Readonly<Record<string, unknown>>,
 ): Required<Pick<TxnJson, "checks" | "commands">> {
   // If a misspelt "checks" were ignored, the commands would be executed without any check.

@@ -10,13 +10,13 @@ import {
 import { type UndeleteReport, undeleteAll } from "../../epoxy-client/src/bulk/undelete-all.ts";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { quantity } from "../../lib/input/quantity.ts";
-import { type Context, keyOf, withClient } from "../context.ts";
+import { type Context, parseKeyArgument, withClient } from "../context.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import { createJsonList, type JsonList } from "../json-list.ts";
 import { drained, json, line, note, pagedTable, quote, showKey, showStored } from "../output.ts";
 import { timeOf } from "../time-option.ts";
-import { createProgressLine } from "../wait-line.ts";
-import { limitOf } from "./list.ts";
+import { createTerminalLine } from "../wait-line.ts";
+import { parseLimitOption } from "./list.ts";
 import { openFileSpool } from "./undelete-spool.ts";
 
 type Options = { readonly [Name in "prefix" | "base64" | "keysOnly" | "countOnly"]?: boolean } & {
@@ -66,7 +66,7 @@ async function restoreAll(
   selection: Selection,
   output: JsonList | null,
 ): Promise<UndeleteReport> {
-  const progress = createProgressLine();
+  const progress = createTerminalLine();
   const say = (text: string): void => {
     progress.clear();
     note(text);
@@ -108,7 +108,7 @@ async function restoreAll(
 
 export const listDeleted = withClient<Options>(async (context, [text = ""]) => {
   const { options, json: isJson } = context;
-  const limit = limitOf(options);
+  const limit = parseLimitOption(options);
   const selection = selectionOf(options, text, { isPrefix: true, read: options.read ?? "local" });
   const output = isJson && !options.countOnly ? createJsonList("deleted") : null;
   const printKeys = createKeyPrinter(options);
@@ -140,7 +140,7 @@ function selectionOf(
     note(
       `--since is ${isoOf(sinceMs)}, which is in the future. A time without a zone is local: add Z for UTC, or give a duration such as 15m.`,
     );
-  return { name: toWire(keyOf(text, options)), sinceMs, ...rest };
+  return { name: toWire(parseKeyArgument(text, options)), sinceMs, ...rest };
 }
 
 type End = Pick<DeletedPage, "reachMs" | "unnamed">;
@@ -150,7 +150,7 @@ async function search(
   selection: Selection,
   take: (keys: readonly DeletedKey[]) => Promise<"stop" | undefined>,
 ): Promise<End> {
-  const progress = createProgressLine();
+  const progress = createTerminalLine();
   let end: End = { reachMs: null, unnamed: 0 };
   let count = 0;
   try {

@@ -1,6 +1,6 @@
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import type { ProgressEvent, WatchEvent } from "../../epoxy-client/src/core/types.ts";
-import { keyOf, withClient } from "../context.ts";
+import { parseKeyArgument, withClient } from "../context.ts";
 import { exit, UsageError } from "../exit.ts";
 import { io } from "../io.ts";
 import { drained, inBase64, json, line, note, showShort, showStored } from "../output.ts";
@@ -51,8 +51,8 @@ export const watch = withClient<Options>(async ({ client, options, json: asJson 
       `changes${which === undefined ? "" : ` of ${which}`} ${options.after === undefined ? "from now on" : "after that position"}; Ctrl-C ends it`,
     );
   const filter = {
-    ...(prefix === undefined ? {} : { prefix: keyOf(prefix, options) }),
-    ...(options.key === undefined ? {} : { key: keyOf(options.key, options) }),
+    ...(prefix === undefined ? {} : { prefix: parseKeyArgument(prefix, options) }),
+    ...(options.key === undefined ? {} : { key: parseKeyArgument(options.key, options) }),
     ...(options.after === undefined ? {} : { after: options.after }),
     previous: options.previous,
     progress: options.progress === true,

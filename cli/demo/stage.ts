@@ -37,7 +37,7 @@ function makeClient(place: DatacenterPlace): Client {
   return createClient({ endpoints: [apiUrl(place)], timeoutMs: 10_000 });
 }
 
-export function clientOf(stage: Stage, number: number): Client {
+export function stageClient(stage: Stage, number: number): Client {
   const client = stage.clients.get(number);
   if (client === undefined) throw new DemoFailure(`there is no datacenter ${number}`);
   return client;

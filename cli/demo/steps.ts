@@ -12,12 +12,12 @@ import { launcher } from "../package-root.ts";
 import {
   addClient,
   check,
-  clientOf,
   DemoFailure,
   ms,
   percentile,
   type Stage,
   say,
+  stageClient,
   title,
 } from "./stage.ts";
 import { startWriters } from "./writers.ts";
@@ -36,7 +36,7 @@ const lockMs = 60_000;
 export async function writeEverywhere(stage: Stage): Promise<void> {
   title("1. Every datacenter takes writes itself: there is no leader to send them to");
   for (const { number, name } of stage.places) {
-    const client = clientOf(stage, number);
+    const client = stageClient(stage, number);
     const tookMs: number[] = [];
     const paths: Record<ProposalResponse["path"], number> = { fast: 0, slow: 0, recovered: 0 };
     for (let count = 0; count < writesEach; count++) {
@@ -57,7 +57,7 @@ export async function writeEverywhere(stage: Stage): Promise<void> {
   const key = "hello/dc-1/0";
   for (const { number, name } of stage.places) {
     check(
-      (await clientOf(stage, number).get(key))?.value === "from dc-1",
+      (await stageClient(stage, number).get(key))?.value === "from dc-1",
       `${name} does not read what dc-1 wrote`,
     );
   }
@@ -79,7 +79,11 @@ export async function raceForKeys(stage: Stage): Promise<void> {
         stage.places.map(async ({ number, name }) => ({
           number,
           name,
-          response: await clientOf(stage, number).checkAndSet(key, { expectOneOf: [null] }, name),
+          response: await stageClient(stage, number).checkAndSet(
+            key,
+            { expectOneOf: [null] },
+            name,
+          ),
         })),
       );
       const winners = claims.filter(({ response }) => response.results[0]?.ok === true);
@@ -115,7 +119,7 @@ export async function readNearby(stage: Stage): Promise<void> {
   // A datacenter starts to track its freshness with its first such read. After the pause, the bound
   // covers every write of the race.
   await Promise.all(
-    stage.places.map(({ number }) => clientOf(stage, number).get("seat/0", { maxAgeMs })),
+    stage.places.map(({ number }) => stageClient(stage, number).get("seat/0", { maxAgeMs })),
   );
   await sleep(1.1 * maxAgeMs);
   for (const { number, name } of stage.places) {
@@ -124,7 +128,7 @@ export async function readNearby(stage: Stage): Promise<void> {
       let local = 0;
       for (let index = 0; index < readsEach; index++) {
         const startedMs = performance.now();
-        const found = await clientOf(stage, number).get(`seat/${index}`, options);
+        const found = await stageClient(stage, number).get(`seat/${index}`, options);
         tookMs.push(performance.now() - startedMs);
         check(
           found?.value === stage.acknowledged.get(`seat/${index}`),
@@ -179,7 +183,7 @@ export async function addDatacenter(stage: Stage): Promise<void> {
   say(
     `   It votes after ${seconds} s. Meanwhile ${quantity(written.acknowledged, "write was", "writes were")} acknowledged; the longest wait between two was ${ms(written.longestGapMs)}.`,
   );
-  const client = clientOf(stage, addedNumber);
+  const client = stageClient(stage, addedNumber);
   check(
     (await client.get("seat/0", { read: "local" }))?.value === stage.acknowledged.get("seat/0"),
     "the new datacenter lacks what was written before it came",
@@ -232,7 +236,7 @@ async function untilActive(stage: Stage, name: string, deadlineMs: number): Prom
 
 async function readCluster(stage: Stage): Promise<ClusterResponse | null> {
   try {
-    return await clientOf(stage, 1).cluster();
+    return await stageClient(stage, 1).cluster();
   } catch (error) {
     if (error instanceof RequestError) return null;
     throw error;
@@ -271,7 +275,7 @@ export async function loseAndHeal(stage: Stage): Promise<void> {
     `   In all: ${written.acknowledged} acknowledged, ${written.refused} refused, ${written.unknown} of unknown outcome; the longest wait between two was ${ms(written.longestGapMs)}.`,
   );
   const key = `back/${victim.name}`;
-  await clientOf(stage, victim.number).put(key, "written by the one that was lost");
+  await stageClient(stage, victim.number).put(key, "written by the one that was lost");
   stage.acknowledged.set(key, "written by the one that was lost");
 }
 
@@ -280,7 +284,7 @@ async function untilReady(stage: Stage, number: number): Promise<void> {
   for (;;) {
     stage.signal.throwIfAborted();
     try {
-      await clientOf(stage, number).raw("/readyz");
+      await stageClient(stage, number).raw("/readyz");
       return;
     } catch (error) {
       if (!(error instanceof RequestError)) throw error;
@@ -297,7 +301,7 @@ export async function passLock(stage: Stage): Promise<void> {
   const [here, there] = stage.places;
   if (here === undefined || there === undefined)
     throw new DemoFailure("there is no second datacenter");
-  const client = clientOf(stage, there.number);
+  const client = stageClient(stage, there.number);
   const signal = AbortSignal.any([stage.signal, AbortSignal.timeout(lockMs)]);
   const command = [
     "lock",
@@ -341,7 +345,7 @@ export async function verifyAll(stage: Stage): Promise<void> {
   title("7. Are all acknowledged writes there?");
   const expected = [...stage.acknowledged];
   for (const { number, name } of stage.places) {
-    const client = clientOf(stage, number);
+    const client = stageClient(stage, number);
     // These reads are ordered by consensus, so they see every write that was acknowledged before.
     const found = new Map<string, unknown>();
     for (let from = 0; from < expected.length; from += 200) {

@@ -1,7 +1,7 @@
 /** Writers that write all the time in the background of a step. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
-import { clientOf, type Stage } from "./stage.ts";
+import { type Stage, stageClient } from "./stage.ts";
 
 export type Written = {
   readonly acknowledged: number;
@@ -28,7 +28,7 @@ export function startWriters(stage: Stage, numbers: readonly number[], prefix: s
       const key = `${prefix}/${number}/${count}`;
       const value = `${number}-${count}`;
       try {
-        await clientOf(stage, number).put(key, value);
+        await stageClient(stage, number).put(key, value);
         stage.acknowledged.set(key, value);
         tally.acknowledged++;
         const nowMs = performance.now();

@@ -16,9 +16,9 @@ import {
   type DatacenterPlace,
   host,
   type Layout,
+  layOutDatacenter,
   layoutOf,
   peerUrl,
-  placeOf,
   portsOf,
   portsOfDatacenter,
 } from "./layout.ts";
@@ -36,7 +36,7 @@ import { type DevState, openFolder, sizeOfFolder, type Wanted, writeState } from
 import { type StoreKind, storesOf } from "./stores.ts";
 import { type Died, type Supervised, supervise, type Watching } from "./supervised.ts";
 import { temporalProgramFor } from "./temporal-program.ts";
-import { type ClusterView, describe } from "./view.ts";
+import { type ClusterView, describeCluster } from "./view.ts";
 import { delaysOfAdded, nextRegion, oneWayMs, type Region } from "./wan.ts";
 import { createWatchdog, type Watchdog } from "./watchdog.ts";
 
@@ -270,7 +270,7 @@ function handleOf(run: Run, temporal: Supervised): LocalCluster {
     watchdog: run.watchdog,
     datacenters: () => all,
     regions: () => run.regions,
-    describe: () => describe(layout, all, temporal.pid()),
+    describe: () => describeCluster(layout, all, temporal.pid()),
     startAnother: (region, say, store) => startAnother(run, region, say, store),
     admit: (place, via, say) =>
       starting(run, place.number, say, async (waiting) => {
@@ -301,7 +301,7 @@ async function startAnother(
   const { all, layout, options } = run;
   const stores =
     store === undefined ? {} : { stores: [...storesOf(run.state.stores, all.length), store] };
-  const place = placeOf(
+  const place = layOutDatacenter(
     all.length + 1,
     true,
     { ...run.state, ...stores, consul: options.consul },

@@ -66,12 +66,12 @@ export function layoutOf(size: Plan, folder: string, relayed = false, added = 0)
   const initial = size.datacenters + size.learners;
   const numbers = Array.from({ length: initial + added }, (_, index) => index + 1);
   const datacenters = numbers.map((number) =>
-    placeOf(number, number <= size.datacenters || number > initial, size, folder, relayed),
+    layOutDatacenter(number, number <= size.datacenters || number > initial, size, folder, relayed),
   );
   return { folder, datacenters, temporalPort: size.port + 1, uiPort: size.port + 2 };
 }
 
-export function placeOf(
+export function layOutDatacenter(
   number: number,
   voter: boolean,
   size: Plan,

@@ -24,7 +24,7 @@ const errorStart =
   /^(epoxy|warn|error|fatal|panic): |^\w*Error\b|\blevel=ERROR\b|\b(FATAL|PANIC)\b|^initdb: error|^\d+:[A-Z] .* # (?!WARNING)/;
 
 /** The end of an open log, from the offset `from` at the earliest. */
-export function tailOf(file: number, from: number): string {
+export function readLogTail(file: number, from: number): string {
   const { size } = fstatSync(file);
   const begin = Math.max(from, size - tailBytes);
   const bytes = Buffer.alloc(Math.max(0, size - begin));
@@ -51,7 +51,9 @@ export function lastProblems(logsFolder: string): string {
     .flatMap((name) => {
       const file = openSync(join(logsFolder, name), "r");
       try {
-        const problem = readableLines(tailOf(file, 0)).findLast((line) => errorStart.test(line));
+        const problem = readableLines(readLogTail(file, 0)).findLast((line) =>
+          errorStart.test(line),
+        );
         return problem === undefined ? [] : [`${basename(name, ".log")}: ${problem}`];
       } finally {
         closeSync(file);

@@ -53,7 +53,7 @@ const defaults: Size = { datacenters: 3, learners: 0, servers: 1, port: defaultP
  */
 export function openFolder(wanted: Wanted): { folder: string; state: DevState } {
   const before = wanted.data === undefined ? null : readState(resolve(wanted.data));
-  const size = sizeOf(wanted, before);
+  const size = resolveSize(wanted, before);
   const folder =
     wanted.data === undefined ? mkdtempSync(resolve(tmpdir(), "epoxy-dev-")) : resolve(wanted.data);
   if (before !== null && before.pid !== process.pid && isEpoxyDev(before.pid)) {
@@ -85,7 +85,7 @@ export function openFolder(wanted: Wanted): { folder: string; state: DevState } 
  */
 export function sizeOfFolder(wanted: Wanted): Size & Required<Pick<DevState, "added">> {
   const before = wanted.data === undefined ? null : readState(resolve(wanted.data));
-  return { ...sizeOf(wanted, before), added: before?.added ?? [] };
+  return { ...resolveSize(wanted, before), added: before?.added ?? [] };
 }
 
 export function writeState(folder: string, state: DevState): void {
@@ -111,7 +111,7 @@ function readState(folder: string): DevState | null {
 }
 
 /** @throws UsageError */
-export function sizeOf(wanted: Wanted, before: Size | null): Size {
+export function resolveSize(wanted: Wanted, before: Size | null): Size {
   const base = before ?? defaults;
   const size: Size = {
     datacenters: wanted.datacenters ?? base.datacenters,

@@ -4,7 +4,7 @@ import { closeSync, fstatSync, mkdirSync, openSync } from "node:fs";
 import { dirname } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { messageOf } from "../exit.ts";
-import { tailOf } from "./logs.ts";
+import { readLogTail } from "./logs.ts";
 import {
   killPostgres,
   type Postmaster,
@@ -141,7 +141,7 @@ function launch(spec: ProcessSpec, watchdog: Watchdog, onEnd: (died: Died) => vo
       if (ended) return;
       ended = true;
       if (pid !== undefined) watchdog.remove(postmaster ?? pid);
-      const tail = tailOf(log, logFrom);
+      const tail = readLogTail(log, logFrom);
       closeSync(log);
       resolve();
       onEnd({ name: spec.name, how, tail, logFile: spec.logFile });

@@ -50,7 +50,7 @@ export type ClusterView = {
   readonly ca?: string;
 };
 
-export async function describe(
+export async function describeCluster(
   layout: Layout,
   all: readonly Datacenter[],
   temporalPid: number | null,

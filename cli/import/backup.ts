@@ -14,7 +14,7 @@ import { uncompressed } from "../../lib/input/uncompressed.ts";
 import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
-import { createReader } from "../../server/backup/read.ts";
+import { createBackupParser } from "../../server/backup/read.ts";
 import type { Head } from "../../server/backup/write.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import type { Source } from "../input-file.ts";
@@ -30,7 +30,7 @@ export async function readBackup(
   prefix: Name,
 ): Promise<KeySet> {
   const keys = createKeySet();
-  const reader = createReader(name);
+  const reader = createBackupParser(name);
   let head: Head;
   try {
     for await (const chunk of uncompressed(read()))

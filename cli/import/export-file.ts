@@ -10,7 +10,7 @@ import { repeatedKeysWarning } from "../../lib/input/repeated-keys.ts";
 import { uncompressed } from "../../lib/input/uncompressed.ts";
 import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
-import { keyOf } from "../context.ts";
+import { parseKeyArgument } from "../context.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import type { Source } from "../input-file.ts";
 import { beyondHeap, binaryName, createKeySet, type KeySet } from "./key-set.ts";
@@ -38,7 +38,7 @@ const CLOSING_BRACE = 0x7d;
 export async function readExport(source: Source, options: ExportOptions): Promise<KeySet> {
   const keys = createKeySet();
   let repeated = 0;
-  for await (const entries of entriesOf(source, options, keys))
+  for await (const entries of readExportEntries(source, options, keys))
     for (const { key, value, isLeased, ttlMs } of entries) {
       const name = binaryName(key);
       const isRepeated = keys.values.has(name);
@@ -57,18 +57,18 @@ function checkMemory(neededBytes: number): string | null {
 }
 
 /** Adds to the warnings and problems at the end of the file. @throws UsageError, CommandError */
-export async function* entriesOf(
+export async function* readExportEntries(
   { name, isPipe, read }: Source,
   options: ExportOptions,
   { warnings, problems }: Pick<KeySet, "warnings" | "problems">,
 ): AsyncGenerator<readonly Entry[]> {
-  const prefix = toWire(keyOf(options.prefix ?? "", options));
+  const prefix = toWire(parseKeyArgument(options.prefix ?? "", options));
   const decoder = new EntryDecoder({
     limits: fixedLimits,
     format: options.format,
     allowIncomplete: options.allowIncomplete,
     prefix,
-    stripPrefix: options.stripPrefix && toWire(keyOf(options.stripPrefix, options)),
+    stripPrefix: options.stripPrefix && toWire(parseKeyArgument(options.stripPrefix, options)),
   });
   let count = 0;
   let isDelimited = true;

@@ -8,7 +8,7 @@ import type { KeyResponse, TxnJson } from "../../epoxy-client/src/core/types.ts"
 import { isLock, isReserved } from "../../epoxy-client/src/history/is-lock.ts";
 import { mayBeHeld } from "../../epoxy-client/src/kv/ttl.ts";
 import { consulValueOf, createCopyFilter } from "../../lib/input/consul-entries.ts";
-import { sizeOf } from "../../lib/input/entry-formats.ts";
+import { decodedLength } from "../../lib/input/entry-formats.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import { createHolderCheck, keepingHeader } from "../keep-header.ts";
 import { quote } from "../output.ts";
@@ -99,7 +99,7 @@ export async function planImport(
     const isEdit = keepsHeader && action === "update" && value !== undefined;
     const previous =
       options.dryRun && (action === "update" || action === "keep") ? stored?.value : undefined;
-    const storedBytes = sizeOf(stored?.value ?? "");
+    const storedBytes = decodedLength(stored?.value ?? "");
     const step = {
       action,
       name,

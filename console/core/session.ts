@@ -7,7 +7,7 @@ import { useContext } from "preact/hooks";
 import { type Client, createClient, type WireBytes } from "../../epoxy-client/src/client.ts";
 import { queryOf } from "../../epoxy-client/src/core/bytes.ts";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
-import { jsonOf } from "../../epoxy-client/src/transport/outcome.ts";
+import { parseJsonBody } from "../../epoxy-client/src/transport/outcome.ts";
 import type { SessionView } from "../../server/console/session-view.ts";
 import { startsWith } from "./bytes.ts";
 
@@ -62,11 +62,11 @@ export function isTokenRefused(error: unknown): boolean {
 }
 
 /** @throws RequestError with status 401 if the server needs a token, or another one */
-export async function openSession(token: string | null): Promise<Session> {
+export async function openConsoleSession(token: string | null): Promise<Session> {
   const client = createClient({ endpoints: [API_URL], token, maxAttempts: ATTEMPTS_MAX });
   const get: Session["get"] = async <T>(path: string, query = {}, signal?: AbortSignal) => {
     const parameters = queryOf(query);
-    const json = jsonOf(
+    const json = parseJsonBody(
       await client.raw(parameters === "" ? path : `${path}?${parameters}`, { signal }),
     );
     if (json === undefined)

@@ -2,7 +2,7 @@
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
-import { openSession, SessionContext, storedToken, storeToken } from "../core/session.ts";
+import { openConsoleSession, SessionContext, storedToken, storeToken } from "../core/session.ts";
 import { useLoad } from "../core/use-load.ts";
 import { ErrorNotice } from "../ui/notice.tsx";
 import { Frame } from "./frame.tsx";
@@ -10,7 +10,7 @@ import { SignIn } from "./sign-in.tsx";
 
 export function App(): JSX.Element | null {
   const [token, setToken] = useState(storedToken);
-  const { data: session, error, reload } = useLoad(() => openSession(token), [token]);
+  const { data: session, error, reload } = useLoad(() => openConsoleSession(token), [token]);
   useEffect(() => () => void session?.client.close(), [session]);
   const changeToken = (next: string | null): void => {
     storeToken(next);

@@ -1,7 +1,7 @@
 /** Confines a rendering error to one part of the page, so that the navigation keeps working. */
 import type { ComponentChildren, JSX } from "preact";
 import { useErrorBoundary, useLayoutEffect } from "preact/hooks";
-import { messageOf, Notice } from "../ui/notice.tsx";
+import { Notice, noticeText } from "../ui/notice.tsx";
 
 type Props = {
   /** The part's name in the message. */
@@ -18,7 +18,7 @@ export function ErrorBoundary({ part, retryOn, children }: Props): JSX.Element {
   return (
     <Notice tone="bad">
       <strong>The console cannot show {part}.</strong> Reload the page, since the server may have
-      been upgraded. If that does not help, report this error: <code>{messageOf(error)}</code>
+      been upgraded. If that does not help, report this error: <code>{noticeText(error)}</code>
     </Notice>
   );
 }

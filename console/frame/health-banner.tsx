@@ -10,7 +10,7 @@ import { useHealth } from "../core/health.ts";
 import { hrefOf } from "../core/router.ts";
 import { useTraffic } from "../core/use-traffic.ts";
 import { Sentence, verdictOf } from "../ui/health.tsx";
-import { messageOf, Notice, sentenceOf } from "../ui/notice.tsx";
+import { Notice, noticeText, sentenceOf } from "../ui/notice.tsx";
 
 export function HealthBanner({ isOverview }: { readonly isOverview: boolean }): JSX.Element | null {
   const { data, error } = useCluster();
@@ -28,7 +28,7 @@ export function HealthBanner({ isOverview }: { readonly isOverview: boolean }): 
             : "This server cannot be reached."}
         </strong>{" "}
         {responds
-          ? sentenceOf(messageOf(error))
+          ? sentenceOf(noticeText(error))
           : "Check that it runs, or open the console of another datacenter."}{" "}
         What you see may be out of date.
       </Notice>

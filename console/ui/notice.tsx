@@ -24,11 +24,11 @@ export function Notice({
 export function ErrorNotice({ error }: { readonly error: unknown }): JSX.Element | null {
   if (error === null) return null;
   if (!(error instanceof OutcomeUnknown))
-    return <Notice tone="bad">{sentenceOf(messageOf(error))}</Notice>;
+    return <Notice tone="bad">{sentenceOf(noticeText(error))}</Notice>;
   return (
     <Notice tone="warning">
       <strong>The outcome is unknown.</strong> The change may have been applied, or may still be.{" "}
-      {sentenceOf(messageOf(error))}
+      {sentenceOf(noticeText(error))}
     </Notice>
   );
 }
@@ -48,7 +48,7 @@ export function Badge({
  * The client's remedies for another cluster, a refused token and a wrong URL scheme are meant for
  * programs, so they are not shown.
  */
-export function messageOf(error: unknown): string {
+export function noticeText(error: unknown): string {
   if (error instanceof NothingHappened && error.code === otherClusterCode)
     return "this server now belongs to another cluster, which may have been restored from a backup: reload the page to use it";
   if (isRefusedByProxy(error))

@@ -21,7 +21,7 @@ import { call, type Transport } from "../../epoxy-client/src/transport/transport
 import { FIRST_FORMAT } from "../../protocol/format.ts";
 import type { SessionView } from "../../server/console/session-view.ts";
 import type { FailureLog } from "../../server/telemetry/dropped-errors.ts";
-import { SESSIONS, type Stored, sizeOf } from "../rules/records.ts";
+import { entriesBytes, SESSIONS, type Stored } from "../rules/records.ts";
 import { createBudget, type Reservation } from "./budget.ts";
 import { createQuorum, type Quorum } from "./quorum.ts";
 
@@ -80,7 +80,11 @@ export type Epoxy = {
   ): Promise<Pick<SessionView, "permissions" | "tokenName" | "subject" | "expiresInMs">>;
 };
 
-export function connect(options: ClientOptions<Credential>, ports: Ports, log: FailureLog): Epoxy {
+export function connectToEpoxy(
+  options: ClientOptions<Credential>,
+  ports: Ports,
+  log: FailureLog,
+): Epoxy {
   const { client, transport } = assembleWithTransport({ ...options, timeoutMs: TIMEOUT_MS }, ports);
   const get = <T extends object>(
     path: string,
@@ -134,7 +138,7 @@ export function connect(options: ClientOptions<Credential>, ports: Ports, log: F
           take,
           method: "POST",
         });
-        reservation.add(entries, sizeOf(entries));
+        reservation.add(entries, entriesBytes(entries));
         return entries;
       };
       for (let i = 0; i * size < keys.length; i++) parts.push(readPart(i));

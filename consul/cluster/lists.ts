@@ -4,8 +4,8 @@ import { createFolderSampler, type Folders } from "../../server/collect/folders.
 import { addSummaries, EMPTY_SUMMARY, type Summary } from "../../server/collect/summary.ts";
 import { summaryOf } from "../rules/indexes.ts";
 import { LIST_BYTES_MAX } from "../rules/limits.ts";
-import { isListed, type Stored, sizeOf } from "../rules/records.ts";
-import { quote, Refusal } from "../rules/refusal.ts";
+import { entriesBytes, isListed, type Stored } from "../rules/records.ts";
+import { quoteStart, Refusal } from "../rules/refusal.ts";
 import type { Epoxy, ReadMode } from "./epoxy.ts";
 
 const NO_FOLDERS: Folders = { separator: "", keysPerFolder: 1 };
@@ -94,12 +94,12 @@ export async function listWhole(epoxy: Epoxy, prefix: string, listing: Listing):
   try {
     for await (const page of listPages(epoxy, prefix, listing)) {
       const kept = page.entries.filter(({ key }) => sampler.accept(key));
-      const keptBytes = sizeOf(kept);
+      const keptBytes = entriesBytes(kept);
       bytes += keptBytes;
       if (bytes > LIST_BYTES_MAX)
         throw new Refusal(
           413,
-          `The list of ${quote(prefix)} is too large: read longer prefixes, or list its keys with a separator`,
+          `The list of ${quoteStart(prefix)} is too large: read longer prefixes, or list its keys with a separator`,
         );
       reservation.add(kept, keptBytes);
       entries.push(...kept);

@@ -2,7 +2,7 @@
  * Linearizable reads that show no lock of a session that ended before they began (spec/CONSUL.md
  * step 12b).
  */
-import { pagesOf } from "../rules/limits.ts";
+import { splitIntoPages } from "../rules/limits.ts";
 import {
   type Holding,
   holdingsOf,
@@ -108,7 +108,7 @@ function createHolderCheck(epoxy: Epoxy, changes: Changes): HolderCheck {
         (await Promise.all(reads)).flat().flatMap(({ key, value }) => (value === null ? key : [])),
       );
       const ended = holdings.filter(({ session }) => absent.has(SESSIONS + session));
-      for (const page of pagesOf(ended))
+      for (const page of splitIntoPages(ended))
         await Promise.all(page.map((holding) => releaseLock(epoxy, holding)));
       return ended.length > 0;
     },

@@ -4,7 +4,7 @@
  */
 
 import type { Logger } from "../../proposals/ports.ts";
-import { pagesOf } from "../rules/limits.ts";
+import { splitIntoPages } from "../rules/limits.ts";
 import { LOCKS, lockOf, type Stored } from "../rules/records.ts";
 import type { Changes } from "./changes.ts";
 import type { Epoxy } from "./epoxy.ts";
@@ -37,7 +37,7 @@ export function createReaper(
     const locks = sessions.flatMap((session) =>
       Array.from(index.held.get(session) ?? [], (key) => ({ key, session })),
     );
-    for (const page of pagesOf(locks))
+    for (const page of splitIntoPages(locks))
       await Promise.all(page.map((lock) => releaseLock(epoxy, lock).catch(report)));
   }
 
@@ -73,7 +73,7 @@ export function createReaper(
   const releaseEnded = () =>
     release([...index.held.keys()].filter((session) => !index.sessions.has(session)));
   const timeAllDelays = async () => {
-    for (const page of pagesOf([...index.delayed])) await timeDelays(page);
+    for (const page of splitIntoPages([...index.delayed])) await timeDelays(page);
   };
   return { release, run: () => Promise.all([repeat(releaseEnded), repeat(timeAllDelays)]) };
 }

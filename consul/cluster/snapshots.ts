@@ -2,8 +2,8 @@
 import { folderOf } from "../../server/collect/folders.ts";
 import { isSameSummary } from "../../server/collect/summary.ts";
 import { LIST_BYTES_MAX } from "../rules/limits.ts";
-import { fenceOf, type Stored, sizeOf } from "../rules/records.ts";
-import { quote, Refusal } from "../rules/refusal.ts";
+import { entriesBytes, fenceOf, type Stored } from "../rules/records.ts";
+import { quoteStart, Refusal } from "../rules/refusal.ts";
 import type { Change, Changes } from "./changes.ts";
 import type { Epoxy, ReadMode } from "./epoxy.ts";
 import { type Collect, type Listing, listWhole } from "./lists.ts";
@@ -116,7 +116,7 @@ export function createSnapshots(epoxy: Epoxy, changes: Changes, onFence: () => v
     }
     throw new Refusal(
       500,
-      `The gateway's watch was interrupted while it read ${quote(prefix)}: retry the request`,
+      `The gateway's watch was interrupted while it read ${quoteStart(prefix)}: retry the request`,
     );
   };
 }
@@ -144,7 +144,7 @@ function record(changes: Changes, prefix: string) {
   const listener = (change: Change): void => {
     if (change === "stale" || ended.signal.aborted) return;
     if (change === "gap" || bytes > LIST_BYTES_MAX) return ended.abort();
-    bytes += sizeOf([change]);
+    bytes += entriesBytes([change]);
     if (change.key === fence) fences.set(change.version, events.length);
     else events.push(change);
     if (wanted !== null && fences.has(wanted)) ended.abort();

@@ -8,8 +8,9 @@ import type {
 } from "../../epoxy-client/src/core/types.ts";
 import { CONSUL_PREFIX } from "../../lib/input/consul-value.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
-import { keysOf, type Plan, planRelease, type View, type Write } from "../rules/plans.ts";
+import { keysToRead, type Plan, planRelease, type View, type Write } from "../rules/plans.ts";
 import {
+  entriesBytes,
   fenceOf,
   type Holding,
   holdingsOf,
@@ -17,7 +18,6 @@ import {
   ROOT_FENCE,
   SESSIONS,
   type Stored,
-  sizeOf,
 } from "../rules/records.ts";
 import { Refusal } from "../rules/refusal.ts";
 import { type Epoxy, type ReadSource, TIMEOUT_MS } from "./epoxy.ts";
@@ -107,7 +107,7 @@ export async function releaseLock(
   const decide = (view: View) => planRelease(view, holding.key, holding.session);
   await commit(
     epoxy,
-    { keys: keysOf([holding]), decide, complete: async (states) => states },
+    { keys: keysToRead([holding]), decide, complete: async (states) => states },
     passedMs,
   );
 }
@@ -155,7 +155,7 @@ async function commit<P extends Plan>(
     // lose to concurrent writes.
     if (
       plan.writes.length === 0 &&
-      sizeOf(states) <= REREAD_BYTES_MAX &&
+      entriesBytes(states) <= REREAD_BYTES_MAX &&
       states.length < fixedLimits.commandsMax
     ) {
       const { results } = await client.propose(

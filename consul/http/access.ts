@@ -87,7 +87,7 @@ export function readableOf(permissions: TokenPermissions, names: readonly string
 }
 
 /** Whether the token has this scope for every key that the session's creator could write. */
-export function covers(
+export function coversSession(
   permissions: TokenPermissions,
   scope: Scope,
   { prefixes }: Session,
@@ -98,7 +98,7 @@ export function covers(
 /** @throws Refusal if the session exists, and the token may not use or end it */
 export function checkSessionAccess(permissions: TokenPermissions, record: Stored): void {
   const session = sessionOf(record);
-  if (session !== null && !covers(permissions, "write", session))
+  if (session !== null && !coversSession(permissions, "write", session))
     throw new Refusal(
       403,
       "Permission denied: the session was created with a token for other keys, so create one with this token",

@@ -8,7 +8,7 @@ import { forbidCaching } from "../../server/http/base-app.ts";
 import { boundPipelining } from "../../server/http/pipelining.ts";
 import { checkTenancy } from "../rules/bodies.ts";
 import { IN_FLIGHT_MAX } from "../rules/limits.ts";
-import { quote, Refusal } from "../rules/refusal.ts";
+import { quoteStart, Refusal } from "../rules/refusal.ts";
 import type { LookUpToken } from "./access.ts";
 import { checkDatacenter, onEnd, parametersOf, type RouteDeps } from "./request.ts";
 
@@ -89,7 +89,7 @@ export function guardRequests(
     if (request.is404)
       throw new Refusal(
         501,
-        `Epoxy serves only Consul's KV, session and transaction API, not ${method} ${quote(url.split("?")[0] ?? "")}`,
+        `Epoxy serves only Consul's KV, session and transaction API, not ${method} ${quoteStart(url.split("?")[0] ?? "")}`,
       );
     const { scope } = request.routeOptions.config;
     if (scope === undefined) return;

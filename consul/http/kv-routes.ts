@@ -12,9 +12,9 @@ import { parseTransaction } from "../rules/bodies.ts";
 import { trackContention } from "../rules/busy-keys.ts";
 import { checkKey, checkPrefix, holderIdOf, sessionIdOf, uint64Of } from "../rules/fields.ts";
 import { keyIndex, prefixIndex, summaryOf } from "../rules/indexes.ts";
-import { pagesOf, RESULTS_BYTES_MAX, VALUE_BYTES_MAX } from "../rules/limits.ts";
+import { RESULTS_BYTES_MAX, splitIntoPages, VALUE_BYTES_MAX } from "../rules/limits.ts";
 import { namesOf } from "../rules/paths.ts";
-import { keysOf, planTransaction, resultsAt } from "../rules/plans.ts";
+import { keysToRead, planTransaction, resultsAt } from "../rules/plans.ts";
 import { itemOf, SESSIONS, type Stored } from "../rules/records.ts";
 import { Refusal } from "../rules/refusal.ts";
 import { NO_ARGUMENTS, type Operation, READ_VERBS } from "../rules/verbs.ts";
@@ -22,7 +22,7 @@ import { checkAccess, checkSessionAccess, readableOf } from "./access.ts";
 import { describeOperations } from "./audit.ts";
 import {
   bodyOf,
-  jsonOf,
+  encodeJson,
   parametersOf,
   type RouteDeps,
   reserveUntilSent,
@@ -91,7 +91,7 @@ function getKey(
     const stored = await deps.readKey(name, mode);
     const index = keyIndex(tokenBase, stored.version);
     const item = itemOf(stored);
-    const body = item && (isRaw ? item.value : jsonOf([pairOf(name, item, index)]));
+    const body = item && (isRaw ? item.value : encodeJson([pairOf(name, item, index)]));
     // The two names can have the same version, and a blocking query must notice when one replaces
     // the other.
     return {
@@ -128,7 +128,7 @@ function getPrefix(
     const keyOrFolder = ({ key }: Stored) => folderOf(key, name, separator) ?? key;
     return {
       index,
-      body: jsonOf(keysOnly ? [...new Set(entries.map(keyOrFolder))] : entries.map(pair)),
+      body: encodeJson(keysOnly ? [...new Set(entries.map(keyOrFolder))] : entries.map(pair)),
     };
   };
   return serveQuery(
@@ -208,7 +208,7 @@ async function removePrefix(
     const deletes = entries.map(({ key }): Operation => ({ ...NO_ARGUMENTS, verb: "delete", key }));
     // After a failure from here on, some of the keys may be deleted.
     reply.request.audit?.note({ outcome: "unknown" });
-    for (const page of pagesOf(deletes)) await execute(deps, reply, page);
+    for (const page of splitIntoPages(deletes)) await execute(deps, reply, page);
   }
   reply.request.audit?.note({ outcome: "ok" });
   return true;
@@ -241,7 +241,7 @@ async function execute(
     view: found,
     versions,
     isStale = false,
-  } = await run(epoxy, keysOf(operations), (view) => {
+  } = await run(epoxy, keysToRead(operations), (view) => {
     for (const { verb, session } of operations)
       if (session !== null && verb !== "check-session")
         checkSessionAccess(permissions, view(SESSIONS + session));

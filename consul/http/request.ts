@@ -8,7 +8,7 @@ import type { Queries, Query } from "../cluster/queries.ts";
 import type { Reads } from "../cluster/reads.ts";
 import type { Sessions } from "../cluster/sessions.ts";
 import { durationMsOf, uint64Of } from "../rules/fields.ts";
-import { quote, Refusal } from "../rules/refusal.ts";
+import { quoteStart, Refusal } from "../rules/refusal.ts";
 
 const WAIT_MS = { usual: 300_000, max: 600_000 };
 
@@ -42,7 +42,7 @@ export function checkDatacenter(parameters: URLSearchParams, datacenter: string)
   if ((parameters.get("dc") || datacenter) !== datacenter)
     throw new Refusal(
       500,
-      `No path to datacenter: all regions share the keys of ${quote(datacenter)}, so leave dc out or set --datacenter`,
+      `No path to datacenter: all regions share the keys of ${quoteStart(datacenter)}, so leave dc out or set --datacenter`,
     );
 }
 
@@ -77,12 +77,12 @@ export function reserveUntilSent(
   reservation.add(data, bytes);
 }
 
-export function jsonOf(value: unknown): Uint8Array {
+export function encodeJson(value: unknown): Uint8Array {
   return Buffer.from(stringify(value) ?? "");
 }
 
 export function sendJson(reply: FastifyReply, value: unknown): FastifyReply {
-  return reply.type("application/json").send(jsonOf(value));
+  return reply.type("application/json").send(encodeJson(value));
 }
 
 /** Consul's clients require these headers on every read, including a 404. */

@@ -9,8 +9,8 @@ import { sessionIdOf } from "../rules/fields.ts";
 import { keyIndex, sessionsIndex } from "../rules/indexes.ts";
 import { SESSIONS, type Session, type Stored, sessionOf } from "../rules/records.ts";
 import { Refusal } from "../rules/refusal.ts";
-import { checkSessionAccess, covers } from "./access.ts";
-import { bodyOf, jsonOf, type RouteDeps, restOf, sendJson, serveQuery } from "./request.ts";
+import { checkSessionAccess, coversSession } from "./access.ts";
+import { bodyOf, encodeJson, type RouteDeps, restOf, sendJson, serveQuery } from "./request.ts";
 
 const ALL: Range = { name: SESSIONS, isPrefix: true };
 
@@ -70,7 +70,7 @@ function list(
     const session = sessionOf(record);
     return (
       session !== null &&
-      covers(permissions, "read", session) &&
+      coversSession(permissions, "read", session) &&
       (node === null || node === session.node)
     );
   };
@@ -84,7 +84,7 @@ function list(
     const index = range.isPrefix
       ? sessionsIndex(shown)
       : keyIndex(tokenBase, records[0]?.version ?? 0);
-    return { index, body: jsonOf(shown.map((record) => entryOf(tokenBase, record))) };
+    return { index, body: encodeJson(shown.map((record) => entryOf(tokenBase, record))) };
   };
   return serveQuery(deps, reply, {
     ranges: [range],

@@ -7,15 +7,15 @@ import {
   durationMsOf,
   fieldsOf,
   holderIdOf,
-  malformed,
+  malformedField,
   parseBody,
+  parseTextField,
   sessionIdOf,
-  textOf,
   uint64Of,
 } from "./fields.ts";
 import { OPERATIONS_MAX, VALUE_BYTES_MAX } from "./limits.ts";
 import type { Session } from "./records.ts";
-import { quote, Refusal } from "./refusal.ts";
+import { quoteStart, Refusal } from "./refusal.ts";
 import { type Operation, VERBS } from "./verbs.ts";
 
 const HOUR_MS = 3_600_000;
@@ -33,7 +33,7 @@ export function tooLarge(bytesMax: number): Refusal {
 
 export function parseTransaction(body: Uint8Array): Operation[] {
   const list = parseBody(body) ?? [];
-  if (!Array.isArray(list)) throw malformed("the body", "a list of operations");
+  if (!Array.isArray(list)) throw malformedField("the body", "a list of operations");
   if (list.length > OPERATIONS_MAX)
     throw new Refusal(
       413,
@@ -55,18 +55,18 @@ function parseOperation(json: unknown): Operation {
       `Epoxy serves only KV operations in a transaction, with these verbs: ${VERBS.join(", ")}`,
     );
   for (const name of ["namespace", "partition"]) checkTenancy(name, fields.get(name));
-  const base64 = textOf(fields.get("value"), "Value").replaceAll(/[\r\n]/g, "");
+  const base64 = parseTextField(fields.get("value"), "Value").replaceAll(/[\r\n]/g, "");
   const value = Buffer.from(base64, "base64");
-  if (value.toString("base64") !== base64) throw malformed("Value", "base64");
+  if (value.toString("base64") !== base64) throw malformedField("Value", "base64");
   const idOf = verb === "lock" ? sessionIdOf : holderIdOf;
   return {
     verb,
     value,
-    key: checkKey(textOf(fields.get("key"), "Key")),
+    key: checkKey(parseTextField(fields.get("key"), "Key")),
     flags: uint64Of(fields.get("flags"), "Flags"),
     index: uint64Of(fields.get("index"), "Index"),
     session: ["lock", "unlock", "check-session"].includes(verb)
-      ? idOf(textOf(fields.get("session"), "Session"))
+      ? idOf(parseTextField(fields.get("session"), "Session"))
       : null,
   };
 }
@@ -86,7 +86,7 @@ export function parseSession(
 ): NewSession {
   const fields = fieldsOf(body.length === 0 ? null : parseBody(body), "the body");
   for (const name of ["namespace", "partition"]) checkTenancy(name, fields.get(name));
-  const text = (name: string) => textOf(fields.get(name.toLowerCase()), name);
+  const text = (name: string) => parseTextField(fields.get(name.toLowerCase()), name);
   const checks = checksOf(fields);
   const ttl = text("TTL");
   const behavior = text("Behavior") || "release";
@@ -97,9 +97,12 @@ export function parseSession(
       'Epoxy cannot end a session when its node fails: give it a TTL, or "Checks": [] to keep it until it is destroyed',
     );
   if (ttlMs !== 0 && (ttlMs < TTL_MS.min || ttlMs > TTL_MS.max))
-    throw new Refusal(500, `Invalid Session TTL ${quote(ttl)}, must be between 10s and 24h`);
+    throw new Refusal(500, `Invalid Session TTL ${quoteStart(ttl)}, must be between 10s and 24h`);
   if (behavior !== "release" && behavior !== "delete")
-    throw new Refusal(500, `Invalid Behavior setting ${quote(behavior)}: give release or delete`);
+    throw new Refusal(
+      500,
+      `Invalid Behavior setting ${quoteStart(behavior)}: give release or delete`,
+    );
   const delayMs = Math.min(delayMsOf(fields.get("lockdelay") ?? "15s"), DELAY_MS_MAX);
   return {
     session: {
@@ -137,6 +140,6 @@ function checksOf(fields: ReadonlyMap<string, unknown>): string[] {
 function delayMsOf(given: unknown): number {
   if (typeof given === "string") return durationMsOf(given, "LockDelay");
   const number = typeof given === "bigint" || typeof given === "number" ? Number(given) : -1;
-  if (number < 0) throw malformed("LockDelay", "a duration");
+  if (number < 0) throw malformedField("LockDelay", "a duration");
   return number < 1_000 ? number * 1_000 : number / 1e6;
 }

@@ -3,7 +3,7 @@
  * it (spec/CONSUL.md step 3c).
  */
 import type { Contention, View } from "./plans.ts";
-import { itemOf, LOCKS, sizeOf } from "./records.ts";
+import { entriesBytes, itemOf, LOCKS } from "./records.ts";
 import type { Operation } from "./verbs.ts";
 
 /**
@@ -32,7 +32,7 @@ export function trackContention(operations: readonly Operation[]): (view: View) 
       if (!isPlain || view(LOCKS + key).version !== before(LOCKS + key).version) continue;
       const own = operations.filter((operation) => operation.key === key);
       if (needsVersion(own, itemOf(view(key))?.lockIndex ?? 0)) continue;
-      bytes += sizeOf([view(key)]);
+      bytes += entriesBytes([view(key)]);
       if (bytes <= BYTES_MAX && busy.size < KEYS_MAX) busy.add(key);
     }
     return { changed, busy };

@@ -6,7 +6,7 @@ import { parse } from "lossless-json";
 import { isWellFormed } from "../../epoxy-client/src/core/bytes.ts";
 import { CONSUL_PREFIX } from "../../lib/input/consul-value.ts";
 import { KEY_BYTES_MAX } from "./limits.ts";
-import { quote, Refusal } from "./refusal.ts";
+import { quoteStart, Refusal } from "./refusal.ts";
 
 const UNIT_MS: Readonly<Record<string, number>> = {
   ns: 1e-6,
@@ -22,7 +22,7 @@ const SESSION_ID = /^[0-9a-f-]{36}$/i;
 /** It is no UUID, so no session has it. */
 const UNKNOWN_SESSION = "unknown";
 
-export function malformed(name: string, wanted: string): Refusal {
+export function malformedField(name: string, wanted: string): Refusal {
   return new Refusal(400, `Request decode failed: ${name} must be ${wanted}`);
 }
 
@@ -34,7 +34,7 @@ export function parseBody(body: Uint8Array): unknown {
       /^\d{1,20}$/.test(number) ? BigInt(number) : Number(number),
     );
   } catch {
-    throw malformed("the body", "JSON in UTF-8");
+    throw malformedField("the body", "JSON in UTF-8");
   }
 }
 
@@ -43,7 +43,7 @@ export function parseBody(body: Uint8Array): unknown {
  * absent.
  */
 export function fieldsOf(json: unknown, name: string): ReadonlyMap<string, unknown> {
-  if (typeof json !== "object" || Array.isArray(json)) throw malformed(name, "an object");
+  if (typeof json !== "object" || Array.isArray(json)) throw malformedField(name, "an object");
   return new Map(
     Object.entries(json ?? {}).flatMap(([field, value]) =>
       value === null ? [] : [[field.toLowerCase(), value]],
@@ -51,9 +51,9 @@ export function fieldsOf(json: unknown, name: string): ReadonlyMap<string, unkno
   );
 }
 
-export function textOf(json: unknown, name: string): string {
+export function parseTextField(json: unknown, name: string): string {
   if (json === undefined) return "";
-  if (typeof json !== "string" || !isWellFormed(json)) throw malformed(name, "text");
+  if (typeof json !== "string" || !isWellFormed(json)) throw malformedField(name, "text");
   return json;
 }
 
@@ -74,7 +74,10 @@ export function durationMsOf(text: string, name: string): number {
     0,
   );
   if (Number.isNaN(ms) || parts.map(([part]) => part).join("") !== text)
-    throw new Refusal(400, `Invalid ${name} ${quote(text)}: give a duration such as 15s or 1m30s`);
+    throw new Refusal(
+      400,
+      `Invalid ${name} ${quoteStart(text)}: give a duration such as 15s or 1m30s`,
+    );
   return ms;
 }
 
@@ -82,7 +85,7 @@ export function checkPrefix(prefix: string): string {
   if (prefix.startsWith(CONSUL_PREFIX))
     throw new Refusal(403, `Permission denied: ${CONSUL_PREFIX} is reserved for the gateway`);
   if (Buffer.byteLength(prefix) > KEY_BYTES_MAX)
-    throw new Refusal(400, `The key ${quote(prefix)} has more than ${KEY_BYTES_MAX} bytes`);
+    throw new Refusal(400, `The key ${quoteStart(prefix)} has more than ${KEY_BYTES_MAX} bytes`);
   return prefix;
 }
 
@@ -95,7 +98,7 @@ export function checkKey(key: string): string {
 export function sessionIdOf(text: string): string | null {
   if (text === "") return null;
   if (!SESSION_ID.test(text))
-    throw new Refusal(500, `invalid session ${quote(text)}: it is no UUID`);
+    throw new Refusal(500, `invalid session ${quoteStart(text)}: it is no UUID`);
   return text.toLowerCase();
 }
 

@@ -26,7 +26,7 @@ export type Capacity = { readonly blockedQueries: number; readonly sessions: num
 export const DEFAULT_CAPACITY: Capacity = { blockedQueries: 10_000, sessions: 10_000 };
 
 /** Splits the items into pages that each fit into one transaction. */
-export function* pagesOf<T>(items: readonly T[]): Generator<T[]> {
+export function* splitIntoPages<T>(items: readonly T[]): Generator<T[]> {
   for (let at = 0; at < items.length; at += OPERATIONS_MAX)
     yield items.slice(at, at + OPERATIONS_MAX);
 }

@@ -41,7 +41,7 @@ export type TransactionPlan = Plan & {
 };
 
 /** The keys that `planTransaction` reads. */
-export function keysOf(operations: readonly Pick<Operation, "key" | "session">[]): string[] {
+export function keysToRead(operations: readonly Pick<Operation, "key" | "session">[]): string[] {
   return [
     ...new Set(
       operations.flatMap(({ key, session }) => [

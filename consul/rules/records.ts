@@ -65,7 +65,7 @@ export function isListed(prefix: string, key: WireBytes): key is string {
   );
 }
 
-export function sizeOf(entries: readonly Stored[]): number {
+export function entriesBytes(entries: readonly Stored[]): number {
   const lengthOf = (value: Stored["value"]) =>
     (typeof value === "string" ? value : (value?.base64 ?? "")).length;
   return entries.reduce(

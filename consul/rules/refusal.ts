@@ -12,6 +12,6 @@ export class Refusal extends Error {
 }
 
 /** Quotes the start of a client's text, so that a message does not grow with its input. */
-export function quote(text: string): string {
+export function quoteStart(text: string): string {
   return JSON.stringify(text.slice(0, 80));
 }

@@ -1,7 +1,7 @@
 /** Builds a client from its parts, over a given transport and clock. */
 import { withoutUser } from "../../lib/input/without-user.ts";
 import { createAdministration } from "./administration.ts";
-import { type Bytes, kindOf, type WireBytes } from "./core/bytes.ts";
+import { type Bytes, describeType, type WireBytes } from "./core/bytes.ts";
 import { checkOptions, maxAttemptsOf, type Names } from "./core/options.ts";
 import { type HistoryOptions, readHistory } from "./history/history.ts";
 import { type RollbackOptions, rollBack } from "./history/rollback.ts";
@@ -128,7 +128,7 @@ function flagOf(
 ): boolean {
   const given = options[name] ?? false;
   if (typeof given === "boolean") return given;
-  throw new TypeError(`${name} must be true or false, not ${kindOf(given)}`);
+  throw new TypeError(`${name} must be true or false, not ${describeType(given)}`);
 }
 
 export function assembleClient(options: ClientOptions<Credential>, ports: Ports) {

@@ -8,7 +8,7 @@ import type {
   Reconfiguration,
 } from "../../epoxy-client/src/core/types.ts";
 import { checkNameOf, clusterFindings } from "./checks.ts";
-import { type Condition, conditionOf } from "./condition.ts";
+import { type Condition, classifyDatacenter } from "./condition.ts";
 import { type Finding, finding, warningsAsProblems } from "./finding.ts";
 import {
   type Health,
@@ -18,7 +18,7 @@ import {
   withOutlook,
 } from "./member.ts";
 import { STALLED_AFTER_MS } from "./stalls.ts";
-import { type Summary, summarize } from "./summary.ts";
+import { type Summary, summarizeHealth } from "./summary.ts";
 
 type Change = Omit<Reconfiguration, "phase"> & {
   readonly phase: string;
@@ -72,7 +72,7 @@ export function assess(overview: {
     healthOf(member, reportOf(member.id), reportOf(cluster.replica.id)),
   );
   const members = withOutlook(withLeavingVoters(reported, cluster, datacenters), datacenters);
-  const summary = summarize(members, "by opening its console");
+  const summary = summarizeHealth(members, "by opening its console");
   // Older builds do not report their clock, and this server is the reference.
   const unmeasured = members
     .filter(({ clockAheadMs }) => clockAheadMs === null)
@@ -89,7 +89,10 @@ export function assess(overview: {
   ]);
   return {
     cluster,
-    members: members.map((member) => ({ ...member, condition: conditionOf(member, members) })),
+    members: members.map((member) => ({
+      ...member,
+      condition: classifyDatacenter(member, members),
+    })),
     summary,
     findings,
     problems: findings.filter(({ ok }) => !ok),

@@ -1,6 +1,6 @@
 /** The checks of `epoxy doctor` and the console that need no I/O. */
 import type { ClusterResponse } from "../../epoxy-client/src/core/types.ts";
-import { conditionOf } from "./condition.ts";
+import { classifyDatacenter } from "./condition.ts";
 import { coordinatorName } from "./describe-change.ts";
 import { type Finding, failure, finding, warning } from "./finding.ts";
 import { formatIds, formatNames } from "./format.ts";
@@ -179,7 +179,7 @@ function checkMember(member: Health, survey: Survey): Finding[] {
     ];
   if (member.tlsHint !== null)
     return [finding(name, false, member.problems.join("; "), member.tlsHint)];
-  if (conditionOf(member, members) === "not reached by peers") {
+  if (classifyDatacenter(member, members) === "not reached by peers") {
     const peerUrl = cluster.replicas.find(({ id }) => id === member.id)?.peerUrl;
     const remedy =
       'check the network and its peer port, and their logs for the reason. If its address has changed: docs/operating/members.md, "Move to another address"';
@@ -192,7 +192,7 @@ function checkMember(member: Health, survey: Survey): Finding[] {
   if (!member.reachable) {
     const start = `start its servers, or repair the connection to ${member.apiUrl}`;
     const replace = `${takeover}epoxy members replace ${member.id} … (docs/operating/members.md, "Replace")`;
-    const found = `${conditionOf(member, members) === "down" ? `${member.name} is down: ` : ""}${member.problems.join("; ")}`;
+    const found = `${classifyDatacenter(member, members) === "down" ? `${member.name} is down: ` : ""}${member.problems.join("; ")}`;
     const evidence = members.some(({ hears }) => hears?.heard.includes(member.id))
       ? "its peers reach it"
       : "it runs";
@@ -242,12 +242,12 @@ function checkRunning(name: string, member: Health, { members }: Survey): Findin
   const isExcused = (each: Health) =>
     isOut(each) ||
     (each.status === "joining" && !each.votes) ||
-    conditionOf(each, members) === "not reached by peers";
+    classifyDatacenter(each, members) === "not reached by peers";
   const excused = members.filter(isExcused).map(({ id }) => id);
   const voters = members.filter(({ votes }) => votes);
   // Without a majority no voter is ready. The findings are the voters that are gone, not those that
   // wait for them.
-  const condition = conditionOf(member, members);
+  const condition = classifyDatacenter(member, members);
   const waitsForOthers =
     condition === "no quorum" && voters.filter(isOut).length * 2 >= voters.length;
   const secondsAhead = Math.round((member.clockAheadMs ?? 0) / 1_000);

@@ -26,7 +26,7 @@ export type Condition =
 /** The conditions of a voter that takes part in its peers' quorums. */
 export const VOTING: readonly Condition[] = ["ready", "catching up", "API unreachable"];
 
-export function conditionOf(member: Health, all: readonly Health[]): Condition {
+export function classifyDatacenter(member: Health, all: readonly Health[]): Condition {
   const condition = conditionFromHere(member, all);
   return VOTING.includes(condition) && isMissedByPeers(member, all)
     ? "not reached by peers"

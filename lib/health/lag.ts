@@ -61,7 +61,7 @@ const UNKNOWN = {
 } as const;
 
 /** Null if the member is not known to lag. */
-export function lagOf(
+export function assessLag(
   id: number,
   reports: readonly { readonly id: number; readonly own: LagReport | null }[],
 ): Lag | null {

@@ -5,7 +5,7 @@
 import type { ClusterResponse, Member } from "../../epoxy-client/src/core/types.ts";
 import type { ProblemCode } from "../../protocol/codes.ts";
 import { problemCodesOf } from "../input/legacy-messages.ts";
-import { type Lag, lagOf } from "./lag.ts";
+import { assessLag, type Lag } from "./lag.ts";
 import { type Space, type SpaceReport, spaceOf } from "./space.ts";
 import { type Progress, type Stall, stallsOf } from "./stalls.ts";
 
@@ -180,7 +180,7 @@ export function withOutlook(
   reports: readonly MemberReport[],
 ): Health[] {
   return members.map((member) => {
-    const lag = lagOf(member.id, reports);
+    const lag = assessLag(member.id, reports);
     const space = spaceOf(reports.find(({ id }) => id === member.id)?.own ?? {});
     return { ...member, ...(lag === null ? {} : { lag }), ...(space === null ? {} : { space }) };
   });

@@ -2,7 +2,7 @@
  * The one line of `status`, `doctor` and the console that says what is wrong with the cluster, and
  * what that means for writes.
  */
-import { type Condition, conditionOf, VOTING } from "./condition.ts";
+import { type Condition, classifyDatacenter, VOTING } from "./condition.ts";
 import { formatNames } from "./format.ts";
 import { hasManyLearners } from "./learners.ts";
 import { type Health, hasLostRecords } from "./member.ts";
@@ -20,13 +20,16 @@ type Classified = Health & { readonly condition: Condition };
 type Effect = { readonly writable: boolean; readonly text: string };
 
 /** @param elsewhere how the user gets to another datacenter */
-export function summarize(health: readonly Health[], elsewhere = "with --api URL"): Summary {
+export function summarizeHealth(health: readonly Health[], elsewhere = "with --api URL"): Summary {
   if (health.length === 0)
     return {
       state: "unavailable",
       text: `this datacenter is in no cluster: it waits for \`epoxy init\`, \`epoxy members add\` or \`epoxy members rejoin\`. Choose another one ${elsewhere}`,
     };
-  const members = health.map((member) => ({ ...member, condition: conditionOf(member, health) }));
+  const members = health.map((member) => ({
+    ...member,
+    condition: classifyDatacenter(member, health),
+  }));
   const voters = members.filter(({ votes }) => votes);
   const { writable, text } = effectOnWrites(voters, elsewhere);
   const faults = faultsOf(members, writable);

@@ -3,7 +3,7 @@
  * mark.
  */
 import { hexOf, utf8Length } from "./bytes.ts";
-import { InputError, placeOf } from "./input-error.ts";
+import { InputError, lineAndColumn } from "./input-error.ts";
 
 const REPLACEMENT = "\ufffd";
 
@@ -51,5 +51,5 @@ function firstWrong(bytes: Uint8Array, line: number): string {
     start += utf8Length(text.slice(Math.max(at, 0), next));
     at = next;
   } while (hexOf(bytes.subarray(start, start + 3)) === "efbfbd");
-  return placeOf(text.slice(0, at).replace(/^\ufeff/, ""), at, line);
+  return lineAndColumn(text.slice(0, at).replace(/^\ufeff/, ""), at, line);
 }

@@ -7,13 +7,13 @@ import { createCopyFilter, isConsulRecord } from "./consul-entries.ts";
 import {
   type ConsulEntry,
   checkSize,
+  detectEntryFormat,
   type Entry,
   type EntryBytes,
   type EntryFormat,
   type EntryLimits,
   etcdNumberOf,
   type Fields,
-  formatOf,
   fromConsul,
   fromEpoxy,
   fromEtcd,
@@ -229,7 +229,7 @@ export class EntryDecoder {
       throw new InputError('it must be an object, such as {"key":"a","value":"1"}');
     if (this.frames.take(json)) return [];
     if (isObject(json["header"]) || "kvs" in json) return this.#response(json);
-    const format = this.#options.format ?? this.#settle(formatOf(json));
+    const format = this.#options.format ?? this.#settle(detectEntryFormat(json));
     if (format === "consul") return [this.#consul(fromConsul(json))];
     const entry = format === "epoxy" ? this.#epoxy(json) : this.#etcd(json);
     if (format === "etcd") {

@@ -46,7 +46,7 @@ const ETCD_FIELDS = ["key", "value", "create_revision", "mod_revision", "version
  * The format that an entry's fields identify. With only `key` and `value` that is Epoxy's.
  * @throws InputError
  */
-export function formatOf(fields: Fields): EntryFormat {
+export function detectEntryFormat(fields: Fields): EntryFormat {
   if ("flags" in fields || "Flags" in fields || "ModifyIndex" in fields) return "consul";
   if ("create_revision" in fields || "mod_revision" in fields) return "etcd";
   if ("Key" in fields)
@@ -148,9 +148,11 @@ export function checkSize(
   { keyBytesMax, valueBytesMax }: EntryLimits,
 ): void {
   if (isEmpty(key) || isLarger(key, keyBytesMax))
-    throw new InputError(`key must be 1 to ${keyBytesMax} bytes, it has ${sizeOf(key)}`);
+    throw new InputError(`key must be 1 to ${keyBytesMax} bytes, it has ${decodedLength(key)}`);
   if (isLarger(value, valueBytesMax))
-    throw new InputError(`value has ${sizeOf(value)} bytes, a value at most ${valueBytesMax}`);
+    throw new InputError(
+      `value has ${decodedLength(value)} bytes, a value at most ${valueBytesMax}`,
+    );
 }
 
 export function withPrefix(prefix: EntryBytes, key: EntryBytes): EntryBytes {
@@ -188,10 +190,10 @@ export function isEmpty(bytes: EntryBytes): boolean {
 
 /** A UTF-16 code unit has at most three bytes in UTF-8, so most text need not be encoded. */
 function isLarger(bytes: EntryBytes, max: number): boolean {
-  return (typeof bytes !== "string" || bytes.length * 3 > max) && sizeOf(bytes) > max;
+  return (typeof bytes !== "string" || bytes.length * 3 > max) && decodedLength(bytes) > max;
 }
 
-export function sizeOf(bytes: EntryBytes): number {
+export function decodedLength(bytes: EntryBytes): number {
   if (typeof bytes === "string") return new TextEncoder().encode(bytes).length;
   const { base64 } = bytes;
   return (base64.length / 4) * 3 - (base64.endsWith("==") ? 2 : Number(base64.endsWith("=")));

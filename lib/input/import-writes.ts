@@ -107,7 +107,7 @@ export async function writeEntries(
       for (const entry of entries) {
         const key = shortest(entry.key, target);
         const value = shortest(entry.value, target);
-        const name = nameOf(key, target);
+        const name = canonicalName(key, target);
         const length = lengthOf(key) + lengthOf(value);
         if (
           batch.size > 0 &&
@@ -145,7 +145,7 @@ function createCounter(target: ImportTarget): {
     if (command.kind === "set" || current == null) return;
     // A Consul lock is no difference, because an export leaves it out.
     const value = copies.copyOf({ key: command.key, value: current })?.value ?? current;
-    if (nameOf(value, target) === nameOf(command.newValue, target)) return;
+    if (canonicalName(value, target) === canonicalName(command.newValue, target)) return;
     if (++counts.different.count <= NAMED_KEYS_MAX) counts.different.keys.push(command.key);
   };
   return { counts, count };
@@ -246,7 +246,7 @@ function refusalStatusOf(error: unknown): number | null {
 }
 
 /** Identifies a key or a value, whether the file has it as text or as base64. */
-export function nameOf(key: EntryBytes, target: Pick<ImportTarget, "toShortWire">): string {
+export function canonicalName(key: EntryBytes, target: Pick<ImportTarget, "toShortWire">): string {
   const short = shortest(key, target);
   return typeof short === "string" ? `t${short}` : `b${short.base64}`;
 }

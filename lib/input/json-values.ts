@@ -6,7 +6,7 @@ import { utf8Length } from "./bytes.ts";
 import type { JsonValue } from "./entries.ts";
 import { InputError } from "./input-error.ts";
 import { parseJson } from "./json.ts";
-import { type Line, LineTooLong, linesOf } from "./lines.ts";
+import { type Line, LineTooLong, readLineBatches } from "./lines.ts";
 
 /** The maximum size of one value in UTF-8. Parsing takes several times as much memory. */
 const JSON_BYTES_MAX = 64 * 1024 * 1024;
@@ -55,7 +55,7 @@ type Open = {
  */
 type MemoryCheck = (neededBytes: number) => string | null;
 
-/** Yields the values in batches, as `linesOf` does. @throws InputError */
+/** Yields the values in batches, as `readLineBatches` does. @throws InputError */
 export async function* jsonValuesOf(
   chunks: AsyncIterable<Uint8Array>,
   bytesMax = JSON_BYTES_MAX,
@@ -63,7 +63,7 @@ export async function* jsonValuesOf(
 ): AsyncGenerator<readonly JsonValue[]> {
   let open: Open | null = null;
   try {
-    for await (const lines of linesOf(chunks, bytesMax)) {
+    for await (const lines of readLineBatches(chunks, bytesMax)) {
       const values: JsonValue[] = [];
       for (const line of lines) {
         const json: unknown = open === null ? wholeLine(line, bytesMax, check) : undefined;

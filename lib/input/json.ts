@@ -3,7 +3,7 @@
  * `JSON.parse` quote the text, or have no place.
  */
 import type { JSONVisitor } from "jsonc-parser";
-import { InputError, placeOf } from "./input-error.ts";
+import { InputError, lineAndColumn } from "./input-error.ts";
 import { loadJsonc } from "./jsonc.ts";
 
 /** @param line the number of the first line, for messages. @throws InputError */
@@ -55,7 +55,7 @@ function notJson(text: string, line: number): InputError {
   if (/^\s*(#.*\n\s*)*(---\s|[\w-]+:(\s|$))/.test(text))
     return new InputError("it is not JSON: it looks like YAML");
   const { at, why } = findFault(text);
-  const message = `it is not JSON: ${placeOf(text, at, line)}: ${why}`;
+  const message = `it is not JSON: ${lineAndColumn(text, at, line)}: ${why}`;
   return at === 0 && line === 1 ? new NotJsonAtAll(message) : new InputError(message);
 }
 

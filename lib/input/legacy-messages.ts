@@ -18,7 +18,7 @@ function codeIn<Code extends string>(patterns: Patterns<Code>, text: string): Co
 }
 
 /** The `reason` of an error, if it has one. */
-export function reasonOf({ status, message, details }: Refused): unknown {
+export function errorReason({ status, message, details }: Refused): unknown {
   if (details["reason"] !== undefined) return details["reason"];
   if (status === 503 && message.includes("epoxy members upgrade")) return "formatTooOld";
   return status === 401 && message.includes("api-tls-ca") ? "clientCertificate" : undefined;

@@ -25,7 +25,7 @@ const utf8 = new TextDecoder("utf-8", { fatal: true });
  * @param bytesMax the maximum length of a line in UTF-8
  * @throws InputError with the place of the first byte that is not text
  */
-export async function* linesOf(
+export async function* readLineBatches(
   chunks: AsyncIterable<Uint8Array>,
   bytesMax: number,
 ): AsyncGenerator<readonly Line[]> {

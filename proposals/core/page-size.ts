@@ -33,11 +33,11 @@ export function sumOf(sizes: readonly number[]): number {
  * Includes the previous values: every reader of a change loads them, whether it needs them or not.
  */
 export function changeBytes(change: Change): number {
-  return sumOf(change.writes.map(writeBytes)) + previousWeight(change);
+  return sumOf(change.writes.map(recordBytesMax)) + previousWeight(change);
 }
 
 /** The most bytes that one record of the replicated state takes in a message. */
-export function writeBytes(write: Write): number {
+export function recordBytesMax(write: Write): number {
   const bytes = 64 + write.id.length;
   if (write.kind === "value") return bytes + (write.record?.value?.byteLength ?? 0);
   if (write.kind === "idempotency" && write.record !== null)

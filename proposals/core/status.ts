@@ -349,23 +349,23 @@ export function permits(ctx: Context, activity: Activity): boolean {
 /** The message of the error. Null if the activity is permitted. */
 export function whyRefused(ctx: Context, activity: Activity): string | null {
   const status = refusingStatus(ctx, activity);
-  return status === null ? null : messageOf(ctx, status, activity);
+  return status === null ? null : refusalMessage(ctx, status, activity);
 }
 
 /** @throws EpoxyError noQuorum, notReady */
 export function assertPermits(ctx: Context, activity: Activity): void {
   const status = refusingStatus(ctx, activity);
-  if (status !== null) throw errorOf(ctx, status, activity);
+  if (status !== null) throw refusalError(ctx, status, activity);
 }
 
-export function errorOf(ctx: Context, status: Status, activity: Activity): EpoxyError {
+export function refusalError(ctx: Context, status: Status, activity: Activity): EpoxyError {
   return new EpoxyError(
     status === "noQuorum" ? "noQuorum" : "notReady",
-    messageOf(ctx, status, activity),
+    refusalMessage(ctx, status, activity),
   );
 }
 
-export function messageOf(ctx: Context, status: Status, activity: Activity): string {
+export function refusalMessage(ctx: Context, status: Status, activity: Activity): string {
   return STATUSES[status].message?.(ctx, activity) ?? `this replica has the status ${status}`;
 }
 

@@ -10,7 +10,7 @@ import { fixedLimits } from "../../protocol/limits.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import { type Context, currentLink, membersOf, respondedSince } from "../core/context.ts";
-import { errorOf } from "../core/status.ts";
+import { refusalError } from "../core/status.ts";
 
 type ShownTime = { readonly id: ReplicaId; readonly wallMs: number };
 
@@ -52,7 +52,7 @@ export function agreedTime(ctx: Context): number | null {
  */
 export function clocksDisagree(ctx: Context): EpoxyError {
   if (voterClocks(ctx).length < thresholds(currentLink(ctx)?.voters.length ?? 1).slow)
-    return errorOf(ctx, "noQuorum", "propose");
+    return refusalError(ctx, "noQuorum", "propose");
   const members = membersOf(ctx)?.members;
   const shown = voterClocks(ctx).map(({ id, wallMs }) => {
     const name = members?.find((member) => member.id === id)?.name ?? `replica ${id}`;

@@ -14,7 +14,7 @@ import {
   ACCEPTING,
   type Inspected,
   inspectAt,
-  otherVoters,
+  otherNewestVoters,
   TOTALS,
   type Unverified,
 } from "./inspect.ts";
@@ -81,7 +81,7 @@ async function assertLastResort(ctx: Context): Promise<string[]> {
   if (!permits(ctx, "acceptLoss"))
     throw refusal("this datacenter does not vote. Use one that does");
   assertPermits(ctx, "vote");
-  const voters = otherVoters(ctx);
+  const voters = otherNewestVoters(ctx);
   const learners = otherMembers(ctx).filter((id) => !voters.includes(id));
   // The voters come first, because an intact one makes the learners' copies unnecessary.
   await Promise.all(voters.map((id) => assertVoterDamaged(ctx, id)));

@@ -45,7 +45,7 @@ export async function handleInspect(
 ): Promise<Inspected> {
   const { count: _, ...reply } = await inspectWith(ctx, async () => {
     await awaitExecuted(ctx, after);
-    return range === null ? readNames(ctx, names) : readPage(ctx, { ...range, ...PEER_PAGE });
+    return range === null ? readNames(ctx, names) : inspectPage(ctx, { ...range, ...PEER_PAGE });
   });
   const { records, next } = reply;
   const isSame =
@@ -124,7 +124,7 @@ const NO_DATA =
   "this replica has no data to compare, because it is joining or receiving a snapshot";
 
 /** The first page of a pass also looks for the losses that no name in the index shows. */
-export async function readPage(
+export async function inspectPage(
   ctx: Context,
   range: Parameters<Context["store"]["integrity"]["inspect"]>[0],
 ): Promise<InspectedPage> {
@@ -153,7 +153,7 @@ export async function checkCount(ctx: Context): Promise<void> {
 /** Implements `Replica.scanStore`. */
 export async function scanStore(ctx: Context): Promise<void> {
   for (let from: string | null = ""; from !== null && !ctx.stop.signal.aborted; )
-    from = (await readPage(ctx, { from, before: RECORDS_END, ...PAGE })).next;
+    from = (await inspectPage(ctx, { from, before: RECORDS_END, ...PAGE })).next;
 }
 
 /**
@@ -217,6 +217,6 @@ export function unverified(reason: string): Unverified {
   return { kind: "unverified", reason, isOlderBuild: false };
 }
 
-export function otherVoters(ctx: Context): ReplicaId[] {
+export function otherNewestVoters(ctx: Context): ReplicaId[] {
   return newestVoters(ctx).filter((id) => id !== ctx.identity.replica?.self);
 }

@@ -8,7 +8,7 @@ import { attachmentName, stateName } from "../../protocol/state-names.ts";
 import type { InstanceId, LeaseId } from "../../protocol/types.ts";
 import { type Context, suspected } from "../core/context.ts";
 import { permits } from "../core/status.ts";
-import { checkCount, inspectAt, otherVoters } from "./inspect.ts";
+import { checkCount, inspectAt, otherNewestVoters } from "./inspect.ts";
 
 /**
  * Those of the leases that have really ended.
@@ -42,7 +42,7 @@ async function absentElsewhere(
   nameOf: (lease: LeaseId) => string,
   listed: readonly InstanceId[],
 ): Promise<LeaseId[]> {
-  const others = otherVoters(ctx);
+  const others = otherNewestVoters(ctx);
   const query = { after: { prefix: [], listed }, names: leases.map(nameOf) };
   const reachable = others.filter((id) => !suspected(ctx, id));
   const replies = await Promise.all(

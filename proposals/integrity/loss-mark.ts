@@ -12,7 +12,7 @@ import { stopOrLog } from "../core/failures.ts";
 import { singleFlight } from "../core/single-flight.ts";
 import { FOREIGN_PAYLOAD } from "../execution/outcome.ts";
 import { CorruptRecord, type RecordRef } from "../ports.ts";
-import { inspectAt, otherVoters, TOTALS } from "./inspect.ts";
+import { inspectAt, otherNewestVoters, TOTALS } from "./inspect.ts";
 
 export type LossMark = {
   /** Reads the mark, which another process may have written or deleted. */
@@ -155,14 +155,14 @@ async function surveyVoters(ctx: Context, counted: Set<ReplicaId>): Promise<void
   const { votingGuard, identity, limits } = ctx;
   const corrupt = proofOf([...votingGuard.corruptRecords.values()].flatMap((ref) => ref ?? []));
   const { names } = merge(votingGuard.loss, corrupt);
-  for (const id of otherVoters(ctx))
+  for (const id of otherNewestVoters(ctx))
     if (
       !counted.has(id) &&
       (await inspectAt(ctx, id, TOTALS, limits.slowPeerTimeoutMs)).kind === "inspected"
     )
       counted.add(id);
   const replies = await Promise.all(
-    otherVoters(ctx)
+    otherNewestVoters(ctx)
       .filter((id) => counted.has(id))
       .map((id) => inspectAt(ctx, id, { names }, limits.peerTimeoutMs)),
   );

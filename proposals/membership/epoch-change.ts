@@ -12,8 +12,8 @@ import {
   canActivate,
   closeAccept,
   closePrepare,
+  fixReport,
   freeze,
-  report,
   settleOutside,
 } from "../../protocol/cluster.ts";
 import { NO_DEPS } from "../../protocol/deps.ts";
@@ -65,7 +65,7 @@ export async function handleFreeze(ctx: Context, epoch: Epoch): Promise<PeerRepl
   const open = await allOpen(ctx);
   const [progress] = await ctx.store.read("progress", [""]);
   const reported = makeSettled(progress?.executed ?? [], open);
-  const fixed = await ctx.store.transact((tx) => applyStep(tx, report(tx, { epoch, reported })));
+  const fixed = await ctx.store.transact((tx) => applyStep(tx, fixReport(tx, { epoch, reported })));
   about(ctx.log, { epoch }).info({ listed: reported.listed.length }, "frozen");
   return { kind: "freezeOk", reported: fixed.reported };
 }

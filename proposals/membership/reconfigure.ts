@@ -7,7 +7,7 @@ import { type Backoff, backoffMs, type JitteredBackoff } from "../../lib/retry/b
 import { linkOf, makeLink } from "../../protocol/chain.ts";
 import { chooseClose, reserveCloseBallot } from "../../protocol/cluster.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
-import { newestAfter, numberOf } from "../../protocol/format.ts";
+import { newestAfter, storedFormatNumber } from "../../protocol/format.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { PeerReplyOf } from "../../protocol/messages.ts";
@@ -88,7 +88,7 @@ type UpgradeOptions = Options & {
 export function upgradeFormat(ctx: Context, options: UpgradeOptions): Promise<Epoch> {
   return beginEpochs(ctx, options, async (newest) => {
     const format = newestAfter(newest, ctx.formats, options.enablePurging);
-    if (numberOf(newest) >= format) return null;
+    if (storedFormatNumber(newest) >= format) return null;
     await options.check();
     return { voters: newest.voters, format };
   });

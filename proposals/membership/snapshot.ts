@@ -9,7 +9,7 @@ import type { PeerReply } from "../../protocol/messages.ts";
 import type { Change, InstanceId, Write } from "../../protocol/types.ts";
 import { allOpen, type Context } from "../core/context.ts";
 import { loadIdentity } from "../core/identity.ts";
-import { changeBytes, countTogether, writeBytes } from "../core/page-size.ts";
+import { changeBytes, countTogether, recordBytesMax } from "../core/page-size.ts";
 import { readInstances } from "../core/read-instances.ts";
 import { hasStatus } from "../core/status.ts";
 import type { ScanStore, StateEntry } from "../ports.ts";
@@ -32,7 +32,7 @@ export async function handleSnapshotPage(ctx: Context, cursor: string): Promise<
     const found = await readEntries(scans, together);
     for (const [i, write] of found.entries()) {
       if (write === null) continue;
-      bytes += writeBytes(write);
+      bytes += recordBytesMax(write);
       if (writes.length > 0 && bytes > ctx.limits.pageBytesMax)
         return { kind: "snapshotRecords", writes, cursor: entries[at + i - 1]?.cursor ?? cursor };
       writes.push(write);

@@ -5,7 +5,7 @@ import { instanceId } from "../../protocol/ids.ts";
 import type { Frontier, InstanceId, Key, Slot } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
 import { executedPrefix, waitExecuted } from "./executed.ts";
-import { writesOf } from "./footprints.ts";
+import { unexecutedWrites } from "./footprints.ts";
 import { queryOpen } from "./read-index.ts";
 
 /**
@@ -24,7 +24,9 @@ export async function waitForWrites(
     ...idsBetween(executed, globalFloor),
   ]);
   const start = keyFootprint(prefix as Key);
-  const writes = await writesOf(ctx, { ids: [...named], epoch }, (one) => one.startsWith(start));
+  const writes = await unexecutedWrites(ctx, { ids: [...named], epoch }, (one) =>
+    one.startsWith(start),
+  );
   const writers = [...writes].flatMap(([id, written]) => (written?.length === 0 ? [] : [id]));
   await waitExecuted(ctx, writers, deadlineMs);
 }

@@ -22,7 +22,7 @@ const COMMANDS_ATTEMPTS = 5;
 export type Writes = ReadonlyMap<InstanceId, readonly Footprint[] | null>;
 
 /** Leaves out the instances that are executed here. */
-export async function writesOf(
+export async function unexecutedWrites(
   ctx: Context,
   { ids, epoch }: { readonly ids: readonly InstanceId[]; readonly epoch: Epoch },
   isWanted: (footprint: Footprint) => boolean,

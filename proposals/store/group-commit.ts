@@ -19,7 +19,13 @@ import {
 } from "./backend.ts";
 import type { Cache } from "./cache.ts";
 import type { Touched } from "./derive.ts";
-import { confirm, evictWrites, type Failures, rollBack, type Speculation } from "./speculation.ts";
+import {
+  abortAttempts,
+  confirm,
+  evictWrites,
+  type Failures,
+  type Speculation,
+} from "./speculation.ts";
 import { assertTransition, type Transitions } from "./transitions.ts";
 
 const QUEUE_MAX = 50_000;
@@ -299,7 +305,7 @@ function applyOutcome(pipeline: Pipeline, taken: readonly Pending[], outcome: Ba
 function abortDependents(pipeline: Pipeline, failures: Failures): void {
   const unsent = [...pipeline.queue, ...pipeline.heldBack];
   const pending = [...pipeline.sent.values(), unsent].flat().map(({ attempt }) => attempt);
-  const dependents = rollBack(pipeline, failures, pending);
+  const dependents = abortAttempts(pipeline, failures, pending);
   for (const one of unsent) {
     const lost = dependents.get(one.attempt);
     if (lost !== undefined) settle(one, lost);

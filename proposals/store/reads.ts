@@ -26,7 +26,7 @@ type Parts = Pick<Backend, "database"> &
     readonly detector: LossDetector;
   };
 
-export function createReads(
+export function createStoreReads(
   backend: BackendReads,
   { codec, cache, detector, database, session, defer }: Parts,
 ): ScanStore & StateIndex {

@@ -36,7 +36,7 @@ export function confirm(cache: Cache, { writes }: Attempt): void {
  * @param pending the attempts without an outcome, in the order in which their steps ran
  * @returns those of `pending` that will fail
  */
-export function rollBack(
+export function abortAttempts(
   speculation: Speculation,
   failures: Failures,
   pending: readonly Attempt[],

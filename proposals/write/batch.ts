@@ -206,7 +206,7 @@ function batchLength(queue: readonly Queued[], limits: Limits): number {
   const isFirstAlone = queue[0]?.alone === true;
   for (const [i, { request, alone }] of queue.entries()) {
     if (i > 0 && (alone || isFirstAlone)) return i;
-    keys += countKeys(request.entry.commands);
+    keys += countCommandKeys(request.entry.commands);
     bytes += entryWeight(request.entry);
     if (i > 0 && (keys > fixedLimits.commandsMax || bytes > limits.batchBytesMax)) return i;
     if (i + 1 === limits.batchEntriesMax) return limits.batchEntriesMax;
@@ -215,7 +215,7 @@ function batchLength(queue: readonly Queued[], limits: Limits): number {
 }
 
 /** Each check and each command of a transaction counts as one key. */
-export function countKeys(commands: readonly Command[]): number {
+export function countCommandKeys(commands: readonly Command[]): number {
   let keys = 0;
   for (const command of commands)
     keys += command.kind === "txn" ? command.checks.length + command.commands.length : 1;

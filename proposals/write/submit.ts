@@ -11,7 +11,7 @@ import type { Deps, Entry, InstanceId, Payload } from "../../protocol/types.ts";
 import { applyWrites, type Context } from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
 import { loadIdentity } from "../core/identity.ts";
-import { errorOf, hasStatus, refusingStatus } from "../core/status.ts";
+import { hasStatus, refusalError, refusingStatus } from "../core/status.ts";
 import { touchedBy } from "../execution/touched.ts";
 import { StoreInDoubt, type Transaction } from "../ports.ts";
 import type { Backpressure } from "./backpressure.ts";
@@ -91,7 +91,7 @@ export async function submitBatch(
       throw nothingProposed(ctx, { heldBy: requests[0]?.client.heldBy ?? null });
     const status = refusingStatus(ctx, "beginInstance");
     if (held === null && status === "frozen") {
-      if (hasStatus(ctx, "noQuorum")) throw errorOf(ctx, "noQuorum", "beginInstance");
+      if (hasStatus(ctx, "noQuorum")) throw refusalError(ctx, "noQuorum", "beginInstance");
       await ctx.clock.sleep(Math.min(20, left), ctx.stop.signal);
       // Another process of this replica may have activated the next epoch, which the next sync
       // would reveal only half a second later. If the store is unreachable, the loop retries.

@@ -6,7 +6,7 @@
 import { assert, unreachable } from "../assert.ts";
 import { sameDeps } from "../deps.ts";
 import { MalformedError, NewerFormat } from "../errors.ts";
-import { type Formats, formatOf, knownNumbers, numberOf, withFormat } from "../format.ts";
+import { type Formats, formatOf, knownNumbers, storedFormatNumber, withFormat } from "../format.ts";
 import type {
   BucketState,
   ChainRecord,
@@ -157,9 +157,9 @@ function readIndex(bc: bare.ByteCursor): IndexRecord {
  * none takes part there (RECONFIGURE 19).
  */
 function writeChain(bc: bare.ByteCursor, { links }: ChainRecord): void {
-  const isFirst = links.every((link) => numberOf(link) === 1);
+  const isFirst = links.every((link) => storedFormatNumber(link) === 1);
   bare.writeU8(bc, isFirst ? 1 : 2);
-  if (!isFirst) format.writeLinkFormats(bc, links.map(numberOf));
+  if (!isFirst) format.writeLinkFormats(bc, links.map(storedFormatNumber));
   v1.writeChainRecord(bc, { links });
 }
 

@@ -18,7 +18,7 @@ export type HandshakeFailure = {
  * The server requests a client certificate if it has a CA. Host names are not checked.
  * @returns null on success
  */
-export async function handshake(
+export async function tryTlsHandshake(
   server: SecureContextOptions,
   client: SecureContextOptions,
 ): Promise<HandshakeFailure | null> {
@@ -48,14 +48,14 @@ export async function handshake(
       ? { of: "client", code: String(incoming.authorizationError) }
       : null;
   } catch (error) {
-    return { of: "server", code: codeOf(error) };
+    return { of: "server", code: codeOrMessage(error) };
   } finally {
     serverEnd.destroy();
     clientEnd.destroy();
   }
 }
 
-export function codeOf(error: unknown): string {
+export function codeOrMessage(error: unknown): string {
   const { code, message } = error as { code?: unknown; message?: string };
   return typeof code === "string" ? code : String(message);
 }

@@ -5,7 +5,7 @@
 import type { X509Certificate } from "node:crypto";
 import { createSecureContext } from "node:tls";
 import { type LoadedTls, secureOptions, validityProblems } from "./certificates.ts";
-import { codeOf, type HandshakeFailure, handshake } from "./handshake.ts";
+import { codeOrMessage, type HandshakeFailure, tryTlsHandshake } from "./handshake.ts";
 import { certificatesIn, markerProblem } from "./pem.ts";
 
 const RSA_BITS_MIN = 2_048;
@@ -33,7 +33,7 @@ export function loadFault(tls: LoadedTls): string | null {
   } catch (error) {
     const marker = markerProblem(tls.cert);
     return marker === null
-      ? explain(tls, { of: "server", code: codeOf(error) })
+      ? explain(tls, { of: "server", code: codeOrMessage(error) })
       : `${tls.names.cert}: ${marker}`;
   }
 }
@@ -50,15 +50,15 @@ export async function handshakeFault(tls: LoadedTls): Promise<string | null> {
     // rotation.
     const marker = markerProblem(tls.ca);
     if (marker !== null) return `${tls.names.ca}: ${marker}`;
-    const failure = await handshake(own, own);
+    const failure = await tryTlsHandshake(own, own);
     return failure && explain(tls, failure);
   }
   // The clients' CAs are unknown, so the chain itself is the trust anchor.
-  const failure = await handshake(own, { ca: tls.cert, allowPartialTrustChain: true });
+  const failure = await tryTlsHandshake(own, { ca: tls.cert, allowPartialTrustChain: true });
   if (failure === null || UNKNOWN_ISSUER.test(failure.code)) return null;
   // A public CA's chain may end in an expired cross-signed certificate, which clients that trust
   // the newer root ignore.
-  return (await handshake(own, {})) === null ? null : explain(tls, failure);
+  return (await tryTlsHandshake(own, {})) === null ? null : explain(tls, failure);
 }
 
 /**

@@ -3,7 +3,7 @@
  * `stale` in its header.
  */
 import { createHash } from "node:crypto";
-import { createReader } from "./read.ts";
+import { createBackupParser } from "./read.ts";
 import type { End, Head } from "./write.ts";
 
 const NEWLINE = 0x0a;
@@ -18,7 +18,7 @@ export async function* staleByDefault(
   chunks: AsyncIterable<Uint8Array>,
   name: string,
 ): AsyncGenerator<Uint8Array> {
-  const reader = createReader(name);
+  const reader = createBackupParser(name);
   const hash = createHash("sha256");
   /** The last line so far, which may be the trailer. */
   let held: Uint8Array[] = [];

@@ -36,7 +36,7 @@ export type Source =
  * @throws EpoxyError badRequest if the file is corrupt or is not a backup
  */
 export async function checkBackup(source: Source): Promise<Backup> {
-  const entries = entriesOf(source);
+  const entries = readBackupEntries(source);
   for (;;) {
     const { done, value } = await entries.next();
     if (done === true) return value;
@@ -47,7 +47,7 @@ export async function checkBackup(source: Source): Promise<Backup> {
  * The header of a backup file, without verifying the rest. null if the file cannot be read or is
  * not a backup.
  */
-export async function readHead(file: string): Promise<Head | null> {
+export async function readBackupHead(file: string): Promise<Head | null> {
   try {
     const [line = ""] = (await text(createReadStream(file, { end: HEAD_BYTES_MAX }))).split("\n");
     return headOf(file, JSON.parse(line));
@@ -62,10 +62,10 @@ export async function readHead(file: string): Promise<Head | null> {
  *
  * @throws EpoxyError badRequest if the file is corrupt or is not a backup
  */
-export async function* entriesOf(source: Source): AsyncGenerator<BackupEntry, Backup> {
+export async function* readBackupEntries(source: Source): AsyncGenerator<BackupEntry, Backup> {
   const { name, read } =
     typeof source === "string" ? { name: source, read: () => createReadStream(source) } : source;
-  const reader = createReader(name);
+  const reader = createBackupParser(name);
   try {
     for await (const chunk of read()) yield* reader.take(chunk);
   } catch (error) {
@@ -80,7 +80,7 @@ export async function* entriesOf(source: Source): AsyncGenerator<BackupEntry, Ba
  * returns the entries that it completes. `end` verifies the whole file. Both throw EpoxyError
  * badRequest.
  */
-export function createReader(name: string): {
+export function createBackupParser(name: string): {
   take(chunk: Uint8Array): readonly BackupEntry[];
   end(): Backup;
 } {

@@ -8,7 +8,7 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import { printableStoreUrl, storeTerms, urlProblem } from "../settings/store.ts";
 import { openStore } from "../store/open.ts";
 import { createLogger } from "../telemetry/log.ts";
-import { entriesOf, type Source } from "./read.ts";
+import { readBackupEntries, type Source } from "./read.ts";
 
 export { TOKEN_BASE_MAX } from "../../protocol/tokens.ts";
 export type { RestoreOptions };
@@ -51,7 +51,7 @@ export async function restore(
         "notReady",
         `${place} would not keep what is restored: ${problems.join(" ")}`,
       );
-    return await restoreKeys(keysOf(source), {
+    return await restoreKeys(readKeysToRestore(source), {
       ...options,
       store,
       place,
@@ -63,7 +63,7 @@ export async function restore(
   }
 }
 
-export async function* keysOf(source: Source): AsyncGenerator<BackupEntry, Origin> {
-  const { head, floor } = yield* entriesOf(source);
+export async function* readKeysToRestore(source: Source): AsyncGenerator<BackupEntry, Origin> {
+  const { head, floor } = yield* readBackupEntries(source);
   return { restores: head.restores ?? 0, tokenBase: head.tokenBase ?? 0, floor };
 }

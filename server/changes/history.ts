@@ -59,7 +59,7 @@ export async function findVersions(
   let isDone = false;
   const searched = await searchChanges(deps, {
     cursor: ownCursor(deps, cursor),
-    itemsOf: (change) => writesOf(change, key),
+    itemsOf: (change) => keyWrites(change, key),
     needsValues: ({ state }) => isWanted(state.version) || isWanted(state.version - 1),
     take({ state, previous }, change, position) {
       const here = `${stream}:${position}`;
@@ -89,7 +89,7 @@ export async function findVersions(
  * The writes of the key in a change. A delete has the state that it replaced even if the change has
  * no previous values.
  */
-export function writesOf(
+export function keyWrites(
   change: Change,
   key: Key,
 ): { state: State; previous: State | undefined }[] {

@@ -10,7 +10,7 @@ import type { Key } from "../../protocol/types.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import type { Summarized } from "./blocks.ts";
 import { createFolderSampler, type Folders } from "./folders.ts";
-import { endOf, isTextKey, maxOf, minOf, predecessorOf, successorOf } from "./ranges.ts";
+import { isTextKey, maxOf, minOf, predecessorOf, prefixEnd, successorOf } from "./ranges.ts";
 import type { PrefixRange } from "./scan.ts";
 import { addSummaries, EMPTY_SUMMARY, type Summary } from "./summary.ts";
 import type { SummaryCache } from "./summary-cache.ts";
@@ -42,7 +42,7 @@ export async function collectPage(
   const range = {
     prefix,
     from: after === null ? prefix : maxOf(prefix, successorOf(after)),
-    before: endOf(prefix),
+    before: prefixEnd(prefix),
   };
   // A list checks this itself. Until then records are stored without changes, so nothing may be
   // cached.
@@ -97,7 +97,7 @@ async function listLive(
     if (page.next === null) return { entries, before: range.before };
     const skipped = isHidden(page.next, prefix) ? CONSUL_PREFIX : sampler.truncated.at(-1);
     const isSkipping = skipped !== undefined && page.next.startsWith(skipped);
-    const before = minOf(range.before, isSkipping ? endOf(skipped) : successorOf(page.next));
+    const before = minOf(range.before, isSkipping ? prefixEnd(skipped) : successorOf(page.next));
     const room = fixedLimits.listEntriesMax - entries.length;
     const isFull = separator === "" || room === 0 || bytes >= deps.limits.pageBytesMax;
     if (isFull || before === range.before || deps.clock.monotonicMs() >= endMs)
@@ -124,7 +124,7 @@ async function summarize(
 
 function visiblePartsOf(range: PrefixRange): PrefixRange[] {
   const below = { ...range, before: minOf(range.before, CONSUL_PREFIX) };
-  const above = { ...range, from: maxOf(range.from, endOf(CONSUL_PREFIX)) };
+  const above = { ...range, from: maxOf(range.from, prefixEnd(CONSUL_PREFIX)) };
   return (isHidden(CONSUL_PREFIX, range.prefix) ? [below, above] : [range]).filter(
     ({ from, before }) => from < before,
   );

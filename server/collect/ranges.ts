@@ -15,7 +15,7 @@ export const minOf = (a: string, b: string): string => (a < b ? a : b);
 export const maxOf = (a: string, b: string): string => (a < b ? b : a);
 
 /** The lowest string above all keys with this prefix. */
-export function endOf(prefix: string): string {
+export function prefixEnd(prefix: string): string {
   let last = prefix.length - 1;
   while (prefix[last] === "\xff") last--;
   return last < 0 ? END : prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1);
@@ -23,7 +23,7 @@ export function endOf(prefix: string): string {
 
 /** The lowest possible key above this one. */
 export function successorOf(key: string): string {
-  return key.length < fixedLimits.keyBytesMax ? `${key}\0` : endOf(key);
+  return key.length < fixedLimits.keyBytesMax ? `${key}\0` : prefixEnd(key);
 }
 
 /** The highest possible key below this one; null below the first. */

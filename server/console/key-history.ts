@@ -1,7 +1,7 @@
 /** A key's history in the form that the consoles of earlier releases request. */
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { Change, Key } from "../../protocol/types.ts";
-import { type Source, sourceOf, writesOf } from "../changes/history.ts";
+import { keyWrites, type Source, sourceOf } from "../changes/history.ts";
 import { searchChanges } from "../changes/search.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { type JsonBytes, positiveOf, valueToJson } from "../http/json.ts";
@@ -33,7 +33,7 @@ export async function keyHistory(
   const versions: PastVersion[] = [];
   const searched = await searchChanges(deps, {
     cursor,
-    itemsOf: (change) => writesOf(change, key),
+    itemsOf: (change) => keyWrites(change, key),
     take({ state, previous }, change, position) {
       const source = { position, ...sourceOf(deps, change) };
       versions.push({
@@ -58,7 +58,7 @@ export async function pastValue(
 ): Promise<{ readonly value: JsonBytes | null }> {
   const position = positiveOf(query.position, "query.position");
   const version = positiveOf(query.version, "query.version");
-  const needsValues = (keysOnly: Change) => writesOf(keysOnly, key).length > 0;
+  const needsValues = (keysOnly: Change) => keyWrites(keysOnly, key).length > 0;
   const [change] = await (store.scans ?? store).changesBackFrom(`0-${position}`, {
     limit: 1,
     bytesMax: 1,
@@ -67,7 +67,7 @@ export async function pastValue(
   const states =
     change === undefined
       ? []
-      : writesOf(change, key).flatMap(({ state, previous }) => [state, previous]);
+      : keyWrites(change, key).flatMap(({ state, previous }) => [state, previous]);
   const found = states.find((state) => state?.version === version);
   if (found === undefined)
     throw new EpoxyError(

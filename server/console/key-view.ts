@@ -11,7 +11,7 @@ import { fixedLimits } from "../../protocol/limits.ts";
 import type { Command, InstanceId, InstanceRecord, Key, LeaseId } from "../../protocol/types.ts";
 import { earlierFirst } from "../../protocol/value.ts";
 import { valueWeight } from "../../protocol/wire/weight.ts";
-import { writesOf } from "../changes/history.ts";
+import { keyWrites } from "../changes/history.ts";
 import { searchChanges } from "../changes/search.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { type JsonBytes, keyToJson } from "../http/json.ts";
@@ -95,7 +95,7 @@ async function lastVersions(
   const versions: Version[] = [];
   const { changes } = await searchChanges(deps, {
     changesMax: CHANGES_MAX,
-    itemsOf: (change) => writesOf(change, key),
+    itemsOf: (change) => keyWrites(change, key),
     needsValues: ({ state }) => state.value !== null,
     take: ({ state }, { instance }) =>
       versions.push({ ...previewOf(state), instance }) < VERSIONS_MAX ? "more" : "done",

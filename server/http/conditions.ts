@@ -49,7 +49,7 @@ function versionsOf(tags: readonly Tag[], comparison: "strong" | "weak"): number
 }
 
 /** The condition of a PUT or DELETE; null without one. @throws EpoxyError badRequest */
-export function conditionOf(headers: IncomingHttpHeaders): Expectation | null {
+export function parsePreconditions(headers: IncomingHttpHeaders): Expectation | null {
   const match = parse("If-Match", headers["if-match"]);
   const none = parse("If-None-Match", headers["if-none-match"]);
   if (match !== null && none !== null)

@@ -54,7 +54,7 @@ export function inNamespace(key: string, permissions: TokenPermissions): string 
 }
 
 /** The lease to attach the written key to; null without one. @throws EpoxyError badRequest */
-export function leaseOf(headers: IncomingHttpHeaders): LeaseId | null {
+export function parseLeaseHeader(headers: IncomingHttpHeaders): LeaseId | null {
   const text = headers["epoxy-lease"];
   return text === undefined ? null : leaseFromJson(text, "header Epoxy-Lease");
 }

@@ -28,7 +28,7 @@ import type { Secret } from "../access/secret.ts";
 import { traceHeaders } from "../telemetry/trace.ts";
 import { commonVersion, PEER_CONTENT_TYPE, peerPath } from "./paths.ts";
 import { type Posted, post } from "./post.ts";
-import { reasonOf } from "./reasons.ts";
+import { explainPeerFailure } from "./reasons.ts";
 import type { StreamWarning } from "./stream-warning.ts";
 import type { Stream, Streams } from "./streams.ts";
 import type { WanDelays } from "./wan.ts";
@@ -144,7 +144,7 @@ export function deliver(
   function succeed({ header, replies }: ReplyEnvelope): void {
     if (replies.length !== batch.length)
       throw new PeerUnreachable(
-        `${describe(link)} sent ${quantity(replies.length, "reply", "replies")} to ${quantity(batch.length, "request")}`,
+        `${describePeer(link)} sent ${quantity(replies.length, "reply", "replies")} to ${quantity(batch.length, "request")}`,
       );
     meter.observe(
       "epoxy_peer_round_trip_seconds",
@@ -167,7 +167,9 @@ export function deliver(
     const unreachable =
       error instanceof PeerUnreachable || error instanceof InvariantViolation
         ? error
-        : new PeerUnreachable(`${describe(link)}: ${reasonOf(error, link.url)}`, { cause: error });
+        : new PeerUnreachable(`${describePeer(link)}: ${explainPeerFailure(error, link.url)}`, {
+            cause: error,
+          });
     for (const outgoing of batch) outgoing.reject(unreachable);
     onEnd();
   }
@@ -194,7 +196,7 @@ function encode(
   const body = encodeRequest(version, { header, requests: batch.map(({ request }) => request) });
   if (body.byteLength > fixedLimits.peerMessageBytesMax)
     throw new PeerUnreachable(
-      `a message of ${body.byteLength} bytes is too large for ${describe(link)}`,
+      `a message of ${body.byteLength} bytes is too large for ${describePeer(link)}`,
     );
   return { version, header, body, stream };
 }
@@ -261,11 +263,16 @@ function refusalOf(
     // The server at that address is not Epoxy, so only its status is reported.
   }
   return {
-    error: new PeerRefused(response.status, code, `${describe(link)} refused: ${message}`, wallMs),
+    error: new PeerRefused(
+      response.status,
+      code,
+      `${describePeer(link)} refused: ${message}`,
+      wallMs,
+    ),
     versions,
   };
 }
 
-export function describe(link: Pick<Route, "to" | "url">): string {
+export function describePeer(link: Pick<Route, "to" | "url">): string {
   return link.to === 0 ? `the peer at ${link.url}` : `replica ${link.to} at ${link.url}`;
 }

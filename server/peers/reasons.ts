@@ -1,5 +1,5 @@
 /** Explains why a connection to a peer failed, and what to do where the error code shows it. */
-export function reasonOf(error: unknown, url = ""): string {
+export function explainPeerFailure(error: unknown, url = ""): string {
   const { code = "", message = String(error) } = error as { code?: string; message?: string };
   switch (code) {
     case "ECONNREFUSED":

@@ -28,7 +28,7 @@ import {
   VERSIONS_HEADER,
 } from "./paths.ts";
 import type { Posted } from "./post.ts";
-import { reasonOf } from "./reasons.ts";
+import { explainPeerFailure } from "./reasons.ts";
 import type { StreamWarning } from "./stream-warning.ts";
 
 type StreamDeps = {
@@ -158,7 +158,7 @@ export function createStreams(deps: StreamDeps): Streams {
       drainOld();
       open = [...open, next];
     } catch (error) {
-      warning?.failedToOpen(reasonOf(error));
+      warning?.failedToOpen(explainPeerFailure(error));
       backOff();
     } finally {
       cancelTimeout();

@@ -13,7 +13,7 @@ import { booleanOf, expected, parseQuery } from "../http/json.ts";
 import { jsonPayload, valueBytesOf } from "../http/large-json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
 import { LIST_MODES, listed } from "./lists.ts";
-import { cursorOf, keyOfCursor, prefixOf } from "./pages.ts";
+import { cursorOf, keyOfCursor, parsePrefixParameter } from "./pages.ts";
 
 const PARAMETERS = [
   "prefix",
@@ -45,7 +45,7 @@ export function addCollectRoute(app: FastifyInstance, deps: AppDeps, admission: 
       deps.replica.assertPermits("readStore");
       const stream = streamName(deps);
       const input: CollectInput = {
-        prefix: prefixOf(query.prefix),
+        prefix: parsePrefixParameter(query.prefix),
         after: keyOfCursor(query.cursor ?? ""),
         read: query.barrierAt === stream ? "local" : read,
         timeoutMs: timeoutOf(headers),

@@ -25,7 +25,7 @@ import { advisoriesOf } from "./health.ts";
 import { instanceHere, instanceIdOf } from "./instances.ts";
 import { readTokenBase } from "./leases.ts";
 import { candidateCheck } from "./members/candidate-check.ts";
-import { cursorOf, keyOfCursor, prefixOf } from "./pages.ts";
+import { cursorOf, keyOfCursor, parsePrefixParameter } from "./pages.ts";
 import { reconfigurationSoon } from "./reconfiguration.ts";
 import { valueSearch } from "./value-search.ts";
 
@@ -62,7 +62,7 @@ export function addConsoleRoutes(
         cursor = "",
         ...query
       } = parseQuery(originalUrl, ["prefix", "search", "contains", "cursor"]);
-      const prefix = prefixOf(query.prefix);
+      const prefix = parsePrefixParameter(query.prefix);
       checkPermission(permissions, "read", prefix);
       const after = keyOfCursor(cursor);
       const load = () =>

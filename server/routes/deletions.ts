@@ -7,7 +7,7 @@ import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { checkKey, entryToJson, expected, parseQuery } from "../http/json.ts";
 import { jsonPayload, valueBytesOf } from "../http/large-json.ts";
-import { prefixOf } from "./pages.ts";
+import { parsePrefixParameter } from "./pages.ts";
 import { DeletionsResponse } from "./schemas/keys.ts";
 
 export function addDeletionsRoute(app: FastifyInstance, deps: AppDeps, admission: Admission): void {
@@ -31,7 +31,9 @@ export function addDeletionsRoute(app: FastifyInstance, deps: AppDeps, admission
     if (query.key !== undefined && query.prefix !== undefined)
       throw expected("query.key", "given without query.prefix");
     const start =
-      query.key === undefined ? prefixOf(query.prefix) : checkKey(query.key, "query.key");
+      query.key === undefined
+        ? parsePrefixParameter(query.prefix)
+        : checkKey(query.key, "query.key");
     checkPermission(permissions, "read", start);
     const isWanted = (key: string) =>
       query.key === undefined ? key.startsWith(start) : key === start;

@@ -24,7 +24,7 @@ export const MaxAgeMs = Type.Integer({
 });
 
 /** @returns null if no bound is given. @throws EpoxyError badRequest */
-export function maxAgeOf(
+export function parseMaxAge(
   { maxAgeMs, read }: { readonly maxAgeMs?: unknown; readonly read?: unknown },
   where: string,
 ): number | null {
@@ -53,7 +53,7 @@ export function maxAgeOfQuery({
   readonly maxAgeMs?: string;
   readonly read?: string;
 }): number | null {
-  return maxAgeOf(
+  return parseMaxAge(
     {
       maxAgeMs: maxAgeMs !== undefined && /^\d+$/.test(maxAgeMs) ? Number(maxAgeMs) : maxAgeMs,
       read,

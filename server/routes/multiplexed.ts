@@ -19,7 +19,7 @@ import { expected, parseQuery, presentValueFromJson } from "../http/json.ts";
 import { createReadBudget, type ReadBudget } from "../http/read-budget.ts";
 import type { RouteRequest, RouteResponse } from "../http/request.ts";
 import { CLIENT_CLOSED_REQUEST, type RequestObserver } from "../http/request-end.ts";
-import { keyResponseOf, readKey, writeKey } from "./kv.ts";
+import { keyResponseOf, serveKeyRead, serveKeyWrite } from "./kv.ts";
 import { parseList, parseRequest } from "./multiplexed-requests.ts";
 import { openResponse, type ResponseStream } from "./multiplexed-response.ts";
 import { propose } from "./proposals.ts";
@@ -181,7 +181,7 @@ function isReadRoute(method: string, route: string): boolean {
 
 function handlersOf(deps: AppDeps, admission: Admission): readonly Handler[] {
   const readOne = async (request: RouteRequest): Promise<RouteResponse> => {
-    const { status, entry, read } = await readKey(deps, admission, request);
+    const { status, entry, read } = await serveKeyRead(deps, admission, request);
     if (status !== 200) return { status, dataBytes: 0, isRead: true, body: () => null };
     return {
       status,
@@ -191,7 +191,7 @@ function handlersOf(deps: AppDeps, admission: Admission): readonly Handler[] {
     };
   };
   const put = (request: RouteRequest) =>
-    writeKey(deps, admission, request, writtenValue(request.body));
+    serveKeyWrite(deps, admission, request, writtenValue(request.body));
   return [
     { method: "GET", route: ONE_KEY_ROUTE, scope: "read", run: readOne },
     { method: "PUT", route: ONE_KEY_ROUTE, scope: "write", run: put },
@@ -199,7 +199,7 @@ function handlersOf(deps: AppDeps, admission: Admission): readonly Handler[] {
       method: "DELETE",
       route: ONE_KEY_ROUTE,
       scope: "write",
-      run: (request) => writeKey(deps, admission, request, null),
+      run: (request) => serveKeyWrite(deps, admission, request, null),
     },
     {
       method: "POST",

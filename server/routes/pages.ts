@@ -18,7 +18,7 @@ export const pageParameters = {
 };
 
 /** @throws EpoxyError badRequest */
-export function limitOf(given: string | undefined): number {
+export function parsePageLimit(given: string | undefined): number {
   const count =
     given === undefined || given === "" ? PAGE_DEFAULT : /^\d+$/.test(given) ? Number(given) : 0;
   if (count < 1) throw expected("query.limit", "an integer from 1");
@@ -39,7 +39,7 @@ export function keyOfCursor(cursor: string): Key | null {
 }
 
 /** @throws EpoxyError badRequest */
-export function prefixOf(prefix = ""): string {
+export function parsePrefixParameter(prefix = ""): string {
   if (prefix.length > fixedLimits.keyBytesMax)
     throw expected("query.prefix", `at most ${fixedLimits.keyBytesMax} bytes`);
   return prefix;

@@ -1,5 +1,5 @@
 import type { FastifyInstance } from "fastify";
-import { countKeys } from "../../proposals/write/batch.ts";
+import { countCommandKeys } from "../../proposals/write/batch.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import { outcomeBytes } from "../../protocol/results.ts";
 import { checkScope } from "../access/tokens.ts";
@@ -64,7 +64,7 @@ export async function propose(
     trace: traceOf(request.headers),
   };
   const { instance, path, outcome } = await admission.run(() => deps.replica.propose(input), {
-    commands: countKeys(commands),
+    commands: countCommandKeys(commands),
   });
   request.instance = instance;
   const results = resultsOf(outcome, deps.limits);

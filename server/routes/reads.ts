@@ -13,7 +13,7 @@ import { jsonPayload } from "../http/large-json.ts";
 import { createReadBudget, type ReadBudget, responseTooLarge } from "../http/read-budget.ts";
 import type { RouteRequest, RouteResponse } from "../http/request.ts";
 import { timeoutOf } from "../http/request-headers.ts";
-import { maxAgeOf, readBounded, type Served } from "./max-age.ts";
+import { parseMaxAge, readBounded, type Served } from "./max-age.ts";
 import { costOf, readModeOf } from "./read-mode.ts";
 import { TimeoutHeaders } from "./schemas/headers.ts";
 import { ReadsBody, ReadsResponse, readsResponses } from "./schemas/keys.ts";
@@ -116,7 +116,7 @@ function parseReads(body: unknown): Reads {
   return {
     keys: keys.map((key, i) => keyFromJson(key, `keys[${i}]`)),
     mode: readModeOf(fields["read"], "read"),
-    maxAgeMs: maxAgeOf(fields, "maxAgeMs"),
+    maxAgeMs: parseMaxAge(fields, "maxAgeMs"),
   };
 }
 

@@ -4,11 +4,11 @@ import { InputError } from "../../lib/input/input-error.ts";
 
 /** The secrets of a file, without their line ends. @throws InputError */
 export function secretLinesOf(bytes: Uint8Array): string[] {
-  return withoutComments(linesOf(bytes));
+  return withoutComments(nonBlankLines(bytes));
 }
 
 /** The lines that are not blank, comments included. @throws InputError */
-export function linesOf(bytes: Uint8Array): string[] {
+export function nonBlankLines(bytes: Uint8Array): string[] {
   return decodeText(bytes)
     .split(/[\r\n]+/)
     .filter((line) => line.trim() !== "");

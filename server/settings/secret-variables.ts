@@ -2,7 +2,7 @@
 import { whyUnreadable } from "../../lib/input/unreadable.ts";
 import { isWellFormedToken } from "../access/tokens.ts";
 import type { ReadFile } from "./config-file.ts";
-import { commentsOf, linesOf, withoutComments } from "./secret-lines.ts";
+import { commentsOf, nonBlankLines, withoutComments } from "./secret-lines.ts";
 import { type Environment, variable } from "./sources.ts";
 
 /** `source` is the variable that was set. */
@@ -46,7 +46,7 @@ export function createSecretVariables(
       return [];
     };
     try {
-      const all = linesOf(readFile(path));
+      const all = nonBlankLines(readFile(path));
       const lines = withoutComments(all);
       // Earlier releases accepted such a line, so a client may be sending it.
       if (linesMax > 1 && commentsOf(all).some((line) => isWellFormedToken(line.trim())))

@@ -33,13 +33,16 @@ type Diagnostics = { readonly problems: string[]; readonly warnings: string[] };
 type Name = "store" | "redis";
 
 /** @param fallback the URL if none is given. Without one, the result is null in that case. */
-export function readStore(
+export function readStoreSettings(
   origins: StoreOrigins,
   diagnostics: Diagnostics,
   fallback: string,
 ): StoreSettings;
-export function readStore(origins: StoreOrigins, diagnostics: Diagnostics): StoreSettings | null;
-export function readStore(
+export function readStoreSettings(
+  origins: StoreOrigins,
+  diagnostics: Diagnostics,
+): StoreSettings | null;
+export function readStoreSettings(
   origins: StoreOrigins,
   diagnostics: Diagnostics,
   fallback?: string,

@@ -185,7 +185,7 @@ function compileCommand(command: Command, keyIndex: (key: string) => number): Si
     kind: "txn",
     checks: (command.checks ?? []).map((check) => ({
       key: keyIndex(check.key),
-      expect: conditionOf(check),
+      expect: compileExpectation(check),
     })),
     commands: command.commands.map((inner) => compileSimple(inner, keyIndex)),
   };
@@ -201,7 +201,12 @@ function compileSimple(command: SimpleCommand, keyIndex: (key: string) => number
     case "delete":
       return { kind: "write", key, value: null };
     case "checkAndSet":
-      return { kind: "checkAndSet", key, expect: conditionOf(command), newValue: command.newValue };
+      return {
+        kind: "checkAndSet",
+        key,
+        expect: compileExpectation(command),
+        newValue: command.newValue,
+      };
     case "add": {
       const { delta, within } = command;
       return {
@@ -218,7 +223,7 @@ function compileSimple(command: SimpleCommand, keyIndex: (key: string) => number
   }
 }
 
-function conditionOf(expect: Expectation): Condition {
+function compileExpectation(expect: Expectation): Condition {
   if ("expectVersion" in expect) return { version: expect.expectVersion };
   const isMet = "expectOneOf" in expect;
   return { values: new Set(isMet ? expect.expectOneOf : expect.expectNoneOf), isMet };

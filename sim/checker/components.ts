@@ -10,7 +10,7 @@ export type Component = {
   readonly operations: readonly Placed[];
 };
 
-export function keysOf(operation: Operation): string[] {
+export function touchedKeys(operation: Operation): string[] {
   const keys = commandsOf(operation).flatMap((command) =>
     command.kind === "txn"
       ? [...(command.checks ?? []), ...command.commands].map(({ key }) => key)
@@ -33,7 +33,7 @@ export function splitIntoComponents(operations: readonly Placed[]): Component[] 
     parents.set(key, root);
     return root;
   };
-  const keysOfEach = operations.map(({ operation }) => keysOf(operation));
+  const keysOfEach = operations.map(({ operation }) => touchedKeys(operation));
   for (const keys of keysOfEach) {
     const [first, ...others] = keys;
     if (first === undefined) continue;

@@ -29,7 +29,7 @@ const own: readonly Operation["op"][] = [
 const NO_TEXT = "\0json:";
 
 /** @throws HistoryError with the number of the line */
-export function readHistory(text: string): Operation[] {
+export function parseHistory(text: string): Operation[] {
   return text.split("\n").flatMap((raw, i) => {
     const line = raw.trim();
     if (line === "" || line.startsWith("#")) return [];

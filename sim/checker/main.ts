@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { type CheckOptions, checkHistory } from "./check-history.ts";
 import { HistoryError, type Operation, type Status } from "./history.ts";
-import { readHistory } from "./jsonl.ts";
+import { parseHistory } from "./jsonl.ts";
 
 const usage = `usage: main.ts [--timeout-ms N] [--versions] [--initial JSON] [--json] FILE...
   --versions   also compare the versions in results
@@ -38,7 +38,7 @@ function main(): number {
 }
 
 function checkFile(file: string, options: CheckOptions, asJson: boolean): number {
-  const operations = readHistory(readFileSync(file === "-" ? 0 : file, "utf8"));
+  const operations = parseHistory(readFileSync(file === "-" ? 0 : file, "utf8"));
   const startedMs = performance.now();
   const verdict = checkHistory(operations, options);
   const seconds = (performance.now() - startedMs) / 1000;

@@ -46,7 +46,7 @@ export function overdue(
 }
 
 /** Describes why the members have not converged yet, or returns null if they have. */
-export function unfinished(ledger: Ledger, members: readonly Mirror[]): Unfinished | null {
+export function whyNotConverged(ledger: Ledger, members: readonly Mirror[]): Unfinished | null {
   const newest = ledger.chain.at(-1);
   for (const mirror of members) {
     const { replica, progress, datacenter } = mirror;

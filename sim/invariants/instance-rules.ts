@@ -30,7 +30,7 @@ import {
   footprintsOf,
   type Ledger,
   type Mirror,
-  nameOf,
+  replicaIdOf,
 } from "./ledger.ts";
 
 const HEIGHT: Readonly<Record<Phase, number>> = {
@@ -160,8 +160,8 @@ function onPreAccepted(
     );
   if (initDeps === null || !sameDeps(initDeps, deps)) return;
   const agreed = ledger.agreed.get(id);
-  if (agreed === undefined) ledger.agreed.set(id, new Set([nameOf(mirror)]));
-  else agreed.add(nameOf(mirror));
+  if (agreed === undefined) ledger.agreed.set(id, new Set([replicaIdOf(mirror)]));
+  else agreed.add(replicaIdOf(mirror));
 }
 
 /** Only a voter that is currently in the instance's epoch may vote on it. */
@@ -223,9 +223,10 @@ function onAccepted(
   const ballots = ledger.accepted.get(id) ?? new Map<string, Accepted>();
   ledger.accepted.set(id, ballots);
   const known = ballots.get(key);
-  if (known === undefined) ballots.set(key, { value, deps, replicas: new Set([nameOf(mirror)]) });
+  if (known === undefined)
+    ballots.set(key, { value, deps, replicas: new Set([replicaIdOf(mirror)]) });
   else {
-    known.replicas.add(nameOf(mirror));
+    known.replicas.add(replicaIdOf(mirror));
     if (!sameValue(known.value, value) || !sameDeps(known.deps, deps))
       broken(
         ledger,
@@ -332,7 +333,7 @@ function checkChosen(
     [...replicas].filter((replica) => voters.includes(replica)).length;
   const agreed = counted(ledger.agreed.get(id) ?? new Set());
   if (path === "fast") {
-    if (agreed < need.fast || nameOf(mirror) !== ownerOf(id))
+    if (agreed < need.fast || replicaIdOf(mirror) !== ownerOf(id))
       broken(
         ledger,
         mirror,

@@ -214,6 +214,6 @@ export function broken(
   violate(ledger.world, invariant, `at datacenter ${mirror.datacenter.number}: ${message}`, ids);
 }
 
-export function nameOf(mirror: Mirror): ReplicaId {
+export function replicaIdOf(mirror: Mirror): ReplicaId {
   return (mirror.replica?.self ?? 0) as ReplicaId;
 }

@@ -43,7 +43,7 @@ import {
   createMirror,
   type Ledger,
   type Mirror,
-  nameOf,
+  replicaIdOf,
 } from "./ledger.ts";
 import { checkExecuted, placeSnapshot } from "./order-rules.ts";
 import { checkDeleted, checkPurge, recordDeletions } from "./purge-rules.ts";
@@ -90,7 +90,7 @@ export function createObserver(world: World): Observer {
       const mirror = ledger.mirrors.get(from.datacenter.number) as Mirror;
       const key = atBallot(request.id, request.ballot);
       const other = ledger.coordinators.get(key) ?? from.name;
-      if (other !== from.name || request.ballot.replica !== nameOf(mirror))
+      if (other !== from.name || request.ballot.replica !== replicaIdOf(mirror))
         broken(ledger, mirror, "I8", `${key} is used by ${from.name} and ${other}`, [request.id]);
       ledger.coordinators.set(key, from.name);
     },
@@ -117,7 +117,7 @@ function checkReply(ledger: Ledger, mirror: Mirror, reply: PeerReply): void {
         !ledger.accepted
           .get(reply.id)
           ?.get(atBallot(reply.id, reply.ballot))
-          ?.replicas.has(nameOf(mirror))
+          ?.replicas.has(replicaIdOf(mirror))
       )
         say("it was never written", reply.id);
       return;
@@ -338,7 +338,7 @@ function checkLeftBehind(ledger: Ledger, mirror: Mirror, epoch: number): void {
     (other) =>
       other !== mirror &&
       !other.datacenter.lost &&
-      !ledger.removed.has(nameOf(other)) &&
+      !ledger.removed.has(replicaIdOf(other)) &&
       !ledger.isCut(mirror.datacenter, other.datacenter),
   );
   const lacking = [...idsOf(link.settled, mirror.executed)].filter(
@@ -410,11 +410,11 @@ function takeProgress(ledger: Ledger, mirror: Mirror, after: Progress | null): b
     ([replica, slot]) => slot > frontierSlot(allowed, replica),
   );
   for (const other of ledger.mirrors.values()) {
-    if (other.progress === null || other.datacenter.lost || ledger.removed.has(nameOf(other)))
+    if (other.progress === null || other.datacenter.lost || ledger.removed.has(replicaIdOf(other)))
       continue;
     // A learner that is unknown here, or became known only during this write, does not vote yet. It
     // fetches what it lacks from the replicas that knew it when they served its snapshot.
-    const knownMs = mirror.members.get(nameOf(other));
+    const knownMs = mirror.members.get(replicaIdOf(other));
     if (knownMs === undefined) continue;
     // A stall keeps the write in flight for longer.
     const graceMs =
@@ -449,8 +449,8 @@ function truncatable(ledger: Ledger, mirror: Mirror, isSnapshot: boolean): Front
 function liveFrontier(ledger: Ledger, links: readonly ChainLink[]): Frontier {
   const mirrors = [...ledger.mirrors.values()];
   const isLive = ({ epoch, voters }: ChainLink) =>
-    mirrors.filter((other) => voters.includes(nameOf(other)) && other.activated >= epoch).length >=
-    thresholds(voters.length).slow;
+    mirrors.filter((other) => voters.includes(replicaIdOf(other)) && other.activated >= epoch)
+      .length >= thresholds(voters.length).slow;
   return links.findLast(isLive)?.settled.frontier ?? [];
 }
 

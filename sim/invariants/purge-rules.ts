@@ -4,7 +4,7 @@
  */
 import { instanceName, ownerOf } from "../../protocol/ids.ts";
 import type { Change, InstanceId, Payload } from "../../protocol/types.ts";
-import { broken, type Ledger, type Mirror, nameOf } from "./ledger.ts";
+import { broken, type Ledger, type Mirror, replicaIdOf } from "./ledger.ts";
 import { isExecuted } from "./order-rules.ts";
 
 /** The purge day that the payload names (TOMBSTONES 3). */
@@ -16,7 +16,7 @@ function dayOf({ entries }: Payload): number | null {
 /** Checks a payload that has just become known at this replica, if it is its own purge. */
 export function checkPurge(ledger: Ledger, mirror: Mirror, id: InstanceId, payload: Payload): void {
   const commands = payload.entries[0]?.commands ?? [];
-  if (commands[0]?.kind !== "forget" || ownerOf(id) !== nameOf(mirror)) return;
+  if (commands[0]?.kind !== "forget" || ownerOf(id) !== replicaIdOf(mirror)) return;
   // The earliest day on which all these tombstones may be purged.
   let day = 0;
   for (const command of commands) {
@@ -30,7 +30,7 @@ export function checkPurge(ledger: Ledger, mirror: Mirror, id: InstanceId, paylo
   const link = ledger.chain[(mirror.replica?.epoch ?? 0) - 1];
   if (link === undefined || ledger.dayEpochs.get(day) !== link.epoch) return;
   for (const voter of ledger.mirrors.values()) {
-    const name = nameOf(voter);
+    const name = replicaIdOf(voter);
     if (!link.voters.includes(name) || ledger.removed.has(name)) continue;
     const isBehind =
       voter.day < day ||

@@ -31,7 +31,7 @@ export type LabReport = {
 
 type Traffic = { readonly messages: number; readonly bytes: number; readonly operations: number };
 
-export function summarize(
+export function summarizeRun(
   setting: Setting,
   operations: readonly Operation[],
   traffic: Traffic,

@@ -5,7 +5,7 @@
 import { createWorld, pause, runUntil, type World } from "../world.ts";
 import { LabInputError } from "./matrix.ts";
 import { createModelCluster, modelOf } from "./model-cluster.ts";
-import { type LabReport, summarize } from "./report.ts";
+import { type LabReport, summarizeRun } from "./report.ts";
 import { checkSafety } from "./safety-check.ts";
 import { type Cluster, isShipped, type Operation, type Setting } from "./setting.ts";
 import { createShippedCluster } from "./shipped-cluster.ts";
@@ -53,7 +53,7 @@ async function measure(world: World, cluster: Cluster, setting: Setting): Promis
   const wrong = checkSafety(cluster, operations);
   if (wrong.length > 0)
     throw new Error(`${setting.protocol} was not safe: ${wrong.slice(0, 3).join("; ")}`);
-  return summarize(setting, counted(setting, operations, startMs), {
+  return summarizeRun(setting, counted(setting, operations, startMs), {
     messages: after.messages - before.messages,
     bytes: after.bytes - before.bytes,
     operations: operations.length,

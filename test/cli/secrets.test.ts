@@ -15,7 +15,7 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { createFiles } from "../../cli/secrets/folder.ts";
 import { createCa, DAY_MS } from "../../cli/secrets/x509.ts";
-import { handshake } from "../../server/access/handshake.ts";
+import { tryTlsHandshake } from "../../server/access/handshake.ts";
 import { loadSettings } from "../../server/settings/settings.ts";
 import { tlsFaults } from "../../server/settings/tls.ts";
 import { blocksOf, textOf } from "../support/doc-blocks.ts";
@@ -99,9 +99,9 @@ test("the commands and the table of SECURITY.md give datacenters that trust each
       ),
     );
     for (const client of ["paris", "clients/orders"])
-      assert.equal(await handshake(tlsOf(name), tlsOf(client)), null);
+      assert.equal(await tryTlsHandshake(tlsOf(name), tlsOf(client)), null);
   }
-  assert.deepEqual(await handshake(tlsOf("clients/orders"), tlsOf("paris")), {
+  assert.deepEqual(await tryTlsHandshake(tlsOf("clients/orders"), tlsOf("paris")), {
     of: "server",
     code: "INVALID_PURPOSE",
   });

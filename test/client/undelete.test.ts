@@ -1,7 +1,7 @@
 /** Finding and restoring deleted keys through the real routes (spec/KEYS.md, "Deleted values"). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { findDeleted, restore } from "../../epoxy-client/src/bulk/undelete.ts";
+import { findDeleted, undeletePage } from "../../epoxy-client/src/bulk/undelete.ts";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { encodeConsulValue } from "../../lib/input/consul-value.ts";
 import { virtualClient } from "../support/clients.ts";
@@ -67,7 +67,7 @@ test("another datacenter restores the last value of each deleted key, and of no 
   ]);
   assert.deepEqual(brief(await find("a/t", { isPrefix: false })), []);
   assert.deepEqual(brief(await find("a/twice", { isPrefix: false })), [["a/twice", "newer", null]]);
-  assert.deepEqual(await restore(client, keys), []);
+  assert.deepEqual(await undeletePage(client, keys), []);
   const { entries } = await other.list({ read: "linearizable" });
   assert.deepEqual(Object.fromEntries(entries.map(({ key, value }) => [key, value])), {
     "a/again": "written since",
@@ -86,7 +86,7 @@ test("an undelete replaces no newer write, and does not undo a newer delete", as
   // Their current values exceed the limit of one proposal's results.
   for (const key of large) await other.put(key, "x".repeat(2 ** 20));
   await drop("deleted", "newer");
-  const left = await restore(client, keys);
+  const left = await undeletePage(client, keys);
   assert.deepEqual(
     left.map(({ key, obstacle }) => `${key} ${obstacle}`).sort(),
     [...large, "deleted"].map((key) => `${key} changed`),
@@ -115,7 +115,7 @@ test("keys that had a lease or a lock are named and not restored, whether or not
     await other.lock(`${prefix}semaphore`, { limit: 2 }, async () => {});
     await drop(`${prefix}held`, consul("11111111-2222-3333-4444-555555555555"));
     await drop(`${prefix}released`, consul(null));
-    const left = await restore(client, await find(prefix));
+    const left = await undeletePage(client, await find(prefix));
     assert.deepEqual(
       left
         .map(({ key, obstacle }) => `${key.slice(prefix.length).replace(/\d+$/, "")} ${obstacle}`)
@@ -185,7 +185,7 @@ test("a folder takes one search, which ends at its oldest deletion and still say
     found.at(-1).reachMs <= beforeMs && found.at(-1).searchedToMs > beforeMs,
     "the search ends among the other changes",
   );
-  for (const page of found) assert.deepEqual(await restore(client, page.keys), []);
+  for (const page of found) assert.deepEqual(await undeletePage(client, page.keys), []);
   assert.equal(await other.count({ prefix: "f/", read: "linearizable" }), keys.length);
 });
 
@@ -263,7 +263,7 @@ test("a change with many large values takes four requests, and is restored in pr
   await setAll(other, keys, null);
   const found = await pages("large/");
   assert.equal(searches(), 4);
-  for (const page of found) assert.deepEqual(await restore(client, page.keys), []);
+  for (const page of found) assert.deepEqual(await undeletePage(client, page.keys), []);
   assert.equal(await other.count({ prefix: "large/", read: "linearizable" }), keys.length);
 });
 

@@ -11,10 +11,10 @@ import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import { isOutage } from "../../epoxy-client/src/locks/outages.ts";
 import { describeChange } from "../../lib/health/describe-change.ts";
 import {
+  errorReason,
   isUnknownField,
   isUnknownPath,
   problemCodesOf,
-  reasonOf,
   stepsOf,
 } from "../../lib/input/legacy-messages.ts";
 import { PROBLEM_CODES, STAGE_CODES } from "../../protocol/codes.ts";
@@ -69,7 +69,7 @@ test("a format that is too old ends the wait for a lock, by the message or by th
     .then(assert.fail, (error) => error);
   assert.match(message, /previous values need format/, "older consoles match this");
   for (const error of bothForms(503, { code, message, ...details }))
-    assert.deepEqual([reasonOf(error), isOutage(error, true)], ["formatTooOld", false]);
+    assert.deepEqual([errorReason(error), isOutage(error, true)], ["formatTooOld", false]);
   for (const error of bothForms(503, { code, message: "this replica is learning" }))
     assert.equal(isOutage(error, true), true);
 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Line, linesOf } from "../../lib/input/lines.ts";
+import { type Line, readLineBatches } from "../../lib/input/lines.ts";
 
 /** The lines of text that comes in pieces of `size` bytes. */
 async function read(bytes: Uint8Array, size: number): Promise<Line[]> {
@@ -8,7 +8,7 @@ async function read(bytes: Uint8Array, size: number): Promise<Line[]> {
     for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
   }
   const lines: Line[] = [];
-  for await (const some of linesOf(pieces(), 1_024)) lines.push(...some);
+  for await (const some of readLineBatches(pieces(), 1_024)) lines.push(...some);
   return lines;
 }
 

@@ -14,9 +14,9 @@ import {
   canActivate,
   closeAccept,
   closePrepare,
+  fixReport,
   freeze,
   learnLinks,
-  report,
   reserveCloseBallot,
   settleOutside,
 } from "../../protocol/cluster.ts";
@@ -248,8 +248,10 @@ describe("freeze and report (R3)", () => {
     assert.deepEqual(view.run(freeze(view, epoch(2))), { kind: "frozen" });
     assert.equal(view.get("replica", "")?.frozen, true);
     assert.deepEqual(view.run(freeze(view, epoch(2))), { kind: "frozen" });
-    assert.deepEqual(view.run(report(view, { epoch: epoch(2), reported: rep })), { reported: rep });
-    assert.deepEqual(view.run(report(view, { epoch: epoch(2), reported: NOTHING_SETTLED })), {
+    assert.deepEqual(view.run(fixReport(view, { epoch: epoch(2), reported: rep })), {
+      reported: rep,
+    });
+    assert.deepEqual(view.run(fixReport(view, { epoch: epoch(2), reported: NOTHING_SETTLED })), {
       reported: rep,
     });
     assert.deepEqual(view.run(freeze(view, epoch(2))), { kind: "already", reported: rep });
@@ -257,7 +259,7 @@ describe("freeze and report (R3)", () => {
 
   test("a replica that has not frozen reports nothing", () => {
     const view = testView([replica(1, 2), chain(first, second)]);
-    assert.throws(() => report(view, { epoch: epoch(2), reported: rep }), {
+    assert.throws(() => fixReport(view, { epoch: epoch(2), reported: rep }), {
       name: "InvariantViolation",
     });
   });

@@ -9,7 +9,7 @@ import { createMemoryDisk } from "../../proposals/store/memory.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { PeerReply } from "../../protocol/messages.ts";
 import type { Key } from "../../protocol/types.ts";
-import { unfinished } from "../../sim/invariants/convergence.ts";
+import { whyNotConverged } from "../../sim/invariants/convergence.ts";
 import type { Mirror } from "../../sim/invariants/ledger.ts";
 import { violate } from "../../sim/world.ts";
 import { copyMemoryDisk } from "../support/storage-copy.ts";
@@ -302,7 +302,7 @@ async function settle(stage: Stage): Promise<void> {
     .map(({ datacenter }) => observer.ledger.mirrors.get(datacenter.number) as Mirror);
   for (const startMs = world.schedule.nowMs(); ; ) {
     await stage.advance(250);
-    const left = unfinished(
+    const left = whyNotConverged(
       observer.ledger,
       members.filter(({ replica }) => replica !== null),
     );

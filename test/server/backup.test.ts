@@ -18,7 +18,7 @@ import { instanceId } from "../../protocol/ids.ts";
 import { defaultLimits, fixedLimits } from "../../protocol/limits.ts";
 import { encodeMembers, restoresOf } from "../../protocol/members.ts";
 import type { Change, Key, KeyState, LeaseId, ReplicaId, Slot } from "../../protocol/types.ts";
-import { checkBackup, entriesOf } from "../../server/backup/read.ts";
+import { checkBackup, readBackupEntries } from "../../server/backup/read.ts";
 import { restore } from "../../server/backup/restore.ts";
 import { backupLines, FORMAT, type Head } from "../../server/backup/write.ts";
 import { altered, faulty, isKey, transferSnapshot, withLearner } from "../proposals/learner.ts";
@@ -96,7 +96,7 @@ describe("a backup", () => {
   /** The last entry of a key counts. */
   const statesOf = async (from: string) => {
     const states = new Map<Key, KeyState>();
-    for await (const [key, state] of entriesOf(from)) states.set(key, state);
+    for await (const [key, state] of readBackupEntries(from)) states.set(key, state);
     return states;
   };
 

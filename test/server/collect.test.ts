@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
 import { instanceId } from "../../protocol/ids.ts";
-import { endOf } from "../../server/collect/ranges.ts";
+import { prefixEnd } from "../../server/collect/ranges.ts";
 import { addSummaries, EMPTY_SUMMARY, summaryOfKey } from "../../server/collect/summary.ts";
 import { createSummaryCache } from "../../server/collect/summary-cache.ts";
 import { createLimits } from "../../sim/limits.ts";
@@ -29,9 +29,9 @@ function openCache(t, { bytesMax, latency, ...kept } = {}) {
   const model = new Map();
   async function summarize(prefix) {
     let total = EMPTY_SUMMARY;
-    for (let from = prefix; from < endOf(prefix); ) {
+    for (let from = prefix; from < prefixEnd(prefix); ) {
       const { summary, before } = await cache.summarize(
-        { prefix, from, before: endOf(prefix) },
+        { prefix, from, before: prefixEnd(prefix) },
         virtualClock.monotonicMs() + 10,
       );
       total = addSummaries(total, summary);

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { recordName } from "../../proposals/store/keys.ts";
 import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
 import { readLastBackupMs, recordBackup } from "../../server/backup/last-backup.ts";
-import { readHead } from "../../server/backup/read.ts";
+import { readBackupHead } from "../../server/backup/read.ts";
 import { assemble, close } from "../../server/components.ts";
 import { exportServerMetrics } from "../../server/process-metrics.ts";
 import { loadSettings } from "../../server/settings/settings.ts";
@@ -57,7 +57,7 @@ test("the last good backup", async (t) => {
     "is the newest that was saved, even if an older one is confirmed later",
     async () => {
       await runAt([behind, healthy], "backup", file);
-      const { takenAt } = await readHead(file);
+      const { takenAt } = await readBackupHead(file);
       assert.deepEqual(await times(), [Date.parse(takenAt), 0]);
       assert.deepEqual(await (await confirm(head)).json(), { lastBackupAt: takenAt });
     },

@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { Registry } from "prom-client";
 import { describeStep } from "../../lib/health/change-steps.ts";
-import { describeLag, isFallingBehind, lagOf } from "../../lib/health/lag.ts";
+import { assessLag, describeLag, isFallingBehind } from "../../lib/health/lag.ts";
 import { createStop } from "../../proposals/stop.ts";
 import { createContentsEstimator } from "../../server/store/contents.ts";
 import { addOutlookGauges } from "../../server/telemetry/outlook.ts";
@@ -48,7 +48,7 @@ async function observed(t: TestContext, options: Parameters<typeof formed>[1] = 
   return {
     cluster,
     write,
-    lag: (id: number) => lagOf(id, reports()),
+    lag: (id: number) => assessLag(id, reports()),
     scrape: () => registry.metrics(),
     async keepWriting() {
       while (!stop.signal.aborted) await Promise.allSettled([write(), clock.sleep(250)]);

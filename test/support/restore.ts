@@ -2,7 +2,7 @@
 import { type RestoreOptions, restoreKeys } from "../../proposals/backup/restore.ts";
 import { openMemoryStore } from "../../proposals/store/memory.ts";
 import type { Source } from "../../server/backup/read.ts";
-import { keysOf } from "../../server/backup/restore.ts";
+import { readKeysToRestore } from "../../server/backup/restore.ts";
 import type { MemoryCluster } from "./virtual-cluster.ts";
 
 /** Replaces the data of datacenter 1. Call it before the cluster is formed. */
@@ -15,7 +15,7 @@ export async function restoreInto(
   const { disk } = cluster.datacenter(1);
   disk.records.clear();
   const store = openMemoryStore({ disk, processId: "restore" });
-  await restoreKeys(keysOf(backup), {
+  await restoreKeys(readKeysToRestore(backup), {
     ...options,
     store,
     place: "the disk",

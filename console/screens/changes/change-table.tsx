@@ -71,10 +71,10 @@ function ChangeCells({ row, onUndelete }: Undeleting & { readonly row: ChangeRow
         {row.version}
       </td>
       <td data-label="Previous value">
-        <Preview value={row.previous} />
+        <ChangePreview value={row.previous} />
       </td>
       <td data-label="New value">
-        <Preview value={row.value} />
+        <ChangePreview value={row.value} />
         {row.deleted !== null && may("write", row.key) && (
           <button
             type="button"
@@ -90,7 +90,11 @@ function ChangeCells({ row, onUndelete }: Undeleting & { readonly row: ChangeRow
   );
 }
 
-export function Preview({ value }: { readonly value: ValueStart | null | undefined }): JSX.Element {
+export function ChangePreview({
+  value,
+}: {
+  readonly value: ValueStart | null | undefined;
+}): JSX.Element {
   if (value == null) return <em class="muted">{value === undefined ? "not known" : "absent"}</em>;
   return (
     <>

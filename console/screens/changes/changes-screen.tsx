@@ -11,7 +11,7 @@ import { Badge, ErrorNotice, Notice } from "../../ui/notice.tsx";
 import { TokenPrefixes, usePrefix } from "../../ui/token-prefixes.tsx";
 import { ChangeTable } from "./change-table.tsx";
 import type { ChangeRow } from "./feed.ts";
-import { UndeleteDialog } from "./undelete-dialog.tsx";
+import { UndeleteKeyDialog } from "./undelete-dialog.tsx";
 import { useFeed } from "./use-feed.ts";
 
 type Filter = { readonly prefix: WireBytes; readonly only: "deletes" | undefined };
@@ -119,7 +119,11 @@ function Changes({ prefix, only }: Filter): JSX.Element {
         )}
       </div>
       {chosen !== null && (
-        <UndeleteDialog row={chosen} onClose={() => close(null)} onDone={() => close(chosen.key)} />
+        <UndeleteKeyDialog
+          row={chosen}
+          onClose={() => close(null)}
+          onDone={() => close(chosen.key)}
+        />
       )}
     </>
   );

@@ -12,12 +12,12 @@ import { useIdempotencyKey } from "../../core/use-idempotency-key.ts";
 import { Dialog } from "../../ui/dialog.tsx";
 import { LeaseWarning } from "../../ui/lease-warning.tsx";
 import { ErrorNotice } from "../../ui/notice.tsx";
-import { Preview } from "./change-table.tsx";
+import { ChangePreview } from "./change-table.tsx";
 import type { ChangeRow } from "./feed.ts";
 
 type Props = { readonly row: ChangeRow; onClose(): void; onDone(): void };
 
-export function UndeleteDialog({
+export function UndeleteKeyDialog({
   row: { key, version, previous, deleted },
   onClose,
   onDone,
@@ -59,7 +59,7 @@ export function UndeleteDialog({
         absent at version {version}.
       </p>
       <pre>
-        <Preview value={previous} />
+        <ChangePreview value={previous} />
       </pre>
       {previous?.consul?.session != null && (
         <p>Consul's flags are restored, but the lock is not.</p>

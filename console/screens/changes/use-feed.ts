@@ -1,7 +1,7 @@
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { WatchEvent, WireBytes } from "../../../epoxy-client/src/client.ts";
 import { RequestError } from "../../../epoxy-client/src/core/errors.ts";
-import { reasonOf } from "../../../lib/input/legacy-messages.ts";
+import { errorReason } from "../../../lib/input/legacy-messages.ts";
 import { useWatch, type WatchState } from "../../core/use-watch.ts";
 import { Feed, type Row } from "./feed.ts";
 
@@ -33,7 +33,7 @@ export function useFeed(
   const watch = useWatch({ prefix, previous: hasPrevious }, add, { whileHidden: true });
   // A token for some keys gets no overview with the format, so only the refusal tells.
   const isFormatTooOld =
-    watch.error instanceof RequestError && reasonOf(watch.error) === "formatTooOld";
+    watch.error instanceof RequestError && errorReason(watch.error) === "formatTooOld";
   useEffect(() => {
     if (isFormatTooOld) setHasPrevious(false);
   }, [isFormatTooOld]);

@@ -3,8 +3,8 @@ import { useState } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
 import { withoutHeader } from "../../../epoxy-client/src/history/consul-header.ts";
 import {
-  entriesOf,
   type HistoryEntry,
+  historyEntries,
   readHistoryPage,
 } from "../../../epoxy-client/src/history/history.ts";
 import { consulValueOf, isConsulRecord } from "../../../lib/input/consul-entries.ts";
@@ -43,7 +43,7 @@ export function HistoryTab({
   const opening = useAction();
   const open = ({ cursor, version }: HistoryEntry, purpose: Purpose): void =>
     opening.run(async () => {
-      const value = entriesOf(
+      const value = historyEntries(
         await readHistoryPage(client, live.key, { cursor, version, read: "local" }),
       )[0]?.value;
       if (value == null)
@@ -58,7 +58,7 @@ export function HistoryTab({
     });
   const close = (): void => setOpened(null);
   const isRecord = isConsulRecord(live.key);
-  const rows = found === undefined ? [] : entriesOf(found);
+  const rows = found === undefined ? [] : historyEntries(found);
   return (
     <Card title="History">
       <ErrorNotice error={opening.error ?? error} />

@@ -9,7 +9,7 @@ import {
   type DeletedPage,
   findDeleted,
   obstacles,
-  restore,
+  undeletePage,
 } from "../../../epoxy-client/src/bulk/undelete.ts";
 import { withoutHeader } from "../../../epoxy-client/src/history/consul-header.ts";
 import { binaryOf, labelOf, lineOf } from "../../core/bytes.ts";
@@ -114,7 +114,7 @@ function Row({ deleted }: { readonly deleted: DeletedKey }): JSX.Element {
     [value],
   );
   const undelete = async (): Promise<void> =>
-    setState((await restore(client, [deleted]))[0]?.obstacle ?? "restored");
+    setState((await undeletePage(client, [deleted]))[0]?.obstacle ?? "restored");
   return (
     <tr>
       <td>

@@ -18,7 +18,7 @@ import { ImportDialog } from "./import-dialog.tsx";
 import type { PrefixDialogProps } from "./prefix-dialog.ts";
 import { Search } from "./search.tsx";
 import { SearchForm } from "./search-form.tsx";
-import { UndeleteDialog } from "./undelete-dialog.tsx";
+import { UndeletePrefixDialog } from "./undelete-dialog.tsx";
 
 const MovePrefixDialog = ({ prefix, ...rest }: PrefixDialogProps): JSX.Element => (
   <MoveDialog from={prefix} isPrefix {...rest} />
@@ -29,7 +29,7 @@ const DIALOGS = {
   import: ImportDialog,
   export: ExportDialog,
   delete: DeleteDialog,
-  undelete: UndeleteDialog,
+  undelete: UndeletePrefixDialog,
 };
 
 export function KeysScreen({ route }: { readonly route: Route }): JSX.Element {

@@ -18,7 +18,7 @@ const FUTURE =
 const RESUME =
   "Undelete this prefix again in this browser to continue. The browser keeps the remaining values of a large folder until then.";
 
-export function UndeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JSX.Element {
+export function UndeletePrefixDialog({ prefix, onClose, onDone }: PrefixDialogProps): JSX.Element {
   const { client } = useSession();
   const signal = useCloseSignal();
   const [since, setSince] = useState("");

@@ -5,7 +5,7 @@ import { TTL_MS } from "../../../lib/input/entry-formats.ts";
 import { exportLines } from "../../../lib/input/json-lines.ts";
 import { quantity } from "../../../lib/input/quantity.ts";
 import type { Client, FullClient, ListOptions } from "../client.ts";
-import { sizeOf } from "../core/collected.ts";
+import { entryMemoryBytes } from "../core/collected.ts";
 import { NothingHappened, RequestError } from "../core/errors.ts";
 import type { KeyResponse, ListResponse } from "../core/types.ts";
 import { mayBeHeld } from "../kv/ttl.ts";
@@ -80,7 +80,7 @@ export async function exportSnapshot(
     let start = 0;
     let bytes = 0;
     for (const [at, entry] of entries.entries()) {
-      bytes += sizeOf(entry);
+      bytes += entryMemoryBytes(entry);
       if (bytes < SNAPSHOT_PAGE_BYTES && at < entries.length - 1) continue;
       yield entries.slice(start, at + 1);
       start = at + 1;

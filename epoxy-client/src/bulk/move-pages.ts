@@ -13,7 +13,7 @@ import { keyBytesMax } from "../locks/lock-keys.ts";
 import { clusterIdOf } from "../transport/cluster-id.ts";
 import { jsonWith } from "../transport/outcome.ts";
 import { createImportReader } from "./import-reads.ts";
-import { isSkipped, type Move, type Pair, planStep, type Step, txnOf } from "./move-plan.ts";
+import { buildMoveTxn, isSkipped, type Move, type Pair, planStep, type Step } from "./move-plan.ts";
 
 export type Mover = {
   readonly client: Pick<Client, "get" | "list" | "listAll" | "count" | "propose" | "raw">;
@@ -43,7 +43,7 @@ const readsMax = 64;
 const clusterDigits = 8;
 
 /** @throws InputError if a destination is too long */
-export async function* pagesOf(mover: Mover): AsyncGenerator<Page> {
+export async function* readMovePages(mover: Mover): AsyncGenerator<Page> {
   const { move } = mover;
   const fromBytes = fromWire(move.from).length;
   const toBytes = fromWire(move.to);
@@ -57,7 +57,7 @@ export async function* pagesOf(mover: Mover): AsyncGenerator<Page> {
         `a destination key would have ${to.length} bytes, and a key has at most ${keyBytesMax}: choose a shorter one`,
       );
     const pair = { source, to: toWire(to) };
-    const largest = txnOf({ ...move, isCopy: false }, [
+    const largest = buildMoveTxn({ ...move, isCopy: false }, [
       { ...pair, outcome: "overwrite", version: Number.MAX_SAFE_INTEGER },
     ]);
     const size = utf8Length(JSON.stringify(largest));

@@ -71,7 +71,7 @@ function outcomeOf(move: Move, { source, to }: Pair, destination: KeyResponse | 
  * One transaction for all steps. It checks the versions that they were planned on, so it destroys
  * no write that it has not seen, however late it is executed.
  */
-export function txnOf({ isCopy }: Move, steps: readonly Step[]): TxnJson {
+export function buildMoveTxn({ isCopy }: Move, steps: readonly Step[]): TxnJson {
   // The copy of one key needs no check of its source, which may change too often to pass one. For
   // several keys, the checks make a snapshot. A lease may be released as soon as its key has
   // another one (spec/LEASES.md step 29).

@@ -8,8 +8,15 @@ import { InputError } from "../../../lib/input/input-error.ts";
 import { areSame, fromWire, type WireBytes } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import { keyBytesMax } from "../locks/lock-keys.ts";
-import { createPlanner, type Mover, type Page, pagesOf } from "./move-pages.ts";
-import { isSkipped, type Move, type Pair, type SkipReason, type Step, txnOf } from "./move-plan.ts";
+import { createPlanner, type Mover, type Page, readMovePages } from "./move-pages.ts";
+import {
+  buildMoveTxn,
+  isSkipped,
+  type Move,
+  type Pair,
+  type SkipReason,
+  type Step,
+} from "./move-plan.ts";
 import { type KeyWarning, warningsOf } from "./move-warnings.ts";
 
 export type MoveReport = {
@@ -107,7 +114,7 @@ async function reportOn(
     added: 0,
     isAtomic: true,
   };
-  for await (const page of pagesOf(mover)) {
+  for await (const page of readMovePages(mover)) {
     const steps = await stepsOf(page);
     for (const step of steps) count(report, mover.move, step);
     report.isAtomic = page.isWhole;
@@ -162,7 +169,7 @@ async function writePage(
     pending = pending.filter((step) => !isUnchanged(step));
     if (pending.length === 0) return settled;
     const groups = isAtomic ? [pending] : pending.map((step) => [step]);
-    const txns = groups.map((steps) => txnOf(move, steps));
+    const txns = groups.map((steps) => buildMoveTxn(move, steps));
     const response = await client
       .propose(txns, { signal })
       .catch((error: unknown) => withoutRefusedLease(error, pending));

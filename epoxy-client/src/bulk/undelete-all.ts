@@ -9,7 +9,7 @@ import type { Client } from "../client.ts";
 import { fromWire } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import { clusterIdOf } from "../transport/cluster-id.ts";
-import { type DeletedKey, findDeleted, restore, type Selection } from "./undelete.ts";
+import { type DeletedKey, findDeleted, type Selection, undeletePage } from "./undelete.ts";
 
 type Batch = readonly DeletedKey[];
 
@@ -88,7 +88,7 @@ export async function undeleteAll(undeleter: Undeleter): Promise<UndeleteReport>
   for (const batch of batches) {
     const all = typeof batch === "string" ? await spool.read(batch) : batch;
     const keys = earlier.length === 0 ? all : await stillAbsent(undeleter, all);
-    const skipped = await restore(client, keys, selection.signal);
+    const skipped = await undeletePage(client, keys, selection.signal);
     resumedUnnamed -= all.length - keys.length;
     report.restored += keys.length - skipped.length;
     report.skipped += skipped.length;
@@ -161,7 +161,7 @@ async function resume(
   const restorable = (await spool.read(id)).filter(({ obstacle }) => obstacle === null);
   const pending = await stillAbsent(undeleter, restorable);
   const selected = pending.filter(({ atMs }) => (atMs ?? 0) >= sinceMs);
-  const failed = await restore(undeleter.client, selected, signal);
+  const failed = await undeletePage(undeleter.client, selected, signal);
   // A purged key may have been written and deleted since, so it is not restored. The spool may have
   // the only copy of its value.
   const purged = await filterKeys(failed, (found) => isPurged(undeleter, found));

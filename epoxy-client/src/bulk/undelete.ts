@@ -9,7 +9,7 @@ import { areSame, fromWire, queryOf, toShortWire, type WireBytes } from "../core
 import { NothingHappened } from "../core/errors.ts";
 import type { CommandJson } from "../core/types.ts";
 import { isLock } from "../history/is-lock.ts";
-import { jsonOf } from "../transport/outcome.ts";
+import { parseJsonBody } from "../transport/outcome.ts";
 
 export type Selection = {
   readonly name: WireBytes;
@@ -174,7 +174,7 @@ function atOneEndpoint(client: Reader, signal: AbortSignal | undefined): Ask {
     const response = await client.raw(`${path}?${queryOf(query)}`, { signal });
     const { endpoint } = response;
     first ??= endpoint;
-    const json = jsonOf(response);
+    const json = parseJsonBody(response);
     if (endpoint === first && json !== undefined) return json as T;
     const message =
       endpoint === first
@@ -196,7 +196,7 @@ function atOneEndpoint(client: Reader, signal: AbortSignal | undefined): Ask {
  *
  * @returns the keys that are not restored. @throws RequestError
  */
-export async function restore(
+export async function undeletePage(
   client: Pick<Client, "propose">,
   keys: readonly DeletedKey[],
   signal?: AbortSignal,

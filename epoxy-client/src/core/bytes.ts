@@ -24,7 +24,7 @@ export function toBytes(given: Bytes | WireBytes, what: string): Uint8Array {
     return new Uint8Array(given as unknown as ArrayBuffer);
   if (typeof given === "object" && given !== null && typeof given.base64 === "string")
     return fromWire(given);
-  throw new TypeError(`${what} must be text or bytes (a Uint8Array), not ${kindOf(given)}`);
+  throw new TypeError(`${what} must be text or bytes (a Uint8Array), not ${describeType(given)}`);
 }
 
 /**
@@ -69,7 +69,7 @@ function halved(what: string): string {
   return `${what} has half of a surrogate pair, which has no UTF-8 form: split text only between characters, as [...text] does`;
 }
 
-export function kindOf(given: unknown): string {
+export function describeType(given: unknown): string {
   if (given === undefined || given === null) return String(given);
   if (ArrayBuffer.isView(given)) return "bytes";
   return Array.isArray(given) ? "an array" : `a value of type ${typeof given}`;

@@ -11,7 +11,7 @@ const entryOverheadBytes = 128;
 /** What a Map needs for each entry when it doubles its table, or an array when it is sorted. */
 const entryGrowthBytes = 32;
 
-export function sizeOf({ key, value }: Entry): number {
+export function entryMemoryBytes({ key, value }: Entry): number {
   return entryOverheadBytes + lengthOf(key) + lengthOf(value ?? "");
 }
 
@@ -24,7 +24,7 @@ export function checkHeap(what: () => string, entries: Entries): void {
     neededBytes: entries.size * entryGrowthBytes,
     heldBytes() {
       let bytes = 0;
-      for (const entry of entries.values()) bytes += sizeOf(entry);
+      for (const entry of entries.values()) bytes += entryMemoryBytes(entry);
       return bytes;
     },
   });

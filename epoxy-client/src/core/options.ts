@@ -1,6 +1,6 @@
 /** Checks the options of calls. */
 import { nearestName } from "../../../lib/input/nearest-name.ts";
-import { kindOf } from "./bytes.ts";
+import { describeType } from "./bytes.ts";
 import { isStrictMode, reportMisuse } from "./strict-mode.ts";
 
 /** The names of all options of a call. The compiler checks that none is missing. */
@@ -31,7 +31,9 @@ export function checkOptions<Options extends object>(
   ) {
     const how =
       example ?? `{ ${Object.keys(names)[0]}: … }, with any of ${Object.keys(names).join(", ")}`;
-    throw new TypeError(`${call} takes its options as an object, not ${kindOf(given)}: ${how}`);
+    throw new TypeError(
+      `${call} takes its options as an object, not ${describeType(given)}: ${how}`,
+    );
   }
   for (const name in given) {
     if (Object.hasOwn(names, name)) continue;

@@ -98,7 +98,7 @@ export async function readHistory(
   }
   return {
     key,
-    versions: entriesOf(found).slice(0, limit),
+    versions: historyEntries(found).slice(0, limit),
     more: found.cursor !== null,
     reachMs: found.reachMs ?? null,
   };
@@ -153,7 +153,7 @@ export function joinPages(newer: HistoryPage, older: HistoryPage): HistoryPage {
   };
 }
 
-export function entriesOf({ versions, earlier }: HistoryPage): readonly HistoryEntry[] {
+export function historyEntries({ versions, earlier }: HistoryPage): readonly HistoryEntry[] {
   return earlier === undefined ? versions : [...versions, earlier];
 }
 

@@ -94,7 +94,7 @@ export function createCommands(invoke: Invoke) {
         key: wireOf(key, "a key"),
         ...expect,
         newValue: value,
-        ...leaseOf(options),
+        ...leaseField(options),
       } as const;
       return sendOne("checkAndSet", command, options, casNames);
     },
@@ -134,7 +134,7 @@ function limitsOf(options: Limits): {
 }
 
 /** The field of a command; none without a lease. @throws TypeError */
-export function leaseOf({ lease }: LeaseOption = {}): { readonly lease?: string } {
+export function leaseField({ lease }: LeaseOption = {}): { readonly lease?: string } {
   if (lease === undefined || lease === null) return {};
   const id = typeof lease === "string" ? lease : lease.id;
   if (typeof id !== "string")

@@ -37,14 +37,14 @@ import {
   jsonHeaders,
   keyedCall,
   type LeaseOption,
-  leaseOf,
+  leaseField,
   proposalOf,
   type WriteOptions,
   writeNames,
   writtenAs,
 } from "./commands.ts";
-import { type MaxAgeOption, markedLinearizable, maxAgeOf, withFallback } from "./max-age.ts";
-import { type PutWithTtl, type TtlOption, ttlOf } from "./ttl.ts";
+import { checkMaxAge, type MaxAgeOption, markedLinearizable, withFallback } from "./max-age.ts";
+import { checkTtl, type PutWithTtl, type TtlOption } from "./ttl.ts";
 
 export type ReadOptions = CallOptions &
   MaxAgeOption & { readonly read?: ReadMode | undefined; readonly mustExist?: boolean | undefined };
@@ -96,16 +96,16 @@ export function createKeys(invoke: Invoke, putWithTtl: PutWithTtl, writeMethod: 
     value: Uint8Array | null,
     options: PutOptions,
   ) => {
-    if (Object.hasOwn(options, "ifVersion") && conditionOf(options) === undefined)
+    if (Object.hasOwn(options, "ifVersion") && checkCondition(options) === undefined)
       reportNoCondition(call);
-    const ttlMs = value === null ? undefined : ttlOf(options);
+    const ttlMs = value === null ? undefined : checkTtl(options);
     if (value === null || ttlMs === undefined)
       return invoke(writing(key, value, options, writeMethod));
     // Copies, because the program may reuse its buffers while the lease is granted.
     const wire = toWire(key);
     const bytes = Uint8Array.from(value);
     const { ifAbsent, ifExists, ifVersion } = options;
-    const condition = conditionOf(options);
+    const condition = checkCondition(options);
     return putWithTtl(
       {
         ttlMs,
@@ -173,7 +173,7 @@ type ReadRequest = Pick<
 >;
 
 function reading(key: Bytes | WireBytes, options: ReadKeyOptions): Call<Found> {
-  const maxAgeMs = maxAgeOf(options);
+  const maxAgeMs = checkMaxAge(options);
   if (maxAgeMs === undefined) return readCall(key, options, options.read);
   return withFallback(readCall(key, options, undefined, maxAgeMs), () =>
     readCall(key, options, "linearizable"),
@@ -300,11 +300,11 @@ function writing(
   options: WriteOptions & Condition & LeaseOption,
   writeMethod: WriteMethod,
 ): Call<WriteResponse> {
-  const lease = value === null ? undefined : leaseOf(options).lease;
+  const lease = value === null ? undefined : leaseField(options).lease;
   // A server that does not know leases refuses them in a command, but would ignore a header.
   const mayUsePath = lease === undefined && writeMethod === "PUT";
   const path = mayUsePath ? plainPath(key) : null;
-  const condition = conditionOf(options);
+  const condition = checkCondition(options);
   const newer = condition === "exists" ? "ifExists" : undefined;
   const byPath = (at: string): Call<WriteResponse> => {
     const headers = headerOf(condition);
@@ -347,7 +347,7 @@ function writing(
 type Wanted = number | null | "exists" | undefined;
 
 /** @throws TypeError, NothingHappened */
-export function conditionOf({ ifAbsent, ifExists, ifVersion }: Condition): Wanted {
+export function checkCondition({ ifAbsent, ifExists, ifVersion }: Condition): Wanted {
   const isVersion = ifVersion != null || (ifVersion === null && ifExists === true);
   const given = { ifAbsent: ifAbsent === true, ifExists: ifExists === true, ifVersion: isVersion };
   const names = (["ifAbsent", "ifExists", "ifVersion"] as const).filter((name) => given[name]);

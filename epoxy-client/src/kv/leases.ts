@@ -7,7 +7,7 @@
  * stays so, even if a late renewal succeeds.
  */
 
-import { kindOf, percentEncode } from "../core/bytes.ts";
+import { describeType, percentEncode } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 import { checkOptions, type Names } from "../core/options.ts";
 import type { Runtime } from "../core/runtime.ts";
@@ -155,7 +155,7 @@ type Needs = {
 export function leaseTtlOf(options: LeaseOptions): number {
   const ttlMs = options.ttlMs ?? ttlDefaultMs;
   if (typeof ttlMs !== "number")
-    throw new TypeError(`ttlMs must be a number of milliseconds, not ${kindOf(ttlMs)}`);
+    throw new TypeError(`ttlMs must be a number of milliseconds, not ${describeType(ttlMs)}`);
   return ttlMs;
 }
 
@@ -171,7 +171,7 @@ export async function withProcessAlive<Handle extends Pick<Lease, "signal">>(
 ): Promise<Handle> {
   const isWanted = options.keepProcessAlive ?? false;
   if (typeof isWanted !== "boolean")
-    throw new TypeError(`keepProcessAlive must be true or false, not ${kindOf(isWanted)}`);
+    throw new TypeError(`keepProcessAlive must be true or false, not ${describeType(isWanted)}`);
   const handle = await acquire();
   const hold = async () => {
     while (!handle.signal.aborted) await runtime.sleep(paceMsMax, [handle.signal]);

@@ -5,7 +5,7 @@ import { checkOptions, type Names } from "../core/options.ts";
 import type { KeyResponse, ListResponse, Served } from "../core/types.ts";
 import { type Call, jsonWith } from "../transport/outcome.ts";
 import { type CallOptions, callNames, callOptionsOf, type Invoke } from "./commands.ts";
-import { type MaxAgeOption, maxAgeOf, withFallback } from "./max-age.ts";
+import { checkMaxAge, type MaxAgeOption, withFallback } from "./max-age.ts";
 
 export type ListOptions = CallOptions &
   MaxAgeOption & {
@@ -70,7 +70,7 @@ export function createLists(invoke: Invoke) {
     field: keyof T & string,
     countOnly?: "true",
   ): Promise<T> => {
-    const maxAgeMs = maxAgeOf(given);
+    const maxAgeMs = checkMaxAge(given);
     if (maxAgeMs === undefined)
       return invoke(pageCall<T>(given, field, { read: given.read, countOnly }));
     const bounded = pageCall<T>(given, field, { maxAgeMs: String(maxAgeMs), countOnly });

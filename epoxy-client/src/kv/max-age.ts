@@ -2,7 +2,7 @@
  * Reads with a bounded age: the option `maxAgeMs`, and the fallback for servers that do not know
  * it.
  */
-import { kindOf } from "../core/bytes.ts";
+import { describeType } from "../core/bytes.ts";
 import { RequestError } from "../core/errors.ts";
 import type { Served } from "../core/types.ts";
 import type { Call } from "../transport/outcome.ts";
@@ -20,13 +20,13 @@ export type MaxAgeOption = {
 export const maxAgeMsMax = 3_600_000;
 
 /** @throws TypeError */
-export function maxAgeOf({
+export function checkMaxAge({
   maxAgeMs,
   read,
 }: MaxAgeOption & { readonly read?: unknown }): number | undefined {
   if (maxAgeMs === undefined || maxAgeMs === null) return undefined;
   if (!Number.isInteger(maxAgeMs) || maxAgeMs < 0 || maxAgeMs > maxAgeMsMax) {
-    const given = typeof maxAgeMs === "number" ? maxAgeMs : kindOf(maxAgeMs);
+    const given = typeof maxAgeMs === "number" ? maxAgeMs : describeType(maxAgeMs);
     throw new TypeError(
       `maxAgeMs must be a whole number of milliseconds from 0 to ${maxAgeMsMax}, not ${given}`,
     );

@@ -12,7 +12,7 @@
  * Afterwards the key's previous lease is offered for release, or a key whose TTL is set often would
  * pile up leases (LEASES 29a).
  */
-import { kindOf } from "../core/bytes.ts";
+import { describeType } from "../core/bytes.ts";
 import { NothingHappened, OutcomeUnknown } from "../core/errors.ts";
 import type { WriteResponse } from "../core/types.ts";
 import { type Call, jsonWith } from "../transport/outcome.ts";
@@ -89,11 +89,11 @@ const releaseMs = 3_000;
 const longLease = { ttlMsAbove: 3_600_000, timeoutMsMax: 300_000 };
 
 /** @throws TypeError */
-export function ttlOf({ ttlMs, lease }: TtlOption & LeaseOption): number | undefined {
+export function checkTtl({ ttlMs, lease }: TtlOption & LeaseOption): number | undefined {
   if (ttlMs === undefined || ttlMs === null) return undefined;
   if (!Number.isInteger(ttlMs))
     throw new TypeError(
-      `ttlMs must be a whole number of milliseconds, not ${typeof ttlMs === "number" ? ttlMs : kindOf(ttlMs)}`,
+      `ttlMs must be a whole number of milliseconds, not ${typeof ttlMs === "number" ? ttlMs : describeType(ttlMs)}`,
     );
   if (lease !== undefined && lease !== null)
     throw new TypeError("ttlMs grants a lease itself: leave out either lease or ttlMs");

@@ -13,7 +13,7 @@ import {
   callNames,
   callOptionsOf,
   type LeaseOption,
-  leaseOf,
+  leaseField,
   type WriteOptions,
 } from "./commands.ts";
 import type { Condition, Found, ReadKeyOptions } from "./keys.ts";
@@ -92,7 +92,7 @@ export function createUpdate(
     const maxAttempts = maxAttemptsOf("update", options) ?? maxAttemptsDefault;
     const deadlineMs = runtime.nowMs() + timeoutMs;
     const left = () => ({ timeoutMs: deadlineMs - runtime.nowMs(), signal });
-    const givenLease = leaseOf(options).lease;
+    const givenLease = leaseField(options).lease;
     const read = readModeOf(options);
     const reads = createReads(readKey, key, left);
     const wire = wireOf(key, "a key");

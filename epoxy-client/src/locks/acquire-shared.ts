@@ -11,7 +11,7 @@ import { callOptionsOf } from "../kv/commands.ts";
 import type { LeaseHandle } from "../kv/leases.ts";
 import { type Acquirer, type ElectOptions, type Wanted, waitOf } from "./acquire.ts";
 import type { Held, LockHandle } from "./holdings.ts";
-import { limitIn, markerOf, numberedKey, recordOf, slotOf } from "./lock-keys.ts";
+import { limitIn, markerOf, numberedKey, parseLockSlot, recordOf } from "./lock-keys.ts";
 import {
   type Check,
   checkOfEmptyQueue,
@@ -274,7 +274,7 @@ function freeSlotAmong(
     const theirs = recordOf(value)?.limit ?? limit;
     if (theirs !== limit) throw mismatchError(session.name, limit, theirs, lease === undefined);
   }
-  const held = new Set(slots.map(({ key }) => slotOf(key)));
+  const held = new Set(slots.map(({ key }) => parseLockSlot(key)));
   const free = Array.from({ length: limit }, (_, slot) => slot).filter((slot) => !held.has(slot));
   turn?.admit(free.length);
   return free[Math.floor(session.transport.runtime.random() * free.length)] ?? null;

@@ -4,7 +4,7 @@
  */
 
 import { backoffMs } from "../../../lib/retry/backoff.ts";
-import { kindOf, type WireBytes } from "../core/bytes.ts";
+import { describeType, type WireBytes } from "../core/bytes.ts";
 import { callOptionsOf } from "../kv/commands.ts";
 import type { LeaseOptions } from "../kv/leases.ts";
 import { type Attempt, type Claimant, createClaim } from "./claim.ts";
@@ -111,7 +111,7 @@ export async function acquire(
  */
 export function waitOf({ waitMs = Number.POSITIVE_INFINITY }: ElectOptions): number {
   if (!Number.isNaN(Number(waitMs))) return Number(waitMs);
-  const given = typeof waitMs === "number" ? "NaN" : kindOf(waitMs);
+  const given = typeof waitMs === "number" ? "NaN" : describeType(waitMs);
   throw new TypeError(
     `waitMs must be a number of milliseconds, not ${given}: to wait without a limit, leave it out`,
   );

@@ -1,6 +1,6 @@
 /** Locks and leader election: keys with one holder at a time, until it releases them or dies. */
 
-import { type Bytes, fromWire, kindOf, type WireBytes, wireOf } from "../core/bytes.ts";
+import { type Bytes, describeType, fromWire, type WireBytes, wireOf } from "../core/bytes.ts";
 import { forwardAbort, interruptible } from "../core/interruptible.ts";
 import { checkOptions, type Names } from "../core/options.ts";
 import { type CallOptions, callNames, callOptionsOf } from "../kv/commands.ts";
@@ -150,10 +150,10 @@ async function acquireAs(
 ): Promise<LockHandle> {
   const ordered = options.ordered ?? false;
   if (typeof ordered !== "boolean")
-    throw new TypeError(`ordered must be true or false, not ${kindOf(ordered)}`);
+    throw new TypeError(`ordered must be true or false, not ${describeType(ordered)}`);
   if (!Number.isInteger(limit) || limit < 1 || limit > limitMax)
     throw new TypeError(
-      `limit must be an integer from 1 to ${limitMax}, not ${typeof limit === "number" ? limit : kindOf(limit)}`,
+      `limit must be an integer from 1 to ${limitMax}, not ${typeof limit === "number" ? limit : describeType(limit)}`,
     );
   if (limitIn(wanted.value) !== null)
     throw new TypeError(`the value ${wanted.value} is reserved for semaphores: choose another one`);

@@ -40,7 +40,7 @@ export function parseLockKey(key: Bytes | WireBytes): LockKey | null {
   };
 }
 
-export function prefixOf(name: WireBytes, kind: "slot" | "queue"): WireBytes {
+export function lockPrefix(name: WireBytes, kind: "slot" | "queue"): WireBytes {
   return withSuffix(name, `/.lock/${kind}/`);
 }
 
@@ -48,11 +48,11 @@ export function numberedKey(name: WireBytes, kind: "slot" | "queue", number: num
   return withSuffix(name, `/.lock/${kind}/${String(number).padStart(digits[kind], "0")}`);
 }
 
-export function tailOf(name: WireBytes): WireBytes {
+export function queueTailKey(name: WireBytes): WireBytes {
   return withSuffix(name, "/.lock/tail");
 }
 
-export function slotOf(key: WireBytes): number {
+export function parseLockSlot(key: WireBytes): number {
   return Number(String.fromCharCode(...fromWire(key).subarray(-digits.slot)));
 }
 

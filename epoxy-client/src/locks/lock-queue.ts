@@ -4,7 +4,14 @@ import type { ResultJson, TxnJson } from "../core/types.ts";
 import type { CallOptions } from "../kv/commands.ts";
 import type { LeaseHandle } from "../kv/leases.ts";
 import type { KeyState } from "./follow-key.ts";
-import { cellsMax, type LockRecord, limitIn, numberedKey, recordOf, tailOf } from "./lock-keys.ts";
+import {
+  cellsMax,
+  type LockRecord,
+  limitIn,
+  numberedKey,
+  queueTailKey,
+  recordOf,
+} from "./lock-keys.ts";
 import { listWaiting, type QueueEntry } from "./lock-status.ts";
 import { heldError, untilKey, type Wait, type Watcher } from "./lock-waits.ts";
 
@@ -55,7 +62,7 @@ export async function checkOfEmptyQueue(
 ): Promise<Check | null> {
   const readHere = (key: WireBytes) =>
     watcher.readKey(key, { ...call, timeoutMs: guessTimeoutMs, read: "local", maxAttempts: 1 });
-  const key = tailOf(name);
+  const key = queueTailKey(name);
   const [holder, tail] = await Promise.all([readHere(name), readHere(key)]);
   if (holder.value !== null && limitIn(holder.value) !== limit) return null;
   const last = linkOf(name, tail.value);
@@ -66,7 +73,7 @@ export async function checkOfEmptyQueue(
 
 export async function enqueue(session: Session): Promise<Place> {
   const { name, owner, lease, transport } = session;
-  const tail = tailOf(name);
+  const tail = queueTailKey(name);
   for (let cells = firstCells; ; cells = Math.min(cellsMax, cells * 4)) {
     const cell = Math.floor(transport.runtime.random() * cells);
     const key = numberedKey(name, "queue", cell);

@@ -7,11 +7,11 @@ import type { Reader } from "./follow-key.ts";
 import {
   type LockRecord,
   limitIn,
+  lockPrefix,
   nameBytesMax,
   parseLockKey,
-  prefixOf,
+  parseLockSlot,
   recordOf,
-  slotOf,
 } from "./lock-keys.ts";
 
 export type LockStatus = {
@@ -56,7 +56,7 @@ export async function readStatus(
     ...slots.map(({ key, value, lease = null }) => ({
       owner: recordOf(value)?.owner ?? value,
       lease,
-      slot: slotOf(key),
+      slot: parseLockSlot(key),
     })),
   ];
   // The three reads are not one snapshot, so a waiter that was just served may be in two of them.
@@ -102,7 +102,7 @@ async function listKeys(
   for await (const entry of reader.listAll({
     read: "linearizable",
     ...call,
-    prefix: prefixOf(name, kind),
+    prefix: lockPrefix(name, kind),
   }))
     if (areSame(parseLockKey(entry.key)?.name ?? null, name)) found.push(entry);
   return found;

@@ -11,7 +11,14 @@ import { onAbort } from "../core/waiting.ts";
 import type { CallOptions, CommandOptions } from "../kv/commands.ts";
 import type { Transport } from "../transport/transport.ts";
 import { eventsAt, followKey, type KeyState } from "./follow-key.ts";
-import { limitIn, markerOf, numberedKey, prefixOf, recordOf, slotOf } from "./lock-keys.ts";
+import {
+  limitIn,
+  lockPrefix,
+  markerOf,
+  numberedKey,
+  parseLockSlot,
+  recordOf,
+} from "./lock-keys.ts";
 import { type LockReader, listSlots } from "./lock-status.ts";
 import { isOutage, latestOf, outageBackoff, type RetryOption } from "./outages.ts";
 
@@ -86,7 +93,7 @@ export function untilFewerSlots(
   const { transport } = watcher;
   const { runtime, endpoints, closed } = transport;
   const follow = async (signal: AbortSignal, isDue: IsDue) => {
-    const watched = { key: prefixOf(name, "slot"), signal, isLegacy: false, isPrefix: true };
+    const watched = { key: lockPrefix(name, "slot"), signal, isLegacy: false, isPrefix: true };
     const released = new Set<number>();
     let hasRoom = false;
     try {
@@ -102,8 +109,8 @@ export function untilFewerSlots(
           hasRoom = slots.length < count;
           if (countPermanent(slots) >= count)
             wait.onRetry?.(heldError(name, markerIn(slots), true));
-        } else if (seen.value === null) released.add(slotOf(seen.key));
-        else released.delete(slotOf(seen.key));
+        } else if (seen.value === null) released.add(parseLockSlot(seen.key));
+        else released.delete(parseLockSlot(seen.key));
         if (isDue(hasRoom || released.size > 0)) return;
       }
     } catch (error) {
@@ -211,7 +218,7 @@ export function asHeldBySelf(error: unknown, key: WireBytes, limit: number): unk
 }
 
 export function permanentSlotsAdvice(name: WireBytes): string {
-  return `slots without a lease, which will not expire: delete those keys below ${JSON.stringify(prefixOf(name, "slot"))} if no process uses them`;
+  return `slots without a lease, which will not expire: delete those keys below ${JSON.stringify(lockPrefix(name, "slot"))} if no process uses them`;
 }
 
 /**

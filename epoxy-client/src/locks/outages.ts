@@ -3,7 +3,7 @@
  * backoff between attempts.
  */
 
-import { reasonOf } from "../../../lib/input/legacy-messages.ts";
+import { errorReason } from "../../../lib/input/legacy-messages.ts";
 import type { JitteredBackoff } from "../../../lib/retry/backoff.ts";
 import { RequestError } from "../core/errors.ts";
 import { isNotEpoxy } from "../transport/outcome.ts";
@@ -45,10 +45,10 @@ export function isOutage(error: unknown, hasResponded: boolean): error is Reques
   if (isNotEpoxy(code) || tlsFailure.test(String((cause as { code?: unknown } | undefined)?.code)))
     return hasResponded;
   // A cluster whose format has no leases needs an operator.
-  if (code === "notReady" && reasonOf(latest) === "formatTooOld") return false;
+  if (code === "notReady" && errorReason(latest) === "formatTooOld") return false;
   // So does a Redis ACL without leases. A new call reports it, but a call that has had a lease
   // keeps waiting for the repair.
-  if (code === "notReady" && reasonOf(latest) === "redisPermissions") return hasResponded;
+  if (code === "notReady" && errorReason(latest) === "redisPermissions") return hasResponded;
   // Its status is 409 if the server was too old to return the result (spec/LEASES.md step 32).
   if (code === "outcomeUnknown") return true;
   return status === null || status >= 500 || retryableStatuses.has(status);

@@ -1,5 +1,5 @@
 /** Decides which requests are hedged, when, and where to (spec/CLIENT.md steps 1 to 4, 18). */
-import { kindOf } from "../core/bytes.ts";
+import { describeType } from "../core/bytes.ts";
 import type { Runtime } from "../core/runtime.ts";
 import type { OwnCluster } from "./cluster-id.ts";
 import type { Endpoints } from "./endpoints.ts";
@@ -65,7 +65,7 @@ export function hedgeModeOf(given: unknown): HedgeMode {
   const mode = given ?? "reads";
   if (mode === "reads" || mode === "all" || mode === "off") return mode;
   throw new TypeError(
-    `hedge must be "reads", "all" or "off", not ${typeof mode === "string" ? JSON.stringify(mode) : kindOf(mode)}`,
+    `hedge must be "reads", "all" or "off", not ${typeof mode === "string" ? JSON.stringify(mode) : describeType(mode)}`,
   );
 }
 

@@ -134,7 +134,7 @@ export function sendMultiplexed(
 }
 
 /** Serializes the request as an element of a multiplexed one. */
-export function textOf({ method, path, headers, body }: EndpointRequest): string {
+export function serializeRequest({ method, path, headers, body }: EndpointRequest): string {
   const content =
     body === undefined
       ? ""

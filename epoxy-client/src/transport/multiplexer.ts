@@ -5,7 +5,12 @@
  */
 
 import { exchange, type Ports, type Received } from "./http.ts";
-import { type EndpointRequest, type Multiplexed, sendMultiplexed, textOf } from "./multiplexed.ts";
+import {
+  type EndpointRequest,
+  type Multiplexed,
+  sendMultiplexed,
+  serializeRequest,
+} from "./multiplexed.ts";
 import { createPending, NoResponse } from "./pending.ts";
 
 /** Sends the requests to one endpoint. */
@@ -71,7 +76,7 @@ export function createMultiplexer(ports: Ports, endpoint: string): Multiplexer {
     const { members } = group;
     const one = {
       outgoing,
-      text: textOf(outgoing),
+      text: serializeRequest(outgoing),
       pending: createPending<Received | null>(runtime, outgoing, (cause) => group.abort(cause)),
     };
     if (members.push(one) === 1) runtime.atEndOfTurn(() => flush());

@@ -125,7 +125,7 @@ export function jsonWith<T extends object>(
   ...fields: readonly (keyof T & string)[]
 ): (response: Body) => T | undefined {
   return (response) => {
-    const json = jsonOf(response);
+    const json = parseJsonBody(response);
     return typeof json === "object" && json !== null && fields.some((field) => field in json)
       ? (json as T)
       : undefined;
@@ -135,7 +135,7 @@ export function jsonWith<T extends object>(
 type Body = Pick<EndpointResponse, "bytes" | "json">;
 
 /** undefined: the bytes are not JSON. */
-export function jsonOf({ bytes, json }: Body): unknown {
+export function parseJsonBody({ bytes, json }: Body): unknown {
   if (json !== undefined) return json;
   try {
     return JSON.parse(textOf(bytes) ?? "");
@@ -220,7 +220,7 @@ type ParsedFailure = {
 };
 
 export function parseFailure(response: Body): ParsedFailure {
-  const body = jsonOf(response);
+  const body = parseJsonBody(response);
   if (typeof body !== "object" || body === null)
     return { code: null, message: null, details: {}, answer: body ?? null };
   const { error, ...beside } = body as { error?: { code?: unknown; message?: string } | null };

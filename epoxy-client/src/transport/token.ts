@@ -1,5 +1,5 @@
 /** The bearer token of a client, which is fixed or comes from a function. */
-import { kindOf } from "../core/bytes.ts";
+import { describeType } from "../core/bytes.ts";
 import { NothingHappened } from "../core/errors.ts";
 
 /**
@@ -18,7 +18,7 @@ export function createToken(given: string | (() => string) | null | undefined): 
       const token: unknown = given();
       if (token == null || typeof token === "string" || token instanceof Uint8Array)
         return textOf(token);
-      throw new TypeError(`it must return a string synchronously, not ${kindOf(token)}`);
+      throw new TypeError(`it must return a string synchronously, not ${describeType(token)}`);
     } catch (cause) {
       const message = `the function in the option token failed, so nothing was sent: ${cause instanceof Error ? cause.message : cause}`;
       throw new NothingHappened(

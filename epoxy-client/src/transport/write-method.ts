@@ -3,7 +3,7 @@
  * another server's refusal of a write that was applied. It does not resend a POST (spec/CLIENT.md
  * steps 19 and 20).
  */
-import { kindOf } from "../core/bytes.ts";
+import { describeType } from "../core/bytes.ts";
 import { NothingHappened, OutcomeUnknown } from "../core/errors.ts";
 import type { Call, Outcome } from "./outcome.ts";
 
@@ -14,7 +14,7 @@ export function writeMethodOf(given: unknown): WriteMethod {
   const method = given ?? "PUT";
   if (method === "PUT" || method === "POST") return method;
   throw new TypeError(
-    `writeMethod must be "PUT" or "POST", not ${typeof method === "string" ? JSON.stringify(method) : kindOf(method)}`,
+    `writeMethod must be "PUT" or "POST", not ${typeof method === "string" ? JSON.stringify(method) : describeType(method)}`,
   );
 }
 

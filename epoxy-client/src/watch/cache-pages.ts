@@ -49,7 +49,7 @@ function isRetryable(error: unknown): error is NothingHappened {
  *
  * @throws NothingHappened
  */
-export async function readPage(
+export async function readCachePage(
   transport: WatchTransport,
   { prefix, cursor, gapMs, signal }: PageRequest,
 ): Promise<ListResponse> {

@@ -6,7 +6,7 @@
 
 import { backoffMs, type JitteredBackoff } from "../../../lib/retry/backoff.ts";
 import { areSame, type Bytes, toBytes, toWire, type WireBytes } from "../core/bytes.ts";
-import { checkHeap, sizeOf } from "../core/collected.ts";
+import { checkHeap, entryMemoryBytes } from "../core/collected.ts";
 import { NothingHappened } from "../core/errors.ts";
 import { checkOptions, type Names } from "../core/options.ts";
 import { startReadTimeout } from "../core/read-timeout.ts";
@@ -16,7 +16,7 @@ import { type CallOptions, callNames, callOptionsOf } from "../kv/commands.ts";
 import { pinnedTo } from "../transport/endpoints.ts";
 import { mostInformative } from "../transport/outcome.ts";
 import { badTimeout, type Transport } from "../transport/transport.ts";
-import { isRejection, readPage } from "./cache-pages.ts";
+import { isRejection, readCachePage } from "./cache-pages.ts";
 import { driftShare, watchBatches } from "./watch.ts";
 
 export type CacheOptions = CallOptions & {
@@ -144,7 +144,10 @@ function isHeapFull(error: unknown): boolean {
 function grows(keys: Keys, batch: BatchEvent): boolean {
   return batch.data.some(({ data }) => {
     const known = keys.get(nameOf(data.key));
-    return data.value !== null && (known === undefined || sizeOf(data) > sizeOf(known));
+    return (
+      data.value !== null &&
+      (known === undefined || entryMemoryBytes(data) > entryMemoryBytes(known))
+    );
   });
 }
 
@@ -287,7 +290,12 @@ async function followEndpoint(
         if (keys === null) {
           keys = new Map();
           for (let cursor: string | null | undefined; cursor !== null; expectMore()) {
-            const page = await readPage(there, { prefix, cursor, gapMs, signal: visit.signal });
+            const page = await readCachePage(there, {
+              prefix,
+              cursor,
+              gapMs,
+              signal: visit.signal,
+            });
             for (const entry of page.entries) keys.set(nameOf(entry.key), entry);
             cursor = page.cursor;
             if (cursor !== null) checkHeap(describe, keys);

@@ -6,7 +6,7 @@
 import { isUnknownField } from "../../../lib/input/legacy-messages.ts";
 import { quantity } from "../../../lib/input/quantity.ts";
 import { fromWire, queryOf, toWire, type WireBytes } from "../core/bytes.ts";
-import { checkHeap, sizeOf } from "../core/collected.ts";
+import { checkHeap, entryMemoryBytes } from "../core/collected.ts";
 import { NothingHappened, type RequestError } from "../core/errors.ts";
 import { checkOptions, type Names } from "../core/options.ts";
 import type { KeyResponse } from "../core/types.ts";
@@ -92,7 +92,9 @@ async function mergePages(
     for (const entry of page.entries) {
       const name = sortKeyOf(entry.key);
       const known = merged.get(name);
-      bytes += (entry.deleted ? 0 : sizeOf(entry)) - (known === undefined ? 0 : sizeOf(known));
+      bytes +=
+        (entry.deleted ? 0 : entryMemoryBytes(entry)) -
+        (known === undefined ? 0 : entryMemoryBytes(known));
       if (bytes > given.maxBytes) throw tooLarge(given, merged.size);
       if (entry.deleted) merged.delete(name);
       else merged.set(name, entry);

@@ -5,7 +5,7 @@
 import type { StoreWarning } from "../database.ts";
 import type { Query } from "./connection.ts";
 import type { Dialect } from "./dialect.ts";
-import { codeOf, REFUSALS, Refusal } from "./errors.ts";
+import { REFUSALS, Refusal, sqlStateOrCode } from "./errors.ts";
 import { onEveryNode } from "./nodes.ts";
 import { unsafeSettings } from "./settings.ts";
 import type { Failover } from "./url.ts";
@@ -76,7 +76,7 @@ export async function checkTimelines(
   // would only fill the server's log.
   if (failover === "storage" && head.failover === "storage" && hasNone) return {};
   const timelines = await readTimelines(query, dialect).catch((error: unknown) => {
-    if (!PERMANENT_ERROR.test(codeOf(error))) throw error;
+    if (!PERMANENT_ERROR.test(sqlStateOrCode(error))) throw error;
     // No timeline would be refused.
     if (failover === "storage" && (head.failover !== null || hasNone)) return {};
     throw new Refusal({

@@ -18,9 +18,9 @@ import { TAG_BYTES } from "../record-codec.ts";
 import { changesBoundBytes, TRIM_STEP_BYTES } from "../retention.ts";
 import { commitArguments, type Retention } from "./commit-arguments.ts";
 import type { Row } from "./connection.ts";
-import { codeOf, REFUSALS, Refusal } from "./errors.ts";
+import { REFUSALS, Refusal, sqlStateOrCode } from "./errors.ts";
 import { fold, type Observed } from "./fold.ts";
-import { bytea, DATA, LOG, nameOf, rowOf, textOf } from "./layout.ts";
+import { bytea, DATA, decodeBytea, LOG, recordNameOfRow, rowOf } from "./layout.ts";
 import type { Link } from "./link.ts";
 import { readRecords } from "./reads.ts";
 import type { Call, Session } from "./session.ts";
@@ -94,7 +94,7 @@ export function createBatchWriter(link: Link, options: WriterOptions): BatchWrit
 async function check(link: Link, { transactions }: Batch): Promise<Result> {
   const names = new Set(transactions.flatMap(({ checks }) => checks.map(({ name }) => name)));
   const { found, counter } = await link.use(({ read }) => readRecords(read, names, 0));
-  const tags = new Map([...found].map(([name, tag]) => [name, textOf(tag)]));
+  const tags = new Map([...found].map(([name, tag]) => [name, decodeBytea(tag)]));
   return {
     counter,
     failures: fold(new Map(transactions.entries()), { tags, claimed: null }).failed,
@@ -197,7 +197,7 @@ async function call(
     try {
       return await session.write("commit_1", calls, trim);
     } catch (cause) {
-      const code = codeOf(cause);
+      const code = sqlStateOrCode(cause);
       // A full disk during the commit itself is a PANIC, and its outcome is unknown.
       if (code === DISK_FULL && (cause as { severity?: string }).severity === "ERROR")
         throw new EpoxyError("storageFull", FULL, {}, { cause });
@@ -244,11 +244,14 @@ function acknowledge({ history }: Link, { number }: Batch, result: Result): Resu
 function observedIn([, , claimed, ...found]: Row): Observed {
   const tags = new Map<string, string>();
   for (const table of [LOG, DATA])
-    for (const both of (found[table] as Buffer[]).map(textOf))
-      tags.set(nameOf(table, both.slice(0, -TAG_BYTES)), both.slice(-TAG_BYTES));
+    for (const both of (found[table] as Buffer[]).map(decodeBytea))
+      tags.set(recordNameOfRow(table, both.slice(0, -TAG_BYTES)), both.slice(-TAG_BYTES));
   return {
     tags,
-    claimed: claimed === null ? null : nameOf((claimed as Buffer)[0], textOf(claimed).slice(1)),
+    claimed:
+      claimed === null
+        ? null
+        : recordNameOfRow((claimed as Buffer)[0], decodeBytea(claimed).slice(1)),
   };
 }
 

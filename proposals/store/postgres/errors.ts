@@ -148,7 +148,7 @@ export function explain(error: unknown): Explanation {
   const [first = error] = error instanceof AggregateError ? error.errors : [];
   const message = first instanceof Error ? first.message : "";
   if (message.includes(NODE_OUT_OF_STEP)) return REFUSALS.nodeOutOfStep;
-  const code = codeOf(first);
+  const code = sqlStateOrCode(first);
   // Classes 08 and 57 report a lost connection, for example from a connection pooler or a server
   // that shuts down.
   const isRefusal = /^(?!08|57)\d[\dA-Z]{4}$/.test(code);
@@ -170,7 +170,7 @@ export function describeError(error: unknown): string {
 }
 
 /** The SQLSTATE of a server's error, or the code of a system error. Otherwise "". */
-export function codeOf(error: unknown): string {
+export function sqlStateOrCode(error: unknown): string {
   return error instanceof Error && "code" in error && typeof error.code === "string"
     ? error.code
     : "";

@@ -26,7 +26,7 @@ export function rowOf(name: string): readonly [table: Table, key: string] {
 }
 
 /** The inverse of `rowOf`. */
-export function nameOf(table: unknown, key: string): string {
+export function recordNameOfRow(table: unknown, key: string): string {
   const ref = table === DATA ? parseStateName(key) : null;
   return ref === null ? key : recordName(ref.kind, ref.id);
 }
@@ -36,7 +36,7 @@ export function bytea(text: string): Buffer {
 }
 
 /** The inverse of `bytea`, for a column of a result. */
-export function textOf(column: unknown): string {
+export function decodeBytea(column: unknown): string {
   return (column as Buffer).toString("latin1");
 }
 

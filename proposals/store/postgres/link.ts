@@ -11,7 +11,7 @@ import type { Limits } from "../../../protocol/limits.ts";
 import type { DatabaseStoreOptions } from "../database.ts";
 import { checkDurability, checkTimelines, readHead } from "./checks.ts";
 import { connect, type Query } from "./connection.ts";
-import { codeOf, describeError, REFUSALS, Refusal } from "./errors.ts";
+import { describeError, REFUSALS, Refusal, sqlStateOrCode } from "./errors.ts";
 import type { History } from "./handshake.ts";
 import { openSession, type Session } from "./session.ts";
 import type { PostgresAddress } from "./url.ts";
@@ -82,7 +82,7 @@ export async function openLink(
         onEnd,
       }).catch((error: unknown) => {
         const text = describeError(error);
-        const isStarting = codeOf(error) === STARTING_UP;
+        const isStarting = sqlStateOrCode(error) === STARTING_UP;
         if (text !== lastError && (history.storeId !== null || isStarting))
           log.warn({}, `PostgreSQL ${text}`);
         lastError = text;

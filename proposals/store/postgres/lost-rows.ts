@@ -4,7 +4,7 @@
  */
 import type { Backend } from "../backend.ts";
 import type { Dialect } from "./dialect.ts";
-import { byteaArray, LOG, textOf } from "./layout.ts";
+import { byteaArray, decodeBytea, LOG } from "./layout.ts";
 import type { Link } from "./link.ts";
 
 /**
@@ -24,12 +24,12 @@ export function lostRows(
         byteaArray,
       );
       const { rows } = await link.use((session) => session.read(lostInstances, values));
-      return rows.map(([, name]) => textOf(name));
+      return rows.map(([, name]) => decodeBytea(name));
     },
     countLost: () =>
       link.use(async ({ scan, dialect }) => {
         if (dialect.engine === "citus") return 0;
-        return Math.max(0, Number(textOf((await scan(missingRows, [])).rows[0]?.[1])));
+        return Math.max(0, Number(decodeBytea((await scan(missingRows, [])).rows[0]?.[1])));
       }),
     correctCounts: (moreRecords) =>
       link.use(async ({ query, dialect: { s } }) => {

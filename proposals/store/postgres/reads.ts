@@ -6,7 +6,7 @@ import { type Backend, type BackendReads, SHORT_BYTES } from "../backend.ts";
 import { afterPrefix, stateName, VALUE_PREFIX } from "../keys.ts";
 import { readTogether } from "../read-together.ts";
 import { TAG_BYTES } from "../record-codec.ts";
-import { bytea, byteaArray, DATA, LOG, nameOf, rowOf, textOf } from "./layout.ts";
+import { bytea, byteaArray, DATA, decodeBytea, LOG, recordNameOfRow, rowOf } from "./layout.ts";
 import { changesWithin, firstPlace, LIVE_NAMES } from "./read-functions.ts";
 import type { Read, ReadResult } from "./session.ts";
 
@@ -40,7 +40,10 @@ export async function readRecords(
   ]);
   return {
     found: new Map(
-      rows.map(([table, key, bytes]) => [nameOf(table, textOf(key)), bytes as Buffer]),
+      rows.map(([table, key, bytes]) => [
+        recordNameOfRow(table, decodeBytea(key)),
+        bytes as Buffer,
+      ]),
     ),
     counter: Number(head[0]),
   };
@@ -76,14 +79,14 @@ export function backendReads(read: Read, hasLiveIndex: () => boolean): BackendRe
       const entries = joinSlices(rows);
       return { last: Number(head[1]), entries: step > 0 ? entries : entries.reverse() };
     },
-    firstPosition: async () => Number(textOf((await read(firstPlace, [])).rows[0]?.[1])),
+    firstPosition: async () => Number(decodeBytea((await read(firstPlace, [])).rows[0]?.[1])),
   };
 }
 
 function joinSlices(rows: ReadResult["rows"]): Buffer[] {
   const byPlace = new Map<string, Buffer[]>();
   for (const [, name, bytes] of rows) {
-    const place = textOf(name);
+    const place = decodeBytea(name);
     byPlace.set(place, [...(byPlace.get(place) ?? []), bytes as Buffer]);
   }
   return [...byPlace.values()].map((slices) =>
@@ -122,7 +125,7 @@ export function tombstoneIndex(read: Read): TombstoneIndex {
 }
 
 async function readNames(read: Read, name: string, values: readonly unknown[]): Promise<string[]> {
-  return (await read(name, values)).rows.map(([, found]) => textOf(found));
+  return (await read(name, values)).rows.map(([, found]) => decodeBytea(found));
 }
 
 type Summary = { readonly digest: bigint } & Readonly<

@@ -11,7 +11,7 @@ import {
 } from "./connection.ts";
 import type { Dialect } from "./dialect.ts";
 import { type Handshake, type History, shakeHands } from "./handshake.ts";
-import { textOf } from "./layout.ts";
+import { decodeBytea } from "./layout.ts";
 import { HEAD_ROW } from "./read-functions.ts";
 import { createStandbyWait, type StandbyWait } from "./standby-wait.ts";
 import type { PostgresAddress } from "./url.ts";
@@ -244,7 +244,7 @@ function createSession(parts: Parts): Session {
       );
       const [kind, server, fields] = rows.pop() ?? [];
       const [storeId, failover, isRolledBack, ...head] =
-        kind === HEAD_ROW && textOf(server) === serverId ? textOf(fields).split(" ") : [];
+        kind === HEAD_ROW && decodeBytea(server) === serverId ? decodeBytea(fields).split(" ") : [];
       const counter = Number(head[0] ?? -1);
       if (storeId !== history.storeId || counter < seen || isRolledBack !== "false")
         fail(new Error("another server responds, or it has lost commits"));

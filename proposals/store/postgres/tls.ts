@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { type ConnectionOptions, checkServerIdentity, rootCertificates } from "node:tls";
-import { codeOf } from "./errors.ts";
+import { sqlStateOrCode } from "./errors.ts";
 import { type PostgresAddress, type PostgresTls, SYSTEM_CAS } from "./url.ts";
 
 /** Where Debian, Red Hat, SUSE, and Alpine or macOS keep the CAs of the system. */
@@ -41,7 +41,7 @@ export async function negotiateTls<T>(
     // PostgreSQL offers no TLS on a Unix socket. It is still requested there, because the socket
     // may be a tunnel to another machine.
     if (lacksTls(error) && (isOptional || host.startsWith("/"))) return open(second);
-    if (!isOptional || codeOf(error) !== NOT_AUTHORIZED) throw error;
+    if (!isOptional || sqlStateOrCode(error) !== NOT_AUTHORIZED) throw error;
     return open(second).catch((again: unknown) => Promise.reject(lacksTls(again) ? error : again));
   }
 }

@@ -14,14 +14,14 @@ const BULK = 0x24;
 const CR = 0x0d;
 const LF = 0x0a;
 
-export function startOf(args: readonly Argument[]): CommandStart {
+export function encodeCommandStart(args: readonly Argument[]): CommandStart {
   const bytes = Buffer.allocUnsafe(sizeOf(args));
   writeArguments(bytes, 0, args);
   return { count: args.length, bytes };
 }
 
 /** A command as Redis reads it: `*COUNT\r\n`, and then that many arguments. */
-export function commandOf(start: CommandStart, args: readonly Argument[]): Buffer {
+export function encodeCommand(start: CommandStart, args: readonly Argument[]): Buffer {
   const count = start.count + args.length;
   const bytes = Buffer.allocUnsafe(headerSize(count) + start.bytes.length + sizeOf(args));
   const at = writeHeader(bytes, 0, ARRAY, count);

@@ -12,7 +12,7 @@ import { StoreInDoubt } from "../../ports.ts";
 import { type Batch, type BatchOutcome, writesAnything } from "../backend.ts";
 import { storageFull } from "../reserve.ts";
 import { type BatchHistory, createBatchHistory } from "./batch-history.ts";
-import { commandOf, startOf, WrittenCommand } from "./command.ts";
+import { encodeCommand, encodeCommandStart, WrittenCommand } from "./command.ts";
 import { type Connection, createConnection } from "./connection-state.ts";
 import { describeError, detectSentinel } from "./errors.ts";
 import { type HandshakeParts, handshake } from "./handshake.ts";
@@ -58,7 +58,7 @@ type SenderParts = HandshakeParts & { readonly limits: Limits };
 
 /** The script's call up to the arguments that each batch has of its own. */
 type ScriptCalls = Readonly<
-  Record<"byHash" | "bySource" | "inReserve", ReturnType<typeof startOf>>
+  Record<"byHash" | "bySource" | "inReserve", ReturnType<typeof encodeCommandStart>>
 >;
 
 type SenderState = SenderParts & {
@@ -136,7 +136,7 @@ export function createSender(parts: SenderParts): Sender {
 
 function callsOf({ source, keys }: Script): ScriptCalls {
   const callOf = (command: string, script: string) =>
-    startOf([command, script, keys.length, ...keys]);
+    encodeCommandStart([command, script, keys.length, ...keys]);
   return {
     byHash: callOf("EVALSHA", createHash("sha1").update(source).digest("hex")),
     bySource: callOf("EVAL", source),
@@ -228,7 +228,7 @@ function transmit(sender: SenderState, one: Outstanding): void {
     argumentBytesMax: limits.redisArgumentBytesMax,
   });
   const usual = one.bySource ? calls.bySource : calls.byHash;
-  const bytes = commandOf(
+  const bytes = encodeCommand(
     one.batch.usesReserve === true && one.canWrite ? calls.inReserve : usual,
     args,
   );

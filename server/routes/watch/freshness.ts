@@ -37,7 +37,7 @@ export function createFreshness({
     if (requestedMs - lastRequestedMs < APART_MS_MIN) return;
     lastRequestedMs = requestedMs;
     try {
-      latest = { position: numberOf(await store.lastChange()), requestedMs };
+      latest = { position: positionNumber(await store.lastChange()), requestedMs };
     } catch (error) {
       // Without the store there is no new mark, and the followers see how old the last one is.
       logAndReturn(log, "the position of the change stream could not be read", null)(error);
@@ -55,6 +55,6 @@ export function createFreshness({
 }
 
 /** Positions are `0-N`. */
-export function numberOf(position: string): number {
+export function positionNumber(position: string): number {
   return Number(position.slice(2));
 }

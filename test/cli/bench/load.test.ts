@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { drawChart } from "../../../cli/bench/chart.ts";
 import { zipfKeys } from "../../../cli/bench/keys.ts";
 import { runLoad } from "../../../cli/bench/load.ts";
-import { kinds, plan } from "../../../cli/bench/plans.ts";
+import { kinds, planRuns } from "../../../cli/bench/plans.ts";
 import { createRng } from "../../../sim/random.ts";
 
 type StubResponse = { readonly status: number; readonly body: string };
@@ -42,7 +42,7 @@ const times = { warmUpSeconds: 0.05, seconds: 0.3 };
 
 test("closed loops: every response is counted once, by datacenter, with its path", async (t) => {
   const api = await serve(t, () => ({ status: 200, body: '{"path":"fast"}' }));
-  const [run] = plan("throughput", options);
+  const [run] = planRuns("throughput", options);
   assert.ok(run !== undefined);
   const { all, each } = await runLoad({
     ...times,
@@ -123,7 +123,7 @@ test("requests that a busy server sheds are counted separately from responses an
 
 test("every kind of benchmark has runs that send API requests", () => {
   for (const kind of kinds) {
-    const runs = plan(kind, options);
+    const runs = planRuns(kind, options);
     assert.ok(runs.length > 0, kind);
     for (const { makeRequest } of runs)
       assert.match(makeRequest(1, 0).path, /^\/v1\/(proposals$|kv\/)/);
@@ -131,7 +131,7 @@ test("every kind of benchmark has runs that send API requests", () => {
 });
 
 test("each command of each request sets a different key", () => {
-  const [run] = plan("throughput", { ...options, commands: 16 });
+  const [run] = planRuns("throughput", { ...options, commands: 16 });
   const keysOf = (number: number) =>
     JSON.parse(run?.makeRequest(number, 0).body ?? "").commands.map(
       ({ key }: { key: string }) => key,

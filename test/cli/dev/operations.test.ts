@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
 import type { Datacenter } from "../../../cli/dev/datacenter.ts";
-import { peerUrl, placeOf } from "../../../cli/dev/layout.ts";
+import { layOutDatacenter, peerUrl } from "../../../cli/dev/layout.ts";
 import type { Operation } from "../../../cli/dev/operation-types.ts";
 import { createOperations } from "../../../cli/dev/operations.ts";
 import type { Region } from "../../../cli/dev/wan.ts";
@@ -34,7 +34,7 @@ async function fakeCluster(t: TestContext, size: number, regions: Region[] | nul
       };
     });
     t.after(() => stub.close());
-    const base = placeOf(
+    const base = layOutDatacenter(
       number,
       true,
       { datacenters: size, learners: 0, servers: 1, port: 7_100 },

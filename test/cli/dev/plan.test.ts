@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { describe, test } from "node:test";
 import { type DatacenterPlace, layoutOf, peerUrl, portsOf } from "../../../cli/dev/layout.ts";
 import { createProgress, createProgressLine } from "../../../cli/dev/progress.ts";
-import { openFolder, sizeOf, writeState } from "../../../cli/dev/state.ts";
+import { openFolder, resolveSize, writeState } from "../../../cli/dev/state.ts";
 import {
   delaysOfAdded,
   nextRegion,
@@ -181,7 +181,12 @@ describe("the folder of a cluster", () => {
   });
 
   test("defaults to three datacenters with one server each, on port 7100", () => {
-    assert.deepEqual(sizeOf({}, null), { datacenters: 3, learners: 0, servers: 1, port: 7_100 });
+    assert.deepEqual(resolveSize({}, null), {
+      datacenters: 3,
+      learners: 0,
+      servers: 1,
+      port: 7_100,
+    });
   });
 });
 

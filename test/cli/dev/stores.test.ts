@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { layoutOf, portsOf, storeUrl } from "../../../cli/dev/layout.ts";
 import { postgresProgramsFor } from "../../../cli/dev/postgres-files.ts";
 import { serverSpec, workerSpec } from "../../../cli/dev/processes.ts";
-import { openFolder, sizeOf, writeState } from "../../../cli/dev/state.ts";
+import { openFolder, resolveSize, writeState } from "../../../cli/dev/state.ts";
 import { temporaryFolder } from "../../support/dev-process.ts";
 import { runCli } from "../api-stub.ts";
 
@@ -77,7 +77,7 @@ test("a folder remembers its stores, and refuses others", (t) => {
 
 test("a list of stores has one for each datacenter", () => {
   assert.throws(
-    () => sizeOf({ stores: ["redis", "postgres"] }, null),
+    () => resolveSize({ stores: ["redis", "postgres"] }, null),
     /--store names 2 stores, but the number of datacenters is 3/,
   );
 });

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { host, placeOf, type Size } from "../../../cli/dev/layout.ts";
+import { host, layOutDatacenter, type Size } from "../../../cli/dev/layout.ts";
 
 /** The first datacenter creates the cluster, which must be in a format that the baseline knows. */
 const BASELINE_DATACENTERS = [1, 4];
@@ -13,7 +13,7 @@ const BASELINE_DATACENTERS = [1, 4];
  */
 export function mixWith(baseline: string, size: Size): string {
   const places = Array.from({ length: size.datacenters }, (_, i) =>
-    placeOf(i + 1, true, size, "", true),
+    layOutDatacenter(i + 1, true, size, "", true),
   );
   const markers = places.flatMap(({ number, name, servers }) =>
     BASELINE_DATACENTERS.includes(number)

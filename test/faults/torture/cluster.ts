@@ -10,7 +10,7 @@ import { type LocalCluster, startCluster } from "../../../cli/dev/cluster.ts";
 import {
   apiUrl,
   type DatacenterPlace,
-  placeOf as placeIn,
+  layOutDatacenter as placeIn,
   type Size,
 } from "../../../cli/dev/layout.ts";
 import type { Died, Supervised } from "../../../cli/dev/supervised.ts";

@@ -2,7 +2,7 @@
 import { setImmediate } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
 import { desiredOf } from "../../../../cli/commands/members.ts";
-import { parseObject, txnOf } from "../../../../cli/commands/txn.ts";
+import { parseObject, parseTxn } from "../../../../cli/commands/txn.ts";
 import { EntryDecoder } from "../../../../lib/input/entries.ts";
 import { jsonValuesOf } from "../../../../lib/input/json-values.ts";
 import { uncompressed } from "../../../../lib/input/uncompressed.ts";
@@ -139,7 +139,7 @@ export function fileTargets(): Target[] {
     ]),
     targetOf("tokens", (file) => readSecretFile("EPOXY_ADMIN_TOKEN_FILE", file), secrets),
     targetOf("peer secrets", (file) => readSecretFile("EPOXY_PEER_SECRET_FILE", file), secrets),
-    targetOf("txn", (file) => txnOf(parseObject("file", file)), [
+    targetOf("txn", (file) => parseTxn(parseObject("file", file)), [
       '{"commands":',
       [
         {

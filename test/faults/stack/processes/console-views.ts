@@ -3,7 +3,7 @@
  * stale, but never wrong.
  */
 import type { Client } from "../../../../epoxy-client/src/client.ts";
-import { jsonOf } from "../../../../epoxy-client/src/transport/outcome.ts";
+import { parseJsonBody } from "../../../../epoxy-client/src/transport/outcome.ts";
 import { assess } from "../../../../lib/health/assess.ts";
 import { type Actor, attempt, eventually, type Work } from "../workload/work.ts";
 
@@ -53,7 +53,7 @@ export const consoleViews: Actor = async (work) => {
 /** @returns null if the request failed because of a fault */
 async function get(client: Client, path: string) {
   const tried = await attempt(client.raw(path));
-  return tried.status === "ok" ? jsonOf(tried.value) : null;
+  return tried.status === "ok" ? parseJsonBody(tried.value) : null;
 }
 
 async function summaryAt(client: Client) {

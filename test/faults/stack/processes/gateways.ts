@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { closeSync, openSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { host, placeOf } from "../../../../cli/dev/layout.ts";
+import { host, layOutDatacenter } from "../../../../cli/dev/layout.ts";
 import { portIsTaken } from "../../../../cli/dev/processes.ts";
 import { launcher } from "../../../../cli/package-root.ts";
 import { createAgent } from "../../../../epoxy-client/src/transport/undici-agent.ts";
@@ -88,7 +88,7 @@ export async function startGateways(
  */
 function consulPortOf(cluster: TortureCluster, datacenter: number): number {
   const { servers, storePort } = cluster.place(datacenter);
-  const offsets = placeOf(
+  const offsets = layOutDatacenter(
     datacenter,
     true,
     { datacenters: 3, learners: 0, servers: servers.length, port: 0, consul: true },

@@ -4,7 +4,7 @@ import { assembleWithTransport } from "../../../../epoxy-client/src/assemble.ts"
 import { restoreKeys } from "../../../../proposals/backup/restore.ts";
 import { createMemoryDisk, openMemoryStore } from "../../../../proposals/store/memory.ts";
 import { fixedLimits } from "../../../../protocol/limits.ts";
-import { keysOf } from "../../../../server/backup/restore.ts";
+import { readKeysToRestore } from "../../../../server/backup/restore.ts";
 import { type Cluster, type ClusterOptions, createCluster } from "../../../../sim/cluster.ts";
 import { running, type SimDatacenter, suspend } from "../../../../sim/datacenter.ts";
 import { CALM, drawFaultProfile } from "../../../../sim/fault-profile.ts";
@@ -176,7 +176,7 @@ export function createSimStack(world: World, shape: Shape): SimStack {
           yield backup;
         },
       };
-      await restoreKeys(keysOf(source), {
+      await restoreKeys(readKeysToRestore(source), {
         store,
         place: "the new storage",
         incarnation: rng.id(),

@@ -4,7 +4,7 @@
 
 import type { Client } from "../../../../epoxy-client/src/client.ts";
 import { fromWire } from "../../../../epoxy-client/src/core/bytes.ts";
-import { createReader } from "../../../../server/backup/read.ts";
+import { createBackupParser } from "../../../../server/backup/read.ts";
 import type { Stack } from "../stack.ts";
 import type { States } from "./states.ts";
 import { type Actor, attempt, insist, listing } from "./work.ts";
@@ -80,7 +80,7 @@ function contentsOf(backup: Uint8Array): {
   readonly values: ReadonlyMap<string, string>;
   readonly isStale: boolean;
 } {
-  const reader = createReader("the backup");
+  const reader = createBackupParser("the backup");
   const values = new Map<string, string>();
   for (const [key, { value, lease }] of reader.take(backup)) {
     if (value === null || lease !== undefined || key === "") values.delete(key);
