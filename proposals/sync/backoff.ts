@@ -55,33 +55,45 @@ const BACKLOG_IDLE_FACTOR = 6;
  */
 const ROUND_TRIPS_PER_ADVANCE = 10;
 
-const RECOVERED = "the store is fast, and the replica has no backlog";
-
 type Cause = "load" | "catchUp";
 
-type Refusals = {
-  /** How often each recent vote was refused, by its kind and instance. */
-  readonly counts: Map<string, { count: number; readonly firstMs: number }>;
-  /** A peer keeps sending one here, so it needs this vote and reaches no other server. */
-  isVoteNeeded: boolean;
+/** How often each recent vote was refused, by its kind and instance. */
+type Refusals = Map<string, { count: number; readonly firstMs: number }>;
+
+type Running = {
+  readonly cause: Cause;
+  readonly ended: Promise<void>;
+  readonly refusals: Refusals;
 };
+
+type State =
+  /**
+   * Until `cooldownUntilMs`, neither a slow read without contention (PROPOSAL 77a) nor a single
+   * conflict during a catch-up (PROPOSAL 77g) starts a backoff.
+   */
+  | { readonly kind: "serving"; readonly cooldownUntilMs: number; isStarving(): boolean }
+  | ({ readonly kind: "backingOff" } & Running)
+  /**
+   * A peer keeps sending one vote here, so it reaches no other server. This server votes again at
+   * once, and the backoff ends at its next check (PROPOSAL 77c).
+   */
+  | ({ readonly kind: "voteNeeded" } & Running);
+
+/** The ways in which a backoff ends, with the reason that is logged. */
+const ENDS = {
+  recovered: "the store is fast, and the replica has no backlog",
+  otherServerIdle: "no other server executes instances",
+  voteNeeded: "a peer reaches no other server",
+  firstServer: "it is the first server now, or the replica no longer votes",
+  stopping: "it is stopping",
+} as const;
 
 export function createBackoff(
   ctx: Context,
   heartbeats: Pick<ProcessHeartbeats, "processes" | "isConfirmed" | "beat" | "refresh">,
 ): Backoff {
   const { store, limits } = ctx;
-  let isStarving = createStarvationCheck(ctx);
-  /**
-   * Until then, neither a slow read without contention (PROPOSAL 77a) nor a single conflict during
-   * a catch-up (PROPOSAL 77g) starts a backoff.
-   */
-  let suspendedUntilMs = -Infinity;
-  let active: {
-    readonly cause: Cause;
-    readonly ended: Promise<void>;
-    readonly refusals: Refusals;
-  } | null = null;
+  let state = serving(ctx, -Infinity);
   // The first server by name never backs off, so that one remains.
   const mayBackOff = (aliveWithinMs?: number): boolean =>
     heartbeats
@@ -97,8 +109,8 @@ export function createBackoff(
    * The large transactions of a catch-up lose every race with another server's votes, so one
    * conflict is enough (PROPOSAL 77g).
    */
-  const shouldYieldCatchUp = (): boolean =>
-    ctx.clock.monotonicMs() >= suspendedUntilMs &&
+  const shouldYieldCatchUp = (cooldownUntilMs: number): boolean =>
+    ctx.clock.monotonicMs() >= cooldownUntilMs &&
     mayBackOff(limits.backoffIdleMs) &&
     store.inProgress().retrying.length > 0;
 
@@ -118,58 +130,61 @@ export function createBackoff(
         "this server backs off, because its transactions conflict with another server's: check the CPU and the store",
       );
     store.limitAttempts(ATTEMPTS_DURING_BACKOFF);
-    const reason = await awaitEnd(ctx, cause, refusals, mayBackOff, heartbeats.refresh);
+    const end = await awaitEnd(ctx, cause, refusals, () => state, mayBackOff, heartbeats.refresh);
     store.limitAttempts(null);
     store.dropCache();
     // A lost server is listed until its heartbeat has timed out, and one that is partitioned from
     // the peers keeps writing its heartbeat.
-    suspendedUntilMs =
-      ctx.clock.monotonicMs() + (reason === RECOVERED ? 0 : 2 * ctx.limits.processGoneMs);
-    active = null;
-    isStarving = createStarvationCheck(ctx, suspendedUntilMs);
-    ctx.log.info({ reason }, "this server has ended its backoff");
+    const cooldownMs = end === "recovered" ? 0 : 2 * limits.processGoneMs;
+    state = serving(ctx, ctx.clock.monotonicMs() + cooldownMs);
+    ctx.log.info({ reason: ENDS[end] }, "this server has ended its backoff");
   }
 
   return {
     tick() {
-      if (active !== null) return;
+      if (state.kind !== "serving") return;
       const isCatchingUp = ctx.readiness.knownBacklog() > 0;
       if (isCatchingUp) void hastenHeartbeat();
-      const cause = isCatchingUp && shouldYieldCatchUp() ? "catchUp" : "load";
-      if (cause === "load" && !(mayBackOff() && isStarving())) return;
-      const refusals: Refusals = { counts: new Map(), isVoteNeeded: false };
-      active = { cause, ended: backOff(refusals, cause), refusals };
+      const cause = isCatchingUp && shouldYieldCatchUp(state.cooldownUntilMs) ? "catchUp" : "load";
+      if (cause === "load" && !(mayBackOff() && state.isStarving())) return;
+      const refusals: Refusals = new Map();
+      state = { kind: "backingOff", cause, ended: backOff(refusals, cause), refusals };
     },
-    isOverloaded: () => active?.cause === "load",
-    current: () => active?.ended ?? null,
+    isOverloaded: () => state.kind !== "serving" && state.cause === "load",
+    current: () => (state.kind === "serving" ? null : state.ended),
     refuses(request) {
-      if (active === null || active.refusals.isVoteNeeded || !CONTENDED.has(request.kind))
-        return false;
-      if (VOTES.has(request.kind) && "id" in request)
-        recordRefusal(ctx, active.refusals, `${request.kind} ${request.id}`);
-      return !active.refusals.isVoteNeeded;
+      if (state.kind !== "backingOff" || !CONTENDED.has(request.kind)) return false;
+      if (!VOTES.has(request.kind) || !("id" in request)) return true;
+      const count = countRefusal(ctx, state.refusals, `${request.kind} ${request.id}`);
+      if (count > limits.backoffRefusalsMax) state = { ...state, kind: "voteNeeded" };
+      return state.kind === "backingOff";
     },
   };
 }
 
-function recordRefusal({ clock, limits }: Context, refusals: Refusals, vote: string): void {
-  const refused = refusals.counts.get(vote) ?? { count: 0, firstMs: clock.monotonicMs() };
-  refusals.counts.set(vote, refused);
-  refusals.isVoteNeeded = ++refused.count > limits.backoffRefusalsMax;
+function serving(ctx: Context, cooldownUntilMs: number): State {
+  const isStarving = createStarvationCheck(ctx, cooldownUntilMs);
+  return { kind: "serving", cooldownUntilMs, isStarving };
+}
+
+function countRefusal({ clock }: Context, refusals: Refusals, vote: string): number {
+  const refused = refusals.get(vote) ?? { count: 0, firstMs: clock.monotonicMs() };
+  refusals.set(vote, refused);
+  return ++refused.count;
 }
 
 /**
  * Waits for the end of a backoff. It ends early if execution stalls, since the other server may be
  * lost (PROPOSAL 77c). Never rejects.
- * @returns why the backoff ends
  */
 async function awaitEnd(
   ctx: Context,
   cause: Cause,
   refusals: Refusals,
+  state: () => State,
   mayBackOff: (aliveWithinMs?: number) => boolean,
   refreshProcesses: () => Promise<void>,
-): Promise<string> {
+): Promise<keyof typeof ENDS> {
   const { clock, limits, progress, stop } = ctx;
   const startMs = clock.monotonicMs();
   // What the peers executed during the catch-up. Two servers would thrash on that backlog too.
@@ -177,7 +192,7 @@ async function awaitEnd(
   let advanced = { executed: progress.executed, atMs: startMs };
   for (;;) {
     await clock.sleep(limits.syncEveryMs, stop.signal);
-    if (stop.signal.aborted) return "it is stopping";
+    if (stop.signal.aborted) return "stopping";
     const readMs = clock.monotonicMs();
     await Promise.all([refreshProgress(ctx), refreshProcesses()]).catch(
       stopOrLog(ctx, "the progress of the other servers could not be read"),
@@ -185,23 +200,23 @@ async function awaitEnd(
     const nowMs = clock.monotonicMs();
     if (!frontierWithin(progress.executed, advanced.executed))
       advanced = { executed: progress.executed, atMs: nowMs };
-    for (const [vote, { firstMs }] of refusals.counts)
-      if (nowMs - firstMs > limits.backoffIdleMs) refusals.counts.delete(vote);
+    for (const [vote, { firstMs }] of refusals)
+      if (nowMs - firstMs > limits.backoffIdleMs) refusals.delete(vote);
 
-    if (refusals.isVoteNeeded) return "a peer reaches no other server";
-    if (!mayBackOff()) return "it is the first server now, or the replica no longer votes";
+    if (state().kind === "voteNeeded") return "voteNeeded";
+    if (!mayBackOff()) return "firstServer";
     const hasBacklog = hasStatus(ctx, "lagging");
     const isOtherSilent = cause === "catchUp" && !mayBackOff(limits.backoffIdleMs);
     const idleMsMax =
       limits.backoffIdleMs * (hasBacklog && !isOtherSilent ? BACKLOG_IDLE_FACTOR : 1) +
       ROUND_TRIPS_PER_ADVANCE * (nowMs - readMs);
-    if (nowMs - advanced.atMs >= idleMsMax) return "no other server executes instances";
+    if (nowMs - advanced.atMs >= idleMsMax) return "otherServerIdle";
     if (cause === "catchUp" && ctx.readiness.knownBacklog() === 0) remainder ??= highestKnown(ctx);
     // The minimum duration and the lower threshold for a slow read keep a server from flapping
     // under a lasting load. A catch-up does not come back, so it needs neither (PROPOSAL 77g).
     const slowReadMs = cause === "load" ? limits.backoffSlowReadMs : limits.starvedReadMs;
     const isCaughtUp = remainder !== null && frontierWithin(remainder, progress.executed);
     const isHealthy = nowMs - readMs < slowReadMs && !hasBacklog;
-    if (isHealthy && (isCaughtUp || nowMs - startMs >= limits.backoffMsMin)) return RECOVERED;
+    if (isHealthy && (isCaughtUp || nowMs - startMs >= limits.backoffMsMin)) return "recovered";
   }
 }

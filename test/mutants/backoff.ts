@@ -66,7 +66,7 @@ export const BACKOFF_MUTANTS: readonly Mutant[] = [
   mutant(
     "77g: a server keeps yielding to one that reaches no peer",
     BACKOFF,
-    ">= suspendedUntilMs",
+    ">= cooldownUntilMs",
     "> -Infinity",
     `${TEST}a server takes over a catch-up from a live one`,
   ),
