@@ -75,8 +75,8 @@ export type FreezeReply =
   | RefusedByEpoch;
 
 /**
- * From now on this replica starts nothing new in `epoch`. `fixReport` fixes Rep after the caller has
- * listed the records (RECONFIGURE 4).
+ * From now on this replica starts nothing new in `epoch`. `fixReport` fixes Rep after the caller
+ * has listed the records (RECONFIGURE 4).
  */
 export function freeze(view: View, epoch: Epoch): Step<FreezeReply> {
   const voter = asVoter(view, epoch);
