@@ -4,7 +4,7 @@ const HEDGE = "proposals/recovery/hedge.ts";
 const STATUS = "proposals/core/status.ts";
 const RECOVER = "proposals/recovery/recover.ts";
 
-/** spec/PROPOSAL.md steps 72 to 76: each mutant removes one guard of hedging. */
+/** spec/LATENCY.md steps 72 to 76: each mutant removes one guard of hedging. */
 export const hedging: readonly Mutant[] = [
   mutant(
     "72: the delay ignores a distant owner",
@@ -63,25 +63,11 @@ export const hedging: readonly Mutant[] = [
     "proposals/hedge: an owner without a quorum",
   ),
   mutant(
-    "75: a process hedges after its pause",
-    "proposals/core/pauses.ts",
-    "nowMs < stalledUntilMs || ",
-    "",
-    "proposals/hedge: right after a pause",
-  ),
-  mutant(
-    "75: a process hedges with a slow store",
-    "proposals/loops.ts",
-    "pauses.timed(parts.advanceProgress, limits.progressExpectedMs)",
-    "parts.advanceProgress()",
-    "proposals/hedge: the writes of its store are slow",
-  ),
-  mutant(
     "75: a process hedges without a quorum",
     STATUS,
-    ', "quorumOverdue"',
-    "",
-    "proposals/hedge: without recent replies",
+    'preemptOwner: ["quorumUnconfirmed"]',
+    "preemptOwner: []",
+    "proposals/status: completes no quorum",
   ),
   mutant(
     "75: a process hedges while it catches up",
@@ -100,8 +86,8 @@ export const hedging: readonly Mutant[] = [
   mutant(
     "75: a process hedges during a drain",
     STATUS,
-    '"draining", ',
-    "",
+    '...NO_DATA, "draining", ',
+    "...NO_DATA, ",
     "proposals/hedge: while it drains an epoch",
   ),
   mutant(

@@ -1,5 +1,5 @@
 /**
- * PROPOSAL 72 to 76: when a process stops waiting for the owner of an instance, and when it must
+ * LATENCY 72 to 76: when a process stops waiting for the owner of an instance, and when it must
  * not.
  */
 
@@ -368,46 +368,6 @@ test("74b: all blocking instances of an owner are recovered together, and its ot
   await stall("other");
   await takesAtMost(HEDGED_MS, cluster.propose(2, set("k", "v")));
   assert.equal(count(RECOVERIES), 20);
-});
-
-for (const [when, pauseMs] of [
-  ["during", 300],
-  ["before", 800],
-])
-  test(`75: a process does not hedge right after a pause ${when} the wait`, async (t) => {
-    let pausedMs = 0;
-    const { stall, hedgesAfterRead } = await observed(t, {
-      server: { clocks: { monotonicMs: () => monotonicMs() + pausedMs } },
-    });
-    await stall();
-    if (when === "during") await hedgesAfterRead(20);
-    pausedMs = pauseMs;
-    assert.deepEqual([await hedgesAfterRead(500), await hedgesAfterRead(1_150)], [0, 1]);
-  });
-
-test("75: a process does not hedge while the writes of its store are slow", async (t) => {
-  let writeMs = 0;
-  const store = (real) => ({
-    ...real,
-    transact: (...given) => sleep(writeMs).then(() => real.transact(...given)),
-  });
-  const { cluster, stall, hedgesAfterRead } = await observed(t, { server: { store } });
-  writeMs = 300;
-  await cluster.propose(1, set("other", "v"));
-  await stall();
-  await sleep(200);
-  assert.equal(await hedgesAfterRead(1_000), 0);
-});
-
-test("75: a process does not hedge without recent replies from a quorum", async (t) => {
-  const { cluster, faults, count, stall } = await observed(t);
-  await cluster.propose(2, set("other", "v"));
-  faults.push(({ from, kind }) => (from === 2 && "replyLost") || (kind === "recover" && "lost"));
-  await sleep(600);
-  await stall();
-  void codeOf(cluster.propose(3, set("k", "v")));
-  await sleep(500);
-  assert.deepEqual([count(FETCHES) > 0, count(RECOVERIES)], [true, 0]);
 });
 
 const missesCommits = ({ from, to, kind }) =>

@@ -159,7 +159,6 @@ test("a sum is complete if the newest add has left the newest page of the index 
     indexEntriesMax: 2,
     indexLatest: 1,
     ownerTimeoutMs: 100,
-    hedgeSuspendedMsMax: 100,
   });
   await executeAllBefore(cluster);
   const gets: Promise<unknown>[] = [];

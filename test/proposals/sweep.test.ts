@@ -46,7 +46,7 @@ describe("an instance that holds up others", () => {
 
 test("64: an undecided instance of a past epoch is recovered at once, though its owner is reachable and leads it", async (t) => {
   const cluster = await formed(t);
-  Object.assign(cluster.limits, { ownerTimeoutMs: 60_000, hedgeSuspendedMsMax: 60_000 });
+  cluster.limits.ownerTimeoutMs = 60_000;
   let first: InstanceId | null = null;
   cluster.intercept(({ from, request }) => {
     if (request.kind !== "preAccept" || from !== 1) return "deliver";

@@ -151,7 +151,6 @@ describe("the console's diagnostic actions", { skip: noBrowser }, () => {
     const limits = {
       recoverAfterMs: NEVER_MS,
       ownerTimeoutMs: NEVER_MS,
-      hedgeSuspendedMsMax: NEVER_MS,
       hedgeAfterMs: NEVER_MS,
     };
     const { cluster: served, places } = await servedCluster(t, { tokens }, { limits });
