@@ -1,9 +1,10 @@
 /**
- * The status of a replica, as this process sees it, and what each status permits.
+ * The status of a replica, as this process sees it, and what the status permits.
  *
- * `STATUSES` defines each status and its error. Faults are independent, so a process can be in
- * several statuses at once. A healthy voter is in none, and may do everything. `REFUSED_IN` lists,
- * for each activity, the statuses that forbid it. The first of them that holds gives the error.
+ * A replica has exactly one role. Beside it, any number of conditions can hold, which concern its
+ * membership, its epoch, its store, its quorum and its load. A voter without a condition may do
+ * everything. `REFUSED_IN` lists, for each activity, the roles and conditions that forbid it. The
+ * first of them that holds gives the error.
  *
  * Another process of the replica may have stored a newer role or epoch. Wherever safety depends on
  * these, the transaction or the read checks them again (protocol/epoch-fence.ts, read/local.ts).
@@ -24,62 +25,36 @@ import { JOINING } from "./context.ts";
 import { lagBehind } from "./lag.ts";
 import { hasRecentQuorum, quorumProblem } from "./reachable.ts";
 
+/** A replica has exactly one role in its active epoch. */
+export type Role =
+  /** The store has no identity: it is new, or was emptied. */
+  | "joining"
+  /** The replica has an id, but only a part of the data. It is being added, or it resyncs. */
+  | "receivingSnapshot"
+  /** It has all data, and serves reads unless it is known to be removed (RECONFIGURE 3d). */
+  | "learner"
+  | "voter";
+
+export function roleOf({ identity: { replica, chain } }: Context): Role {
+  if (replica === null) return "joining";
+  if (isReceivingSnapshot(replica)) return "receivingSnapshot";
+  return isVoter(chain, replica.epoch, replica.self) ? "voter" : "learner";
+}
+
+export type Condition = keyof typeof CONDITIONS;
+export type Status = Role | Condition;
+
 type Definition = {
   readonly holds: (ctx: Context) => boolean;
-  /** The cause and the remedy. A status without a message refuses no request at admission. */
+  /** The cause and the remedy. A condition without a message refuses no request at admission. */
   readonly message?: (ctx: Context, activity: Activity) => string | null;
 };
 
 export const BACKING_OFF =
   "this server is backing off, because its transactions conflict with another server's: use another server";
 
-export type Status =
-  | "joining"
-  | "receivingSnapshot"
-  | "learner"
-  | "suspendedLearner"
-  | "leaving"
-  | "removed"
-  | "unlisted"
-  | "forming"
-  | "frozen"
-  | "draining"
-  | "storeUnreachable"
-  | "storeUnsafe"
-  | "corrupt"
-  | "storageUnverified"
-  | "recordsLost"
-  | "votesLost"
-  | "noQuorum"
-  | "quorumUnconfirmed"
-  | "backingOff"
-  | "farBehind"
-  | "catchingUp"
-  | "lagging";
-
-export const STATUSES: Readonly<Record<Status, Definition>> = {
-  // Membership (spec/RECONFIGURE.md).
-
-  /** The store has no identity: it is new, or was emptied. */
-  joining: { holds: (ctx) => roleOf(ctx) === "joining", message: notVoterMessage },
-  /** The replica has an id, but only a part of the data. It is being added, or it resyncs. */
-  receivingSnapshot: {
-    holds: (ctx) => roleOf(ctx) === "receivingSnapshot",
-    message: notVoterMessage,
-  },
-  /**
-   * The replica has all data, but is no voter of its active epoch. It serves reads, unless it is
-   * known to be removed (RECONFIGURE 3d).
-   */
-  learner: { holds: (ctx) => roleOf(ctx) === "learner", message: notVoterMessage },
-  /**
-   * A learner whose store cannot be trusted. Its clients have voters among their endpoints, so it
-   * also refuses the watches and optimistic reads that a suspended voter serves.
-   */
-  suspendedLearner: {
-    holds: (ctx) => roleOf(ctx) === "learner" && !permits(ctx, "vote"),
-    message: (ctx) => whyRefused(ctx, "vote"),
-  },
+/** The replica is on its way out of the cluster (spec/RECONFIGURE.md). */
+const MEMBERSHIP: Record<"leaving" | "removed" | "unlisted", Definition> = {
   /** The replica is a voter of its active epoch, but not of the newest one. */
   leaving: { holds: isLeaving, message: notVoterMessage },
   /**
@@ -97,6 +72,10 @@ export const STATUSES: Readonly<Record<Status, Definition>> = {
    * the instances of the epochs in which it voted (RECONFIGURE 16).
    */
   unlisted: { holds: (ctx) => reportedStatus(ctx) === "removed", message: notVoterMessage },
+};
+
+/** The voters are changing. */
+const EPOCH: Record<"forming" | "frozen" | "draining", Definition> = {
   /** Not all founding members vote yet, so a write would have too few copies (RECONFIGURE 0c). */
   forming: {
     holds: ({ identity }) => isForming(identity.chain),
@@ -107,9 +86,18 @@ export const STATUSES: Readonly<Record<Status, Definition>> = {
   frozen: { holds: (ctx) => ctx.identity.replica?.frozen === true || hasNextEpoch(ctx) },
   /** The next epoch is decided, and the replica executes the rest of its active one. */
   draining: { holds: hasNextEpoch },
+};
 
-  // The store. voting-guard.ts records all of these faults but the first, with their messages.
+type StoreFault =
+  | "storeUnreachable"
+  | "storeUnsafe"
+  | "corrupt"
+  | "storageUnverified"
+  | "recordsLost"
+  | "votesLost";
 
+/** voting-guard.ts records the faults that make a store untrustworthy, with their messages. */
+const STORE: Record<StoreFault | "suspendedLearner", Definition> = {
   /**
    * The store has not responded lately. Requests are admitted, and fail with the store's own error.
    * That error also replaces noQuorum, since such a process sends no heartbeats.
@@ -148,19 +136,29 @@ export const STATUSES: Readonly<Record<Status, Definition>> = {
     holds: ({ votingGuard }) => votingGuard.loss?.suspendsVoting === true,
     message: ({ votingGuard }) => votingGuard.lossProblem(),
   },
+  /**
+   * A learner whose store cannot be trusted. Its clients have voters among their endpoints, so it
+   * also refuses the watches and optimistic reads that a suspended voter serves.
+   */
+  suspendedLearner: {
+    holds: (ctx) => roleOf(ctx) === "learner" && !permits(ctx, "vote"),
+    message: (ctx) => whyRefused(ctx, "vote"),
+  },
+};
 
-  // The quorum, from the most lenient test to the strictest.
-
+/** Too few voters respond. The conditions go from the most lenient test to the strictest. */
+const QUORUM: Record<"noQuorum" | "quorumUnconfirmed", Definition> = {
   /** No quorum has responded for `quorumLostMs`, and no pause of this process explains that. */
   noQuorum: { holds: hasLostQuorum, message: noQuorumMessage },
   /** No quorum has responded for `quorumLostMs`, for whatever reason. */
   quorumUnconfirmed: { holds: (ctx) => !hasRecentQuorum(ctx, ctx.limits.quorumLostMs) },
+};
 
-  // The progress of this process.
-
+/** This process has more work than it can do at once. */
+const LOAD: Record<"backingOff" | "farBehind" | "catchingUp" | "lagging", Definition> = {
   /**
    * Its transactions conflict with another server's, or their store is slow under load. It yields
-   * to the first server by name, which never backs off (PROPOSAL 77).
+   * to the first server by name, which never backs off (LATENCY 77).
    */
   backingOff: { holds: (ctx) => ctx.isBackingOff(), message: () => BACKING_OFF },
   /** Its backlog is so long that a client is better served by another datacenter. */
@@ -176,6 +174,8 @@ export const STATUSES: Readonly<Record<Status, Definition>> = {
   /** A peer is more than `laggingAbove` instances ahead of it. */
   lagging: { holds: (ctx) => lagBehind(ctx) > ctx.limits.laggingAbove },
 };
+
+export const CONDITIONS = { ...MEMBERSHIP, ...EPOCH, ...STORE, ...QUORUM, ...LOAD };
 
 const NO_DATA = ["joining", "receivingSnapshot"] as const;
 /** The statuses in which `reportedStatus` is not "active". */
@@ -209,7 +209,7 @@ const UNHEALTHY = [
 ] as const;
 
 export const REFUSED_IN = {
-  // Requests of clients. The status `noQuorum` gives 503 noQuorum, and the others 503 notReady.
+  // Requests of clients. The condition `noQuorum` gives 503 noQuorum, and all else 503 notReady.
 
   /**
    * Every read, list, write and lease request passes this check first, and then that of its kind. A
@@ -307,7 +307,7 @@ export const REFUSED_IN = {
   takeBallot: NO_OWN_VOTE,
   /**
    * To a process with a fault of its own, every owner looks late. A drain, a resync and a catch-up
-   * fetch and recover by their own rules (PROPOSAL 75).
+   * fetch and recover by their own rules (LATENCY 75).
    */
   hedge: [...NO_DATA, "draining", ...SUSPENDED, "catchingUp", "lagging"],
   /** A hedge's ballot stalls a healthy owner, unless a quorum completes the recovery at once. */
@@ -333,7 +333,11 @@ export const REFUSED_IN = {
 export type Activity = keyof typeof REFUSED_IN;
 
 export function hasStatus(ctx: Context, status: Status): boolean {
-  return STATUSES[status].holds(ctx);
+  return isCondition(status) ? CONDITIONS[status].holds(ctx) : roleOf(ctx) === status;
+}
+
+function isCondition(status: Status): status is Condition {
+  return status in CONDITIONS;
 }
 
 /** The first status that forbids the activity. Null if it is permitted. */
@@ -366,16 +370,8 @@ export function refusalError(ctx: Context, status: Status, activity: Activity): 
 }
 
 export function refusalMessage(ctx: Context, status: Status, activity: Activity): string {
-  return STATUSES[status].message?.(ctx, activity) ?? `this replica has the status ${status}`;
-}
-
-/** A replica has exactly one role in its active epoch. */
-export type Role = "joining" | "receivingSnapshot" | "learner" | "voter";
-
-export function roleOf({ identity: { replica, chain } }: Context): Role {
-  if (replica === null) return "joining";
-  if (isReceivingSnapshot(replica)) return "receivingSnapshot";
-  return isVoter(chain, replica.epoch, replica.self) ? "voter" : "learner";
+  if (!isCondition(status)) return notVoterMessage(ctx, activity);
+  return CONDITIONS[status].message?.(ctx, activity) ?? `this replica has the status ${status}`;
 }
 
 /** Whether the replica is a learner with a complete snapshot, and is not known to be removed. */

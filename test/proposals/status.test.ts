@@ -1,8 +1,8 @@
-/** Puts a replica into each status, and compares what it permits with ARCHITECTURE.md. */
+/** Gives a replica each role and condition, and compares what it permits with ARCHITECTURE.md. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { hasStatus, permits, STATUSES } from "../../proposals/core/status.ts";
+import { CONDITIONS, hasStatus, permits } from "../../proposals/core/status.ts";
 import { loopsOf } from "../../proposals/loops.ts";
 import { report } from "../../proposals/report.ts";
 import { setPeer, standaloneContext } from "../support/standalone-context.ts";
@@ -34,6 +34,8 @@ function healthyVoter() {
   return { ctx, parts, at, heartbeat, run };
 }
 
+const ROLES = ["joining", "receivingSnapshot", "learner", "voter"];
+
 const CAUSES = {
   joining: ({ ctx }) => ctx.identity.update(null, []),
   receivingSnapshot: ({ ctx }) => Object.assign(ctx.identity.replica, { epoch: 0 }),
@@ -41,6 +43,7 @@ const CAUSES = {
     ctx.identity.chain = [linkOf(1, [2, 3])];
     heartbeat(0, 3);
   },
+  voter() {},
   suspendedLearner(replica) {
     CAUSES.learner(replica);
     CAUSES.storeUnsafe(replica);
@@ -64,7 +67,6 @@ const CAUSES = {
   votesLost: ({ ctx }) => ctx.votingGuard.setLoss({ suspendsVoting: true, names: [] }),
   noQuorum: ({ run }) => run(3_250),
   quorumUnconfirmed: ({ at }) => Object.assign(at, { ms: at.ms + 3_250 }),
-  quorumOverdue: ({ run }) => run(750),
   backingOff: ({ ctx }) => Object.assign(ctx, { isBackingOff: () => true }),
   farBehind: ({ heartbeat }) => heartbeat(10_001),
   catchingUp({ run, heartbeat }) {
@@ -72,15 +74,12 @@ const CAUSES = {
     heartbeat(500);
   },
   lagging: ({ heartbeat }) => heartbeat(501),
-  stalled({ ctx, run }) {
-    void ctx.pauses.timed(() => new Promise(() => {}));
-    run(250);
-  },
 };
 
 function cellsOf({ ctx, parts }): string[] {
   const cell = (...activities) => (activities.every((each) => permits(ctx, each)) ? "yes" : "no");
   const write = cell("serveClients", "propose");
+  const hedge = cell("maintainLog", "hedge");
   return [
     write === "yes" && !permits(ctx, "beginInstance") ? "waits" : write,
     cell("serveClients", "readLinearizable"),
@@ -88,22 +87,23 @@ function cellsOf({ ctx, parts }): string[] {
     cell("watch"),
     cell("vote"),
     cell("maintainLog", "takeBallot"),
-    cell("maintainLog", "hedge"),
+    hedge === "yes" && !permits(ctx, "takeBallot") ? "fetches" : hedge,
     cell("expireLeases"),
     report(parts).problemCodes.join(", ") || "ready",
   ];
 }
 
 /** Some cells describe what the store or the server does after the status has permitted it. */
-function atAdmission(cell: string): string {
-  if (cell === "see below") return "ready";
-  return cell === "fails" || cell.endsWith("¹") ? "yes" : cell.replace(/\W$/, "");
+function atAdmission(cell: string, column: number): string {
+  if (cell === "storeUnreachable") return "ready";
+  const isRead = column === 1;
+  return cell === "fails" || cell === "finishes" || (cell === "waits" && isRead) ? "yes" : cell;
 }
 
 const rows = rowsUnder("The status of a replica");
 
-test("the table has every status, and a healthy voter has none", () => {
-  const statuses = Object.keys(STATUSES);
+test("the tables have every role and condition, and a healthy voter has no condition", () => {
+  const statuses = [...ROLES, ...Object.keys(CONDITIONS)];
   assert.deepEqual(
     rows.map(([status]) => status),
     statuses,
@@ -111,7 +111,7 @@ test("the table has every status, and a healthy voter has none", () => {
   const { ctx } = healthyVoter();
   assert.deepEqual(
     statuses.filter((status) => hasStatus(ctx, status)),
-    [],
+    ["voter"],
   );
 });
 
