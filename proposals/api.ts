@@ -431,7 +431,7 @@ export type Replica = {
    * it does not.
    */
   refusal(sender: Sender): string | null;
-  /** Whether peers should reconnect, to reach another server of this datacenter (PROPOSAL 77b). */
+  /** Whether peers should reconnect, to reach another server of this datacenter (LATENCY 77b). */
   isBackingOff(): boolean;
   /** Whether this is a member with a complete snapshot that does not vote. Does no I/O. */
   isLearner(): boolean;

@@ -292,7 +292,7 @@ async function handleHealthCheck(ctx: Context): Promise<PeerReply> {
 
 /**
  * A learner starts no recovery, so this voter hedges the instances that the learner's read waits
- * for (PROPOSAL 74d).
+ * for (LATENCY 74d).
  */
 async function handleReadIndex(
   ctx: Context,

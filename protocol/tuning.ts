@@ -160,7 +160,7 @@ const recovery = {
   hedgeFetchAhead: 64,
 } as const;
 
-/** The backoff of a server whose transactions conflict with another server's (PROPOSAL 77). */
+/** The backoff of a server whose transactions conflict with another server's (LATENCY 77). */
 const contention = {
   /** How often a server checks whether it must back off. It shares the lease clock's timer. */
   backoffCheckMs: LEASE_TIME_MS,
@@ -176,7 +176,7 @@ const contention = {
   contendedReadMs: 100,
   /**
    * It resumes after this time, unless the replica has a backlog or a read of the store takes
-   * `backoffSlowReadMs`. A backoff for a catch-up can end sooner (PROPOSAL 77g).
+   * `backoffSlowReadMs`. A backoff for a catch-up can end sooner (LATENCY 77d).
    */
   backoffMsMin: 10_000,
   backoffSlowReadMs: 50,
@@ -283,7 +283,7 @@ const membership = {
    * leaves undecided.
    */
   drainTurnMs: 100,
-  /** A drain leaves a longer backlog to the catch-up, and pauses meanwhile (PROPOSAL 70c). */
+  /** A drain leaves a longer backlog to the catch-up, and pauses meanwhile (LATENCY 70c). */
   drainBacklogMax: capacities.backlogMax,
   /**
    * A replica with more open instances does not freeze, because its report of them must fit into a

@@ -8,7 +8,8 @@ import { parseSync } from "oxc-parser";
 
 const COLUMNS_MAX = 100;
 const SKIPPED_FOLDER = /(^|\/)(\.[^/]+|node_modules|dist|generated)$|^test\/stored\/./;
-const DOCUMENT = /\b(PROPOSAL|RECONFIGURE|KEYS|LEASES|INTEGRITY|TOMBSTONES|TRUNCATION|ERRORS)\b/g;
+const DOCUMENT =
+  /\b(PROPOSAL|LATENCY|RECONFIGURE|KEYS|LEASES|INTEGRITY|TOMBSTONES|TRUNCATION|ERRORS)\b/g;
 const REFERENCE = /spec\/[\w/.-]+|\b(steps?|rules?|decisions?) (\d+[a-z]?|[a-l]\d?)\b/gi;
 /** What may surround a citation without explaining it: more numbers, a heading and connectives. */
 const FILLER = /"[^"]*"|\b([a-z]?\d+[a-z]?|[a-l]|and|to|of|in|as|see|md)\b/gi;

@@ -12,7 +12,7 @@ export function roundTripMs(ctx: Context, id: ReplicaId): number {
 
 /**
  * The round trip to a peer, capped for the hedge delay. The replies that a fault has delayed
- * inflate the average, which must not give the peer more time at its next fault (PROPOSAL 72).
+ * inflate the average, which must not give the peer more time at its next fault (LATENCY 72).
  */
 export function healthyRoundTripMs(ctx: Context, id: ReplicaId): number {
   return Math.min(

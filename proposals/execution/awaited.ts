@@ -15,7 +15,7 @@ export async function pollAwaited(ctx: Context, ids: readonly InstanceId[]): Pro
   const committed: InstanceId[] = [];
   // This process commits the instances that it leads. An instance in `blocked` is committed, and
   // continues with the one it waits for. Neither holds during a backoff, when another server does
-  // that work (PROPOSAL 77).
+  // that work (LATENCY 77).
   const isBackingOff = hasStatus(ctx, "backingOff");
   const isOpen = (id: InstanceId) =>
     !ctx.executed.has(id) &&

@@ -64,7 +64,7 @@ async function drainStep(ctx: Context, state: State, ids: readonly InstanceId[])
 
 /**
  * Each step of a drain scans all open instances, so it pauses while a catch-up works through a long
- * backlog of K (PROPOSAL 70c).
+ * backlog of K (LATENCY 70c).
  */
 async function leaveToCatchUp(ctx: Context, start: Frontier): Promise<void> {
   const settled =

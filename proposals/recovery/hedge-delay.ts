@@ -6,7 +6,7 @@ import { healthyRoundTripMs, otherVoters, slowQuorumMs } from "../core/round-tri
 /**
  * How long an instance may block others before it is hedged. A shorter delay would preempt a
  * healthy owner. A busy process waits longer, because the Commit may already be in its queue
- * (PROPOSAL 72).
+ * (LATENCY 72).
  */
 export function hedgeDelayMs(ctx: Context, owner: ReplicaId): number {
   const { clock, limits } = ctx;

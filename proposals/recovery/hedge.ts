@@ -1,5 +1,5 @@
 /**
- * Hedging (PROPOSAL 72 to 76). Once an instance has blocked execution or a read for longer than a
+ * Hedging (LATENCY 72 to 76). Once an instance has blocked execution or a read for longer than a
  * healthy owner needs, this process fetches it from another voter and recovers it, without waiting
  * for the failure detector.
  */
@@ -121,7 +121,7 @@ function isResponding(ctx: Context, owner: ReplicaId): boolean {
 
 /**
  * Whether a heartbeat is overdue in either direction, since a link may fail in only one. That tells
- * a faulty owner from a slow one sooner than the failure detector does (PROPOSAL 72a).
+ * a faulty owner from a slow one sooner than the failure detector does (LATENCY 72a).
  */
 function isSilent(ctx: Context, owner: ReplicaId): boolean {
   return isReplyOverdue(ctx, owner) || isRequestOverdue(ctx, owner);
@@ -129,7 +129,7 @@ function isSilent(ctx: Context, owner: ReplicaId): boolean {
 
 /**
  * Whether the owner has left a heartbeat without a reply for too long. Silence alone proves
- * nothing, because a slow voter can delay the next heartbeat (PROPOSAL 72a).
+ * nothing, because a slow voter can delay the next heartbeat (LATENCY 72a).
  */
 function isReplyOverdue(ctx: Context, owner: ReplicaId): boolean {
   const awaitedMs = ctx.clock.monotonicMs() - (ctx.health.get(owner)?.awaitedSinceMs ?? Infinity);
@@ -167,13 +167,13 @@ async function hedgeOwner(
 ): Promise<void> {
   const afterMs = hedgeDelayMs(ctx, owner);
   const silent = isSilent(ctx, owner);
-  // Large values are left to their owner, so loading them would be in vain (PROPOSAL 74a).
+  // Large values are left to their owner, so loading them would be in vain (LATENCY 74a).
   const isLarge = (id: InstanceId): boolean =>
     isTooLargeToRelay(state.recovery.schedule.stuck.get(id)?.bytes ?? 0);
   const late = ids.filter((id) => waitedMs(ctx, id) >= afterMs && (silent || !isLarge(id)));
   const bypassed = isBypassed(ctx, state, owner);
   if ((late.length === 0 && !bypassed) || !permits(ctx, "hedge")) return;
-  // Under overload every instance is late, and hedges would only add work (PROPOSAL 76).
+  // Under overload every instance is late, and hedges would only add work (LATENCY 76).
   if (!silent && ctx.clock.busyShare() >= ctx.limits.overloadFromShare) return;
   if (bypassed) void fetchAround(ctx, state, owner, ids);
 
@@ -199,7 +199,7 @@ async function hedgeOwner(
 
 /**
  * How much longer a late instance is left to its owner. Its payload may still be in transit, and a
- * Recover that overtook it would make the write a Nop (PROPOSAL 74a).
+ * Recover that overtook it would make the write a Nop (LATENCY 74a).
  */
 function graceMs(ctx: Context, owner: ReplicaId, record: InstanceRecord | null): number {
   const value = record?.value ?? record?.initPayload ?? null;
@@ -258,7 +258,7 @@ function isPreempted(id: InstanceId, record: InstanceRecord | null): boolean {
 
 /**
  * The owner's other instances that are hedged together with a late one. Execution names only a few
- * blockers at a time, and each further group would cost another delay (PROPOSAL 74b).
+ * blockers at a time, and each further group would cost another delay (LATENCY 74b).
  */
 async function furtherBlockers(
   ctx: Context,
@@ -280,7 +280,7 @@ async function furtherBlockers(
 
 /**
  * Fetches the blockers from the nearest third voter, since no Commit arrives across a cut link
- * (PROPOSAL 73). The page reaches beyond them, because each commit would reveal the next missing
+ * (LATENCY 73). The page reaches beyond them, because each commit would reveal the next missing
  * one. Never rejects.
  * @returns how many instances it committed
  */
@@ -319,7 +319,7 @@ async function fetchAround(
 
 /**
  * Hedges the instances that a learner fetches, without the slots by which `fetchAround` reaches
- * ahead. Only their owner may have named them to the learner (PROPOSAL 74d).
+ * ahead. Only their owner may have named them to the learner (LATENCY 74d).
  */
 export function hedgeForLearner(ctx: Context, from: ReplicaId, ranges: readonly SlotRange[]): void {
   const { chain, replica } = ctx.identity;

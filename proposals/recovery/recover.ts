@@ -165,7 +165,7 @@ async function recoverOnce(
 }
 
 /**
- * Runs a first hedge without the owner, which may be overloaded (PROPOSAL 76). Null if the others
+ * Runs a first hedge without the owner, which may be overloaded (LATENCY 76). Null if the others
  * are too few or too slow, so the fault may be theirs.
  */
 async function runWithoutOwner(ctx: Context, state: State, round: Round): Promise<Ended | null> {

@@ -1,5 +1,6 @@
 /**
- * Decides when a recovery is due, for the sweep, a drain and a hedge (PROPOSAL 63 to 65 and 74).
+ * Decides when a recovery is due, for the sweep, a drain and a hedge (PROPOSAL 63 to 65,
+ * LATENCY 74).
  * The waits only keep recoveries from preempting an owner or each other: ballots make them safe at
  * any time. These functions are pure, and recovery-schedule.ts gathers their inputs.
  */
@@ -25,7 +26,7 @@ export type Stuck = {
    * accepted at it.
    */
   turnStartMs: number;
-  /** Whether it has qualified for a hedge, so that it is no longer left to its owner (step 74). */
+  /** Whether it has qualified for a hedge, and so is no longer left to its owner (LATENCY 74). */
   isLate: boolean;
 };
 
@@ -95,14 +96,14 @@ function ownerGraceMs(stuck: Readonly<Stuck>, situation: InTurn, limits: Limits)
   if (!isOwnerSuspected && !isPreempted)
     return (isBlocking ? 1 : 2) * Math.max(baseMs, limits.ownerTimeoutMs);
   // An unknown payload may be behind a cut link, so its commit gets time to be fetched
-  // (PROPOSAL 73).
+  // (LATENCY 73).
   return isBlocking && stuck.bytes > 0 ? 0 : baseMs;
 }
 
 /**
  * Voters that hedge together all take the same counter, and nothing preempts the highest of them,
  * so a first hedge needs no turn. Its coordinator may fail too, so a second one may take over from
- * it (PROPOSAL 74 and 74c).
+ * it (LATENCY 74 and 74c).
  */
 function needsNoTurn(
   { ballot, attempts, bytes, turnStartMs }: Readonly<Stuck>,

@@ -21,7 +21,7 @@ import {
 
 /**
  * A hedge is a recovery that starts early, while the owner may still work on the instance
- * (PROPOSAL 74).
+ * (LATENCY 74).
  */
 export type RecoveryKind = "recovery" | "hedge";
 

@@ -158,7 +158,7 @@ async function sweep(ctx: Context, state: State): Promise<void> {
 
 /**
  * New commits pile up behind a backlog, and each sweep would scan them all. So while it shrinks,
- * one sweep is skipped for each page of open instances (PROPOSAL 70c).
+ * one sweep is skipped for each page of open instances (LATENCY 70c).
  */
 function skipsSweep(ctx: Context, state: State): boolean {
   const skips =

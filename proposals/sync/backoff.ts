@@ -1,5 +1,5 @@
 /**
- * Contention backoff (PROPOSAL 77). Servers that share a replica can abort each other's
+ * Contention backoff (LATENCY 77). Servers that share a replica can abort each other's
  * transactions faster than they commit them. They then leave the replica to the first of them for a
  * while, since one writer has no conflicts.
  */
@@ -68,14 +68,14 @@ type Running = {
 
 type State =
   /**
-   * Until `cooldownUntilMs`, neither a slow read without contention (PROPOSAL 77a) nor a single
-   * conflict during a catch-up (PROPOSAL 77g) starts a backoff.
+   * Until `cooldownUntilMs`, neither a slow read without contention (LATENCY 77a) nor a single
+   * conflict during a catch-up (LATENCY 77d) starts a backoff.
    */
   | { readonly kind: "serving"; readonly cooldownUntilMs: number; isStarving(): boolean }
   | ({ readonly kind: "backingOff" } & Running)
   /**
    * A peer keeps sending one vote here, so it reaches no other server. This server votes again at
-   * once, and the backoff ends at its next check (PROPOSAL 77c).
+   * once, and the backoff ends at its next check (LATENCY 77c).
    */
   | ({ readonly kind: "voteNeeded" } & Running);
 
@@ -107,7 +107,7 @@ export function createBackoff(
 
   /**
    * The large transactions of a catch-up lose every race with another server's votes, so one
-   * conflict is enough (PROPOSAL 77g).
+   * conflict is enough (LATENCY 77d).
    */
   const shouldYieldCatchUp = (cooldownUntilMs: number): boolean =>
     ctx.clock.monotonicMs() >= cooldownUntilMs &&
@@ -175,7 +175,7 @@ function countRefusal({ clock }: Context, refusals: Refusals, vote: string): num
 
 /**
  * Waits for the end of a backoff. It ends early if execution stalls, since the other server may be
- * lost (PROPOSAL 77c). Never rejects.
+ * lost (LATENCY 77c). Never rejects.
  */
 async function awaitEnd(
   ctx: Context,
@@ -213,7 +213,7 @@ async function awaitEnd(
     if (nowMs - advanced.atMs >= idleMsMax) return "otherServerIdle";
     if (cause === "catchUp" && ctx.readiness.knownBacklog() === 0) remainder ??= highestKnown(ctx);
     // The minimum duration and the lower threshold for a slow read keep a server from flapping
-    // under a lasting load. A catch-up does not come back, so it needs neither (PROPOSAL 77g).
+    // under a lasting load. A catch-up does not come back, so it needs neither (LATENCY 77d).
     const slowReadMs = cause === "load" ? limits.backoffSlowReadMs : limits.starvedReadMs;
     const isCaughtUp = remainder !== null && frontierWithin(remainder, progress.executed);
     const isHealthy = nowMs - readMs < slowReadMs && !hasBacklog;

@@ -119,7 +119,7 @@ type Column = {
 /**
  * Skips what is executed. Rewinds if execution waits for a slot of another peer's lost page, since
  * nothing after it could execute. That happens once for each slot, so that the walk ends
- * (PROPOSAL 70b).
+ * (LATENCY 70b).
  */
 function followExecution(
   ctx: Context,
@@ -138,7 +138,7 @@ function followExecution(
 
 /**
  * Takes each slot from the column that is least ahead of its execution. Instances that are fetched
- * early would only wait (PROPOSAL 70a).
+ * early would only wait (LATENCY 70a).
  */
 function nextPart(columns: readonly Column[], count: number): InstanceId[] {
   const ahead = ({ reached, executed }: Column): number => reached - executed;
@@ -211,7 +211,7 @@ async function openAmong(
 
 /**
  * Whether a backlog is left to catch up on, and execution has advanced beyond `before`
- * (PROPOSAL 70c).
+ * (LATENCY 70c).
  */
 export function isBacklogShrinking(ctx: Context, before: Frontier): boolean {
   return hasStatus(ctx, "lagging") && countAbove(before, ctx.executed.frontier()) > 0;

@@ -1,7 +1,7 @@
 /**
  * Fetches instances that peers have executed and this replica lacks. They are decided, so they need
  * no recovery. Each peer has one page in flight, and no instance is requested from two peers,
- * because all pages share this datacenter's link (PROPOSAL 69 and 70).
+ * because all pages share this datacenter's link (PROPOSAL 69, LATENCY 70).
  */
 
 import { stepAcceptor } from "../../protocol/acceptor.ts";
@@ -156,7 +156,7 @@ async function unlessBusy(
   walk: () => Promise<unknown>,
 ): Promise<void> {
   const { from, hedges } = fetching;
-  // Behind a cut link one hedge follows another, which would starve the catch-up (PROPOSAL 73).
+  // Behind a cut link one hedge follows another, which would starve the catch-up (LATENCY 73).
   if (hedges.has(peer)) await hedges.get(peer);
   if (from.has(peer)) return;
   from.set(peer, null);
@@ -216,7 +216,7 @@ async function fetchFrom(
 
 /**
  * Fetches one page of instances, of which the peer may have committed only a few. Never rejects
- * (PROPOSAL 73).
+ * (LATENCY 73).
  * @returns how many of them were not committed here before
  */
 async function fetchCommitted(

@@ -1,7 +1,7 @@
 /**
  * A standby is a server that gets neither votes nor writes. It leaves the progress record and
  * pruning to the other servers, whose transactions it would only abort, for as long as the store
- * shows that they do this work (PROPOSAL 77d to 77f).
+ * shows that they do this work (LATENCY 78 to 78b).
  */
 
 import { frontierWithin } from "../../protocol/frontier.ts";
@@ -57,7 +57,6 @@ export function createStandby(
     sharesWork: () => isRecent(workedMs) && hasOtherServer(),
     async defersProgress(due) {
       if (!isStandby()) return false;
-      // The read also takes the place of the write as the probe of the store's latency.
       await refreshProgress(ctx);
       const nowMs = clock.monotonicMs();
       if (progress === null || isStored(ctx, progress.due)) progress = { due, sinceMs: nowMs };

@@ -1,6 +1,6 @@
 /**
  * Detects that the servers of this replica starve each other with conflicting transactions
- * (PROPOSAL 77a).
+ * (LATENCY 77a).
  */
 
 import type { Context } from "../core/context.ts";

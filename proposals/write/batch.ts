@@ -121,7 +121,7 @@ function createQueue(parts: Dependencies, load: RequestLoad): Enqueue {
 
   /**
    * Submits the batch as one instance. Requests on contended keys get separate instances
-   * (PROPOSAL 68). Never rejects.
+   * (LATENCY 68). Never rejects.
    */
   async function sendBatch(
     batch: readonly Queued[],

@@ -1,7 +1,7 @@
 /**
  * Tracks contended keys, which several clients write at the same time. A command on such a key may
  * need a second round trip, and waits until the conflicting instances are executed. So it must not
- * share an instance with commands that need neither (PROPOSAL 68).
+ * share an instance with commands that need neither (LATENCY 68).
  */
 import { accessesConflict, footprints, isBucketFootprint } from "../../protocol/conflict.ts";
 import { sameDeps } from "../../protocol/deps.ts";

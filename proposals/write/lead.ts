@@ -60,7 +60,7 @@ export async function leadOrLeave(
     );
   } finally {
     ctx.inFlight.stopLeading(own.id);
-    // A recovery has taken over, and its Commit may not reach this replica (PROPOSAL 72).
+    // A recovery has taken over, and its Commit may not reach this replica (LATENCY 72).
     if (!isCommittedHere(ctx, own.id)) ctx.blocked.markUrgent(own.id);
   }
 }

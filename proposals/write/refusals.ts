@@ -30,7 +30,7 @@ export function nothingProposed(
     );
   }
   // An owner submits nothing without a quorum. A server whose store hangs sends no heartbeats
-  // either, so this cannot tell the two apart (PROPOSAL 72a).
+  // either, so this cannot tell the two apart (LATENCY 72a).
   if (options.cause === undefined && hasStatus(ctx, "noQuorum"))
     return new EpoxyError(
       "notReady",

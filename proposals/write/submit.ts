@@ -99,7 +99,7 @@ export async function submitBatch(
       continue;
     }
     // Nothing is submitted without a quorum: this replica's replies would name the instance, and
-    // block the others until they have recovered it (PROPOSAL 72a).
+    // block the others until they have recovered it (LATENCY 72a).
     if (status !== null && hasStatus(ctx, "noQuorum")) {
       await ctx.clock.sleep(Math.min(20, left), ctx.stop.signal);
       continue;

@@ -1,5 +1,5 @@
 /**
- * A TCP load balancer stops routing to a server that backs off (PROPOSAL 77), but leaves its
+ * A TCP load balancer stops routing to a server that backs off (LATENCY 77), but leaves its
  * connections open.
  */
 

@@ -1,4 +1,4 @@
-/** Mutants of the contention backoff (PROPOSAL 77), and of the heartbeats on a slow store. */
+/** Mutants of the contention backoff (LATENCY 77), and of the heartbeats on a slow store. */
 import { type Mutant, mutant } from "./mutant.ts";
 
 const BACKOFF = "proposals/sync/backoff.ts";
@@ -50,28 +50,28 @@ export const BACKOFF_MUTANTS: readonly Mutant[] = [
     "faults/slowdown/sample: a server that backs off",
   ),
   mutant(
-    "77g: servers that catch up confirm each other late",
+    "77d: servers that catch up confirm each other late",
     BACKOFF,
     ".beat(limits.syncEveryMs)",
     ".beat()",
     `${TEST}of two servers that restart`,
   ),
   mutant(
-    "77g: a server waits for a dead one to catch up",
+    "77d: a server waits for a dead one to catch up",
     BACKOFF,
     "!mayBackOff(limits.backoffIdleMs)",
     "false",
     `${TEST}a server takes over a long catch-up`,
   ),
   mutant(
-    "77g: a server keeps yielding to one that reaches no peer",
+    "77d: a server keeps yielding to one that reaches no peer",
     BACKOFF,
     ">= cooldownUntilMs",
     "> -Infinity",
     `${TEST}a server takes over a catch-up from a live one`,
   ),
   mutant(
-    "77g: a backoff outlasts its catch-up",
+    "77d: a backoff outlasts its catch-up",
     BACKOFF,
     "isCaughtUp || ",
     "",

@@ -2,7 +2,7 @@ import { type Mutant, mutant } from "./mutant.ts";
 
 const BACKPRESSURE = "proposals/write/backpressure.ts";
 
-/** spec/PROPOSAL.md steps 53b, 53c, 60 and 68: each mutant lets a write wait for too long. */
+/** PROPOSAL 53b, 53c and 60, LATENCY 68: each mutant lets a write wait for too long. */
 export const progress: readonly Mutant[] = [
   mutant(
     "53b: seq is the owner's own clock",

@@ -1,4 +1,4 @@
-/** Mutants of the standby servers (PROPOSAL 77d to 77f). */
+/** Mutants of the standby servers (LATENCY 78 to 78b). */
 import { type Mutant, mutant } from "./mutant.ts";
 
 const STANDBY = "proposals/sync/standby.ts";
@@ -7,70 +7,70 @@ const TEST = "proposals/standby: ";
 
 export const standby: readonly Mutant[] = [
   mutant(
-    "77d: a server that proposes is a standby",
+    "78: a server that proposes is a standby",
     "proposals/parts.ts",
     "standby.recordProposal();",
     "",
     `${TEST}gets writes`,
   ),
   mutant(
-    "77d: a server that votes is a standby",
+    "78: a server that votes is a standby",
     STANDBY,
     "CONTENDED.has(kind)",
     "false",
     `${TEST}gets votes`,
   ),
   mutant(
-    "77d: the only server is a standby",
+    "78: the only server is a standby",
     STANDBY,
     "!isRecent(tookOverMs) && hasOtherServer()",
     "!isRecent(tookOverMs)",
     `${TEST}the only server`,
   ),
   mutant(
-    "77e: a standby writes the progress",
+    "78a: a standby writes the progress",
     STANDBY,
     "if (!isStandby()) return false;",
     "return false;",
     `${TEST}gets votes`,
   ),
   mutant(
-    "77e: a standby never takes over the progress",
+    "78a: a standby never takes over the progress",
     STANDBY,
     "nowMs - progress.sinceMs < limits.suspectMs",
     "true",
     `${TEST}only fetches`,
   ),
   mutant(
-    "77f: a standby prunes",
+    "78b: a standby prunes",
     STANDBY,
     "(await isPruned(ctx, pruning.due))",
     "false",
     `${TEST}gets votes`,
   ),
   mutant(
-    "77f: a standby never checks that the log is pruned",
+    "78b: a standby never checks that the log is pruned",
     STANDBY,
     "(await isPruned(ctx, pruning.due))",
     "true",
     `${TEST}prunes nothing`,
   ),
   mutant(
-    "77f: the standbys of an idle cluster wait for each other",
+    "78b: the standbys of an idle cluster wait for each other",
     STANDBY,
     " || !isRecent(floor.advancedMs)",
     "",
     `${TEST}an idle cluster`,
   ),
   mutant(
-    "77f: a standby discards its samples of the floor",
+    "78b: a standby discards its samples of the floor",
     PRUNE,
     "pruning.deferredFrom = null;",
     "pruning.deferredFrom = null; pruning.floors.length = 0;",
     `${TEST}after a takeover`,
   ),
   mutant(
-    "77f: a takeover keeps the cursors",
+    "78b: a takeover keeps the cursors",
     PRUNE,
     "resetCursors(ctx, pruning, globalFloor);",
     "",

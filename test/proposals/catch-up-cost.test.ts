@@ -1,6 +1,6 @@
 /**
- * A catch-up costs in proportion to its length (PROPOSAL 52a and 70a to 70c). Small pages let a
- * short backlog stand for a long one.
+ * A catch-up costs in proportion to its length (PROPOSAL 52a, LATENCY 70a to 70c). Small pages let
+ * a short backlog stand for a long one.
  */
 
 import assert from "node:assert/strict";

@@ -1,4 +1,4 @@
-/** When a recovery is due: PROPOSAL 63 to 65b, 74 and 74c. */
+/** When a recovery is due: PROPOSAL 63 to 65b, LATENCY 74 and 74c. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {

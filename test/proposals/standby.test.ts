@@ -1,4 +1,4 @@
-/** Which server of a replica stores the progress and prunes (PROPOSAL 77d to 77f). */
+/** Which server of a replica stores the progress and prunes (LATENCY 78 to 78b). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { frontierSlot } from "../../protocol/frontier.ts";
@@ -69,7 +69,7 @@ for (const [work, datacenters] of [
   ["writes", 1],
   ["votes", 2],
 ])
-  test(`77d: a standby leaves the progress and pruning to the server that gets ${work}`, async (t) => {
+  test(`78: a standby leaves the progress and pruning to the server that gets ${work}`, async (t) => {
     const { servers, writeFor, storedSlot } = await withServers(t, { datacenters, limits: {} });
     const first = await writeFor(0);
     await virtualClock.sleep(300);
@@ -80,7 +80,7 @@ for (const [work, datacenters] of [
     assert.deepEqual(servers.map(dutiesOf), [["progress", "deletion"], []]);
   });
 
-test("77d: the only server of a replica stores what it has fetched at once", async (t) => {
+test("78: the only server of a replica stores what it has fetched at once", async (t) => {
   const setting = { datacenters: 3, names: ["a"], getsPeers: false };
   const { cluster, writeFor, storedSlot } = await withServers(t, setting);
   const slot = await writeFor(0);
@@ -89,7 +89,7 @@ test("77d: the only server of a replica stores what it has fetched at once", asy
   assert.equal(await storedSlot(), slot);
 });
 
-test("77e: a replica that only fetches advances its progress and prunes", async (t) => {
+test("78a: a replica that only fetches advances its progress and prunes", async (t) => {
   const setting = { datacenters: 3, getsPeers: false };
   const { writeFor, storedSlot, isKept } = await withServers(t, setting);
   const slot = await writeFor(1_000);
@@ -97,7 +97,7 @@ test("77e: a replica that only fetches advances its progress and prunes", async 
   await until("the log is pruned", async () => !(await isKept(slot)), 3 * KEEP_MS);
 });
 
-test("77f: a standby prunes if the server that has the work prunes nothing", async (t) => {
+test("78b: a standby prunes if the server that has the work prunes nothing", async (t) => {
   const { servers, writeFor, isKept } = await withServers(t, {});
   servers[0].refused.add("deletion");
   const slot = await writeFor(2_000);
@@ -108,7 +108,7 @@ test("77f: a standby prunes if the server that has the work prunes nothing", asy
 });
 
 for (const isFull of [false, true])
-  test(`77f: the standbys of ${isFull ? "a full store" : "an idle cluster"} prune without delay`, async (t) => {
+  test(`78b: the standbys of ${isFull ? "a full store" : "an idle cluster"} prune without delay`, async (t) => {
     const keepDecidedMs = 24_000;
     const { cluster, writeFor, isKept } = await withServers(t, { limits: { keepDecidedMs } });
     const slot = await writeFor(1_000);
@@ -120,7 +120,7 @@ for (const isFull of [false, true])
     assert.equal(await isKept(slot), false);
   });
 
-test("77f: after a takeover, a server deletes at once, and skips what the other has pruned", async (t) => {
+test("78b: after a takeover, a server deletes at once, and skips what the other has pruned", async (t) => {
   const limits = { pruneGapMax: 32 };
   const { servers, writeFor, isKept } = await withServers(t, { limits });
   const [active, standby] = servers;

@@ -1,5 +1,6 @@
 /**
- * PROPOSAL 53c, 60 and 68: a contended key neither delays nor unbatches the requests on other keys.
+ * PROPOSAL 53c and 60, LATENCY 68: a contended key neither delays nor unbatches the requests on
+ * other keys.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,6 +1,7 @@
 /**
  * A partitioned voter returns over a link of 40 Mbit/s, in virtual time. It catches up within twice
- * the transfer time of the missing data, without a resync. PROPOSAL 69 and 70, RECONFIGURE 10c.
+ * the transfer time of the missing data, without a resync. PROPOSAL 69, LATENCY 70,
+ * RECONFIGURE 10c.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";

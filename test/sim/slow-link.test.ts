@@ -1,6 +1,6 @@
 /**
  * A datacenter joins or returns over a slow link, in virtual time and with the default limits
- * (RECONFIGURE 3, PROPOSAL 70).
+ * (RECONFIGURE 3, LATENCY 70).
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";

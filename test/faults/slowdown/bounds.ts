@@ -22,7 +22,7 @@ const TIGHT_FAULTS = [
 /** Recover and Accept. */
 const RECOVERY_R = 2;
 
-/** The longer of the two healthy regions' hedge delays for the third (PROPOSAL 72). */
+/** The longer of the two healthy regions' hedge delays for the third (LATENCY 72). */
 function hedgeDelayR({ regions, bad }: Cell): number {
   const [a, b] = regions.filter((region) => region !== bad);
   const ownerMs = Math.max(roundTripMs(builtIn, a, bad), roundTripMs(builtIn, b, bad));
@@ -32,20 +32,20 @@ function hedgeDelayR({ regions, bad }: Cell): number {
 
 /**
  * The worst request at a healthy region. With five regions it takes 7 R even without a fault, and
- * the hedge delay of a distant owner is up to 9 R (PROPOSAL 72). A request can wait for more than
+ * the hedge delay of a distant owner is up to 9 R (LATENCY 72). A request can wait for more than
  * one such delay if the owner still responds.
  */
 function worstBoundR(cell: Cell, quorumMs: number): number {
   const { fault, regions } = cell;
   // The owner still replies, and names instances whose payloads never arrive. Only a missed
   // heartbeat tells that from a large value in transit. The owner is then silent, as after a crash
-  // (PROPOSAL 72a and 74a).
+  // (LATENCY 72a and 74a).
   if (regions.length === 3 && fault === "no-outbound") return 8 + heartbeatGapMs(cell) / quorumMs;
   // An owner that comes back recovers its own instances. The others leave them to it for two hedge
-  // delays, and then need two rounds for a recovery of their own (PROPOSAL 74c).
+  // delays, and then need two rounds for a recovery of their own (LATENCY 74c).
   if (regions.length === 3 && fault === "return") return 8 + 2 * hedgeDelayR(cell) + RECOVERY_R;
   // If it is then cut off again, the dependencies that it has added meanwhile cost a further hedge
-  // delay and recovery (PROPOSAL 72 and 74).
+  // delay and recovery (LATENCY 72 and 74).
   if (regions.length === 3 && fault === "flapping")
     return 8 + 3 * hedgeDelayR(cell) + 2 * RECOVERY_R;
   if (regions.length === 3) return TIGHT_FAULTS.includes(fault) || fault === "store-500" ? 8 : 13;
@@ -55,7 +55,7 @@ function worstBoundR(cell: Cell, quorumMs: number): number {
 /**
  * The worst read at a learner. It waits for the same instances as a read at a voter, after a round
  * trip for its read index. If only the bad region names one of them, the other voters first hear of
- * it by the learner's fetch, which adds its hedge delay and a round trip (PROPOSAL 73 and 74d).
+ * it by the learner's fetch, which adds its hedge delay and a round trip (LATENCY 73 and 74d).
  */
 function worstEdgeBoundMs(cell: Cell): number {
   const healthy = cell.regions.filter((region) => region !== cell.bad);
@@ -88,11 +88,11 @@ function heartbeatGapMs({ regions }: Cell): number {
 /**
  * The median write to the shared key, with three regions. Beside a cut link, it commits on the slow
  * path (2 R), waits for the fetch in flight (up to 1 R), and fetches its dependencies (1 R,
- * PROPOSAL 73).
+ * LATENCY 73).
  *
  * Unlike a region that is down, one with a slow store keeps starting instances, so most writes can
  * depend on one. Such a write commits on the slow path (2 R), and then waits for the hedge delay
- * and the recovery (PROPOSAL 72 and 74).
+ * and the recovery (LATENCY 72 and 74).
  */
 function medianWriteBoundR(cell: Cell): number {
   if (cell.fault === "store-500") return 2 + hedgeDelayR(cell) + RECOVERY_R;

@@ -1,4 +1,4 @@
-/** The contention backoff of two servers that starve each other on a slow store (PROPOSAL 77). */
+/** The contention backoff of two servers that starve each other on a slow store (LATENCY 77). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { PeerUnreachable } from "../../../proposals/ports.ts";

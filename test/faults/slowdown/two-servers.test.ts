@@ -1,5 +1,5 @@
 /**
- * When a server assumes starvation (PROPOSAL 77a): on a busy host whose two servers share the work,
+ * When a server assumes starvation (LATENCY 77a): on a busy host whose two servers share the work,
  * and beside a standby.
  */
 import assert from "node:assert/strict";
@@ -72,7 +72,7 @@ for (const storeMs of [150, 270])
     assert.ok(one > 400 && two > 0.8 * one);
   });
 
-// A backoff ends early if no other server executes instances (PROPOSAL 77c).
+// A backoff ends early if no other server executes instances (LATENCY 77c).
 test("two busy servers do not thrash after a backoff has ended early", async (t) => {
   const idle = { idleMs: 12_000 };
   const [one, two] = [await successesOf(1, 150, idle), await successesOf(2, 150, idle)];

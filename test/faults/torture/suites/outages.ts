@@ -52,7 +52,7 @@ export const cases: readonly TortureCase[] = [
   },
 ];
 
-/** The active server may back off on that store, so that HAProxy fails over (PROPOSAL 77a). */
+/** The active server may back off on that store, so that HAProxy fails over (LATENCY 77a). */
 async function slowStoreThenMix(run: Run): Promise<void> {
   const at = run.rng.pick(run.cluster.datacenters);
   await run.fault("slow store", [at], () => slowStore(run.cluster, at, 6_000, 300));
