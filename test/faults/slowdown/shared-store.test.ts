@@ -204,7 +204,12 @@ test("a server takes over a catch-up from a live one that reaches no peer", () =
       throw new PeerUnreachable("no route");
     };
     const { backoffIdleMs } = scene.world.limits;
-    assert.ok(await within(scene, 2 * backoffIdleMs, () => !server.replica.isBackingOff()));
+    // The other server first executes the pages that it has, and the wait counts from the last one.
+    assert.ok(await within(scene, backoffIdleMs, () => !other.replica.report().quorum));
+    const executed = () => server.replica.report().executed;
+    for (let seen = -1; seen !== executed(); await within(scene, 1_000, () => seen !== executed()))
+      seen = executed();
+    assert.ok(await within(scene, backoffIdleMs + 1_000, () => !server.replica.isBackingOff()));
     assert.ok(await within(scene, backoffIdleMs, () => isReady(server)), "it does not yield again");
   }));
 
