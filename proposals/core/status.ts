@@ -41,7 +41,7 @@ export function roleOf({ identity: { replica, chain } }: Context): Role {
   return isVoter(chain, replica.epoch, replica.self) ? "voter" : "learner";
 }
 
-export type Condition = keyof typeof CONDITIONS;
+type Condition = keyof typeof CONDITIONS;
 export type Status = Role | Condition;
 
 type Definition = {

@@ -30,6 +30,7 @@ const COPIED = [
   "test",
   "docs",
   "examples",
+  "ARCHITECTURE.md",
   "package.json",
   "tsconfig.json",
 ];

@@ -210,6 +210,8 @@ test("a server takes over a catch-up from a live one that reaches no peer", () =
     for (let seen = -1; seen !== executed(); await within(scene, 1_000, () => seen !== executed()))
       seen = executed();
     assert.ok(await within(scene, backoffIdleMs + 1_000, () => !server.replica.isBackingOff()));
+    // Whether the servers conflict again depends on the schedule, so one conflict is staged.
+    server.store.inProgress = () => ({ count: 1, retrying: [{ conflicts: 1 }] });
     assert.ok(await within(scene, backoffIdleMs, () => isReady(server)), "it does not yield again");
   }));
 
