@@ -153,6 +153,15 @@ test("a restarted server does not back off for its predecessor", () =>
 
 const isReady = ({ replica }: Process) => replica.report().problems.length === 0;
 
+/** Keeps writing one record unchanged, which conflicts with another server that does the same. */
+async function rewriteHeartbeats({ world }: Scene, { store }: Process, forMs: number) {
+  for (const endMs = world.schedule.nowMs() + forMs; world.schedule.nowMs() < endMs; )
+    await store.transact((tx) => {
+      const { processes } = tx.get("processes", "");
+      tx.put({ kind: "processes", id: "", record: { processes } });
+    });
+}
+
 function duringCatchUp(downMs: number, body: (scene: Scene) => Promise<void>): Promise<void> {
   return withStoreLatency(60, 2, async (scene) => {
     for (const server of running(scene.bad)) server.kill("fault");
@@ -210,8 +219,8 @@ test("a server takes over a catch-up from a live one that reaches no peer", () =
     for (let seen = -1; seen !== executed(); await within(scene, 1_000, () => seen !== executed()))
       seen = executed();
     assert.ok(await within(scene, backoffIdleMs + 1_000, () => !server.replica.isBackingOff()));
-    // Whether the servers conflict again depends on the schedule, so one conflict is staged.
-    server.store.inProgress = () => ({ count: 1, retrying: [{ conflicts: 1 }] });
+    // The servers may not conflict again by themselves, and only a conflict could make it yield.
+    for (const each of [server, other]) void rewriteHeartbeats(scene, each, 1_500);
     assert.ok(await within(scene, backoffIdleMs, () => isReady(server)), "it does not yield again");
   }));
 
