@@ -33,7 +33,7 @@ export const BACKOFF_MUTANTS: readonly Mutant[] = [
     STARVATION,
     "contendedMs > 2 * limits.starvedAfterMs",
     "contendedMs > limits.starvedAfterMs",
-    `${BUSY_TEST}a busy active server`,
+    `${BUSY_TEST}contention is sustained`,
   ),
   mutant(
     "77c: a needed vote stays refused",

@@ -4,8 +4,10 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { createStarvationCheck } from "../../../proposals/sync/starvation.ts";
 import { type Process, running } from "../../../sim/datacenter.ts";
 import { pause } from "../../../sim/world.ts";
+import { standaloneContext } from "../../support/standalone-context.ts";
 import { SHARED_KEY, TIMEOUT_MS } from "./load.ts";
 import { type Scene, withScene } from "./scene.ts";
 
@@ -169,3 +171,19 @@ test("an active server that backs off for its standby costs one failover, and fa
     const writes = (await slowDown(scene, 300, 6_000)).filter(({ column }) => column !== "read");
     assert.equal(failedOf(writes).length, 0);
   }));
+
+test("contention is sustained only once it has outlasted a burst of conflicts", async () => {
+  const { ctx, at } = standaloneContext();
+  const { starvedMin, starvedAfterMs, contendedReadMs, backoffCheckMs } = ctx.limits;
+  const { read } = ctx.store;
+  ctx.clock.busyShare = () => 0.9;
+  ctx.store.inProgress = () => ({ count: starvedMin, retrying: [{ conflicts: 1 }] });
+  ctx.store.read = (...given) => {
+    at.ms += contendedReadMs;
+    return read(...given);
+  };
+  const isStarving = createStarvationCheck(ctx);
+  for (; at.ms < 10 * starvedAfterMs && !isStarving(); at.ms += backoffCheckMs)
+    await new Promise(setImmediate);
+  assert.ok(at.ms > 2 * starvedAfterMs && at.ms < 3 * starvedAfterMs, `after ${at.ms} ms`);
+});
