@@ -1,11 +1,13 @@
 /**
- * When a server assumes starvation (PROPOSAL 77a): on a busy host whose two servers share the work,
+ * When a server assumes starvation (LATENCY 77a): on a busy host whose two servers share the work,
  * and beside a standby.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { createStarvationCheck } from "../../../proposals/sync/starvation.ts";
 import { type Process, running } from "../../../sim/datacenter.ts";
 import { pause } from "../../../sim/world.ts";
+import { standaloneContext } from "../../support/standalone-context.ts";
 import { SHARED_KEY, TIMEOUT_MS } from "./load.ts";
 import { type Scene, withScene } from "./scene.ts";
 
@@ -72,7 +74,7 @@ for (const storeMs of [150, 270])
     assert.ok(one > 400 && two > 0.8 * one);
   });
 
-// A backoff ends early if no other server executes instances (PROPOSAL 77c).
+// A backoff ends early if no other server executes instances (LATENCY 77c).
 test("two busy servers do not thrash after a backoff has ended early", async (t) => {
   const idle = { idleMs: 12_000 };
   const [one, two] = [await successesOf(1, 150, idle), await successesOf(2, 150, idle)];
@@ -169,3 +171,19 @@ test("an active server that backs off for its standby costs one failover, and fa
     const writes = (await slowDown(scene, 300, 6_000)).filter(({ column }) => column !== "read");
     assert.equal(failedOf(writes).length, 0);
   }));
+
+test("contention is sustained only once it has outlasted a burst of conflicts", async () => {
+  const { ctx, at } = standaloneContext();
+  const { starvedMin, starvedAfterMs, contendedReadMs, backoffCheckMs } = ctx.limits;
+  const { read } = ctx.store;
+  ctx.clock.busyShare = () => 0.9;
+  ctx.store.inProgress = () => ({ count: starvedMin, retrying: [{ conflicts: 1 }] });
+  ctx.store.read = (...given) => {
+    at.ms += contendedReadMs;
+    return read(...given);
+  };
+  const isStarving = createStarvationCheck(ctx);
+  for (; at.ms < 10 * starvedAfterMs && !isStarving(); at.ms += backoffCheckMs)
+    await new Promise(setImmediate);
+  assert.ok(at.ms > 2 * starvedAfterMs && at.ms < 3 * starvedAfterMs, `after ${at.ms} ms`);
+});
