@@ -47,7 +47,7 @@ export const BACKOFF_MUTANTS: readonly Mutant[] = [
     "proposals/store/transaction.ts",
     "predatesLimit ? 1",
     "predatesLimit ? 2",
-    "faults/slowdown/sample: a server that backs off",
+    "proposals/store-cache: a limit on attempts",
   ),
   mutant(
     "77d: servers that catch up confirm each other late",

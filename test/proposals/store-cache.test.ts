@@ -81,6 +81,22 @@ test("a transaction that lost a race loads again only what another process has c
   assert.ok(lostRaces > 0 && loads <= 101 + 2 * lostRaces, `${loads} loads, ${lostRaces} races`);
 });
 
+test("a limit on attempts ends a transaction in progress at its first conflict", async () => {
+  const disk = createMemoryDisk();
+  const [store, other] = ["a", "b"].map((processId) => openMemoryStore({ disk, processId }));
+  await store.transact(increment("n"));
+  await other.transact(increment("n"));
+  const inProgress = store.transact(increment("n"));
+  store.limitAttempts(2);
+  await assert.rejects(inProgress, { code: "notReady" });
+
+  // One that begins under the limit may refresh a stale cache.
+  await store.transact(increment("n"));
+  await other.transact(increment("n"));
+  assert.equal(await store.transact(increment("n")), 4);
+  assert.equal(store.stats().lostRaces, 2);
+});
+
 test("a new transaction does not read the writes of one that depends on the loser of a race", async () => {
   const storage = createMemoryDisk();
   const latency = () => virtualClock.sleep(10);
