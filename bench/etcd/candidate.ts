@@ -72,7 +72,7 @@ export type CandidatePlan = {
 };
 
 /** A cluster counts as idle when it has used less than this share of a core for this long. */
-const idle = { share: 0.5, ms: 300 };
+const idle = { share: 0.3, ms: 500 };
 const service = fileURLToPath(new URL("service.ts", import.meta.url));
 
 export async function createCandidate(scope: Scope, plan: CandidatePlan): Promise<Candidate> {

@@ -54,10 +54,9 @@ const warmUpHoldMs = 50;
 export async function measureMachine(sitting: Sitting): Promise<void> {
   const { candidates, settings, results } = sitting;
   const { pairs, seconds } = settings;
-  const workloadsOf = ({ id, hasBoundedReads }: Candidate) =>
-    Object.values<Workload>(onMachine).filter(({ etcdCounterpart, readMode }) =>
-      id === "etcd" ? etcdCounterpart === undefined : readMode !== "bounded" || hasBoundedReads,
-    );
+  const all = Object.values<Workload>(onMachine);
+  const supports = ({ id, hasBoundedReads }: Candidate, { etcdCounterpart, readMode }: Workload) =>
+    id === "etcd" ? etcdCounterpart === undefined : readMode !== "bounded" || hasBoundedReads;
   const usage: Usage[] = [];
   results.usage = usage;
   const turnOf = (candidate: Candidate, round: Run["round"]): Turn => ({
@@ -66,7 +65,7 @@ export async function measureMachine(sitting: Sitting): Promise<void> {
     round,
     leader: null,
   });
-  const { single, writes64 } = onMachine;
+  const { single, writes64, reads } = onMachine;
   for (const candidate of candidates) {
     await candidate.takeTurn(0, async () => {
       usage.push({
@@ -74,23 +73,28 @@ export async function measureMachine(sitting: Sitting): Promise<void> {
         idleCpuPercent: await candidate.idleCpuPercent(seconds),
         serverMiB: [],
       });
-      for (const workload of [single, writes64])
+      for (const workload of [single, writes64, reads])
         sitting.record(await run(sitting, turnOf(candidate, "cold"), workload));
-      await warmUp(sitting, "machine", candidate, [
-        writes64,
-        ...workloadsOf(candidate).filter((each) => each !== writes64),
-      ]);
+      await warmUp(sitting, "machine", candidate, [writes64]);
     });
   }
-  for (let round = 0; round < pairs; round++) {
-    for (const candidate of inTurn(candidates, round)) {
-      await candidate.takeTurn(0, async () => {
-        for (const workload of workloadsOf(candidate))
-          sitting.record(await run(sitting, turnOf(candidate, round), workload));
-        usage
-          .find((each) => each.candidate === candidate.id)
-          ?.serverMiB.push(...candidate.serverMiB());
-      });
+  // The speed of a virtual core drifts within minutes, so the runs of a ratio are adjacent. A store
+  // also slows down as it grows, so each workload has all its rounds before the next adds its keys.
+  for (const compared of all.filter(({ etcdCounterpart }) => etcdCounterpart === undefined)) {
+    const group = all.filter((each) => (each.etcdCounterpart ?? each) === compared);
+    for (let round = 0; round < pairs; round++) {
+      for (const candidate of inTurn(candidates, round)) {
+        await candidate.takeTurn(0, async () => {
+          for (const workload of group.filter((each) => supports(candidate, each))) {
+            if (round === 0 && workload !== writes64)
+              await warmUp(sitting, "machine", candidate, [workload]);
+            sitting.record(await run(sitting, turnOf(candidate, round), workload));
+          }
+          usage
+            .find((each) => each.candidate === candidate.id)
+            ?.serverMiB.push(...candidate.serverMiB());
+        });
+      }
     }
   }
   // Bytes hardly depend on the machine's speed, so each candidate has all its rounds in one turn.

@@ -159,8 +159,9 @@ function cold(results: Results): string | null {
   const candidates = ["etcd" as const, ...buildsOf(results)];
   const builds = buildsOf(results);
   const runs = results.runs.filter(({ round }) => round === "cold");
-  const rows = [singleP50, singleCpu, rateOf(onMachine.writes64)].map(
-    ({ title, workload, digits, of }) => {
+  const rows = [singleP50, singleCpu, rateOf(onMachine.writes64), rateOf(onMachine.reads)]
+    .filter(({ workload }) => runs.some((run) => run.workload === workload.id))
+    .map(({ title, workload, digits, of }) => {
       const coldOf = (id: CandidateId) =>
         runs.filter((run) => run.candidate === id && run.workload === workload.id).map(of)[0] ??
         Number.NaN;
@@ -170,8 +171,7 @@ function cold(results: Results): string | null {
         ...values,
         ...builds.map((build) => number(coldOf(build) / coldOf("etcd"), 2)),
       ];
-    },
-  );
+    });
   const head = [
     "what",
     ...namesOf(results, candidates),

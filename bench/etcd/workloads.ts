@@ -58,10 +58,7 @@ function readsOf(kind: string, clients: 1 | 64): Workload {
 }
 const local64: Workload = { ...readsOf("local", 64), readMode: "local" };
 
-/**
- * In the order of a turn. The light ones are first, so that the deferred work of the heavy ones
- * does not fall into their runs.
- */
+/** In the order of their rounds. Those that add the most keys are last. */
 export const onMachine = {
   single: {
     ...writes,
@@ -82,7 +79,7 @@ export const onMachine = {
     clients: () => 64,
     warmUp: shareOfWrites(0.2),
   },
-  // After the other reads, because its barriers go on for a while.
+  // After the other reads of its turn, because its barriers go on for a while.
   bounded64: { ...readsOf("bounded", 64), readMode: "bounded", etcdCounterpart: local64 },
   writes64: {
     ...writes,
