@@ -3,7 +3,7 @@
  * appends a record to .epoxy/release/records.jsonl, and is not repeated once it has passed or
  * failed for this version. Only a run without --step writes the table of docs/testing.md. It exits
  * with 1 if one of its steps failed, with 4 if one has not run, and with 3 if one is incomplete or
- * was interrupted.
+ * was interrupted. A bad option or an uncommitted change gives 2.
  *   --step NAME     runs only this step (repeatable)
  *   --failed        also repeats the commands that have failed, but not those that have passed
  *   --again         repeats all commands of the named steps
