@@ -72,7 +72,7 @@ await Promise.all([drain(inMemory), drain(inMemory)]);
 await drain(due.filter(({ step }) => !step.isInMemory));
 
 const records = currentRecords();
-// A contributor who runs one step may lack the records of the others, and would erase their results.
+// A contributor who runs one step may lack the records of the others, and would erase their rows.
 if (options.step.length === 0) {
   const page = join(repository, PAGE);
   writeFileSync(page, withTable(readFileSync(page, "utf8"), tableOf(steps, release, records)));
