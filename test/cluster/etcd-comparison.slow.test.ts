@@ -102,9 +102,10 @@ test("the comparison measures each ratio of the summary, draws the charts, and l
   assert.equal(syncs.length, hasDisks ? 16 : 0);
   assert.ok(syncs.every(({ p50Ms, configuredMs }) => p50Ms >= configuredMs));
   assert.doesNotMatch(results.incidents.join(), /SIGKILL/);
+  // Three servers after each turn, and a turn for each of etcd's eleven workloads on one machine.
   assert.deepEqual(
     results.usage?.map(({ serverMiB }) => serverMiB.filter((each) => each > 0).length),
-    [3, 3],
+    [33, 33],
   );
 
   assert.deepEqual(
