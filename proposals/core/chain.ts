@@ -25,7 +25,7 @@ export async function learnChain(ctx: Context, links: readonly ChainLink[]): Pro
     { voters: link.voters },
     "learned the next epoch's voters",
   );
-  void ctx.enterNewestEpoch();
+  ctx.followChain();
 }
 
 /**

@@ -33,7 +33,7 @@ async function comeBack(
   const options = {
     replicas: 3,
     servers: 1,
-    worker: false,
+    worker: true,
     encodes: false,
     speedup: 1,
     bandwidths: [null],
@@ -85,6 +85,7 @@ async function comeBack(
     }
     return {
       isBack: isBack(),
+      receivedBytes: lines?.into.carried() ?? 0,
       sentBytes: lines?.outOf.carried() ?? 0,
       resyncs: world.coverage.counts().get("snapshot: left behind") ?? 0,
     };
@@ -108,3 +109,9 @@ for (const [what, others] of [
     // The others have it all.
     assert.ok(result.sentBytes < SIZE, `it sent ${result.sentBytes} bytes`);
   });
+
+test("the worker of a lagging replica does not fetch the pages of a drain a second time", async () => {
+  const result = await comeBack("worker", { endsEpoch: true, bytes: 5, everyMs: 100 });
+  assert.ok(result?.isBack);
+  assert.ok(result.receivedBytes < 1.1 * MISSING * SIZE, `it got ${result.receivedBytes} bytes`);
+});
