@@ -27,6 +27,8 @@ async function comeBack(run: Run): Promise<void> {
   const { links } = cluster;
   const { joining } = await another(run);
   const keys = Array.from({ length: run.param("values") }, (_, i) => `${run.prefix}large/${i}`);
+  // Read before the change: a member is listed as a voter before the others have entered its epoch.
+  const epoch = ((await clusterAt(run, 1))?.epoch ?? 0) + 1;
   await run.fault("partitioned", [isolated], async () => {
     split(run, [isolated], "silent");
     for (const [i, key] of keys.entries()) await write(run, 1 + (i % 2), key);
@@ -36,7 +38,6 @@ async function comeBack(run: Run): Promise<void> {
       return member?.status === "active";
     });
   });
-  const epoch = (await clusterAt(run, 1))?.epoch;
   const bytesPerMs = (run.param("mbits") * 1_000_000) / 8 / 1_000;
   await run.fault("on a low-bandwidth link", [isolated], async () => {
     links.limitBandwidth(isolated, bytesPerMs);
