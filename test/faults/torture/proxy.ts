@@ -86,7 +86,7 @@ const responseTimeoutMs = 60_000;
 
 const realTime = {
   nowMs: () => performance.now(),
-  after: (ms: number, run: () => void) => setTimeout(run, ms),
+  after: (ms: number, run: () => void) => setTimeout(run, Math.max(0, ms)),
   cancel: (timer: NodeJS.Timeout) => clearTimeout(timer),
 };
 
@@ -148,11 +148,15 @@ export function createLinks(): Links {
       if (line === undefined) continue;
       if (response.destroyed) return false;
       const arrives = await new Promise<boolean>((resolve) => {
-        const giveUp = line.carry(bytes, () => resolve(true));
-        response.once("close", () => {
+        const cancel = () => {
           giveUp();
           resolve(false);
+        };
+        const giveUp = line.carry(bytes, () => {
+          response.off("close", cancel);
+          resolve(true);
         });
+        response.once("close", cancel);
       });
       if (!arrives) return false;
     }
