@@ -16,7 +16,8 @@ mkdir -p "$folder"
 [ -w "$folder" ] || { echo "$folder is not writable: give it to the user $(id -u)" >&2; exit 1; }
 
 # The shell runs no trap while a command is in the foreground.
-trap 'kill ${!:-} 2> /dev/null && wait; exit 0' HUP INT TERM
+# The signal is repeated, because a child that was just forked still has this shell's handler, and loses it.
+trap 'while kill ${!:-} 2> /dev/null; do sleep 0.1 || :; done; exit 0' HUP INT TERM
 run() {
   "$@" &
   wait $!

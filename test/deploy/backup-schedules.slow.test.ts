@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, readdirSync, utimesSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { parse } from "yaml";
@@ -54,6 +54,7 @@ test("the backup schedules", {
     const run = start(schedule, variables);
     await until(`${line}`, () => line.test(run.log) || run.child.exitCode !== null);
     run.child.kill();
+    await until("the schedule has stopped", () => run.child.exitCode !== null);
     assert.equal(await run.exitCode, 0, run.log);
     return run.log;
   };
@@ -115,4 +116,26 @@ test("the backup schedules", {
       assert.doesNotMatch(await scheduleUntil(/next backup/), /Saved/);
     },
   );
+
+  await t.test("a stop ends a child that has lost the first signal", async () => {
+    // A real child loses a signal only between fork and exec, which a test cannot time.
+    const programs = join(folder, "deaf");
+    mkdirSync(programs);
+    const deaf = `#!/bin/sh
+case $1 in 0.*) exec /bin/sleep "$1"; esac
+trap 'trap - TERM' TERM
+echo waiting
+while kill -0 ${process.pid}; do /bin/sleep 0.1; done
+`;
+    for (const name of ["sleep", "epoxy"])
+      writeFileSync(join(programs, name), deaf, { mode: 0o755 });
+    const PATH = `${programs}:${process.env.PATH}`;
+    await scheduleUntil(/waiting/, { PATH });
+
+    const run = start(`sh deploy/backup/backup.sh ${folder}/stopped 1`, { PATH });
+    await until("the backup has started", () => /waiting/.test(run.log));
+    run.child.kill();
+    await until("the backup has stopped", () => run.child.exitCode !== null);
+    assert.deepEqual([await run.exitCode, backupsIn("stopped")], [1, []]);
+  });
 });

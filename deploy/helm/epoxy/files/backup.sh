@@ -19,7 +19,8 @@ trap 'exit 1' HUP INT TERM
 mkdir "$part"
 # Kubernetes signals only this shell, which runs no trap while a command is in the foreground.
 epoxy backup "$part/$name" &
-trap 'kill $! 2> /dev/null && wait; exit 1' HUP INT TERM
+# The signal is repeated, because a child that was just forked still has this shell's handler, and loses it.
+trap 'while kill $! 2> /dev/null; do sleep 0.1 || :; done; exit 1' HUP INT TERM
 wait $!
 trap 'exit 1' HUP INT TERM
 
