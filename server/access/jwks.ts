@@ -7,6 +7,8 @@ export const JWKS_BYTES_MAX = 256 * 1024;
 /** A token without a key id is tried with every key. */
 const KEYS_MAX = 100;
 const RSA_BITS_MIN = 2_048;
+/** 3,072 bits in base64url. OpenSSL verifies no signature with a longer RSA exponent. */
+const EXPONENT_LENGTH_MAX = 512;
 /** By curve, or else by key type. With a symmetric algorithm, the public key could sign tokens. */
 const ALGORITHMS_OF = new Map<unknown, readonly string[]>([
   ["RSA", ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"]],
@@ -58,8 +60,11 @@ function normalized(key: JsonWebKey): string | null {
   if (kid !== undefined && typeof kid !== "string") return null;
   try {
     const imported = createPublicKey({ key, format: "jwk" });
+    const exported = imported.export({ format: "jwk" });
+    // Node computes the key's details in time that is quadratic in the length of the exponent.
+    if ((exported.e ?? "").length > EXPONENT_LENGTH_MAX) return null;
     if ((imported.asymmetricKeyDetails?.modulusLength ?? RSA_BITS_MIN) < RSA_BITS_MIN) return null;
-    return JSON.stringify({ ...imported.export({ format: "jwk" }), kid, alg: alg ?? undefined });
+    return JSON.stringify({ ...exported, kid, alg: alg ?? undefined });
   } catch {
     return null;
   }

@@ -470,12 +470,14 @@ test("a wrong entry or key file is refused", (t) => {
   const jwk = { format: "jwk" };
   const [key] = issuer.jwks.keys;
   const small = generateKeyPairSync("rsa", { modulusLength: 1_024 }).publicKey.export(jwk);
+  const longExponent = { kty: "RSA", n: "w".repeat(344), e: "w".repeat(516) };
   for (const [keys, message] of [
     [undefined, /not a JSON Web Key Set/],
     [[null], /not a JSON Web Key Set/],
     [[key, issuer.privateKey.export(jwk)], /private or symmetric/],
     [[key, { kty: "oct", k: "c2VjcmV0" }], /private or symmetric/],
     [[small, { ...key, use: "enc" }, { ...key, x: "AA" }, { ...key, alg: "HS256" }], /no public/],
+    [[longExponent], /no public/],
     [Array(101).fill(key), /more than 100 keys/],
   ]) {
     write({ "keys.json": JSON.stringify({ keys }) });
