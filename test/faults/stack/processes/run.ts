@@ -3,6 +3,7 @@
  * timing of the processes.
  */
 import { loadavg } from "node:os";
+import { type IntervalHistogram, monitorEventLoopDelay } from "node:perf_hooks";
 import { createRng } from "../../../../sim/random.ts";
 import type { TortureCluster } from "../../torture/cluster.ts";
 import { wrongInLogs } from "../../torture/logs.ts";
@@ -47,24 +48,35 @@ export async function runOnProcesses(
     reachesLimits: true,
     extraActors: { consoleViews, watchHandler: watchHandler(cluster) },
   };
+  const loopDelay = monitorEventLoopDelay();
+  loopDelay.enable();
   await runCampaign(stack, rng.fork("campaign"), { ...plan, ...fixed })
     .then(() => checkStores(cluster, stack))
     .catch(async (error) =>
-      violations.push(`${error.stack ?? error}\n${await describeServers(cluster)}`),
+      violations.push(`${error.stack ?? error}\n${await describeServers(cluster, loopDelay)}`),
     );
+  loopDelay.disable();
   const crashes = cluster.died
     .slice(diedBefore)
     .map(({ name, how, tail }) => `${name} crashed (${how}): ${tail.slice(-1_500)}`);
   return [...violations, ...crashes, ...wrongInLogs(cluster)];
 }
 
-/** A run cannot be replayed, so its failure must show whether a server or the machine was stuck. */
-async function describeServers(cluster: TortureCluster): Promise<string> {
+/**
+ * A run cannot be replayed, so its failure must show whether a server or the machine was stuck. The
+ * relays run in this process, and each accepts one connection per turn of its event loop. If turns
+ * take hundreds of milliseconds, heartbeats expire in the relays' accept queues.
+ */
+async function describeServers(
+  cluster: TortureCluster,
+  loopDelay: IntervalHistogram,
+): Promise<string> {
   const lines = cluster.datacenters.flatMap((datacenter) =>
     cluster.apis(datacenter).map(async (api, server) => {
       const readiness = await api.request("GET", "/readyz").then(({ text }) => text, String);
       return `dc-${datacenter}, server ${server + 1}: ${readiness}`;
     }),
   );
-  return [`load average: ${loadavg()[0]}`, ...(await Promise.all(lines))].join("\n");
+  const load = `load average: ${loadavg()[0]}, mean event loop delay of the relays: ${Math.round(loopDelay.mean / 1e6)} ms`;
+  return [load, ...(await Promise.all(lines))].join("\n");
 }
