@@ -17,10 +17,10 @@ part="$PWD/$name.$(od -An -N4 -tx1 /dev/urandom | tr -d ' ').part"
 trap 'rm -rf "$part"' EXIT
 trap 'exit 1' HUP INT TERM
 mkdir "$part"
+# The signal is repeated, because a child that was just forked still has this shell's handler, and loses it.
+trap 'while kill ${!:-} 2> /dev/null; do sleep 0.1 || :; done; exit 1' HUP INT TERM
 # Kubernetes signals only this shell, which runs no trap while a command is in the foreground.
 epoxy backup "$part/$name" &
-# The signal is repeated, because a child that was just forked still has this shell's handler, and loses it.
-trap 'while kill $! 2> /dev/null; do sleep 0.1 || :; done; exit 1' HUP INT TERM
 wait $!
 trap 'exit 1' HUP INT TERM
 
