@@ -214,10 +214,17 @@ test("H12: a lease from before a restore cannot be renewed, and its keys are del
     assert.ok(tookMs > TTL_MS * 0.9 && tookMs < GONE_MS, `${tookMs} ms`);
   }));
 
-for (const when of ["right after it has ended the lease", "when half of the keys are gone"])
-  test(`H13: another voter takes over from one that dies ${when}`, async () => {
+// Recovery finishes the page that is in flight. Only a later page needs another voter to take over,
+// for which L3 allows 2 s more.
+for (const [pageKeys, keysLeft] of [
+  [20, 20],
+  [10, 10],
+  [5, 20],
+  [5, 10],
+])
+  test(`H13: a voter dies with ${keysLeft} of 20 keys left to delete, in pages of ${pageKeys}`, async () => {
     await play("H13", async (stage) => {
-      if (!when.startsWith("right")) stage.world.limits.leasedKeysDeletedMax = 10;
+      stage.world.limits.leasedKeysDeletedMax = pageKeys;
       const lease = await stage.grant(1);
       const names = Array.from({ length: 20 }, (_, i) => `name ${i}`);
       assert.deepEqual(
@@ -227,16 +234,15 @@ for (const when of ["right after it has ended the lease", "when half of the keys
       const startMs = stage.world.schedule.nowMs();
       const keysAt = ({ disk }: SimDatacenter) =>
         disk.state.filter((name) => name[0] === "x").length;
-      const most = when.startsWith("right") ? names.length : names.length / 2;
       const isTime = (datacenter: SimDatacenter) =>
-        !datacenter.disk.records.has(`l:${lease}`) && keysAt(datacenter) <= most;
+        !datacenter.disk.records.has(`l:${lease}`) && keysAt(datacenter) <= keysLeft;
       while (!stage.cluster.datacenters.some(isTime)) await stage.pass(1);
       const first = stage.cluster.datacenters.find(isTime) as SimDatacenter;
       assert.ok(keysAt(first) > 0);
       for (const process of running(first, "any")) process.kill("H13");
       await goneAfter(stage);
       const tookMs = stage.world.schedule.nowMs() - startMs;
-      assert.ok(tookMs < GONE_MS, `${tookMs} ms`);
+      assert.ok(tookMs < GONE_MS + (keysLeft > pageKeys ? 2_000 : 0), `${tookMs} ms`);
     });
   });
 
