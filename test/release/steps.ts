@@ -267,7 +267,12 @@ export const steps: readonly Step[] = [
     name: "citus",
     what: "The store's tests and faults on Citus",
     limit: "Two data nodes, and two fault runs.",
-    commands: ["npm run test:slow -- postgres/citus", onProcesses("postgres,citus,redis", 1)],
+    commands: [
+      "npm run test:slow -- postgres/citus",
+      onProcesses("postgres,citus,redis", 1),
+      // These files skip their Citus cases in every other step.
+      "npm test -- postgres/guide.test.ts postgres/standby-wait.test.ts server/store-contents.slow.test.ts server/store-usage.slow.test.ts",
+    ],
     seeds: 2,
     lacks: () => (hasCitus() ? lacksCompiler() : "Citus"),
   },

@@ -178,7 +178,8 @@ test("Redis's contents are estimated under the shipped ACL, from a small sample,
 
 for (const [name, start, skip] of [
   ["PostgreSQL", startPostgres, false],
-  ["Citus", startCitus, noCitus],
+  // Each shard's heap and indexes take whole pages. With 32 shards, that rivals this little data.
+  ["Citus", () => startCitus({ settings: { "citus.shard_count": "4" } }), noCitus],
 ] as const) {
   test(`${name}'s contents are estimated by an ordinary role`, { skip }, async (t) => {
     const database = await start();
