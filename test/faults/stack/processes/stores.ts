@@ -38,8 +38,8 @@ export async function checkStores(
 }
 
 /**
- * A quorum of fast stores can leave a slow one minutes behind, depending on the machine. So the wait
- * goes on for as long as the replication lag shrinks.
+ * A quorum of fast stores can leave a slow one minutes behind, depending on the machine. So the
+ * wait goes on for as long as the replication lag shrinks.
  */
 async function untilConverged(cluster: TortureCluster): Promise<void> {
   const urls = cluster.datacenters.map((datacenter) => storeUrl(cluster, datacenter));
