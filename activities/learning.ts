@@ -8,7 +8,7 @@ import { EpoxyError, ERRORS } from "../protocol/errors.ts";
 import { replicaId } from "../protocol/ids.ts";
 import type { ActivityDeps } from "./deps.ts";
 import { activity, refused, sleep } from "./failures.ts";
-import { registerCurrentStorage } from "./membership.ts";
+import { type Planned, registerCurrentStorage } from "./membership.ts";
 
 /**
  * How long a source may fail before the transfer restarts from another one. It grows with the
@@ -46,7 +46,10 @@ export function createLearningActivities(deps: ActivityDeps) {
      * Gives the joining replica its identity, and starts the snapshot transfer in its own Temporal.
      * Idempotent by learnId.
      */
-    async beginLearning(input: {
+    async beginLearning({
+      seen,
+      ...input
+    }: Planned & {
       readonly id: number;
       readonly url: string;
       readonly learnId: string;
@@ -59,7 +62,7 @@ export function createLearningActivities(deps: ActivityDeps) {
           sources: input.sources.map(replicaId),
         };
         try {
-          await registerCurrentStorage(replica, request);
+          await registerCurrentStorage(replica, { ...request, seen });
         } catch (error) {
           if (error instanceof PeerUnreachable && (await replica.reportLearned(request))) return;
           throw error;

@@ -3,9 +3,11 @@ import { Context } from "@temporalio/activity";
 import { about } from "../proposals/core/log-subject.ts";
 import { EpoxyError, stepRefusals } from "../protocol/errors.ts";
 import { replicaId } from "../protocol/ids.ts";
+import { wantedVoters } from "../protocol/members.ts";
 import type { ReplicaId } from "../protocol/types.ts";
 import type { ActivityDeps } from "./deps.ts";
 import { activity, refused } from "./failures.ts";
+import { checkCoordinator } from "./membership.ts";
 import type { ClusterView } from "./view.ts";
 import { viewOf } from "./view.ts";
 
@@ -39,12 +41,15 @@ export function createVoterActivities({ replica, log, failpoint }: ActivityDeps)
           members.removed.includes(id) && before.voters.includes(id);
         const wanted = input.voters.map(replicaId).filter((id) => !isRemovedVoter(id));
         const same = JSON.stringify(before.voters) === JSON.stringify(wanted);
-        if (members.coordinator !== before.self)
-          throw refused(
-            `the coordinator is datacenter ${members.coordinator} now`,
-            stepRefusals.notCoordinator,
-          );
+        checkCoordinator(replica, members);
         if (before.epoch !== input.epoch && !same) return before;
+        // A change that was cancelled leaves the epoch as it was, so the epoch alone would let a
+        // restored run make it (RECONFIGURE 1b).
+        const isUnrecorded = (id: number) =>
+          wanted.includes(replicaId(id)) !== before.voters.includes(id) &&
+          wanted.includes(replicaId(id)) !== wantedVoters(members).includes(replicaId(id));
+        if ([...wanted, ...before.voters].some(isUnrecorded))
+          throw refused("the members do not record these voters", stepRefusals.notCoordinator);
         const watch = stopwatch();
         const options = {
           timeoutMs: CHANGE_TIMEOUT_MS,

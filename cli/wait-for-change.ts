@@ -44,6 +44,15 @@ export async function waitFor(
     if (text !== said) say(text);
     said = text;
     if (cluster !== null) {
+      // The members show whether any other goal is reached, even if another request was dropped.
+      const { dropped = [] } = cluster.reconfiguration ?? {};
+      if (
+        goal.kind === "settled" &&
+        dropped.some((g) => g.from <= generation && generation <= g.to)
+      )
+        throw new CommandError(
+          "the change was abandoned: the coordinator has dropped a request, which its history in Temporal names. Check the members, and repeat the change",
+        );
       reachedPolls = reached(cluster, goal, generation) ? reachedPolls + 1 : 0;
       if (reachedPolls > 0 && isDone(cluster, goal, generation, reachedPolls)) return cluster;
       const present = hasGoalMember(cluster, goal);

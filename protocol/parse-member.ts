@@ -35,8 +35,8 @@ export function parseMember({ name, peerUrl, apiUrl }: Readonly<Record<string, u
 }
 
 /**
- * Uses a pattern, since a workflow's sandbox need not have the class URL. Code outside of workflows
- * also checks `URL.canParse`.
+ * Uses only a pattern, which the recorded URLs of all releases match. A new URL must also pass
+ * `URL.canParse`.
  *
  * @returns the URL without trailing slashes; null when `value` is no such URL
  */

@@ -12,6 +12,7 @@ import { Contradiction } from "../protocol/assert.ts";
 import type { Problem, ProblemCode } from "../protocol/codes.ts";
 import { defaultFormats, type Formats } from "../protocol/format.ts";
 import { defaultLimits, type Limits } from "../protocol/limits.ts";
+import { planDigest } from "../protocol/members.ts";
 import { type Hosts, hostname } from "./access/hosts.ts";
 import { followIssuerKeys } from "./access/issuer-keys.ts";
 import { createJwtCheck } from "./access/jwt.ts";
@@ -250,6 +251,10 @@ function connectTemporal(
     self,
     clusterId,
     ownTerm,
+    digest() {
+      const members = replica()?.report().members;
+      return members == null ? null : planDigest(members);
+    },
     log,
   });
 }

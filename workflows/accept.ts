@@ -395,7 +395,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 function record(value: unknown, what: string): Fields {
   if (typeof value !== "object" || value === null || Array.isArray(value))
-    throw new Refusal("badRequest", `${what} must be an object`);
+    throw new Refusal("badRequest", `${what} must be an object, encoded as json/plain`);
   return value as Fields;
 }
 

@@ -50,6 +50,10 @@ export function coordinatorDetails(
     r.error === null ? [] : [`- **${cell(r.name)}**: ${advise(r)}`],
   );
   const fixes = advice.length === 0 ? [] : ["", "What to do:", "", ...advice];
+  const members =
+    view === null
+      ? []
+      : ["", "| id | member | role | peer URL |", "| --- | --- | --- | --- |", ...memberRows(view)];
   const last = history
     .slice(-10)
     .reverse()
@@ -58,8 +62,21 @@ export function coordinatorDetails(
     ...head,
     ...table,
     ...fixes,
+    ...members,
     ...(last.length === 0 ? [] : ["", "Last changes:", "", ...last]),
   ].join("\n");
+}
+
+function memberRows({ members, voters }: ClusterView): readonly string[] {
+  return members.members.map(({ id, name, peerUrl, voter, leaving }) => {
+    const votes = voters.includes(id);
+    const next = leaving ? ", leaving" : voter === votes ? "" : `, to be a ${roleName(voter)}`;
+    return `| ${id} | ${cell(name)} | ${roleName(votes)}${next} | ${cell(peerUrl)} |`;
+  });
+}
+
+function roleName(votes: boolean): string {
+  return votes ? "voter" : "learner";
 }
 
 /** One line for `/v1/cluster`: the stage of each replica that is changing, and its last error. */

@@ -4,10 +4,10 @@
  */
 import { defineQuery, defineSignal, defineUpdate } from "@temporalio/workflow";
 import type { StageCode } from "../protocol/codes.ts";
-import type { Accepted, CoordinatorState, HistoryEntry, Waiting } from "./state.ts";
+import type { Accepted, CoordinatorState, Generations, HistoryEntry, Waiting } from "./state.ts";
 
 export { searchAttributes } from "./search-attributes.ts";
-export type { Accepted, HistoryEntry };
+export type { Accepted, Generations, HistoryEntry };
 
 /** A datacenter as an operator describes it. `voter` defaults to true. */
 export type JoiningReplica = {
@@ -91,6 +91,8 @@ export type Reconfiguration = {
   /** What `detail` says, for programs. Older workers omit it. */
   readonly steps?: readonly ChangeStep[];
   readonly replicas: readonly ReplicaProgress[];
+  /** The generations of which a request was dropped. Older workers omit it. */
+  readonly dropped?: readonly Generations[];
 };
 export type ClusterConfigResponse = {
   readonly clusterId: string;

@@ -5,10 +5,10 @@
 
 import type { ClusterView } from "../activities/view.ts";
 import { fixedLimits } from "../protocol/limits.ts";
-import { learnIdOf } from "../protocol/members.ts";
-import type { Member } from "../protocol/types.ts";
+import { learnIdOf, type WantedFields } from "../protocol/members.ts";
+import type { Member, Members } from "../protocol/types.ts";
 import type { ReconfigurationPhase } from "./messages.ts";
-import type { CoordinatorState, Desired, Waiting, Wanted } from "./state.ts";
+import type { CoordinatorState, Desired, Requests, Waiting, Wanted } from "./state.ts";
 
 /** One step for one datacenter. `wait`: nothing can be done for it until something else changes. */
 export type NextStep =
@@ -228,13 +228,13 @@ export function isWanted(desired: Desired, id: number): boolean {
   return desired.wanted.some((w) => w.id === id);
 }
 
-function differs(member: Member, entry: Wanted): boolean {
+function differs(member: WantedFields & { readonly leaving?: boolean }, entry: Wanted): boolean {
   return (
     member.name !== entry.name ||
     member.peerUrl !== entry.peerUrl ||
     member.apiUrl !== entry.apiUrl ||
     member.voter !== entry.voter ||
-    member.leaving
+    member.leaving === true
   );
 }
 
@@ -351,6 +351,30 @@ export function withWaiting(desired: Desired, waiting: Waiting): Desired {
 export function waitingOf({ wanted, after }: Desired): Waiting {
   const awaited = after.flatMap(({ tickets }) => tickets);
   return { wanted: wanted.filter((w) => w.id === null || awaited.includes(w.ticket)), after };
+}
+
+/** The requests that the members do not record yet. */
+export function unrecorded(desired: Desired, { members }: Members): Requests {
+  return {
+    changed: desired.wanted.filter(
+      (w) => w.id === null || members.some((m) => m.id === w.id && differs(m, w)),
+    ),
+    removed: members.filter((m) => !m.leaving && !isWanted(desired, m.id)).map((m) => m.id),
+  };
+}
+
+/** Names those of the requests that this desired set lacks. */
+export function droppedBy({ wanted }: Desired, { changed, removed }: Requests): readonly string[] {
+  const isKept = (entry: Wanted) =>
+    wanted.some((w) => (entry.id === null || w.id === entry.id) && !differs(w, entry));
+  return [
+    ...changed
+      .filter((entry) => !isKept(entry))
+      .map(({ id, name }) => (id === null ? `add ${name}` : `update ${id} (${name})`)),
+    ...wanted
+      .filter(({ id }) => id !== null && removed.includes(id))
+      .map(({ id, name }) => `remove ${id} (${name})`),
+  ];
 }
 
 /**

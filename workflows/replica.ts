@@ -17,6 +17,7 @@ import {
 } from "@temporalio/workflow";
 import type { TransferPosition } from "../activities/learning.ts";
 import { OPTIONS, retryUntilDone, type StepFailure, StepRefused } from "./calls.ts";
+import { refuseCopy } from "./copies.ts";
 import { replicaDetails } from "./details.ts";
 import * as messages from "./messages.ts";
 import { isShaped } from "./shape.ts";
@@ -58,6 +59,10 @@ const IDLE: messages.LearnProgress = {
 
 export async function replica(input: messages.ReplicaInput): Promise<void> {
   const { state } = input;
+  refuseCopy(
+    messages.replicaWorkflowId(input.cluster, input.id),
+    state !== undefined && workflowInfo().continuedFromExecutionRunId === undefined,
+  );
   const position = state === undefined ? null : positionOf(state.progress);
   const l: Learning = {
     input,

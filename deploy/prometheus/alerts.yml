@@ -130,6 +130,12 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "the worker {{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has not reached Temporal for 5 minutes: members cannot be changed"
+      - alert: EpoxyWorkflowFailing
+        expr: epoxy_advisories{code="workflowFailing"} * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "the tasks of a workflow of {{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} keep failing, which blocks membership changes: epoxy doctor quotes the error, and Terminate in Temporal's UI starts a new run"
       - alert: EpoxySlowProposals
         expr: (histogram_quantile(0.99, sum by (instance, le) (rate(epoxy_proposal_seconds_bucket[5m]))) > 1) * on (instance) group_left (cluster, datacenter) topk by (instance) (1, instance:epoxy_names)
         for: 10m

@@ -33,6 +33,7 @@ const SUBJECTS: ReadonlyMap<string, string> = new Map([
   ["clockSkew", "clock skew"],
   ["serversConflict", "servers"],
   ["jwksUnavailable", "identities"],
+  ["workflowFailing", "workflow"],
 ]);
 
 export function clusterFindings(
@@ -48,6 +49,9 @@ export function clusterFindings(
   // A ready voter reaches a quorum.
   const hasQuorum = members.some((each) => each.votes && reachesQuorum(each));
   const isCoordinatorGone = members.some((each) => each.id === cluster.coordinator && isGone(each));
+  const isCoordinatorFailing = members.some(
+    ({ id, advisories }) => id === cluster.coordinator && advisories?.some(isWorkflowFailure),
+  );
   const findings = [
     ...members.flatMap((each) => [
       ...checkMember(each, { cluster, members, hasQuorum }),
@@ -79,7 +83,7 @@ export function clusterFindings(
   ];
   if (cluster.replica.status === "joining" || cluster.replica.status === "removed")
     findings.push(checkNonMember(cluster));
-  else if (cluster.reconfiguration !== null || !isCoordinatorGone)
+  else if (cluster.reconfiguration !== null || !(isCoordinatorGone || isCoordinatorFailing))
     findings.push(checkReconfiguration(cluster, hasQuorum));
   return findings;
 }
@@ -301,9 +305,15 @@ function checkAdvisories(member: Health): Finding[] {
   const { advisories = [], store } = member;
   return advisories
     .filter((each) => !isDifference(each))
-    .map((each) =>
-      warning(`${checkNameOf(member)} ${SUBJECTS.get(each.code) ?? store}`, each.message),
-    );
+    .map((each) => {
+      const check = `${checkNameOf(member)} ${SUBJECTS.get(each.code) ?? store}`;
+      return (isWorkflowFailure(each) ? failure : warning)(check, each.message);
+    });
+}
+
+/** Unlike other advisories, it reports a fault and not a risk: membership changes are blocked. */
+export function isWorkflowFailure({ code }: Advisory): boolean {
+  return code === "workflowFailing";
 }
 
 function isDifference({ code }: Advisory): boolean {

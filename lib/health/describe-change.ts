@@ -25,7 +25,7 @@ export function coordinatorName({ coordinator, replicas }: ClusterResponse): str
 export function describeChange(cluster: ClusterResponse): string {
   const { reconfiguration, replicas } = cluster;
   if (reconfiguration === null)
-    return `the state of membership changes is not known: the coordinator (${coordinatorName(cluster)}), its worker or its Temporal does not respond`;
+    return `the state of membership changes is not known: the coordinator (${coordinatorName(cluster)}) does not respond, and \`epoxy doctor\` says why`;
   if (reconfiguration.phase === "settled") return "no membership change in progress";
   const steps = [...stepsInProgress(cluster)].map(([name, step]) => {
     const isLeaving = replicas.some((each) => each.name === name && each.status === "leaving");

@@ -6,7 +6,7 @@ import type { Problem } from "../../protocol/codes.ts";
 import type { Formats } from "../../protocol/format.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import type { MemberFields } from "../../protocol/parse-member.ts";
-import type { ChangeStep, ReplicaProgress } from "../../workflows/messages.ts";
+import type { ChangeStep, Generations, ReplicaProgress } from "../../workflows/messages.ts";
 import type { Hosts } from "../access/hosts.ts";
 import type { Live } from "../access/live.ts";
 import type { Origins } from "../access/origins.ts";
@@ -29,6 +29,8 @@ export type ReconfigurationView = {
   readonly replicas: readonly ReplicaProgress[];
   /** Absent if an older worker responded. */
   readonly steps?: readonly ChangeStep[];
+  /** Absent unless the coordinator has dropped a request. */
+  readonly dropped?: readonly Generations[];
 };
 
 export type AppDeps = {
@@ -116,6 +118,7 @@ export type AppDeps = {
    */
   readonly readyProblems: () => readonly Problem[];
   readonly storeAdvisories?: () => readonly Advisory[];
+  readonly workflowAdvisories?: () => readonly Advisory[];
   readonly keyAdvisories?: () => readonly Advisory[];
   /**
    * Whether the server is shutting down. Responses then close their connection, so that clients

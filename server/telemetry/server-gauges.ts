@@ -5,6 +5,7 @@
 
 import type { Registry } from "prom-client";
 import type { ReplicaReport } from "../../proposals/api.ts";
+import type { Advisory } from "../../proposals/ports.ts";
 import type { StoreUsage } from "../../proposals/store/database.ts";
 import { isReceivingSnapshot } from "../../protocol/chain.ts";
 import type { Limits } from "../../protocol/limits.ts";
@@ -28,6 +29,17 @@ export type ServerState = {
   readonly watchersByToken: () => ReadonlyMap<string, number>;
   readonly lastBackupMs: () => number | null;
 };
+
+export function addAdvisoryGauge(registry: Registry, advisories: () => readonly Advisory[]): void {
+  addGauges(registry, [
+    {
+      name: "epoxy_advisories",
+      help: "1 for each code among this server's advisories. Missing for the other codes.",
+      labels: ["code"],
+      read: () => advisories().map(({ code }) => ({ labels: { code }, value: 1 })),
+    },
+  ]);
+}
 
 export function addServerGauges(registry: Registry, state: ServerState): void {
   const { limits, report, usage } = state;

@@ -69,9 +69,15 @@ async function queryReconfiguration(
   const workflowId = messages.coordinatorWorkflowId(cluster);
   const handle = client.workflow.getHandle<typeof coordinator>(workflowId);
   try {
-    const { generation, phase, since, detail, replicas, steps } = await handle.query(
-      messages.reconfiguration,
-    );
+    const {
+      generation,
+      phase,
+      since,
+      detail,
+      replicas,
+      steps,
+      dropped = [],
+    } = await handle.query(messages.reconfiguration);
     const base = uiUrl?.replace(/(?<!\/)\/+$/, "");
     const workflowUrl =
       base === undefined
@@ -84,6 +90,7 @@ async function queryReconfiguration(
       detail,
       workflowUrl,
       replicas,
+      ...(dropped.length > 0 && { dropped }),
     };
     return steps === undefined ? view : { ...view, steps };
   } catch (error) {

@@ -42,10 +42,12 @@ export type UpdateDeps = {
   readonly startOptions: (id: ReplicaId) => StartOptions;
 };
 
+/** The change, the coordinator's term, the cluster's id, and the `planDigest` of its members. */
+export type UpdateArguments = [unknown, number, string, string | null];
 type Update = {
   readonly id: ReplicaId;
   readonly name: string;
-  readonly args: [unknown, number, string];
+  readonly args: UpdateArguments;
 };
 
 /**
@@ -72,7 +74,7 @@ export async function updateCoordinator(
       return await deps.open.client.workflow.executeUpdateWithStart<
         typeof coordinator,
         messages.Accepted,
-        [unknown, number, string]
+        UpdateArguments
       >(name, {
         updateId,
         args,

@@ -45,6 +45,15 @@ describe("waiting for a membership change", { concurrency: true }, () => {
     });
   });
 
+  test("a list of members is not reported as set if the coordinator has dropped the request", async () => {
+    const reconfiguration = { generation: 9, phase: "settled", dropped: [{ from: 3, to: 4 }] };
+    const client = { cluster: async () => ({ epoch: 2, replicas: [], reconfiguration }) };
+    const wait = (generation) =>
+      waitFor(client as never, generation, { kind: "settled" }, () => {});
+    await assert.rejects(wait(4), /the coordinator has dropped a request/);
+    await wait(5);
+  });
+
   test("the last message of a removal does not say that it is in progress", async () => {
     const ended = await follow({ kind: "removed", id: 4 }, null, [
       ["checking", "osaka: health check; tokyo: leaving"],

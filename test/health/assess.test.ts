@@ -176,3 +176,18 @@ test("an advisory is listed with the problems, and leaves the summary healthy", 
     ["healthy", ["datacenter 2 (dc-2) Redis: Redis has a replica"]],
   );
 });
+
+test("failing workflow tasks are reported with their error, and the worker is not blamed", () => {
+  const message = 'the tasks of the workflow w fail: the error is "x: y". Choose Terminate';
+  const overview = assessed({
+    1: { reconfiguration: null, advisories: [{ code: "workflowFailing", message }] },
+  });
+  assert.deepEqual(overview.problems, [
+    {
+      check: "datacenter 1 (dc-1) workflow",
+      ok: false,
+      found: "the tasks of the workflow w fail",
+      fix: 'the error is "x: y". Choose Terminate',
+    },
+  ]);
+});

@@ -194,6 +194,11 @@ const states: readonly State[] = [
     alerts: ["EpoxyTemporalAway worker-1"],
   },
   {
+    name: "the tasks of a workflow keep failing",
+    change: (all) => set(all, "server-1", { 'epoxy_advisories{code="workflowFailing"}': stays(1) }),
+    alerts: ["EpoxyWorkflowFailing server-1"],
+  },
+  {
     name: "writes take long",
     change: (all) => {
       const bucket = (le: string) => `epoxy_proposal_seconds_bucket{path="fast",le="${le}"}`;

@@ -14,7 +14,7 @@ import {
   METRICS,
 } from "../../server/telemetry/metrics.ts";
 import { addOutlookGauges } from "../../server/telemetry/outlook.ts";
-import { addServerGauges } from "../../server/telemetry/server-gauges.ts";
+import { addAdvisoryGauge, addServerGauges } from "../../server/telemetry/server-gauges.ts";
 import { dashboardQueries } from "./dashboard.ts";
 import { fakeReport } from "./fake-replica.ts";
 
@@ -53,6 +53,7 @@ async function everyMetric(): Promise<DocumentedMetric[]> {
     lastBackupMs: nothing,
   });
   addOutlookGauges(registry, () => ({ contents: null, replication: null }));
+  addAdvisoryGauge(registry, () => []);
   return (await registry.getMetricsAsJSON())
     .filter(({ name }) => name.startsWith("epoxy_"))
     .map(({ name, type, help }) => {

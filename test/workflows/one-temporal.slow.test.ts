@@ -11,5 +11,6 @@ import "./one-temporal/names.ts";
 import "./one-temporal/bootstrap.ts";
 import "./one-temporal/coordinator.ts";
 import "./one-temporal/takeover.ts";
+import "./one-temporal/operators.ts";
 import "./one-temporal/continue-as-new.ts";
 import "./one-temporal/requests.ts";

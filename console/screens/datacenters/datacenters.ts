@@ -1,6 +1,7 @@
 /** Combines the list of members with each datacenter's own report. */
 import type { Member } from "../../../epoxy-client/src/client.ts";
 import type { Assessment } from "../../../lib/health/assess.ts";
+import { isWorkflowFailure } from "../../../lib/health/checks.ts";
 import type { OwnView } from "../../../server/console/others.ts";
 import type { ReconfigurationView } from "../../../server/http/app-deps.ts";
 import type { ClusterState } from "../../core/cluster.ts";
@@ -74,6 +75,8 @@ export function coordinatorProblemOf(datacenters: readonly Datacenter[]): string
   const coordinator = datacenters.find(({ isCoordinator }) => isCoordinator);
   if (coordinator?.own?.hasWorker === false)
     return `The coordinator is in ${coordinator.name}, which has no worker. Start \`epoxy worker\` there.`;
+  const failure = coordinator?.own?.advisories?.find(isWorkflowFailure);
+  if (failure !== undefined) return `In ${coordinator?.name}, ${failure.message}.`;
   if (coordinator === undefined || isAvailable(coordinator)) return null;
   return `The coordinator is in ${coordinator.name}, which is not available. Bring it back, or run \`epoxy members takeover\` in another datacenter.`;
 }

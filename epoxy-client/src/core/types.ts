@@ -122,6 +122,8 @@ export type Reconfiguration = {
   readonly detail: string;
   /** What `detail` says, for programs. Older servers and workers omit it. */
   readonly steps?: readonly ReconfigurationStep[];
+  /** Ranges of generations that are not done, because the coordinator has dropped a request. */
+  readonly dropped?: readonly { readonly from: number; readonly to: number }[];
   readonly workflowUrl: string | null;
 };
 /** What one datacenter does or waits for in a membership change. */

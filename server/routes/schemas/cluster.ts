@@ -142,6 +142,12 @@ const Reconfiguration = open("Reconfiguration", {
       description: "What `detail` says, for programs. Older workers omit it.",
     }),
   ),
+  dropped: Type.Optional(
+    Type.Array(open("Generations", { from: Type.Integer(), to: Type.Integer() }), {
+      description:
+        "Ranges of generations of which the coordinator has dropped a request. They are not done, whatever the phase is.",
+    }),
+  ),
   workflowUrl: orNull(Type.String()),
 });
 export const ReplicaStatus = Type.String({ description: "joining, learning, active or removed" });
