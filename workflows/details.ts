@@ -50,10 +50,7 @@ export function coordinatorDetails(
     r.error === null ? [] : [`- **${cell(r.name)}**: ${advise(r)}`],
   );
   const fixes = advice.length === 0 ? [] : ["", "What to do:", "", ...advice];
-  const members =
-    view === null
-      ? []
-      : ["", "| id | member | role | peer URL |", "| --- | --- | --- | --- |", ...memberRows(view)];
+  const members = view === null ? [] : ["", "Members:", "", ...memberLines(view)];
   const last = history
     .slice(-10)
     .reverse()
@@ -67,11 +64,11 @@ export function coordinatorDetails(
   ].join("\n");
 }
 
-function memberRows({ members, voters }: ClusterView): readonly string[] {
+function memberLines({ members, voters }: ClusterView): readonly string[] {
   return members.members.map(({ id, name, peerUrl, voter, leaving }) => {
     const votes = voters.includes(id);
     const next = leaving ? ", leaving" : voter === votes ? "" : `, to be a ${roleName(voter)}`;
-    return `| ${id} | ${cell(name)} | ${roleName(votes)}${next} | ${cell(peerUrl)} |`;
+    return `- ${cell(name)}: id ${id}, ${roleName(votes)}${next}, at ${cell(peerUrl)}`;
   });
 }
 

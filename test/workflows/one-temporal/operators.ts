@@ -337,6 +337,19 @@ describe("a workflow is not blocked", () => {
       assert.equal((await replica.query(messages.progress)).stage, "idle");
     }));
 
+  test("by a cancellation while its signal handlers wait", () => {
+    const cluster = createFakeCluster([1, 2, 3]);
+    for (const id of [2, 3]) cluster.down.add(newMember(id).peerUrl);
+    const cancel = async ({ handle, now }: Run) => {
+      await handle.signal(messages.lookAgain);
+      await handle.signal(messages.replicaStatusChanged, { id: 2, status: "active", epoch: 1 });
+      await now();
+      await handle.cancel();
+      await until("it ends", async () => (await handle.describe()).status.name === "CANCELLED");
+    };
+    return withCoordinator([1, 2, 3], "cancelled-handlers", {}, cancel, cluster);
+  });
+
   test("by a malformed update that its validator could not check", () =>
     three("malformed", async ({ handle }) => {
       const wanted = [{ ...newMember(4), ticket: "n1" }];
