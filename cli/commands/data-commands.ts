@@ -240,7 +240,7 @@ function registerManyKeyCommands(program: Command): void {
     .option("--since <time>", sinceHelp)
     .addHelpText(
       "after",
-      "\nNo newer write is overwritten, and keys that had a lease or a lock stay deleted.\nWithout --since, keys that were moved away or deleted long ago come back too.\n`epoxy list PREFIX --deleted` shows what would be restored.\n\nExamples:\n  epoxy undelete greeting\n  epoxy undelete user/ --prefix --since 15m",
+      "\nNo newer write is overwritten, and keys that had a lease or a lock stay deleted.\nWithout --since, keys that were moved away or deleted long ago come back too,\nexcept those whose tombstones were purged, which need --since or their full name.\n`epoxy list PREFIX --deleted` shows what would be restored.\n\nExamples:\n  epoxy undelete greeting\n  epoxy undelete user/ --prefix --since 15m",
     )
     .action(async (...all) => (await import("./undelete.ts")).undelete(...all));
 }

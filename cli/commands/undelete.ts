@@ -34,18 +34,19 @@ export const undelete = withClient<Options>(async (context, [text = ""]) => {
     read: "linearizable",
   });
   const output = isJson ? createJsonList("skipped") : null;
-  const { restored, skipped, reachMs, unnamed, unselected } = await restoreAll(
+  const { restored, skipped, reachMs, unnamed, purged, unselected } = await restoreAll(
     context,
     selection,
     output,
   );
-  const end = { reachMs, unnamed };
+  const end = { reachMs, unnamed, purged };
   if (output !== null) output.end({ restored, ...end });
   else if (selection.isPrefix || restored > 0) line(`${quantity(restored, "key")} restored`);
+  notePurged(end, selection);
   if (restored + skipped === 0 && !selection.isPrefix) {
     const missing =
       options.since === undefined
-        ? "it was never written, or its tombstone was purged. For a folder, give --prefix"
+        ? "it was never written, or its tombstone was purged and no delete was found in the change stream. For a folder, give --prefix"
         : "it was not deleted since then";
     const why = (await client.get(selection.name)) === null ? missing : "it exists";
     throw new CommandError(
@@ -58,7 +59,7 @@ export const undelete = withClient<Options>(async (context, [text = ""]) => {
       `The interrupted undelete has ${quantity(unselected.count, "more key")}, deleted earlier. Run it again with --since ${isoOf(unselected.oldestMs)}, or delete its folder.`,
     );
   if (!isJson && (selection.isPrefix || skipped > 0)) noteReach(end);
-  return skipped + end.unnamed > 0 ? exit.conditionNotMet : exit.done;
+  return skipped + unnamed + (purged ?? 0) > 0 ? exit.conditionNotMet : exit.done;
 });
 
 async function restoreAll(
@@ -72,11 +73,13 @@ async function restoreAll(
     note(text);
   };
   let restored = 0;
+  let hasPurged = false;
   const onProgress = async (
     { found, searchedToMs, ...report }: UndeleteReport,
     skipped: readonly DeletedKey[],
   ): Promise<void> => {
     restored = report.restored;
+    hasPurged ||= skipped.some(({ obstacle }) => obstacle === "purged");
     progress.clear();
     if (output !== null)
       await output.add(skipped.map(({ key, obstacle }) => ({ key, reason: obstacle })));
@@ -88,12 +91,17 @@ async function restoreAll(
       progress.say(`${quantity(found, "key")} found in the changes since ${isoOf(searchedToMs)}`);
   };
   try {
-    return await undeleteAll({
+    const report = await undeleteAll({
       client,
       selection,
       openSpool: (name) => openFileSpool(name, say),
       onProgress,
     });
+    if (hasPurged)
+      say(
+        "To restore a purged key, run the command again with its name or with --since. If the change stream no longer has its value, copy the value from the spool.",
+      );
+    return report;
   } catch (error) {
     if (restored > 0)
       say(
@@ -121,6 +129,7 @@ export const listDeleted = withClient<Options>(async (context, [text = ""]) => {
     else if (keys.length > 0 && !options.countOnly) await printKeys(keys);
     return count === limit ? "stop" : undefined;
   });
+  notePurged(end, selection);
   if (options.countOnly) count = Math.min(limit, count + end.unnamed);
   if (options.countOnly && isJson) json({ count });
   else if (options.countOnly) line(`${count}`);
@@ -143,7 +152,7 @@ function selectionOf(
   return { name: toWire(parseKeyArgument(text, options)), sinceMs, ...rest };
 }
 
-type End = Pick<DeletedPage, "reachMs" | "unnamed">;
+type End = Pick<DeletedPage, "reachMs" | "unnamed" | "purged">;
 
 async function search(
   { client }: Context<Options>,
@@ -151,11 +160,14 @@ async function search(
   take: (keys: readonly DeletedKey[]) => Promise<"stop" | undefined>,
 ): Promise<End> {
   const progress = createTerminalLine();
-  let end: End = { reachMs: null, unnamed: 0 };
+  let end: End = { reachMs: null, unnamed: 0, purged: 0 };
   let count = 0;
   try {
-    for await (const { keys, searchedToMs, ...rest } of findDeleted(client, selection)) {
-      end = rest;
+    for await (const { keys, searchedToMs, reachMs, unnamed, purged } of findDeleted(
+      client,
+      selection,
+    )) {
+      end = { reachMs, unnamed, purged };
       count += keys.length;
       progress.clear();
       if ((await take(keys)) === "stop") break;
@@ -181,6 +193,17 @@ function createKeyPrinter(options: Options): (keys: readonly DeletedKey[]) => Pr
     line(options.keysOnly ? rows.map(([name]) => name).join("\n") : table(rows));
     await drained();
   };
+}
+
+function notePurged({ purged }: End, { sinceMs }: Selection): void {
+  if (purged === null)
+    note(
+      "This server is too old to find keys whose tombstones were purged. If the cluster purges tombstones, such keys are left out: upgrade the server.",
+    );
+  else if (purged > 0)
+    note(
+      `Left out ${quantity(purged, "deleted key whose tombstone was", "deleted keys whose tombstones were")} purged. ${sinceMs === undefined ? "To include them, give --since with the time of the delete." : "There are too many for one search: give a longer prefix."}`,
+    );
 }
 
 function noteReach({ reachMs, unnamed }: End): void {

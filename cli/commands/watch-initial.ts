@@ -47,25 +47,34 @@ export async function* withInitial(
    * handler back to older values.
    */
   let readVersion = 0;
+  /** A lagging stream may still deliver writes from before a purge, which version 0 does not order. */
+  let mayBePurged = false;
+  const read = (): Promise<State> =>
+    client
+      .get(key ?? "", { mustExist: true, signal })
+      .then((found) => found as KeyResponse, asAbsent);
+  const readUnlessEnded = (): Promise<State | undefined> =>
+    (isFirst ? read() : retryOutages(read, signal, runtime)).catch((error: unknown) => {
+      if (!signal.aborted) throw error;
+      return undefined;
+    });
   for await (const event of events) {
     const initial = isFirst ? ({ initial: true } as const) : {};
-    if (event.event !== "gap") {
-      if (event.event === "progress" || event.event === "batch" || event.data.version > readVersion)
-        yield event;
+    if (event.event === "progress" || event.event === "batch") yield event;
+    else if (event.event !== "gap") {
+      if (mayBePurged) {
+        const state = await readUnlessEnded();
+        if (state === undefined || signal.aborted) return;
+        mayBePurged = state.version === 0;
+      }
+      if (!mayBePurged && event.data.version > readVersion) yield event;
     } else if (key === undefined) yield { ...event, ...initial };
     else {
-      const read = (): Promise<State> =>
-        client
-          .get(key, { mustExist: true, signal })
-          .then((found) => found as KeyResponse, asAbsent);
-      const state = await (isFirst ? read() : retryOutages(read, signal, runtime)).catch(
-        (error: unknown) => {
-          if (!signal.aborted) throw error;
-        },
-      );
+      const state = await readUnlessEnded();
       if (state === undefined || signal.aborted) return;
       const { value, version } = state;
       readVersion = version;
+      mayBePurged = version === 0;
       yield {
         event: value === null ? "delete" : "put",
         id: event.id,

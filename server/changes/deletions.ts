@@ -3,6 +3,7 @@
  * (spec/KEYS.md, "Deleted values").
  */
 import { type Deletion, deletionsOf } from "../../proposals/execution/deleted.ts";
+import { createKeyVisitor } from "../../proposals/leases/key-visitor.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
@@ -26,11 +27,16 @@ type Deps = SearchDeps & Pick<AppDeps, "replica">;
  */
 const PAGE_SHARE = 1 / 4;
 
-/** @throws EpoxyError badRequest, notReady */
+/**
+ * @param withPurged also returns the deletions of keys without a record, with version 0. Only the
+ *   first deletion of a key in all pages is its last change
+ * @throws EpoxyError badRequest, notReady
+ */
 export async function findDeletions(
   deps: Deps,
   isWanted: (key: Key) => boolean,
   cursor: string | undefined,
+  withPurged = false,
 ): Promise<DeletionsPage> {
   const { store, replica, limits } = deps;
   // A local read fails while the replica has no complete snapshot.
@@ -60,10 +66,18 @@ export async function findDeletions(
   // A deletion is the key's last change exactly if the key still has its tombstone. After an
   // accepted loss, a value can have the same version (INTEGRITY 7).
   const states = newest.size === 0 ? [] : await store.readShort("value", [...newest.keys()]);
+  const purged = new Set<Key>();
+  // A short read also returns null for a large value.
+  if (withPurged)
+    await createKeyVisitor(store)(
+      [...newest.keys()].filter((_, i) => states[i] === null),
+      (key, state) => state === null && purged.add(key),
+    );
   return {
-    deletions: [...newest.values()].filter(
-      ({ version }, i) => states[i]?.version === version && states[i].value === null,
-    ),
+    deletions: [...newest.values()].flatMap((deletion, i) => {
+      if (purged.has(deletion.key)) return { ...deletion, version: 0 };
+      return states[i]?.version === deletion.version && states[i].value === null ? deletion : [];
+    }),
     cursor: searched.cursor === null ? null : stream + searched.cursor,
     searchedToMs: searched.atMs,
     oldestMs:

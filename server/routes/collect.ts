@@ -12,8 +12,9 @@ import type { AppDeps } from "../http/app-deps.ts";
 import { booleanOf, expected, parseQuery } from "../http/json.ts";
 import { jsonPayload, valueBytesOf } from "../http/large-json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
-import { LIST_MODES, listed } from "./lists.ts";
+import { listed } from "./lists.ts";
 import { cursorOf, keyOfCursor, parsePrefixParameter } from "./pages.ts";
+import { LIST_MODES } from "./read-mode.ts";
 
 const PARAMETERS = [
   "prefix",

@@ -20,8 +20,7 @@ import {
 } from "../http/json.ts";
 import { jsonPayload, valueBytesOf } from "../http/large-json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
-import { LIST_MODES } from "./lists.ts";
-import { costOf } from "./read-mode.ts";
+import { costOf, LIST_MODES } from "./read-mode.ts";
 import { TimeoutHeaders } from "./schemas/headers.ts";
 import { HistoryResponse } from "./schemas/history.ts";
 import { oneOfTexts } from "./schemas/primitives.ts";

@@ -3,7 +3,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { timeOf } from "../../cli/time-option.ts";
 import { Secret } from "../../server/access/secret.ts";
+import { parseQuery } from "../../server/http/json.ts";
+import { closeAtOnce } from "../../server/test-server/memory-server.ts";
+import { fakeApp } from "../server/fake-replica.ts";
 import { steadyClient } from "../support/clients.ts";
+import { purge } from "../support/deleted-folder.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { runCli } from "./api-stub.ts";
 
@@ -18,19 +22,20 @@ const FUTURE =
 const REACH = "This datacenter's change stream reaches back to TIME.\n";
 
 async function served(t) {
-  const { apiUrl } = (await servedCluster(t, { tokens })).places[0];
+  const { cluster, places } = await servedCluster(t, { tokens });
+  const [{ apiUrl }] = places;
   const client = steadyClient({ endpoints: [apiUrl], token: adminToken });
   t.after(() => client.close());
   await client.put("app/leased", "l", { ttlMs: 3_600_000 });
   for (const key of ["app/a", "app/b", "secret"]) await client.put(key, `was ${key}`);
   for (const key of ["app/leased", "app/a", "app/b", "secret"]) await client.delete(key);
-  const run = async (line, token = "writer") => {
-    const { code, stdout, stderr } = await runCli([...line.split(" "), "--api", apiUrl], {
+  const run = async (line, token = "writer", api = apiUrl) => {
+    const { code, stdout, stderr } = await runCli([...line.split(" "), "--api", api], {
       env: { EPOXY_TOKEN: token },
     });
     return [code, stdout.replace(TIME, "TIME"), stderr.replace(TIME, "TIME")];
   };
-  return { client, run };
+  return { cluster, client, run };
 }
 
 test("list --deleted shows each key's time, state and value, the newest first, and how far back the stream reaches", async (t) => {
@@ -79,6 +84,46 @@ test("undelete restores a key or a prefix, and names what it did not restore", a
     (await client.list()).entries.map(({ value }) => value),
     ["was app/a", "was app/b"],
   );
+});
+
+test("purged keys are counted without --since, and listed and restored with it or by name", async (t) => {
+  const { cluster, client, run } = await served(t);
+  await purge(cluster, ["app/a", "app/b", "app/leased", "secret"]);
+  const leftOut =
+    "Left out 3 deleted keys whose tombstones were purged. To include them, give --since with the time of the delete.\n";
+  assert.deepEqual(await run("list app/ --deleted", "reader"), [0, "", leftOut + REACH]);
+  assert.deepEqual(await run("undelete app/ --prefix"), [3, "0 keys restored\n", leftOut + REACH]);
+  assert.equal(JSON.parse((await run("undelete app/ --prefix --json"))[1]).purged, 3);
+  assert.deepEqual(await run("list app/ --deleted --since 1d", "reader"), [
+    0,
+    "app/b\tTIME\tpurged\twas app/b\napp/a\tTIME\tpurged\twas app/a\napp/leased\tTIME\tlease\tl\n",
+    REACH,
+  ]);
+  assert.deepEqual(await run("undelete app/a"), [0, "1 key restored\n", ""]);
+  assert.deepEqual(await run("undelete app/ --prefix --since 1d"), [
+    3,
+    "1 key restored\n",
+    `not restored: app/leased had a lease\n${REACH}`,
+  ]);
+  assert.deepEqual(
+    (await client.list()).entries.map(({ value }) => value),
+    ["was app/a", "was app/b"],
+  );
+});
+
+test("a server that cannot find purged keys restores the others, with a warning", async (t) => {
+  const { cluster, run } = await served(t);
+  await purge(cluster, ["app/a", "app/leased"]);
+  const { replica, store } = cluster.process(1);
+  const { app } = fakeApp({ limits: cluster.limits, formats: cluster.formats, replica, store });
+  t.after(() => closeAtOnce(app));
+  app.addHook("preHandler", async ({ url }) => {
+    if (url.startsWith("/v1/deletions")) parseQuery(url, ["prefix", "key", "cursor"]);
+  });
+  const older = await app.listen({ host: "127.0.0.1", port: 0 });
+  const [code, stdout, stderr] = await run("undelete app/ --prefix --since 1d", "", older);
+  assert.deepEqual([code, stdout], [0, "1 key restored\n"], stderr);
+  assert.match(stderr, /too old to find keys whose tombstones were purged/);
 });
 
 test("a token sees and restores only what its scope and prefix allow", async (t) => {

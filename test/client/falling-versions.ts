@@ -11,8 +11,8 @@ import { virtualServer } from "../support/virtual-servers.ts";
 
 const hourMs = 3_600_000;
 
-export async function serve(t: TestContext, cluster: MemoryCluster, clock = virtualClock) {
-  const { replica, store } = cluster.process(1);
+export async function serve(t: TestContext, cluster: MemoryCluster, clock = virtualClock, at = 1) {
+  const { replica, store } = cluster.process(at);
   const { app, url } = await virtualServer(t, {
     replica,
     store,
@@ -20,25 +20,42 @@ export async function serve(t: TestContext, cluster: MemoryCluster, clock = virt
     limits: cluster.limits,
     formats: cluster.formats,
   });
-  return { app, client: virtualClient(t, { endpoints: [url] }) };
+  return { app, url, client: virtualClient(t, { endpoints: [url] }) };
 }
 
 /**
  * A cluster that purges tombstones. Only its wall clock skips the hours, so no lease expires
- * meanwhile.
+ * meanwhile. Datacenter 1 is the only voter, and datacenter 2 an edge member.
  */
-export async function purging(t: TestContext) {
+export async function purging(t: TestContext, { hasLearner = false } = {}) {
   let skewMs = 0;
   const wallMs = () => virtualClock.wallMs() + skewMs;
   const cluster = await formed(t, {
-    datacenters: 1,
+    datacenters: hasLearner ? 2 : 1,
+    voters: 1,
     wallMs,
-    limits: { bucketsEveryMs: 300, purgeEveryMs: 300, countCheckMs: 300, purgeDayHours: 4 },
+    limits: {
+      bucketsEveryMs: 300,
+      purgeEveryMs: 300,
+      countCheckMs: 300,
+      purgeDayHours: 4,
+      ...(hasLearner && { backlogMax: 3 }),
+    },
   });
+  if (hasLearner) {
+    await cluster.join(2);
+    await cluster
+      .replica(1)
+      .changeMembers(
+        (now) => ({ ...now, members: now.members.map((one) => ({ ...one, voter: one.id === 1 })) }),
+        5_000,
+      );
+  }
   await cluster
     .replica(1)
     .upgradeFormat({ timeoutMs: 10_000, check: async () => {}, enablePurging: true });
-  const { client } = await serve(t, cluster, { ...virtualClock, wallMs });
+  const serveAt = (at: number) => serve(t, cluster, { ...virtualClock, wallMs }, at);
+  const { app, url, client } = await serveAt(1);
   async function untilPurged(key: string): Promise<void> {
     const version = async () => (await cluster.replica(1).read(key as Key, "local", 1_000)).version;
     assert.notEqual(await version(), 0, `${key} has a tombstone`);
@@ -48,7 +65,25 @@ export async function purging(t: TestContext) {
       await virtualClock.sleep(1_500);
     }
   }
-  return { client, untilPurged };
+  /** Restarts the stopped learner. It fetches nothing that it has missed until `catchUp`. */
+  async function laggingLearner() {
+    let catchUp = () => {};
+    const held = new Promise<void>((resolve) => {
+      catchUp = resolve;
+    });
+    await cluster.start(2, {
+      peers: (peers) => ({
+        ...peers,
+        async request(to, request, options) {
+          if (request.kind === "downloadInstances") await held;
+          return peers.request(to, request, options);
+        },
+      }),
+    });
+    await virtualClock.sleep(700);
+    return { ...(await serveAt(2)), catchUp };
+  }
+  return { cluster, app, url, client, untilPurged, laggingLearner };
 }
 
 export async function restored(t: TestContext, backup: Buffer) {

@@ -1,5 +1,8 @@
 import { type Mutant, mutant } from "./mutant.ts";
 
+const SEARCH = "epoxy-client/src/bulk/undelete.ts";
+const PURGED = "client/purged-keys";
+
 /** spec/KEYS.md, "Deleted values": each mutant omits a safeguard of undelete. */
 export const undelete: readonly Mutant[] = [
   mutant(
@@ -26,8 +29,85 @@ export const undelete: readonly Mutant[] = [
   mutant(
     "a search returns deletions that later writes have superseded",
     "server/changes/deletions.ts",
-    "states[i]?.version === version && states[i].value === null",
-    "version > 0",
+    "states[i]?.version === deletion.version && states[i].value === null",
+    "deletion.version > 0",
     "client/undelete: the route lists",
+  ),
+  mutant(
+    "the route lists purged keys without being asked",
+    "server/routes/deletions.ts",
+    'booleanOf(query.purged, "query.purged") &&',
+    "",
+    `${PURGED}: only on request`,
+  ),
+  mutant(
+    "a large value counts as a purged key",
+    "server/changes/deletions.ts",
+    "state === null && purged.add(key)",
+    "purged.add(key)",
+    `${PURGED}: restores or reports`,
+  ),
+  mutant(
+    "a search for purged keys does not wait for a lagging stream",
+    "server/routes/deletions.ts",
+    'withPurged && read === "linearizable"',
+    "false",
+    `${PURGED}: lagging learner`,
+  ),
+  mutant(
+    "an undelete takes every deletion of a purged key",
+    SEARCH,
+    'if (occurrence === "repeated") return [];',
+    "",
+    `${PURGED}: between two pages`,
+  ),
+  mutant(
+    "an undelete restores purged keys whose names it could not keep",
+    SEARCH,
+    '|| occurrence === "unknown"',
+    "",
+    `${PURGED}: fill their memory`,
+  ),
+  mutant(
+    "a prefix without a time selects purged keys",
+    SEARCH,
+    "!isPrefix || selection.sinceMs !== undefined",
+    "true",
+    `${PURGED}: restores or reports`,
+  ),
+  mutant(
+    "the restore of a purged key never expires",
+    SEARCH,
+    "{ signal, idempotencyKey }",
+    "{ signal }",
+    `${PURGED}: after the search`,
+  ),
+  mutant(
+    "a local search may restore a purged key",
+    SEARCH,
+    'cursor === "" && read === "linearizable"',
+    'cursor === ""',
+    `${PURGED}: lagging learner`,
+  ),
+  mutant(
+    "a listed key is restored although it was deleted again",
+    SEARCH,
+    'last.atMs !== deleted.atMs || !areSame(last.value ?? "", deleted.value ?? "")',
+    "false",
+    `${PURGED}: an old list`,
+  ),
+  mutant(
+    "a resumed spool restores purged keys",
+    "epoxy-client/src/bulk/undelete-all.ts",
+    "selected, signal, null)",
+    "selected, signal, report.beganMs)",
+    `${PURGED}: resumed spool`,
+  ),
+  mutant(
+    "an observer trusts an event after version 0",
+    "epoxy-client/src/locks/follow-key.ts",
+    "|| last?.version === 0",
+    "",
+    `${PURGED}: former leader`,
   ),
 ];

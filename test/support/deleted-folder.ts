@@ -4,9 +4,11 @@
  */
 import type { TestContext } from "node:test";
 import { EpoxyError } from "../../protocol/errors.ts";
+import type { Key } from "../../protocol/types.ts";
 import { steadyClient } from "./clients.ts";
 import { numbered } from "./console-client.ts";
 import { adminToken, servedCluster } from "./served-cluster.ts";
+import type { MemoryCluster } from "./virtual-cluster.ts";
 
 export async function deletedFolder(t: TestContext) {
   const { cluster, places, replicas } = await servedCluster(t);
@@ -50,4 +52,12 @@ export async function deletedFolder(t: TestContext) {
       };
     },
   };
+}
+
+/** Turns purging on, and purges keys that were written and deleted once, without waiting for days. */
+export async function purge(cluster: MemoryCluster, keys: readonly string[]): Promise<void> {
+  await cluster
+    .replica(1)
+    .upgradeFormat({ timeoutMs: 10_000, check: async () => {}, enablePurging: true });
+  for (const key of keys) await cluster.propose(1, { kind: "forget", key: key as Key, version: 2 });
 }

@@ -9,7 +9,7 @@ import {
   type DeletedPage,
   findDeleted,
   obstacles,
-  undeletePage,
+  undeleteKey,
 } from "../../../epoxy-client/src/bulk/undelete.ts";
 import { withoutHeader } from "../../../epoxy-client/src/history/consul-header.ts";
 import { binaryOf, labelOf, lineOf } from "../../core/bytes.ts";
@@ -20,8 +20,9 @@ import { useAction } from "../../core/use-action.ts";
 import { useCloseSignal } from "../../core/use-close-signal.ts";
 import { useLoad } from "../../core/use-load.ts";
 import { Empty, KeyLink } from "../../ui/layout.tsx";
-import { Badge, ErrorNotice } from "../../ui/notice.tsx";
+import { Badge, ErrorNotice, Notice } from "../../ui/notice.tsx";
 import type { ListingProps } from "./key-table.tsx";
+import { purgedWarning } from "./undelete-dialog.tsx";
 
 type Found = Omit<DeletedPage, "keys"> & {
   readonly keys: readonly DeletedKey[];
@@ -36,7 +37,8 @@ export function Deleted({ place: { prefix } }: ListingProps): JSX.Element {
   const { client } = useSession();
   const signal = useCloseSignal();
   const pages = useMemo(
-    () => findDeleted(client, { name: prefix, isPrefix: true, read: "local", signal }),
+    // With a time, the search includes purged keys.
+    () => findDeleted(client, { name: prefix, isPrefix: true, sinceMs: 0, read: "local", signal }),
     [],
   );
   const [found, setFound] = useState<Found>({
@@ -44,6 +46,8 @@ export function Deleted({ place: { prefix } }: ListingProps): JSX.Element {
     searchedToMs: null,
     reachMs: null,
     unnamed: 0,
+    purged: 0,
+    beganMs: null,
     pages: 0,
     isComplete: false,
   });
@@ -77,6 +81,7 @@ export function Deleted({ place: { prefix } }: ListingProps): JSX.Element {
         <a href={hrefOf("keys", { prefix })}>Back to the keys</a>
       </div>
       <ErrorNotice error={error} />
+      {found.purged !== 0 && <Notice tone="warning">{purgedWarning(found.purged, true)}</Notice>}
       {keys.length === 0 && found.isComplete && <Empty>No key here is deleted.</Empty>}
       {keys.length > 0 && (
         <table class="stacked" aria-label="Deleted keys">
@@ -114,7 +119,7 @@ function Row({ deleted }: { readonly deleted: DeletedKey }): JSX.Element {
     [value],
   );
   const undelete = async (): Promise<void> =>
-    setState((await undeletePage(client, [deleted]))[0]?.obstacle ?? "restored");
+    setState((await undeleteKey(client, deleted)) ?? "restored");
   return (
     <tr>
       <td>
@@ -131,8 +136,8 @@ function Row({ deleted }: { readonly deleted: DeletedKey }): JSX.Element {
           <Badge tone={state === "restored" ? "good" : "neutral"}>
             {state === "restored" ? state : obstacles[state]}
           </Badge>
-        )}
-        {state === null && may("write", key) && (
+        )}{" "}
+        {(state === null || state === "purged") && may("write", key) && (
           <button
             type="button"
             class="small"

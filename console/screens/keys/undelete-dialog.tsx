@@ -42,7 +42,7 @@ export function UndeletePrefixDialog({ prefix, onClose, onDone }: PrefixDialogPr
       openSpool: (name) => openBrowserSpool(name, () => setInMemory(true)),
       onProgress: (progress) => setProgress({ ...progress }),
     });
-    const warnings = [...(isFuture ? [FUTURE] : []), ...warningsOf(report)];
+    const warnings = [...(isFuture ? [FUTURE] : []), ...warningsOf(report, sinceMs !== undefined)];
     const isComplete = report.restored > 0 && warnings.length === 0;
     onDone(
       [`Restored ${plural(report.restored, "key")}.`, ...warnings].join(" "),
@@ -68,7 +68,10 @@ export function UndeletePrefixDialog({ prefix, onClose, onDone }: PrefixDialogPr
         <span class="bytes">{labelOf(prefix)}</span>. No newer write is overwritten. A key stays
         deleted if it {obstacles.lease}, {obstacles.lock} or {obstacles.unknown}.
       </p>
-      <p>Without a time, keys that were moved away or deleted long ago come back too.</p>
+      <p>
+        Without a time, keys that were moved away or deleted long ago come back too, except those
+        whose tombstones were purged.
+      </p>
       <label class="field">
         Only keys deleted since (optional)
         <input
@@ -99,11 +102,25 @@ export function UndeletePrefixDialog({ prefix, onClose, onDone }: PrefixDialogPr
   );
 }
 
-function warningsOf({ skipped, unnamed, unselected }: UndeleteReport): string[] {
+/** @param purged as in `DeletedPage`, and not 0 */
+export function purgedWarning(purged: number | null, hasTime: boolean): string {
+  if (purged === null)
+    return "This server is too old to find keys whose tombstones were purged. If the cluster purges tombstones, such keys are left out.";
+  const advice = hasTime
+    ? "There are too many for one search: open a longer prefix."
+    : "To restore them, enter the time of the delete.";
+  return `Left out ${plural(purged, "purged key")}. ${advice}`;
+}
+
+function warningsOf(
+  { skipped, unnamed, purged, unselected }: UndeleteReport,
+  hasTime: boolean,
+): string[] {
   const warnings =
     skipped + unnamed === 0
       ? []
       : [`Not restored: ${plural(skipped + unnamed, "key")}. The list has the reasons.`];
+  if (purged !== 0) warnings.push(purgedWarning(purged, hasTime));
   if (unselected === null) return warnings;
   return [
     ...warnings,

@@ -7,7 +7,7 @@
 import { hexOf, utf8Length } from "../../../lib/input/bytes.ts";
 import type { Client } from "../client.ts";
 import { fromWire } from "../core/bytes.ts";
-import { NothingHappened } from "../core/errors.ts";
+import type { Runtime } from "../core/runtime.ts";
 import { clusterIdOf } from "../transport/cluster-id.ts";
 import { type DeletedKey, findDeleted, type Selection, undeletePage } from "./undelete.ts";
 
@@ -25,6 +25,7 @@ export type Spool = {
 export type Undeleter = {
   readonly client: Pick<Client, "raw" | "get" | "propose">;
   readonly selection: Selection;
+  readonly runtime?: Runtime;
   openSpool(name: string): Spool;
   /**
    * Called after each page of the search, and after each batch with the keys that it did not
@@ -40,6 +41,8 @@ export type UndeleteReport = {
   unnamed: number;
   searchedToMs: number | null;
   reachMs: number | null;
+  purged: number | null;
+  beganMs: number | null;
   /**
    * The values of an interrupted run that stay in the spool, because they were deleted before
    * `sinceMs`.
@@ -55,6 +58,11 @@ type Found = {
   readonly earlier: readonly string[];
   readonly batches: readonly (string | Batch)[];
 };
+/**
+ * A batch of an interrupted run. `purged` has the keys that only the new search can restore,
+ * without their values. `isSelected`: this run's time selects all of its keys.
+ */
+type Resumed = { readonly id: string; readonly purged: Batch; readonly isSelected: boolean };
 
 /** A batch fits into one proposal. */
 const batchKeysMax = 512;
@@ -78,21 +86,37 @@ export async function undeleteAll(undeleter: Undeleter): Promise<UndeleteReport>
     unnamed: 0,
     searchedToMs: null,
     reachMs: null,
+    purged: 0,
+    beganMs: null,
     unselected: null,
   };
   const { spool, earlier, batches } = await search(undeleter, report);
-  for (const id of earlier) await resume(undeleter, spool, id, report);
+  const resumed: Resumed[] = [];
+  for (const id of earlier) resumed.push(await resume(undeleter, spool, id, report));
   // The search has also found the keys that were just resumed: in its batches, or else among the
   // unnamed ones.
   let resumedUnnamed = report.restored;
   for (const batch of batches) {
     const all = typeof batch === "string" ? await spool.read(batch) : batch;
     const keys = earlier.length === 0 ? all : await stillAbsent(undeleter, all);
-    const skipped = await undeletePage(client, keys, selection.signal);
+    const skipped = await undeletePage(
+      client,
+      keys,
+      selection.signal,
+      report.beganMs,
+      undeleter.runtime,
+    );
     resumedUnnamed -= all.length - keys.length;
     report.restored += keys.length - skipped.length;
     report.skipped += skipped.length;
-    if (typeof batch === "string") await spool.remove(batch);
+    // The spool may have the only copy of a purged key's value.
+    if (typeof batch === "string" && !skipped.some(isPurged)) await spool.remove(batch);
+    await onProgress(report, skipped);
+  }
+  for (const { id, purged, isSelected } of resumed) {
+    const skipped = await stillAbsent(undeleter, purged);
+    report.skipped += skipped.length;
+    if (isSelected && skipped.length === 0) await spool.remove(id);
     await onProgress(report, skipped);
   }
   return { ...report, unnamed: Math.max(0, report.unnamed - Math.max(0, resumedUnnamed)) };
@@ -126,7 +150,7 @@ async function search(
   try {
     for await (const { keys, ...page } of findDeleted({ raw }, selection)) {
       for (const found of keys) {
-        const key = found.obstacle === null ? found : { ...found, value: null };
+        const key = isRestorable(found) ? found : { ...found, value: null };
         const size = utf8Length(JSON.stringify(key));
         if (batch.length === batchKeysMax || (batch.length > 0 && bytes + size > batchBytesMax))
           await flush();
@@ -156,18 +180,15 @@ async function resume(
   spool: Spool,
   id: string,
   report: UndeleteReport,
-): Promise<void> {
+): Promise<Resumed> {
   const { sinceMs = 0, signal } = undeleter.selection;
-  const restorable = (await spool.read(id)).filter(({ obstacle }) => obstacle === null);
+  const restorable = (await spool.read(id)).filter(isRestorable);
   const pending = await stillAbsent(undeleter, restorable);
   const selected = pending.filter(({ atMs }) => (atMs ?? 0) >= sinceMs);
-  const failed = await undeletePage(undeleter.client, selected, signal);
-  // A purged key may have been written and deleted since, so it is not restored. The spool may have
-  // the only copy of its value.
-  const purged = await filterKeys(failed, (found) => isPurged(undeleter, found));
+  // A purged key may have been written, deleted and purged again since that run's search.
+  const failed = await undeletePage(undeleter.client, selected, signal, null);
+  const purged = failed.filter(isPurged).map((found) => ({ ...found, value: null }));
   report.restored += selected.length - failed.length;
-  report.skipped += purged.length;
-  if (selected.length === pending.length && purged.length === 0) await spool.remove(id);
   if (selected.length < pending.length)
     report.unselected = {
       count: (report.unselected?.count ?? 0) + pending.length - selected.length,
@@ -176,44 +197,31 @@ async function resume(
         ...pending.map(({ atMs }) => atMs ?? 0),
       ),
     };
-  await undeleter.onProgress(
-    report,
-    purged.map((found) => ({ ...found, obstacle: "purged" })),
-  );
+  await undeleter.onProgress(report, []);
+  return { id, purged, isSelected: selected.length === pending.length };
+}
+
+function isPurged({ obstacle }: DeletedKey): boolean {
+  return obstacle === "purged";
+}
+
+function isRestorable(found: DeletedKey): boolean {
+  return found.obstacle === null || isPurged(found);
 }
 
 /**
  * Drops the keys that are restored already. Their conditions would fail, and each failure would
  * store the value in the change stream.
  */
-function stillAbsent({ client, selection: { signal } }: Undeleter, keys: Batch): Promise<Batch> {
-  return filterKeys(keys, async ({ key }) => (await client.get(key, { signal })) === null);
-}
-
-/** Only the error has the version of an absent key. */
-async function isPurged(
+async function stillAbsent(
   { client, selection: { signal } }: Undeleter,
-  { key }: DeletedKey,
-): Promise<boolean> {
-  try {
-    await client.get(key, { mustExist: true, signal });
-    return false;
-  } catch (error) {
-    if (error instanceof NothingHappened && error.code === "notFound")
-      return error.details["version"] === 0;
-    throw error;
-  }
-}
-
-async function filterKeys(
   keys: Batch,
-  isKept: (found: DeletedKey) => Promise<boolean>,
 ): Promise<Batch> {
-  const kept: DeletedKey[] = [];
+  const absent: DeletedKey[] = [];
   for (let at = 0; at < keys.length; at += readsMax) {
     const part = keys.slice(at, at + readsMax);
-    const verdicts = await Promise.all(part.map(isKept));
-    kept.push(...part.filter((_, i) => verdicts[i]));
+    const found = await Promise.all(part.map(({ key }) => client.get(key, { signal })));
+    absent.push(...part.filter((_, i) => found[i] === null));
   }
-  return kept;
+  return absent;
 }

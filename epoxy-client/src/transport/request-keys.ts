@@ -18,20 +18,31 @@ export type RequestKeys = {
 
 const hourMs = 3_600_000;
 
+/** The time of a response in milliseconds, by the cluster's clocks. null: it has none. */
+export function serverTimeOf(headers: Received["headers"]): number | null {
+  const seconds = Number(headers["epoxy-time"]);
+  return seconds > 0 ? seconds * 1_000 : null;
+}
+
+/**
+ * A key that servers refuse once the hour of `timeMs` is closed. Every datacenter stores the key,
+ * so it is short. It has to be new only within its hour: 80 random bits are enough.
+ */
+export function keyOfHour(timeMs: number, randomId: string): string {
+  return `${Math.floor(timeMs / hourMs)}\t${randomId.slice(0, 8)}${randomId.slice(-12)}`;
+}
+
 export function createRequestKeys(runtime: Runtime): RequestKeys {
   /** The offset of the servers' time from `runtime.nowMs()`. */
   let aheadMs: number | null = null;
   return {
     syncTime(headers) {
-      const serverSeconds = Number(headers["epoxy-time"]);
-      if (serverSeconds > 0) aheadMs = serverSeconds * 1_000 - runtime.nowMs();
+      const serverMs = serverTimeOf(headers);
+      if (serverMs !== null) aheadMs = serverMs - runtime.nowMs();
     },
     make() {
       const id = runtime.randomId();
-      if (aheadMs === null) return id;
-      // Every datacenter stores the key, so it is short. It has to be new only within its hour: 80
-      // random bits are enough.
-      return `${Math.floor((aheadMs + runtime.nowMs()) / hourMs)}\t${id.slice(0, 8)}${id.slice(-12)}`;
+      return aheadMs === null ? id : keyOfHour(aheadMs + runtime.nowMs(), id);
     },
   };
 }

@@ -6,7 +6,7 @@ import { noBrowser } from "../../../support/browser.ts";
 import { steadyClient } from "../../../support/clients.ts";
 import { clientAt } from "../../../support/console-client.ts";
 import { openConsole } from "../../../support/console-page.ts";
-import { deletedFolder } from "../../../support/deleted-folder.ts";
+import { deletedFolder, purge } from "../../../support/deleted-folder.ts";
 import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
 import { cluster } from "../cluster.ts";
 
@@ -84,6 +84,31 @@ describe("the console's deleted keys", { skip: noBrowser }, () => {
       };
     })`);
     assert.equal(batches, 0);
+  });
+
+  test("purged keys are listed, and restored one by one or since a time", async (t) => {
+    const { cluster, places } = await servedCluster(t);
+    const [{ apiUrl }] = places;
+    const client = steadyClient({ endpoints: [apiUrl], token: adminToken });
+    t.after(() => client.close());
+    const keys = ["app/currency", "app/language", "app/theme"];
+    for (const key of [...keys, "app/recent"]) await client.put(key, `was ${key}`);
+    await client.deletePrefix("app/");
+    await purge(cluster, keys);
+    const shown = await openConsole(t, apiUrl, "#/keys?prefix=app/&show=deleted", {
+      token: adminToken,
+    });
+    for (const text of ["Found 4 deleted keys.", "has a purged tombstone"]) await shown.sees(text);
+    await shown.press("Undelete app/theme");
+    await shown.sees("restored");
+    await shown.checkLooks("keys-purged");
+    await shown.press("Undelete prefix");
+    await shown.confirm("Undelete", "Restored 1 key. Left out 2 purged keys.");
+    await shown.checkLooks("keys-purged-left-out");
+    await shown.press("Undelete prefix");
+    await shown.fill("Only keys deleted since (optional)", "3d");
+    await shown.confirm("Undelete", "Restored 2 keys.");
+    for (const key of keys) assert.equal((await client.get(key)).value, `was ${key}`);
   });
 
   test("a token that may only read sees the deleted keys of its prefix, and no button that restores them", async (t) => {

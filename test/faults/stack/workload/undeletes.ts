@@ -1,6 +1,6 @@
 /**
  * Deletes the keys of a prefix and undeletes them, while another client writes and deletes the same
- * keys.
+ * keys. In a cluster that purges, some undeletes wait until the tombstones are gone.
  */
 
 import { undeleteAll } from "../../../../epoxy-client/src/bulk/undelete-all.ts";
@@ -8,6 +8,8 @@ import { RequestError } from "../../../../epoxy-client/src/client.ts";
 import { type Actor, attempt, listing, type Work } from "./work.ts";
 
 const NAMES = ["plain", "rewritten", "redeleted", "leased"];
+/** A purge takes two or three of the campaign's days, unless a fault holds it up. */
+const PURGE_POLLS_MAX = 40;
 
 export const undeletes: Actor = async (work) => {
   const { stack } = work;
@@ -53,11 +55,22 @@ async function deleteAndUndelete(
       { kind: "delete", key: redeleted },
     ]);
   };
+  // The campaign's days close no hours, so a restore would not expire before the rival's delete is
+  // purged. The rival therefore writes first.
+  const awaitsPurge = work.stack.purgesTombstones === true && work.rng.chance(0.5);
+  const interfering = attempt(interfere());
+  const isPurged = awaitsPurge && (await interfering.then(() => untilPurged(work, plain)));
   const skipped = new Set();
   const undelete = () =>
     undeleteAll({
       client: work.client(),
-      selection: { name: prefix, isPrefix: true, read: "linearizable" },
+      selection: {
+        name: prefix,
+        isPrefix: true,
+        read: "linearizable",
+        sinceMs: awaitsPurge ? 0 : undefined,
+      },
+      runtime: work.stack.runtime,
       // Four keys fit into one proposal, so nothing is spooled.
       openSpool: () => ({ ids: async () => [] }),
       onProgress(_report, left) {
@@ -69,19 +82,28 @@ async function deleteAndUndelete(
       },
     });
   const [written, undeleted] = await Promise.all([
-    attempt(interfere()),
+    interfering,
     attempt(undelete()).catch(afterFailover),
   ]);
   work.stack.count(`undelete: ${undeleted.status}`);
-  // A key whose tombstone was purged is not found.
+  // A purged key is not found without a time, or in a stream that lacks its deletion.
+  const deleted = NAMES.length - (awaitsPurge && written.status === "ok" ? 1 : 0);
   const isRestored =
-    undeleted.status === "ok" && undeleted.value.found === NAMES.length && !skipped.has(plain);
-  if (isRestored) work.stack.count("undelete: a key is restored");
+    undeleted.status === "ok" && undeleted.value.found === deleted && !skipped.has(plain);
+  if (isRestored) work.stack.count(`undelete: a ${isPurged ? "purged " : ""}key is restored`);
   return {
     plain: isRestored ? ["last"] : skipped.has(plain) ? [undefined] : ["last", undefined],
     leased: [undefined],
     ...(written.status === "ok" && { rewritten: ["newer"], redeleted: ["newer", undefined] }),
   };
+}
+
+async function untilPurged(work: Work, key: string): Promise<boolean> {
+  for (let polls = 0; polls < PURGE_POLLS_MAX && (await work.rest(500)); polls++) {
+    const read = await attempt(work.client().get(key, { mustExist: true }));
+    if (read.status === "fail" && read.error.details["version"] === 0) return true;
+  }
+  return false;
 }
 
 /** A search that fails over between two pages is refused. */
