@@ -17,6 +17,13 @@ export const leases: readonly Mutant[] = [
     "client/renewals: keeps its locks at a server that queues writes",
   ),
   mutant(
+    "every delete makes room in a lease that was once full",
+    "proposals/leases/key-counts.ts",
+    "if (count !== undefined && wasJustFull(count))",
+    "if (count?.fullAtMs != null)",
+    "proposals/leases: step 3a: deletes do not let",
+  ),
+  mutant(
     "a lease gets an id that another one had",
     "proposals/leases/leases.ts",
     "parts.random.id()",

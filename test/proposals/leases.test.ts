@@ -260,6 +260,37 @@ test("step 3a: a rewrite does not take the room that a delete has made", async (
   assert.deepEqual(codes, ["none", "none", "tooLarge"]);
 });
 
+test("step 3a: deletes do not let three datacenters grow a full lease without a bound", async (t) => {
+  const cluster = await formed(t, { limits: { leaseKeysMax: 100 } });
+  const call = { idempotencyKey: null, timeoutMs };
+  const { lease } = await cluster.replica(1).grantLease({ ttlMs: 600_000, ...call });
+  const propose = (at, commands) => codeOf(cluster.replica(at).propose({ commands, ...call }));
+  const keys = async () => (await cluster.replica(1).leaseKeys(lease, null, timeoutMs)).keys;
+  let made = 0;
+  const attachOf = () => ({
+    kind: "attach",
+    key: `k${made++}`,
+    lease,
+    expect: null,
+    value: bytes("v"),
+  });
+  const attach = (at, length) => propose(at, Array.from({ length }, attachOf));
+  const remove = async (count) =>
+    propose(
+      1,
+      (await keys()).slice(0, count).map((key) => ({ kind: "delete", key })),
+    );
+  for (const at of [1, 2, 3]) while ((await attach(at, 25)) === "none");
+  await remove((await keys()).length - 100);
+  for (let round = 0; round < 40; round++) {
+    await remove(10);
+    await virtualClock.sleep(200);
+    for (const at of [1, 2, 3]) await attach(at, 9);
+  }
+  const { length } = await keys();
+  assert.ok(90 <= length && length <= 300, `${length} keys`);
+});
+
 test("step 10a: a learner counts a TTL down, and expires nothing early once it is promoted", async (t) => {
   const cluster = await formed(t, { datacenters: 2, voters: 1, limits: { leaseRescanMs: 0 } });
   await cluster.process(2).stop();
