@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"math"
+	"net/http"
 	"strings"
 	"sync"
 	"testing"
@@ -139,6 +140,40 @@ func TestPutWithTTL(t *testing.T) {
 	equal(t, must(c.CompareAndSwap(ctx, key, IsAbsent(), "c", ttl)).Value, "b")
 	c.Close()
 	equal(t, p.liveLeases(), 1) // the first was released, and the third revoked
+}
+
+func TestReserveReportsAnEarlierLease(t *testing.T) {
+	ctx, _, key := setUp(t)
+	p := newProxy(t)
+	c := connect(t, Config{Timeout: time.Minute}, p.URL)
+	lease := must(c.Grant(ctx, time.Hour))
+	version := must(c.Reserve(ctx, key, "paris", WithLease(lease))).Version
+	earlier := "unset"
+	check := func(want string, reads int) {
+		t.Helper()
+		before := len(p.requests("/v1/reads"))
+		// Programs may list the fields without their names, so the struct must not gain one.
+		equal(t, must(c.Reserve(ctx, key, "paris", WithEarlierLease(&earlier))), Reservation{"paris", true, version, 0})
+		equal(t, earlier, want)
+		equal(t, len(p.requests("/v1/reads"))-before, reads)
+	}
+	check(lease.ID(), 1)
+	p.script("/v1/reads", refuse)
+	check(lease.ID(), 2)
+	p.script("/v1/reads", refuse, refuse)
+	check("", 2)
+
+	// The key moves to another lease between the write and the read.
+	direct := connect(t, Config{Timeout: time.Minute}, serverURL)
+	p.script("/v1/reads", refuse, func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
+		must(direct.Reserve(ctx, key, "paris", WithLease(lease)))
+		forward(w, r)
+	})
+	check("", 2)
+
+	version = must(c.CompareAndSwap(ctx, key, HasVersion(version+1), "paris")).Version
+	must(0, lease.Revoke(ctx))
+	check("", 1)
 }
 
 func TestReserve(t *testing.T) {

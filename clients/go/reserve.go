@@ -13,11 +13,14 @@ type Reservation struct {
 // Reserve gives a key to exactly one of the clients that offer a value, and tells all of them the
 // owner. Each client must offer a different value. A taken key is read locally, so a partitioned
 // datacenter may still name an owner that has released it. After [ErrOutcomeUnknown], repeat the
-// call. It takes [WithLease].
+// call. It takes [WithLease] and [WithEarlierLease].
 func (c *Client) Reserve(ctx context.Context, key, value string, opts ...Option) (Reservation, error) {
-	o, err := parseOptions("Reserve", opts, "WithLease", "WithLeaseID")
+	o, err := parseOptions("Reserve", opts, "WithLease", "WithLeaseID", "WithEarlierLease")
 	if err != nil {
 		return Reservation{}, err
+	}
+	if o.earlierLease != nil {
+		*o.earlierLease = ""
 	}
 	if markerLimit(value) > 0 {
 		return Reservation{}, invalid("the value %q is reserved for semaphores: use another one", value)
@@ -31,7 +34,8 @@ func (c *Client) Reserve(ctx context.Context, key, value string, opts ...Option)
 	isTaken := func(e Entry) bool {
 		return e.Exists && e.Lease == "" && e.Value != value && markerLimit(e.Value) == 0
 	}
-	if found, _ := c.read(ctx, key, &options{read: Local}, true); isTaken(found) {
+	found, _ := c.read(ctx, key, &options{read: Local}, true)
+	if isTaken(found) {
 		if found, _ = c.read(ctx, key, &options{read: Optimistic}, true); isTaken(found) {
 			return Reservation{Owner: found.Value}, nil
 		}
@@ -56,6 +60,16 @@ func (c *Client) Reserve(ctx context.Context, key, value string, opts ...Option)
 	case !result.OK && o.lease != "":
 		// The condition allows this state, so the lease predates a restore (spec/LEASES.md 15a).
 		return Reservation{}, wireResult{Error: "leaseNotFound"}.err()
+	}
+	if !result.OK && o.earlierLease != nil {
+		// Nothing was written, so the key keeps any earlier lease. Only a read of the same version
+		// can name it, and the result stands if that read fails (spec/LEASES.md 16a).
+		if found.Version != result.Version {
+			found, _ = c.read(ctx, key, &options{read: Linearizable}, true)
+		}
+		if found.Version == result.Version {
+			*o.earlierLease = found.Lease
+		}
 	}
 	mine := Reservation{Owner: value, IsMine: true, Version: result.Version}
 	if o.has("WithLease") {

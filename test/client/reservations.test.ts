@@ -52,7 +52,76 @@ test("only the owner gets the version, and a token only for a lease's handle", a
   assert.deepEqual(await paris.reserve("k", "paris", { lease: lease.id }), { ...mine, version: 3 });
   const bare = { lease: { id: lease.id } };
   assert.deepEqual(await paris.reserve("k", "paris", bare), { ...mine, version: 4 });
-  assert.deepEqual(await paris.reserve("k", "paris"), { ...mine, version: 4 });
+  assert.deepEqual(await paris.reserve("k", "paris"), { ...mine, version: 4, lease: lease.id });
+});
+
+test("a call without a lease names the key's earlier lease, and leaves the key on it", async (t) => {
+  const { paris, tokyo } = await served(t);
+  const lease = await paris.lease({ ttlMs });
+  await paris.reserve("k", "paris", { lease });
+  const expected = { owner: "paris", isMine: true, version: 1, lease: lease.id };
+  for (const options of [{}, { idempotencyKey: "once" }])
+    assert.deepEqual(await tokyo.reserve("k", "paris", options), expected);
+  await lease.revoke();
+  assert.equal((await tokyo.reserve("k", "tokyo")).owner, "tokyo");
+});
+
+test("the earlier lease comes from a read of the result's version, whose failure is no error", async (t) => {
+  let onRead = (_reply) => {};
+  let reads = 0;
+  const { paris } = await served(t, (app) =>
+    app.addHook("preHandler", async ({ url }, reply) => {
+      if (!url.includes("?read=")) return;
+      reads++;
+      return onRead(reply);
+    }),
+  );
+  const [old, lease] = [await paris.lease({ ttlMs }), await paris.lease({ ttlMs })];
+  const mine = { owner: "paris", isMine: true, version: 2 };
+  await paris.reserve("k", "paris", { lease: old });
+  await paris.reserve("k", "paris", { lease });
+  reads = 0;
+  assert.deepEqual([await paris.reserve("k", "paris"), reads], [{ ...mine, lease: lease.id }, 1]);
+
+  const stale = { key: "k", value: "paris", version: 1, lease: old.id };
+  reads = 0;
+  onRead = (reply) => (reads === 1 ? reply.send(stale) : undefined);
+  assert.deepEqual([await paris.reserve("k", "paris"), reads], [{ ...mine, lease: lease.id }, 2]);
+
+  onRead = (reply) => reply.code(503).send({ error: { code: "noQuorum", message: "no quorum" } });
+  assert.deepEqual(await paris.reserve("k", "paris"), mine);
+
+  const stop = new AbortController();
+  onRead = () => stop.abort();
+  const options = { idempotencyKey: "once", signal: stop.signal };
+  assert.deepEqual(await paris.reserve("k", "paris", options), mine);
+});
+
+test("a retry under an idempotency key neither reserves a released key, nor names a later lease", async (t) => {
+  const { paris, tokyo } = await served(t);
+  await paris.reserve("k", "paris");
+  const reserve = () => paris.reserve("k", "paris", { idempotencyKey: "once" });
+  const first = await reserve();
+  await paris.delete("k");
+  assert.deepEqual([await reserve(), await paris.get("k")], [first, null]);
+  await tokyo.reserve("k", "tokyo", {
+    lease: await tokyo.lease({ ttlMs }),
+    idempotencyKey: "next",
+  });
+  assert.deepEqual(await reserve(), first);
+});
+
+test("a put on the reservation's version makes it permanent, unless its lease has ended", async (t) => {
+  const { paris, tokyo } = await served(t);
+  const lease = await paris.lease({ ttlMs });
+  const kept = await paris.reserve("kept", "paris", { lease });
+  const lost = await paris.reserve("lost", "paris", { lease });
+  await paris.put("kept", "paris", { ifVersion: kept.version });
+  await lease.revoke();
+  assert.equal((await tokyo.reserve("kept", "tokyo")).owner, "paris");
+  await assert.rejects(paris.put("lost", "paris", { ifVersion: lost.version }), {
+    code: "preconditionFailed",
+  });
 });
 
 test("a retry under an idempotency key gets its own token again, and not the next owner's", async (t) => {

@@ -84,6 +84,14 @@ export function clientCalls(scene: Scene, { connect }: Clients, home: number): C
     rollback: call((key, version) => client.rollback(key, version), twice),
     "reserve of a free key": call((key) => client.reserve(key, "me")),
     "reserve of a taken key": call((key) => client.reserve(key, "me"), put),
+    "reserve of your own key": call(
+      (key) => client.reserve(key, "me"),
+      async (key) => client.reserve(key, "me", { lease: await lease() }),
+    ),
+    "reserve of your own key with idempotencyKey": call(
+      (key) => client.reserve(key, "v", { idempotencyKey: key }),
+      put,
+    ),
     "getReservation of a taken key": call((key) => client.getReservation(key), put),
     "getReservation of a free key": call((key) => client.getReservation(key)),
     ...Object.fromEntries(

@@ -1,6 +1,7 @@
 import asyncio
 import pickle
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import astuple
 
 import pytest
 from support import GRANT, READ, WRITE, Reply, lease_exists, until
@@ -152,6 +153,32 @@ def test_reserve(db, proxied, proxy, key):
     assert mine == db.reserve(key, "paris") == Reservation(b"paris", True, mine.version)
     assert proxied.reserve(key, "tokyo") == Reservation(b"paris", False)
     assert not proxy.seen(WRITE)
+
+
+def test_reserve_reports_an_earlier_lease(db, proxied, proxy, key):
+    def reserve(*faults):
+        proxy.requests.clear()
+        proxy.next[READ] = list(faults)
+        held = proxied.reserve(key, "paris")
+        assert held == Reservation(b"paris", True, version)
+        assert astuple(held) == (b"paris", True, version, None)
+        return held.lease, len(proxy.seen(READ))
+
+    def move_before_second_read(request):
+        if request.route == READ:
+            db.reserve(key, "paris", lease=lease)
+
+    refusal = Reply(403, "forbidden")
+    with db.lease(600) as lease:
+        version = db.reserve(key, "paris", lease=lease).version
+        assert reserve() == (lease.id, 1)
+        assert reserve(refusal) == (lease.id, 2)
+        assert reserve(refusal, refusal) == (None, 2)
+        proxy.always = move_before_second_read
+        assert reserve(refusal) == (None, 2)
+        proxy.always = lambda request: None
+        version = db.compare_and_swap(key, Version(version + 1), "paris").version
+    assert reserve() == (None, 2)
 
 
 def test_reserve_with_a_lease_has_growing_tokens(db, key):

@@ -7,7 +7,7 @@ import { areSame, type Bytes, type WireBytes, wireOf } from "../core/bytes.ts";
 import { OutcomeUnknown, RequestError } from "../core/errors.ts";
 import { checkOptions } from "../core/options.ts";
 import type { Runtime } from "../core/runtime.ts";
-import type { Expect, ProposalResponse } from "../core/types.ts";
+import type { Expect, ProposalResponse, ReadMode } from "../core/types.ts";
 import {
   type CallOptions,
   callNames,
@@ -25,9 +25,10 @@ import { remember, type Transport } from "../transport/transport.ts";
 import { limitIn } from "./lock-keys.ts";
 import { clearMarker, type Txn } from "./lock-waits.ts";
 
+type Read = Pick<Found, "value" | "version" | "lease">;
 type Operations = {
   readonly txn: Txn;
-  readKey(key: Bytes | WireBytes, options: ReadKeyOptions): Promise<Pick<Found, "value" | "lease">>;
+  readKey(key: Bytes | WireBytes, options: ReadKeyOptions): Promise<Read>;
   checkAndSet(
     key: Bytes | WireBytes,
     expect: Expect,
@@ -51,6 +52,14 @@ export type Reservation = {
   readonly version?: number;
   /** The fencing token. Only the owner gets it, and only if `lease` was a handle and not an id. */
   readonly token?: number;
+};
+/** Not a field of `Reservation`, which programs extend with a `lease` of their own. */
+type EarlierLease = {
+  /**
+   * The id of the lease that the key is still attached to, if a call without a lease has found its
+   * own value. It is also absent if the key has changed since, or could not be read.
+   */
+  readonly lease?: string;
 };
 
 export function createReservations(
@@ -93,27 +102,28 @@ export function createReservations(
       key: Bytes | WireBytes,
       value: Bytes | WireBytes,
       options: ReserveOptions = {},
-    ): Promise<Reservation> {
+    ): Promise<Reservation & EarlierLease> {
       checkOptions("reserve", options, { ...writeNames, lease: true });
       const offered = wireOf(value, "the value to reserve with");
       const { timeoutMs = timeoutDefaultMs, signal } = callOptionsOf(options);
       const deadlineMs = runtime.nowMs() + timeoutMs;
+      const left = () => ({ signal, timeoutMs: deadlineMs - runtime.nowMs() });
+      let lastRead: Read | undefined;
+      // Each endpoint is tried only once, because a read must not take the time that the write
+      // needs, or hold back its result.
+      const readOnce = async (read: ReadMode) => {
+        lastRead = await readKey(key, { ...left(), maxAttempts: endpoints, read });
+        return lastRead;
+      };
       const holder = async () => {
-        // Each endpoint is tried only once, because these reads must not take the time that the
-        // write needs.
-        const brief = () => ({
-          timeoutMs: deadlineMs - runtime.nowMs(),
-          signal,
-          maxAttempts: endpoints,
-        });
         // An optimistic read of a free key queries every datacenter, and waits for one that is
         // down. The write needs only the nearest ones. So a local read comes first.
-        const here = await readKey(key, { ...brief(), read: "local" });
+        const here = await readOnce("local");
         // A removed datacenter returns stale owners forever in local reads, but refuses an
         // optimistic read. A leased key may have expired elsewhere, so only the write can determine
         // its owner.
         if (here.value === null || here.lease !== undefined) return null;
-        const known = await readKey(key, { ...brief(), read: "optimistic" });
+        const known = await readOnce("optimistic");
         return known.lease === undefined ? known.value : null;
       };
       const unlessRefused = (error: unknown) => {
@@ -130,13 +140,18 @@ export function createReservations(
         return { owner: held, isMine: false };
       const { lease } = options;
       const expectOneOf = lease == null ? [null] : [null, offered];
-      const left = () => ({ signal, timeoutMs: deadlineMs - runtime.nowMs() });
-      const write = async (idempotencyKey: string | undefined) =>
-        decided(
-          await checkAndSet(key, { expectOneOf }, offered, { ...left(), idempotencyKey, lease }),
-          offered,
-          lease,
-        );
+      const write = async (idempotencyKey: string | undefined) => {
+        const given = { ...left(), idempotencyKey, lease };
+        const response = await checkAndSet(key, { expectOneOf }, offered, given);
+        const reservation = decided(response, offered, lease);
+        if (!reservation.isMine || response.results[0]?.ok === true) return reservation;
+        // Nothing was written, so the key keeps any earlier lease. Only a read of the same version
+        // can name it, and the result stands if that read fails (spec/LEASES.md step 16a).
+        const { version } = reservation;
+        if (lastRead?.version !== version) await readOnce("linearizable").catch(() => null);
+        const earlier = lastRead?.version === version ? lastRead?.lease : undefined;
+        return earlier === undefined ? reservation : { ...reservation, lease: earlier };
+      };
       const first = await write(options.idempotencyKey);
       // The last holder of a semaphore may have died and left its marker (spec/LEASES.md step 20).
       const limit = first.isMine ? null : limitIn(first.owner);
