@@ -1,3 +1,4 @@
+import { standardError } from "../../server/telemetry/standard-error.ts";
 import { exit, stackOf } from "../exit.ts";
 
 /**
@@ -11,6 +12,7 @@ export async function endOnFailure(run: () => Promise<void>): Promise<void> {
   } catch (error) {
     const expected = error instanceof Error && "code" in error && error.name === "EpoxyError";
     const text = expected ? error.message : stackOf(error);
-    process.stderr.write(`epoxy: ${text}\n`, () => process.exit(exit.error));
+    standardError().write(`epoxy: ${text}\n`);
+    process.exit(exit.error);
   }
 }

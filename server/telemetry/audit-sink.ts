@@ -6,6 +6,7 @@ import { closeSync, constants, fstatSync, openSync, statSync, write } from "node
 import { open } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
+import { ATOMIC_BYTES_MAX, isPipeOrSocket, setNonBlocking } from "./pipes.ts";
 
 const FILE_MODE = 0o640;
 /**
@@ -15,8 +16,6 @@ const FILE_MODE = 0o640;
 const FLAGS = constants.O_WRONLY | constants.O_APPEND | constants.O_CREAT | constants.O_NONBLOCK;
 const FULL_PIPE_WAIT_MS = 5;
 const BATCH_BYTES_MAX = 1024 * 1024;
-/** PIPE_BUF of Linux. A larger write to a pipe can interleave with those of other writers. */
-const ATOMIC_BYTES_MAX = 4_096;
 
 export type AuditSink = {
   /** How many bytes of whole lines one `append` should combine. */
@@ -30,9 +29,10 @@ export function stdoutSink(): AuditSink {
   const out = fstatSync(1);
   const err = fstatSync(2);
   const isSharedPipe = !out.isFile() && out.dev === err.dev && out.ino === err.ino;
+  const prepare = isPipeOrSocket(out) ? setNonBlocking : undefined;
   return {
     batchBytesMax: isSharedPipe ? ATOMIC_BYTES_MAX : BATCH_BYTES_MAX,
-    append: (bytes) => writeAll(1, bytes),
+    append: (bytes) => writeAll(1, bytes, prepare),
   };
 }
 
@@ -59,10 +59,14 @@ export function fileSink(path: string): AuditSink {
 
 const writeSome = promisify(write);
 
-async function writeAll(fd: number, bytes: Buffer): Promise<void> {
+async function writeAll(fd: number, bytes: Buffer, prepare?: (fd: number) => void): Promise<void> {
   const isFull = (error: unknown): boolean => codeOf(error) === "EAGAIN";
-  for (let at = 0; at < bytes.length; )
-    at += (await retryWhile(isFull, () => writeSome(fd, bytes, at))).bytesWritten;
+  let at = 0;
+  const attempt = () => {
+    prepare?.(fd);
+    return writeSome(fd, bytes, at);
+  };
+  while (at < bytes.length) at += (await retryWhile(isFull, attempt)).bytesWritten;
 }
 
 async function retryWhile<T>(

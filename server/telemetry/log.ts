@@ -1,6 +1,5 @@
 import { type DestinationStream, type Logger as PinoLogger, pino, stdSerializers } from "pino";
-
-const UNWRITTEN_BYTES_MAX = 8 * 1024 * 1024;
+import { standardError } from "./standard-error.ts";
 
 export const LOG_LEVELS = ["trace", "debug", "info", "warn", "error", "fatal", "silent"] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];
@@ -51,22 +50,6 @@ export function createLogger(options: LogOptions, destination?: DestinationStrea
     },
     destination ?? standardError(),
   );
-}
-
-/** When the disk behind stderr is full, log lines are lost, and the process goes on. */
-export function standardError(): DestinationStream {
-  const stream = pino.destination({ dest: 2, sync: false, maxLength: UNWRITTEN_BYTES_MAX });
-  // A full buffer drops each line, but only a write makes the stream try again to empty it.
-  stream.on("drop", () => void stream.write(""));
-  const { flushSync } = stream;
-  // At the end of the process `flushSync` would try without end until the disk has room.
-  stream.on("error", () => {
-    stream.flushSync = () => undefined;
-  });
-  stream.on("write", () => {
-    stream.flushSync = flushSync;
-  });
-  return stream;
 }
 
 /** The URL without user, password and query, any of which may hold a secret. */

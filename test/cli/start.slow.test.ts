@@ -13,6 +13,7 @@ import { type TestContext, test } from "node:test";
 import { launcher } from "../../cli/package-root.ts";
 import { configFolder } from "../support/certificates.ts";
 import { isRunning } from "../support/cluster.ts";
+import { fullPipe } from "../support/full-pipe.ts";
 import { freePorts } from "../support/ports.ts";
 import { startRedis } from "../support/redis.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
@@ -269,6 +270,30 @@ for (const command of ["start", "server"])
     process.kill(pids().at(-1) as number, "SIGKILL");
     await eventually("the server is restarted", hangTimeoutMs, () => pids().length > count);
     await untilAccepted("the-token-from-a-pipe");
+  });
+
+for (const command of ["start", "server", "worker", "consul-gateway"])
+  test(`epoxy ${command} serves, and stops on SIGTERM, while nobody reads its output`, async (t) => {
+    const { startStore, config, settings, server, worker } = await setUp(t, { auditLog: "stdout" });
+    const isGateway = command === "consul-gateway";
+    if (!isGateway) await startStore();
+    const flags = isGateway
+      ? [
+          `--listen=${settings.apiListen}`,
+          `--api=http://${settings.peerListen}`,
+          "--audit-log=stdout",
+        ]
+      : ["--config", config];
+    const pipe = fullPipe(t);
+    const child = spawn(process.execPath, [launcher, command, ...flags], {
+      stdio: ["ignore", pipe, pipe],
+    });
+    t.after(() => void child.kill("SIGKILL"));
+    const statusOf = command === "worker" ? worker : server;
+    await eventually("it serves", hangTimeoutMs, async () => (await statusOf("/healthz")) !== 0);
+    child.kill("SIGTERM");
+    await eventually("it has exited", hangTimeoutMs, () => child.exitCode !== null);
+    assert.equal(child.exitCode, 0);
   });
 
 test("wrong settings are listed, and nothing is started", async (t) => {
