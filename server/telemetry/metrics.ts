@@ -142,6 +142,16 @@ export const METRICS = {
     labels: ["with", "outcome"],
     known: ["voters", "old voters"].map((others) => ({ with: others, outcome: "differs" })),
   },
+  epoxy_lock_requests_total: {
+    type: "counter",
+    help: "Responses to requests that wait for an ordered lock, by outcome: `acquired` or `waiting`.",
+    labels: ["outcome"],
+  },
+  epoxy_lock_hand_overs_total: {
+    type: "counter",
+    help: "Releases that gave an ordered lock to its next waiter in the same log entry.",
+    labels: [],
+  },
   epoxy_contradictions_total: {
     type: "counter",
     help: "Decisions from other datacenters that were refused because they contradict a decision here.",

@@ -12,6 +12,7 @@ import { knownPitfalls } from "./known-pitfalls.ts";
 import { learners } from "./learners.ts";
 import { leases } from "./leases.ts";
 import { lists } from "./lists.ts";
+import { locks } from "./locks.ts";
 import { maximumAge } from "./maximum-age.ts";
 import type { Mutant } from "./mutant.ts";
 import { predecessors } from "./predecessors.ts";
@@ -41,6 +42,7 @@ export const mutants: readonly Mutant[] = [
   ...boundedReads,
   ...shortCommits,
   ...leases,
+  ...locks,
   ...integrity,
   ...keys,
   ...tombstones,

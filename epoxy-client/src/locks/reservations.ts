@@ -105,6 +105,9 @@ export function createReservations(
     ): Promise<Reservation & EarlierLease> {
       checkOptions("reserve", options, { ...writeNames, lease: true });
       const offered = wireOf(value, "the value to reserve with");
+      // Every caller would take such a key for a free one, and clear it (spec/LEASES.md step 20).
+      if (limitIn(offered) !== null)
+        throw new TypeError(`the value ${offered} is reserved for semaphores: choose another one`);
       const { timeoutMs = timeoutDefaultMs, signal } = callOptionsOf(options);
       const deadlineMs = runtime.nowMs() + timeoutMs;
       const left = () => ({ signal, timeoutMs: deadlineMs - runtime.nowMs() });

@@ -3,7 +3,7 @@
 import { Type } from "typebox";
 import { FIRST_FORMAT } from "../../../protocol/format.ts";
 import { defaultLimits, fixedLimits } from "../../../protocol/limits.ts";
-import { Cursor, closed, InstanceName, JsonBytes, LeaseId, open } from "./primitives.ts";
+import { Cursor, closed, InstanceName, JsonBytes, LeaseId, open, orNull } from "./primitives.ts";
 import { expectations, Result } from "./proposals.ts";
 
 const description = "How long the lease lasts without a renewal.";
@@ -49,6 +49,37 @@ export const GrantResponse = open("GrantResponse", {
 export const RenewResponse = open("RenewResponse", { ttlMs: Ttl });
 export const RevokeResponse = open("RevokeResponse", {
   ended: Type.Boolean({ description: "false: the lease had already expired or been revoked." }),
+});
+/** Every waiter's value is in the queue, which a release reads. */
+export const OWNER_BYTES_MAX = 64 * 1024;
+const claim = { key: JsonBytes, value: JsonBytes };
+export const AcquireBody = closed("AcquireRequest", {
+  ...claim,
+  handOver: Type.Optional(
+    Type.Boolean({
+      description:
+        "A release may give the lock to this lease, and from it to the next, without freeing the key. Leave it out for an election.",
+    }),
+  ),
+  waitMs: Type.Optional(
+    Type.Number({
+      minimum: 0,
+      description:
+        "How long this request waits, at most three quarters of its timeout. With 0 the lease takes no place.",
+    }),
+  ),
+});
+export const AcquireResponse = open("AcquireResponse", {
+  ok: Type.Boolean({ description: "false: the lease does not hold the lock yet." }),
+  token: Type.Optional(Type.Integer({ description: "With `ok`: the fencing token." })),
+  version: Type.Optional(Type.Integer({ description: "The version of the lock's key." })),
+  current: Type.Optional(orNull(JsonBytes)),
+});
+export const ProofBody = closed("ProofRequest", claim);
+export const ProofResponse = open("ProofResponse", {
+  proof: orNull(Type.String(), {
+    description: "null if the server has tokens with a prefix, but no peer secret.",
+  }),
 });
 export const ReleaseQuery = Type.Object({
   keepShort: Type.Optional(

@@ -1,6 +1,8 @@
 /** The real routes in front of each simulated server process. */
+
 import type { Duplex } from "node:stream";
 import type { FastifyBaseLogger, FastifyInstance } from "fastify";
+import { Secret } from "../../../../server/access/secret.ts";
 import { buildApp } from "../../../../server/app.ts";
 import type { Cluster } from "../../../../sim/cluster.ts";
 import { type Process, pausedMs, running } from "../../../../sim/datacenter.ts";
@@ -9,6 +11,9 @@ import { fakeDeps } from "../../../server/fake-replica.ts";
 import type { Access } from "./access.ts";
 import type { Listeners } from "./agent.ts";
 import { createConnection } from "./socket.ts";
+
+/** The proofs for the hand-over of locks need one. */
+const peerSecrets = [new Secret("the secret of the simulated datacenters")];
 
 export type Servers = Pick<Listeners, "setup"> & {
   /**
@@ -116,7 +121,7 @@ async function buildRoutes(
   { name, datacenter, replica, store, clock }: Process,
   access?: Access,
 ): Promise<FastifyInstance> {
-  const usual = fakeDeps({ tokens: access?.tokens, auditLog: access?.auditLog });
+  const usual = fakeDeps({ tokens: access?.tokens, auditLog: access?.auditLog, peerSecrets });
   const log = createLog(world, name);
   const hosts = { names: [new URL(datacenter.apiUrl).host], takesOthers: false };
   const { limits, formats } = world;
