@@ -9,6 +9,8 @@ import { createFailureLog } from "./core/failures.ts";
 import { createHealthTracker } from "./core/health.ts";
 import { createIdentity } from "./core/identity-cache.ts";
 import { createInFlight } from "./core/in-flight.ts";
+import { lagBehind } from "./core/lag.ts";
+import { createLoadShedder } from "./core/load-shedding.ts";
 import { createPauseDetector } from "./core/pauses.ts";
 import { createProgressCache } from "./core/progress-cache.ts";
 import { createReadiness } from "./core/readiness.ts";
@@ -58,11 +60,14 @@ export function createContext(ports: Ports, options: ProcessOptions, upcalls: Up
   const votingGuard = createVotingGuard(ports.store.database);
   const executed = createExecutedSet();
   const blocked = createBlocked(ports.clock);
+  const pauses = createPauseDetector(ports);
+  const shedder = createLoadShedder(ports, pauses, () => lagBehind(ctx));
   const checked = withCorruptionReports(ports.store, (found) => recordCorruption(ctx, found));
+  const verified = withVerifiedWrites(shedder.timed(checked), { identity, votingGuard });
   const ctx: Context = {
     ...ports,
     ...upcalls,
-    store: watched(withVerifiedWrites(checked, { identity, votingGuard }), stopIfInvariantViolated),
+    store: watched(verified, stopIfInvariantViolated),
     build: options.build,
     processName: options.processName,
     omitPreviousValues: options.omitPreviousValues ?? false,
@@ -73,8 +78,9 @@ export function createContext(ports: Ports, options: ProcessOptions, upcalls: Up
     identity,
     votingGuard,
     health: createHealthTracker({ ...ports, identity }),
-    pauses: createPauseDetector(ports),
+    pauses,
     readiness: createReadiness(() => ctx),
+    shedder,
     inFlight: createInFlight(ports),
     waiters: createWaiters({ ...ports, ...failures, stop, poll: (ids) => pollAwaited(ctx, ids) }),
     executed,

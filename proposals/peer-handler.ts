@@ -206,15 +206,16 @@ async function dispatch(
     case "validate":
       return vote(ctx, request);
     case "commit":
-      return parts.logBound.dropsCommit(request.epoch)
-        ? { kind: "ok" }
-        : handleAcceptor(ctx, request);
+    case "shortCommit":
+      // The store may have no room for it (TRUNCATION 8), or no time (LATENCY 79). After a refusal
+      // the sender would retry.
+      if (parts.logBound.dropsCommit(request.epoch) || ctx.shedder.ignoresCommit())
+        return { kind: "ok" };
+      return request.kind === "commit"
+        ? handleAcceptor(ctx, request)
+        : handleShortCommit(ctx, request);
     case "waiting":
       return handleAcceptor(ctx, request);
-    case "shortCommit":
-      return parts.logBound.dropsCommit(request.epoch)
-        ? { kind: "ok" }
-        : handleShortCommit(ctx, request);
     case "readIndex":
       return permits(ctx, "vote") ? handleReadIndex(ctx, request, header.from) : noVote(ctx);
     case "sync":
@@ -423,6 +424,7 @@ async function handleShortCommit(ctx: Context, request: ShortCommit): Promise<Pe
  * accepted it. The reply to the owner does not wait for this transaction (PROPOSAL 24a).
  */
 async function commitAccepted(ctx: Context, commit: PeerRequestOf<"commit">): Promise<void> {
+  if (ctx.shedder.ignoresCommit()) return;
   try {
     await handleAcceptor(ctx, commit);
   } catch (error) {

@@ -115,6 +115,7 @@ export function report(parts: Parts): ReplicaReport {
     frozenEpoch: parts.frozenEpoch.report(),
     verification: parts.verifier.report(),
     serversConflict: parts.conflictRate.isHigh() || parts.backoff.isOverloaded(),
+    storeTooSlow: ctx.shedder.isActive(),
     log: parts.logBound.report(),
     inFlight: ctx.inFlight.proposals.size,
   };

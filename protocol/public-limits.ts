@@ -80,8 +80,8 @@ export const capacities = {
    */
   lagMax: 10_000,
   /**
-   * After an outage, a replica takes no proposals until it is at most this many instances behind
-   * (PROPOSAL 71).
+   * After an outage, or while its store is too slow, a replica takes no proposals until it is at
+   * most this many instances behind (PROPOSAL 71, LATENCY 79c).
    */
   backlogMax: 500,
   /** The watchers of one server process. The setting of the same name replaces it. */

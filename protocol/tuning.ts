@@ -274,6 +274,12 @@ const catchUp = {
   catchUpEveryMs: timeouts.syncEveryMs,
   /** The instances or other records that are read or requested at once. Each may have megabytes. */
   catchUpBatch: 32,
+  /** How long a process sheds load after the last sign of an overload (LATENCY 79a). */
+  sheddingMs: 30_000,
+  /** Meanwhile it ignores a Commit if a transaction has waited this long for the store. */
+  sheddingWaitMs: 250,
+  /** The share of `transactionValuesMax` that a transaction may have after a long wait. */
+  slowStartShare: 1 / 8,
 } as const;
 
 /** Forming a cluster, and ending an epoch. */

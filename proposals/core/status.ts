@@ -406,17 +406,20 @@ function hasLostQuorum(ctx: Context): boolean {
   );
 }
 
-/** The backlog if it is too long, and otherwise 0. Load causes a lag too, so that may be longer. */
+/**
+ * The backlog if it is too long, and otherwise 0. Load causes a lag too, so that may be longer,
+ * unless the store cannot keep up with the load (LATENCY 79c).
+ */
 function longBacklog(ctx: Context): number {
   const lag = lagBehind(ctx);
-  if (lag > ctx.limits.lagMax) return lag;
+  if (lag > (ctx.shedder.isActive() ? ctx.limits.backlogMax : ctx.limits.lagMax)) return lag;
   const missed = ctx.readiness.knownBacklog();
   return missed > ctx.limits.backlogMax ? missed : 0;
 }
 
 function backlogMessage(instances: number | null): string {
   const what = instances === null ? "what it may have missed" : `${instances} instances`;
-  return `this datacenter was away and has yet to execute ${what}: use another one`;
+  return `this datacenter is behind and has yet to execute ${what}: use another one`;
 }
 
 function noQuorumMessage(ctx: Context, activity: Activity): string {

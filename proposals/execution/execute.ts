@@ -8,7 +8,6 @@ import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { covers, frontierIds, frontierSlot } from "../../protocol/frontier.ts";
 import { instanceId, instanceName, ownerOf, slotOf } from "../../protocol/ids.ts";
 import { getInstance } from "../../protocol/instance.ts";
-import type { Limits } from "../../protocol/limits.ts";
 import { outcomeBytes } from "../../protocol/results.ts";
 import type {
   Change,
@@ -91,7 +90,7 @@ export function tryExecute(
     return { ...plan, floor: record?.deps.floor ?? [], epoch: record?.epoch ?? (0 as Epoch) };
   }
   if (plan.kind === "done") return plan;
-  const { components, touched } = firstComponents(tx, plan.components, ctx.limits);
+  const { components, touched } = firstComponents(ctx, tx, plan.components);
   tx.need(() => [...touched, { kind: "loss", id: "" }]);
   const { changes, bytes } = runComponents(ctx, tx, components);
   const outcomes = new Map<InstanceId, ProposalOutcome>();
@@ -105,7 +104,7 @@ export function tryExecute(
   const more = !changes.some((change) => change.instance === root);
   const share = Math.max(
     changes.length / ctx.limits.executeBatchMax,
-    shareOf(touched, ctx.limits),
+    shareOf(touched, ctx),
     bytes / ctx.limits.transactionBytesMax,
   );
   return {
@@ -209,7 +208,7 @@ function dependencies(
 }
 
 /** The first components, as many as fit in one transaction. A component is never split. */
-function firstComponents(tx: Transaction, all: readonly (readonly InstanceId[])[], limits: Limits) {
+function firstComponents(ctx: Context, tx: Transaction, all: readonly (readonly InstanceId[])[]) {
   const components: (readonly InstanceId[])[] = [];
   const touched: RecordRef[] = [];
   let instances = 0;
@@ -220,8 +219,8 @@ function firstComponents(tx: Transaction, all: readonly (readonly InstanceId[])[
     const refs: RecordRef[] = [];
     for (const id of component) touchedByExecuting(getInstance(tx, id)?.value ?? null, refs);
     for (const ref of refs) touched.push(ref);
-    share += shareOf(refs, limits);
-    if (instances >= limits.executeBatchMax || share >= 1) break;
+    share += shareOf(refs, ctx);
+    if (instances >= ctx.limits.executeBatchMax || share >= 1) break;
   }
   return { components, touched };
 }

@@ -1,7 +1,7 @@
 import { bucketName, bucketOf, footprints, hoursOf } from "../../protocol/conflict.ts";
 import { instanceName } from "../../protocol/ids.ts";
-import type { Limits } from "../../protocol/limits.ts";
 import type { InstanceId, Value } from "../../protocol/types.ts";
+import type { Context } from "../core/context.ts";
 import type { RecordRef } from "../ports.ts";
 
 /**
@@ -42,7 +42,7 @@ export function touchedByExecuting(value: Value | null, refs: RecordRef[] = []):
  * The fraction of a transaction's limits that these records use. At 1 or more, the transaction is
  * full.
  */
-export function shareOf(refs: readonly RecordRef[], limits: Limits): number {
+export function shareOf(refs: readonly RecordRef[], { limits, shedder }: Context): number {
   const values = refs.reduce((count, { kind }) => count + Number(kind === "value"), 0);
-  return Math.max(refs.length / limits.transactionRecordsMax, values / limits.transactionValuesMax);
+  return Math.max(refs.length / limits.transactionRecordsMax, values / shedder.valuesMax());
 }

@@ -1,6 +1,6 @@
 /**
  * Resync: discards this replica's data and transfers a new snapshot. It is needed when a learner's
- * digest differs from that of the old voters (RECONFIGURE 10b), or when this replica was offline
+ * digest differs from that of the old voters (RECONFIGURE 10b), or when this replica lagged
  * while epochs ended and no peer retains the instances that it lacks (RECONFIGURE 10c).
  */
 
@@ -111,7 +111,7 @@ async function discardLeftBehind(
     return;
   about(ctx.log, { epoch }).warn(
     { from },
-    `this datacenter (${requireIdentity(ctx).self}) was offline when epoch ${epoch} ended, and no reachable datacenter still has the instances that it lacks: it resyncs from a snapshot`,
+    `this datacenter (${requireIdentity(ctx).self}) had not caught up when epoch ${epoch} ended, and no reachable datacenter still has the instances that it lacks: it resyncs from a snapshot`,
   );
   await requestSnapshot(ctx, requested);
 }

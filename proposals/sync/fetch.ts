@@ -8,7 +8,6 @@ import { stepAcceptor } from "../../protocol/acceptor.ts";
 import { linkOf } from "../../protocol/chain.ts";
 import { covers, frontierSlot } from "../../protocol/frontier.ts";
 import { ownerOf, slotOf } from "../../protocol/ids.ts";
-import type { Limits } from "../../protocol/limits.ts";
 import type { CommittedInstance, SlotRange } from "../../protocol/messages.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import { boundary } from "../../protocol/settled.ts";
@@ -380,7 +379,7 @@ export async function commitPage(
   let newlyCommitted = 0;
   const ordered = [...page].sort(earlierFirst);
   while (ordered.length > 0) {
-    const touched = firstTouched(ordered, ctx.limits);
+    const touched = firstTouched(ctx, ordered);
     const batch = ordered.splice(0, touched.length);
     const ids = batch.map(({ id }) => id);
     const options = { priority: () => priorityOfFetch(ctx, ids) };
@@ -436,15 +435,15 @@ function priorityOfFetch(ctx: Context, ids: readonly InstanceId[]): SpacePriorit
  * transaction.
  */
 function firstTouched(
+  ctx: Context,
   instances: readonly CommittedInstance[],
-  limits: Limits,
 ): readonly (readonly RecordRef[])[] {
   const touched: (readonly RecordRef[])[] = [];
   let share = 0;
-  for (const { id, value } of instances.slice(0, limits.executeRootsMax)) {
+  for (const { id, value } of instances.slice(0, ctx.limits.executeRootsMax)) {
     const refs = touchedBy(id, value);
     touched.push(refs);
-    share += shareOf(refs, limits);
+    share += shareOf(refs, ctx);
     if (share >= 1) break;
   }
   return touched;

@@ -162,6 +162,11 @@ export const METRICS = {
     help: "Commits sent without their payload, by outcome. After a failed one, a reachable peer is sent the whole commit.",
     labels: ["outcome"],
   },
+  epoxy_commits_ignored_total: {
+    type: "counter",
+    help: "Commits of other datacenters that were left to the catch-up, because the store was too slow for them.",
+    labels: [],
+  },
   epoxy_peer_envelopes_total: {
     type: "counter",
     help: "Messages sent to peers. Each has one or more requests.",
@@ -346,6 +351,11 @@ function registerReplicaGauges(
     "epoxy_open_instances",
     "Instances that this replica knows and has not executed.",
     (r) => r.openInstances,
+  );
+  gauge(
+    "epoxy_store_too_slow",
+    "1 while this process reports that its store is too slow for the write rate.",
+    (r) => Number(r.storeTooSlow === true),
   );
   gauge(
     "epoxy_oldest_undecided_seconds",

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { problemCodesOf } from "../../lib/input/legacy-messages.ts";
 import { clockAdvisories } from "../../server/telemetry/clock-skew.ts";
-import { conflictAdvisories } from "../../server/telemetry/server-conflicts.ts";
+import { loadAdvisories } from "../../server/telemetry/load-advisories.ts";
 import { runCli, startStub } from "./api-stub.ts";
 
 type Datacenter = {
@@ -469,13 +469,21 @@ test("status and doctor print advisories, and only doctor --strict fails for the
 });
 
 test("doctor names the standby when servers abort each other, and does not blame the store", async (t) => {
-  const advisories = conflictAdvisories({ serversConflict: true });
+  const advisories = loadAdvisories({ serversConflict: true });
   const run = await serve(t, [up, { own: { advisories } }, up]);
   const { code, stdout } = await run("doctor");
   assert.equal(code, 0);
   assert.match(stdout, /^warn\tdatacenter 2 \(dc-2\) servers\t.* abort each other's transactions/m);
   assert.match(stdout, /^datacenter 2 \(dc-2\) servers: send peers and writes to one server/m);
   assert.match(stdout, /^ok\tRedis\tno problem reported by dc-1, dc-2, dc-3$/m);
+});
+
+test("doctor warns of a store that is too slow, and gives the remedy", async (t) => {
+  const advisories = loadAdvisories({ storeTooSlow: true });
+  const run = await serve(t, [up, { own: { advisories } }, up]);
+  const { stdout } = await run("doctor");
+  assert.match(stdout, /^warn\tdatacenter 2 \(dc-2\) Redis\t.* too slow for the cluster's write/m);
+  assert.match(stdout, /^datacenter 2 \(dc-2\) Redis: reduce the writes, or give it a faster/m);
 });
 
 const MiB = 2 ** 20;

@@ -177,8 +177,8 @@ export const knownPitfalls: readonly Mutant[] = [
   mutant(
     "a cycle is executed piece by piece",
     "proposals/execution/execute.ts",
-    "firstComponents(tx, plan.components, ctx.limits);",
-    "firstComponents(tx, plan.components.flatMap((ids) => ids.map((id) => [id])).slice(0, 1), ctx.limits);",
+    "firstComponents(ctx, tx, plan.components);",
+    "firstComponents(ctx, tx, plan.components.flatMap((ids) => ids.map((id) => [id])).slice(0, 1));",
     "T31",
   ),
   mutant(

@@ -12,6 +12,7 @@ import { knownPitfalls } from "./known-pitfalls.ts";
 import { learners } from "./learners.ts";
 import { leases } from "./leases.ts";
 import { lists } from "./lists.ts";
+import { loadShedding } from "./load-shedding.ts";
 import { maximumAge } from "./maximum-age.ts";
 import type { Mutant } from "./mutant.ts";
 import { predecessors } from "./predecessors.ts";
@@ -34,6 +35,7 @@ export const mutants: readonly Mutant[] = [
   ...hedging,
   ...BACKOFF_MUTANTS,
   ...standby,
+  ...loadShedding,
   ...knownPitfalls,
   ...lists,
   ...learners,

@@ -1,4 +1,4 @@
-/** Mutants of the standby servers (LATENCY 78 to 78b). */
+/** Mutants of the work that a standby or a worker leaves to a server (LATENCY 70d, 78 to 78b). */
 import { type Mutant, mutant } from "./mutant.ts";
 
 const STANDBY = "proposals/sync/standby.ts";
@@ -75,5 +75,12 @@ export const standby: readonly Mutant[] = [
     "resetCursors(ctx, pruning, globalFloor);",
     "",
     `${TEST}after a takeover`,
+  ),
+  mutant(
+    "70d: a worker drains beside its server",
+    "proposals/parts.ts",
+    '!ctx.processName.startsWith("worker ")',
+    "true",
+    "proposals/drain: only the server drains",
   ),
 ];

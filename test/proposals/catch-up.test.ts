@@ -135,7 +135,7 @@ test("a replica that is far behind takes no proposals until it has caught up", a
     cluster
       .replica(3)
       .report()
-      .problems.some((problem) => problem.includes("was away")),
+      .problems.some((problem) => problem.includes("is behind")),
   );
   assert.equal(await codeOf(cluster.propose(3, set("a", "1"))), "notReady");
   cluster.intercept(null);
@@ -212,7 +212,7 @@ test("a replica that waits for many missing instances checks them together", asy
     },
   });
   const { replica } = await cluster.start(3, { store: counting });
-  await until("datacenter 3 votes", () => /was away/.test(replica.report().problems[0] ?? ""));
+  await until("datacenter 3 votes", () => /is behind/.test(replica.report().problems[0] ?? ""));
   looks = 0;
   const readers = Array.from({ length: 5 }, () =>
     codeOf(replica.read("hot" as Key, "linearizable", 1_000)),

@@ -269,3 +269,36 @@ test("9: instances left open at the end of an epoch are read few at a time", asy
   assert.deepEqual(new Set(await Promise.all(values)), new Set(["none"]));
   assert.ok(Math.max(...together) <= 32, `${Math.max(...together)} at once`);
 });
+
+for (const order of [
+  ["server", "worker"],
+  ["worker", "server"],
+])
+  test(`LATENCY 70d: only the server drains if the ${order[0]} starts first`, async (t) => {
+    const cluster = await formed(t, { datacenters: 4, voters: 3, limits: { fetchBytesMax: 1e5 } });
+    await cluster.process(3).stop();
+    for (let i = 0; i < 50; i++) await cluster.propose(1, set(`k${i}`, "x".repeat(10_000)));
+    await cluster.join(4);
+    const epoch = await cluster.replica(1).changeVoters(ids(1, 2, 3, 4), { timeoutMs: 30_000 });
+    const fetchers = new Set<string>();
+    for (const role of order) {
+      await cluster.start(3, {
+        name: `${role} a`,
+        loops: role === "worker" ? "sync" : "all",
+        hasPeerPort: role === "server",
+        peers: (peers) => ({
+          ...peers,
+          async request(to, request, options) {
+            if (request.kind === "downloadInstances") {
+              fetchers.add(role);
+              await virtualClock.sleep(1_000);
+            }
+            return peers.request(to, request, options);
+          },
+        }),
+      });
+      await virtualClock.sleep(1_000);
+    }
+    await until("it has drained", () => cluster.replica(3).report().epoch === epoch);
+    assert.deepEqual([...fetchers], ["server"]);
+  });

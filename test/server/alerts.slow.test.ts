@@ -116,6 +116,16 @@ const states: readonly State[] = [
     },
     alerts: ["EpoxyDatacenterAway 3", "EpoxyNoQuorum server-3"],
   },
+  {
+    name: "a store has stalled once, for a minute",
+    change: (all) => set(all, "server-3", { epoxy_store_too_slow: `0+0x${MINUTES * 4 - 6} 1+0x5` }),
+    alerts: [],
+  },
+  {
+    name: "a store is too slow, except for half a minute",
+    change: (all) => inThree(all, { epoxy_store_too_slow: `1+0x${MINUTES * 4 - 6} 0 0 1+0x3` }),
+    alerts: ["EpoxyStoreTooSlow server-3"],
+  },
   { name: "a datacenter is unreachable", change: unheard, alerts: ["EpoxyDatacenterAway 3"] },
   {
     name: "a member is far behind servers that do not report the size of their log",

@@ -41,6 +41,8 @@ const REPLICA_COLUMNS = [
   "own fresh",
 ];
 const CLIENT_COLUMNS = ["put fresh", "put", "get", "lock", "other lock", "write"];
+/** These writes wait for the bad region's own store or CPU, so round trips do not measure them. */
+const isOwn = (column: string): boolean => column.startsWith("own");
 
 const values = readOptions(import.meta.url, {
   parts: { type: "string" },
@@ -139,7 +141,7 @@ async function runTable(
   );
   const isInMs = throughClient || values.ms;
   console.log(
-    `\n${regions.join(", ")}; servers in each: ${servers}; bad: ${bads.join(", ")}; worst/median in ${isInMs ? "ms" : "R"}`,
+    `\n${regions.join(", ")}; servers in each: ${servers}; bad: ${bads.join(", ")}; worst/median in ${isInMs ? "ms" : "R, own in ms"}`,
   );
   const table = { ...common, throughClient, regions, servers, learner };
   printRow(["fault", ...columns]);
@@ -153,7 +155,7 @@ async function runTable(
     const counted = [...total].map(([what, times]) => `${what} ${times}`).sort();
     printRow([
       fault,
-      ...columns.map((column) => formatColumn(results, column, isInMs)),
+      ...columns.map((column) => formatColumn(results, column, isInMs || isOwn(column))),
       counted.join(", "),
     ]);
   }

@@ -87,6 +87,13 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "the PostgreSQL of {{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has a snapshot that is {{ $value }} transactions old, which slows commits"
+      - alert: EpoxyStoreTooSlow
+        # The window spans the gaps in the reports of a store that is only a little too slow.
+        expr: (max_over_time(epoxy_store_too_slow[1m]) == 1 unless on (instance) epoxy_temporal_reachable) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "the store of {{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} is too slow for the write rate, so the datacenter falls behind"
       - alert: EpoxyRecoveries
         expr: (rate(epoxy_recoveries_total[5m]) > 5) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         for: 10m
