@@ -264,7 +264,7 @@ export const leases: readonly Mutant[] = [
   mutant(
     "one round trip: a call skips the queue without checking its tail",
     "epoxy-client/src/locks/acquire-shared.ts",
-    "checks: [check]",
+    "checks: handOver ? [check, { key, expectOneOf: [null] }] : [check]",
     "checks: []",
     "client/semaphores: step 21a",
   ),

@@ -197,6 +197,13 @@ test("every operation responds as documented", async (t) => {
   onWatching = () => call("putKey", 200, { at: "watched", body: "new" });
   assert.ok((await call("watch", 200, { query: "key=watched&previous=true" })).previous);
   await call("listLeases", 200);
+  const claim = { key: "lock", value: "paris" };
+  const rival = await call("grantLease", 200, { body: { ttlMs: 600_000 } });
+  assert.ok((await call("acquireLock", 200, { at: id, body: claim })).token);
+  assert.ok(
+    (await call("acquireLock", 200, { at: rival.id, body: { ...claim, waitMs: 0 } })).current,
+  );
+  await call("proveLockWaiter", 200, { at: id, body: claim });
   for (const operation of [
     "getLease",
     "renewLease",

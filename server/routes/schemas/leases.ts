@@ -3,7 +3,16 @@
 import { Type } from "typebox";
 import { FIRST_FORMAT } from "../../../protocol/format.ts";
 import { defaultLimits, fixedLimits } from "../../../protocol/limits.ts";
-import { Cursor, closed, InstanceName, JsonBytes, LeaseId, open, orNull } from "./primitives.ts";
+import {
+  Cursor,
+  closed,
+  InstanceName,
+  JsonBytes,
+  JsonValue,
+  LeaseId,
+  open,
+  orNull,
+} from "./primitives.ts";
 import { expectations, Result } from "./proposals.ts";
 
 const description = "How long the lease lasts without a renewal.";
@@ -73,7 +82,7 @@ export const AcquireResponse = open("AcquireResponse", {
   ok: Type.Boolean({ description: "false: the lease does not hold the lock yet." }),
   token: Type.Optional(Type.Integer({ description: "With `ok`: the fencing token." })),
   version: Type.Optional(Type.Integer({ description: "The version of the lock's key." })),
-  current: Type.Optional(orNull(JsonBytes)),
+  current: Type.Optional(JsonValue),
 });
 export const ProofBody = closed("ProofRequest", claim);
 export const ProofResponse = open("ProofResponse", {
