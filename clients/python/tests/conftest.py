@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from support import Proxy, fetch
 
-from epoxy_kv import Client
+from epoxy_kv import Client, _locks
 
 
 @pytest.fixture(scope="session")
@@ -25,6 +25,12 @@ def url():
             yield json.loads(server.stdout.readline())["datacenters"][0]["api"]
         finally:
             server.terminate()
+
+
+@pytest.fixture(autouse=True)
+def quick_close(monkeypatch):
+    """Many tests leave a lock to `close`, which would wait for its holder."""
+    monkeypatch.setattr(_locks, "STOP_SECONDS_MAX", 0.01)
 
 
 @pytest.fixture

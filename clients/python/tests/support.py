@@ -22,9 +22,12 @@ def until(condition):
     return result
 
 
-def fetch(url, path):
+def fetch(url, path, body=None):
     with closing(http.client.HTTPConnection(url.removeprefix("http://"))) as connection:
-        connection.request("GET", path)
+        if body is None:
+            connection.request("GET", path)
+        else:
+            connection.request("POST", path, json.dumps(body), {"content-type": "application/json"})
         response = connection.getresponse()
         response.body = response.read()
         return response

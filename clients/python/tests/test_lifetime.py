@@ -1,4 +1,5 @@
 import asyncio
+import gc
 import os
 import signal
 import subprocess
@@ -68,6 +69,43 @@ def test_close_ends_the_calls_of_other_threads(db, proxied, proxy, key):
         proxied.close()
         errors = [(type(f.exception()), f.exception().code) for f in (waiter, writer)]
     assert errors == [(NothingHappened, "closed"), (OutcomeUnknown, "closed")]
+
+
+def test_a_dropped_client_warns_and_ends_its_thread(url, key):
+    client = Client([url], timeout=60)
+    client.get(key)
+    thread = client._thread
+    with pytest.warns(ResourceWarning, match="dropped unclosed"):
+        del client
+        until(lambda: gc.collect() >= 0 and not thread.is_alive())
+
+
+def test_a_dropped_client_keeps_its_lock(url, key):
+    script = """
+        import gc, warnings
+        with warnings.catch_warnings(record=True, action="always") as caught:
+            lock = epoxy_kv.Client([url], timeout=60).lock(key, ttl=600)._lease
+            while not caught:
+                gc.collect()
+        assert not lock._lost_for_threads.wait(0.2)
+    """
+    finish(start(script, url, key))
+
+
+def test_a_client_warns_under_gevent(url, key):
+    script = """
+        import warnings
+        from gevent import monkey
+        warnings.simplefilter("error", RuntimeWarning)
+        epoxy_kv.Client([url]).close()
+        monkey.patch_all(ssl=False)
+        try:
+            epoxy_kv.Client([url])
+            sys.exit("no warning")
+        except RuntimeWarning as warning:
+            assert "gevent" in str(warning)
+    """
+    finish(start(script, url, key))
 
 
 def test_a_client_serves_one_event_loop():

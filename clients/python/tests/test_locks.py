@@ -2,11 +2,23 @@ import asyncio
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 
 import pytest
-from support import GRANT, READ, WATCH, WRITE, Reply, lease_exists, until
+from support import GRANT, READ, WATCH, WRITE, Reply, fetch, lease_exists, until
 
-from epoxy_kv import AsyncClient, Client, NothingHappened, OutcomeUnknown, Put, _leases, _locks
+from epoxy_kv import (
+    AsyncClient,
+    Client,
+    NothingHappened,
+    OutcomeUnknown,
+    Put,
+    _leases,
+    _locks,
+    _tasks,
+    _transport,
+    _watch,
+)
 
 LONG = 600
 """A TTL that no test outlasts, so that an expiry cannot hide a leak."""
@@ -31,7 +43,7 @@ def test_a_lease_renews_itself_until_it_is_revoked(db, proxied, proxy, key, skip
         until(lambda: lease._lease._seconds_left() > LONG / 2)
         skip_time(LONG / 2)
         assert lease.valid and not lease.lost.is_set()
-    assert not lease.valid and lease.lost.is_set() and db.get(key) is None
+    assert lease.why == "ended" and lease.lost.is_set() and db.get(key) is None
     with pytest.raises(NothingHappened, match="leaseNotFound"):
         db.put(key, "v", lease=lease)
 
@@ -42,7 +54,7 @@ def test_a_lease_is_lost_before_its_ttl_and_stays_lost(db, skip_time):
     skip_time(0.89 * LONG)
     assert not lease.valid and lease.lost.is_set()
     skip_time(-0.89 * LONG)
-    assert lost.wait(120) and not lease.valid
+    assert lost.wait(120) and not lease.valid and lease.why == "expiring"
 
 
 def test_a_lease_is_lost_while_its_renewal_hangs(proxied, proxy):
@@ -54,7 +66,7 @@ def test_an_ended_lease_is_lost_at_its_next_renewal(proxied, proxy, skip_time):
     lease = proxied.lease(LONG)
     proxy.next[f"/v1/leases/{lease.id}/renew"] = [Reply(404, "leaseNotFound")]
     skip_time(LONG / 2)
-    assert lease.lost.wait(120) and len(proxy.seen("/renew")) == 1
+    assert lease.lost.wait(120) and lease.why == "revoked" and len(proxy.seen("/renew")) == 1
 
 
 def test_a_slow_grant_is_renewed_before_it_is_used(proxied, proxy, key, skip_time):
@@ -113,12 +125,141 @@ def test_an_election(db, key):
     assert db.leader(key) is None
 
 
-@pytest.mark.parametrize("write", [lambda db, k: db.delete(k), lambda db, k: db.put(k, "locked")])
-def test_a_foreign_write_is_a_loss(db, key, write, monkeypatch):
+@pytest.mark.parametrize("why", ["deleted", "replaced"])
+def test_a_foreign_write_is_a_loss(db, key, why, monkeypatch, caplog):
     monkeypatch.setattr(_locks, "POLL_SECONDS", 0.05)
+    with db.lock(key, ttl=LONG) as released:
+        assert released.why is None
     with db.lock(key, ttl=LONG) as lock:
-        write(db, key)
+        db.delete(key) if why == "deleted" else db.put(key, "locked")
         assert lock.lost.wait(120) and not lock.valid
+    assert (released.why, lock.why) == ("ended", why)
+    assert caplog.messages == [f"the lock {key.encode()!r} was lost ({why})"]
+
+
+def test_a_release_after_a_pause_reports_the_loss(db, key, skip_time, caplog):
+    with db.lock(key, ttl=LONG) as lock:
+        skip_time(LONG)
+    assert lock.why == "expiring" and len(caplog.messages) == 1
+
+
+@pytest.mark.parametrize("call", ["lock", "elect", "lease"])
+def test_a_handle_serves_one_block(db, key, call):
+    handle = getattr(db, call)(*{"lock": [key], "elect": [key, "me"], "lease": []}[call], ttl=LONG)
+    with handle:
+        with pytest.raises(RuntimeError, match="in use"), handle:
+            pass
+        assert handle.valid
+    with pytest.raises(RuntimeError, match="no longer held"), handle:
+        pass
+
+
+def test_an_async_handle_serves_one_block(url, key):
+    async def refuses(handle):
+        with pytest.raises(RuntimeError):
+            async with handle:
+                pass
+
+    async def main():
+        async with AsyncClient([url], timeout=60) as db:
+            for opening in (db.lock(f"{key}/a", ttl=LONG), await db.lock(key, ttl=LONG)):
+                async with opening as lock:
+                    await refuses(lock)
+                    await refuses(opening)
+                    assert lock.valid
+                await refuses(lock)
+                await refuses(opening)
+            await (released := await db.lock(key)).release()
+            await refuses(released)
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("in_block", [True, False])
+def test_close_waits_for_a_holder_to_stop(db, proxied, proxy, key, in_block, monkeypatch):
+    monkeypatch.setattr(_locks, "STOP_SECONDS_MAX", 10 * LONG)
+    lock = proxied.lock(key, ttl=5 * LONG)
+    with ThreadPoolExecutor() as pool, lock if in_block else nullcontext():
+        closing = pool.submit(proxied.close)
+        assert lock.lost.wait(120) and lock.why == "closed"
+        with pytest.raises(NothingHappened, match="held"):
+            db.lock(key, wait=0.2)
+        if not in_block:
+            lock.release()
+    assert closing.done() and db.get(key) is None
+
+
+def test_an_async_close_waits_for_a_holder_beyond_the_timeout(db, url, key, monkeypatch):
+    async def main():
+        client = AsyncClient([url], timeout=60)
+        async with client.lock(key, ttl=5 * LONG) as lock:
+            closing = asyncio.create_task(client.close())
+            await lock.lost.wait()
+            clock = _tasks.now
+            monkeypatch.setattr(_tasks, "now", lambda: clock() + 61)
+            await asyncio.sleep(0.2)
+            assert db.get(key) == b"locked"
+        await asyncio.wait_for(closing, 120)
+
+    monkeypatch.setattr(_locks, "STOP_SECONDS_MAX", 10 * LONG)
+    asyncio.run(main())
+    assert db.get(key) is None
+
+
+def test_close_releases_a_lock_whose_holder_does_not_stop(db, proxied, key):
+    with proxied.lock(key, ttl=LONG):
+        proxied.close()  # as a signal handler does
+        assert db.get(key) is None
+
+
+def test_the_waiters_of_one_client_take_turns(db, proxy, key, monkeypatch):
+    async def main():
+        async with AsyncClient([proxy.url], timeout=60) as client:
+
+            async def work():
+                async with client.lock(key, ttl=LONG):
+                    pass
+
+            with db.lock(key, ttl=LONG):
+                calls = asyncio.gather(*(work() for _ in range(20)))
+                await asyncio.to_thread(until, lambda: len(proxy.seen("/revoke")) == 20)
+                await asyncio.to_thread(until, lambda: proxy.seen(WATCH))
+                with pytest.raises(NothingHappened, match="held"):
+                    await client.lock(key, wait=0.1)
+                assert len(proxy.seen(WATCH)) == 1
+            await calls
+            assert not client._transport.turns
+
+    monkeypatch.setattr(_watch, "STALL_SECONDS", LONG)
+    asyncio.run(main())
+    assert len(proxy.seen(GRANT)) <= 3 * 20 + 1
+
+
+def test_stuck_calls_are_limited_and_delay_nothing_of_a_lock(db, proxy, key, skip_time):
+    async def main():
+        async with AsyncClient([proxy.url], timeout=6000) as client:
+            lock = await client.lock(key, ttl=LONG)
+            proxy.always = lambda request: "hang" if request.route == WRITE else None
+            calls = [asyncio.create_task(client.add(f"{key}/n")) for _ in range(2 * limit)]
+            await asyncio.to_thread(until, lambda: len(proxy.seen(WRITE)) >= limit)
+            skip_time(LONG / 2)
+            await asyncio.to_thread(until, lambda: lock._seconds_left() > LONG / 2)
+            db.delete(key)
+            await asyncio.wait_for(lock.lost.wait(), 120)
+            assert await lock.release() and len(proxy.seen(WRITE)) == limit
+            proxy.always = lambda _: None
+            proxy.disconnect()
+            await asyncio.gather(*calls)
+
+    limit = _transport.CALLS_MAX
+    asyncio.run(main())
+    assert int(db.get(f"{key}/n")) == 2 * limit
+
+
+def test_a_lock_outlasts_the_test_servers_lost_response(db, url, key):
+    assert fetch(url, "/testing/lose-next-response", {"prefix": key}).status < 300
+    with db.lock(key, ttl=LONG) as lock:
+        assert db.get_entry(key).lease == lock.id
 
 
 def test_locks_share_their_reads(db, proxied, proxy, key, monkeypatch):

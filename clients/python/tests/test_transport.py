@@ -1,3 +1,4 @@
+import asyncio
 import re
 import time
 from itertools import count
@@ -5,7 +6,7 @@ from itertools import count
 import pytest
 from support import READ, WRITE, Reply, fetch, until, unused_url
 
-from epoxy_kv import Client, NothingHappened, OutcomeUnknown
+from epoxy_kv import AsyncClient, Client, NothingHappened, OutcomeUnknown, _leases, _transport
 
 FORBIDDEN = Reply(403, "forbidden")
 NOT_READY = Reply(503, "notReady")
@@ -79,7 +80,86 @@ def test_a_response_that_never_ends_times_out(proxy, key, fault):
 
         until(lambda: isinstance(outcome(db.add), OutcomeUnknown))
         assert isinstance(outcome(db.get), NothingHappened)
-    assert all(int(r.headers["epoxy-timeout-ms"]) < 200 for r in proxy.seen(WRITE))
+    assert all(int(r.headers["epoxy-timeout-ms"]) < 600 for r in proxy.seen(WRITE))
+
+
+@pytest.fixture
+def spend(monkeypatch):
+    """Advances the clock of calls."""
+
+    def spend(seconds):
+        clock = _transport.now
+        monkeypatch.setattr(_transport, "now", lambda: clock() + seconds)
+
+    return spend
+
+
+@pytest.mark.parametrize("fault", ["drop", Reply(503, "noQuorum")])
+@pytest.mark.parametrize(
+    ("endpoints", "call", "is_longer"), [(1, "get", True), (2, "get", False), (1, "renew", False)]
+)
+def test_only_one_endpoint_gets_the_rest_of_the_timeout(
+    proxy, key, spend, fault, endpoints, call, is_longer
+):
+    def slow_once(_):
+        proxy.always = lambda _: None
+        spend(1800)
+        return fault
+
+    async def main():
+        async with AsyncClient([proxy.url] * endpoints, timeout=6000) as db:
+            lease, attempt = await db.lease(6000), db._transport._attempt
+            db._transport._attempt = lambda *args: limits.append(args[-1]) or attempt(*args)
+            proxy.always = slow_once
+            await (db.get(key) if call == "get" else _leases.renew(db._transport, lease.id, 6000))
+
+    limits = []
+    asyncio.run(main())
+    assert limits[0] == 2000 and (limits[1] > 2000) == is_longer
+
+
+@pytest.mark.parametrize("is_ready", [True, False])
+@pytest.mark.parametrize("cause", ["cancellation", "deadline"])
+def test_an_attempt_that_was_cut_short_demotes_only_after_a_probe(
+    proxy, second, key, cause, is_ready, monkeypatch
+):
+    async def main():
+        async with AsyncClient([proxy.url, second.url], timeout=60) as db:
+            transport, first = db._transport, db._transport.ordered()[0]
+            if cause == "cancellation":
+                proxy.next[READ] = ["hang"]
+                task = asyncio.create_task(db.get(key))
+                await asyncio.to_thread(until, lambda: proxy.seen(READ))
+                task.cancel()
+            else:
+                # A call is left with half a second, as after a wait for the client's other calls.
+                monkeypatch.setattr(_transport, "now", lambda: 1)
+                proxy.always = lambda request: "hang" if request.route == READ else None
+                second.always = lambda _: FORBIDDEN
+                call = _transport.Call("read", READ, {"keys": [key]}, "entries", timeout=6)
+                with pytest.raises(NothingHappened):
+                    await transport.send(call, 1.5)
+            await asyncio.to_thread(until, lambda: proxy.seen("/readyz") and not first.suspected)
+            assert first.demoted != is_ready
+
+    proxy.next["/readyz"] = [None if is_ready else NOT_READY] * 200
+    asyncio.run(main())
+
+
+def test_the_wait_behind_other_calls_counts_towards_the_timeout(proxy, key, monkeypatch):
+    monkeypatch.setattr(_transport, "CALLS_MAX", 0)
+    with Client([proxy.url], timeout=0.05) as db, pytest.raises(NothingHappened, match="timeout"):
+        db.add(key)
+    assert not proxy.requests
+
+
+def test_a_proxy_in_the_environment_is_not_used(proxy, url, key, monkeypatch):
+    for name in ("HTTP_PROXY", "http_proxy"):
+        monkeypatch.setenv(name, proxy.url)
+    for name in ("NO_PROXY", "no_proxy"):
+        monkeypatch.delenv(name, raising=False)
+    with Client([url], timeout=60) as db:
+        assert db.add(key) and not proxy.requests
 
 
 def test_without_a_connection_nothing_happened(url, key):

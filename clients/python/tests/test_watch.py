@@ -88,6 +88,27 @@ def test_a_refused_reconnect_is_raised(proxied, proxy, key):
             next(watch)
 
 
+def test_a_watch_gives_up_only_after_a_long_outage(db, proxied, proxy, key, monkeypatch):
+    with proxied.watch(key) as watch:
+        monkeypatch.setattr(_watch, "OUTAGE_SECONDS_MAX", 600)
+        proxy.next[WATCH] = [Reply(502)] * 3
+        proxy.disconnect()
+        db.put(key, "v")
+        assert next(watch).value == b"v"
+        # The event has ended the outage, so a disconnect much later begins a new one.
+        clock = _watch.now
+        monkeypatch.setattr(_watch, "now", lambda: clock() + 601)
+        proxy.disconnect()
+        db.put(key, "w")
+        assert next(watch).value == b"w"
+        monkeypatch.setattr(_watch, "OUTAGE_SECONDS_MAX", 0.2)
+        proxy.always = lambda _: Reply(503, "notReady")
+        proxy.disconnect()
+        with pytest.raises(NothingHappened) as caught:
+            next(watch)
+        assert caught.value.transient
+
+
 @pytest.mark.parametrize("closed", ["watch", "client"])
 def test_another_thread_ends_the_iteration(db, key, closed):
     watch = db.watch(key)

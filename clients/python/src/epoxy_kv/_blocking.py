@@ -4,7 +4,10 @@ import asyncio
 import functools
 import socket
 import ssl
+import sys
 import threading
+import warnings
+import weakref
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, Concatenate, Literal, ParamSpec, Self, TypeVar
@@ -12,10 +15,10 @@ from typing import Any, Concatenate, Literal, ParamSpec, Self, TypeVar
 from ._client import AsyncClient
 from ._errors import NothingHappened
 from ._keys import pages
-from ._leases import AsyncLease
+from ._leases import AsyncLease, Why
 from ._locks import AsyncLock
 from ._results import Entry, Event
-from ._tasks import closed_error
+from ._tasks import Tasks, closed_error
 from ._transport import Token
 from ._watch import AsyncWatch
 from ._wire import Data
@@ -38,6 +41,11 @@ class Lease:
         return self._lease.valid
 
     @property
+    def why(self) -> Why | None:
+        """Why it is no longer valid, or None. Every cause but `ended` and `closed` is a loss."""
+        return self._lease.why
+
+    @property
     def lost(self) -> threading.Event:
         """An event that is set when the lease is lost or revoked."""
         if self.valid:
@@ -49,9 +57,14 @@ class Lease:
 
     def revoke(self) -> bool:
         """Ends the lease, which deletes its keys. After False, it expires by itself instead."""
-        return bool(self._client._run_if_open(self._lease.revoke))
+        revoked = self._client._run_if_open(self._lease.revoke)
+        if revoked is None and not self._client._tasks.forked:
+            # A client that is closing waits for the holders of its locks.
+            call_soon(self._client._loop, self._lease._given_up.set)
+        return bool(revoked)
 
     def __enter__(self) -> Self:
+        self._lease._enter()
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -115,6 +128,33 @@ class EventLoop(asyncio.SelectorEventLoop):
             return socket.getaddrinfo(*args, **kwargs)
 
 
+def call_soon(loop: EventLoop, callback: Callable[[], object]) -> None:
+    """Does nothing if the loop has been closed."""
+    with suppress(RuntimeError):
+        loop.call_soon_threadsafe(callback)
+
+
+def serve(client: AsyncClient, loop: EventLoop, stop: asyncio.Event) -> None:
+    """The background thread. It has no reference to the `Client`, which can thus be collected."""
+
+    async def until_stopped() -> None:
+        async with client:
+            await stop.wait()
+
+    with asyncio.Runner(loop_factory=lambda: loop) as runner:
+        runner.run(until_stopped())
+
+
+def on_dropped(tasks: Tasks, loop: EventLoop, stop: asyncio.Event) -> None:
+    if tasks.forked:
+        return
+    # A program may drop a lock's handle and still rely on the lock, so its renewals go on.
+    if not tasks.on_close:
+        call_soon(loop, stop.set)
+    message = "an epoxy_kv.Client was dropped unclosed: call close(), or use a `with` block"
+    warnings.warn(message, ResourceWarning, stacklevel=3)
+
+
 def opening(
     method: Callable[Concatenate[AsyncClient, P], Awaitable[T]],
     wrap: Callable[["Client", T], Handle],
@@ -146,6 +186,13 @@ class Client:
         ssl_context: ssl.SSLContext | None = None,
         read_from_learners: bool = False,
     ) -> None:
+        if (gevent := sys.modules.get("gevent.monkey")) and gevent.is_module_patched("threading"):
+            # The background thread becomes a greenlet, so its event loop claims the real thread.
+            message = (
+                "epoxy_kv does not support gevent's patched threads: Django's queries, asyncio.run"
+                " and a second Client will fail. Use real threads, or AsyncClient"
+            )
+            warnings.warn(message, RuntimeWarning, stacklevel=2)
         self._client = AsyncClient(
             endpoints,
             timeout=timeout,
@@ -160,16 +207,11 @@ class Client:
         # reentrant, because a signal handler may close the client.
         self._mutex, self._closed = threading.RLock(), False
         # A daemon thread lets the interpreter exit even if the client is never closed.
-        self._thread = threading.Thread(target=self._serve, name="epoxy_kv", daemon=True)
+        arguments = (self._client, self._loop, self._stop)
+        self._thread = threading.Thread(target=serve, args=arguments, name="epoxy_kv", daemon=True)
         self._thread.start()
-
-    def _serve(self) -> None:
-        async def serve() -> None:
-            async with self._client:
-                await self._stop.wait()
-
-        with asyncio.Runner(loop_factory=lambda: self._loop) as runner:
-            runner.run(serve())
+        self._finalizer = weakref.finalize(self, on_dropped, self._tasks, self._loop, self._stop)
+        self._finalizer.atexit = False
 
     def _run(self, start: Callable[[], Awaitable[T]]) -> T:
         self._tasks.check_process()
@@ -196,8 +238,7 @@ class Client:
         except BaseException:
             # A KeyboardInterrupt can come just after the work has acquired a lock.
             if future is not None and (future.cancel() or results):
-                with suppress(RuntimeError):
-                    self._loop.call_soon_threadsafe(abandon)
+                call_soon(self._loop, abandon)
             raise
 
     def _run_if_open(self, start: Callable[[], Awaitable[T]]) -> T | None:
@@ -236,12 +277,16 @@ class Client:
             yield from page
 
     def close(self) -> None:
-        """Ends calls and watches, and releases locks. Other leases are left to expire."""
+        """Ends calls and watches, and releases locks. Other leases are left to expire.
+
+        The holder of a lock first gets a tenth of its TTL, and at most 5 s, to stop and release it.
+        """
         if self._tasks.forked:
             return
         with self._mutex:
             if not self._closed:
                 self._closed = True
+                self._finalizer.detach()
                 self._loop.call_soon_threadsafe(self._stop.set)
         self._thread.join()
 

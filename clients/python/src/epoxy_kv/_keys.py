@@ -22,13 +22,17 @@ async def read_key(
 
 
 async def read_keys(
-    transport: Transport, keys: list[Data], mode: Json, deadline: float | None = None
+    transport: Transport,
+    keys: list[Data],
+    mode: Json,
+    deadline: float | None = None,
+    urgent: bool = False,
 ) -> list[Entry | None]:
     """A read with a `deadline` prepares a write, so it tries each endpoint only once."""
     is_stale = mode.get("read") not in ("linearizable", "local")
     body = {"keys": [encode(key, "a key") for key in keys], **mode}
     call = Call("staleRead" if is_stale else "read", "/v1/reads", body, "entries")
-    call.once = deadline is not None
+    call.once, call.urgent = deadline is not None, urgent
     entries = (await transport.send(call, deadline))["entries"]
     return [None if entry["value"] is None else entry_of(entry) for entry in entries]
 

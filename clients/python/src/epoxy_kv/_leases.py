@@ -1,9 +1,10 @@
 """Leases that renew themselves, and keys with a TTL (steps 10, 11 and 13)."""
 
 import asyncio
+import logging
 import threading
 from contextlib import nullcontext, suppress
-from typing import Self
+from typing import Literal, Self
 
 from ._errors import EpoxyError, NothingHappened, OutcomeUnknown
 from ._keys import read_key
@@ -14,6 +15,10 @@ from ._wire import Data, Json, milliseconds
 
 LOST_AFTER = 0.88
 """The part of the TTL after which a lease counts as lost. The holder has a tenth left to stop."""
+
+Why = Literal["expiring", "revoked", "deleted", "replaced", "ended", "closed"]
+
+logger = logging.getLogger("epoxy_kv")
 
 
 async def revoke(transport: Transport, lease: str) -> bool:
@@ -37,13 +42,18 @@ async def renew(transport: Transport, lease: str, ttl: float) -> float:
     return sent
 
 
+def may_resolve(error: EpoxyError) -> bool:
+    """Whether repeating a request may succeed. A waiter also repeats after `shouldRetry: false`."""
+    return error.transient or error.code == "outcomeUnknown"
+
+
 async def settle(transport: Transport, call: Call, deadline: float) -> Json:
     """Repeats a grant with its idempotency key until its outcome is known, or until `deadline`."""
     while True:
         try:
             return await transport.send(call)
         except OutcomeUnknown as error:
-            if not error.transient or now() >= deadline:
+            if not may_resolve(error) or now() >= deadline:
                 raise
         # If the client closes during the pause, the next round reports the unknown outcome.
         with suppress(NothingHappened):
@@ -128,7 +138,12 @@ class AsyncLease:
         self.id: str = granted["id"]
         self.ttl: float = granted["ttlMs"] / 1000
         self.token_base: int = granted["tokenBase"]
-        self._transport, self._sent, self._ended = transport, sent, False
+        self._transport, self._sent = transport, sent
+        self._title = f"the lease {self.id}"
+        self._why: Why | None = None
+        # The first `with` block takes this mutex for good, so no thread can begin another.
+        self._entered = threading.Lock()
+        self._given_up = asyncio.Event()
         self._lost, self._lost_for_threads = asyncio.Event(), threading.Event()
         self._revocation: asyncio.Task[bool] | None = None
         self._task = transport.tasks.spawn(self._keep_alive())
@@ -137,9 +152,16 @@ class AsyncLease:
     @property
     def valid(self) -> bool:
         """Whether the lease is still held. It reads the clock, so it is right after a pause too."""
-        if self._seconds_left() <= 0 or self._transport.tasks.forked:
-            self._ended = True
-        return not self._ended
+        return self.why is None
+
+    @property
+    def why(self) -> Why | None:
+        """Why it is no longer valid, or None. Every cause but `ended` and `closed` is a loss."""
+        if self._transport.tasks.forked:
+            self._why = self._why or "closed"
+        elif self._seconds_left() <= 0:
+            self._why = self._why or "expiring"
+        return self._why
 
     @property
     def lost(self) -> asyncio.Event:
@@ -170,22 +192,26 @@ class AsyncLease:
                 break
             except EpoxyError as error:
                 if error.code == "leaseNotFound":
-                    break
+                    return self._end("revoked")
                 await asyncio.sleep(min(1, self.ttl / 10, self._seconds_left()))
-        self._end()
+        self._end("expiring")
 
-    def _end(self) -> None:
-        self._ended = True
+    def _end(self, why: Why) -> None:
+        self._why = self.why or why
+        if self._why not in ("ended", "closed") and not self._lost.is_set():
+            logger.warning("%s was lost (%s)", self._title, self._why)
         self._lost.set()
         self._lost_for_threads.set()
         self._transport.tasks.on_close.discard(self._on_close)
         self._task.cancel()
 
-    def _on_close(self) -> None:
-        self._end()
+    def _on_close(self) -> float:
+        self._end("closed")
+        return 0
 
     def _abandon(self) -> asyncio.Task[bool]:
-        self._end()
+        self._end("ended")
+        self._given_up.set()
         if self._revocation is None:
             work = revoke(self._transport, self.id)
             self._revocation = self._transport.tasks.spawn(work, cleanup=True)
@@ -193,13 +219,23 @@ class AsyncLease:
 
     async def revoke(self) -> bool:
         """Ends the lease, which deletes its keys. After False, it expires by itself instead."""
-        if self._transport.tasks.forked or self._transport.tasks.closed:
+        if self._transport.tasks.forked:
+            return False
+        if self._transport.tasks.closed:
+            self._given_up.set()
             return False
         # The revocation is a task of its own, so that it outlives a cancelled caller.
         await asyncio.wait([revocation := self._abandon()])
         return not revocation.cancelled() and revocation.result()
 
+    def _enter(self) -> None:
+        """The end of a block revokes the lease, so a second block would run without it."""
+        if not self.valid or not self._entered.acquire(blocking=False):
+            state = "is in use" if self.valid else f"is no longer held ({self.why})"
+            raise RuntimeError(f"{self._title} {state}: get a new one for each `with` block")
+
     async def __aenter__(self) -> Self:
+        self._enter()
         return self
 
     async def __aexit__(self, *_: object) -> None:

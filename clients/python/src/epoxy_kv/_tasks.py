@@ -31,7 +31,9 @@ def closed_error() -> NothingHappened:
 class Tasks:
     def __init__(self) -> None:
         self.closed = False
-        self.on_close: set[Callable[[], object]] = set()
+        self.on_close: set[Callable[[], float]] = set()
+        """Each callback returns how long its cleanup may wait before it sends a request."""
+        self._close_deadline = 0.0
         self._pid = os.getpid()
         self._loop: asyncio.AbstractEventLoop | None = None
         self._calls: set[asyncio.Timeout] = set()
@@ -78,12 +80,11 @@ class Tasks:
             self.closed = True
             for call in self._calls:
                 call.reschedule(0)
-            for callback in list(self.on_close):
-                callback()
+            delays = [callback() for callback in list(self.on_close)]
+            self._close_deadline = now() + max(delays, default=0) + timeout
         try:
             # An interrupted call may start another cleanup.
-            deadline = now() + timeout
-            while (self._calls or self._cleanups) and now() < deadline:
+            while (self._calls or self._cleanups) and now() < self._close_deadline:
                 await asyncio.sleep(0.005)
         finally:
             tasks = self._tasks | self._cleanups
@@ -112,6 +113,7 @@ class Opening(Coroutine[Any, Any, Resource], Generic[Resource]):
 
     async def __aenter__(self) -> Resource:
         self._resource = await self._coroutine
+        await self._resource.__aenter__()
         return self._resource
 
     async def __aexit__(self, *error: Any) -> None:

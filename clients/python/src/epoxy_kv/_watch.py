@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import math
 from collections import deque
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing, suppress
@@ -12,12 +13,14 @@ import httpx2
 
 from ._outcomes import Failure
 from ._results import Event
+from ._tasks import now
 from ._transport import Transport, backoff
 from ._wire import decode, decode_optional
 
 GAP_FIRST = "0:0-0"
 """No datacenter has this position, so a watch after it begins with a gap."""
 STALL_SECONDS = 5.0
+OUTAGE_SECONDS_MAX = 60.0
 BUFFERED_EVENTS = 32
 
 
@@ -61,7 +64,7 @@ async def follow(
     """Delivers events until a callback returns true. None stands for progress without an event."""
     time = asyncio.get_running_loop().time
     endpoint, pauses = transport.ordered()[0], backoff()
-    move_at = time() + STALL_SECONDS
+    move_at, give_up_at = time() + STALL_SECONDS, math.inf
     while True:
         failure = Failure("timeout", f"the watch at {endpoint.url} makes no progress")
         query = {**keys, "progress": "true"} | ({"after": position} if position else {})
@@ -74,6 +77,7 @@ async def follow(
                 aclosing(messages(response)) as stream,
             ):
                 async for fields in stream:
+                    give_up_at = math.inf if "id" in fields else give_up_at
                     previous, position = position, fields.get("id", position)
                     event = event_of(fields, position or "")
                     progressed = position != previous or fields.get("event") == "progress"
@@ -91,6 +95,9 @@ async def follow(
             failure = caught
             if not failure.retry:
                 raise failure.to_error() from failure.__cause__
+        give_up_at = min(give_up_at, now() + OUTAGE_SECONDS_MAX)
+        if now() >= give_up_at:
+            raise failure.to_error() from failure.__cause__
         # Without a position, a move costs no gap.
         if time() >= move_at or position in (None, GAP_FIRST):
             for other in transport.ordered():
@@ -108,7 +115,10 @@ async def follow(
 
 
 class AsyncWatch:
-    """An iterator of events. It ends when the watch or its client is closed."""
+    """An iterator of events. It ends when the watch or its client is closed.
+
+    It raises `NothingHappened` if a server refuses it, or none has responded for a minute.
+    """
 
     def __init__(self, transport: Transport, keys: dict[str, bytes], after: str | None) -> None:
         self._tasks = transport.tasks
