@@ -10,7 +10,12 @@ import (
 	"time"
 )
 
-const requestBytesMax = 4 << 20
+const (
+	requestBytesMax = 4 << 20
+	// Each attempt needs a connection. Without a limit, a burst of calls would use up the file
+	// descriptors and the server's listen backlog, which the renewals need too (step 2).
+	attemptsMax = 1000
+)
 
 // request is what a call sends, and what its attempts have found out so far. Passing it to do again
 // continues the call with the same idempotency key.
@@ -27,6 +32,9 @@ type request struct {
 	mayBeStale     bool // an optimistic or bounded read
 	oneRound       bool // each endpoint is tried only once
 	stopAtLimit    bool // a refusal for the limit on leases is not retried
+	// The request serves a lease or a lock. It does not count against attemptsMax, and all its
+	// attempts are short, so that it outlasts two lost responses.
+	isUrgent bool
 
 	unknown             bool // an attempt may have been applied
 	firstSent, lastSent time.Time
@@ -69,22 +77,39 @@ func (c *Client) do(ctx context.Context, r *request) (*response, error) {
 	var tried []*endpoint
 	var retryAfter time.Duration
 	for round := 0; ctx.Err() == nil; {
-		e := c.next(tried, forVoter)
-		if e == nil && r.oneRound {
-			return nil, withOutcome(last, r.unknown)
-		}
-		if e == nil {
+		if len(tried) == len(c.endpoints) {
+			if r.oneRound {
+				return nil, withOutcome(last, r.unknown)
+			}
 			sleep(ctx, max(backoff(round), retryAfter))
 			round, tried, retryAfter = round+1, nil, 0
 			continue
 		}
-		result, failure := c.attempt(ctx, e, r, body, attemptTimeout)
+		if !r.isUrgent && !c.attempts.acquire(ctx) {
+			break
+		}
+		e, began := c.next(tried, forVoter), time.Now()
+		result, failure := func() (*response, *Error) {
+			if !r.isUrgent {
+				defer c.attempts.release() // also if Config.TokenFunc panics
+			}
+			return c.attempt(ctx, e, r, body, attemptTimeout)
+		}()
 		if failure == nil {
 			return result, nil
 		}
 		r.unknown = r.unknown || r.isWrite && failure.unknown
-		if failure.demote && ctx.Err() != context.Canceled {
+		switch {
+		case !failure.demote, ctx.Err() == context.Canceled:
+		case deadline.Sub(began) < min(timeout/3, time.Second):
+			c.demoteUnlessReady(e)
+		default:
 			c.demote(e)
+		}
+		// Without another endpoint to save time for, a slow call gets all that is left (step 2). The
+		// attempt may have ended at the server's timeout, which is a little shorter than its own.
+		if len(c.endpoints) == 1 && !r.isUrgent && time.Since(began) > attemptTimeout*3/4 {
+			attemptTimeout = timeout
 		}
 		switch {
 		case failure.Code == "leaseNotFound":

@@ -129,6 +129,95 @@ func TestFailoverAndFailBack(t *testing.T) {
 	until(func() bool { must(c.Get(ctx, key)); return len(near.requests("/v1/reads")) > 0 })
 }
 
+func TestShortDeadlineDemotesOnlyAnUnreadyEndpoint(t *testing.T) {
+	ctx, _, key := setUp(t)
+	near, far := newProxy(t), newProxy(t)
+	c := connect(t, patient, near.URL, far.URL)
+	// hurry lets a read time out until that has caused a probe, and waits for the probe's result.
+	hurry := func(probe hook) {
+		near.set(func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
+			if r.URL.Path == "/readyz" {
+				probe(w, r, forward)
+			} else {
+				freeze(w, r, nil)
+			}
+		})
+		for probes := len(near.requests("/readyz")); len(near.requests("/readyz")) == probes; {
+			brief, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+			fails(t, errOf(c.Get(brief, key)), "", context.DeadlineExceeded)
+			cancel()
+			until(func() bool { return !c.endpoints[0].isSuspected.Load() })
+		}
+	}
+	hurry(respond(200, ""))
+	equal(t, c.next(nil, false).url, near.URL)
+	hurry(respond(503, ""))
+	equal(t, c.next(nil, false).url, far.URL)
+}
+
+func TestSingleEndpointGetsTheWholeTimeout(t *testing.T) {
+	ctx, _, key := setUp(t)
+	timeOut := func(w http.ResponseWriter, r *http.Request, _ http.HandlerFunc) {
+		time.Sleep(serverTimeout(r.Header))
+		respond(504, `"code":"outcomeUnknown"`)(w, r, nil)
+	}
+	const timeout = 15 * time.Second
+	for name, row := range map[string]struct {
+		first  hook
+		r      *request
+		isLong bool
+	}{
+		"the client's timeout": {freeze, grantRequest(time.Hour, nil), true},
+		"the server's timeout": {timeOut, grantRequest(time.Hour, nil), true},
+		"a refusal":            {respond(503, ""), grantRequest(time.Hour, nil), false},
+		"a renewal":            {freeze, leaseRequest(key, "renew"), false},
+		"a revocation":         {freeze, leaseRequest(key, "revoke"), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newProxy(t)
+			p.script("", row.first, refuse)
+			fails(t, errOf(connect(t, Config{Timeout: timeout}, p.URL).call(ctx, row.r)), "forbidden")
+			equal(t, serverTimeout(p.requests("")[1].header) > timeout/3, row.isLong)
+		})
+	}
+}
+
+func serverTimeout(header http.Header) time.Duration {
+	return must(time.ParseDuration(header.Get("Epoxy-Timeout-Ms") + "ms"))
+}
+
+// This test is not parallel, because its load would slow the others.
+func TestThousandsOfCallsLeaveRoomForLocks(t *testing.T) {
+	ctx, key := t.Context(), fmt.Sprint("go/burst/", time.Now().UnixNano())
+	p, direct := newProxy(t), connect(t, patient, serverURL)
+	c := connect(t, Config{Timeout: time.Hour}, p.URL)
+	renewed, broken := must(c.Lock(ctx, key, long)), must(c.Lock(ctx, key+"/broken", long))
+	resume := make(chan struct{})
+	p.set(func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
+		if r.URL.Path == "/v1/proposals" {
+			<-resume
+		}
+		forward(w, r)
+	})
+	wait := spawn(3000, func(int) { must(c.Add(ctx, key+"/count", 1)) })
+	until(func() bool { return len(p.requests("/v1/proposals")) >= attemptsMax })
+
+	age(renewed.Lease, 21*time.Minute)
+	until(func() bool { return renewed.untilLoss() > 50*time.Minute })
+	must(0, renewed.Unlock(ctx))
+	must(direct.Delete(ctx, key+"/broken"))
+	endsWith(t, broken.Lease, ErrLost)
+	brief, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
+	defer cancel()
+	fails(t, errOf(c.Put(brief, key, "v")), "timeout", ErrNothingHappened)
+	equal(t, len(p.requests("/v1/proposals")), attemptsMax)
+
+	close(resume)
+	wait()
+	equal(t, must(c.Get(ctx, key+"/count")).Value, "3000")
+}
+
 func asLearner(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
 	w.Header().Set("Epoxy-Role", "learner")
 	if r.URL.Path == "/v1/reads" {

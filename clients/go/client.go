@@ -39,8 +39,10 @@ type Client struct {
 	ctx       context.Context // ends at Close
 	cancel    context.CancelCauseFunc
 	running   sync.WaitGroup // the calls and goroutines that Close waits for
+	attempts  semaphore
 
 	mu           sync.Mutex // also guards the endpoints' state
+	waiters      map[waitersKey]*waiters
 	cluster      string
 	serverTime   time.Time // the last Epoxy-Time
 	serverTimeAt time.Time
@@ -57,7 +59,7 @@ func New(config Config) (*Client, error) {
 		return nil, invalid("Config has both Token and TokenFunc: leave out one of them")
 	}
 	config.Timeout = cmp.Or(config.Timeout, 10*time.Second)
-	c := &Client{config: config}
+	c := &Client{config: config, attempts: make(semaphore, attemptsMax), waiters: map[waitersKey]*waiters{}}
 	if _, err := bearer(config.Token); err != nil {
 		return nil, err
 	}
@@ -77,6 +79,9 @@ func New(config Config) (*Client, error) {
 // Close ends all calls and watches with [ErrClosed], releases the client's locks and closes its
 // connections. Leases from [Client.Grant] are left to expire. So is a lock that cannot be released
 // within the timeout, and Close therefore always returns nil.
+//
+// A lock ends at once, but is released only when its holder calls [Lock.Unlock], or else after a
+// tenth of its TTL and at most 5 s. The holder has that time to stop its work.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.cancel(ErrClosed)

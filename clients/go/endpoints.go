@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,6 +17,7 @@ type endpoint struct {
 	url              string
 	transport        *http.Transport
 	demoted, learner bool
+	isSuspected      atomic.Bool
 }
 
 // newEndpoint returns nil for a bad address.
@@ -40,7 +42,7 @@ func newEndpoint(address string, config Config) *endpoint {
 		TLSClientConfig:     tlsConfig,
 		TLSHandshakeTimeout: config.Timeout,
 		DisableCompression:  true, // a compressing proxy would buffer a watch
-		MaxIdleConnsPerHost: 100,
+		MaxIdleConnsPerHost: attemptsMax,
 		// This is below the usual idle timeouts of the server (72 s) and of load balancers (60 s).
 		// A write that meets their close has an unknown outcome.
 		IdleConnTimeout: 30 * time.Second,
@@ -83,6 +85,20 @@ func (c *Client) demote(e *endpoint) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		e.demoted = false
+	})
+}
+
+// demoteUnlessReady follows an attempt that had too little time to show whether the endpoint is
+// healthy. Otherwise one caller's short deadline would move all calls to another region (step 5).
+func (c *Client) demoteUnlessReady(e *endpoint) {
+	if len(c.endpoints) == 1 || e.isSuspected.Swap(true) {
+		return
+	}
+	c.spawn(func() {
+		defer e.isSuspected.Store(false)
+		if !c.isReady(c.ctx, e) {
+			c.demote(e)
+		}
 	})
 }
 

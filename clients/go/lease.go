@@ -17,6 +17,8 @@ type Lease struct {
 	renewedAt atomic.Pointer[time.Time] // when the last successful renewal was sent
 	ctx       context.Context
 	end       context.CancelCauseFunc
+	inUse     context.Context // ends when the holder calls Revoke, also after Close
+	endUse    context.CancelFunc
 }
 
 // Grant grants a lease with a TTL from 2 seconds to 7 days. The context bounds only the grant.
@@ -57,6 +59,7 @@ func (l *Lease) Err() error {
 // on in the background, so a deferred Revoke works after a cancellation. If the revocation fails,
 // the lease expires.
 func (l *Lease) Revoke(ctx context.Context) error {
+	l.endUse()
 	_, end, err := l.client.begin(ctx)
 	if err != nil {
 		return err
@@ -89,6 +92,7 @@ func (c *Client) keep(ctx context.Context, granted *response, sent time.Time) (*
 	}
 	l.renewedAt.Store(&sent)
 	l.ctx, l.end = context.WithCancelCause(c.ctx)
+	l.inUse, l.endUse = context.WithCancel(context.Background())
 	c.spawn(l.keepRenewing)
 	c.spawn(func() {
 		// Timers stop while the machine is suspended, so the clocks are read every second.
@@ -141,7 +145,7 @@ func (c *Client) abandon(r *request) {
 	}
 	c.cleanUp(func(ctx context.Context) {
 		plain := grantRequest(time.Duration(r.body["ttlMs"].(int64))*time.Millisecond, nil)
-		plain.idempotencyKey = r.idempotencyKey
+		plain.idempotencyKey, plain.isUrgent, r.isUrgent = r.idempotencyKey, true, true
 		granted, err := c.do(ctx, plain)
 		if err != nil && asError(err).Code == "idempotencyKeyReused" {
 			granted, err = c.do(ctx, r)
@@ -169,5 +173,5 @@ func grantRequest(ttl time.Duration, firstWrite object) *request {
 
 func leaseRequest(id, action string) *request {
 	return &request{path: "/v1/leases/" + escape(id) + "/" + action, body: object{}, isWrite: true,
-		isValid: func(res *response) bool { return res.Ended != nil || res.TTLMs > 0 }}
+		isUrgent: true, isValid: func(res *response) bool { return res.Ended != nil || res.TTLMs > 0 }}
 }

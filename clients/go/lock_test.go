@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -86,25 +85,77 @@ func TestLockExcludes(t *testing.T) {
 	p := newProxy(t)
 	c := connect(t, patient, p.URL)
 	var holders, lastToken atomic.Int64
-	var workers sync.WaitGroup
-	for range 4 {
-		workers.Add(1)
-		go func() {
-			defer workers.Done()
-			for range 3 {
-				lock := must(c.Lock(ctx, name, long))
-				if holders.Add(1) != 1 || lastToken.Swap(lock.Token) >= lock.Token {
-					t.Error("two holders, or a token that did not grow")
-				}
-				must(c.Get(ctx, name))
-				holders.Add(-1)
-				must(0, lock.Unlock(ctx))
+	spawn(4, func(int) {
+		for range 3 {
+			lock := must(c.Lock(ctx, name, long))
+			if holders.Add(1) != 1 || lastToken.Swap(lock.Token) >= lock.Token {
+				t.Error("two holders, or a token that did not grow")
 			}
-		}()
-	}
-	workers.Wait()
+			must(c.Get(ctx, name))
+			holders.Add(-1)
+			must(0, lock.Unlock(ctx))
+		}
+	})()
 	c.Close()
 	equal(t, p.liveLeases(), 0)
+}
+
+// waiting counts the calls that wait for a lock, with or without a turn.
+func waiting(c *Client) (n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, w := range c.waiters {
+		n += w.count
+	}
+	return n
+}
+
+func TestWaitersOfOneClientTakeTurns(t *testing.T) {
+	ctx, direct, name := setUp(t)
+	holder := must(direct.Lock(ctx, name, long))
+	p := newProxy(t)
+	c := connect(t, patient, p.URL)
+	const n = 20
+	wait := spawn(n, func(int) { must(0, must(c.Lock(ctx, name, long)).Unlock(ctx)) })
+	until(func() bool { return waiting(c) == n })
+
+	impatient, cancel := context.WithCancel(ctx)
+	go func() { until(func() bool { return waiting(c) > n }); cancel() }()
+	fails(t, errOf(c.Lock(impatient, name, long)), "held", context.Canceled, ErrNothingHappened)
+	fails(t, errOf(c.Lock(ctx, name, long, WithoutWaiting())), "held")
+
+	must(0, holder.Unlock(ctx))
+	wait()
+	// Each waiter has lost one attempt and won one. Racing, they would need about n²/2.
+	equal(t, len(p.requests("/v1/leases")) <= 3*n, true)
+	equal(t, len(c.waiters), 0)
+}
+
+func TestCloseLetsTheHolderStop(t *testing.T) {
+	ctx, direct, name := setUp(t)
+	for _, unlocks := range []bool{true, false} {
+		p := newProxy(t)
+		c := connect(t, patient, p.URL)
+		lock := must(c.Lock(ctx, name, long))
+		var stopped atomic.Bool
+		began := time.Now()
+		p.script("/revoke", func(w http.ResponseWriter, r *http.Request, forward http.HandlerFunc) {
+			if !stopped.Load() && time.Since(began) < 5*time.Second {
+				t.Error("the lock was released while its holder worked")
+			}
+			forward(w, r)
+		})
+		closed := spawn(1, func(int) { c.Close() })
+		endsWith(t, lock.Lease, ErrClosed)
+		if unlocks {
+			time.Sleep(time.Second) // the holder finishes its step
+			stopped.Store(true)
+			lock.Unlock(ctx)
+			equal(t, lock.inUse.Err(), context.Canceled)
+		}
+		closed()
+		equal(t, must(direct.Get(ctx, name)).Exists, false)
+	}
 }
 
 func TestElection(t *testing.T) {

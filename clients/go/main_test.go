@@ -84,6 +84,19 @@ func until(isMet func() bool) {
 	}
 }
 
+// spawn starts n goroutines, and returns a function that waits for them.
+func spawn(n int, run func(i int)) (wait func()) {
+	var all sync.WaitGroup
+	all.Add(n)
+	for i := range n {
+		go func() {
+			defer all.Done()
+			run(i)
+		}()
+	}
+	return all.Wait
+}
+
 func connect(t *testing.T, config Config, endpoints ...string) *Client {
 	config.Endpoints = endpoints
 	c := must(New(config))

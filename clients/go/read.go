@@ -33,7 +33,7 @@ func (c *Client) read(ctx context.Context, key string, o *options, oneRound bool
 		body["read"] = cmp.Or(o.read, Linearizable)
 	}
 	res, err := c.call(ctx, &request{
-		path: "/v1/reads", body: body, oneRound: oneRound,
+		path: "/v1/reads", body: body, oneRound: oneRound, isUrgent: o.isUrgent,
 		mayBeStale: o.read == Optimistic || o.has("WithMaxAge"),
 		isValid:    func(res *response) bool { return len(res.Entries) == 1 },
 	})
