@@ -35,6 +35,8 @@ type request struct {
 	// The request serves a lease or a lock. It does not count against attemptsMax, and all its
 	// attempts are short, so that it outlasts two lost responses.
 	isUrgent bool
+	// It is set for a route that older releases lack, and collects the endpoints without the route.
+	olderServers map[*endpoint]bool
 
 	unknown             bool // an attempt may have been applied
 	firstSent, lastSent time.Time
@@ -85,14 +87,13 @@ func (c *Client) do(ctx context.Context, r *request) (*response, error) {
 			round, tried, retryAfter = round+1, nil, 0
 			continue
 		}
-		if !r.isUrgent && !c.attempts.acquire(ctx) {
+		release := c.admit(ctx, r)
+		if release == nil {
 			break
 		}
 		e, began := c.next(tried, forVoter), time.Now()
 		result, failure := func() (*response, *Error) {
-			if !r.isUrgent {
-				defer c.attempts.release() // also if Config.TokenFunc panics
-			}
+			defer release() // also if Config.TokenFunc panics
 			return c.attempt(ctx, e, r, body, attemptTimeout)
 		}()
 		if failure == nil {
@@ -110,6 +111,10 @@ func (c *Client) do(ctx context.Context, r *request) (*response, error) {
 		// attempt may have ended at the server's timeout, which is a little shorter than its own.
 		if len(c.endpoints) == 1 && !r.isUrgent && time.Since(began) > attemptTimeout*3/4 {
 			attemptTimeout = timeout
+		}
+		if failure.Code == "notFound" && r.olderServers != nil {
+			r.olderServers[e] = true
+			failure.retry = len(r.olderServers) < len(c.endpoints)
 		}
 		switch {
 		case failure.Code == "leaseNotFound":
@@ -129,6 +134,19 @@ func (c *Client) do(ctx context.Context, r *request) (*response, error) {
 		retryAfter = max(retryAfter, failure.retryAfter)
 	}
 	return nil, withOutcome(interrupted(ctx, last), r.unknown)
+}
+
+// admit waits until an attempt may start. It returns nil if the context ends first.
+func (c *Client) admit(ctx context.Context, r *request) (release func()) {
+	if r.isUrgent {
+		return func() {}
+	}
+	select {
+	case c.attempts <- struct{}{}:
+		return func() { <-c.attempts }
+	case <-ctx.Done():
+		return nil
+	}
 }
 
 // newIdempotencyKey names the cluster's hour once that is known, so that the servers can drop the

@@ -12,6 +12,7 @@ import (
 	"context"
 	"crypto/tls"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -39,10 +40,11 @@ type Client struct {
 	ctx       context.Context // ends at Close
 	cancel    context.CancelCauseFunc
 	running   sync.WaitGroup // the calls and goroutines that Close waits for
-	attempts  semaphore
+	attempts  chan struct{}  // a semaphore
+	hasQueue  atomic.Bool    // an endpoint has served an ordered lock
 
-	mu           sync.Mutex // also guards the endpoints' state
-	waiters      map[waitersKey]*waiters
+	mu           sync.Mutex                     // also guards the endpoints' state
+	waiters      map[waitersKey][]chan struct{} // in their order of arrival
 	cluster      string
 	serverTime   time.Time // the last Epoxy-Time
 	serverTimeAt time.Time
@@ -59,7 +61,8 @@ func New(config Config) (*Client, error) {
 		return nil, invalid("Config has both Token and TokenFunc: leave out one of them")
 	}
 	config.Timeout = cmp.Or(config.Timeout, 10*time.Second)
-	c := &Client{config: config, attempts: make(semaphore, attemptsMax), waiters: map[waitersKey]*waiters{}}
+	c := &Client{config: config, attempts: make(chan struct{}, attemptsMax),
+		waiters: map[waitersKey][]chan struct{}{}}
 	if _, err := bearer(config.Token); err != nil {
 		return nil, err
 	}

@@ -82,12 +82,13 @@ func TestLateGrantIsRenewedFirst(t *testing.T) {
 
 func TestLockExcludes(t *testing.T) {
 	ctx, _, name := setUp(t)
+	kinds := [][]Option{{long}, {long, Ordered()}}
 	p := newProxy(t)
 	c := connect(t, patient, p.URL)
 	var holders, lastToken atomic.Int64
-	spawn(4, func(int) {
+	spawn(6, func(i int) {
 		for range 3 {
-			lock := must(c.Lock(ctx, name, long))
+			lock := must(c.Lock(ctx, name, kinds[i%2]...))
 			if holders.Add(1) != 1 || lastToken.Swap(lock.Token) >= lock.Token {
 				t.Error("two holders, or a token that did not grow")
 			}
@@ -105,7 +106,7 @@ func waiting(c *Client) (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, w := range c.waiters {
-		n += w.count
+		n += len(w)
 	}
 	return n
 }

@@ -1,21 +1,9 @@
 package epoxy
 
-import "context"
-
-// semaphore admits as many goroutines as its capacity, in their order of arrival.
-type semaphore chan struct{}
-
-// acquire returns false if the context ends first.
-func (s semaphore) acquire(ctx context.Context) bool {
-	select {
-	case s <- struct{}{}:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-func (s semaphore) release() { <-s }
+import (
+	"context"
+	"slices"
+)
 
 // waitersKey keeps the plain waiters of a name apart from its ordered ones, whose limit differs.
 type waitersKey struct {
@@ -23,34 +11,29 @@ type waitersKey struct {
 	limit int
 }
 
-type waiters struct {
-	turns semaphore
-	count int // with or without a turn
-}
-
-// takeTurn waits until fewer than limit calls of this client wait at the server for a lock. Each of
-// those counts against the server's limit on watchers, which all clients share (step 14). The caller
-// must run leave, also if the context has ended first.
+// takeTurn waits until fewer than limit earlier calls of this client wait for a lock. A call that
+// waits at the server counts against the limit on watchers, which all clients share (step 14). The
+// caller must run leave, also if the context has ended first.
 func (c *Client) takeTurn(ctx context.Context, name string, limit int) (leave func()) {
-	key := waitersKey{name, limit}
+	key, turn := waitersKey{name, limit}, make(chan struct{})
 	c.mu.Lock()
-	w := c.waiters[key]
-	if w == nil {
-		w = &waiters{turns: make(semaphore, limit)}
-		c.waiters[key] = w
+	if c.waiters[key] = append(c.waiters[key], turn); len(c.waiters[key]) <= limit {
+		close(turn)
 	}
-	w.count++
 	c.mu.Unlock()
-
-	hasTurn := w.turns.acquire(ctx)
+	select {
+	case <-turn:
+	case <-ctx.Done():
+	}
 	return func() {
-		if hasTurn {
-			w.turns.release()
-		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if w.count--; w.count == 0 {
+		i := slices.Index(c.waiters[key], turn)
+		rest := slices.Delete(c.waiters[key], i, i+1)
+		if c.waiters[key] = rest; len(rest) == 0 {
 			delete(c.waiters, key)
+		} else if i < limit && len(rest) >= limit {
+			close(rest[limit-1])
 		}
 	}
 }
