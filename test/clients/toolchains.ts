@@ -10,6 +10,7 @@ import { hasPython, noTelemetry, outputOf, pythonWanted } from "../../scripts/to
 
 export const pythonClient = join(root, "clients", "python");
 export const goClient = join(root, "clients", "go");
+export const goPrograms = join(root, "test", "clients", "go-programs");
 
 export const withoutPython = !hasPython() && `${pythonWanted} is not installed`;
 export const withoutGo =
